@@ -14,8 +14,8 @@ use std::time::{Duration, Instant};
 
 use clap::Parser;
 use harness::{
-    HttpClients, HttpOptions, IN_STOCK_PRODUCT, RunningServer, STATUS_REFUSED, binary_under_test,
-    http_client, min_median_max, ratio_min_median_max,
+    HttpClients, HttpOptions, IN_STOCK_PRODUCT, RESERVATION_REFUSED_STATUS, RunningDeployment,
+    binary_under_test, http_client, min_median_max, ratio_min_median_max,
 };
 use reqwest::header::{COOKIE, SET_COOKIE};
 use serde_json::json;
@@ -45,7 +45,7 @@ struct ConsoleSession {
 }
 
 impl ConsoleSession {
-    fn sign_in(cluster: &RunningServer) -> ConsoleSession {
+    fn sign_in(cluster: &RunningDeployment) -> ConsoleSession {
         let (client, origin) = (http_client(), format!("http://{}", cluster.addresses[0]));
         let request = client.post(format!("{origin}/v1/session")).header(SESSION_HEADER, "1");
         let response = request.json(&json!({ "token": cluster.admin_token() })).send().unwrap();
@@ -67,15 +67,15 @@ impl ConsoleSession {
 
 fn main() {
     let Options { http, rate, products } = Options::parse();
-    let cluster = RunningServer::start_cluster(&binary_under_test(env!("CARGO_BIN_EXE_flashsale")), &[]);
-    let others = (0..products).map(|number| format!("product-{number}"));
-    cluster.create_products(&others.chain([IN_STOCK_PRODUCT.to_owned()]).collect::<Vec<_>>());
+    let cluster = RunningDeployment::start_cluster(&binary_under_test(env!("CARGO_BIN_EXE_flashsale")), &[]);
+    let other_product_ids = (0..products).map(|number| format!("product-{number}"));
+    cluster.create_products(&other_product_ids.chain([IN_STOCK_PRODUCT.to_owned()]).collect::<Vec<_>>());
     // Whole seconds, so that every round has the same number of polls.
     let seconds = http.run.round_duration().as_secs().max(1);
     let mut clients = HttpClients::connect(&cluster.addresses, http.connections);
     // The cluster starts with one product of its own. Sell that product out, so that later requests for it
     // are refused.
-    while clients.run_closed_loop(Duration::from_secs(1), STATUS_REFUSED).unexpected_count > 0 {}
+    while clients.run_closed_loop(Duration::from_secs(1), RESERVATION_REFUSED_STATUS).unexpected_count > 0 {}
     let console = ConsoleSession::sign_in(&cluster);
 
     // Returns the nodes' CPU time in milliseconds per second of the sale.
@@ -103,11 +103,12 @@ fn main() {
     print_report(&console_closed_cpu_ms, &console_open_cpu_ms, http.run.json);
 }
 
-fn print_report(closed: &[f64], open: &[f64], as_json: bool) {
-    let [closed_ms, open_ms] = [closed, open].map(|rounds| min_median_max(rounds, |cpu| *cpu));
-    let ratios = ratio_min_median_max(open, closed, |cpu| *cpu);
+fn print_report(console_closed_cpu_ms: &[f64], console_open_cpu_ms: &[f64], as_json: bool) {
+    let [closed_ms, open_ms] =
+        [console_closed_cpu_ms, console_open_cpu_ms].map(|rounds| min_median_max(rounds, |cpu| *cpu));
+    let ratios = ratio_min_median_max(console_open_cpu_ms, console_closed_cpu_ms, |cpu| *cpu);
     // Compare sums rather than medians, because a median would leave out the rare, expensive polls.
-    let total_ratio = open.iter().sum::<f64>() / closed.iter().sum::<f64>();
+    let total_ratio = console_open_cpu_ms.iter().sum::<f64>() / console_closed_cpu_ms.iter().sum::<f64>();
     if as_json {
         let result = json!({
             "closed_cpu_ms": closed_ms, "open_cpu_ms": open_ms, "round_ratio": ratios, "ratio": total_ratio,

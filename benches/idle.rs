@@ -8,12 +8,12 @@
 #![allow(clippy::print_stdout, reason = "benchmarks print results")]
 
 use clap::Parser;
-use harness::{RunOptions, RunningServer, binary_under_test, cpu_time, min_median_max};
+use harness::{RunOptions, RunningDeployment, binary_under_test, cpu_time, min_median_max};
 use serde_json::json;
 
 fn main() {
     let options = RunOptions::parse();
-    let cluster = RunningServer::start_cluster(&binary_under_test(env!("CARGO_BIN_EXE_flashsale")), &[]);
+    let cluster = RunningDeployment::start_cluster(&binary_under_test(env!("CARGO_BIN_EXE_flashsale")), &[]);
     // Wait for startup work to finish.
     std::thread::sleep(options.round_duration());
     let cpu_nanos = || cluster.pids.iter().map(|&pid| cpu_time::total_nanos(pid)).collect::<Vec<_>>();

@@ -46,44 +46,45 @@ async fn main() {
     let options = RunOptions::parse();
     let order_count = if options.quick { 2_000 } else { 100_000 };
     let server = PostgresServer::start().await;
-    let (admin, mut rounds) = (server.connect_as_admin().await, Vec::new());
+    let (admin_client, mut round_rates) = (server.connect_as_admin().await, Vec::new());
     for _ in 0..options.round_count() {
         let sink = Sink::new(&server.url().parse().expect("a valid URL")).expect("no certificates to read");
         let mut shard = TestShard::new(0);
         shard.put_product("shoe");
-        query_as_text(&admin, "DROP SCHEMA IF EXISTS flashsale CASCADE; CHECKPOINT").await;
-        shard.resume(&sink).await.expect("the schema is created");
+        query_as_text(&admin_client, "DROP SCHEMA IF EXISTS flashsale CASCADE; CHECKPOINT").await;
+        shard.resume_delivery(&sink).await.expect("the schema is created");
         place_orders(&mut shard, order_count);
-        let baseline = insert_one_by_one(&admin, shard.pending_events(), options.round_duration()).await;
-        query_as_text(&admin, "TRUNCATE flashsale.reservations, flashsale.orders").await;
+        let baseline_rate =
+            insert_one_by_one(&admin_client, shard.pending_events(), options.round_duration()).await;
+        query_as_text(&admin_client, "TRUNCATE flashsale.reservations, flashsale.orders").await;
 
-        let (events, started_at) = (shard.pending_events().len(), Instant::now());
+        let (event_count, started_at) = (shard.pending_events().len(), Instant::now());
         shard.deliver(&sink).await.expect("the events are written");
-        rounds.push((events as f64 / started_at.elapsed().as_secs_f64(), baseline));
+        round_rates.push((event_count as f64 / started_at.elapsed().as_secs_f64(), baseline_rate));
         assert_eq!(
-            query_as_text(&admin, "SELECT count(*) FROM flashsale.orders").await,
+            query_as_text(&admin_client, "SELECT count(*) FROM flashsale.orders").await,
             order_count.to_string()
         );
     }
-    let [sink, baseline] =
-        [min_median_max(&rounds, |round| round.0)[1], min_median_max(&rounds, |round| round.1)[1]];
+    let [sink_rate, baseline_rate] =
+        [min_median_max(&round_rates, |round| round.0)[1], min_median_max(&round_rates, |round| round.1)[1]];
     let (ratio @ [min, median, max], fdatasync_micros) =
-        (min_median_max(&rounds, |round| round.0 / round.1), measure_fdatasync_micros());
+        (min_median_max(&round_rates, |round| round.0 / round.1), measure_fdatasync_micros());
     if options.json {
-        let rates = json!({"sink": sink, "insert_per_transaction": baseline});
+        let rates = json!({"sink": sink_rate, "insert_per_transaction": baseline_rate});
         println!(
             "{}",
             json!({"orders": order_count, "events_per_second": rates, "ratio": ratio, "fdatasync_us": fdatasync_micros})
         );
     } else {
-        println!("sink: {sink:.0} events/s; one INSERT per transaction: {baseline:.0} events/s");
+        println!("sink: {sink_rate:.0} events/s; one INSERT per transaction: {baseline_rate:.0} events/s");
         println!("ratio {median:.1} ({min:.1} to {max:.1}); fdatasync of 4 KiB: {fdatasync_micros:.0} µs");
     }
 }
 
 fn place_orders(shard: &mut TestShard, order_count: usize) {
-    for first in (0..order_count).step_by(OPEN_HOLD_COUNT) {
-        let buyers = first..order_count.min(first + OPEN_HOLD_COUNT);
+    for first_buyer in (0..order_count).step_by(OPEN_HOLD_COUNT) {
+        let buyers = first_buyer..order_count.min(first_buyer + OPEN_HOLD_COUNT);
         let holds =
             Vec::from_iter(buyers.map(|buyer| shard.reserve("shoe", &format!("buyer-{buyer}"), "gift")));
         holds.into_iter().for_each(|hold| _ = shard.confirm(hold));
@@ -109,13 +110,21 @@ async fn insert_one_by_one(client: &Client, events: &[Event], duration: Duration
                     .await
             }
             EventPayload::Order(view) => {
-                let (id, hold, payment) =
+                let (id, reservation_id, payment) =
                     (view.id.to_string(), view.reservation.to_string(), view.payment.as_deref());
                 let metadata = Value::from_iter(view.metadata.iter()).to_string();
                 client
                     .execute(
                         &insert_order,
-                        &[&id, &hold, &&*view.product, &&*view.buyer, &metadata, &sequence, &payment],
+                        &[
+                            &id,
+                            &reservation_id,
+                            &&*view.product,
+                            &&*view.buyer,
+                            &metadata,
+                            &sequence,
+                            &payment,
+                        ],
                     )
                     .await
             }

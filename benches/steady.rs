@@ -12,8 +12,8 @@
 
 use clap::Parser;
 use harness::{
-    HttpClients, HttpOptions, IN_STOCK_PRODUCT, RunningServer, STATUS_REFUSED, binary_under_test,
-    min_median_max,
+    HttpClients, HttpOptions, IN_STOCK_PRODUCT, RESERVATION_REFUSED_STATUS, RunningDeployment,
+    binary_under_test, min_median_max,
 };
 use serde_json::{Map, Value, json};
 
@@ -26,12 +26,12 @@ const LOAD_FACTOR: f64 = 0.8;
 
 fn main() {
     let options = HttpOptions::parse();
-    let cluster = RunningServer::start_cluster(&binary_under_test(env!("CARGO_BIN_EXE_flashsale")), &[]);
+    let cluster = RunningDeployment::start_cluster(&binary_under_test(env!("CARGO_BIN_EXE_flashsale")), &[]);
     cluster.create_products(&[IN_STOCK_PRODUCT.to_owned()]);
     // Most requests ask for a second product, which has little stock. This warm-up sells it out, so that the
     // measured requests for it are refused.
     HttpClients::connect(&cluster.addresses, options.connections)
-        .run_closed_loop(options.run.round_duration(), STATUS_REFUSED);
+        .run_closed_loop(options.run.round_duration(), RESERVATION_REFUSED_STATUS);
     let rounds: Vec<RoundMetrics> =
         (0..options.run.round_count()).map(|_| measure_round(&cluster, &options)).collect();
     let summaries = (0..METRIC_LABELS.len()).map(|index| min_median_max(&rounds, |round| round[index]));
@@ -46,28 +46,29 @@ fn main() {
     }
 }
 
-fn measure_round(cluster: &RunningServer, options: &HttpOptions) -> RoundMetrics {
+fn measure_round(cluster: &RunningDeployment, options: &HttpOptions) -> RoundMetrics {
     let mut clients = HttpClients::connect(&cluster.addresses, options.connections);
-    let peak =
-        clients.run_closed_loop(options.run.round_duration() / 2, STATUS_REFUSED).expected_per_second();
+    let peak_rate = clients
+        .run_closed_loop(options.run.round_duration() / 2, RESERVATION_REFUSED_STATUS)
+        .expected_per_second();
     let cpu_before = cluster.cpu_nanos();
-    let result = clients.run_open_loop(options.run.round_duration(), LOAD_FACTOR * peak);
+    let result = clients.run_open_loop(options.run.round_duration(), LOAD_FACTOR * peak_rate);
     assert_eq!(
         result.unexpected_count, 0,
         "{} responses had the expected status, but others did not",
         result.expected_count
     );
     let [p50, p99, p999] = [0.5, 0.99, 0.999].map(|quantile| result.latency_ms(quantile));
-    let cpu = result.micros_per_request(cluster.cpu_nanos() - cpu_before);
-    let client_cpu = result.micros_per_request(result.client_cpu_nanos);
+    let server_cpu_us = result.micros_per_request(cluster.cpu_nanos() - cpu_before);
+    let client_cpu_us = result.micros_per_request(result.client_cpu_nanos);
     [
-        peak,
+        peak_rate,
         result.expected_per_second(),
         p50,
         p99,
         p999,
         result.latency_us.max() as f64 / 1e3,
-        cpu,
-        client_cpu,
+        server_cpu_us,
+        client_cpu_us,
     ]
 }

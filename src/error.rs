@@ -7,7 +7,7 @@ pub(crate) enum CliError {
     #[error(transparent)]
     Signals(#[from] crate::signals::Error),
     #[error(transparent)]
-    Platform(#[from] platform::UnknownPlatform),
+    UnknownPlatform(#[from] platform::UnknownPlatform),
     #[error("cannot start a runtime: {0}")]
     Runtime(std::io::Error),
     #[error(transparent)]
@@ -15,23 +15,23 @@ pub(crate) enum CliError {
     #[error(transparent)]
     Serve(#[from] crate::serve::Error),
     #[error(transparent)]
-    Client(#[from] crate::client::Error),
+    Client(#[from] crate::admin_client::Error),
     #[error(transparent)]
     Backup(#[from] crate::backup::Error),
     #[error(transparent)]
     Certs(#[from] crate::certs::Error),
     #[error(transparent)]
-    Up(#[from] crate::up::Error),
+    UpCommand(#[from] crate::up::Error),
     #[error(transparent)]
-    Simulate(#[from] crate::payment_simulator::Error),
+    PaymentSimulator(#[from] crate::payment_simulator::Error),
     #[error(transparent)]
     Demo(#[from] crate::demo::Error),
     #[error(transparent)]
     Rehearse(#[from] crate::rehearse::Error),
     #[error(transparent)]
-    DrawVerify(#[from] crate::draw_verify::Error),
+    LotteryVerification(#[from] crate::lottery_verify::Error),
     #[error(transparent)]
-    Manual(#[from] crate::man_and_completions::Error),
+    ManAndCompletions(#[from] crate::man_and_completions::Error),
 }
 
 /// Exit code for a runtime failure.
@@ -43,17 +43,17 @@ impl CliError {
     /// Returns 2 for invalid usage or configuration, and 1 for any other failure.
     pub(crate) fn exit_code(&self) -> ExitCode {
         let is_usage_error = match self {
-            CliError::Signals(_) | CliError::Runtime(_) | CliError::Manual(_) => false,
-            CliError::Platform(_) | CliError::Config(_) => true,
+            CliError::Signals(_) | CliError::Runtime(_) | CliError::ManAndCompletions(_) => false,
+            CliError::UnknownPlatform(_) | CliError::Config(_) => true,
             CliError::Serve(error) => matches!(error, crate::serve::Error::Config(_)),
             CliError::Client(error) => error.is_usage_error(),
             CliError::Backup(error) => error.is_usage_error(),
             CliError::Certs(error) => error.is_usage_error(),
-            CliError::Up(error) => error.is_usage_error(),
-            CliError::Simulate(error) => error.is_usage_error(),
+            CliError::UpCommand(error) => error.is_usage_error(),
+            CliError::PaymentSimulator(error) => error.is_usage_error(),
             CliError::Demo(error) => error.is_usage_error(),
             CliError::Rehearse(error) => error.is_usage_error(),
-            CliError::DrawVerify(error) => error.is_usage_error(),
+            CliError::LotteryVerification(error) => error.is_usage_error(),
         };
         ExitCode::from(if is_usage_error { EXIT_USAGE } else { EXIT_FAILURE })
     }

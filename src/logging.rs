@@ -44,15 +44,15 @@ fn build_subscriber<W>(writer: W, filter: EnvFilter, format: LogFormat, use_ansi
 where
     W: for<'a> MakeWriter<'a> + Send + Sync + 'static,
 {
-    let (log_layer, inner) =
+    let (log_layer, base_formatter) =
         (tracing_subscriber::fmt::layer().log_internal_errors(true).with_writer(writer), format::format());
     let log_layer = match format {
-        LogFormat::Text => {
-            log_layer.event_format(WithRequestIds { inner: inner.with_ansi(use_ansi), format }).boxed()
-        }
+        LogFormat::Text => log_layer
+            .event_format(WithRequestIds { inner: base_formatter.with_ansi(use_ansi), format })
+            .boxed(),
         LogFormat::Json => log_layer
             .fmt_fields(JsonFields::new())
-            .event_format(WithRequestIds { inner: inner.json(), format })
+            .event_format(WithRequestIds { inner: base_formatter.json(), format })
             .boxed(),
     };
     let span_layer = tracing_opentelemetry::layer()
@@ -104,9 +104,9 @@ where
         mut writer: Writer<'_>,
         event: &Event<'_>,
     ) -> fmt::Result {
-        let request = RequestId::current().map(|request| ("request_id", request.to_string()));
-        let trace = traces::TraceParent::current().map(|trace| ("trace_id", trace.trace_id()));
-        if request.is_none() && trace.is_none() {
+        let request_id_field = RequestId::current().map(|request| ("request_id", request.to_string()));
+        let trace_id_field = traces::TraceParent::current().map(|trace| ("trace_id", trace.trace_id()));
+        if request_id_field.is_none() && trace_id_field.is_none() {
             return self.inner.format_event(context, writer, event);
         }
         let mut line = String::new();
@@ -117,7 +117,7 @@ where
         };
         write!(writer, "{line}")?;
         // Neither value needs escaping in either format.
-        for (name, value) in request.into_iter().chain(trace) {
+        for (name, value) in request_id_field.into_iter().chain(trace_id_field) {
             match self.format {
                 LogFormat::Text => write!(writer, " {name}={value}")?,
                 LogFormat::Json => write!(writer, ",\"{name}\":\"{value}\"")?,

@@ -2,16 +2,16 @@
 //!
 //! This is the only package that depends on all the other crates and connects them.
 
+mod admin_client;
 mod backup;
 mod certs;
-mod client;
 mod command;
 mod config;
 mod demo;
-mod draw_verify;
 mod error;
 mod loadgen;
 mod logging;
+mod lottery_verify;
 mod man_and_completions;
 mod outbound_http;
 mod output;

@@ -84,18 +84,25 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
 async fn serve(args: &Args) -> Result<(), Error> {
     let mut signals = ShutdownSignals::install()?;
     let options = Options::new(&args.data);
-    let mut listen = options.listen;
-    listen.set_port(args.port);
+    let mut listen_address = options.listen;
+    listen_address.set_port(args.port);
     let faults = args.faults.as_deref().map(read_fault_script).transpose()?.unwrap_or_default();
     let clock =
         args.virtual_clock.map_or(ClockMode::Real, |start| ClockMode::Virtual(start.map(unix_millis)));
     let ca_file = args.ca.as_deref().map(write_ascii_ca_copy).transpose()?;
     let ca = ca_file.as_ref().map(|file| file.path().to_owned());
-    let running =
-        Simulator::start(Options { listen, faults, seed: args.seed, clock, ca_file: ca, ..options }).await?;
-    print_ready(args, &running);
+    let running_simulator = Simulator::start(Options {
+        listen: listen_address,
+        faults,
+        seed: args.seed,
+        clock,
+        ca_file: ca,
+        ..options
+    })
+    .await?;
+    print_ready(args, &running_simulator);
     signals.recv().await;
-    running.shutdown().await;
+    running_simulator.shutdown().await;
     Ok(())
 }
 
@@ -127,30 +134,30 @@ fn unix_millis(time: SystemTime) -> i64 {
 }
 
 /// Prints the accounts and URL, followed by the `ready` line.
-fn print_ready(args: &Args, running: &simulator::RunningSimulator) {
+fn print_ready(args: &Args, running_simulator: &simulator::RunningSimulator) {
     if args.json {
-        let accounts = running.accounts().iter();
+        let accounts = running_simulator.accounts().iter();
         let accounts = accounts.map(|account| {
             json!({"id": account.id, "secret_key": account.secret_key, "publishable_key": account.publishable_key})
         });
         let accounts: Vec<_> = accounts.collect();
-        let clock = json!({"now_ms": running.now_ms(), "virtual": args.virtual_clock.is_some()});
+        let clock = json!({"now_ms": running_simulator.now_ms(), "virtual": args.virtual_clock.is_some()});
         output::print_json(
-            &json!({"url": running.url(), "accounts": accounts, "clock": clock, "ready": true}),
+            &json!({"url": running_simulator.url(), "accounts": accounts, "clock": clock, "ready": true}),
         );
         return;
     }
-    for account in running.accounts() {
+    for account in running_simulator.accounts() {
         let (id, secret, publishable) = (&account.id, &account.secret_key, &account.publishable_key);
         output::print_line(format_args!("{id}  {secret}  {publishable}"));
     }
     if args.virtual_clock.is_some() {
-        let now = UNIX_EPOCH + Duration::from_millis(u64::try_from(running.now_ms()).unwrap_or(0));
+        let now = UNIX_EPOCH + Duration::from_millis(u64::try_from(running_simulator.now_ms()).unwrap_or(0));
         let now = humantime::format_rfc3339_millis(now);
         output::print_line(format_args!(
             "the clock is frozen at {now}; advance it with /_simulator/clock/advance"
         ));
     }
-    output::print_line(running.url());
+    output::print_line(running_simulator.url());
     output::print_line("ready");
 }

@@ -32,7 +32,7 @@ struct Options {
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
     let options = Options::parse();
-    let mut cluster = Cluster::start(ClusterSettings::whole_machine()).await;
+    let mut cluster = Cluster::start(ClusterSettings::with_exclusive_machine_use()).await;
     let product = Product::new("shoe", 1_000_000_000);
     cluster.api.put_product(&product).await;
     let (mut kill_outages, mut shutdown_outages) = (Vec::new(), Vec::new());

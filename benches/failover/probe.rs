@@ -39,13 +39,13 @@ async fn measure_longest_gap(
 ) -> Duration {
     let started_at = Instant::now();
     let (mut ready_tx, mut last_response_at, mut longest_gap) = (Some(ready_tx), None, Duration::ZERO);
-    for number in 0_u64.. {
+    for request_number in 0_u64.. {
         let should_stop = stop_rx.try_recv().is_ok();
-        let buyer = format!("buyer-{:?}-{number}", started_at)
+        let buyer = format!("buyer-{:?}-{request_number}", started_at)
             .replace(|letter: char| !letter.is_ascii_alphanumeric(), "-");
         let request =
             ReservationRequest { product: product.clone(), buyer, idempotency_key: "hold".to_owned() }
-                .request();
+                .to_api_request();
         for node in nodes.into_iter().cycle() {
             if api.client.send(node, &request).await.is_ok_and(|response| response.is_final()) {
                 break;

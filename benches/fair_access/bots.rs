@@ -14,7 +14,7 @@ use std::ops::Range;
 use std::time::{Duration, Instant, SystemTime};
 
 use cluster::{TestRng, let_time_pass, wait_until};
-use harness::STATUS_GRANTED;
+use harness::RESERVATION_GRANTED_STATUS;
 use serde_json::{Value, json};
 
 use crate::connection::{Connection, RequestTemplate, distribute_requests, run_on_each_connection};
@@ -22,12 +22,12 @@ use crate::fixture::{ClusterFixture, DISTANT_OPENING_DELAY, format_rfc3339, json
 
 /// Connections of all bots together. Each is always busy, so the bots send roughly 90% or more of all
 /// requests.
-const BOT_CONNECTIONS: usize = 800;
-const HUMAN_CONNECTIONS: usize = 24;
+const BOT_CONNECTION_COUNT: usize = 800;
+const HUMAN_CONNECTION_COUNT: usize = 24;
 /// Time from the last buyer's arrival until the sale opens.
 const OPENING_DELAY: Duration = Duration::from_secs(2);
 /// The time that a human takes to react to the opening of an open sale.
-const REACTION_MS: Range<u64> = 200..2_000;
+const HUMAN_REACTION_MS: Range<u64> = 200..2_000;
 /// How long a buyer who is admitted from the queue may reserve. The server suggests a poll interval of at
 /// most a third of this time.
 const ADMISSION_SECONDS: u64 = 60;
@@ -90,12 +90,12 @@ impl BuyerPool {
     }
 }
 
-/// A sale of `units` to `buyer_count` buyers. The buyers with numbers below `bot_count` are the bots.
+/// A sale of `stock_units` to `buyer_count` buyers. The buyers with numbers below `bot_count` are the bots.
 struct BotScenario {
     fixture: ClusterFixture,
     buyer_count: u64,
     bot_count: u64,
-    units: u64,
+    stock_units: u64,
 }
 
 pub(crate) async fn run(buyer_count: u64) -> Value {
@@ -103,29 +103,30 @@ pub(crate) async fn run(buyer_count: u64) -> Value {
         fixture: ClusterFixture::start().await,
         buyer_count,
         bot_count: buyer_count / 10,
-        units: buyer_count / 5,
+        stock_units: buyer_count / 5,
     };
     let open = Box::pin(scenario.run_open_sale()).await;
-    let (queue, arrival_time) = Box::pin(scenario.run_queue_sale()).await;
-    let draw = Box::pin(scenario.run_draw_sale(arrival_time)).await;
-    json!({ "identities": buyer_count, "bots": scenario.bot_count, "units": scenario.units, "modes": [open, queue, draw] })
+    let (queue, join_duration) = Box::pin(scenario.run_queue_sale()).await;
+    let draw = Box::pin(scenario.run_draw_sale(join_duration)).await;
+    json!({ "identities": buyer_count, "bots": scenario.bot_count, "units": scenario.stock_units, "modes": [open, queue, draw] })
 }
 
 impl BotScenario {
     async fn run_open_sale(&self) -> Value {
         let opens_at = SystemTime::now() + OPENING_DELAY;
         let fields = json!({ "payment": "none", "opens_at": format_rfc3339(opens_at) });
-        let reserve = RequestTemplate::reserve(&self.fixture.add_product("open", self.units, fields).await);
+        let reserve =
+            RequestTemplate::reserve(&self.fixture.add_product("open", self.stock_units, fields).await);
         let bot_turn = async |connection: &mut Connection, buyer: u64, _: u32| {
             try_reserve(connection, &reserve, buyer).await
         };
         let human_turn = async |connection: &mut Connection, buyer: u64, turn: u32| {
             if turn == 0 {
-                let reaction_ms =
-                    REACTION_MS.start + TestRng::new(0, buyer).below(REACTION_MS.end - REACTION_MS.start);
+                let reaction_ms = HUMAN_REACTION_MS.start
+                    + TestRng::new(0, buyer).next_below(HUMAN_REACTION_MS.end - HUMAN_REACTION_MS.start);
                 return TurnOutcome::Wait(time_until(opens_at) + Duration::from_millis(reaction_ms));
             }
-            if connection.call(&reserve, buyer).await == STATUS_GRANTED {
+            if connection.call(&reserve, buyer).await == RESERVATION_GRANTED_STATUS {
                 TurnOutcome::GotUnit
             } else {
                 TurnOutcome::GiveUp
@@ -136,17 +137,23 @@ impl BotScenario {
 
     /// Runs the sale with a queue. Returns the result, and the time that all buyers took to join.
     async fn run_queue_sale(&self) -> (Value, Duration) {
-        let group = &self.fixture.add_product("queue", self.units, json!({ "payment": "none" })).await;
+        let product_group =
+            &self.fixture.add_product("queue", self.stock_units, json!({ "payment": "none" })).await;
         // Admit a tenth as many buyers at a time as there are units. A higher limit would favour the bots,
         // because the last buyers to be admitted race for the last units.
         let set_opening = |delay| {
-            self.fixture.set_queue(group, self.units / 10, ADMISSION_SECONDS, SystemTime::now() + delay)
+            self.fixture.set_queue(
+                product_group,
+                self.stock_units / 10,
+                ADMISSION_SECONDS,
+                SystemTime::now() + delay,
+            )
         };
         set_opening(DISTANT_OPENING_DELAY).await;
         let (join, poll, reserve) = (
-            RequestTemplate::join_queue(group),
-            RequestTemplate::poll_queue(group),
-            RequestTemplate::reserve(group),
+            RequestTemplate::join_queue(product_group),
+            RequestTemplate::poll_queue(product_group),
+            RequestTemplate::reserve(product_group),
         );
         let bot_turn = async |connection: &mut Connection, buyer: u64, turn: u32| {
             connection.call(if turn.is_multiple_of(4) { &join } else { &poll }, buyer).await;
@@ -157,7 +164,8 @@ impl BotScenario {
             connection.call_expecting(if turn == 0 { &join } else { &poll }, buyer, 200).await;
             joined_count.set(joined_count.get() + u64::from(turn == 0));
             let queue_entry = connection.json();
-            if queue_entry["status"] == "admitted" && connection.call(&reserve, buyer).await == STATUS_GRANTED
+            if queue_entry["status"] == "admitted"
+                && connection.call(&reserve, buyer).await == RESERVATION_GRANTED_STATUS
             {
                 return TurnOutcome::GotUnit;
             }
@@ -168,9 +176,9 @@ impl BotScenario {
         let open_when_all_joined = async {
             wait_until("everyone has joined", SALE_TIMEOUT, || ready(joined_count.get() == self.buyer_count))
                 .await;
-            let arrival_time = started_at.elapsed();
+            let join_duration = started_at.elapsed();
             set_opening(OPENING_DELAY).await;
-            arrival_time
+            join_duration
         };
         tokio::join!(
             self.run_until_sold_out("queue", Some(&join), bot_turn, human_turn),
@@ -179,16 +187,17 @@ impl BotScenario {
     }
 
     /// Runs the sale as a lottery draw. The draw must stay open until all buyers have entered, but its
-    /// closing time cannot be changed later. `arrival_time` estimates how long they need: it is the time that
+    /// closing time cannot be changed later. `join_duration` estimates how long they need: it is the time that
     /// they took to join the queue in the previous sale.
-    async fn run_draw_sale(&self, arrival_time: Duration) -> Value {
-        let group = &self.fixture.add_product("draw", self.units, json!({ "payment": "none" })).await;
-        let closes_at = SystemTime::now() + arrival_time.mul_f64(1.5) + OPENING_DELAY;
-        let round_due_at = self.fixture.start_draw(group, closes_at, 2).await;
+    async fn run_draw_sale(&self, join_duration: Duration) -> Value {
+        let product_group =
+            &self.fixture.add_product("draw", self.stock_units, json!({ "payment": "none" })).await;
+        let closes_at = SystemTime::now() + join_duration.mul_f64(1.5) + OPENING_DELAY;
+        let winners_drawn_at = self.fixture.start_draw(product_group, closes_at, 2).await;
         let (enter, poll, reserve) = (
-            RequestTemplate::enter_draw(group),
-            RequestTemplate::poll_draw(group),
-            RequestTemplate::reserve(group),
+            RequestTemplate::enter_draw(product_group),
+            RequestTemplate::poll_draw(product_group),
+            RequestTemplate::reserve(product_group),
         );
         let has_won = |connection: &Connection| connection.body().contains(r#""status":"won""#);
         let bot_turn = async |connection: &mut Connection, buyer: u64, turn: u32| {
@@ -202,12 +211,13 @@ impl BotScenario {
         let human_turn = async |connection: &mut Connection, buyer: u64, turn: u32| {
             connection.call(if turn == 0 { &enter } else { &poll }, buyer).await;
             if connection.body().contains(r#""status":"entered""#) {
-                return TurnOutcome::Wait(time_until(round_due_at) + Duration::from_secs(1));
+                return TurnOutcome::Wait(time_until(winners_drawn_at) + Duration::from_secs(1));
             }
             if has_won(connection) { TurnOutcome::GotUnit } else { TurnOutcome::GiveUp }
         };
         let mut result = self.run_until_sold_out("draw", Some(&enter), bot_turn, human_turn).await;
-        result["present"] = self.fixture.get_sale_mode_and_state(group).await["draw"]["entries"].take();
+        result["present"] =
+            self.fixture.get_sale_mode_and_state(product_group).await["draw"]["entries"].take();
         result
     }
 
@@ -215,15 +225,15 @@ impl BotScenario {
     /// arrives.
     async fn run_until_sold_out(
         &self,
-        mode: &str,
-        join: Option<&RequestTemplate>,
+        sale_mode: &str,
+        join_request: Option<&RequestTemplate>,
         bot_turn: impl AsyncFn(&mut Connection, u64, u32) -> TurnOutcome,
         human_turn: impl AsyncFn(&mut Connection, u64, u32) -> TurnOutcome,
     ) -> Value {
         let started_at = Instant::now();
-        let mut bot_connections = self.fixture.connect(BOT_CONNECTIONS).await;
-        let mut human_connections = self.fixture.connect(HUMAN_CONNECTIONS).await;
-        if let Some(join) = join {
+        let mut bot_connections = self.fixture.connect(BOT_CONNECTION_COUNT).await;
+        let mut human_connections = self.fixture.connect(HUMAN_CONNECTION_COUNT).await;
+        if let Some(join) = join_request {
             distribute_requests(&mut bot_connections, self.bot_count, async |connection, buyer| {
                 connection.call_expecting(join, buyer, 200).await
             })
@@ -235,29 +245,29 @@ impl BotScenario {
         let is_over = || {
             assert!(
                 started_at.elapsed() < SALE_TIMEOUT,
-                "{mode} mode sold only {} units in {SALE_TIMEOUT:?}",
+                "{sale_mode} mode sold only {} units in {SALE_TIMEOUT:?}",
                 sold()
             );
-            sold() >= self.units
+            sold() >= self.stock_units
         };
         tokio::join!(
             bots.run(&mut bot_connections, &is_over, bot_turn),
             humans.run(&mut human_connections, &is_over, human_turn)
         );
-        assert_eq!(sold(), self.units);
+        assert_eq!(sold(), self.stock_units);
         let [bot_requests, human_requests] = [bot_connections, human_connections]
             .map(|connections| connections.iter().map(|connection| connection.requests_sent).sum::<u64>());
         let request_count = bot_requests + human_requests;
         json!({
-            "mode": mode, "present": self.buyer_count, "seconds": started_at.elapsed().as_secs_f64(),
+            "mode": sale_mode, "present": self.buyer_count, "seconds": started_at.elapsed().as_secs_f64(),
             "requests": request_count, "bot_request_percent": 100.0 * bot_requests as f64 / request_count as f64,
-            "bot_units": bots.units_won.get(), "bot_unit_percent": 100.0 * bots.units_won.get() as f64 / self.units as f64,
+            "bot_units": bots.units_won.get(), "bot_unit_percent": 100.0 * bots.units_won.get() as f64 / self.stock_units as f64,
         })
     }
 }
 
 async fn try_reserve(connection: &mut Connection, reserve: &RequestTemplate, buyer: u64) -> TurnOutcome {
-    if connection.call(reserve, buyer).await == STATUS_GRANTED {
+    if connection.call(reserve, buyer).await == RESERVATION_GRANTED_STATUS {
         TurnOutcome::GotUnit
     } else {
         TurnOutcome::Wait(Duration::ZERO)

@@ -16,8 +16,8 @@ const SENDS_PER_REQUEST_MAX: u32 = 1_000;
 
 /// A request that any buyer can send.
 pub(crate) struct RequestTemplate {
-    before_buyer: String,
-    after_buyer: String,
+    text_before_buyer_id: String,
+    text_after_buyer_id: String,
 }
 
 impl RequestTemplate {
@@ -26,8 +26,10 @@ impl RequestTemplate {
         let content = format!("content-type: application/json\r\ncontent-length: {length}\r\n");
         let content = if method == "GET" { "" } else { &content };
         RequestTemplate {
-            before_buyer: format!("{method} {path} HTTP/1.1\r\nhost: shop\r\n{headers}{content}buyer-id: "),
-            after_buyer: format!("\r\n\r\n{body}"),
+            text_before_buyer_id: format!(
+                "{method} {path} HTTP/1.1\r\nhost: shop\r\n{headers}{content}buyer-id: "
+            ),
+            text_after_buyer_id: format!("\r\n\r\n{body}"),
         }
     }
 
@@ -39,12 +41,12 @@ impl RequestTemplate {
         RequestTemplate::new("POST", &path, &key, r#"{"quantity":1}"#)
     }
 
-    pub(crate) fn join_queue(group: &str) -> RequestTemplate {
-        RequestTemplate::new("POST", &format!("/v1/groups/{group}/queue"), "", "{}")
+    pub(crate) fn join_queue(product_group: &str) -> RequestTemplate {
+        RequestTemplate::new("POST", &format!("/v1/groups/{product_group}/queue"), "", "{}")
     }
 
-    pub(crate) fn poll_queue(group: &str) -> RequestTemplate {
-        RequestTemplate::new("GET", &format!("/v1/groups/{group}/queue"), "", "")
+    pub(crate) fn poll_queue(product_group: &str) -> RequestTemplate {
+        RequestTemplate::new("GET", &format!("/v1/groups/{product_group}/queue"), "", "")
     }
 
     /// Returns a request to enter the lottery for `product`. Lotteries belong to product groups, so the
@@ -54,8 +56,8 @@ impl RequestTemplate {
         RequestTemplate::new("POST", &format!("/v1/groups/{product}/draw/entries"), "", &body)
     }
 
-    pub(crate) fn poll_draw(group: &str) -> RequestTemplate {
-        RequestTemplate::new("GET", &format!("/v1/groups/{group}/draw/entries"), "", "")
+    pub(crate) fn poll_draw(product_group: &str) -> RequestTemplate {
+        RequestTemplate::new("GET", &format!("/v1/groups/{product_group}/draw/entries"), "", "")
     }
 }
 
@@ -77,7 +79,8 @@ impl Connection {
     /// Sends a request with a 16-byte buyer id that contains the number `buyer`. Retries after a 503 or 504,
     /// and returns the final status.
     pub(crate) async fn call(&mut self, template: &RequestTemplate, buyer: u64) -> u16 {
-        let request = format!("{}buyer-{buyer:010}{}", template.before_buyer, template.after_buyer);
+        let request =
+            format!("{}buyer-{buyer:010}{}", template.text_before_buyer_id, template.text_after_buyer_id);
         for _ in 0..SENDS_PER_REQUEST_MAX {
             self.requests_sent += 1;
             self.stream.write_all(request.as_bytes()).await.unwrap();
@@ -93,7 +96,13 @@ impl Connection {
 
     /// Like [`Connection::call`], but panics unless the response has `status`.
     pub(crate) async fn call_expecting(&mut self, template: &RequestTemplate, buyer: u64, status: u16) {
-        assert_eq!(self.call(template, buyer).await, status, "{}: {}", template.before_buyer, self.body());
+        assert_eq!(
+            self.call(template, buyer).await,
+            status,
+            "{}: {}",
+            template.text_before_buyer_id,
+            self.body()
+        );
     }
 
     /// Returns the body of the latest response.

@@ -8,7 +8,7 @@
 use std::time::{Duration, SystemTime};
 
 use cluster::let_time_pass;
-use harness::{STATUS_GRANTED, STATUS_REFUSED, min_median_max};
+use harness::{RESERVATION_GRANTED_STATUS, RESERVATION_REFUSED_STATUS, min_median_max};
 use serde_json::{Value, json};
 
 use crate::connection::{RequestTemplate, distribute_requests};
@@ -16,9 +16,9 @@ use crate::fixture::{ClusterFixture, json_f64};
 
 const CONNECTION_COUNT: usize = 256;
 /// A round sends one request of each kind per this many waiting buyers.
-const BUYERS_PER_REQUEST: u64 = 50;
+const WAITING_BUYERS_PER_REQUEST: u64 = 50;
 /// Minimum requests of each kind per round, because CPU times have a resolution of only 10 ms.
-const REQUESTS_MIN: u64 = 2_000;
+const REQUESTS_PER_ROUND_MIN: u64 = 2_000;
 /// Time for followers to apply the last log entries.
 const SETTLE_TIME: Duration = Duration::from_millis(100);
 /// The step between the numbers of the buyers who poll. It is a large prime, so that successive polls read
@@ -35,14 +35,15 @@ struct CpuMicrosPerRequest {
 
 pub(crate) async fn run(buyer_count: u64, round_count: u64) -> Value {
     let fixture = ClusterFixture::start().await;
-    let group = fixture.add_product("queue", 1_000, json!({})).await;
+    let product_group = fixture.add_product("queue", 1_000, json!({})).await;
     // The queue admits 100 buyers, who never reserve. All later buyers therefore keep waiting, and each of
     // their polls makes the server estimate a waiting time.
-    fixture.set_queue(&group, 100, 3_600, SystemTime::now()).await;
+    fixture.set_queue(&product_group, 100, 3_600, SystemTime::now()).await;
     let hold = RequestTemplate::reserve(&fixture.add_product("plenty", 100_000_000, json!({})).await);
     let refusal = RequestTemplate::reserve(&fixture.add_product("gone", 0, json!({})).await);
-    let (join, poll) = (RequestTemplate::join_queue(&group), RequestTemplate::poll_queue(&group));
-    let requests_per_round = (buyer_count / BUYERS_PER_REQUEST).max(REQUESTS_MIN);
+    let (join, poll) =
+        (RequestTemplate::join_queue(&product_group), RequestTemplate::poll_queue(&product_group));
+    let requests_per_round = (buyer_count / WAITING_BUYERS_PER_REQUEST).max(REQUESTS_PER_ROUND_MIN);
 
     let mut connections = fixture.connect(CONNECTION_COUNT).await;
     let cpu_time = || fixture.cluster.nodes.iter().map(|node| node.cpu_time()).sum::<Duration>();
@@ -60,11 +61,13 @@ pub(crate) async fn run(buyer_count: u64, round_count: u64) -> Value {
     // Exclude the first joins from the memory measurement. They allocate connection and log buffers, which do
     // not grow with the queue.
     let memory = || fixture.cluster.nodes.iter().map(|node| node.memory_bytes() as f64).collect::<Vec<_>>();
-    let warm_up = buyer_count / 20;
-    measure(&join, 200, warm_up, &|index| index).await;
-    let before = memory();
-    let fill_micros = measure(&join, 200, buyer_count - warm_up, &|index| warm_up + index).await;
-    let growth: Vec<f64> = memory().iter().zip(before).map(|(after, before)| after - before).collect();
+    let warm_up_join_count = buyer_count / 20;
+    measure(&join, 200, warm_up_join_count, &|index| index).await;
+    let memory_before = memory();
+    let cpu_micros_per_filling_join =
+        measure(&join, 200, buyer_count - warm_up_join_count, &|index| warm_up_join_count + index).await;
+    let memory_growth: Vec<f64> =
+        memory().iter().zip(memory_before).map(|(after, before)| after - before).collect();
 
     let mut results = Vec::new();
     // The first round warms up the other kinds of request.
@@ -72,22 +75,22 @@ pub(crate) async fn run(buyer_count: u64, round_count: u64) -> Value {
         let new_buyer = |index| buyer_count + round * requests_per_round + index;
         let waiting_buyer = |index| new_buyer(index) * POLL_STRIDE % buyer_count;
         results.push(CpuMicrosPerRequest {
-            hold: measure(&hold, STATUS_GRANTED, requests_per_round, &new_buyer).await,
+            hold: measure(&hold, RESERVATION_GRANTED_STATUS, requests_per_round, &new_buyer).await,
             join: measure(&join, 200, requests_per_round, &new_buyer).await,
-            refusal: measure(&refusal, STATUS_REFUSED, requests_per_round, &new_buyer).await,
+            refusal: measure(&refusal, RESERVATION_REFUSED_STATUS, requests_per_round, &new_buyer).await,
             poll: measure(&poll, 200, requests_per_round, &waiting_buyer).await,
         });
     }
     let summary = |metric: fn(&CpuMicrosPerRequest) -> f64| min_median_max(&results[1..], metric);
     json!({
         "buyers": buyer_count, "rounds": round_count, "requests_per_round": requests_per_round,
-        "waiting_at_end": fixture.get_sale_mode_and_state(&group).await["queue"]["waiting"],
+        "waiting_at_end": fixture.get_sale_mode_and_state(&product_group).await["queue"]["waiting"],
         "hold_us": summary(|round| round.hold), "join_us": summary(|round| round.join),
         "refusal_us": summary(|round| round.refusal), "poll_us": summary(|round| round.poll),
         "join_per_hold": summary(|round| round.join / round.hold),
         "poll_per_refusal": summary(|round| round.poll / round.refusal),
-        "join_while_filling_us": fill_micros,
-        "resident_bytes_per_buyer": min_median_max(&growth, |bytes| bytes / (buyer_count - warm_up) as f64),
+        "join_while_filling_us": cpu_micros_per_filling_join,
+        "resident_bytes_per_buyer": min_median_max(&memory_growth, |bytes| bytes / (buyer_count - warm_up_join_count) as f64),
     })
 }
 

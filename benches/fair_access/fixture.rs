@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use cluster::{
-    ApiRequest, Cluster, ClusterSettings, NODE_IDS, Product, TestBeacon, let_time_pass, wait_until,
+    ApiRequest, Cluster, ClusterSettings, NODE_IDS, Product, TestRandomnessBeacon, let_time_pass, wait_until,
 };
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -23,14 +23,14 @@ pub(crate) struct ClusterFixture {
 
 impl ClusterFixture {
     pub(crate) async fn start() -> ClusterFixture {
-        let beacon = Some(TestBeacon::start());
+        let randomness_beacon = Some(TestRandomnessBeacon::start());
         // Use the production default for the size of a Raft log segment.
         let segment_bytes = 64 << 20;
         ClusterFixture {
             cluster: Cluster::start(ClusterSettings {
-                beacon,
+                randomness_beacon,
                 segment_bytes,
-                ..ClusterSettings::whole_machine()
+                ..ClusterSettings::with_exclusive_machine_use()
             })
             .await,
         }
@@ -113,12 +113,12 @@ impl ClusterFixture {
 
     /// Returns the sum of the Raft terms of all shards. Every election raises the sum.
     pub(crate) async fn raft_term_sum(&self) -> u64 {
-        let mut highest = 0;
+        let mut highest_sum = 0;
         for node in NODE_IDS {
             let shards = self.cluster.api.shards(node).await.expect("the node responds");
-            highest = highest.max(shards.iter().map(|shard| shard.term).sum());
+            highest_sum = highest_sum.max(shards.iter().map(|shard| shard.term).sum());
         }
-        highest
+        highest_sum
     }
 }
 

@@ -9,14 +9,14 @@ use std::cell::{Cell, RefCell};
 use std::time::{Duration, Instant, SystemTime};
 
 use cluster::{ApiRequest, let_time_pass};
-use harness::STATUS_GRANTED;
+use harness::RESERVATION_GRANTED_STATUS;
 use serde_json::{Value, json};
 
 use crate::connection::{RequestTemplate, distribute_requests, run_on_each_connection};
 use crate::fixture::{ClusterFixture, DISTANT_OPENING_DELAY, json_f64, sleep_until};
 
-const FILL_CONNECTIONS: usize = 512;
-const HOLD_CONNECTIONS: usize = 128;
+const FILL_CONNECTION_COUNT: usize = 512;
+const HOLD_CONNECTION_COUNT: usize = 128;
 /// Length of the baseline measurement, during which no large step runs.
 const BASELINE_DURATION: Duration = Duration::from_secs(5);
 /// Filling the queue or the draw may start a Raft snapshot. The nodes get this long to finish it.
@@ -32,7 +32,7 @@ const DRAW_DELAY_SECONDS: u64 = 8;
 struct LatencyProbe<'a> {
     fixture: &'a ClusterFixture,
     hold_request: RequestTemplate,
-    interval: Duration,
+    request_interval: Duration,
     next_buyer: Cell<u64>,
 }
 
@@ -42,16 +42,16 @@ pub(crate) async fn run(buyer_count: u64, holds_per_second: u32) -> Value {
     let probe = LatencyProbe {
         fixture,
         hold_request,
-        interval: Duration::from_secs(1) / holds_per_second,
+        request_interval: Duration::from_secs(1) / holds_per_second,
         next_buyer: Cell::new(0),
     };
     let mut steps = Vec::new();
 
-    let queue = &fixture.add_product("queue", units, json!({})).await;
-    fixture.set_queue(queue, 1_000, 3_600, SystemTime::now() + DISTANT_OPENING_DELAY).await;
-    let (join, started_at) = (RequestTemplate::join_queue(queue), Instant::now());
+    let queue_product = &fixture.add_product("queue", units, json!({})).await;
+    fixture.set_queue(queue_product, 1_000, 3_600, SystemTime::now() + DISTANT_OPENING_DELAY).await;
+    let (join, started_at) = (RequestTemplate::join_queue(queue_product), Instant::now());
     distribute_requests(
-        &mut fixture.connect(FILL_CONNECTIONS).await,
+        &mut fixture.connect(FILL_CONNECTION_COUNT).await,
         buyer_count,
         async |connection, buyer| {
             connection.call_expecting(&join, buyer, 200).await;
@@ -62,19 +62,21 @@ pub(crate) async fn run(buyer_count: u64, holds_per_second: u32) -> Value {
     let_time_pass(SETTLE_TIME).await;
     steps.push(probe.measure("quiet", SystemTime::now(), let_time_pass(BASELINE_DURATION)).await);
     let opens_at = SystemTime::now() + Duration::from_secs(2);
-    fixture.set_queue(queue, 1_000, 3_600, opens_at).await;
-    let shuffled = fixture
-        .wait_for_sale_state(queue, "the queue admits", |access| access["queue"]["state"] == "admitting");
+    fixture.set_queue(queue_product, 1_000, 3_600, opens_at).await;
+    let shuffled = fixture.wait_for_sale_state(queue_product, "the queue admits", |state| {
+        state["queue"]["state"] == "admitting"
+    });
     steps.push(probe.measure("shuffle", opens_at, shuffled).await);
 
     // A draw's closing time cannot be changed later, and all buyers must enter before it. Estimate how long
     // they need from the time that the queue took to fill.
-    let draw = &fixture.add_product("draw", units, json!({})).await;
+    let draw_product = &fixture.add_product("draw", units, json!({})).await;
     let closes_at = SystemTime::now() + fill_time.mul_f64(1.4) + SETTLE_TIME;
-    let round_due_at = fixture.start_draw(draw, closes_at, DRAW_DELAY_SECONDS).await;
-    let (enter, entries_end) = (RequestTemplate::enter_draw(draw), closes_at - Duration::from_secs(1));
+    let winners_drawn_at = fixture.start_draw(draw_product, closes_at, DRAW_DELAY_SECONDS).await;
+    let (enter, entries_end) =
+        (RequestTemplate::enter_draw(draw_product), closes_at - Duration::from_secs(1));
     distribute_requests(
-        &mut fixture.connect(FILL_CONNECTIONS).await,
+        &mut fixture.connect(FILL_CONNECTION_COUNT).await,
         buyer_count,
         async |connection, buyer| {
             if SystemTime::now() < entries_end {
@@ -83,33 +85,33 @@ pub(crate) async fn run(buyer_count: u64, holds_per_second: u32) -> Value {
         },
     )
     .await;
-    let committed = fixture.wait_for_sale_state(draw, "the draw is committed", |access| {
-        access["draw"]["commitment"].is_string()
+    let committed = fixture.wait_for_sale_state(draw_product, "the draw is committed", |state| {
+        state["draw"]["commitment"].is_string()
     });
     steps.push(probe.measure("commit", closes_at, committed).await);
-    let done =
-        fixture.wait_for_sale_state(draw, "the draw is done", |access| access["draw"]["status"] == "done");
-    steps.push(probe.measure("draw", round_due_at, done).await);
+    let done = fixture
+        .wait_for_sale_state(draw_product, "the draw is done", |state| state["draw"]["status"] == "done");
+    steps.push(probe.measure("draw", winners_drawn_at, done).await);
 
-    let access_after_draw = fixture.get_sale_mode_and_state(draw).await;
-    let waitlisted = access_after_draw["waitlisted"].as_u64().unwrap();
+    let state_after_draw = fixture.get_sale_mode_and_state(draw_product).await;
+    let waitlisted_count = state_after_draw["waitlisted"].as_u64().unwrap();
     assert!(
-        access_after_draw["draw"]["winners"] == units && waitlisted >= units,
-        "too few buyers entered in time: {access_after_draw}"
+        state_after_draw["draw"]["winners"] == units && waitlisted_count >= units,
+        "too few buyers entered in time: {state_after_draw}"
     );
     let restocked = async {
-        let request =
-            ApiRequest::post(format!("/v1/products/{draw}/stock-adjustments")).idempotency_key("restock");
+        let request = ApiRequest::post(format!("/v1/products/{draw_product}/stock-adjustments"))
+            .idempotency_key("restock");
         fixture.call_as_admin(request.body(json!({ "delta": units, "reason": "delivery" }))).await;
         fixture
-            .wait_for_sale_state(draw, "all units are offered", |access| {
-                access["waitlisted"] == waitlisted - units
+            .wait_for_sale_state(draw_product, "all units are offered", |state| {
+                state["waitlisted"] == waitlisted_count - units
             })
             .await;
     };
     steps.push(probe.measure("restock", SystemTime::now() + SETTLE_TIME, restocked).await);
     json!({
-        "shuffled": buyer_count, "entries": access_after_draw["draw"]["entries"], "units": units, "holds_per_second": holds_per_second,
+        "shuffled": buyer_count, "entries": state_after_draw["draw"]["entries"], "units": units, "holds_per_second": holds_per_second,
         "joins_per_second": buyer_count as f64 / fill_time.as_secs_f64(), "steps": steps,
     })
 }
@@ -119,13 +121,13 @@ impl LatencyProbe<'_> {
     async fn measure(&self, name: &str, starts_at: SystemTime, step: impl Future<Output = ()>) -> Value {
         sleep_until(starts_at - Duration::from_secs(1)).await;
         let (mut connections, term_sum_before) =
-            (self.fixture.connect(HOLD_CONNECTIONS).await, self.fixture.raft_term_sum().await);
+            (self.fixture.connect(HOLD_CONNECTION_COUNT).await, self.fixture.raft_term_sum().await);
         sleep_until(starts_at - LEAD_TIME).await;
         let (next_due, ends_at) = (Cell::new(Instant::now()), Cell::new(None));
         let latencies = RefCell::new(Vec::new());
         let holds = run_on_each_connection(&mut connections, async |connection| {
             loop {
-                let due = next_due.replace(next_due.get() + self.interval);
+                let due = next_due.replace(next_due.get() + self.request_interval);
                 tokio::time::sleep_until(due.into()).await;
                 if ends_at.get().is_some_and(|end: Instant| due > end) {
                     return;
@@ -134,7 +136,7 @@ impl LatencyProbe<'_> {
                     .call_expecting(
                         &self.hold_request,
                         self.next_buyer.replace(self.next_buyer.get() + 1),
-                        STATUS_GRANTED,
+                        RESERVATION_GRANTED_STATUS,
                     )
                     .await;
                 latencies.borrow_mut().push(due.elapsed());
@@ -149,12 +151,13 @@ impl LatencyProbe<'_> {
         let ((), duration) = tokio::join!(holds, timed_step);
         let mut latencies = latencies.into_inner();
         latencies.sort_unstable();
-        let millis = |percent: usize| latencies[(latencies.len() - 1) * percent / 100].as_secs_f64() * 1e3;
-        let sends: u64 = connections.iter().map(|connection| connection.requests_sent).sum();
+        let percentile_ms =
+            |percent: usize| latencies[(latencies.len() - 1) * percent / 100].as_secs_f64() * 1e3;
+        let send_count: u64 = connections.iter().map(|connection| connection.requests_sent).sum();
         json!({
             "step": name, "seconds": duration.as_secs_f64(), "elections": self.fixture.raft_term_sum().await - term_sum_before,
-            "holds": latencies.len(), "retries": sends - latencies.len() as u64,
-            "p50_ms": millis(50), "p99_ms": millis(99), "max_ms": millis(100),
+            "holds": latencies.len(), "retries": send_count - latencies.len() as u64,
+            "p50_ms": percentile_ms(50), "p99_ms": percentile_ms(99), "max_ms": percentile_ms(100),
         })
     }
 }

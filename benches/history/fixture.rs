@@ -23,7 +23,7 @@ const BUYER_STRIDE: u64 = 1_000_003;
 pub(crate) struct NodeFixture {
     pub(crate) order_count: u64,
     cluster: Cluster,
-    last_buyer: u64,
+    last_buyer_number: u64,
 }
 
 impl NodeFixture {
@@ -40,10 +40,10 @@ impl NodeFixture {
         past_sales::write_data_dir(
             &cluster.data_dir(NODE_ID),
             &owner,
-            &cluster.ports.peer(NODE_ID).to_string(),
+            &cluster.ports.peer_address(NODE_ID).to_string(),
             order_count,
         );
-        NodeFixture { order_count, cluster, last_buyer: 0 }
+        NodeFixture { order_count, cluster, last_buyer_number: 0 }
     }
 
     /// Starts the node with the given `history.archive_after` setting, and returns the time until it is
@@ -74,8 +74,8 @@ impl NodeFixture {
     /// Lists the orders of the next buyer. Returns the time that it took, including retries while the node is
     /// unavailable.
     pub(crate) async fn time_next_order_list(&mut self) -> Duration {
-        self.last_buyer = (self.last_buyer + BUYER_STRIDE) % self.order_count;
-        let buyer = buyer_id(self.last_buyer);
+        self.last_buyer_number = (self.last_buyer_number + BUYER_STRIDE) % self.order_count;
+        let buyer = buyer_id(self.last_buyer_number);
         let (request, started_at) =
             (ApiRequest::get("/v1/orders").with_admin_token().buyer(&buyer), Instant::now());
         loop {
@@ -105,7 +105,9 @@ impl NodeFixture {
             let_time_pass(ARCHIVE_POLL_INTERVAL).await;
             self.cluster.api.shards(NODE_ID).await.is_some_and(|shards| {
                 let mut replicas = shards.iter().map(|shard| shard.replica(NODE_ID));
-                replicas.all(|replica| replica.is_some_and(|it| it.snapshot_index >= it.applied_index))
+                replicas.all(|replica| {
+                    replica.is_some_and(|status| status.snapshot_index >= status.applied_index)
+                })
             })
         })
         .await;

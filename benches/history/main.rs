@@ -25,8 +25,8 @@ use serde_json::json;
 
 /// The highest acceptable ratios of the larger node's median to the smaller node's.
 const MEMORY_RATIO_MAX: Option<f64> = Some(1.5);
-const RESTART_RATIO_MAX: Option<f64> = Some(1.5);
-const LIST_RATIO_MAX: Option<f64> = Some(2.0);
+const RESTART_TIME_RATIO_MAX: Option<f64> = Some(1.5);
+const LIST_LATENCY_RATIO_MAX: Option<f64> = Some(2.0);
 /// How many times the benchmark lists orders after each start of a node, each time for a different buyer.
 const LIST_REQUESTS_PER_START: u64 = 200;
 /// The maximum number of measurement rounds before archiving. These rounds are slow, because each one starts
@@ -102,14 +102,14 @@ async fn measure_before_archiving(fixture: &mut NodeFixture, results: &mut NodeM
     results.record("live: start until ready, ms", None, millis(fixture.start("off").await));
     results.record(
         "live: first order list, ms",
-        LIST_RATIO_MAX,
+        LIST_LATENCY_RATIO_MAX,
         millis(fixture.time_next_order_list().await),
     );
     results.record("live: memory, MiB", None, fixture.memory_mib());
     for _ in 0..LIST_REQUESTS_PER_START {
         results.record(
             "live: median order list, ms",
-            LIST_RATIO_MAX,
+            LIST_LATENCY_RATIO_MAX,
             millis(fixture.time_next_order_list().await),
         );
     }
@@ -135,27 +135,31 @@ async fn measure_archiving(fixture: &mut NodeFixture, results: &mut NodeMeasurem
 async fn measure_restart(fixture: &mut NodeFixture, results: &mut NodeMeasurements) {
     let (startup_time, list_time) = (fixture.start("0s").await, fixture.time_next_order_list().await);
     results.record("archived: memory after restart and a read, MiB", MEMORY_RATIO_MAX, fixture.memory_mib());
-    results.record("archived: restart until ready, ms", RESTART_RATIO_MAX, millis(startup_time));
+    results.record("archived: restart until ready, ms", RESTART_TIME_RATIO_MAX, millis(startup_time));
     results.record(
         "archived: restart until first read, ms",
-        RESTART_RATIO_MAX,
+        RESTART_TIME_RATIO_MAX,
         millis(startup_time + list_time),
     );
-    results.record("archived: first order list, ms", LIST_RATIO_MAX, millis(list_time));
+    results.record("archived: first order list, ms", LIST_LATENCY_RATIO_MAX, millis(list_time));
     for _ in 0..LIST_REQUESTS_PER_START {
         results.record(
             "archived: median order list, ms",
-            LIST_RATIO_MAX,
+            LIST_LATENCY_RATIO_MAX,
             millis(fixture.time_next_order_list().await),
         );
     }
     // Also measure a restart after a crash, when the node may have to repair its index of archived orders.
     fixture.kill();
     let (startup_time, list_time) = (fixture.start("0s").await, fixture.time_next_order_list().await);
-    results.record("archived: SIGKILL, restart until ready, ms", RESTART_RATIO_MAX, millis(startup_time));
+    results.record(
+        "archived: SIGKILL, restart until ready, ms",
+        RESTART_TIME_RATIO_MAX,
+        millis(startup_time),
+    );
     results.record(
         "archived: SIGKILL, restart until first read, ms",
-        RESTART_RATIO_MAX,
+        RESTART_TIME_RATIO_MAX,
         millis(startup_time + list_time),
     );
     fixture.stop().await;

@@ -30,16 +30,17 @@ pub(crate) fn buyer_id(number: u64) -> String {
 pub(crate) fn write_data_dir(path: &Path, owner: &DataDirOwner, peer_address: &str, order_count: u64) {
     let disk: Arc<dyn Disk> = Arc::new(RealDisk);
     let data_dir = DataDir::open(&disk, path, owner).expect("the data directory is created");
-    let store = SnapshotStore::open(disk, &data_dir.snapshot_dir()).expect("the snapshot store opens");
+    let snapshot_store =
+        SnapshotStore::open(disk, &data_dir.snapshot_dir()).expect("the snapshot store opens");
     // Imitate a directory restored from a backup: the snapshots have term 0 and contain the Raft membership.
     let last_log_id = Some(LogId::new(LeaderId { term: 0, node_id: 0 }, 1));
     let nodes = BTreeMap::from([(owner.node, BasicNode::new(peer_address))]);
-    let members = Membership::new(vec![[owner.node].into()], nodes).expect("the voter has an address");
-    let meta = SnapshotMeta { last_log_id, last_membership: StoredMembership::new(last_log_id, members) };
+    let membership = Membership::new(vec![[owner.node].into()], nodes).expect("the voter has an address");
+    let meta = SnapshotMeta { last_log_id, last_membership: StoredMembership::new(last_log_id, membership) };
     let write_shard = |id: ShardId| {
-        let buyers = Vec::from_iter((u64::from(id.0)..order_count).step_by(owner.shard_count.into()));
-        let shard = run_sale(id, owner.shard_count, &buyers);
-        let mut writer = store.create(id, meta.clone()).expect("the snapshot is created");
+        let buyer_numbers = Vec::from_iter((u64::from(id.0)..order_count).step_by(owner.shard_count.into()));
+        let shard = run_sale(id, owner.shard_count, &buyer_numbers);
+        let mut writer = snapshot_store.create(id, meta.clone()).expect("the snapshot is created");
         for chunk in shard.snapshot().chunks() {
             let length = u32::try_from(chunk.len()).expect("chunks are small").to_le_bytes();
             writer.write(&length).and_then(|()| writer.write(&chunk)).expect("the chunk is written");
@@ -53,7 +54,7 @@ pub(crate) fn write_data_dir(path: &Path, owner: &DataDirOwner, peer_address: &s
     });
 }
 
-fn run_sale(shard_id: ShardId, shard_count: u16, buyers: &[u64]) -> Shard {
+fn run_sale(shard_id: ShardId, shard_count: u16, buyer_numbers: &[u64]) -> Shard {
     let now_ms = SystemTime::UNIX_EPOCH.elapsed().expect("the clock is set").as_secs() * 1_000;
     let (mut shard, opens_at) = (Shard::new(shard_id), now_ms - 5 * DAY_MS);
     let product: ProductId =
@@ -62,7 +63,7 @@ fn run_sale(shard_id: ShardId, shard_count: u16, buyers: &[u64]) -> Shard {
     let terms = SaleTerms {
         name: "Ticket".parse().expect("a name"),
         price,
-        stock: buyers.len() as u64,
+        stock: buyer_numbers.len() as u64,
         max_per_buyer: 1,
         max_per_buyer_in_group: None,
         hold_duration: DurationMillis::from_secs(600),
@@ -78,7 +79,7 @@ fn run_sale(shard_id: ShardId, shard_count: u16, buyers: &[u64]) -> Shard {
     ] {
         apply(&mut shard, opens_at, vec![Proposal::new(command)]);
     }
-    for (now, buyers) in (opens_at..).zip(buyers.chunks(ORDERS_PER_BATCH)) {
+    for (now, buyers) in (opens_at..).zip(buyer_numbers.chunks(ORDERS_PER_BATCH)) {
         let purchases =
             buyers.iter().flat_map(|&buyer| purchase_proposals(shard_id, now, &product, price, buyer));
         apply(&mut shard, now, purchases.collect());
@@ -87,7 +88,7 @@ fn run_sale(shard_id: ShardId, shard_count: u16, buyers: &[u64]) -> Shard {
     apply(&mut shard, now_ms - DAY_MS, Vec::new());
     assert_eq!(
         (shard.order_count(), shard.next_purge_time()),
-        (buyers.len(), None),
+        (buyer_numbers.len(), None),
         "only the orders are left"
     );
     shard
@@ -97,20 +98,20 @@ fn run_sale(shard_id: ShardId, shard_count: u16, buyers: &[u64]) -> Shard {
 /// payment.
 fn purchase_proposals(
     shard: ShardId,
-    now: u64,
+    now_ms: u64,
     product: &ProductId,
-    paid: Money,
-    buyer: u64,
+    amount_paid: Money,
+    buyer_number: u64,
 ) -> [Proposal; 2] {
-    let bits = pseudo_random_bits(buyer);
+    let bits = pseudo_random_bits(buyer_number);
     let [high, low] =
         [bits >> 64, bits & u128::from(u64::MAX)].map(|half| u64::try_from(half).expect("64 bits"));
-    let (reservation, order) = (ReservationId::new(shard, now, high), OrderId::new(shard, now, low));
+    let (reservation, order) = (ReservationId::new(shard, now_ms, high), OrderId::new(shard, now_ms, low));
     let reserve = Command::Reserve(Reserve {
         reservation,
         order,
         product: product.clone(),
-        buyer: buyer_id(buyer).parse().expect("a buyer id"),
+        buyer: buyer_id(buyer_number).parse().expect("a buyer id"),
         quantity: 1,
         metadata: Default::default(),
         reference: None,
@@ -118,8 +119,8 @@ fn purchase_proposals(
     });
     let key_fingerprint =
         Some(IdempotencyFingerprint { scope_hash: bits.to_le_bytes(), request_hash: bits.to_be_bytes() });
-    let payment = format!("payment-{buyer}").parse().expect("a payment reference");
-    let confirm = Command::Confirm(Confirm { reservation, buyer: None, order, payment, paid });
+    let payment = format!("payment-{buyer_number}").parse().expect("a payment reference");
+    let confirm = Command::Confirm(Confirm { reservation, buyer: None, order, payment, paid: amount_paid });
     [Proposal { key_fingerprint, ..Proposal::new(reserve) }, Proposal::new(confirm)]
 }
 

@@ -20,7 +20,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use clap::Parser;
-use harness::{AnalysisOptions, CpuProfile, RunOptions, RunningServer, binary_under_test, cpu_time};
+use harness::{AnalysisOptions, CpuProfile, RunOptions, RunningDeployment, binary_under_test, cpu_time};
 use peer_client::{AfterHold, PeerClient};
 use table::{CaseResults, RoundResult};
 
@@ -43,9 +43,9 @@ struct Options {
 }
 
 /// Duration of the unmeasured load on a new cluster.
-const WARM_UP: Duration = Duration::from_millis(500);
+const WARM_UP_DURATION: Duration = Duration::from_millis(500);
 /// The metrics that count the Raft log's written bytes, disk syncs and entries, in that order.
-const LOG_COUNTERS: [&str; 3] = [
+const RAFT_LOG_COUNTERS: [&str; 3] = [
     "flashsale_log_written_bytes_total",
     "flashsale_log_sync_duration_seconds_count",
     "flashsale_batch_commands_count",
@@ -54,50 +54,52 @@ const LOG_COUNTERS: [&str; 3] = [
 /// A running cluster of one flashsale build, and its client.
 struct RunningBuild {
     client: PeerClient,
-    cluster: RunningServer,
+    cluster: RunningDeployment,
 }
 
 fn main() {
     let options = Options::parse();
-    let sync_micros = harness::measure_fdatasync_micros();
-    let rows = options.callers.iter().flat_map(|&callers| {
+    let fdatasync_micros = harness::measure_fdatasync_micros();
+    let cases = options.callers.iter().flat_map(|&callers| {
         options.chunks.iter().map(move |&chunk_size| CaseResults::new(callers, chunk_size))
     });
-    let rows: Vec<CaseResults> = rows.map(|row| measure_row(row, &options)).collect();
-    table::print_results(&rows, sync_micros, options.run.json);
+    let cases: Vec<CaseResults> = cases.map(|case| measure_case(case, &options)).collect();
+    table::print_results(&cases, fdatasync_micros, options.run.json);
 }
 
 /// Measures one row of the result table on new clusters, so that holds from earlier rows do not affect it.
-fn measure_row(mut row: CaseResults, options: &Options) -> CaseResults {
+fn measure_case(mut case: CaseResults, options: &Options) -> CaseResults {
     let build = start_build(&binary_under_test(env!("CARGO_BIN_EXE_flashsale")));
     let baseline = options.analysis.against.as_deref().map(start_build);
     let duration = options.run.round_duration();
     for _ in 0..options.run.round_count() {
-        row.rounds.push(measure_round(&build, &row, duration));
-        row.baseline_rounds.extend(baseline.as_ref().map(|baseline| measure_round(baseline, &row, duration)));
+        case.rounds.push(measure_round(&build, &case, duration));
+        case.baseline_rounds
+            .extend(baseline.as_ref().map(|baseline| measure_round(baseline, &case, duration)));
     }
-    row.profile = options.analysis.profile_duration().map(|duration| record_profile(&build, &row, duration));
-    row
+    case.cpu_profile =
+        options.analysis.profile_duration().map(|duration| record_profile(&build, &case, duration));
+    case
 }
 
 fn start_build(binary: &Path) -> RunningBuild {
-    let cluster = RunningServer::start_cluster(binary, &[]);
-    cluster.add_sample_stock(binary);
+    let cluster = RunningDeployment::start_cluster(binary, &[]);
+    cluster.add_stock_to_sample_product(binary);
     let client = PeerClient::connect(&cluster, &["sample"], 3);
-    client.run_closed_loop(8, 100, WARM_UP, AfterHold::Keep);
+    client.run_closed_loop(8, 100, WARM_UP_DURATION, AfterHold::Keep);
     RunningBuild { client, cluster }
 }
 
 fn record_profile(
     RunningBuild { client, cluster }: &RunningBuild,
-    row: &CaseResults,
+    case: &CaseResults,
     duration: Duration,
 ) -> CpuProfile {
     let run_load =
-        || drop(client.run_closed_loop(row.caller_count, row.chunk_size, duration, AfterHold::Keep));
+        || drop(client.run_closed_loop(case.caller_count, case.holds_per_call, duration, AfterHold::Keep));
     CpuProfile::record(
         &cluster.pids,
-        row.median(|round| round.cpu_us - round.client_cpu_us),
+        case.median(|round| round.cpu_us_per_hold - round.client_cpu_us_per_hold),
         duration,
         run_load,
     )
@@ -105,27 +107,27 @@ fn record_profile(
 
 fn measure_round(
     RunningBuild { client, cluster }: &RunningBuild,
-    row: &CaseResults,
+    case: &CaseResults,
     duration: Duration,
 ) -> RoundResult {
     let cpu_nanos = || [cluster.cpu_nanos(), cpu_time::total_nanos(std::process::id().try_into().unwrap())];
-    let (counters_before, cpu_before) = (cluster.read_counters(LOG_COUNTERS), cpu_nanos());
-    let result = client.run_closed_loop(row.caller_count, row.chunk_size, duration, AfterHold::Keep);
+    let (counters_before, cpu_before) = (cluster.read_counters(RAFT_LOG_COUNTERS), cpu_nanos());
+    let result = client.run_closed_loop(case.caller_count, case.holds_per_call, duration, AfterHold::Keep);
     let cpu_after = cpu_nanos();
     let [nodes_cpu, client_cpu] =
         [0, 1].map(|index| (cpu_after[index] as f64 - cpu_before[index] as f64) / 1e3);
-    let counters_after = cluster.read_counters(LOG_COUNTERS);
+    let counters_after = cluster.read_counters(RAFT_LOG_COUNTERS);
     let [bytes, syncs, entries] = std::array::from_fn(|index| counters_after[index] - counters_before[index]);
     assert!(result.expected_count > 0, "no hold was granted and {} were rejected", result.unexpected_count);
-    let (held, seconds) = (result.expected_count as f64, result.elapsed.as_secs_f64());
+    let (hold_count, seconds) = (result.expected_count as f64, result.elapsed.as_secs_f64());
     RoundResult {
         holds_per_second: result.expected_per_second(),
-        rejected_fraction: result.unexpected_count as f64 / (held + result.unexpected_count as f64),
+        rejected_fraction: result.unexpected_count as f64 / (hold_count + result.unexpected_count as f64),
         p50_ms: result.latency_ms(0.5),
         p99_ms: result.latency_ms(0.99),
-        cpu_us: (nodes_cpu + client_cpu) / held,
-        client_cpu_us: client_cpu / held,
-        log_bytes_per_hold: bytes / held,
+        cpu_us_per_hold: (nodes_cpu + client_cpu) / hold_count,
+        client_cpu_us_per_hold: client_cpu / hold_count,
+        log_bytes_per_hold: bytes / hold_count,
         log_entries_per_second: entries / seconds,
         disk_syncs_per_second: syncs / seconds,
     }

@@ -1,7 +1,9 @@
 //! The quantities that the scale benchmark varies, and how it measures each one.
 
 use clap::ValueEnum;
-use harness::{HttpClients, LoadResult, RunOptions, RunningServer, STATUS_REFUSED, binary_under_test};
+use harness::{
+    HttpClients, LoadResult, RESERVATION_REFUSED_STATUS, RunOptions, RunningDeployment, binary_under_test,
+};
 
 use crate::peer_client::{AfterHold, PeerClient};
 use crate::product_id::product_id_on_shard;
@@ -53,7 +55,7 @@ impl Dimension {
         let binary = binary_under_test(env!("CARGO_BIN_EXE_flashsale"));
         let shard_count =
             if self == Dimension::Shards { u16::try_from(size).unwrap() } else { DEFAULT_SHARD_COUNT };
-        let cluster = RunningServer::start_cluster(
+        let cluster = RunningDeployment::start_cluster(
             &binary,
             &[("FLASHSALE__CLUSTER__SHARDS", &shard_count.to_string())],
         );
@@ -62,8 +64,10 @@ impl Dimension {
             let mut clients = HttpClients::connect(&cluster.addresses, size);
             // The cluster starts with one demo product, which the clients reserve. Sell it out first, so that
             // every measured request is refused.
-            clients.run_closed_loop(duration, STATUS_REFUSED);
-            return measure_rounds(&cluster, options, || clients.run_closed_loop(duration, STATUS_REFUSED));
+            clients.run_closed_loop(duration, RESERVATION_REFUSED_STATUS);
+            return measure_rounds(&cluster, options, || {
+                clients.run_closed_loop(duration, RESERVATION_REFUSED_STATUS)
+            });
         }
         let products: Vec<String> = match self {
             Dimension::Products => {
@@ -86,11 +90,11 @@ impl Dimension {
 }
 
 fn measure_rounds(
-    cluster: &RunningServer,
+    cluster: &RunningDeployment,
     options: &RunOptions,
     mut run_load: impl FnMut() -> LoadResult,
 ) -> Vec<RoundResult> {
-    let round = |_| {
+    let measure_round = |_| {
         let cpu_before = cluster.cpu_nanos();
         let result = run_load();
         assert_eq!(
@@ -106,5 +110,5 @@ fn measure_rounds(
             cpu_us_per_response,
         }
     };
-    (0..options.round_count()).map(round).collect()
+    (0..options.round_count()).map(measure_round).collect()
 }

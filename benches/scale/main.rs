@@ -34,18 +34,18 @@ struct Options {
 
 fn main() {
     let options = Options::parse();
-    let mut rows = Vec::new();
+    let mut measurements = Vec::new();
     let dimensions = Dimension::value_variants().iter().copied();
     for dimension in dimensions.filter(|dimension| options.only.is_none_or(|only| only == *dimension)) {
         let sizes = dimension.sizes();
         let sizes = if options.run.quick { &sizes[..1] } else { sizes };
-        rows.extend(sizes.iter().map(|&size| SizeMeasurement {
+        measurements.extend(sizes.iter().map(|&size| SizeMeasurement {
             dimension,
             size,
             rounds: dimension.measure(size, &options.run),
         }));
     }
-    print_results(&rows, options.run.json);
+    print_results(&measurements, options.run.json);
 }
 
 /// The measurements for one size of one dimension.
@@ -76,16 +76,16 @@ impl SizeMeasurement {
     }
 }
 
-fn print_results(rows: &[SizeMeasurement], as_json: bool) {
+fn print_results(measurements: &[SizeMeasurement], as_json: bool) {
     if as_json {
-        let rows: Vec<Value> = rows.iter().map(SizeMeasurement::to_json).collect();
+        let rows: Vec<Value> = measurements.iter().map(SizeMeasurement::to_json).collect();
         return println!("{}", json!({ "scale": rows }));
     }
     println!(
         "{:<12} {:>10} {:>10} {:>20} {:>8} {:>8} {:>8}",
         "dimension", "size", "ops/s", "(min to max)", "p50 ms", "p99 ms", "CPU µs"
     );
-    for row in rows {
+    for row in measurements {
         let [min, rate, max] = row.min_median_max(|round| round.responses_per_second);
         println!(
             "{:<12} {:>10} {rate:>10.0} {:>20} {:>8.1} {:>8.1} {:>8.2}",

@@ -8,9 +8,9 @@ const BUILT_BINARY: &str = env!("CARGO_BIN_EXE_flashsale");
 
 /// Builds `compare` with this benchmark's Cargo profile, then runs it in place of the current process.
 pub(crate) fn run(scenario: &str) -> ! {
-    let directory =
+    let profile_dir_name =
         Path::new(BUILT_BINARY).parent().and_then(Path::file_name).expect("a profile's directory");
-    let profile = if directory == "debug" { "dev".as_ref() } else { directory };
+    let profile = if profile_dir_name == "debug" { "dev".as_ref() } else { profile_dir_name };
     let error = Command::new(env!("CARGO"))
         .args(["run", "--quiet", "--package", "harness", "--bin", "compare", "--profile"])
         .arg(profile)

@@ -13,7 +13,7 @@ use engine::{
     Command, IdempotencyFingerprint, IdempotencyScope, OrderId, ProductId, ReservationId, ShardId,
     UnixMillis, codec,
 };
-use harness::{LoadResult, RunningServer, zero_padded_digits};
+use harness::{LoadResult, RunningDeployment, zero_padded_digits};
 use node::call;
 use node::route::{ForwardRequest, ForwardResponse};
 use node::shard::leader_info::LeaderInfoResponse;
@@ -23,7 +23,7 @@ use tokio::runtime::Runtime;
 use tokio::task::{JoinSet, LocalSet};
 
 /// The client's node id, which no real node uses.
-const NODE_ID: u64 = 1_000;
+const CLIENT_NODE_ID: u64 = 1_000;
 /// The cluster name that `flashsale up` uses.
 const CLUSTER_NAME: &str = "local";
 /// Fixed timestamp for the generated reservation and order ids, so that only their sequence numbers vary.
@@ -61,12 +61,12 @@ pub(crate) enum AfterHold {
 
 impl PeerClient {
     /// Connects to the leaders of the shards that own `products`.
-    pub(crate) fn connect(cluster: &RunningServer, products: &[&str], shard_count: u16) -> PeerClient {
+    pub(crate) fn connect(cluster: &RunningDeployment, products: &[&str], shard_count: u16) -> PeerClient {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let peers = {
             let _in_runtime = runtime.enter();
             let addresses = (1..).zip(cluster.peer_addresses());
-            PeerPool::new(peer::Options::new(CLUSTER_NAME, NODE_ID), addresses)
+            PeerPool::new(peer::Options::new(CLUSTER_NAME, CLIENT_NODE_ID), addresses)
         };
         let mut by_shard = BTreeMap::<ShardId, Vec<_>>::new();
         for id in products {
@@ -114,15 +114,15 @@ impl PeerClient {
     /// Creates at least `count` holds and keeps them. Sends more holds if some are rejected, for example by a
     /// node that has just lost leadership.
     pub(crate) fn create_holds(&self, count: usize, chunk_size: usize) {
-        let mut missing = count;
+        let mut missing_count = count;
         self.runtime.block_on(async {
             for caller in self.callers.iter().cycle().take(2 * count.div_ceil(chunk_size)) {
-                missing = missing.saturating_sub(caller.request_hold_chunk(chunk_size).await.1);
-                if missing == 0 {
+                missing_count = missing_count.saturating_sub(caller.request_hold_chunk(chunk_size).await.1);
+                if missing_count == 0 {
                     return;
                 }
             }
-            panic!("failed to hold {missing} of {count} units");
+            panic!("failed to hold {missing_count} of {count} units");
         });
     }
 }
@@ -139,27 +139,32 @@ impl ShardCaller {
         while let sent_at = Instant::now()
             && sent_at < deadline
         {
-            let (first, held) = self.request_hold_chunk(chunk_size).await;
-            result.borrow_mut().record(sent_at, held as u64, (chunk_size - held) as u64);
+            let (first_number, granted_count) = self.request_hold_chunk(chunk_size).await;
+            result.borrow_mut().record(sent_at, granted_count as u64, (chunk_size - granted_count) as u64);
             if after_hold == AfterHold::Cancel {
-                self.cancel_chunk(first, chunk_size).await;
+                self.cancel_chunk(first_number, chunk_size).await;
             }
         }
     }
 
     /// Sends one chunk of holds. Returns the first hold's sequence number and the number granted.
     async fn request_hold_chunk(&self, chunk_size: usize) -> (u64, usize) {
-        let first = self.next_sequence_number.replace(self.next_sequence_number.get() + chunk_size as u64);
-        (first, self.send_to_leader((first..).take(chunk_size).map(|number| self.reserve_op(number))).await)
+        let first_number =
+            self.next_sequence_number.replace(self.next_sequence_number.get() + chunk_size as u64);
+        (
+            first_number,
+            self.send_to_leader((first_number..).take(chunk_size).map(|number| self.reserve_op(number)))
+                .await,
+        )
     }
 
-    async fn cancel_chunk(&self, first: u64, chunk_size: usize) {
+    async fn cancel_chunk(&self, first_number: u64, chunk_size: usize) {
         let cancel = |number| {
             let reservation = ReservationId::new(self.shard, ID_TIMESTAMP_MS, number);
             ShardOp::Command(Command::Cancel(Cancel { reservation, buyer: None }), None)
         };
-        let cancelled = self.send_to_leader((first..).take(chunk_size).map(cancel)).await;
-        assert_eq!(cancelled, chunk_size, "some holds were not cancelled");
+        let cancelled_count = self.send_to_leader((first_number..).take(chunk_size).map(cancel)).await;
+        assert_eq!(cancelled_count, chunk_size, "some holds were not cancelled");
     }
 
     /// Sends `ops` to the leader and returns how many succeeded.
@@ -169,7 +174,8 @@ impl ShardCaller {
         let request = |op| LeaderRequest { op, leader_term, sent_at: now, not_after };
         let requests: Vec<LeaderRequest> = ops.map(request).collect();
         let body = ForwardRequest { requests, traces: Vec::new(), sender_votes_for_leader: false }.to_bytes();
-        let response = call(&self.peers, leader_term.node, self.shard, call::FORWARD, body).await;
+        let response =
+            call_node(&self.peers, leader_term.node, self.shard, call::FORWARD_REQUESTS, body).await;
         let ForwardResponse { leader_info, replies } = codec::decode(&response).unwrap();
         let leader_info = match leader_info {
             Some(leader_info) => leader_info,
@@ -201,8 +207,9 @@ impl ShardCaller {
             order_immediately: false,
         };
         let command = Command::Reserve(reserve);
-        let key = IdempotencyFingerprint::new(&self.leader_info.get().secret.0, &scope, &command);
-        ShardOp::Command(command, Some(key))
+        let fingerprint =
+            IdempotencyFingerprint::new(&self.leader_info.get().idempotency_hash_secret.0, &scope, &command);
+        ShardOp::Command(command, Some(fingerprint))
     }
 }
 
@@ -217,7 +224,7 @@ fn scope_template(product: &str) -> IdempotencyScope {
 async fn find_leader(peers: &PeerPool, shard: ShardId) -> LeaderInfoResponse {
     loop {
         for node in 1..=3 {
-            let response = call(peers, node, shard, call::LEADER_INFO, Bytes::new()).await;
+            let response = call_node(peers, node, shard, call::LEADER_INFO, Bytes::new()).await;
             if let Some(leader_info) = codec::decode::<Option<LeaderInfoResponse>>(&response).unwrap() {
                 return leader_info;
             }
@@ -225,7 +232,7 @@ async fn find_leader(peers: &PeerPool, shard: ShardId) -> LeaderInfoResponse {
     }
 }
 
-async fn call(peers: &PeerPool, node: u64, shard: ShardId, kind: peer::CallKind, body: Bytes) -> Bytes {
+async fn call_node(peers: &PeerPool, node: u64, shard: ShardId, kind: peer::CallKind, body: Bytes) -> Bytes {
     let deadline = tokio::time::Instant::now() + CALL_TIMEOUT;
     peers.call(node, shard.0, kind, body, deadline).await.unwrap()
 }

@@ -5,8 +5,8 @@ use std::collections::HashSet;
 use engine::BuyerId;
 use engine::limits::WAITING_LIST_ENTRIES_MAX;
 
-use crate::sheet::{self, HEADER_SEARCH_ROWS, delimited};
-use crate::{FILE_BYTES_MAX, layout, record, text};
+use crate::sheet::{self, HEADER_SEARCH_ROWS_MAX, delimited};
+use crate::{FILE_BYTES_MAX, column_layout, column_mapping, text};
 
 /// Headers that identify the column of buyer ids, even in a file with several columns. Headers are compared
 /// in lowercase, without spaces or punctuation.
@@ -34,34 +34,34 @@ pub enum Error {
     #[error("the file has more than {} MiB or {WAITING_LIST_ENTRIES_MAX} ids; split it", FILE_BYTES_MAX >> 20)]
     TooLarge,
     #[error("the file is not a list or a CSV file in a known encoding; save it as CSV (UTF-8)")]
-    Format,
+    UnknownFormat,
     #[error("the file has no buyer ids")]
     Empty,
     #[error("no header row has the column {0:?}; check --column")]
     NoColumn(String),
     /// The row's number as a spreadsheet shows it, and a message with the cause and the remedy.
     #[error("row {0}: {1}")]
-    Row(usize, String),
+    InvalidRow(usize, String),
 }
 
 /// Returns the buyer ids in a file, in order and without duplicates. If `column` is given, reads them from
 /// the column with that header.
-pub fn parse_file(bytes: &[u8], column: Option<&str>) -> Result<Vec<String>, Error> {
+pub fn parse_file(bytes: &[u8], column_name: Option<&str>) -> Result<Vec<String>, Error> {
     if bytes.len() > FILE_BYTES_MAX {
         return Err(Error::TooLarge);
     }
-    let (text, _) = sheet::decode_text(bytes, None).map_err(|_| Error::Format)?;
+    let (text, _) = sheet::decode_text(bytes, None).map_err(|_| Error::UnknownFormat)?;
     // Reject JSON explicitly. Otherwise a line with only a bracket would be accepted as a buyer id.
     if text.trim_start().starts_with(['[', '{']) {
-        return Err(Error::Format);
+        return Err(Error::UnknownFormat);
     }
     let text = delimited::unify_line_breaks(&text);
-    let (separator, header) = detect_layout(&text, column);
+    let (separator, header) = detect_layout(&text, column_name);
     let (bytes, unclosed_row) = delimited::normalize_csv(&text, separator);
     if let Some(row) = unclosed_row {
-        return Err(Error::Row(row, "a quote is not closed; close it".to_owned()));
+        return Err(Error::InvalidRow(row, "a quote is not closed; close it".to_owned()));
     }
-    if let (Some(column), None) = (column, &header) {
+    if let (Some(column), None) = (column_name, &header) {
         return Err(Error::NoColumn(column.to_owned()));
     }
     let mut ids = Vec::new();
@@ -71,7 +71,7 @@ pub fn parse_file(bytes: &[u8], column: Option<&str>) -> Result<Vec<String>, Err
             None => row.only_cell().map(Some).ok_or(SEVERAL_VALUES_MESSAGE),
         };
         let id = id.map_err(str::to_owned).and_then(|id| id.map(parse_cell).transpose());
-        ids.extend(id.map_err(|message| Error::Row(row.number, message))?);
+        ids.extend(id.map_err(|message| Error::InvalidRow(row.number, message))?);
         if ids.len() > WAITING_LIST_ENTRIES_MAX as usize {
             return Err(Error::TooLarge);
         }
@@ -96,12 +96,12 @@ pub fn without_duplicates(mut ids: Vec<String>) -> Vec<String> {
 }
 
 fn parse_cell(text: &str) -> Result<String, String> {
-    if record::FORMULA_ERRORS.contains(&text) || record::is_rounded_number(text) {
+    if column_mapping::FORMULA_ERRORS.contains(&text) || column_mapping::is_rounded_number(text) {
         return Err(format!(
             "a spreadsheet has replaced the id with {text}; format the column as text and enter the id again"
         ));
     }
-    parse_id(record::without_text_marker(text))
+    parse_id(column_mapping::without_text_marker(text))
 }
 
 const SEVERAL_VALUES_MESSAGE: &str = "expected one id, found several values; name the column of ids buyer_id or pass \
@@ -140,22 +140,22 @@ fn non_blank_rows(bytes: &[u8], separator: u8) -> impl Iterator<Item = Row> {
 struct Header {
     row: Row,
     /// The index of the column of ids.
-    column: usize,
+    id_column_index: usize,
 }
 
 impl Header {
     fn find(row: Row, column_name: Option<&str>) -> Option<Header> {
         let is_id_header = |cell: &String| {
-            let name = layout::normalize_header(cell);
+            let name = column_layout::normalize_header(cell);
             match column_name {
-                Some(wanted) => !name.is_empty() && name == layout::normalize_header(wanted),
+                Some(wanted) => !name.is_empty() && name == column_layout::normalize_header(wanted),
                 None => {
                     BUYER_ID_HEADERS.contains(&&*name)
                         || (row.only_cell().is_some() && SINGLE_COLUMN_HEADERS.contains(&&*name))
                 }
             }
         };
-        Some(Header { column: row.cells.iter().position(is_id_header)?, row })
+        Some(Header { id_column_index: row.cells.iter().position(is_id_header)?, row })
     }
 
     /// Returns the id in `row`. Returns `None` for the header row, a repeat of it, or a title row above it.
@@ -177,18 +177,18 @@ impl Header {
                 "it has more cells than the header; put quotes around values that contain the separator",
             );
         }
-        let id = row.cells.get(self.column).filter(|id| !id.is_empty());
+        let id = row.cells.get(self.id_column_index).filter(|id| !id.is_empty());
         id.map(|id| Some(id.as_str())).ok_or("the buyer id is empty; fill it in or remove the row")
     }
 }
 
 /// Detects the separator and the header row. Prefers the separator that gives the widest header, and then the
 /// separator that gives the most cells.
-fn detect_layout(text: &str, column: Option<&str>) -> (u8, Option<Header>) {
+fn detect_layout(text: &str, column_name: Option<&str>) -> (u8, Option<Header>) {
     let candidates = b"|\t;,".iter().filter_map(|&separator| {
         let (bytes, _) = delimited::normalize_csv(text, separator);
-        let first_rows = || non_blank_rows(&bytes, separator).take(HEADER_SEARCH_ROWS);
-        let header = first_rows().find_map(|row| Header::find(row, column));
+        let first_rows = || non_blank_rows(&bytes, separator).take(HEADER_SEARCH_ROWS_MAX);
+        let header = first_rows().find_map(|row| Header::find(row, column_name));
         let header_width = header.as_ref().map_or(0, |header| header.row.cells.len());
         let width = first_rows().map(|row| row.cells.len()).max();
         // Ids such as `auth0|123` contain a pipe, so accept the pipe as separator only if it splits a header.

@@ -8,16 +8,16 @@
 //! [`buyers`] reads lists of buyer ids with the same text and CSV decoding as catalogs.
 
 pub mod buyers;
+mod column_layout;
+mod column_mapping;
 mod html;
-mod id;
-mod layout;
 pub mod money;
 mod number;
 mod parsed_product;
 mod plan;
 pub mod product;
+mod product_id;
 mod product_rows;
-mod record;
 mod report;
 mod row;
 mod sheet;
@@ -26,9 +26,9 @@ mod tests;
 pub mod text;
 pub mod time;
 
+pub use column_layout::ColumnLayout;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
-pub use layout::Layout;
 pub use plan::{ChargeLimits, ClusterState};
 pub use report::{Error, ImportAction, ImportPlan, ImportReport, PlannedProduct, RowError};
 
@@ -38,22 +38,22 @@ pub const FILE_BYTES_MAX: usize = 128 << 20;
 /// Size limits on the input, which bound the memory that parsing uses.
 #[derive(Clone, Copy, Debug)]
 pub struct SizeLimits {
-    pub file_bytes: usize,
+    pub file_bytes_max: usize,
     /// Maximum size after decompression. An XLSX shared string counts once for each cell that uses it.
-    pub expanded_bytes: usize,
+    pub expanded_bytes_max: usize,
     /// Maximum number of rows below the header.
-    pub row_count: usize,
+    pub row_count_max: usize,
     /// Maximum number of non-empty cells.
-    pub cell_count: usize,
+    pub cell_count_max: usize,
 }
 
 impl Default for SizeLimits {
     fn default() -> SizeLimits {
         SizeLimits {
-            file_bytes: FILE_BYTES_MAX,
-            expanded_bytes: 512 << 20,
-            row_count: 250_000,
-            cell_count: 10_000_000,
+            file_bytes_max: FILE_BYTES_MAX,
+            expanded_bytes_max: 512 << 20,
+            row_count_max: 250_000,
+            cell_count_max: 10_000_000,
         }
     }
 }
@@ -72,13 +72,13 @@ pub enum StockMeaning {
 #[derive(Clone, Debug, Default)]
 pub struct ParseOptions {
     /// The currency of rows that have none.
-    pub currency: Option<String>,
+    pub default_currency: Option<String>,
     /// The default payment mode of new products. The mode says who collects the payment.
-    pub payment_mode: Option<String>,
+    pub default_payment_mode: Option<String>,
     /// The default stock of new products.
-    pub stock: Option<u64>,
+    pub default_stock: Option<u64>,
     /// The default opening time of new products.
-    pub opens_at: Option<Timestamp>,
+    pub default_opens_at: Option<Timestamp>,
     /// The time zone for times without a UTC offset.
     pub timezone: Option<TimeZone>,
     /// The meaning of the stock column for existing products. `None` leaves their stock unchanged.
@@ -104,14 +104,14 @@ pub struct Catalog {
 impl Catalog {
     /// Parses CSV, XLSX or JSON Lines. Invalid rows do not fail the parse; [`Catalog::plan`] reports them.
     pub fn parse(bytes: &[u8], mut options: ParseOptions, now: Timestamp) -> Result<Catalog, Error> {
-        options.currency = options
-            .currency
+        options.default_currency = options
+            .default_currency
             .as_deref()
             .map(money::parse_currency)
             .transpose()
             .map_err(Error::InvalidOption)?;
-        options.payment_mode = options
-            .payment_mode
+        options.default_payment_mode = options
+            .default_payment_mode
             .as_deref()
             .map(parsed_product::parse_payment_mode)
             .transpose()

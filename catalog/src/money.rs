@@ -33,12 +33,12 @@ pub fn format_with_currency(amount: u64, currency: &str) -> String {
 
 /// Converts an ISO 4217 code or an unambiguous currency symbol to the lowercase code.
 pub(crate) fn parse_currency(code: &str) -> Result<String, String> {
-    currency_for_symbol(code)
+    currency_for_code_or_symbol(code)
         .ok_or_else(|| format!("{code:?} is not an ISO 4217 currency; use a code such as EUR or USD"))
 }
 
 /// The currency that a code or an unambiguous symbol stands for.
-pub(crate) fn currency_for_symbol(symbol: &str) -> Option<String> {
+pub(crate) fn currency_for_code_or_symbol(symbol: &str) -> Option<String> {
     let code = match symbol {
         "€" => "eur",
         "£" => "gbp",
@@ -58,7 +58,7 @@ pub(crate) fn currency_for_symbol(symbol: &str) -> Option<String> {
 pub(crate) fn accepts_symbol(currency: &str, symbol: &str) -> bool {
     let symbol = symbol.trim_end_matches('.');
     let iso_symbol = find_iso_currency(currency).map(|currency| currency.symbol().symbol).unwrap_or_default();
-    currency_for_symbol(symbol).as_deref() == Some(currency)
+    currency_for_code_or_symbol(symbol).as_deref() == Some(currency)
         || iso_symbol.trim_end_matches('.').eq_ignore_ascii_case(symbol)
         || (symbol == "$" && iso_symbol.contains('$'))
         || matches!(

@@ -20,7 +20,7 @@ pub(crate) fn parse(text: &str, decimals: usize, separator: DecimalSeparator) ->
         return Err(format!("{text:?} is negative; use 0 or more"));
     }
     let digits = text.strip_prefix('+').unwrap_or(text);
-    let point = match (separator, ambiguous_mark(digits)) {
+    let decimal_separator = match (separator, ambiguous_mark(digits)) {
         (DecimalSeparator::Fixed(point), _) => Some(point),
         (_, None) => decimal_mark(digits),
         (DecimalSeparator::Inferred(point), Some(mark)) if point != mark => None,
@@ -30,18 +30,19 @@ pub(crate) fn parse(text: &str, decimals: usize, separator: DecimalSeparator) ->
             ));
         }
     };
-    let (whole, fraction) = point.and_then(|point| digits.rsplit_once(point)).unwrap_or((digits, ""));
-    let is_group_mark = |c: char| Some(c) != point && (c.is_whitespace() || ".,'’".contains(c));
-    let groups: Vec<&str> = whole.split(is_group_mark).collect();
+    let (whole, fraction) =
+        decimal_separator.and_then(|point| digits.rsplit_once(point)).unwrap_or((digits, ""));
+    let is_group_mark = |c: char| Some(c) != decimal_separator && (c.is_whitespace() || ".,'’".contains(c));
+    let digit_groups: Vec<&str> = whole.split(is_group_mark).collect();
     // Indian notation has two-digit inner groups: `1,29,900`.
-    if let [first, inner @ .., last] = &groups[..]
-        && !(is_leading_group(first)
+    if let [first, inner @ .., last] = &digit_groups[..]
+        && !(is_leading_digit_group(first)
             && inner.iter().all(|group| matches!(group.len(), 2 | 3))
             && last.len() == 3)
     {
         return Err(invalid());
     }
-    let whole = groups.concat();
+    let whole = digit_groups.concat();
     if !is_digits(&format!("{whole}{fraction}")) {
         return Err(invalid());
     }
@@ -75,10 +76,10 @@ fn decimal_mark(text: &str) -> Option<char> {
 fn ambiguous_mark(text: &str) -> Option<char> {
     let mark = decimal_mark(text)?;
     let (before, after) = text.split_once(mark)?;
-    (is_leading_group(before) && is_digits(after) && after.len() == 3).then_some(mark)
+    (is_leading_digit_group(before) && is_digits(after) && after.len() == 3).then_some(mark)
 }
 
-fn is_leading_group(text: &str) -> bool {
+fn is_leading_digit_group(text: &str) -> bool {
     is_digits(text) && text.len() <= 3 && !text.starts_with('0')
 }
 

@@ -10,11 +10,11 @@ use engine::limits;
 use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 
+use crate::column_mapping::{self, ProductRecord};
 use crate::number::{self, DecimalSeparator};
-use crate::record::{self, ProductRecord};
 use crate::report::FieldError;
 use crate::row::CellKind;
-use crate::{Layout, html, money, text, time};
+use crate::{ColumnLayout, html, money, text, time};
 
 /// One product as parsed from a file.
 #[derive(Debug)]
@@ -25,7 +25,7 @@ pub(crate) struct ParsedProduct {
     pub(crate) id_is_explicit: bool,
     pub(crate) sku: Option<String>,
     /// A JSON object with the fields that are sent to the API unchanged.
-    pub(crate) fields: Value,
+    pub(crate) api_fields: Value,
     pub(crate) price_text: Option<PriceText>,
     pub(crate) currency: Option<String>,
     pub(crate) stock: Option<u64>,
@@ -43,14 +43,14 @@ pub(crate) struct PriceText {
     pub(crate) field: &'static str,
     number: String,
     /// The currency symbols or codes around the number and in the column's header.
-    symbols: Vec<String>,
-    separator: DecimalSeparator,
+    currency_symbols: Vec<String>,
+    decimal_separator: DecimalSeparator,
 }
 
 impl PriceText {
     pub(crate) fn read(record: &ProductRecord<'_>, field: &'static str) -> Option<PriceText> {
         let (number, [before, after]) = money::split_number_and_symbols(record.text(field)?);
-        let symbols = [before, after, record.header_unit(field)]
+        let currency_symbols = [before, after, record.header_unit(field)]
             .into_iter()
             .filter(|symbol| !symbol.is_empty())
             .map(text::abbreviate)
@@ -58,22 +58,24 @@ impl PriceText {
         Some(PriceText {
             field,
             number: number.to_owned(),
-            symbols,
-            separator: record.decimal_separator(field),
+            currency_symbols,
+            decimal_separator: record.decimal_separator(field),
         })
     }
 
     /// The currency that the cell or its header names.
     pub(crate) fn currency(&self) -> Option<String> {
-        self.symbols.iter().find_map(|symbol| money::currency_for_symbol(symbol))
+        self.currency_symbols.iter().find_map(|symbol| money::currency_for_code_or_symbol(symbol))
     }
 
     pub(crate) fn minor_units(&self, currency: &str) -> Result<u64, String> {
         let code = currency.to_ascii_uppercase();
         let decimals = money::decimal_places(currency)
             .ok_or_else(|| format!("{code} is not an ISO 4217 currency; add a currency column"))?;
-        let amount = number::parse(&self.number, decimals, self.separator)?;
-        if let Some(symbol) = self.symbols.iter().find(|symbol| !money::accepts_symbol(currency, symbol)) {
+        let amount = number::parse(&self.number, decimals, self.decimal_separator)?;
+        if let Some(symbol) =
+            self.currency_symbols.iter().find(|symbol| !money::accepts_symbol(currency, symbol))
+        {
             return Err(format!(
                 "{symbol:?} does not match the currency {code}; remove it or correct the currency"
             ));
@@ -168,7 +170,7 @@ impl ParsedProduct {
             id,
             id_is_explicit: record.text("id").is_some(),
             sku,
-            fields: fields
+            api_fields: fields
                 .into_iter()
                 .filter(|(field, value)| !value.is_null() || is_cleared(field))
                 .collect(),
@@ -226,7 +228,7 @@ pub(crate) fn parse_bool(text: &str) -> Result<bool, String> {
 }
 
 fn parse_sku(text: &str) -> Result<String, String> {
-    if record::is_rounded_number(text) {
+    if column_mapping::is_rounded_number(text) {
         return Err(format!(
             "{text:?} is a number that a spreadsheet has rounded; format the column as text and enter the SKU again"
         ));
@@ -241,7 +243,7 @@ fn read_paused(record: &ProductRecord<'_>) -> Result<Option<bool>, FieldError> {
         "active" | "published" | "publish" | "open" | "scheduled" | "sold_out" | "closed" => Ok(false),
         "draft" | "archived" | "unlisted" | "unpublished" | "inactive" | "private" | "pending" | "paused"
         | "frozen" => Ok(true),
-        "-1" | "2" if record.layout == Layout::WooCommerce => Ok(true),
+        "-1" | "2" if record.layout == ColumnLayout::WooCommerce => Ok(true),
         _ => parse_bool(text)
             .map(|published| !published)
             .map_err(|error| format!("{error}, or active or draft")),
@@ -255,10 +257,10 @@ fn read_paused(record: &ProductRecord<'_>) -> Result<Option<bool>, FieldError> {
 fn read_description(record: &ProductRecord<'_>) -> Result<Option<String>, FieldError> {
     let Some(source) = record.text("description").or(record.text("summary")) else { return Ok(None) };
     let text = match record.layout {
-        Layout::Plain => source.to_owned(),
+        ColumnLayout::Plain => source.to_owned(),
         // WooCommerce writes a line break as a backslash and an `n`.
-        Layout::WooCommerce => html::to_text(&source.replace("\\n", "\n")),
-        Layout::Shopify | Layout::Vendure => html::to_text(source),
+        ColumnLayout::WooCommerce => html::to_plain_text(&source.replace("\\n", "\n")),
+        ColumnLayout::Shopify | ColumnLayout::Vendure => html::to_plain_text(source),
     };
     (!text.is_empty())
         .then(|| validate_as::<engine::LongText>(&text))
@@ -275,7 +277,7 @@ fn read_image_url(
     let end = ["|", ", ", ",http"].iter().filter_map(|separator| urls.find(separator)).min();
     match parse_image_url(urls[..end.unwrap_or(urls.len())].trim()) {
         Ok(url) => Ok(Some(url)),
-        Err(error) if record.layout == Layout::Plain => Err(("image_url", error)),
+        Err(error) if record.layout == ColumnLayout::Plain => Err(("image_url", error)),
         // A shop's export may name image files on the shop's own disk, so this is only a warning.
         Err(_) => {
             warnings.push("the image is not imported because it is not an http(s) URL");

@@ -11,7 +11,9 @@ use serde_json::{Value, json};
 use crate::parsed_product::{self, ParsedProduct};
 use crate::product::{self, FieldChange, Price, Product};
 use crate::report::FieldError;
-use crate::{Catalog, ImportAction, ImportPlan, ParseOptions, PlannedProduct, StockMeaning, id, money, text};
+use crate::{
+    Catalog, ImportAction, ImportPlan, ParseOptions, PlannedProduct, StockMeaning, money, product_id, text,
+};
 
 /// The state that an import is planned against.
 #[derive(Clone, Copy, Debug)]
@@ -48,9 +50,9 @@ impl Catalog {
                     .or_default() += 1;
             }
         }
-        let mut steps = Vec::new();
+        let mut planned_products = Vec::new();
         for (mut parsed, match_result) in parsed_products.into_iter().zip(matches) {
-            let step = match_result.and_then(|existing| {
+            let planned_product = match_result.and_then(|existing| {
                 let id = existing.map_or(&parsed.id, |product| &product.id).clone();
                 if rows_per_id[&id] > 1 {
                     return Err(("id", format!("several rows describe the product {id}; remove the repeats or give them different options")));
@@ -61,16 +63,16 @@ impl Catalog {
                 };
                 Ok(PlannedProduct { row: parsed.row_number, id, sku: parsed.sku.take(), action })
             });
-            match step {
-                Ok(step) => {
+            match planned_product {
+                Ok(planned_product) => {
                     parsed.warnings.iter().for_each(|warning| report.warn(parsed.row_number, warning));
-                    steps.push(step);
+                    planned_products.push(planned_product);
                 }
                 Err(error) => report.reject(parsed.row_number, error),
             }
         }
         report.invalid.sort_by_key(|issue| issue.row);
-        ImportPlan { report, products: steps }
+        ImportPlan { report, products: planned_products }
     }
 }
 
@@ -85,7 +87,7 @@ struct Planner<'a> {
     /// sale.
     is_group_on_sale: HashMap<&'a str, bool>,
     /// The number of existing and planned products on each shard.
-    shard_sizes: HashMap<ShardId, usize>,
+    product_count_by_shard: HashMap<ShardId, usize>,
 }
 
 impl<'a> Planner<'a> {
@@ -98,14 +100,14 @@ impl<'a> Planner<'a> {
             products_by_id,
             products_by_sku: HashMap::new(),
             is_group_on_sale: HashMap::new(),
-            shard_sizes: HashMap::new(),
+            product_count_by_shard: HashMap::new(),
         };
         for product in cluster.products {
             planner.add_to_shard(&product.id);
             if let Some(sku) = &product.sku {
                 planner.products_by_sku.entry(text::to_nfc(sku)).or_default().push(product);
             }
-            *planner.is_group_on_sale.entry(id::group_of(&product.id)).or_default() |=
+            *planner.is_group_on_sale.entry(product_id::group_of(&product.id)).or_default() |=
                 matches!(product.status.as_str(), "open" | "sold_out");
         }
         planner
@@ -114,7 +116,7 @@ impl<'a> Planner<'a> {
     /// Adds one to the product count of the shard that owns `id`, and returns the new count.
     fn add_to_shard(&mut self, id: &str) -> usize {
         let Ok(id) = id.parse::<engine::ProductId>() else { return 0 };
-        let count = self.shard_sizes.entry(id.shard(self.cluster.shard_count.get())).or_default();
+        let count = self.product_count_by_shard.entry(id.shard(self.cluster.shard_count.get())).or_default();
         *count += 1;
         *count
     }
@@ -156,7 +158,7 @@ impl<'a> Planner<'a> {
                 Some(Product { id, sku: None, name, .. })
                     if !parsed.id_is_explicit
                         && parsed.sku.is_some()
-                        && parsed.fields.get("name").is_some_and(|new_name| new_name != name) =>
+                        && parsed.api_fields.get("name").is_some_and(|new_name| new_name != name) =>
                 {
                     let message = format!(
                         "its id {id} belongs to {name:?}; if it is the same product, run `product update {id} --sku` first, otherwise change the SKU or give an id"
@@ -174,22 +176,22 @@ impl<'a> Planner<'a> {
     fn plan_create(&mut self, parsed: &mut ParsedProduct) -> Result<ImportAction, FieldError> {
         let missing_field_error =
             |field, remedy| (field, format!("missing, and a new product needs it; fill it in{remedy}"));
-        if parsed.fields.get("name").is_none() {
+        if parsed.api_fields.get("name").is_none() {
             return Err(missing_field_error("name", ", or check the SKU if the product should exist"));
         }
         let mut product = self.build_body(parsed, None)?;
         product.get("price").ok_or_else(|| missing_field_error("price", ""))?;
         let stock = parsed
             .stock
-            .or(self.options.stock)
+            .or(self.options.default_stock)
             .ok_or_else(|| missing_field_error("stock", " or pass --stock"))?;
         product["stock"] = parsed_product::check_range(stock, 0..=limits::STOCK_MAX)
             .map_err(|error| ("stock", error))?
             .into();
         if product.get("payment").is_none() {
-            product["payment"] = self.options.payment_mode.as_deref().unwrap_or("provider").into();
+            product["payment"] = self.options.default_payment_mode.as_deref().unwrap_or("provider").into();
         }
-        if let Some(time) = self.options.opens_at.filter(|_| product["opens_at"].is_null()) {
+        if let Some(time) = self.options.default_opens_at.filter(|_| product["opens_at"].is_null()) {
             product["opens_at"] =
                 parsed_product::format_api_time(time).map_err(|error| ("opens_at", error))?.into();
         }
@@ -197,7 +199,7 @@ impl<'a> Planner<'a> {
             product["paused"] = true.into();
             parsed.warnings.push("created paused because the file marks it as unpublished");
         } else if self.is_within_schedule(&product)
-            && self.is_group_on_sale.get(id::group_of(&parsed.id)) == Some(&false)
+            && self.is_group_on_sale.get(product_id::group_of(&parsed.id)) == Some(&false)
         {
             product["paused"] = true.into();
             parsed.warnings.push(
@@ -220,7 +222,7 @@ impl<'a> Planner<'a> {
     }
 
     fn plan_update(&self, parsed: &mut ParsedProduct, product: &Product) -> Result<ImportAction, FieldError> {
-        let old = json!(product);
+        let old_product_json = json!(product);
         let mut body = self.build_body(parsed, Some(product))?;
         if body.get("lanes").is_some_and(|lanes| *lanes != product.lanes) {
             let message =
@@ -242,12 +244,12 @@ impl<'a> Planner<'a> {
             parsed.warnings.push("matched by its derived id to an existing product, which gets this SKU");
         }
         self.warn_about_unused_options(parsed, &body, product);
-        let mut changes = product::diff(&old, &body);
+        let mut changes = product::diff(&old_product_json, &body);
         let patch = (!changes.is_empty()).then(|| {
             changes.iter().map(|change| (change.field.clone(), change.to.clone())).collect::<Value>()
         });
-        let mut new = old.clone();
-        changes.iter().for_each(|change| new[&change.field] = change.to.clone());
+        let mut new_product_json = old_product_json.clone();
+        changes.iter().for_each(|change| new_product_json[&change.field] = change.to.clone());
         let adjustment = self.plan_stock_adjustment(parsed, product, &mut changes)?;
         if changes.is_empty() {
             return Ok(ImportAction::Unchanged);
@@ -260,11 +262,14 @@ impl<'a> Planner<'a> {
             return Err(("sku", message));
         }
         if patch.is_some() {
-            self.validate(&new)?;
+            self.validate(&new_product_json)?;
         }
-        if let Some(field) = ["opens_at", "closes_at"].into_iter().find(|&field| old[field] != new[field]) {
+        if let Some(field) = ["opens_at", "closes_at"]
+            .into_iter()
+            .find(|&field| old_product_json[field] != new_product_json[field])
+        {
             // An outdated file must not start a sale, which cannot be undone.
-            if self.is_within_schedule(&new) && !self.is_within_schedule(&old) {
+            if self.is_within_schedule(&new_product_json) && !self.is_within_schedule(&old_product_json) {
                 let message =
                     "this would open the sale immediately; if that is intended, use `product schedule`"
                         .to_owned();
@@ -276,15 +281,17 @@ impl<'a> Planner<'a> {
     }
 
     fn warn_about_unused_options(&self, parsed: &mut ParsedProduct, body: &Value, product: &Product) {
-        let ParseOptions { opens_at, payment_mode, .. } = self.options;
+        let ParseOptions { default_opens_at, default_payment_mode, .. } = self.options;
         if body.get("opens_at").is_none()
-            && opens_at.is_some_and(|time| parsed_product::format_api_time(time).ok() != product.opens_at)
+            && default_opens_at
+                .is_some_and(|time| parsed_product::format_api_time(time).ok() != product.opens_at)
         {
             parsed
                 .warnings
                 .push("--opens-at applies only to new products; use `product schedule` for existing ones");
         }
-        if body.get("payment").is_none() && payment_mode.as_ref().is_some_and(|mode| *mode != product.payment)
+        if body.get("payment").is_none()
+            && default_payment_mode.as_ref().is_some_and(|mode| *mode != product.payment)
         {
             parsed
                 .warnings
@@ -298,7 +305,7 @@ impl<'a> Planner<'a> {
         parsed: &mut ParsedProduct,
         existing: Option<&Product>,
     ) -> Result<Value, FieldError> {
-        let mut body = parsed.fields.take();
+        let mut body = parsed.api_fields.take();
         if let Some(price) = self.resolve_price(parsed, existing.map(|product| &product.price.currency))? {
             body["price"] = json!(price);
         }
@@ -327,7 +334,7 @@ impl<'a> Planner<'a> {
         let currency = parsed
             .currency
             .as_ref()
-            .or(self.options.currency.as_ref())
+            .or(self.options.default_currency.as_ref())
             .or(current_currency)
             .cloned()
             .or_else(|| price.currency());
@@ -362,7 +369,7 @@ impl<'a> Planner<'a> {
                 parsed.warnings.push(
                     "existing stock is left unchanged; pass --stock-is total or --stock-is on-hand to set it",
                 );
-            } else if self.options.stock.is_some() || self.options.stock_meaning.is_some() {
+            } else if self.options.default_stock.is_some() || self.options.stock_meaning.is_some() {
                 parsed.warnings.push("existing stock is left unchanged because the file gives no quantity");
             }
             return Ok(None);

@@ -5,12 +5,12 @@ use std::collections::HashMap;
 
 use jiff::{SignedDuration, Timestamp};
 
+use crate::column_mapping::{ColumnMap, ProductRecord};
 use crate::number::{self, DecimalSeparator};
 use crate::parsed_product::{self, ParsedProduct, PriceText};
-use crate::record::{ColumnMap, ProductRecord};
 use crate::report::FieldError;
 use crate::row::{CellKind, Sheet};
-use crate::{Error, ImportReport, Layout, ParseOptions, RowError, SizeLimits, id, money, time};
+use crate::{ColumnLayout, Error, ImportReport, ParseOptions, RowError, SizeLimits, money, product_id, time};
 
 /// Returns the valid products, and records the invalid rows in `report`.
 pub(crate) fn read_products(
@@ -35,7 +35,7 @@ pub(crate) fn read_products(
         .iter()
         .map(|row| ProductRecord { row, options, layout, parent_row: None, columns, decimal_separator })
         .collect();
-    link_articles(&mut records);
+    link_variants_to_parents(&mut records);
     check_inherited_size(&records, options.limits)?;
 
     // Include invalid rows when looking for repeated SKUs. Otherwise a valid row could take an invalid row's
@@ -48,16 +48,16 @@ pub(crate) fn read_products(
     }
     let mut products = Vec::new();
     for record in &records {
-        let row = record.row.number;
-        let article = record.parent_record().row;
-        let article_error = || {
-            article
+        let row_number = record.row.number;
+        let parent_row = record.parent_record().row;
+        let parent_row_error = || {
+            parent_row
                 .parse_error
                 .as_ref()
-                .map(|_| format!("the article's row {} is malformed; fix it first", article.number))
+                .map(|_| format!("the article's row {} is malformed; fix it first", parent_row.number))
         };
-        if let Some(message) = record.row.parse_error.clone().or_else(article_error) {
-            report.invalid.push(RowError { row, column: None, message });
+        if let Some(message) = record.row.parse_error.clone().or_else(parent_row_error) {
+            report.invalid.push(RowError { row: row_number, column: None, message });
             continue;
         }
         match record.check_formulas().and_then(|()| read_product(record, now, report)) {
@@ -68,12 +68,12 @@ pub(crate) fn read_products(
                         rows.len(),
                         rows[0]
                     );
-                    report.reject(row, ("sku", message));
+                    report.reject(row_number, ("sku", message));
                 }
                 _ => products.push(product),
             },
             Ok(None) => {}
-            Err(error) => report.reject(row, error),
+            Err(error) => report.reject(row_number, error),
         }
     }
     Ok(products)
@@ -84,22 +84,22 @@ pub(crate) fn read_products(
 fn check_inherited_size(records: &[ProductRecord<'_>], limits: SizeLimits) -> Result<(), Error> {
     let mut cells = records.iter().filter_map(|record| record.parent_row).flat_map(|row| &row.cells);
     cells
-        .try_fold(limits.expanded_bytes, |budget, cell| budget.checked_sub(cell.text.len()))
+        .try_fold(limits.expanded_bytes_max, |budget, cell| budget.checked_sub(cell.text.len()))
         .map(drop)
         .ok_or(Error::TooLarge(limits))
 }
 
 /// Points each variant at the row that describes its article.
-fn link_articles(records: &mut [ProductRecord<'_>]) {
-    let mut articles = HashMap::new();
+fn link_variants_to_parents(records: &mut [ProductRecord<'_>]) {
+    let mut parent_rows_by_key = HashMap::new();
     let mut last_named_row = None;
     for record in records.iter_mut() {
         let is_named = record.text("name").is_some();
         let keys = match record.layout {
-            Layout::Shopify if is_named => [record.text("group").map(str::to_owned), None],
-            Layout::WooCommerce if is_woocommerce_parent(record) => woocommerce_keys(record),
+            ColumnLayout::Shopify if is_named => [record.text("group").map(str::to_owned), None],
+            ColumnLayout::WooCommerce if is_woocommerce_parent(record) => woocommerce_keys(record),
             // A row without a name is another variant of the article above it.
-            Layout::Vendure => {
+            ColumnLayout::Vendure => {
                 last_named_row = if is_named { Some(record.row) } else { last_named_row };
                 record.parent_row = last_named_row;
                 continue;
@@ -107,11 +107,12 @@ fn link_articles(records: &mut [ProductRecord<'_>]) {
             _ => continue,
         };
         for key in keys.into_iter().flatten() {
-            articles.entry(key).or_insert(record.row);
+            parent_rows_by_key.entry(key).or_insert(record.row);
         }
     }
     for record in records {
-        record.parent_row = record.parent_row.or_else(|| articles.get(record.text("group")?).copied());
+        record.parent_row =
+            record.parent_row.or_else(|| parent_rows_by_key.get(record.text("group")?).copied());
     }
 }
 
@@ -122,18 +123,18 @@ fn read_product(
     report: &mut ImportReport,
 ) -> Result<Option<ParsedProduct>, FieldError> {
     match record.layout {
-        Layout::Plain => read_plain(record).map(Some),
-        Layout::Shopify => read_shopify(record),
-        Layout::Vendure => read_vendure(record).map(Some),
-        Layout::WooCommerce if is_woocommerce_parent(record) => Ok(None),
-        Layout::WooCommerce if has_type(record, "grouped") || has_type(record, "external") => {
+        ColumnLayout::Plain => read_plain(record).map(Some),
+        ColumnLayout::Shopify => read_shopify(record),
+        ColumnLayout::Vendure => read_vendure(record).map(Some),
+        ColumnLayout::WooCommerce if is_woocommerce_parent(record) => Ok(None),
+        ColumnLayout::WooCommerce if has_type(record, "grouped") || has_type(record, "external") => {
             report.warn(
                 record.row.number,
                 "not imported: grouped and external products have no stock of their own",
             );
             Ok(None)
         }
-        Layout::WooCommerce => read_woocommerce(record, now).map(Some),
+        ColumnLayout::WooCommerce => read_woocommerce(record, now).map(Some),
     }
 }
 
@@ -147,14 +148,16 @@ fn read_plain(record: &ProductRecord<'_>) -> Result<ParsedProduct, FieldError> {
         _ => parsed_product::validate_as::<engine::ProductId>(id),
     })?;
     let id = match (record.text("id"), record.text("group"), record.text("sku")) {
-        (Some(id), Some(group), _) if id::group_of(id) != group => {
-            let message =
-                format!("the id {id:?} is in the group {:?}; remove the id or the group", id::group_of(id));
+        (Some(id), Some(group), _) if product_id::group_of(id) != group => {
+            let message = format!(
+                "the id {id:?} is in the group {:?}; remove the id or the group",
+                product_id::group_of(id)
+            );
             return Err(("group", message));
         }
         (Some(id), ..) => id.to_owned(),
-        (None, Some(group), Some(sku)) => id::derive_product_id(group, &[sku]),
-        (None, None, Some(sku)) => id::derive_product_id(sku, &[]),
+        (None, Some(group), Some(sku)) => product_id::derive_product_id(group, &[sku]),
+        (None, None, Some(sku)) => product_id::derive_product_id(sku, &[]),
         (None, _, None) => return Err(missing_identifier_error("sku")),
     };
     ParsedProduct::read(record, id, &[])
@@ -162,20 +165,21 @@ fn read_plain(record: &ProductRecord<'_>) -> Result<ParsedProduct, FieldError> {
 
 fn read_shopify(record: &ProductRecord<'_>) -> Result<Option<ParsedProduct>, FieldError> {
     let handle = record.text("group").ok_or_else(|| missing_identifier_error("group"))?;
-    let mut options: Vec<_> =
+    let mut option_values: Vec<_> =
         ["option1", "option2", "option3"].iter().filter_map(|field| record.text(field)).collect();
     // Shopify exports each additional image as a row without product data. Skip such rows.
-    if options.is_empty()
+    if option_values.is_empty()
         && ["name", "sku", "price", "stock"]
             .iter()
             .all(|field| record.columns.text(record.row, field).is_none())
     {
         return Ok(None);
     }
-    let sku = record.text("sku").filter(|_| options.is_empty());
-    options.retain(|option| !option.eq_ignore_ascii_case("Default Title"));
-    let id = id::derive_product_id(handle, if sku.is_some() { sku.as_slice() } else { &options });
-    let mut product = ParsedProduct::read(record, id, &options)?;
+    let sku = record.text("sku").filter(|_| option_values.is_empty());
+    option_values.retain(|option| !option.eq_ignore_ascii_case("Default Title"));
+    let id =
+        product_id::derive_product_id(handle, if sku.is_some() { sku.as_slice() } else { &option_values });
+    let mut product = ParsedProduct::read(record, id, &option_values)?;
     if product.stock.is_some()
         && record.columns.headers.contains_key("tracker")
         && record.text("tracker").is_none()
@@ -186,14 +190,14 @@ fn read_shopify(record: &ProductRecord<'_>) -> Result<Option<ParsedProduct>, Fie
 }
 
 fn read_vendure(record: &ProductRecord<'_>) -> Result<ParsedProduct, FieldError> {
-    let article = record
+    let parent_key = record
         .parent_record()
         .text("group")
         .or(record.text("name"))
         .ok_or_else(|| missing_identifier_error("name"))?;
-    let options: Vec<_> =
+    let option_values: Vec<_> =
         record.text("options").into_iter().flat_map(|values| values.split('|')).map(str::trim).collect();
-    ParsedProduct::read(record, id::derive_product_id(article, &options), &options)
+    ParsedProduct::read(record, product_id::derive_product_id(parent_key, &option_values), &option_values)
 }
 
 fn has_type(record: &ProductRecord<'_>, product_type: &str) -> bool {
@@ -218,10 +222,10 @@ fn read_woocommerce(record: &ProductRecord<'_>, now: Timestamp) -> Result<Parsed
     };
     let id = match record.text("group") {
         Some(_) if record.parent_row.is_some() => {
-            id::derive_product_id(&key(&record.parent_record())?, &[&key(record)?])
+            product_id::derive_product_id(&key(&record.parent_record())?, &[&key(record)?])
         }
-        Some(parent) => id::derive_product_id(parent, &[&key(record)?]),
-        None => id::derive_product_id(&key(record)?, &[]),
+        Some(parent) => product_id::derive_product_id(parent, &[&key(record)?]),
+        None => product_id::derive_product_id(&key(record)?, &[]),
     };
     // "parent" means that the variations share their parent's stock. Reject the row, because giving each
     // variation the default quantity from `--stock` could oversell that stock.

@@ -7,14 +7,14 @@ use serde::Serialize;
 use serde_json::Value;
 
 use crate::product::FieldChange;
-use crate::{Layout, SizeLimits};
+use crate::{ColumnLayout, SizeLimits};
 
 /// Why a whole file was rejected.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error(
         "the file exceeds a limit ({} MiB, {} MiB when expanded, {} rows, {} filled cells); split it",
-        .0.file_bytes >> 20, .0.expanded_bytes >> 20, .0.row_count, .0.cell_count
+        .0.file_bytes_max >> 20, .0.expanded_bytes_max >> 20, .0.row_count_max, .0.cell_count_max
     )]
     TooLarge(SizeLimits),
     #[error(
@@ -47,7 +47,7 @@ pub struct RowError {
 /// The detected format of a file, its invalid rows and its warnings.
 #[derive(Debug, Default, Serialize)]
 pub struct ImportReport {
-    pub layout: Layout,
+    pub layout: ColumnLayout,
     /// The detected text encoding; `None` for XLSX.
     pub encoding: Option<&'static str>,
     /// Columns that have values but are not imported.

@@ -1,8 +1,8 @@
 //! Helpers for the end-to-end catalog tests. Those tests parse a product file and check the plan for
 //! importing it.
 
-mod files;
-mod planning;
+mod file_parsing;
+mod import_planning;
 
 use std::io::{Cursor, Write};
 use std::num::NonZeroU16;
@@ -14,9 +14,9 @@ use crate::{Catalog, ChargeLimits, ClusterState, Error, ParseOptions};
 
 const SHOPIFY_CSV: &str = include_str!("../../examples/shopify-products.csv");
 
-fn euro_options() -> ParseOptions {
+fn euro_parse_options() -> ParseOptions {
     ParseOptions {
-        currency: Some("EUR".to_owned()),
+        default_currency: Some("EUR".to_owned()),
         timezone: crate::time::parse_zone("Europe/Berlin").ok(),
         ..ParseOptions::default()
     }
@@ -40,7 +40,7 @@ fn try_plan_import(
 }
 
 fn plan_import(file: impl AsRef<[u8]>) -> Value {
-    try_plan_import(file, euro_options(), &[]).expect("a readable file")
+    try_plan_import(file, euro_parse_options(), &[]).expect("a readable file")
 }
 
 /// Collects the value at the JSON `pointer` from each entry in the plan's `products`.
@@ -49,42 +49,44 @@ fn planned_values(plan: &Value, pointer: &str) -> Value {
 }
 
 #[track_caller]
-fn assert_invalid(plan: &Value, row: usize, column: &str, fragment: &str) {
+fn assert_first_invalid_row(plan: &Value, row: usize, column: &str, message_fragment: &str) {
     let issue = &plan["invalid"][0];
     assert_eq!((&issue["row"], issue["column"].as_str().unwrap_or("")), (&json!(row), column), "{plan}");
-    assert!(issue["message"].to_string().contains(fragment), "{issue}");
+    assert!(issue["message"].to_string().contains(message_fragment), "{issue}");
 }
 
 /// Builds an XLSX file with the worksheets `S0`, `S1`, and so on. Each entry of `sheets` is the XML of one
 /// worksheet's rows. Cell style 1 is a date.
 pub(crate) fn build_workbook(sheets: &[&str]) -> Vec<u8> {
-    const RELATIONS: &str = "http://schemas.openxmlformats.org/officeDocument/2006/relationships";
+    const RELATIONSHIPS_NAMESPACE: &str =
+        "http://schemas.openxmlformats.org/officeDocument/2006/relationships";
     let mut archive = zip::ZipWriter::new(Cursor::new(Vec::new()));
     let mut add = |name: &str, xml: &str| {
         archive.start_file(name, zip::write::SimpleFileOptions::default()).expect("an entry");
         archive.write_all(xml.as_bytes()).expect("written");
     };
-    let (mut names, mut links) = (String::new(), String::new());
+    let (mut sheets_xml, mut relationships_xml) = (String::new(), String::new());
     for (n, rows) in sheets.iter().enumerate() {
         add(
             &format!("xl/worksheets/{n}.xml"),
             &format!("<worksheet><sheetData>{rows}</sheetData></worksheet>"),
         );
-        names += &format!(r#"<sheet name="S{n}" sheetId="{n}" r:id="r{n}"/>"#);
-        links +=
-            &format!(r#"<Relationship Id="r{n}" Type="{RELATIONS}/worksheet" Target="worksheets/{n}.xml"/>"#);
+        sheets_xml += &format!(r#"<sheet name="S{n}" sheetId="{n}" r:id="r{n}"/>"#);
+        relationships_xml += &format!(
+            r#"<Relationship Id="r{n}" Type="{RELATIONSHIPS_NAMESPACE}/worksheet" Target="worksheets/{n}.xml"/>"#
+        );
     }
     add(
         "_rels/.rels",
         &format!(
-            r#"<Relationships><Relationship Id="r" Type="{RELATIONS}/officeDocument" Target="xl/workbook.xml"/></Relationships>"#
+            r#"<Relationships><Relationship Id="r" Type="{RELATIONSHIPS_NAMESPACE}/officeDocument" Target="xl/workbook.xml"/></Relationships>"#
         ),
     );
     add(
         "xl/workbook.xml",
-        &format!(r#"<workbook xmlns:r="{RELATIONS}"><sheets>{names}</sheets></workbook>"#),
+        &format!(r#"<workbook xmlns:r="{RELATIONSHIPS_NAMESPACE}"><sheets>{sheets_xml}</sheets></workbook>"#),
     );
-    add("xl/_rels/workbook.xml.rels", &format!("<Relationships>{links}</Relationships>"));
+    add("xl/_rels/workbook.xml.rels", &format!("<Relationships>{relationships_xml}</Relationships>"));
     add(
         "xl/styles.xml",
         r#"<styleSheet><cellXfs><xf numFmtId="0"/><xf numFmtId="22"/></cellXfs></styleSheet>"#,

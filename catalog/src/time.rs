@@ -14,9 +14,9 @@ pub enum Error {
     #[error("{0:?} has no UTC offset; add one (Z, +01:00) or pass --timezone, such as Europe/Berlin")]
     NoZone(String),
     #[error("{0:?} does not exist in this time zone because the clocks go forward; choose another time")]
-    Gap(String),
+    SkippedByClockChange(String),
     #[error("{0:?} occurs twice in this time zone because the clocks go back; add the offset {1} or {2}")]
-    Fold(String, Offset, Offset),
+    RepeatedByClockChange(String, Offset, Offset),
     #[error("unknown time zone {0:?}; use an IANA name such as Europe/Berlin or UTC")]
     UnknownZone(String),
     #[error("{0:?} is not a duration in whole seconds; write it like 600, 10m or 1h 30m")]
@@ -50,8 +50,10 @@ pub fn parse(text: &str, zone: Option<&TimeZone>) -> Result<Timestamp, Error> {
     };
     let time = zone.to_ambiguous_timestamp(local);
     match time.offset() {
-        AmbiguousOffset::Gap { .. } => Err(Error::Gap(text.to_owned())),
-        AmbiguousOffset::Fold { before, after } => Err(Error::Fold(text.to_owned(), before, after)),
+        AmbiguousOffset::Gap { .. } => Err(Error::SkippedByClockChange(text.to_owned())),
+        AmbiguousOffset::Fold { before, after } => {
+            Err(Error::RepeatedByClockChange(text.to_owned(), before, after))
+        }
         AmbiguousOffset::Unambiguous { .. } => {
             time.unambiguous().map_err(|_| Error::Invalid(text.to_owned()))
         }
@@ -120,8 +122,8 @@ mod tests {
         assert!(matches!(parse_in_berlin("01/02/2030"), Err(Error::AmbiguousDate(_))));
         assert!(matches!(parse_in_berlin("13/01/30"), Err(Error::Invalid(_))));
         assert!(matches!(parse_in_berlin("2030-01-01T10:00[Asia/Tokyo]"), Err(Error::Invalid(_))));
-        assert!(matches!(parse_in_berlin("2030-03-31 02:30"), Err(Error::Gap(_))));
-        assert!(matches!(parse_in_berlin("2030-10-27 02:30"), Err(Error::Fold(..))));
+        assert!(matches!(parse_in_berlin("2030-03-31 02:30"), Err(Error::SkippedByClockChange(_))));
+        assert!(matches!(parse_in_berlin("2030-10-27 02:30"), Err(Error::RepeatedByClockChange(..))));
         assert!(matches!(parse("2030-01-01 10:00", None), Err(Error::NoZone(_))));
     }
 

@@ -30,10 +30,10 @@ mod verify;
 
 pub use chain::{BeaconChain, BeaconError, DEFAULT_RELAYS, SignedRound};
 pub use encoding::{FormatError, format_time, parse_hex};
-pub use local::{LocalBeacon, LocalRelay};
+pub use local::{LocalRandomnessBeacon, LocalRelay};
 pub use manifest::Manifest;
 pub use proof::Proof;
-pub use ranking::{Entry, compute_commitment, compute_seed, rank_tickets, select_winners};
+pub use ranking::{PublicEntry, compute_commitment, compute_seed, rank_tickets, select_winners};
 pub use verify::{TicketResult, VerifyError, VerifyOptions, VerifyReport};
 
 /// An entry's public identifier. It reveals nothing about the buyer.

@@ -26,23 +26,23 @@ use crate::{BeaconChain, Signature, SignedRound, sha256};
 
 /// Signs rounds as drand's "quicknet" chain does. Beacons created with the same arguments are identical.
 #[derive(Clone)]
-pub struct LocalBeacon {
+pub struct LocalRandomnessBeacon {
     key: SecretKey,
     chain: BeaconChain,
     info_json: String,
 }
 
-impl LocalBeacon {
+impl LocalRandomnessBeacon {
     /// # Panics
     ///
     /// If `period_seconds` is 0.
-    pub fn new(key_seed: [u8; 32], genesis_seconds: u64, period_seconds: u32) -> LocalBeacon {
+    pub fn new(key_seed: [u8; 32], genesis_unix_seconds: u64, period_seconds: u32) -> LocalRandomnessBeacon {
         let key = SecretKey::key_gen(&key_seed, &[]).expect("32 bytes are enough key material");
         let public_key = key.sk_to_pk().compress();
         let mut info = ChainInfo {
             public_key: Hex(public_key),
             period: period_seconds,
-            genesis_time: genesis_seconds,
+            genesis_time: genesis_unix_seconds,
             hash: Hex([0; 32]),
             // In drand, this is the hash of the group of signers. This beacon has only one signer, so it
             // hashes that signer's key.
@@ -52,9 +52,9 @@ impl LocalBeacon {
             beacon_id: None,
         };
         info.hash = Hex(info.computed_hash());
-        let chain = BeaconChain::new(info.hash.0, public_key, genesis_seconds, period_seconds);
+        let chain = BeaconChain::new(info.hash.0, public_key, genesis_unix_seconds, period_seconds);
         let info_json = serde_json::to_string(&info).expect("a chain description serializes");
-        LocalBeacon { key, chain: chain.expect("the period is not 0"), info_json }
+        LocalRandomnessBeacon { key, chain: chain.expect("the period is not 0"), info_json }
     }
 
     pub fn chain(&self) -> BeaconChain {
@@ -85,23 +85,23 @@ impl LocalBeacon {
             let _context = runtime.enter();
             tokio::net::TcpListener::from_std(listener)?
         };
-        let state = Arc::new(RelayState { beacon: self.clone(), available: AtomicBool::new(true) });
+        let state = Arc::new(RelayState { beacon: self.clone(), is_available: AtomicBool::new(true) });
         let routes = Router::new()
             .route(&self.chain.info_path(), get(serve_info))
             .route(&format!("/{}/public/{{round}}", hex::encode(self.chain.hash)), get(serve_round))
             .with_state(Arc::clone(&state));
-        let (stop, stopped) = oneshot::channel();
+        let (stop_sender, stop_receiver) = oneshot::channel();
         let thread = std::thread::Builder::new().name("local-beacon".to_owned()).spawn(move || {
             runtime.spawn(axum::serve(listener, routes).into_future());
             // Dropping the runtime afterwards closes the listener and all connections.
-            let _ = runtime.block_on(stopped);
+            let _ = runtime.block_on(stop_receiver);
         })?;
-        Ok(LocalRelay { address, state, server_thread: Some((stop, thread)) })
+        Ok(LocalRelay { address, state, server_thread: Some((stop_sender, thread)) })
     }
 }
 
 /// Omits the secret key.
-impl std::fmt::Debug for LocalBeacon {
+impl std::fmt::Debug for LocalRandomnessBeacon {
     fn fmt(&self, formatter: &mut std::fmt::Formatter) -> std::fmt::Result {
         formatter.debug_struct("LocalBeacon").field("chain", &self.chain).finish_non_exhaustive()
     }
@@ -126,15 +126,15 @@ impl LocalRelay {
     }
 
     /// Switches the relay on or off. While it is off, its routes answer 503.
-    pub fn set_available(&self, available: bool) {
-        self.state.available.store(available, Ordering::SeqCst);
+    pub fn set_available(&self, is_available: bool) {
+        self.state.is_available.store(is_available, Ordering::SeqCst);
     }
 }
 
 impl Drop for LocalRelay {
     fn drop(&mut self) {
-        if let Some((stop, thread)) = self.server_thread.take() {
-            drop(stop);
+        if let Some((stop_sender, thread)) = self.server_thread.take() {
+            drop(stop_sender);
             let _ = thread.join();
         }
     }
@@ -142,14 +142,14 @@ impl Drop for LocalRelay {
 
 #[derive(Debug)]
 struct RelayState {
-    beacon: LocalBeacon,
-    available: AtomicBool,
+    beacon: LocalRandomnessBeacon,
+    is_available: AtomicBool,
 }
 
 impl RelayState {
     fn respond(&self, json: Option<String>) -> Response {
         match json {
-            _ if !self.available.load(Ordering::SeqCst) => StatusCode::SERVICE_UNAVAILABLE.into_response(),
+            _ if !self.is_available.load(Ordering::SeqCst) => StatusCode::SERVICE_UNAVAILABLE.into_response(),
             Some(json) => ([(header::CONTENT_TYPE, "application/json")], json).into_response(),
             None => StatusCode::NOT_FOUND.into_response(),
         }

@@ -13,12 +13,12 @@ use crate::encoding::{FormatError, Hex, format_time, from_json};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Manifest {
     /// The id of the product group whose stock is drawn.
-    pub group: String,
+    pub product_group: String,
     /// The hash of the drand chain to use. drand is a public randomness beacon, and a chain is its series of
     /// signed, numbered rounds.
-    pub chain: [u8; 32],
+    pub beacon_chain_hash: [u8; 32],
     /// The beacon round whose signature decides the draw.
-    pub round: u64,
+    pub beacon_round: u64,
     /// The Unix time after which buyers can no longer enter the draw.
     pub closes_at_ms: u64,
     /// Units to be drawn, by product id.
@@ -41,9 +41,9 @@ impl Manifest {
     /// Returns the exact text that the commitment covers.
     pub fn to_json(&self) -> String {
         let document = ManifestDocument {
-            group: self.group.clone(),
-            chain: Hex(self.chain),
-            round: self.round,
+            group: self.product_group.clone(),
+            chain: Hex(self.beacon_chain_hash),
+            round: self.beacon_round,
             closes_at: format_time(self.closes_at_ms),
             stock: self.stock.clone(),
         };
@@ -52,15 +52,16 @@ impl Manifest {
 
     /// Parses a manifest, and rejects any text that two verifiers could read differently.
     pub fn from_json(json: &str) -> Result<Manifest, FormatError> {
-        let ManifestDocument { group, chain, round, closes_at, stock } = from_json(json.as_bytes())?;
+        let ManifestDocument { group: product_group, chain, round: beacon_round, closes_at, stock } =
+            from_json(json.as_bytes())?;
         // The commitment hashes the draw's entries as lines of comma-separated text. If ids could contain a
         // comma or a newline, two different lists of entries could have the same commitment.
-        if let Some(id) = stock.keys().chain([&group]).find(|id| !is_valid_id(id)) {
+        if let Some(id) = stock.keys().chain([&product_group]).find(|id| !is_valid_id(id)) {
             return Err(FormatError::new(format_args!(
                 "an id must have 1 to 64 characters of A-Z a-z 0-9 _ . -, found {id:?}"
             )));
         }
-        if round == 0 {
+        if beacon_round == 0 {
             return Err(FormatError::new("round: rounds start at 1"));
         }
         let time = closes_at.parse::<Timestamp>().ok();
@@ -68,7 +69,7 @@ impl Manifest {
             time.and_then(|time| u64::try_from(time.as_millisecond()).ok()).ok_or_else(|| {
                 FormatError::new(format_args!("closes_at: expected an RFC 3339 time, found {closes_at:?}"))
             })?;
-        Ok(Manifest { group, chain: chain.0, round, closes_at_ms, stock })
+        Ok(Manifest { product_group, beacon_chain_hash: chain.0, beacon_round, closes_at_ms, stock })
     }
 }
 

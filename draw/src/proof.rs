@@ -6,7 +6,7 @@ use std::io::{self, BufWriter, Write};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 use crate::encoding::{FormatError, Hex, from_json};
-use crate::{Entry, Manifest, Signature, Ticket};
+use crate::{Manifest, PublicEntry, Signature, Ticket};
 
 const PROOF_FORMAT_VERSION: u64 = 1;
 
@@ -18,7 +18,7 @@ pub struct Proof {
     /// The exact JSON text of the [`Manifest`] (the draw's terms). Reformatting it could change its hash.
     pub manifest: String,
     /// The entries, in any order.
-    pub entries: Vec<Entry>,
+    pub entries: Vec<PublicEntry>,
     /// The hash of the manifest and the entries.
     pub commitment: [u8; 32],
     pub signature: Option<Signature>,
@@ -31,7 +31,7 @@ pub struct Proof {
 
 impl Proof {
     /// Sorts `entries` by ticket and computes the commitment.
-    pub fn commit(manifest: &Manifest, mut entries: Vec<Entry>) -> Proof {
+    pub fn commit(manifest: &Manifest, mut entries: Vec<PublicEntry>) -> Proof {
         entries.sort_unstable_by_key(|entry| entry.ticket);
         let manifest = manifest.to_json();
         let commitment = crate::compute_commitment(&manifest, &entries);
@@ -94,10 +94,10 @@ impl Proof {
 #[derive(Deserialize, Serialize)]
 #[serde(expecting = "an object")]
 struct ProofDocument<'a> {
-    #[serde(deserialize_with = "supported_version")]
+    #[serde(deserialize_with = "deserialize_supported_version")]
     version: u64,
     manifest: Cow<'a, str>,
-    entries: Cow<'a, [Entry]>,
+    entries: Cow<'a, [PublicEntry]>,
     commitment: Hex<32>,
     #[serde(skip_serializing_if = "Option::is_none")]
     signature: Option<Hex<48>>,
@@ -109,7 +109,7 @@ struct ProofDocument<'a> {
 
 /// Rejects an unsupported version as soon as it is parsed. Otherwise a later field in that version's format
 /// could cause a less useful error.
-fn supported_version<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
+fn deserialize_supported_version<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
     match u64::deserialize(deserializer)? {
         PROOF_FORMAT_VERSION => Ok(PROOF_FORMAT_VERSION),
         other => Err(de::Error::custom(format_args!(
@@ -127,16 +127,16 @@ struct EntryDocument<'a> {
     quantity: u32,
 }
 
-impl Serialize for Entry {
+impl Serialize for PublicEntry {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let product_id = Cow::Borrowed(self.product_id.as_str());
         EntryDocument { ticket: Hex(self.ticket), product_id, quantity: self.quantity }.serialize(serializer)
     }
 }
 
-impl<'de> Deserialize<'de> for Entry {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Entry, D::Error> {
+impl<'de> Deserialize<'de> for PublicEntry {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<PublicEntry, D::Error> {
         let EntryDocument { ticket, product_id, quantity } = EntryDocument::deserialize(deserializer)?;
-        Ok(Entry { ticket: ticket.0, product_id: product_id.into(), quantity })
+        Ok(PublicEntry { ticket: ticket.0, product_id: product_id.into(), quantity })
     }
 }

@@ -10,7 +10,7 @@ use crate::{Sha256, Signature, Ticket, sha256};
 
 /// The public part of a buyer's entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Entry {
+pub struct PublicEntry {
     pub ticket: Ticket,
     pub product_id: SmolStr,
     pub quantity: u32,
@@ -18,7 +18,10 @@ pub struct Entry {
 
 /// Returns the hash that fixes a draw's parameters (`manifest_json`) and entries before the winners are
 /// drawn. `entries` must be sorted by ticket.
-pub fn compute_commitment<'a>(manifest_json: &str, entries: impl IntoIterator<Item = &'a Entry>) -> [u8; 32] {
+pub fn compute_commitment<'a>(
+    manifest_json: &str,
+    entries: impl IntoIterator<Item = &'a PublicEntry>,
+) -> [u8; 32] {
     let mut hasher = Sha256::new();
     hasher.update(b"flashsale-draw-v1");
     hasher.update(&sha256(&[manifest_json.as_bytes()]));
@@ -49,7 +52,7 @@ pub fn rank_tickets<'a>(seed: &[u8; 32], tickets: impl IntoIterator<Item = &'a T
 /// Returns the indexes of the winning `entries`, in the order of `ranking`.
 ///
 /// An entry loses if its quantity exceeds the remaining stock, but a later, smaller entry can still win.
-pub fn select_winners(stock: &BTreeMap<String, u64>, entries: &[Entry], ranking: &[u32]) -> Vec<u32> {
+pub fn select_winners(stock: &BTreeMap<String, u64>, entries: &[PublicEntry], ranking: &[u32]) -> Vec<u32> {
     let mut remaining = stock.clone();
     let wins = |index: &u32| {
         let entry = &entries[*index as usize];

@@ -9,7 +9,7 @@ use std::collections::HashSet;
 use hex::encode as hex;
 
 use crate::encoding::{FormatError, format_time};
-use crate::{BeaconChain, BeaconError, Entry, Manifest, Proof, Ticket};
+use crate::{BeaconChain, BeaconError, Manifest, Proof, PublicEntry, Ticket};
 
 /// What an entrant knows independently of the proof.
 #[derive(Clone, Copy, Debug, Default)]
@@ -38,7 +38,7 @@ pub struct VerifyReport {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TicketResult {
-    pub entry: Entry,
+    pub entry: PublicEntry,
     /// The entry's position in the draw's ranking of all entries, starting at 1.
     pub rank: usize,
     pub won: bool,
@@ -135,24 +135,27 @@ impl Proof {
     /// valid, and otherwise the first error found.
     pub fn verify(&self, chain: &BeaconChain, options: &VerifyOptions) -> Result<VerifyReport, VerifyError> {
         let manifest = Manifest::from_json(&self.manifest).map_err(VerifyError::Manifest)?;
-        let Manifest { round, closes_at_ms, .. } = manifest;
-        if manifest.chain != chain.hash {
-            return Err(VerifyError::UnknownChain { found: manifest.chain, expected: chain.hash });
+        let Manifest { beacon_round, closes_at_ms, .. } = manifest;
+        if manifest.beacon_chain_hash != chain.hash {
+            return Err(VerifyError::UnknownChain {
+                found: manifest.beacon_chain_hash,
+                expected: chain.hash,
+            });
         }
-        let due_at_ms = chain.due_at_ms(round);
+        let due_at_ms = chain.due_at_ms(beacon_round);
         if due_at_ms <= closes_at_ms {
-            return Err(VerifyError::RoundTooEarly { round, due_at_ms, closes_at_ms });
+            return Err(VerifyError::RoundTooEarly { round: beacon_round, due_at_ms, closes_at_ms });
         }
         self.check_entries(&manifest)?;
         let commitment = self.commitment;
         if let Some(expected) = options.commitment.filter(|expected| *expected != commitment) {
             return Err(VerifyError::UnexpectedCommitment { stated: commitment, expected });
         }
-        let find = |ticket| {
+        let find_entry_index = |ticket| {
             let index = self.entries.iter().position(|entry| entry.ticket == ticket);
             index.ok_or(VerifyError::TicketNotFound(ticket))
         };
-        let own_index = options.ticket.map(find).transpose()?;
+        let ticket_entry_index = options.ticket.map(find_entry_index).transpose()?;
 
         let (signature, listed_winners) = match (&self.signature, &self.winners) {
             (Some(signature), Some(listed_winners)) => (signature, listed_winners),
@@ -162,22 +165,22 @@ impl Proof {
             (None, Some(_)) => {
                 return Err(VerifyError::Incomplete { present: "winners", missing: "signature" });
             }
-            (None, None) if self.committed_late => return Err(VerifyError::Late { round }),
-            (None, None) => return Err(VerifyError::NotDrawn { commitment, round, due_at_ms }),
+            (None, None) if self.committed_late => return Err(VerifyError::Late { round: beacon_round }),
+            (None, None) => return Err(VerifyError::NotDrawn { commitment, round: beacon_round, due_at_ms }),
         };
-        chain.verify(round, signature).map_err(VerifyError::Signature)?;
+        chain.verify(beacon_round, signature).map_err(VerifyError::Signature)?;
         let (ranking, winners) = self.rank(&manifest, signature);
         compare_winners(listed_winners, &winners)?;
         // Lateness is checked last, so that a proof with a late commitment and another error reports the
         // other error.
         if self.committed_late {
-            return Err(VerifyError::Late { round });
+            return Err(VerifyError::Late { round: beacon_round });
         }
 
-        let ticket_result = own_index.map(|own| TicketResult {
-            entry: self.entries[own].clone(),
-            rank: 1 + ranking.iter().take_while(|&&index| index as usize != own).count(),
-            won: winners.contains(&self.entries[own].ticket),
+        let ticket_result = ticket_entry_index.map(|entry_index| TicketResult {
+            entry: self.entries[entry_index].clone(),
+            rank: 1 + ranking.iter().take_while(|&&index| index as usize != entry_index).count(),
+            won: winners.contains(&self.entries[entry_index].ticket),
         });
         Ok(VerifyReport {
             manifest,
@@ -192,12 +195,12 @@ impl Proof {
 
     /// Checks that the entries are valid and are the ones that were committed to.
     fn check_entries(&self, manifest: &Manifest) -> Result<(), VerifyError> {
-        let mut sorted: Vec<&Entry> = self.entries.iter().collect();
+        let mut sorted: Vec<&PublicEntry> = self.entries.iter().collect();
         sorted.sort_unstable_by_key(|entry| &entry.ticket);
         if let Some(pair) = sorted.windows(2).find(|pair| pair[0].ticket == pair[1].ticket) {
             return Err(VerifyError::DuplicateTicket(pair[0].ticket));
         }
-        for Entry { ticket, product_id, quantity } in &self.entries {
+        for PublicEntry { ticket, product_id, quantity } in &self.entries {
             if !manifest.stock.contains_key(product_id.as_str()) {
                 let product_id = product_id.chars().take(100).collect();
                 return Err(VerifyError::UnknownProduct { ticket: *ticket, product_id });
@@ -218,10 +221,10 @@ fn compare_winners(listed_winners: &[Ticket], winners: &[Ticket]) -> Result<(), 
     if listed_winners == winners {
         return Ok(());
     }
-    let won: HashSet<&Ticket> = winners.iter().collect();
+    let winning_tickets: HashSet<&Ticket> = winners.iter().collect();
     let mut seen = HashSet::new();
     for ticket in listed_winners {
-        if !won.contains(ticket) {
+        if !winning_tickets.contains(ticket) {
             return Err(VerifyError::ExtraWinner(*ticket));
         }
         if !seen.insert(ticket) {

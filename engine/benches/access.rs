@@ -15,10 +15,11 @@ use engine::waiting_lists::{
 use engine::{AdjustmentId, Command, DurationMillis, PaymentMode, ProductDetails, Query, Refusal, limits};
 use harness::fixture::{parse_text, splitmix64};
 use harness::waiting_lists::{
-    GROUP_ID, PRODUCT_ID, buyer_id, join_command, queue_settings, set_sale_mode_command, waiting_list_command,
+    PRODUCT_GROUP_ID, PRODUCT_ID, buyer_id, join_command, queue_settings, set_sale_mode_command,
+    waiting_list_command,
 };
 use harness::{
-    BATCH_SIZE, BuyerMix, DAY, Options, ROUNDS, Reporter, SHARD, ShardFixture, Timing, resident_bytes,
+    BATCH_SIZE, BuyerMix, DAY, Options, ROUND_COUNT, Reporter, SHARD_ID, ShardFixture, Timing, resident_bytes,
 };
 
 /// The same allocator as the server.
@@ -30,61 +31,64 @@ fn main() {
     let reporter = Reporter::new("access", options);
     let buyer_count = options.scaled(1_000_000);
     // This runs first, because resident memory is an accurate measure only until some memory has been freed.
-    let queue = measure_shuffle(&reporter, buyer_count);
-    compare_poll_with_refusal(&reporter, &queue, buyer_count);
-    compare_join_with_reservation(&reporter, queue, buyer_count);
+    let queue_fixture = measure_shuffle(&reporter, buyer_count);
+    compare_poll_with_refusal(&reporter, &queue_fixture, buyer_count);
+    compare_join_with_reservation(&reporter, queue_fixture, buyer_count);
     measure_draw(&reporter, buyer_count);
     measure_restock(&reporter, buyer_count);
 }
 
 fn measure_shuffle(reporter: &Reporter, buyer_count: u64) -> ShardFixture {
     let mut fixture = ShardFixture::new(DAY).with_latest_state_machine();
-    let opening = fixture.now.after(DAY);
+    let opens_at = fixture.now.after(DAY);
     fixture.execute([set_sale_mode_command(SaleMode::Queue(QueueSettings {
-        opens_at: Some(opening),
+        opens_at: Some(opens_at),
         ..queue_settings(1)
     }))]);
     // Apply one batch before the baseline is read, so that the shard's fixed memory overhead is not counted.
-    join_all(&mut fixture, 0..BATCH_SIZE, &JoinRequest::Queue(parse_text(GROUP_ID)));
-    let before = resident_bytes();
+    join_all(&mut fixture, 0..BATCH_SIZE, &JoinRequest::Queue(parse_text(PRODUCT_GROUP_ID)));
+    let baseline_bytes = resident_bytes();
     let report_bytes = |case| {
         reporter.print_figures(
             case,
-            &[("bytes", (resident_bytes() - before) / (buyer_count - BATCH_SIZE) as f64)],
+            &[("bytes", (resident_bytes() - baseline_bytes) / (buyer_count - BATCH_SIZE) as f64)],
         )
     };
-    join_all(&mut fixture, BATCH_SIZE..buyer_count, &JoinRequest::Queue(parse_text(GROUP_ID)));
+    join_all(&mut fixture, BATCH_SIZE..buyer_count, &JoinRequest::Queue(parse_text(PRODUCT_GROUP_ID)));
     report_bytes("a waiting buyer, resident");
-    fixture.now = opening;
-    let first =
+    fixture.now = opens_at;
+    let first_batch_timing =
         fixture.execute([waiting_list_command(WaitingListCommand::Shuffle { queue: 0, seed: [7; 16] })]);
-    report_job(reporter, &format!("shuffle {buyer_count}"), &finish_job(&mut fixture, first));
+    report_job(reporter, &format!("shuffle {buyer_count}"), &finish_job(&mut fixture, first_batch_timing));
     report_bytes("a waiting buyer after the shuffle, resident");
     fixture
 }
 
 /// Compares the time of two reads: looking up a random buyer's place in the queue, and refusing a reservation
 /// request for a sold-out product.
-fn compare_poll_with_refusal(reporter: &Reporter, queue: &ShardFixture, buyer_count: u64) {
-    let mut sold_out = ShardFixture::with_terms(buyer_count / 8, DAY, PaymentMode::External);
-    sold_out.fill_with_holds(buyer_count / 8 * 8, false);
-    let mut numbers = 0..;
+fn compare_poll_with_refusal(reporter: &Reporter, queue_fixture: &ShardFixture, buyer_count: u64) {
+    let mut sold_out_fixture = ShardFixture::with_terms(buyer_count / 8, DAY, PaymentMode::External);
+    sold_out_fixture.fill_with_holds(buyer_count / 8 * 8, false);
+    let mut poll_numbers = 0..;
     compare_operations(reporter, ["poll", "refusal"], buyer_count / 10 / BATCH_SIZE, || {
         let poll = |number| {
             Query::Entry(
-                WaitingListName::Queue(parse_text(GROUP_ID)),
+                WaitingListName::Queue(parse_text(PRODUCT_GROUP_ID)),
                 buyer_id(splitmix64(number) % buyer_count),
             )
         };
         let polls: Vec<Query> =
-            numbers.by_ref().take(BATCH_SIZE.try_into().expect("a batch is small")).map(poll).collect();
+            poll_numbers.by_ref().take(BATCH_SIZE.try_into().expect("a batch is small")).map(poll).collect();
         let (poll_timing, all_found) =
-            Timing::measure(|| polls.iter().all(|poll| queue.shard.query(poll).is_ok()));
-        let batch = sold_out.next_reserve_batch(BATCH_SIZE, BuyerMix::Existing(buyer_count), false);
+            Timing::measure(|| polls.iter().all(|poll| queue_fixture.shard.query(poll).is_ok()));
+        let batch = sold_out_fixture.next_reserve_batch(BATCH_SIZE, BuyerMix::Existing(buyer_count), false);
         let mut attempts =
             batch.proposals.iter().filter_map(|proposal| proposal.command.reservation_attempt());
         let is_refused = |attempt| {
-            matches!(sold_out.shard.check_reservation_attempt(attempt, false), Err(Refusal::SoldOut { .. }))
+            matches!(
+                sold_out_fixture.shard.check_reservation_attempt(attempt, false),
+                Err(Refusal::SoldOut { .. })
+            )
         };
         let (refusal_timing, all_refused) = Timing::measure(|| attempts.all(is_refused));
         assert!(all_found && all_refused);
@@ -94,7 +98,7 @@ fn compare_poll_with_refusal(reporter: &Reporter, queue: &ShardFixture, buyer_co
 
 /// Compares joining a queue with reserving a unit. A reservation request has an idempotency key, which a join
 /// does not need.
-fn compare_join_with_reservation(reporter: &Reporter, mut queue: ShardFixture, buyer_count: u64) {
+fn compare_join_with_reservation(reporter: &Reporter, mut queue_fixture: ShardFixture, buyer_count: u64) {
     let mut reservation_fixture = ShardFixture::new(DAY);
     reservation_fixture.fill_with_holds(buyer_count, true);
     let mut next_buyer = buyer_count;
@@ -102,9 +106,9 @@ fn compare_join_with_reservation(reporter: &Reporter, mut queue: ShardFixture, b
         next_buyer += BATCH_SIZE;
         [
             join_all(
-                &mut queue,
+                &mut queue_fixture,
                 next_buyer - BATCH_SIZE..next_buyer,
-                &JoinRequest::Queue(parse_text(GROUP_ID)),
+                &JoinRequest::Queue(parse_text(PRODUCT_GROUP_ID)),
             ),
             reservation_fixture.reserve(BATCH_SIZE, BuyerMix::New, true),
         ]
@@ -119,7 +123,8 @@ fn compare_operations(
     mut measure: impl FnMut() -> [Timing; 2],
 ) {
     let add = |sums: [Timing; 2], next: [Timing; 2]| [sums[0] + next[0], sums[1] + next[1]];
-    let rounds = [(); ROUNDS].map(|()| (0..batch_count).map(|_| measure()).fold(Default::default(), add));
+    let rounds =
+        [(); ROUND_COUNT].map(|()| (0..batch_count).map(|_| measure()).fold(Default::default(), add));
     let [first, second] = [0, 1].map(|index| Timing::median(&rounds.map(|round| round[index])));
     reporter.print_per_item(names[0], first, batch_count * BATCH_SIZE);
     reporter.print_per_item(names[1], second, batch_count * BATCH_SIZE);
@@ -133,12 +138,12 @@ fn measure_draw(reporter: &Reporter, buyer_count: u64) {
     let mut fixture =
         ShardFixture::with_terms(buyer_count / 100, DAY, PaymentMode::External).with_latest_state_machine();
     let closes_at = fixture.now.after(DAY);
-    let beacon =
+    let beacon_round =
         BeaconRound { chain_hash: [1; 32], round: 1, due_at: closes_at.after(DurationMillis::from_secs(60)) };
     fixture.execute([set_sale_mode_command(SaleMode::Draw(DrawSettings {
         opens_at: None,
         closes_at,
-        beacon,
+        beacon_round,
         offer_duration: None,
         message: None,
     }))]);
@@ -157,7 +162,7 @@ fn measure_draw(reporter: &Reporter, buyer_count: u64) {
     let mut ranking: Vec<u32> =
         (0..buyer_count.try_into().expect("a draw has at most two million entries")).collect();
     ranking.sort_by_key(|&number| splitmix64(number.into()));
-    let parts = (0..)
+    let ranking_chunks = (0..)
         .step_by(limits::DRAW_ALLOCATION_ENTRIES_MAX)
         .zip(ranking.chunks(limits::DRAW_ALLOCATION_ENTRIES_MAX));
     let allocate = |(start, part): (u32, &[u32])| {
@@ -170,7 +175,7 @@ fn measure_draw(reporter: &Reporter, buyer_count: u64) {
     report_job(
         reporter,
         &format!("allocate a draw of {buyer_count}"),
-        &parts.map(allocate).collect::<Vec<_>>(),
+        &ranking_chunks.map(allocate).collect::<Vec<_>>(),
     );
 }
 
@@ -182,14 +187,14 @@ fn measure_restock(reporter: &Reporter, buyer_count: u64) {
     let details = ProductDetails { has_waitlist: true, ..ProductDetails::default() };
     fixture.execute([Command::SaveProduct(Box::new(SaveProduct { put, details, paused: None }))]);
     join_all(&mut fixture, 0..buyer_count, &JoinRequest::Waitlist { product: product.clone(), quantity: 1 });
-    let (id, reason) = (AdjustmentId::new(SHARD, 0, 1), parse_text("a delivery"));
-    let first = fixture.execute([Command::AdjustStock(AdjustStock {
+    let (id, reason) = (AdjustmentId::new(SHARD_ID, 0, 1), parse_text("a delivery"));
+    let first_batch_timing = fixture.execute([Command::AdjustStock(AdjustStock {
         id,
         product,
         delta: units.cast_signed(),
         reason,
     })]);
-    report_job(reporter, &format!("offer {units} units"), &finish_job(&mut fixture, first));
+    report_job(reporter, &format!("offer {units} units"), &finish_job(&mut fixture, first_batch_timing));
     assert_eq!(fixture.shard.product(&parse_text(PRODUCT_ID)).map(|view| view.stock.held), Some(units));
 }
 
@@ -205,23 +210,23 @@ fn join_all(fixture: &mut ShardFixture, buyer_numbers: Range<u64>, request: &Joi
 
 /// Finishes a job that spans many batches, by applying empty batches while work is due, as a shard's leader
 /// does. Returns the time of each batch, starting with `first`.
-fn finish_job(fixture: &mut ShardFixture, first: Timing) -> Vec<Timing> {
-    let mut batches = vec![first];
+fn finish_job(fixture: &mut ShardFixture, first_batch_timing: Timing) -> Vec<Timing> {
+    let mut batch_timings = vec![first_batch_timing];
     while fixture.shard.next_deadline().is_some_and(|deadline| deadline <= fixture.now) {
         // A batch may do more work the longer ago the previous batch was. A gap of 20 ms allows the most.
         fixture.now.0 += 20;
-        batches.push(fixture.execute([]));
+        batch_timings.push(fixture.execute([]));
     }
-    batches
+    batch_timings
 }
 
-fn report_job(reporter: &Reporter, case: &str, batches: &[Timing]) {
+fn report_job(reporter: &Reporter, case: &str, batch_timings: &[Timing]) {
     let millis = |timing: Timing| timing.cpu_nanos as f64 / 1e6;
     let figures = [
-        ("batches", batches.len() as f64),
-        ("median_ms_cpu", millis(Timing::median(batches))),
-        ("longest_ms_cpu", millis(batches.iter().copied().fold(Timing::default(), Timing::max))),
-        ("total_ms_cpu", millis(batches.iter().copied().sum())),
+        ("batches", batch_timings.len() as f64),
+        ("median_ms_cpu", millis(Timing::median(batch_timings))),
+        ("longest_ms_cpu", millis(batch_timings.iter().copied().fold(Timing::default(), Timing::max))),
+        ("total_ms_cpu", millis(batch_timings.iter().copied().sum())),
     ];
     reporter.print_figures(case, &figures);
 }

@@ -10,22 +10,25 @@ use engine::command::{AbandonCheckout, AdjustStock, Cancel, Checkout, Confirm, P
 use engine::saga::{PaymentParams, PaymentTaskReport, ProviderResult};
 use engine::{AdjustmentId, Command, Outcome, PaymentMode, Proposal, RefundId};
 use harness::fixture::{fingerprint, order_id, parse_text, reservation_id, splitmix64, usd};
-use harness::{BATCH_SIZE, DAY, Options, ROUNDS, Reporter, SHARD, ShardFixture, Timing};
+use harness::{BATCH_SIZE, DAY, Options, ROUND_COUNT, Reporter, SHARD_ID, ShardFixture, Timing};
 
 /// The same allocator as the server.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// A kind of command to measure. `build` creates the command for the reservation with the given number.
+/// A kind of command to measure. `build_command` creates the command for the reservation with the given number.
 struct CommandKind {
     name: &'static str,
-    build: fn(&ShardFixture, u64) -> Command,
+    build_command: fn(&ShardFixture, u64) -> Command,
     /// Whether the command is expected to be executed, rather than refused or replayed.
     succeeds: bool,
 }
 
-const fn succeeding_kind(name: &'static str, build: fn(&ShardFixture, u64) -> Command) -> CommandKind {
-    CommandKind { name, build, succeeds: true }
+const fn succeeding_kind(
+    name: &'static str,
+    build_command: fn(&ShardFixture, u64) -> Command,
+) -> CommandKind {
+    CommandKind { name, build_command, succeeds: true }
 }
 
 /// The commands measured for a product whose payment the merchant collects itself.
@@ -39,7 +42,11 @@ const EXTERNAL_PAYMENT_COMMANDS: [CommandKind; 9] = [
     }),
     succeeding_kind("confirm", |_, number| confirm_command(number)),
     succeeding_kind("refund", |_, number| refund_command(number)),
-    CommandKind { name: "cancel, refused", build: |_, number| cancel_command(number), succeeds: false },
+    CommandKind {
+        name: "cancel, refused",
+        build_command: |_, number| cancel_command(number),
+        succeeds: false,
+    },
     succeeding_kind("reserve to cancel", |fixture, number| {
         fixture.reserve_command(BATCH_SIZE + number, number)
     }),
@@ -68,31 +75,37 @@ const NO_PAYMENT_COMMANDS: [CommandKind; 1] =
 fn main() {
     let options = Options::from_args();
     let reporter = Reporter::new("commands", options);
-    for with_keys in [false, true] {
-        measure(&reporter, options, PaymentMode::External, &EXTERNAL_PAYMENT_COMMANDS, with_keys);
-        measure(&reporter, options, PaymentMode::None, &NO_PAYMENT_COMMANDS, with_keys);
+    for with_idempotency_keys in [false, true] {
+        measure_commands(
+            &reporter,
+            options,
+            PaymentMode::External,
+            &EXTERNAL_PAYMENT_COMMANDS,
+            with_idempotency_keys,
+        );
+        measure_commands(&reporter, options, PaymentMode::None, &NO_PAYMENT_COMMANDS, with_idempotency_keys);
     }
-    measure(&reporter, options, PaymentMode::Provider, &PROVIDER_PAYMENT_COMMANDS, false);
+    measure_commands(&reporter, options, PaymentMode::Provider, &PROVIDER_PAYMENT_COMMANDS, false);
 }
 
-fn measure(
+fn measure_commands(
     reporter: &Reporter,
     options: Options,
     payment_mode: PaymentMode,
     kinds: &[CommandKind],
-    with_keys: bool,
+    with_idempotency_keys: bool,
 ) {
     let live_hold_count = options.scaled(100_000);
     let mut fixture = ShardFixture::with_terms(engine::limits::STOCK_MAX / 2, DAY, payment_mode);
     fixture.fill_with_holds(live_hold_count, false);
     let mut timings = kinds.iter().map(|_| Vec::new()).collect::<Vec<_>>();
-    for round in 0..ROUNDS as u64 {
+    for round in 0..ROUND_COUNT as u64 {
         for (index, (kind, samples)) in (0_u64..).zip(kinds.iter().zip(&mut timings)) {
-            let key_salt = with_keys.then_some(index << 32);
+            let key_salt = with_idempotency_keys.then_some(index << 32);
             samples.push(time_batch(&mut fixture, kind, live_hold_count + round * 2 * BATCH_SIZE, key_salt));
         }
     }
-    let key_label = if with_keys { "with keys" } else { "without keys" };
+    let key_label = if with_idempotency_keys { "with keys" } else { "without keys" };
     for (kind, samples) in kinds.iter().zip(&timings) {
         reporter.print_median_per_item(&format!("{}, {key_label}", kind.name), samples, BATCH_SIZE);
     }
@@ -104,13 +117,13 @@ fn time_batch(fixture: &mut ShardFixture, kind: &CommandKind, first: u64, key_sa
     fixture.now.0 += 1;
     let proposals = (first..first + BATCH_SIZE).map(|number| Proposal {
         key_fingerprint: key_salt.map(|key_salt| fingerprint(key_salt | number)),
-        ..Proposal::new((kind.build)(fixture, number))
+        ..Proposal::new((kind.build_command)(fixture, number))
     });
     let batch = fixture.build_batch(proposals.collect());
     let timing = fixture.apply(&batch);
     let is_done = |outcome: &Outcome| matches!(outcome, Outcome::Done(_));
-    let unexpected = fixture.outcomes.iter().find(|outcome| is_done(outcome) != kind.succeeds);
-    assert!(unexpected.is_none(), "{}: {unexpected:?}", kind.name);
+    let unexpected_outcome = fixture.outcomes.iter().find(|outcome| is_done(outcome) != kind.succeeds);
+    assert!(unexpected_outcome.is_none(), "{}: {unexpected_outcome:?}", kind.name);
     timing
 }
 
@@ -163,11 +176,12 @@ fn provider_event_command(number: u64) -> Command {
 }
 
 fn refund_command(number: u64) -> Command {
-    let id = RefundId::new(SHARD, 0, splitmix64(number));
+    let id = RefundId::new(SHARD_ID, 0, splitmix64(number));
     Command::Refund(Refund { id, order: order_id(number), amount: None, restock: true })
 }
 
 fn adjust_stock_command(fixture: &ShardFixture, number: u64) -> Command {
-    let (id, product) = (AdjustmentId::new(SHARD, 0, splitmix64(number)), fixture.product_id(number).clone());
+    let (id, product) =
+        (AdjustmentId::new(SHARD_ID, 0, splitmix64(number)), fixture.product_id(number).clone());
     Command::AdjustStock(AdjustStock { id, product, delta: 1, reason: parse_text("counted") })
 }

@@ -8,7 +8,7 @@
 mod harness;
 
 use engine::{Batch, DurationMillis, INITIAL_STATE_MACHINE_VERSION, UnixMillis, limits};
-use harness::{BATCH_SIZE, BuyerMix, Options, ROUNDS, Reporter, ShardFixture, Timing};
+use harness::{BATCH_SIZE, BuyerMix, Options, ROUND_COUNT, Reporter, ShardFixture, Timing};
 
 /// The same allocator as the server.
 #[global_allocator]
@@ -21,17 +21,18 @@ fn main() {
     let reporter = Reporter::new("expiry", options);
     let hold_count = options.scaled(1_000_000);
     for instant_count in [1_000, 100] {
-        let (mut expiry_times, mut purge_times, mut longest) = (Vec::new(), Vec::new(), Timing::default());
-        for _ in 0..ROUNDS {
+        let (mut expiry_times, mut purge_times, mut longest_slice) =
+            (Vec::new(), Vec::new(), Timing::default());
+        for _ in 0..ROUND_COUNT {
             let mut fixture = fixture_with_holds(hold_count, instant_count);
             let end = fixture.now.after(HOLD_DURATION);
             let (sum, slowest) = advance_time_in_slices(&mut fixture, end);
             assert_eq!(fixture.shard.next_deadline(), None, "all holds should have expired");
             expiry_times.push(sum);
-            longest = longest.max(slowest);
+            longest_slice = longest_slice.max(slowest);
             let (sum, slowest) = advance_time_in_slices(&mut fixture, end.after(limits::RECORD_RETENTION));
             purge_times.push(sum);
-            longest = longest.max(slowest);
+            longest_slice = longest_slice.max(slowest);
         }
         reporter.print_median_per_item(
             &format!("{hold_count} holds expire at {instant_count} instants"),
@@ -43,7 +44,7 @@ fn main() {
             &purge_times,
             hold_count,
         );
-        reporter.print_duration(&format!("longest slice of {instant_count} instants"), longest);
+        reporter.print_duration(&format!("longest slice of {instant_count} instants"), longest_slice);
     }
 }
 
@@ -51,11 +52,11 @@ fn main() {
 /// distinct times, one millisecond apart.
 fn fixture_with_holds(hold_count: u64, instant_count: u64) -> ShardFixture {
     let mut fixture = ShardFixture::new(HOLD_DURATION);
-    let per_instant = (hold_count / instant_count).max(1);
+    let holds_per_instant = (hold_count / instant_count).max(1);
     while fixture.next_reservation_number() < hold_count {
-        fixture.now.0 += u64::from(fixture.next_reservation_number().is_multiple_of(per_instant));
+        fixture.now.0 += u64::from(fixture.next_reservation_number().is_multiple_of(holds_per_instant));
         let batch = fixture.next_reserve_batch(
-            BATCH_SIZE.min(per_instant).min(hold_count - fixture.next_reservation_number()),
+            BATCH_SIZE.min(holds_per_instant).min(hold_count - fixture.next_reservation_number()),
             BuyerMix::New,
             false,
         );

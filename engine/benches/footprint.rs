@@ -14,40 +14,41 @@ use allocation_counter::measure;
 use harness::{BATCH_SIZE, BuyerMix, DAY, Options, Reporter, ShardFixture, resident_bytes};
 
 /// The number of shard sizes sampled between the base size and twice that size.
-const SIZE_SAMPLES: u64 = 8;
+const SIZE_SAMPLE_COUNT: u64 = 8;
 
 fn main() {
     let options = Options::from_args();
     let reporter = Reporter::new("footprint", options);
     let base_hold_count = options.scaled(1_000_000);
     report_resident_bytes(&reporter, base_hold_count);
-    let measure_sizes = |buyers, with_keys| {
+    let measure_sizes = |buyers, with_idempotency_keys| {
         sampled_sizes(base_hold_count)
-            .map(|holds| bytes_per_hold(holds, buyers, with_keys))
+            .map(|holds| bytes_per_hold(holds, buyers, with_idempotency_keys))
             .collect::<Vec<_>>()
     };
-    let unkeyed_bytes = measure_sizes(BuyerMix::New, false);
-    report_min_max(&reporter, "a live hold of a new buyer", &unkeyed_bytes);
+    let bytes_without_keys = measure_sizes(BuyerMix::New, false);
+    report_min_max(&reporter, "a live hold of a new buyer", &bytes_without_keys);
     report_min_max(
         &reporter,
         "a live hold of a known buyer",
         &measure_sizes(BuyerMix::Existing(base_hold_count / 10), false),
     );
-    let keyed_bytes = measure_sizes(BuyerMix::New, true);
-    let record_bytes = keyed_bytes.iter().zip(&unkeyed_bytes).map(|(with, without)| with - without);
+    let bytes_with_keys = measure_sizes(BuyerMix::New, true);
+    let record_bytes = bytes_with_keys.iter().zip(&bytes_without_keys).map(|(with, without)| with - without);
     report_min_max(&reporter, "an idempotency record", &record_bytes.collect::<Vec<_>>());
 }
 
 fn sampled_sizes(base_hold_count: u64) -> impl Iterator<Item = u64> {
-    (0..SIZE_SAMPLES).map(move |step| base_hold_count + base_hold_count * step / SIZE_SAMPLES)
+    (0..SIZE_SAMPLE_COUNT).map(move |step| base_hold_count + base_hold_count * step / SIZE_SAMPLE_COUNT)
 }
 
 /// Returns the bytes per hold in a new shard with `hold_count` holds. The first batch of reservations is
 /// excluded because it includes the shard's fixed overhead.
-fn bytes_per_hold(hold_count: u64, buyers: BuyerMix, with_keys: bool) -> f64 {
+fn bytes_per_hold(hold_count: u64, buyer_mix: BuyerMix, with_idempotency_keys: bool) -> f64 {
     let mut fixture = ShardFixture::new(DAY);
-    reserve(&mut fixture, BATCH_SIZE, buyers, with_keys);
-    let allocated = measure(|| reserve(&mut fixture, hold_count - BATCH_SIZE, buyers, with_keys));
+    reserve(&mut fixture, BATCH_SIZE, buyer_mix, with_idempotency_keys);
+    let allocated =
+        measure(|| reserve(&mut fixture, hold_count - BATCH_SIZE, buyer_mix, with_idempotency_keys));
     allocated.bytes_current as f64 / (hold_count - BATCH_SIZE) as f64
 }
 
@@ -62,10 +63,15 @@ fn report_resident_bytes(reporter: &Reporter, hold_count: u64) {
     );
 }
 
-fn reserve(fixture: &mut ShardFixture, mut remaining: u64, buyers: BuyerMix, with_keys: bool) {
-    while remaining > 0 {
-        fixture.reserve(remaining.min(BATCH_SIZE), buyers, with_keys);
-        remaining -= remaining.min(BATCH_SIZE);
+fn reserve(
+    fixture: &mut ShardFixture,
+    mut remaining_holds: u64,
+    buyer_mix: BuyerMix,
+    with_idempotency_keys: bool,
+) {
+    while remaining_holds > 0 {
+        fixture.reserve(remaining_holds.min(BATCH_SIZE), buyer_mix, with_idempotency_keys);
+        remaining_holds -= remaining_holds.min(BATCH_SIZE);
     }
     (fixture.events, fixture.outcomes) = (Vec::new(), Vec::new());
 }

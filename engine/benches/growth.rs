@@ -16,12 +16,12 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 fn main() {
     let options = Options::from_args();
     let reporter = Reporter::new("growth", options);
-    for with_keys in [false, true] {
-        let key_label = if with_keys { "with keys" } else { "without keys" };
+    for with_idempotency_keys in [false, true] {
+        let key_label = if with_idempotency_keys { "with keys" } else { "without keys" };
         let mut fixture = ShardFixture::new(DAY);
         let mut timings = Vec::new();
         for _ in 0..options.scaled(10_000_000) / BATCH_SIZE {
-            timings.push(fixture.reserve(BATCH_SIZE, BuyerMix::New, with_keys));
+            timings.push(fixture.reserve(BATCH_SIZE, BuyerMix::New, with_idempotency_keys));
         }
         reporter.print_duration(&format!("median, {key_label}"), Timing::median(&timings));
         timings.sort_by_key(|timing| std::cmp::Reverse(timing.cpu_nanos));

@@ -8,7 +8,7 @@ mod harness;
 
 use engine::lists::{self, ListFilter, ShardLists};
 use engine::view::ReservationStatus;
-use harness::{BATCH_SIZE, BuyerMix, DAY, Options, ROUNDS, Reporter, ShardFixture, Timing};
+use harness::{BATCH_SIZE, BuyerMix, DAY, Options, ROUND_COUNT, Reporter, ShardFixture, Timing};
 
 /// The same allocator that the flashsale server uses.
 #[global_allocator]
@@ -16,18 +16,18 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const BATCHES_PER_UPDATE: u64 = 20;
 /// The number of page reads per measurement.
-const PAGE_READS: u64 = 100;
+const PAGE_READ_COUNT: u64 = 100;
 
 fn main() {
     let options = Options::from_args();
     let reporter = Reporter::new("lists", options);
-    for live_holds in [100_000, 1_000_000, 10_000_000].map(|live| options.scaled(live)) {
+    for live_hold_count in [100_000, 1_000_000, 10_000_000].map(|live| options.scaled(live)) {
         let mut fixture = ShardFixture::new(DAY);
-        fixture.fill_with_holds(live_holds, true);
+        fixture.fill_with_holds(live_hold_count, true);
         let (build_time, mut index) = Timing::measure(|| ShardLists::new(fixture.shard.snapshot()));
-        reporter.print_per_item(&format!("index {live_holds}, each"), build_time, live_holds);
+        reporter.print_per_item(&format!("index {live_hold_count}, each"), build_time, live_hold_count);
         let (mut update_times, mut reserve_times) = (Vec::new(), Vec::new());
-        for _ in 0..ROUNDS {
+        for _ in 0..ROUND_COUNT {
             reserve_times.push(
                 (0..BATCHES_PER_UPDATE)
                     .map(|_| fixture.reserve(BATCH_SIZE, BuyerMix::New, false))
@@ -36,12 +36,12 @@ fn main() {
             update_times.push(Timing::measure(|| index.update(fixture.shard.snapshot())).0);
         }
         reporter.print_median_per_item(
-            &format!("reserve beside lists of {live_holds}"),
+            &format!("reserve beside lists of {live_hold_count}"),
             &reserve_times,
             BATCHES_PER_UPDATE * BATCH_SIZE,
         );
         reporter.print_median_per_item(
-            &format!("update lists of {live_holds}, each new"),
+            &format!("update lists of {live_hold_count}, each new"),
             &update_times,
             BATCHES_PER_UPDATE * BATCH_SIZE,
         );
@@ -52,19 +52,29 @@ fn main() {
             ..ListFilter::default()
         };
         let buyer = Some("buyer-00000077".parse().expect("well formed"));
-        report_pages(&reporter, &format!("page of 100 by product, {live_holds}"), &index, &by_product);
+        report_page_read_time(
+            &reporter,
+            &format!("page of 100 by product, {live_hold_count}"),
+            &index,
+            &by_product,
+        );
         let by_buyer = ListFilter { buyer, ..ListFilter::default() };
-        report_pages(&reporter, &format!("page by buyer, {live_holds}"), &index, &by_buyer);
+        report_page_read_time(&reporter, &format!("page by buyer, {live_hold_count}"), &index, &by_buyer);
     }
 }
 
-fn report_pages(reporter: &Reporter, case: &str, index: &ShardLists, filter: &ListFilter<ReservationStatus>) {
+fn report_page_read_time(
+    reporter: &Reporter,
+    case: &str,
+    index: &ShardLists,
+    filter: &ListFilter<ReservationStatus>,
+) {
     let read = || {
-        (0..PAGE_READS)
+        (0..PAGE_READ_COUNT)
             .map(|_| lists::list_reservations([index], filter, None, 100).items.len())
             .sum::<usize>()
     };
-    let (read_time, items) = Timing::measure(read);
-    assert!(items > 0, "the page should not be empty");
-    reporter.print_per_item(case, read_time, PAGE_READS);
+    let (read_time, item_count) = Timing::measure(read);
+    assert!(item_count > 0, "the page should not be empty");
+    reporter.print_per_item(case, read_time, PAGE_READ_COUNT);
 }

@@ -7,7 +7,7 @@
 
 mod harness;
 
-use harness::{BATCH_SIZE, BuyerMix, DAY, Options, ROUNDS, Reporter, ShardFixture, Timing};
+use harness::{BATCH_SIZE, BuyerMix, DAY, Options, ROUND_COUNT, Reporter, ShardFixture, Timing};
 
 /// The same allocator as the server.
 #[global_allocator]
@@ -19,26 +19,36 @@ const REBUILD_HOLDS_MAX: u64 = 100_000;
 fn main() {
     let options = Options::from_args();
     let reporter = Reporter::new("reserve", options);
-    let largest = if options.quick { 200_000 } else { 10_000_000 };
-    for live_holds in [1_000, 100_000, largest] {
+    let largest_hold_count = if options.quick { 200_000 } else { 10_000_000 };
+    for live_holds in [1_000, 100_000, largest_hold_count] {
         let mut fixture = None;
-        for (buyers, with_keys) in [
+        for (buyer_mix, with_idempotency_keys) in [
             (BuyerMix::New, false),
             (BuyerMix::New, true),
             (BuyerMix::Existing(live_holds), false),
             (BuyerMix::Existing(live_holds), true),
         ] {
-            let case = format!("{live_holds} live, {}, {}", buyers_label(buyers), key_label(with_keys));
+            let case = format!(
+                "{live_holds} live, {}, {}",
+                buyers_label(buyer_mix),
+                idempotency_key_label(with_idempotency_keys)
+            );
             let batch_count = (live_holds / (20 * BATCH_SIZE)).clamp(1, 100);
-            let rounds = (0..ROUNDS).map(|_| {
+            let round_timings = (0..ROUND_COUNT).map(|_| {
                 let fixture = filled_fixture(&mut fixture, live_holds);
-                (0..batch_count).map(|_| fixture.reserve(BATCH_SIZE, buyers, with_keys)).sum::<Timing>()
+                (0..batch_count)
+                    .map(|_| fixture.reserve(BATCH_SIZE, buyer_mix, with_idempotency_keys))
+                    .sum::<Timing>()
             });
-            reporter.print_median_per_item(&case, &rounds.collect::<Vec<_>>(), batch_count * BATCH_SIZE);
+            reporter.print_median_per_item(
+                &case,
+                &round_timings.collect::<Vec<_>>(),
+                batch_count * BATCH_SIZE,
+            );
         }
     }
     for has_consumer in [false, true] {
-        let rounds = (0..ROUNDS).map(|_| {
+        let round_timings = (0..ROUND_COUNT).map(|_| {
             let mut fixture = ShardFixture::new(DAY);
             fixture.fill_with_holds(REBUILD_HOLDS_MAX, false);
             if has_consumer {
@@ -48,7 +58,7 @@ fn main() {
         });
         let case =
             format!("{REBUILD_HOLDS_MAX} live, events {}", if has_consumer { "kept" } else { "not kept" });
-        reporter.print_median_per_item(&case, &rounds.collect::<Vec<_>>(), 20 * BATCH_SIZE);
+        reporter.print_median_per_item(&case, &round_timings.collect::<Vec<_>>(), 20 * BATCH_SIZE);
     }
 }
 
@@ -64,13 +74,13 @@ fn filled_fixture(fixture: &mut Option<ShardFixture>, live_holds: u64) -> &mut S
     })
 }
 
-fn buyers_label(buyers: BuyerMix) -> &'static str {
-    match buyers {
+fn buyers_label(buyer_mix: BuyerMix) -> &'static str {
+    match buyer_mix {
         BuyerMix::New => "new buyers",
         BuyerMix::Existing(_) => "known buyers",
     }
 }
 
-fn key_label(with_keys: bool) -> &'static str {
-    if with_keys { "with keys" } else { "without keys" }
+fn idempotency_key_label(with_idempotency_keys: bool) -> &'static str {
+    if with_idempotency_keys { "with keys" } else { "without keys" }
 }

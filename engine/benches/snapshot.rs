@@ -9,7 +9,7 @@
 mod harness;
 
 use engine::SnapshotLoader;
-use harness::{BATCH_SIZE, BuyerMix, DAY, Options, ROUNDS, Reporter, SHARD, ShardFixture, Timing};
+use harness::{BATCH_SIZE, BuyerMix, DAY, Options, ROUND_COUNT, Reporter, SHARD_ID, ShardFixture, Timing};
 
 /// The same allocator as the server.
 #[global_allocator]
@@ -20,58 +20,62 @@ const WRITE_BATCH_COUNT: u64 = 50;
 fn main() {
     let options = Options::from_args();
     let reporter = Reporter::new("snapshot", options);
-    for live_holds in [1_000_000, 10_000_000].map(|live| options.scaled(live)) {
+    for live_hold_count in [1_000_000, 10_000_000].map(|live| options.scaled(live)) {
         let mut fixture = ShardFixture::new(DAY);
-        fixture.fill_with_holds(live_holds, true);
-        let (mut pauses, mut with_snapshot, mut baseline) = (Vec::new(), Vec::new(), Vec::new());
-        let mut slowest = Timing::default();
-        for _ in 0..ROUNDS {
-            baseline.push(time_writes(&mut fixture, live_holds).0);
+        fixture.fill_with_holds(live_hold_count, true);
+        let (mut pauses, mut write_times_with_snapshot, mut write_times_without_snapshot) =
+            (Vec::new(), Vec::new(), Vec::new());
+        let mut slowest_batch_time = Timing::default();
+        for _ in 0..ROUND_COUNT {
+            write_times_without_snapshot.push(time_writes(&mut fixture, live_hold_count).0);
             let (pause, snapshot) = Timing::measure(|| fixture.shard.snapshot());
             pauses.push(pause);
-            let (total, max) = time_writes(&mut fixture, live_holds);
-            with_snapshot.push(total);
-            slowest = slowest.max(max);
+            let (total, max) = time_writes(&mut fixture, live_hold_count);
+            write_times_with_snapshot.push(total);
+            slowest_batch_time = slowest_batch_time.max(max);
             drop(snapshot);
         }
-        reporter.print_duration(&format!("snapshot of {live_holds}"), Timing::median(&pauses));
+        reporter.print_duration(&format!("snapshot of {live_hold_count}"), Timing::median(&pauses));
         reporter.print_median_per_item(
-            &format!("reserve without a snapshot, {live_holds}"),
-            &baseline,
+            &format!("reserve without a snapshot, {live_hold_count}"),
+            &write_times_without_snapshot,
             WRITE_BATCH_COUNT * BATCH_SIZE,
         );
         reporter.print_median_per_item(
-            &format!("reserve during a snapshot, {live_holds}"),
-            &with_snapshot,
+            &format!("reserve during a snapshot, {live_hold_count}"),
+            &write_times_with_snapshot,
             WRITE_BATCH_COUNT * BATCH_SIZE,
         );
-        reporter.print_duration(&format!("slowest batch during a snapshot, {live_holds}"), slowest);
-        encode_and_load(&reporter, fixture, live_holds);
+        reporter.print_duration(
+            &format!("slowest batch during a snapshot, {live_hold_count}"),
+            slowest_batch_time,
+        );
+        encode_and_load(&reporter, fixture, live_hold_count);
     }
 }
 
 /// Applies batches of reservations from random existing buyers. Returns the total time and the time of the
 /// slowest batch.
-fn time_writes(fixture: &mut ShardFixture, live_holds: u64) -> (Timing, Timing) {
-    let time_batch = |_| fixture.reserve(BATCH_SIZE, BuyerMix::Existing(live_holds), false);
+fn time_writes(fixture: &mut ShardFixture, live_hold_count: u64) -> (Timing, Timing) {
+    let time_batch = |_| fixture.reserve(BATCH_SIZE, BuyerMix::Existing(live_hold_count), false);
     let add = |(sum, max): (Timing, Timing), timing: Timing| (sum + timing, max.max(timing));
     (0..WRITE_BATCH_COUNT).map(time_batch).fold((Timing::default(), Timing::default()), add)
 }
 
-fn encode_and_load(reporter: &Reporter, fixture: ShardFixture, live_holds: u64) {
+fn encode_and_load(reporter: &Reporter, fixture: ShardFixture, live_hold_count: u64) {
     let (hash, snapshot) = (fixture.shard.state_hash(), fixture.shard.snapshot());
     drop(fixture);
     let (encode_time, chunks) = Timing::measure(|| snapshot.chunks().collect::<Vec<_>>());
     let bytes = chunks.iter().map(|chunk| chunk.len() as u64).sum::<u64>();
-    report_throughput(reporter, &format!("encode {live_holds}"), encode_time, bytes);
-    let mut loader = SnapshotLoader::new(SHARD);
+    report_throughput(reporter, &format!("encode {live_hold_count}"), encode_time, bytes);
+    let mut loader = SnapshotLoader::new(SHARD_ID);
     let (feed_time, ()) = Timing::measure(|| {
         chunks.iter().for_each(|chunk| loader.feed(chunk).expect("a fresh snapshot should load"));
     });
     let (finish_time, loaded) = Timing::measure(|| loader.finish().expect("a fresh snapshot should load"));
     assert_eq!(loaded.state_hash(), hash);
-    report_throughput(reporter, &format!("load {live_holds}"), feed_time + finish_time, bytes);
-    reporter.print_duration(&format!("of which after the last chunk {live_holds}"), finish_time);
+    report_throughput(reporter, &format!("load {live_hold_count}"), feed_time + finish_time, bytes);
+    reporter.print_duration(&format!("of which after the last chunk {live_hold_count}"), finish_time);
 }
 
 fn report_throughput(reporter: &Reporter, case: &str, timing: Timing, bytes: u64) {

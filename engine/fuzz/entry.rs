@@ -91,7 +91,7 @@ pub(crate) fn check_state_hash(shard: &Shard) {
 }
 
 /// Encodes chunks in the format that [`load_snapshot`] reads.
-pub(crate) fn frame_chunks(chunks: &[Vec<u8>]) -> Vec<u8> {
+pub(crate) fn encode_snapshot_chunks(chunks: &[Vec<u8>]) -> Vec<u8> {
     let frame = |chunk: &Vec<u8>| {
         let len = u16::try_from(chunk.len()).unwrap_or(u16::MAX);
         [&len.to_le_bytes()[..], chunk].concat()

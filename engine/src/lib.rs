@@ -12,23 +12,23 @@ pub mod snapshot;
 mod state;
 pub mod types;
 
-pub use codec::Extension;
+pub use codec::AddedField;
 pub use primitives::codec;
 #[cfg(feature = "injected-bugs")]
 pub use primitives::injected_bugs;
 pub use shard::{Availability, DrawSnapshot, PREFETCH_WINDOW, Shard, StockClaim};
 pub use snapshot::{PaymentAudit, PaymentTotals, ProductAudit, SnapshotLoader, StateSnapshot};
 pub use state::archive::ArchiveManifest;
-pub use state::erasures::ErasedBuyers;
+pub use state::buyer_erasures::ErasedBuyers;
 pub use types::{
-    AccountName, AdjustmentId, AdjustmentReason, AmountLimits, Batch, BuyerId, ChargeKind, ChargeLine,
-    Command, CommandResult, CommandSuccess, ConflictState, ConsumerName, Currency, CustomerId, DeclineCode,
-    DisputeCode, DisputeId, DurationMillis, EditReservation, EmailAddress, Event, EventBlock, EventId,
-    EventPayload, GroupId, INITIAL_STATE_MACHINE_VERSION, IdempotencyFingerprint, IdempotencyScope, ImageUrl,
-    IntentId, InvalidField, InvalidMetadata, LongText, MAX_STATE_MACHINE_VERSION, Metadata, MetadataPatch,
-    Money, NextAction, OperatorMessage, OrderId, Outcome, PaymentMethod, PaymentMode, PaymentReference,
-    ProductDetails, ProductFilter, ProductId, ProductName, ProductStatus, Proposal, ProviderEventId,
-    ProviderRefundId, Query, RefundId, Refusal, ReservationId, ReturnId, ReturnUrl, Revenue, SaleTerms,
-    SalesStats, ShardId, ShardResponse, ShopReference, Sku, Stock, SubmitError, UnixMillis, archive, command,
-    lane, limits, policy, saga, view, waiting_lists,
+    AccountName, AdjustmentId, AdjustmentReason, AmountLimits, Batch, BuyerId, Command, CommandResult,
+    CommandSuccess, ConflictState, ConsumerName, Currency, CustomerId, DeclineCode, DisputeCode, DisputeId,
+    DurationMillis, EditReservation, EmailAddress, Event, EventBlock, EventId, EventPayload, ExtraChargeKind,
+    ExtraChargeLine, GroupId, INITIAL_STATE_MACHINE_VERSION, IdempotencyFingerprint, IdempotencyScope,
+    ImageUrl, IntentId, InvalidField, InvalidMetadata, LongText, MAX_STATE_MACHINE_VERSION,
+    MerchantReference, Metadata, MetadataPatch, Money, NextAction, OperatorMessage, OrderId, Outcome,
+    PaymentMethod, PaymentMode, PaymentReference, ProductDetails, ProductFilter, ProductId, ProductName,
+    ProductStatus, Proposal, ProviderEventId, ProviderRefundId, Query, RefundId, Refusal, ReservationId,
+    ReturnId, ReturnUrl, Revenue, SaleTerms, SalesStats, ShardId, ShardResponse, Sku, Stock, SubmitError,
+    UnixMillis, archive, command, command_policy, lane, limits, saga, view, waiting_lists,
 };

@@ -1,7 +1,7 @@
 //! The state machine of one shard. A shard is a partition of the products, replicated as one Raft group.
 
 mod admission;
-mod advance;
+mod advance_time;
 mod apply;
 mod archive_reads;
 mod commands;
@@ -25,8 +25,7 @@ pub use waiting_lists::DrawSnapshot;
 
 use crate::state::archive::{ArchiveManifest, ArchivedUnitsTable};
 use crate::state::buyer::Buyers;
-use crate::state::digest::{DigestKind, DigestMixer, DigestSum};
-use crate::state::erasures::Tombstones;
+use crate::state::buyer_erasures::Tombstones;
 use crate::state::idempotency::IdempotencyStore;
 use crate::state::order::Orders;
 use crate::state::outbox::Outbox;
@@ -35,9 +34,10 @@ use crate::state::product::Products;
 use crate::state::refund::Refunds;
 use crate::state::reservation::Reservations;
 use crate::state::saga::Sagas;
-use crate::state::stats::StatsByProduct;
+use crate::state::sales_stats::StatsByProduct;
+use crate::state::state_hash::{DigestKind, DigestMixer, DigestSum};
 use crate::state::timers::ReservationTimers;
-use crate::state::waiting_lists::WaitingLists;
+use crate::state::waiting_list_store::WaitingLists;
 use crate::types::command::CasRegister;
 use crate::types::view::ProductView;
 use crate::types::{
@@ -58,7 +58,7 @@ pub struct Shard {
     /// The newest state machine version that this replica supports. Not replicated.
     pub(crate) max_state_machine_version: u16,
     /// The key for hashing client-controlled input. `None` until the shard is initialized.
-    pub(crate) secret: Option<[u8; 16]>,
+    pub(crate) hash_key: Option<[u8; 16]>,
     pub(crate) event_sequence: u64,
     pub(crate) products: Products,
     pub(crate) buyers: Buyers,
@@ -68,7 +68,7 @@ pub struct Shard {
     pub(crate) refunds: Refunds,
     pub(crate) idempotency: IdempotencyStore,
     pub(crate) timers: ReservationTimers,
-    pub(crate) pending_tasks: PendingTaskIndex,
+    pub(crate) pending_payment_tasks: PendingTaskIndex,
     /// The event consumers and their positions in the event stream.
     pub(crate) outbox: Outbox,
     /// New events that the node has yet to collect and write to its event journal on disk. Not replicated.
@@ -77,7 +77,7 @@ pub struct Shard {
     /// added to `event_blocks`. Not replicated.
     pub(crate) journaled_through: u64,
     /// The list of archive files, which hold the orders of finished sales.
-    pub(crate) archive: ArchiveManifest,
+    pub(crate) archive_manifest: ArchiveManifest,
     /// Each buyer's units in archived orders, which still count against purchase limits.
     pub(crate) archived_units: ArchivedUnitsTable,
     /// Records of the buyers whose personal data was erased.
@@ -85,7 +85,7 @@ pub struct Shard {
     /// The queues (waiting rooms), waitlists and draws (lotteries), which decide who may reserve.
     pub(crate) waiting_lists: WaitingLists,
     /// For each payment provider account, the time up to which its events have been handled.
-    pub(crate) provider_cursors: BTreeMap<AccountName, UnixMillis>,
+    pub(crate) payment_event_cursors: BTreeMap<AccountName, UnixMillis>,
     /// A compare-and-set value that the shard does not interpret. Nodes store the cluster's layout in it.
     pub(crate) cas_register: CasRegister,
     pub(crate) stats: StatsByProduct,
@@ -102,7 +102,7 @@ impl Shard {
             now: UnixMillis::default(),
             state_machine_version: INITIAL_STATE_MACHINE_VERSION,
             max_state_machine_version: MAX_STATE_MACHINE_VERSION,
-            secret: None,
+            hash_key: None,
             event_sequence: 0,
             products: Products::default(),
             buyers: Buyers::default(),
@@ -112,15 +112,15 @@ impl Shard {
             refunds: Refunds::default(),
             idempotency: IdempotencyStore::default(),
             timers: ReservationTimers::default(),
-            pending_tasks: PendingTaskIndex::default(),
+            pending_payment_tasks: PendingTaskIndex::default(),
             outbox: Outbox::default(),
             event_blocks: Vec::new(),
             journaled_through: 0,
-            archive: ArchiveManifest::default(),
+            archive_manifest: ArchiveManifest::default(),
             archived_units: ArchivedUnitsTable::default(),
             erasure_tombstones: Tombstones::default(),
             waiting_lists: WaitingLists::default(),
-            provider_cursors: BTreeMap::new(),
+            payment_event_cursors: BTreeMap::new(),
             cas_register: CasRegister::default(),
             stats: StatsByProduct::default(),
             digest: DigestSum::default(),
@@ -147,8 +147,8 @@ impl Shard {
     }
 
     /// Returns the key used to hash client-controlled input, or `None` before initialization.
-    pub fn secret(&self) -> Option<&[u8; 16]> {
-        self.secret.as_ref()
+    pub fn hash_key(&self) -> Option<&[u8; 16]> {
+        self.hash_key.as_ref()
     }
 
     /// Returns the sequence number of the newest event.
@@ -157,8 +157,8 @@ impl Shard {
     }
 
     /// Returns the time up to which the provider's events for `account` have been handled.
-    pub fn provider_cursor(&self, account: &AccountName) -> Option<UnixMillis> {
-        self.provider_cursors.get(account).copied()
+    pub fn payment_event_cursor(&self, account: &AccountName) -> Option<UnixMillis> {
+        self.payment_event_cursors.get(account).copied()
     }
 
     pub fn cas_register(&self) -> &CasRegister {
@@ -168,7 +168,7 @@ impl Shard {
     /// Returns the state hash in O(1), because it is maintained incrementally. Equal states have equal
     /// hashes.
     pub fn state_hash(&self) -> u64 {
-        scalars_digest(self.now, self.state_machine_version, self.secret, self.event_sequence)
+        scalars_digest(self.now, self.state_machine_version, self.hash_key, self.event_sequence)
             .wrapping_add(self.digest.sum())
     }
 
@@ -183,7 +183,7 @@ impl Shard {
     }
 
     pub fn product(&self, id: &ProductId) -> Option<ProductView> {
-        let slot = self.products.find(self.secret.as_ref()?, id)?;
+        let slot = self.products.find(self.hash_key.as_ref()?, id)?;
         Some(self.products.at(slot).view(self.now))
     }
 
@@ -208,12 +208,12 @@ impl Shard {
 pub(crate) fn scalars_digest(
     now: UnixMillis,
     state_machine_version: u16,
-    secret: Option<[u8; 16]>,
+    hash_key: Option<[u8; 16]>,
     event_sequence: u64,
 ) -> u64 {
-    let mix = DigestMixer::new(DigestKind::Scalars)
+    let mixer = DigestMixer::new(DigestKind::Scalars)
         .mix_u64(now.0)
         .mix_u64(u64::from(state_machine_version))
         .mix_u64(event_sequence);
-    secret.map_or(mix, |secret| mix.mix_id(secret)).finish()
+    hash_key.map_or(mixer, |secret| mixer.mix_id(secret)).finish()
 }

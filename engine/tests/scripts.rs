@@ -43,9 +43,14 @@ fn scripts_match_expected_output() {
 fn snapshot_reloads_do_not_change_script_output() {
     for path in script_paths() {
         let text = std::fs::read_to_string(&path).expect("failed to read the script");
-        let plain = script::run(&path, &text, ScriptSession::new());
-        let reloaded = script::run(&path, &text, ScriptSession::with_reloads());
-        assert!(plain == reloaded, "{}\n{}", path.display(), script::diff(&plain, &reloaded));
+        let output_without_reloads = script::run(&path, &text, ScriptSession::new());
+        let output_with_reloads = script::run(&path, &text, ScriptSession::with_reloads());
+        assert!(
+            output_without_reloads == output_with_reloads,
+            "{}\n{}",
+            path.display(),
+            script::diff(&output_without_reloads, &output_with_reloads)
+        );
     }
 }
 

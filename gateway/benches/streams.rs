@@ -10,8 +10,8 @@
 #![allow(clippy::print_stdout, clippy::unwrap_used)]
 
 #[allow(dead_code, unused_imports, reason = "only the tests use all of it")]
-#[path = "../tests/gateway/backend/mod.rs"]
-mod backend;
+#[path = "../tests/gateway/fake_backend/mod.rs"]
+mod fake_backend;
 mod subscribers;
 
 use std::io::{BufRead, BufReader};
@@ -45,8 +45,9 @@ fn main() {
     if let Some(flag_index) = arguments.iter().position(|argument| argument == "--subscribers") {
         return subscribers::run(&arguments[flag_index + 1], arguments[flag_index + 2].parse().unwrap());
     }
-    let requested = arguments.iter().filter_map(|argument| argument.parse().ok()).next().unwrap_or(20_000);
-    let subscriber_count = requested.min(files_max - RESERVED_FILE_DESCRIPTORS);
+    let requested_subscriber_count =
+        arguments.iter().filter_map(|argument| argument.parse().ok()).next().unwrap_or(20_000);
+    let subscriber_count = requested_subscriber_count.min(files_max - RESERVED_FILE_DESCRIPTORS);
     tokio::runtime::Runtime::new().unwrap().block_on(run(subscriber_count));
 }
 
@@ -66,12 +67,13 @@ async fn run(subscriber_count: u64) {
     let (stop, stopped) = oneshot::channel::<()>();
     let server = tokio::spawn(serve(listener, app.clone(), async { stopped.await.unwrap() }));
     let kib_before = resident_kib();
-    let mut subscribers = Command::new(std::env::current_exe().unwrap())
+    let mut subscriber_process = Command::new(std::env::current_exe().unwrap())
         .args(["--subscribers", &address, &subscriber_count.to_string()])
         .stdout(Stdio::piped())
         .spawn()
         .unwrap();
-    let mut lines = BufReader::new(subscribers.stdout.take().unwrap()).lines().map(|line| line.unwrap());
+    let mut lines =
+        BufReader::new(subscriber_process.stdout.take().unwrap()).lines().map(|line| line.unwrap());
     assert_eq!(lines.next().as_deref(), Some("all subscribed"));
     let kib_after = resident_kib();
     println!(
@@ -101,7 +103,7 @@ async fn run(subscriber_count: u64) {
     println!("resident at the end: {} MiB", resident_kib() >> 10);
     stop.send(()).unwrap();
     println!("{:?}", server.await.unwrap());
-    subscribers.wait().unwrap();
+    subscriber_process.wait().unwrap();
 }
 
 const PRODUCT_BODY: &str =
@@ -109,17 +111,17 @@ const PRODUCT_BODY: &str =
 const RESERVATION_BODY: &str = r#"{"quantity":1}"#;
 
 fn build_app() -> App {
-    let mut tokens = ApiTokens::default();
-    tokens.add(Role::Admin, "admin").unwrap();
+    let mut api_tokens = ApiTokens::default();
+    api_tokens.add(Role::Admin, "admin").unwrap();
     let connection_config = ConnectionConfig { connections_max: 1 << 20, ..ConnectionConfig::default() };
     let config = Config {
         buyer_auth: BuyerAuth::Open,
-        tokens,
+        api_tokens,
         connection_config,
         streams_max: 1 << 20,
         ..Config::default()
     };
-    backend::FakeBackend::new().into_gateway(config).public_app()
+    fake_backend::FakeBackend::new().into_gateway(config).public_app()
 }
 
 async fn send(app: &App, method: Method, path: &str, buyer: &str, body: &'static str) {

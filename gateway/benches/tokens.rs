@@ -21,7 +21,7 @@ const NOW: UnixMillis = UnixMillis(1_790_000_000_000);
 
 fn main() {
     let mut keys = KeySet::default();
-    keys.add_secret(identity_provider::HS256_SECRET).unwrap();
+    keys.add_hs256_secret(identity_provider::HS256_SECRET).unwrap();
     let keys = keys.merge(&KeySet::parse(identity_provider::JWKS.as_bytes()).unwrap());
     for algorithm in ["HS256", "RS256", "ES256", "EdDSA"] {
         let claims = |number| json!({ "sub": format!("buyer-{number}"), "exp": 9_999_999_999_u64 });

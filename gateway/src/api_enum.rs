@@ -2,7 +2,7 @@
 
 use engine::view::{CaptureStatus, OrderStatus, PaymentStatus, RefundStatus, ReservationStatus};
 use engine::waiting_lists::{DrawPhase, QueueState, SaleModeKind};
-use engine::{ChargeKind, PaymentMode, ProductStatus};
+use engine::{ExtraChargeKind, PaymentMode, ProductStatus};
 
 use crate::sale_page::PaymentFormKind;
 
@@ -101,7 +101,7 @@ api_enum!(PaymentFormKind {
     TestCards => "test_cards",
 });
 
-api_enum!(ChargeKind {
+api_enum!(ExtraChargeKind {
     Shipping => "shipping",
     Tax => "tax",
     Fee => "fee",

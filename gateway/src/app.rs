@@ -23,7 +23,7 @@ use tower::{Service, ServiceExt};
 use crate::backend_api::SubmitError;
 use crate::body::{BodyDrainer, RequestBody};
 use crate::context::DrainFlag;
-use crate::cors::Cors;
+use crate::cors::CorsPolicy;
 use crate::limits::{
     AdaptiveBackoff, AdmittedRequest, ClientAddr, ClientPermit, Limiter, classify_payment_request,
 };
@@ -45,13 +45,13 @@ pub(crate) struct AppState {
     /// Serves the most frequent routes without the router. It is `None` if this listener lacks those routes.
     pub(crate) fast_path: Option<FastPathHandler>,
     /// `None` on a listener without rate limits.
-    pub(crate) limiter: Option<Arc<Limiter>>,
+    pub(crate) rate_limiter: Option<Arc<Limiter>>,
     pub(crate) metrics: Metrics,
     pub(crate) in_flight: Gauge,
     pub(crate) in_flight_max: i64,
-    pub(crate) backoff: AdaptiveBackoff,
+    pub(crate) retry_backoff: AdaptiveBackoff,
     pub(crate) drain_flag: DrainFlag,
-    pub(crate) cors: Cors,
+    pub(crate) cors: CorsPolicy,
     /// Whether the `Cookie` header is removed from requests. It is set on the public listener if operators
     /// have a separate admin listener. Browsers send a host's cookies to all of its ports, so a script on a
     /// public page could otherwise use an operator's session.
@@ -93,14 +93,14 @@ impl App {
     /// connections without sending a request.
     pub(crate) fn admit_connection(&self, peer: IpAddr) -> Result<ClientPermit, Problem> {
         self.0
-            .limiter
+            .rate_limiter
             .as_ref()
             .map_or_else(|| Ok(ClientPermit::default()), |limiter| limiter.admit_connection(peer))
     }
 
     /// Records that a connection from `peer` carried no valid request.
     pub(crate) fn record_unused_connection(&self, peer: IpAddr) {
-        self.0.limiter.iter().for_each(|limiter| limiter.record_unused_connection(peer));
+        self.0.rate_limiter.iter().for_each(|limiter| limiter.record_unused_connection(peer));
     }
 
     /// Handles a request and always produces a response. `peer` is `None` for in-process requests.
@@ -109,7 +109,7 @@ impl App {
         peer: Option<IpAddr>,
         request: http::Request<B>,
     ) -> impl Future<Output = Response> {
-        self.respond_checked(Ok(()), peer, request)
+        self.respond_unless_head_invalid(Ok(()), peer, request)
     }
 
     /// Like [`App::respond`], but if `head_check` is an error, responds with that error. `head_check` is the
@@ -118,7 +118,7 @@ impl App {
     /// Every reservation request creates the returned future, so the future must stay small. This function is
     /// not `async`, and does not wrap the inner future in an `async` block: either would store the request
     /// twice.
-    pub(crate) fn respond_checked<B: RequestBody>(
+    pub(crate) fn respond_unless_head_invalid<B: RequestBody>(
         self,
         head_check: Result<(), Problem>,
         peer: Option<IpAddr>,
@@ -166,7 +166,7 @@ impl App {
     ) -> impl Future<Output = Response> {
         async move {
             let path = request.uri().path();
-            let admitted = match self.0.limiter.as_ref().filter(|_| !is_monitoring_path(path)) {
+            let admitted = match self.0.rate_limiter.as_ref().filter(|_| !is_monitoring_path(path)) {
                 // Monitoring endpoints and the admin listener have no rate limits. Letting these callers
                 // force tracing is safe: monitoring requests are never traced, and only operators use the
                 // admin listener.
@@ -180,7 +180,9 @@ impl App {
                     .admit_request(peer, request.headers())
                     .map(|admitted| AdmittedRequest { quota: None, ..admitted }),
                 Some(limiter) => match classify_payment_request(&request) {
-                    Some(step) => limiter.admit_payment(step, peer, request.headers()),
+                    Some(payment_request_kind) => {
+                        limiter.admit_payment(payment_request_kind, peer, request.headers())
+                    }
                     None => limiter.admit_request(peer, request.headers()),
                 },
             };
@@ -210,40 +212,40 @@ impl App {
     /// so that the returned future does not store a second copy of the request.
     fn respond_with_load_shedding(
         &self,
-        client: Option<IpAddr>,
+        client_ip: Option<IpAddr>,
         request: Request,
     ) -> impl Future<Output = Response> {
         let admitted =
-            self.acquire_permit(client, &request).map(|permit| (permit, self.route(client, request)));
+            self.acquire_permit(client_ip, &request).map(|permit| (permit, self.route(client_ip, request)));
         async move {
             let Some((_permit, future)) = admitted else {
                 self.0.metrics.requests_shed.inc();
-                let retry_secs = self.0.backoff.record_rejection();
+                let retry_secs = self.0.retry_backoff.record_rejection();
                 return Problem::from(SubmitError::Overloaded).with_retry_after(retry_secs).into_response();
             };
             let response = AssertUnwindSafe(future).catch_unwind().await.unwrap_or_else(|panic| {
                 self.report_panic(&*panic);
                 Problem::internal().into_response()
             });
-            self.0.backoff.record_served();
+            self.0.retry_backoff.record_served();
             response
         }
     }
 
-    fn route(&self, client: Option<IpAddr>, mut request: Request) -> BoxResponseFuture {
+    fn route(&self, client_ip: Option<IpAddr>, mut request: Request) -> BoxResponseFuture {
         if let Some(fast_path) = &self.0.fast_path
             && let Some(route) = routes::match_fast_path(&request)
         {
-            return fast_path(route, client, request);
+            return fast_path(route, client_ip, request);
         }
-        if let Some(client) = client {
+        if let Some(client) = client_ip {
             request.extensions_mut().insert(ClientAddr(client));
         }
         let payment_priority_token =
-            self.0.limiter.as_ref().filter(|_| classify_payment_request(&request).is_some()).and_then(
+            self.0.rate_limiter.as_ref().filter(|_| classify_payment_request(&request).is_some()).and_then(
                 |limiter| {
                     Some((
-                        limiter.payment_priority.take_client_token(client, request.headers())?,
+                        limiter.payment_priority.take_client_token(client_ip, request.headers())?,
                         Arc::clone(limiter),
                     ))
                 },
@@ -259,7 +261,7 @@ impl App {
     /// Counts the request as in flight, or returns `None` at the limit. Health probes and metrics requests
     /// always pass, because they are needed to diagnose overload. Payment provider webhooks are not counted
     /// here. They have their own limit elsewhere, so that slow webhook senders cannot crowd out buyers.
-    fn acquire_permit(&self, client: Option<IpAddr>, request: &Request) -> Option<InFlightPermit> {
+    fn acquire_permit(&self, client_ip: Option<IpAddr>, request: &Request) -> Option<InFlightPermit> {
         let path = request.uri().path();
         if is_provider_webhook(path) {
             return Some(InFlightPermit(Gauge::default()));
@@ -268,22 +270,22 @@ impl App {
         let excess = permit.0.inc() - self.0.in_flight_max;
         let is_admitted = excess < 0
             || is_monitoring_path(path)
-            || (excess < PAYMENT_HEADROOM && self.has_payment_priority(client, request))
+            || (excess < PAYMENT_HEADROOM && self.has_payment_priority(client_ip, request))
             || (excess < OPERATOR_HEADROOM && self.is_operator(request));
         is_admitted.then_some(permit)
     }
 
-    fn has_payment_priority(&self, client: Option<IpAddr>, request: &Request) -> bool {
+    fn has_payment_priority(&self, client_ip: Option<IpAddr>, request: &Request) -> bool {
         classify_payment_request(request).is_some()
             && self
                 .0
-                .limiter
+                .rate_limiter
                 .as_ref()
-                .is_some_and(|limiter| limiter.payment_priority.applies_to(client, request.headers()))
+                .is_some_and(|limiter| limiter.payment_priority.applies_to(client_ip, request.headers()))
     }
 
     fn is_operator(&self, request: &Request) -> bool {
-        self.0.limiter.as_ref().is_some_and(|limiter| limiter.has_operator_token(request.headers()))
+        self.0.rate_limiter.as_ref().is_some_and(|limiter| limiter.has_operator_token(request.headers()))
     }
 
     /// Counts and logs a handler panic.

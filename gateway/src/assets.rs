@@ -19,7 +19,7 @@ pub(crate) struct Asset {
     name: &'static str,
     pub(crate) gzipped: &'static [u8],
     /// A hash of the content. A URL that includes it can be cached forever.
-    pub(crate) version: String,
+    pub(crate) content_hash: String,
     decompressed: OnceLock<Option<Bytes>>,
 }
 
@@ -29,7 +29,7 @@ impl Assets {
         let assets = files.into_iter().map(|(name, gzipped)| Asset {
             name,
             gzipped,
-            version: hex::encode(&digest(&SHA256, gzipped).as_ref()[..8]),
+            content_hash: hex::encode(&digest(&SHA256, gzipped).as_ref()[..8]),
             decompressed: OnceLock::new(),
         });
         Assets(assets.collect())
@@ -42,7 +42,7 @@ impl Assets {
     /// Returns the URL of the current version of an asset.
     pub(crate) fn url(&self, name: &str) -> String {
         match self.get(name) {
-            Some(asset) => format!("/assets/{name}?v={}", asset.version),
+            Some(asset) => format!("/assets/{name}?v={}", asset.content_hash),
             None => format!("/assets/{name}"),
         }
     }

@@ -19,12 +19,14 @@ impl AttemptCounters {
         let metrics = &self.0;
         // These requests were refused before their route was known. Count them as attempts, because most
         // requests during a sale are reservations or purchases.
-        let before_routing = [
+        let refusals_before_routing = [
             ("shed_before_routing", metrics.requests_shed.get()),
             ("limited_before_routing", metrics.refusal_count("ip") + metrics.refusal_count("global")),
         ];
-        let outcomes =
-            metrics.reservation_outcome_counts().chain(before_routing).filter(|(_, count)| *count > 0);
+        let outcomes = metrics
+            .reservation_outcome_counts()
+            .chain(refusals_before_routing)
+            .filter(|(_, count)| *count > 0);
         let outcomes = outcomes.map(|(outcome, count)| (outcome.to_owned(), count)).collect();
         let mut latency_buckets = vec![0; latency_bounds_ms().len() + 1];
         for histogram in

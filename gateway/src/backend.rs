@@ -3,80 +3,80 @@
 use std::sync::Arc;
 
 use crate::backend_api::{
-    ClusterAdmin, ImportPlanner, Inventory, ListReader, PaymentProvider, SinkAdmin, StatsSource,
-    WaitingListBackend,
+    ClusterAdmin, ImportPlanner, PaymentProvider, ReservationAndOrderLister, ShardClient, SinkAdmin,
+    StatsSource, WaitingListBackend,
 };
 
 /// Gives handlers the implementation of each backend trait.
 pub(crate) trait BackendServices: Send + Sync + 'static {
-    type Inventory: Inventory;
-    type Lists: ListReader;
+    type ShardClient: ShardClient;
+    type ReservationAndOrderLister: ReservationAndOrderLister;
     type ClusterAdmin: ClusterAdmin;
-    type Payments: PaymentProvider;
+    type PaymentProvider: PaymentProvider;
 
-    fn inventory(&self) -> &Self::Inventory;
-    fn lists(&self) -> &Self::Lists;
+    fn shard_client(&self) -> &Self::ShardClient;
+    fn reservation_and_order_lister(&self) -> &Self::ReservationAndOrderLister;
     fn cluster_admin(&self) -> &Self::ClusterAdmin;
-    fn payments(&self) -> &Self::Payments;
-    fn sinks(&self) -> &dyn SinkAdmin;
+    fn payment_provider(&self) -> &Self::PaymentProvider;
+    fn sink_admin(&self) -> &dyn SinkAdmin;
     fn waiting_lists(&self) -> &dyn WaitingListBackend;
-    fn imports(&self) -> &dyn ImportPlanner;
-    fn statistics(&self) -> &dyn StatsSource;
+    fn import_planner(&self) -> &dyn ImportPlanner;
+    fn stats_source(&self) -> &dyn StatsSource;
 }
 
 /// The services that the HTTP gateway calls to handle requests.
 pub struct Backend<I, L, C, P> {
     /// Runs commands and queries on the shards.
-    pub inventory: Arc<I>,
+    pub shard_client: Arc<I>,
     /// Lists reservations and orders.
-    pub lists: Arc<L>,
+    pub reservation_and_order_lister: Arc<L>,
     pub cluster_admin: Arc<C>,
-    pub payments: Arc<P>,
+    pub payment_provider: Arc<P>,
     /// Administers the delivery of events to webhooks, PostgreSQL and Kafka.
-    pub sinks: Arc<dyn SinkAdmin>,
+    pub sink_admin: Arc<dyn SinkAdmin>,
     /// Serves waiting queues, waitlists and lottery draws.
     pub waiting_lists: Arc<dyn WaitingListBackend>,
-    pub imports: Arc<dyn ImportPlanner>,
-    pub statistics: Arc<dyn StatsSource>,
+    pub import_planner: Arc<dyn ImportPlanner>,
+    pub stats_source: Arc<dyn StatsSource>,
 }
 
-impl<I: Inventory, L: ListReader, C: ClusterAdmin, P: PaymentProvider> BackendServices
+impl<I: ShardClient, L: ReservationAndOrderLister, C: ClusterAdmin, P: PaymentProvider> BackendServices
     for Backend<I, L, C, P>
 {
-    type Inventory = I;
-    type Lists = L;
+    type ShardClient = I;
+    type ReservationAndOrderLister = L;
     type ClusterAdmin = C;
-    type Payments = P;
+    type PaymentProvider = P;
 
-    fn inventory(&self) -> &I {
-        &self.inventory
+    fn shard_client(&self) -> &I {
+        &self.shard_client
     }
 
-    fn lists(&self) -> &L {
-        &self.lists
+    fn reservation_and_order_lister(&self) -> &L {
+        &self.reservation_and_order_lister
     }
 
     fn cluster_admin(&self) -> &C {
         &self.cluster_admin
     }
 
-    fn payments(&self) -> &P {
-        &self.payments
+    fn payment_provider(&self) -> &P {
+        &self.payment_provider
     }
 
-    fn sinks(&self) -> &dyn SinkAdmin {
-        &*self.sinks
+    fn sink_admin(&self) -> &dyn SinkAdmin {
+        &*self.sink_admin
     }
 
     fn waiting_lists(&self) -> &dyn WaitingListBackend {
         &*self.waiting_lists
     }
 
-    fn imports(&self) -> &dyn ImportPlanner {
-        &*self.imports
+    fn import_planner(&self) -> &dyn ImportPlanner {
+        &*self.import_planner
     }
 
-    fn statistics(&self) -> &dyn StatsSource {
-        &*self.statistics
+    fn stats_source(&self) -> &dyn StatsSource {
+        &*self.stats_source
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::assets::Assets;
 use crate::challenge::ChallengeConfig;
-use crate::cors::Cors;
+use crate::cors::CorsPolicy;
 use crate::identity::{ApiTokens, BuyerAuth};
 use crate::limits::LimiterConfig;
 use crate::sale_page::SalePageConfig;
@@ -16,7 +16,7 @@ pub struct Config {
     pub cluster_name: String,
     pub buyer_auth: BuyerAuth,
     /// API tokens and their roles.
-    pub tokens: ApiTokens,
+    pub api_tokens: ApiTokens,
     /// Maximum time from receiving a request's headers to its response.
     pub request_timeout: Duration,
     /// Maximum number of concurrent requests. Further requests get a 503.
@@ -25,12 +25,12 @@ pub struct Config {
     pub streams_max: usize,
     /// Maximum size of a request body.
     pub body_bytes_max: usize,
-    pub limits: LimiterConfig,
+    pub limiter_config: LimiterConfig,
     /// Conditions under which a reservation request requires a solved anti-bot challenge.
     pub challenges: ChallengeConfig,
     pub operator_listener: OperatorListener,
     /// Origins allowed to call the public listener from a browser.
-    pub cors: Cors,
+    pub cors: CorsPolicy,
     /// Scripts, stylesheets and images of the web pages.
     pub assets: Assets,
     /// Settings of the built-in web page on which buyers can purchase, or `None` if the page is off.
@@ -43,15 +43,15 @@ impl Default for Config {
         Config {
             cluster_name: String::new(),
             buyer_auth: BuyerAuth::Service,
-            tokens: ApiTokens::default(),
+            api_tokens: ApiTokens::default(),
             request_timeout: Duration::from_secs(5),
             in_flight_max: 20_000,
             streams_max: 10_000,
             body_bytes_max: 16 * 1024,
-            limits: LimiterConfig::default(),
+            limiter_config: LimiterConfig::default(),
             challenges: ChallengeConfig::default(),
             operator_listener: OperatorListener::PublicListener,
-            cors: Cors::default(),
+            cors: CorsPolicy::default(),
             assets: Assets::default(),
             sale_page: None,
             connection_config: ConnectionConfig::default(),

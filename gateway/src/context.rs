@@ -16,13 +16,13 @@ use tokio::sync::Semaphore;
 
 use crate::assets::Assets;
 use crate::backend::BackendServices;
-use crate::backend_api::{BatchSubmission, CommandResult, CommandSubmission, Inventory, SubmitError};
+use crate::backend_api::{BatchSubmission, CommandResult, CommandSubmission, ShardClient, SubmitError};
 use crate::challenge::ChallengeEnforcer;
-use crate::group_status_cache::GroupStatusCache;
 use crate::identity::{Authenticator, Role};
 use crate::limits::{BatchCapacity, Limiter};
 use crate::metrics::Metrics;
 use crate::problem::Problem;
+use crate::product_group_status_cache::GroupStatusCache;
 use crate::sale_page::SalePageState;
 use crate::stream_ticket::{StreamTicketKeys, StreamUrlSigner};
 use crate::streams::StreamHub;
@@ -47,7 +47,7 @@ pub(crate) struct HandlerState<P> {
     pub(crate) batch_capacity: BatchCapacity,
     pub(crate) challenge_enforcer: ChallengeEnforcer,
     pub(crate) metrics: Metrics,
-    pub(crate) registry: Arc<Mutex<Registry>>,
+    pub(crate) metrics_registry: Arc<Mutex<Registry>>,
     pub(crate) drain_flag: DrainFlag,
     pub(crate) streams: StreamHub,
     /// The public state of each product group's queue or lottery draw.
@@ -108,12 +108,16 @@ impl<P> Deref for HandlerContext<P> {
 
 impl<P: BackendServices> HandlerContext<P> {
     pub(crate) fn shard_of(&self, product: &ProductId) -> ShardId {
-        product.shard(self.backend.inventory().shard_count())
+        product.shard(self.backend.shard_client().shard_count())
     }
 
     /// Returns `shard` if it exists, and a 404 problem otherwise. Use it for a shard number taken from an id.
     pub(crate) fn check_shard_exists(&self, shard: ShardId) -> Result<ShardId, Problem> {
-        if shard.0 < self.backend.inventory().shard_count() { Ok(shard) } else { Err(Problem::not_found()) }
+        if shard.0 < self.backend.shard_client().shard_count() {
+            Ok(shard)
+        } else {
+            Err(Problem::not_found())
+        }
     }
 
     /// Submits a command and waits for its result.
@@ -123,11 +127,11 @@ impl<P: BackendServices> HandlerContext<P> {
         &self,
         shard: ShardId,
         command: Command,
-        scope: Option<IdempotencyScope>,
+        idempotency_scope: Option<IdempotencyScope>,
         deadline: Instant,
     ) -> impl Future<Output = Result<CommandOutput, Problem>> {
-        let submission = self.build_submission(shard, command, scope, deadline);
-        self.await_command_output(shard, deadline, self.backend.inventory().submit(submission))
+        let submission = self.build_submission(shard, command, idempotency_scope, deadline);
+        self.await_command_output(shard, deadline, self.backend.shard_client().submit(submission))
     }
 
     /// Like [`HandlerContext::submit`], for a command that had to wait for other work. Meanwhile, a retry of
@@ -142,7 +146,7 @@ impl<P: BackendServices> HandlerContext<P> {
     ) -> impl Future<Output = Result<CommandOutput, Problem>> {
         let submission =
             CommandSubmission { shard, command, idempotency_scope: Some(scope), arrived_at, deadline };
-        self.await_command_output(shard, deadline, self.backend.inventory().submit_delayed(submission))
+        self.await_command_output(shard, deadline, self.backend.shard_client().submit_delayed(submission))
     }
 
     /// Like [`HandlerContext::submit`], for several commands of one shard. Returns one result per command.
@@ -155,7 +159,7 @@ impl<P: BackendServices> HandlerContext<P> {
         let count = commands.len();
         let submission =
             BatchSubmission { shard, commands, arrived_at: self.arrival_time(deadline), deadline };
-        let results = with_deadline(deadline, self.backend.inventory().submit_batch(submission)).await;
+        let results = with_deadline(deadline, self.backend.shard_client().submit_batch(submission)).await;
         let results = results.unwrap_or_else(|| vec![Err(SubmitError::OutcomeUnknown); count]);
         for result in &results {
             if let Ok(CommandResult::Done { response, .. }) = result {
@@ -171,11 +175,11 @@ impl<P: BackendServices> HandlerContext<P> {
         &self,
         shard: ShardId,
         command: Command,
-        scope: Option<IdempotencyScope>,
+        idempotency_scope: Option<IdempotencyScope>,
         deadline: Instant,
     ) -> impl Future<Output = Result<CommandOutput, Problem>> {
-        let submission = self.build_submission(shard, command, scope, deadline);
-        self.await_command_output(shard, deadline, self.backend.inventory().submit_for_order(submission))
+        let submission = self.build_submission(shard, command, idempotency_scope, deadline);
+        self.await_command_output(shard, deadline, self.backend.shard_client().submit_for_order(submission))
     }
 
     fn build_submission(
@@ -203,9 +207,9 @@ impl<P: BackendServices> HandlerContext<P> {
         &self,
         shard: ShardId,
         deadline: Instant,
-        result: impl Future<Output = Result<CommandResult, SubmitError>>,
+        result_future: impl Future<Output = Result<CommandResult, SubmitError>>,
     ) -> impl Future<Output = Result<CommandOutput, Problem>> {
-        with_deadline(deadline, result).then(async move |result| {
+        with_deadline(deadline, result_future).then(async move |result| {
             let output = self.to_output(shard, result.unwrap_or(Err(SubmitError::OutcomeUnknown)))?;
             self.load_stream_url_key(shard_of_response(&output.response, shard)).await;
             Ok(output)
@@ -231,7 +235,7 @@ impl<P: BackendServices> HandlerContext<P> {
         query: Query,
         deadline: Instant,
     ) -> Result<ShardResponse, Problem> {
-        match with_deadline(deadline, self.backend.inventory().query(shard, query, deadline)).await {
+        match with_deadline(deadline, self.backend.shard_client().query(shard, query, deadline)).await {
             None | Some(Err(SubmitError::OutcomeUnknown)) => Err(SubmitError::Unavailable.into()),
             Some(Err(error)) => Err(self.limiter.submit_error_problem(shard, error)),
             Some(Ok(Err(refusal))) => Err(refusal.into()),
@@ -245,14 +249,14 @@ impl<P: BackendServices> HandlerContext<P> {
     /// Waits until this node has applied every acknowledged change to the product group that contains
     /// `product`. If `product` is `None`, waits for the changes on all shards. Requires the viewer role,
     /// because it costs a quorum round trip per shard.
-    pub(crate) async fn catch_up(
+    pub(crate) async fn catch_up_product_group(
         &self,
         headers: &HeaderMap,
         product: Option<ProductId>,
         deadline: Instant,
     ) -> Result<(), Problem> {
         self.authenticator.authorize_role(headers, Role::Viewer)?;
-        let shard_count = self.backend.inventory().shard_count();
+        let shard_count = self.backend.shard_client().shard_count();
         let Some(product) = product else {
             return self.catch_up_shards((0..shard_count).map(ShardId).collect(), deadline).await;
         };
@@ -261,7 +265,7 @@ impl<P: BackendServices> HandlerContext<P> {
         // product's stock can be split into lanes, which are on consecutive shards. Lane 0 is on the same
         // shard for the whole group, so the product with the most lanes covers all of the group's shards.
         let group_filter = ProductFilter { sku: None, group: product.group().parse().ok() };
-        let products = self.backend.inventory().cached_products(&group_filter, None, PRODUCTS_PER_SHARD);
+        let products = self.backend.shard_client().cached_products(&group_filter, None, PRODUCTS_PER_SHARD);
         let lane_count = products.into_iter().map(|view| view.terms.lane_count).max().unwrap_or(1);
         self.catch_up_shards(
             (1..lane_count).map(|lane| lane_shard(&product, lane, shard_count)).collect(),
@@ -271,7 +275,7 @@ impl<P: BackendServices> HandlerContext<P> {
     }
 
     async fn catch_up_shards(&self, shards: Vec<ShardId>, deadline: Instant) -> Result<(), Problem> {
-        let inventory = self.backend.inventory();
+        let inventory = self.backend.shard_client();
         let barriers = shards.into_iter().map(|shard| async move {
             let response = self.query(shard, Query::EventSequence, deadline).await?;
             let ShardResponse::EventSequence(sequence) = response else {
@@ -294,7 +298,8 @@ impl<P: BackendServices> HandlerContext<P> {
         if self.stream_ticket_keys.has_key(shard) {
             return true;
         }
-        match with_deadline(Instant::now(), self.backend.inventory().stream_url_key(shard)).await.flatten() {
+        match with_deadline(Instant::now(), self.backend.shard_client().stream_url_key(shard)).await.flatten()
+        {
             Some(key) => self.stream_ticket_keys.set_key(shard, &key),
             None => return false,
         }

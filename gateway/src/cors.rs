@@ -28,7 +28,7 @@ const ANY_ORIGIN: HeaderValue = HeaderValue::from_static("*");
 
 /// The origins allowed to call a listener. Empty by default.
 #[derive(Clone, Debug, Default)]
-pub struct Cors(Vec<HeaderValue>);
+pub struct CorsPolicy(Vec<HeaderValue>);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
@@ -37,7 +37,7 @@ pub struct Cors(Vec<HeaderValue>);
 )]
 pub struct InvalidOrigin;
 
-impl Cors {
+impl CorsPolicy {
     /// Allows requests from `origin`. `*` allows every origin.
     ///
     /// # Errors
@@ -108,7 +108,7 @@ mod tests {
 
     #[test]
     fn accepts_only_serialized_origins() {
-        let allow = |origin: &str| Cors::default().allow(origin);
+        let allow = |origin: &str| CorsPolicy::default().allow(origin);
         for valid in [
             "https://shop.example",
             "http://127.0.0.1:3000",

@@ -15,7 +15,7 @@ pub(crate) type HistoryId = [u8; 8];
 pub(crate) struct EventCursor {
     /// The event history that `sequences` belongs to. In another history, the same numbers may denote other
     /// events.
-    pub(crate) history: HistoryId,
+    pub(crate) history_id: HistoryId,
     /// Sequence number of the last event returned from each shard, indexed by shard.
     pub(crate) sequences: Vec<u64>,
 }
@@ -39,7 +39,7 @@ impl StartPosition {
 
 impl fmt::Display for EventCursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        URL_SAFE_NO_PAD.encode(codec::encode(&(&self.history, &self.sequences))).fmt(f)
+        URL_SAFE_NO_PAD.encode(codec::encode(&(&self.history_id, &self.sequences))).fmt(f)
     }
 }
 
@@ -60,8 +60,8 @@ impl FromStr for StartPosition {
         }
         let bytes = URL_SAFE_NO_PAD.decode(text).ok();
         let cursor = bytes.and_then(|bytes| codec::decode(&bytes).ok());
-        Ok(cursor.map_or(StartPosition::UnrecognizedCursor, |(history, sequences)| {
-            StartPosition::Cursor(EventCursor { history, sequences })
+        Ok(cursor.map_or(StartPosition::UnrecognizedCursor, |(history_id, sequences)| {
+            StartPosition::Cursor(EventCursor { history_id, sequences })
         }))
     }
 }
@@ -74,8 +74,8 @@ mod tests {
 
     proptest! {
         #[test]
-        fn cursor_round_trips(history in any::<[u8; 8]>(), sequences in prop::collection::vec(any::<u64>(), 0..9)) {
-            let cursor = EventCursor { history, sequences };
+        fn cursor_round_trips(history_id in any::<[u8; 8]>(), sequences in prop::collection::vec(any::<u64>(), 0..9)) {
+            let cursor = EventCursor { history_id, sequences };
             prop_assert_eq!(cursor.to_string().parse(), Ok(StartPosition::Cursor(cursor)));
         }
 

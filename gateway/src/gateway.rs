@@ -8,15 +8,15 @@ use tokio::sync::Semaphore;
 use crate::app::{App, AppState};
 use crate::attempt_counters::AttemptCounters;
 use crate::backend::Backend;
-use crate::backend_api::{ClusterAdmin, Inventory, ListReader, PaymentProvider};
+use crate::backend_api::{ClusterAdmin, PaymentProvider, ReservationAndOrderLister, ShardClient};
 use crate::challenge::ChallengeEnforcer;
 use crate::config::{Config, OperatorListener};
 use crate::context::{DrainFlag, HandlerContext, HandlerState};
-use crate::cors::Cors;
-use crate::group_status_cache::GroupStatusCache;
+use crate::cors::CorsPolicy;
 use crate::identity::{Authenticator, BuyerAuth};
 use crate::limits::{AdaptiveBackoff, BatchCapacity, Limiter};
 use crate::metrics::Metrics;
+use crate::product_group_status_cache::GroupStatusCache;
 use crate::routes::{CONCURRENT_WEBHOOKS_MAX, RouteSet, build_fast_path_handler, router};
 use crate::sale_page::SalePageState;
 use crate::server::ConnectionConfig;
@@ -27,31 +27,31 @@ use crate::streams::StreamHub;
 pub struct Gateway<I, L, C, P> {
     context: HandlerContext<Backend<I, L, C, P>>,
     operator_listener: OperatorListener,
-    in_flight_max: usize,
-    cors: Cors,
+    in_flight_requests_max: usize,
+    cors: CorsPolicy,
     connection_config: ConnectionConfig,
 }
 
-impl<I: Inventory, L: ListReader, C: ClusterAdmin, P: PaymentProvider> Gateway<I, L, C, P> {
+impl<I: ShardClient, L: ReservationAndOrderLister, C: ClusterAdmin, P: PaymentProvider> Gateway<I, L, C, P> {
     /// Creates a gateway and registers its metrics in `registry`. `/metrics` reads the registry on each
     /// request, so other components can register their metrics before or after this call.
     pub fn new(
         config: Config,
         backend: Backend<I, L, C, P>,
-        registry: Arc<Mutex<Registry>>,
+        metrics_registry: Arc<Mutex<Registry>>,
     ) -> Gateway<I, L, C, P> {
-        let metrics = Metrics::register(&mut registry.lock().unwrap_or_else(PoisonError::into_inner));
-        let tokens = config.tokens.for_cluster(&config.cluster_name);
+        let metrics = Metrics::register(&mut metrics_registry.lock().unwrap_or_else(PoisonError::into_inner));
+        let api_tokens = config.api_tokens.for_cluster(&config.cluster_name);
         let limiter = Arc::new(Limiter::new(
-            config.limits,
+            config.limiter_config,
             config.challenges.suspicious_rate,
-            tokens.clone(),
-            backend.inventory.shard_count(),
+            api_tokens.clone(),
+            backend.shard_client.shard_count(),
             &metrics,
         ));
         let context = HandlerContext::new(HandlerState {
             cluster_name: config.cluster_name,
-            stream_ticket_keys: StreamTicketKeys::new(backend.inventory.shard_count()),
+            stream_ticket_keys: StreamTicketKeys::new(backend.shard_client.shard_count()),
             streams: StreamHub::new(config.streams_max, metrics.streams.clone()),
             group_status_cache: GroupStatusCache::default(),
             sale_page: SalePageState::new(config.sale_page, &config.assets),
@@ -61,17 +61,19 @@ impl<I: Inventory, L: ListReader, C: ClusterAdmin, P: PaymentProvider> Gateway<I
             limiter,
             batch_capacity: BatchCapacity::new(config.in_flight_max, &metrics),
             challenge_enforcer: ChallengeEnforcer::new(config.challenges, metrics.clone()),
-            authenticator: Authenticator::new(config.buyer_auth, tokens),
+            authenticator: Authenticator::new(config.buyer_auth, api_tokens),
             metrics,
-            registry,
+            metrics_registry,
             drain_flag: DrainFlag::default(),
             request_timeout: config.request_timeout,
             body_bytes_max: config.body_bytes_max,
             webhook_permits: Semaphore::new(CONCURRENT_WEBHOOKS_MAX),
             import_permit: Arc::new(Semaphore::new(1)),
         });
-        let Config { operator_listener, in_flight_max, cors, connection_config, .. } = config;
-        Gateway { context, operator_listener, in_flight_max, cors, connection_config }
+        let Config {
+            operator_listener, in_flight_max: in_flight_requests_max, cors, connection_config, ..
+        } = config;
+        Gateway { context, operator_listener, in_flight_requests_max, cors, connection_config }
     }
 
     pub fn public_app(&self) -> App {
@@ -85,7 +87,7 @@ impl<I: Inventory, L: ListReader, C: ClusterAdmin, P: PaymentProvider> Gateway<I
     /// load on the public listener does not affect it. It has no rate limits and allows no cross-origin
     /// requests.
     pub fn admin_app(&self) -> App {
-        self.build_app(RouteSet::Admin, "admin", Cors::default())
+        self.build_app(RouteSet::Admin, "admin", CorsPolicy::default())
     }
 
     /// Returns the flag that makes `/readyz` fail. [`serve`](crate::serve) sets the flag on the shutdown
@@ -104,16 +106,16 @@ impl<I: Inventory, L: ListReader, C: ClusterAdmin, P: PaymentProvider> Gateway<I
         self.context.authenticator.buyer_auth()
     }
 
-    fn build_app(&self, route_set: RouteSet, listener: &'static str, cors: Cors) -> App {
+    fn build_app(&self, route_set: RouteSet, listener_name: &'static str, cors: CorsPolicy) -> App {
         let is_public = route_set != RouteSet::Admin;
         App::new(AppState {
             router: router(&self.context, route_set),
             fast_path: is_public.then(|| build_fast_path_handler(self.context.clone())),
-            limiter: is_public.then(|| Arc::clone(&self.context.limiter)),
+            rate_limiter: is_public.then(|| Arc::clone(&self.context.limiter)),
             metrics: self.context.metrics.clone(),
-            in_flight: self.context.metrics.in_flight_gauge(listener),
-            in_flight_max: i64::try_from(self.in_flight_max).unwrap_or(i64::MAX),
-            backoff: AdaptiveBackoff::strict(),
+            in_flight: self.context.metrics.in_flight_gauge(listener_name),
+            in_flight_max: i64::try_from(self.in_flight_requests_max).unwrap_or(i64::MAX),
+            retry_backoff: AdaptiveBackoff::for_cpu_overload(),
             drain_flag: self.context.drain_flag.clone(),
             cors,
             ignores_cookies: route_set == RouteSet::Public,

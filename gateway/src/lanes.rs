@@ -15,7 +15,7 @@ use engine::{
 use futures_util::future::try_join_all;
 
 use crate::backend::BackendServices;
-use crate::backend_api::{Inventory, SubmitError};
+use crate::backend_api::{ShardClient, SubmitError};
 use crate::context::{CommandOutput, HandlerContext, with_deadline};
 use crate::problem::{ErrorCode, Problem};
 use crate::responses;
@@ -37,7 +37,7 @@ impl<P: BackendServices> HandlerContext<P> {
     /// Returns the shard for a buyer's reservation request: the shard of the one lane that this buyer always
     /// uses (the home lane). `buyer` is `None` if authentication failed.
     pub(crate) fn shard_for_reservation(&self, product: &ProductId, buyer: Option<&BuyerId>) -> ShardId {
-        let inventory = self.backend.inventory();
+        let inventory = self.backend.shard_client();
         match (inventory.lane_count(product), buyer) {
             (lane_count @ 2.., Some(buyer)) => {
                 lane_shard(product, home_lane(product, buyer, lane_count), inventory.shard_count())
@@ -47,7 +47,7 @@ impl<P: BackendServices> HandlerContext<P> {
     }
 
     pub(crate) fn check_lane_count(&self, lane_count: u16) -> Result<(), Problem> {
-        let shard_count = self.backend.inventory().shard_count();
+        let shard_count = self.backend.shard_client().shard_count();
         if lane_count <= shard_count {
             return Ok(());
         }
@@ -65,7 +65,7 @@ impl<P: BackendServices> HandlerContext<P> {
         lane: u16,
         deadline: Instant,
     ) -> Result<Option<Box<ProductView>>, Problem> {
-        let shard = lane_shard(id, lane, self.backend.inventory().shard_count());
+        let shard = lane_shard(id, lane, self.backend.shard_client().shard_count());
         match self.query(shard, Query::Product(id.clone()), deadline).await {
             Err(problem) if problem.code() == ErrorCode::NotFound => Ok(None),
             response => responses::expect_product(response?).map(|(view, _)| Some(view)),
@@ -117,7 +117,7 @@ impl<P: BackendServices> HandlerContext<P> {
         scope: Option<IdempotencyScope>,
         deadline: Instant,
     ) -> Result<CommandOutput, Problem> {
-        let lane_count = self.backend.inventory().lane_count(id);
+        let lane_count = self.backend.shard_client().lane_count(id);
         if lane_count > 1 {
             // Errors are ignored, because an unreachable lane must not prevent an operator from pausing the
             // product. The result then has that lane's last known counts.
@@ -134,7 +134,7 @@ impl<P: BackendServices> HandlerContext<P> {
     }
 
     async fn sync_lanes(&self, id: &ProductId, deadline: Instant) -> Result<(), Problem> {
-        let result = with_deadline(deadline, self.backend.inventory().sync_lanes(id, deadline)).await;
+        let result = with_deadline(deadline, self.backend.shard_client().sync_lanes(id, deadline)).await;
         result.and_then(Result::ok).ok_or_else(lanes_behind_problem)
     }
 
@@ -146,11 +146,11 @@ impl<P: BackendServices> HandlerContext<P> {
         deadline: Instant,
     ) -> Result<(), Problem> {
         // Update this node's product cache first, because it may lack the group's newest products.
-        self.catch_up(headers, Some(ProductId::from(group)), deadline)
+        self.catch_up_product_group(headers, Some(ProductId::from(group)), deadline)
             .await
             .map_err(|_| lanes_behind_problem())?;
         let filter = ProductFilter { sku: None, group: Some(group.clone()) };
-        let mut products = self.backend.inventory().cached_products(&filter, None, usize::MAX);
+        let mut products = self.backend.shard_client().cached_products(&filter, None, usize::MAX);
         products.retain(|product| product.terms.lane_count > 1);
         for products in products.chunks(CONCURRENT_SYNCS_MAX) {
             let syncs: Vec<_> =
@@ -168,7 +168,7 @@ impl<P: BackendServices> HandlerContext<P> {
         (command, scope): (Command, IdempotencyScope),
         deadline: Instant,
     ) -> Result<CommandOutput, Problem> {
-        let (inventory, shard) = (self.backend.inventory(), self.shard_of(id));
+        let (inventory, shard) = (self.backend.shard_client(), self.shard_of(id));
         let lane_count = match inventory.cached_product(id) {
             Some(product) => product.terms.lane_count,
             None => self.read_lane(id, 0, deadline).await?.map_or(1, |first| first.terms.lane_count),

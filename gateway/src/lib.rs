@@ -2,7 +2,7 @@
 //!
 //! A [`Gateway`] connects the routes to the backend traits in [`backend_api`]. Its [`App`] handles requests,
 //! and [`serve`] runs an app on a listener. The gateway does not allocate stock. It calls
-//! [`backend_api::Inventory`], and the replicated state machine (the `engine` crate) does the allocation.
+//! [`backend_api::ShardClient`], and the replicated state machine (the `engine` crate) does the allocation.
 
 mod api_enum;
 mod api_request;
@@ -16,9 +16,9 @@ mod challenge;
 mod config;
 mod context;
 mod cors;
+mod etag_precondition;
 mod event_cursor;
 mod gateway;
-mod group_status_cache;
 mod header;
 mod html;
 mod idempotency;
@@ -31,20 +31,20 @@ mod list_query;
 mod metrics;
 mod openapi;
 mod path_id;
-mod precondition;
 mod price_limits;
 mod problem;
+mod product_group_status_cache;
 mod request_id;
 mod responses;
 mod routes;
 mod sale_page;
 mod schemas;
+mod self_wake_filter;
 mod server;
 mod stream_ticket;
 mod streams;
 mod time;
 mod view;
-mod wake_filter;
 
 pub use app::App;
 pub use assets::Assets;
@@ -53,7 +53,7 @@ pub use backend::Backend;
 pub use challenge::ChallengeConfig;
 pub use config::{Config, OperatorListener};
 pub use context::DrainFlag;
-pub use cors::{Cors, InvalidOrigin};
+pub use cors::{CorsPolicy, InvalidOrigin};
 pub use gateway::Gateway;
 pub use identity::{ApiTokens, BuyerAuth, Role, TokenError, jwt};
 pub use limits::{ForwardedHeader, LimiterConfig, ParseRateError, Rate, TrustedProxies};

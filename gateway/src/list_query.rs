@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::str::FromStr;
 
-use engine::{BuyerId, GroupId, ShopReference};
+use engine::{BuyerId, GroupId, MerchantReference};
 use serde::Serialize;
 
 use crate::api_enum::ApiEnum;
@@ -75,8 +75,8 @@ impl<'a> QueryParams<'a> {
     }
 
     /// Returns the merchant's own id for a reservation (such as a cart id) to filter by.
-    pub(crate) fn reference(&self) -> Result<Option<ShopReference>, Problem> {
-        self.parse_param("reference", ShopReference::EXPECTED)
+    pub(crate) fn merchant_reference(&self) -> Result<Option<MerchantReference>, Problem> {
+        self.parse_param("reference", MerchantReference::EXPECTED)
     }
 
     /// Returns whether the page must include every change acknowledged before the request.

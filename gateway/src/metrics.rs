@@ -28,13 +28,13 @@ pub(crate) struct Metrics {
     /// When the metrics were created. All counters count from this time.
     pub(crate) started_at: UnixMillis,
     reservation_outcomes: ReservationOutcomeCounters,
-    webhooks: Family<OutcomeLabels, Counter>,
-    challenges: Family<OutcomeLabels, Counter>,
+    webhook_outcomes: Family<OutcomeLabels, Counter>,
+    bot_challenge_outcomes: Family<OutcomeLabels, Counter>,
     latency: LatencyFamily,
-    in_flight: Family<ListenerLabels, Gauge>,
+    requests_in_flight: Family<ListenerLabels, Gauge>,
     pub(crate) requests_shed: Counter,
     pub(crate) panics: Counter,
-    pub(crate) connections: Gauge,
+    pub(crate) open_connections: Gauge,
     pub(crate) connections_refused: Counter,
     pub(crate) connections_evicted: Counter,
     connections_slow: Family<SlowClientLabels, Counter>,
@@ -86,12 +86,13 @@ impl Metrics {
         registry.register("build", "Version of this binary", build_info);
         let reservations =
             register_new(registry, "attempts", "Reservation and purchase attempts, by outcome");
-        let webhooks = register_new(
+        let webhook_outcomes = register_new(
             registry,
             "webhooks",
             "Webhook events received from the payment provider, by outcome",
         );
-        let challenges = register_new(registry, "challenges", "Challenges issued and verified, by outcome");
+        let bot_challenge_outcomes =
+            register_new(registry, "challenges", "Challenges issued and verified, by outcome");
         let http = registry.sub_registry_with_prefix("http");
         let latency: LatencyFamily = Family::new_with_constructor(|| Histogram::new(BucketLayout::LATENCY));
         let help = "Time from receiving a request's headers to its response";
@@ -99,17 +100,17 @@ impl Metrics {
         let metrics = Metrics {
             started_at: time::now(),
             reservation_outcomes: ReservationOutcomeCounters::new(&reservations),
-            webhooks,
-            challenges,
+            webhook_outcomes,
+            bot_challenge_outcomes,
             latency,
-            in_flight: register_new(
+            requests_in_flight: register_new(
                 http,
                 "requests_in_flight",
                 "Requests in flight, excluding payment provider webhooks",
             ),
             requests_shed: register_new(http, "requests_shed", "Requests shed before any work was done"),
             panics: register_new(http, "request_panics", "Requests whose handler panicked"),
-            connections: register_new(http, "connections", "Open connections"),
+            open_connections: register_new(http, "connections", "Open connections"),
             connections_refused: register_new(
                 http,
                 "connections_refused",
@@ -138,10 +139,10 @@ impl Metrics {
             ),
         };
         for outcome in ["taken", "unknown", "ignored", "refused", "unavailable"] {
-            metrics.webhooks.get_or_create_owned(&OutcomeLabels { outcome });
+            metrics.webhook_outcomes.get_or_create_owned(&OutcomeLabels { outcome });
         }
         for outcome in ["given", "solved", "wrong", "unjudged"] {
-            metrics.challenges.get_or_create_owned(&OutcomeLabels { outcome });
+            metrics.bot_challenge_outcomes.get_or_create_owned(&OutcomeLabels { outcome });
         }
         for stage in ["answer", "first_request", "next_request"] {
             metrics.connections_slow.get_or_create_owned(&SlowClientLabels { with: stage });
@@ -174,11 +175,11 @@ impl Metrics {
     }
 
     pub(crate) fn record_webhook(&self, outcome: &'static str) {
-        self.webhooks.get_or_create(&OutcomeLabels { outcome }).inc();
+        self.webhook_outcomes.get_or_create(&OutcomeLabels { outcome }).inc();
     }
 
     pub(crate) fn record_challenge(&self, outcome: &'static str) {
-        self.challenges.get_or_create(&OutcomeLabels { outcome }).inc();
+        self.bot_challenge_outcomes.get_or_create(&OutcomeLabels { outcome }).inc();
     }
 
     /// Returns the counter of requests refused by `limit`.
@@ -209,7 +210,7 @@ impl Metrics {
 
     /// Returns the gauge of requests in flight on `listener`.
     pub(crate) fn in_flight_gauge(&self, listener: &'static str) -> Gauge {
-        self.in_flight.get_or_create_owned(&ListenerLabels { listener })
+        self.requests_in_flight.get_or_create_owned(&ListenerLabels { listener })
     }
 
     /// Returns the latency histograms of one route.

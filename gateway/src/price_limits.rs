@@ -8,15 +8,18 @@ use crate::problem::Problem;
 /// Checks that the provider can charge for every purchase that `terms` allows. The price of one unit must
 /// reach the provider's minimum charge, and the total of the largest allowed purchase must not exceed its
 /// maximum charge.
-pub(crate) fn check_chargeable(payments: &impl PaymentProvider, terms: &SaleTerms) -> Result<(), Problem> {
+pub(crate) fn check_chargeable(
+    payment_provider: &impl PaymentProvider,
+    terms: &SaleTerms,
+) -> Result<(), Problem> {
     if terms.payment_mode != PaymentMode::Provider {
         return Ok(());
     }
-    if !payments.is_configured() {
+    if !payment_provider.is_configured() {
         let expected = "\"external\" or \"none\": this cluster has no payment provider configured";
         return Err(Problem::invalid_field("payment", expected));
     }
-    let Some(amount_limits) = payments.amount_limits(terms.price.currency) else {
+    let Some(amount_limits) = payment_provider.amount_limits(terms.price.currency) else {
         let expected = "a currency that the payment provider supports when `payment` is \"provider\"";
         return Err(Problem::invalid_field("price.currency", expected));
     };
@@ -41,10 +44,10 @@ fn check_price(limits: AmountLimits, terms: &SaleTerms) -> Result<(), Problem> {
 }
 
 fn check_buyer_limit(AmountLimits { max, .. }: AmountLimits, terms: &SaleTerms) -> Result<(), Problem> {
-    let (amount, currency) = (terms.price.amount, terms.price.currency);
-    let group_limit = terms.max_per_buyer_in_group.unwrap_or(u32::MAX);
-    let buyer_limit = terms.max_per_buyer.min(group_limit).min(limits::QUANTITY_MAX);
-    let chargeable_units = max / amount.max(1);
+    let (unit_price, currency) = (terms.price.amount, terms.price.currency);
+    let product_group_limit = terms.max_per_buyer_in_group.unwrap_or(u32::MAX);
+    let buyer_limit = terms.max_per_buyer.min(product_group_limit).min(limits::QUANTITY_MAX);
+    let chargeable_units = max / unit_price.max(1);
     if u64::from(buyer_limit) <= chargeable_units {
         return Ok(());
     }

@@ -98,9 +98,9 @@ mod tests {
 
     use super::*;
 
-    fn request_id(ids: &[&str]) -> RequestId {
+    fn id_from_header_values(header_values: &[&str]) -> RequestId {
         let mut headers = HeaderMap::new();
-        for id in ids {
+        for id in header_values {
             headers.append(X_REQUEST_ID, HeaderValue::from_bytes(id.as_bytes()).expect("valid header value"));
         }
         RequestId::from_headers(&headers)
@@ -108,28 +108,31 @@ mod tests {
 
     #[test]
     fn keeps_only_safe_client_ids() {
-        let long = "a".repeat(128);
-        for valid in
-            ["a", "0193a0c0-7001-7a3b-8000-3f0c5a1d2e4f", "Root=1-67891233-abcdef012345678912345678", &long]
-        {
-            assert_eq!(request_id(&[valid]).to_string(), valid);
+        let longest_valid_id = "a".repeat(128);
+        for valid in [
+            "a",
+            "0193a0c0-7001-7a3b-8000-3f0c5a1d2e4f",
+            "Root=1-67891233-abcdef012345678912345678",
+            &longest_valid_id,
+        ] {
+            assert_eq!(id_from_header_values(&[valid]).to_string(), valid);
         }
-        for invalid in ["", "a b", "a\"b", "a\\b", "\u{e9}", "$(a)", &format!("{long}a")] {
-            assert_eq!(request_id(&[invalid]).to_string().len(), 32, "{invalid}");
+        for invalid in ["", "a b", "a\"b", "a\\b", "\u{e9}", "$(a)", &format!("{longest_valid_id}a")] {
+            assert_eq!(id_from_header_values(&[invalid]).to_string().len(), 32, "{invalid}");
         }
-        assert_eq!(request_id(&["a", "b"]).to_string().len(), 32);
+        assert_eq!(id_from_header_values(&["a", "b"]).to_string().len(), 32);
     }
 
     #[test]
     fn generated_ids_are_unique() {
-        let ids: HashSet<String> = (0..10_000).map(|_| request_id(&[]).to_string()).collect();
+        let ids: HashSet<String> = (0..10_000).map(|_| id_from_header_values(&[]).to_string()).collect();
         assert_eq!(ids.len(), 10_000);
         assert!(ids.iter().all(|id| id.bytes().all(|byte| byte.is_ascii_hexdigit())));
     }
 
     #[tokio::test]
     async fn current_id_is_set_only_within_scope() {
-        let id = request_id(&["cart-7"]);
+        let id = id_from_header_values(&["cart-7"]);
         assert_eq!(id.scope(async { RequestId::current() }).await, Some(id));
         assert_eq!(RequestId::current(), None);
     }

@@ -42,7 +42,7 @@ pub(crate) fn cacheable_json_response(body: Bytes, cache_control: HeaderValue) -
         .into_response()
 }
 
-pub(crate) fn no_content() -> Response {
+pub(crate) fn no_content_response() -> Response {
     (StatusCode::NO_CONTENT, [(header::CACHE_CONTROL, HeaderValue::from_static("no-store"))]).into_response()
 }
 
@@ -110,7 +110,7 @@ pub(crate) fn expect_waiting_lists(response: ShardResponse) -> Result<Box<Waitin
 }
 
 /// Extracts a buyer's entry in a queue, waitlist or lottery.
-pub(crate) fn expect_entry(response: ShardResponse) -> Result<Box<EntryView>, Problem> {
+pub(crate) fn expect_waiting_list_entry(response: ShardResponse) -> Result<Box<EntryView>, Problem> {
     match response {
         ShardResponse::Entry(entry) => Ok(entry),
         other => Err(Problem::unexpected_response(&other)),

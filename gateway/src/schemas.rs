@@ -31,12 +31,12 @@ fn or_null(object: Object) -> Object {
 }
 
 /// The id of a reservation, an order, a refund, a return or a stock adjustment.
-pub(crate) fn id() -> Object {
+pub(crate) fn uuid() -> Object {
     string().format(Some(SchemaFormat::Custom("uuid".to_owned()))).build()
 }
 
-pub(crate) fn id_or_null() -> Object {
-    or_null(id())
+pub(crate) fn uuid_or_null() -> Object {
+    or_null(uuid())
 }
 
 /// An RFC 3339 timestamp.
@@ -111,7 +111,7 @@ pub(crate) fn sku_or_null() -> Object {
     clearable_string(SINGLE_LINE_PATTERN, 255)
 }
 
-pub(crate) fn contact_text() -> Object {
+pub(crate) fn contact_field_or_null() -> Object {
     clearable_string(SINGLE_LINE_PATTERN, 255)
 }
 
@@ -175,7 +175,7 @@ pub(crate) fn payment_method_or_null() -> Object {
 }
 
 /// The payment provider's id of an object.
-pub(crate) fn provider_id_or_null() -> Object {
+pub(crate) fn provider_object_id_or_null() -> Object {
     or_null(bounded_string(VISIBLE_ASCII_PATTERN, 255).build())
 }
 
@@ -226,7 +226,7 @@ pub(crate) fn problem_code() -> Object {
     string().enum_values(Some(ErrorCode::ALL.iter().map(|code| code.as_str()))).build()
 }
 
-pub(crate) fn problem_style() -> Object {
+pub(crate) fn error_response_style() -> Object {
     string().enum_values(Some(["compact", "full"])).build()
 }
 
@@ -294,7 +294,7 @@ pub(crate) fn waitlist_status() -> Object {
     string().enum_values(Some(names)).build()
 }
 
-pub(crate) fn draw_entry_status() -> Object {
+pub(crate) fn lottery_entry_status() -> Object {
     string().enum_values(Some(["entered", "won", "lost"])).build()
 }
 

@@ -237,14 +237,14 @@ mod tests {
 
     #[test]
     fn history_id_depends_on_key_and_cluster_name() {
-        let history = keys_from_byte(7).history_id("shop").expect("the first shard's key is known");
-        assert_eq!(keys_from_byte(7).history_id("shop"), Some(history), "same id on every node");
+        let history_id = keys_from_byte(7).history_id("shop").expect("the first shard's key is known");
+        assert_eq!(keys_from_byte(7).history_id("shop"), Some(history_id), "same id on every node");
         assert_ne!(
             keys_from_byte(8).history_id("shop"),
-            Some(history),
+            Some(history_id),
             "a re-created cluster has another id"
         );
-        assert_ne!(keys_from_byte(7).history_id("restored"), Some(history));
+        assert_ne!(keys_from_byte(7).history_id("restored"), Some(history_id));
         assert_eq!(StreamTicketKeys::new(1).history_id("shop"), None);
     }
 

@@ -24,7 +24,7 @@ use rustix::time::{ClockId, clock_gettime};
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const START_TIME: UnixMillis = UnixMillis(1_795_737_600_000);
-const SECRET: ShardSecret = ShardSecret([7; 16]);
+const SHARD_SECRET: ShardSecret = ShardSecret([7; 16]);
 const LEADER_TERM: LeaderTerm = LeaderTerm { term: 1, node: 1 };
 const CHUNK_SIZE: u64 = 1_000;
 const MEASURED_CHUNK_COUNT: u64 = 200;
@@ -39,10 +39,10 @@ const STAGE_NAMES: [&str; 8] = [
     "engine alone",
 ];
 
-struct Bench {
+struct LeaderBench {
     core: ShardCore<()>,
     /// A bare state machine that applies the same command batches as `core`.
-    baseline: Shard,
+    baseline_shard: Shard,
     /// The simulated current time.
     clock_reading: ClockReading,
     log_index: u64,
@@ -50,12 +50,16 @@ struct Bench {
 }
 
 fn main() {
-    let core =
-        ShardCore::new(Shard::new(ShardId(0)), None, RandomSeeds { secret: SECRET, first_batch_nonce: 100 });
-    let clock_reading = ClockReading { boot_ms: 1_000, wall_ms: START_TIME.0, boot_us: 1_000_000 };
-    let mut bench = Bench {
+    let core = ShardCore::new(
+        Shard::new(ShardId(0)),
+        None,
+        RandomSeeds { shard_secret: SHARD_SECRET, first_batch_nonce: 100 },
+    );
+    let clock_reading =
+        ClockReading { since_boot_ms: 1_000, wall_ms: START_TIME.0, since_boot_us: 1_000_000 };
+    let mut bench = LeaderBench {
         core,
-        baseline: Shard::new(ShardId(0)),
+        baseline_shard: Shard::new(ShardId(0)),
         clock_reading,
         log_index: 0,
         stage_ns: [0; STAGE_NAMES.len()],
@@ -74,7 +78,7 @@ fn main() {
     }
 }
 
-impl Bench {
+impl LeaderBench {
     /// Makes this node the leader, initializes the shard and creates a product.
     fn become_leader(&mut self) {
         self.handle(ShardMessage::LocalLeaderChanged(Some(LEADER_TERM)));
@@ -106,9 +110,9 @@ impl Bench {
             replies.len() as u64 == CHUNK_SIZE
                 && replies.iter().all(|reply| matches!(reply, LeaderReply::Done { .. }))
         );
-        self.clock_reading.boot_ms += 10;
+        self.clock_reading.since_boot_ms += 10;
         self.clock_reading.wall_ms += 10;
-        self.clock_reading.boot_us += 10_000;
+        self.clock_reading.since_boot_us += 10_000;
     }
 
     /// Submits `ops`, commits the resulting proposals and returns the replies.
@@ -116,11 +120,11 @@ impl Bench {
         let (reading, mut actions) = (self.clock_reading, Vec::new());
         let sent_at = self.core.log_time(reading);
         let not_after = sent_at.after(DurationMillis::from_secs(5));
-        let request = |op: &ShardOp| {
-            let op = op.fingerprinted(SECRET);
+        let build_request = |op: &ShardOp| {
+            let op = op.with_fingerprinted_key(SHARD_SECRET);
             LeaderRequest { op, leader_term: LEADER_TERM, sent_at, not_after }
         };
-        let requests: Vec<LeaderRequest> = self.time_stage(0, |_| ops.iter().map(request).collect());
+        let requests: Vec<LeaderRequest> = self.time_stage(0, |_| ops.iter().map(build_request).collect());
         let frame = codec::encode(&requests);
         let requests: Vec<LeaderRequest> =
             self.time_stage(1, |_| codec::decode(&frame).expect("round trip succeeds"));
@@ -129,7 +133,7 @@ impl Bench {
             core.on_message(
                 reading,
                 ShardMessage::Requests {
-                    arrived_at_us: reading.boot_us,
+                    arrived_at_us: reading.since_boot_us,
                     is_leadership_confirmed: false,
                     requests,
                 },
@@ -161,7 +165,7 @@ impl Bench {
 
     fn apply_baseline(&mut self, batch: &Batch) {
         let started_at = cpu_nanos();
-        self.baseline.apply_without_events(batch, &mut Vec::new());
+        self.baseline_shard.apply_without_events(batch, &mut Vec::new());
         self.stage_ns[7] += cpu_nanos() - started_at;
     }
 

@@ -1,7 +1,7 @@
 //! Serves the parts of a shard's backup: its snapshot, its journal (stored events) and its archive files (old
 //! orders).
 
-pub(crate) mod cut;
+pub(crate) mod consistent_cut;
 pub(crate) mod download;
 pub(crate) mod exports;
 pub(crate) mod journal_page;
@@ -17,18 +17,18 @@ use raft::snapshot::SnapshotFile;
 use tokio::time::Instant;
 
 use self::journal_page::JournalPage;
-use crate::journal::{EVENT_FEED_CONSUMER, JournalReadError};
+use crate::event_journal::{EVENT_FEED_CONSUMER, JournalReadError};
 use crate::remote_reads::RemoteRead;
 use crate::{Node, ReplicaReport};
 
 /// Interval between checks of whether a requested snapshot is finished.
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
+const SNAPSHOT_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Interval at which Raft is asked again for a snapshot, until one includes all acknowledged writes.
-const TRIGGER_INTERVAL: Duration = Duration::from_secs(1);
+const SNAPSHOT_TRIGGER_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Timeout for reading about a megabyte from another node's busy disk.
-const REMOTE_TIMEOUT: Duration = Duration::from_secs(20);
+const REMOTE_READ_TIMEOUT: Duration = Duration::from_secs(20);
 
 #[derive(Debug, thiserror::Error)]
 pub enum BackupSnapshotError {
@@ -78,63 +78,77 @@ impl Node {
         deadline: Instant,
     ) -> Result<SnapshotFile, BackupSnapshotError> {
         let replica = self.replicas.get(shard).ok_or(BackupSnapshotError::UnknownShard)?;
-        let reports = self.replica_reports(shard, false, None).await;
+        let replica_reports = self.replica_reports(shard, false, None).await;
         // Every quorum includes a node whose log has all acknowledged entries, so the highest reported index
         // covers them.
-        if !replica.membership.get().is_quorum(&reports.iter().map(|report| report.node).collect()) {
+        if !replica.membership.get().is_quorum(&replica_reports.iter().map(|report| report.node).collect()) {
             return Err(BackupSnapshotError::NoQuorum);
         }
-        let required_index =
-            reports.iter().map(|ReplicaReport { last_log_index, .. }| *last_log_index).max().unwrap_or(0);
+        let required_index = replica_reports
+            .iter()
+            .map(|ReplicaReport { last_log_index, .. }| *last_log_index)
+            .max()
+            .unwrap_or(0);
         let snapshot_index = || replica.raft.metrics().borrow_watched().snapshot.map_or(0, |last| last.index);
-        let _bypass = self.snapshots.throttle_bypass().engage();
+        let _throttle_bypass = self.snapshot_store.throttle_bypass().engage();
         let mut triggered_at: Option<Instant> = None;
         while snapshot_index() < required_index {
             if Instant::now() >= deadline {
                 return Err(BackupSnapshotError::Timeout);
             }
             // Trigger repeatedly: a snapshot already in progress may not cover the required index.
-            let is_due = triggered_at.is_none_or(|triggered_at| triggered_at.elapsed() >= TRIGGER_INTERVAL);
+            let is_due =
+                triggered_at.is_none_or(|triggered_at| triggered_at.elapsed() >= SNAPSHOT_TRIGGER_INTERVAL);
             if is_due && replica.stats.applied_index() >= required_index {
                 let trigger_result = replica.raft.trigger().snapshot().await;
                 trigger_result.map_err(|fatal| BackupSnapshotError::Unreadable(fatal.to_string()))?;
                 triggered_at = Some(Instant::now());
             }
-            tokio::time::sleep(POLL_INTERVAL).await;
+            tokio::time::sleep(SNAPSHOT_POLL_INTERVAL).await;
         }
-        let snapshots = self.snapshots.clone();
-        let snapshot = blocking::run(move || snapshots.current(shard)).await;
+        let snapshot_store = self.snapshot_store.clone();
+        let snapshot = blocking::run(move || snapshot_store.current(shard)).await;
         let snapshot = snapshot.map_err(|error| BackupSnapshotError::Unreadable(error.to_string()))?;
         let snapshot = snapshot.map_err(|error| BackupSnapshotError::Unreadable(error.to_string()))?;
         snapshot.ok_or(BackupSnapshotError::Timeout)
     }
 
     /// Returns an encoded [`JournalPage`] of events with sequence numbers in `after + 1..=through`. That
-    /// range must not be empty. If a buyer's erasure has a sequence number up to `through`, the page omits
+    /// range must not be empty. If a buyer's erasure has a sequence number up to `through_sequence`, the page omits
     /// that buyer's personal data.
     pub async fn journal_page(
         &self,
         shard: ShardId,
-        after: u64,
-        through: u64,
+        after_sequence: u64,
+        through_sequence: u64,
     ) -> Result<Bytes, BackupReadError> {
         if !self.serves_shard(shard) {
-            return self.read_remote_file(shard, RemoteRead::JournalPage { after, through }).await;
+            return self
+                .read_remote_file(shard, RemoteRead::EventJournalPage { after_sequence, through_sequence })
+                .await;
         }
         // A lagging replica could leak personal data: it may have the events but not know of a buyer's later
-        // erasure. It therefore refuses until it has applied the events up to `through`.
-        if self.inspect(shard, Shard::event_sequence).await.is_none_or(|applied| applied < through) {
+        // erasure. It therefore refuses until it has applied the events up to `through_sequence`.
+        if self
+            .inspect_shard(shard, Shard::event_sequence)
+            .await
+            .is_none_or(|applied| applied < through_sequence)
+        {
             return Err(unavailable_error(NOT_CAUGHT_UP_MESSAGE));
         }
-        let (last_sequence, blocks) = match self.read_event_blocks(shard, after, through).await {
-            Ok(blocks) => (
-                blocks.last().ok_or_else(|| unavailable_error(NOT_CAUGHT_UP_MESSAGE))?.last_sequence(),
-                blocks,
-            ),
-            Err(JournalReadError::Missed { resume_after }) => (resume_after.min(through), Vec::new()),
-            Err(error @ JournalReadError::Unavailable) => return Err(unavailable_error(error)),
-        };
-        let state = self.inspect(shard, |state| (state.erased_buyers(), acknowledged_sequence(state))).await;
+        let (last_sequence, blocks) =
+            match self.read_event_blocks(shard, after_sequence, through_sequence).await {
+                Ok(blocks) => (
+                    blocks.last().ok_or_else(|| unavailable_error(NOT_CAUGHT_UP_MESSAGE))?.last_sequence(),
+                    blocks,
+                ),
+                Err(JournalReadError::Missed { resume_after }) => {
+                    (resume_after.min(through_sequence), Vec::new())
+                }
+                Err(error @ JournalReadError::Unavailable) => return Err(unavailable_error(error)),
+            };
+        let state =
+            self.inspect_shard(shard, |state| (state.erased_buyers(), acknowledged_sequence(state))).await;
         let (erasures, acknowledged_sequence) =
             state.ok_or_else(|| unavailable_error("this node is shutting down"))?;
         let page = blocking::run(move || {
@@ -158,7 +172,7 @@ impl Node {
         if replica.stats.applied_index() < log_index {
             return Err(unavailable_error(NOT_CAUGHT_UP_MESSAGE));
         }
-        let state = self.inspect(shard, move |state| {
+        let state = self.inspect_shard(shard, move |state| {
             (state.archive_manifest().file(id.number).cloned(), state.erased_buyers())
         });
         let (file, erasures) = state.await.ok_or_else(|| unavailable_error("this node is shutting down"))?;
@@ -185,7 +199,7 @@ impl Node {
     async fn read_remote_file(&self, shard: ShardId, read: RemoteRead) -> Result<Bytes, BackupReadError> {
         self.replicas.slot(shard).ok_or(BackupReadError::UnknownShard)?;
         let file: Option<Vec<u8>> =
-            self.read_remote(shard, read, REMOTE_TIMEOUT).await.map_err(unavailable_error)?;
+            self.read_remote(shard, read, REMOTE_READ_TIMEOUT).await.map_err(unavailable_error)?;
         file.map(Bytes::from).ok_or(BackupReadError::FileOutdated)
     }
 }

@@ -4,7 +4,7 @@
 use raft::peer::CallKind;
 
 /// Forwards a batch of requests, with their trace contexts, to a shard's leader.
-pub const FORWARD: CallKind = CallKind(1);
+pub const FORWARD_REQUESTS: CallKind = CallKind(1);
 /// Fetches a leader's term, its shard's current time and the secret for hashing idempotency keys.
 pub const LEADER_INFO: CallKind = CallKind(2);
 /// Fetches the node's wall clock, and its estimate of the clock with which the leader timestamps log entries.
@@ -22,16 +22,16 @@ pub const STATE_MACHINE_VERSION: CallKind = CallKind(8);
 /// Asks a shard's leader for the highest log index that the calling follower has acknowledged.
 pub const MATCH_INDEX: CallKind = CallKind(9);
 /// Fetches events from the replica's journal (its event files), or the ranges of events that it lacks.
-pub const JOURNAL: CallKind = CallKind(10);
+pub const EVENT_JOURNAL: CallKind = CallKind(10);
 /// Stores, fetches or lists the replica's archive files, which hold old orders.
-pub const ARCHIVE: CallKind = CallKind(11);
+pub const ORDER_ARCHIVE: CallKind = CallKind(11);
 /// Checks whether the node is short of memory. Not specific to a shard.
 pub const MEMORY_SHORTAGE: CallKind = CallKind(12);
 /// Fetches the errors from delivering events to webhooks, Kafka and PostgreSQL, for the shards the node
 /// leads.
 pub const DELIVERY_STATUS: CallKind = CallKind(13);
 /// Fetches the counters of the node's reservation and purchase requests. Not specific to a shard.
-pub const ATTEMPT_COUNTS: CallKind = CallKind(14);
+pub const RESERVATION_ATTEMPT_COUNTS: CallKind = CallKind(14);
 /// Fetches the node's status and the memberships of its Raft groups. Not specific to a shard.
 pub const NODE_STATUS: CallKind = CallKind(16);
 /// Asks a shard's leader to take the next step in replacing one node with another.
@@ -39,7 +39,7 @@ pub const REPLACEMENT_STEP: CallKind = CallKind(17);
 /// Sends the history of node replacements, including the ids of replaced nodes. Not specific to a shard.
 pub const REPLACEMENT_HISTORY: CallKind = CallKind(18);
 /// Long-polls for changes to a shard's products after a given log index, to update the caller's cache.
-pub const CACHE_CHANGES: CallKind = CallKind(26);
+pub const POLL_PRODUCT_CHANGES: CallKind = CallKind(26);
 /// Sends a batch of queries that the replica answers without a leadership check.
 pub const LOCAL_QUERIES: CallKind = CallKind(27);
 /// Fetches a page of the state of the replica's waiting rooms, lottery draws and waitlists.
@@ -53,7 +53,7 @@ pub const POLL_CLUSTER_VIEW: CallKind = CallKind(19);
 pub const CONFIRMED_MEMBERS: CallKind = CallKind(20);
 /// Fetches the node's addresses, zone, role and view of the cluster, to plan a cluster change (such as adding
 /// or removing a node). Not specific to a shard.
-pub const NODE_PLACEMENT_INFO: CallKind = CallKind(22);
+pub const NODE_REPORT: CallKind = CallKind(22);
 /// Asks a shard's leader to take the next step in moving its replicas to other nodes during a cluster change.
 pub const ADVANCE_REPLICA_MOVE: CallKind = CallKind(23);
 /// Asks the leader of shard 0, which coordinates cluster changes, for each shard's progress in moving

@@ -13,15 +13,15 @@ use raft::log::{FatalErrorHook, WriteMode};
 use raft::peer::{TcpTransport, Tls, Transport};
 use raft::types::NodeId;
 
-use crate::archive::IndexStorage;
-use crate::journal::JournalRetention;
-use crate::membership::placement::{self, ShardPlacement, StorageNodes};
-use crate::waiting_lists::Beacon;
+use crate::event_journal::JournalRetention;
+use crate::membership::placement::{self, ShardPlacement, ZonesByNode};
+use crate::order_archive::IndexStorage;
+use crate::waiting_lists::RandomnessBeacon;
 
 #[derive(Clone, Debug)]
 pub struct Config {
     /// Cluster name. Peers from a different cluster are rejected.
-    pub cluster: String,
+    pub cluster_name: String,
     pub node: NodeId,
     /// HTTP address for clients. The node also sends this address to its peers, because their configuration
     /// may not list it.
@@ -29,9 +29,9 @@ pub struct Config {
     /// Peer address of every node, including this one. These nodes bootstrap a new cluster; after that, the
     /// Raft log defines membership. An address here overrides the one in the log, so that an operator can
     /// change a node's address.
-    pub members: BTreeMap<NodeId, String>,
-    /// Zone and role of the nodes in `members`. A node without an entry here has the defaults.
-    pub attributes: BTreeMap<NodeId, NodeAttributes>,
+    pub peer_addresses: BTreeMap<NodeId, String>,
+    /// Zone and role of the nodes in `peer_addresses`. A node without an entry here has the defaults.
+    pub node_attributes: BTreeMap<NodeId, NodeAttributes>,
     /// Number of replicas of each shard in a new cluster.
     pub replica_count: u16,
     /// Number of shards. Fixed when the cluster is created.
@@ -41,13 +41,13 @@ pub struct Config {
     /// Size of a write-ahead log segment, in bytes.
     pub segment_bytes: u32,
     /// Size of the in-memory cache of recent entries, shared by all shards, in bytes.
-    pub cache_bytes: usize,
+    pub log_cache_bytes: usize,
     /// Minimum number of log bytes between snapshots. If the last snapshot is larger, its size is the
     /// minimum.
     pub snapshot_log_bytes: u64,
     /// Number of log entries to keep after a snapshot covers them. A follower that lags further receives the
-    /// snapshot instead of entries. Normally [`Config::RETAINED_ENTRIES`].
-    pub retained_entries: u64,
+    /// snapshot instead of entries. Normally [`Config::DEFAULT_RETAINED_ENTRY_COUNT`].
+    pub retained_entry_count: u64,
     /// How long each shard keeps its events on disk.
     pub journal_retention: JournalRetention,
     /// Delay between archiving a product and moving its orders to disk. `None` keeps the orders in memory.
@@ -95,8 +95,8 @@ pub struct RaftTiming {
 }
 
 impl Config {
-    /// Default for [`Config::retained_entries`]: about one second of writes on a busy shard.
-    pub const RETAINED_ENTRIES: u64 = 256;
+    /// Default for [`Config::retained_entry_count`]: about one second of writes on a busy shard.
+    pub const DEFAULT_RETAINED_ENTRY_COUNT: u64 = 256;
 
     /// Maximum number of nodes in a cluster, including gateways.
     pub const NODES_MAX: usize = 128;
@@ -113,7 +113,7 @@ impl Config {
     }
 
     pub fn attributes_of(&self, node: NodeId) -> NodeAttributes {
-        self.attributes.get(&node).cloned().unwrap_or_default()
+        self.node_attributes.get(&node).cloned().unwrap_or_default()
     }
 
     pub fn role(&self) -> Role {
@@ -121,8 +121,8 @@ impl Config {
     }
 
     /// Returns the configured storage nodes with their zones.
-    pub(crate) fn storage_nodes(&self) -> StorageNodes {
-        let nodes = self.members.keys().map(|&node| (node, self.attributes_of(node)));
+    pub(crate) fn storage_nodes(&self) -> ZonesByNode {
+        let nodes = self.peer_addresses.keys().map(|&node| (node, self.attributes_of(node)));
         nodes.filter(|(_, node)| node.role == Role::Storage).map(|(id, node)| (id, node.zone)).collect()
     }
 
@@ -150,13 +150,13 @@ impl Config {
 
     /// Returns the ids of the other configured nodes.
     pub(crate) fn peer_ids(&self) -> Vec<NodeId> {
-        self.members.keys().copied().filter(|&node| node != self.node).collect()
+        self.peer_addresses.keys().copied().filter(|&node| node != self.node).collect()
     }
 
     pub(crate) fn raft_config(&self) -> openraft::Config {
         let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         openraft::Config {
-            cluster_name: self.cluster.clone(),
+            cluster_name: self.cluster_name.clone(),
             heartbeat_interval: millis(self.timing.heartbeat),
             election_timeout_min: millis(self.timing.election_min),
             election_timeout_max: millis(self.timing.election_max),
@@ -167,7 +167,7 @@ impl Config {
             enable_leader_restore: Some(false),
             // The shard's actor triggers snapshots itself, based on the log's size in bytes.
             snapshot_policy: openraft::SnapshotPolicy::Never,
-            max_in_snapshot_log_to_keep: self.retained_entries,
+            max_in_snapshot_log_to_keep: self.retained_entry_count,
             max_payload_entries: 64,
             broadcast_submitted_on_append: Some(true),
             install_snapshot_timeout: 60_000,
@@ -178,7 +178,7 @@ impl Config {
 
 /// I/O dependencies of a node.
 #[derive(Clone)]
-pub struct Env {
+pub struct NodeEnvironment {
     /// Disk that holds the data directory.
     pub disk: Arc<dyn Disk>,
     pub write_mode: WriteMode,
@@ -187,27 +187,27 @@ pub struct Env {
     /// Mutual TLS for peer connections, if enabled.
     pub tls: Option<Tls>,
     /// Where the index of archived orders is stored.
-    pub archive_index: IndexStorage,
+    pub archive_index_storage: IndexStorage,
     /// The public source of randomness that decides lottery draws.
-    pub beacon: Beacon,
+    pub randomness_beacon: RandomnessBeacon,
     /// How many lottery entries get their result in one Raft command, from 1 to
     /// [`DRAW_ALLOCATION_ENTRIES_MAX`]. Tests lower it so that even a small lottery needs several commands
     /// and can be interrupted.
     pub draw_entries_per_command: usize,
 }
 
-impl Env {
+impl NodeEnvironment {
     /// Returns the production defaults: real disk, writer threads, plain TCP, and no servers from which to
     /// fetch lottery randomness.
-    pub fn real() -> Env {
-        Env {
+    pub fn real() -> NodeEnvironment {
+        NodeEnvironment {
             disk: Arc::new(RealDisk),
-            write_mode: WriteMode::Threads,
+            write_mode: WriteMode::BackgroundThreads,
             on_fatal: FatalErrorHook::exit_process(),
             transport: Arc::new(TcpTransport),
             tls: None,
-            archive_index: IndexStorage::Disk,
-            beacon: Beacon::default(),
+            archive_index_storage: IndexStorage::Disk,
+            randomness_beacon: RandomnessBeacon::default(),
             draw_entries_per_command: DRAW_ALLOCATION_ENTRIES_MAX,
         }
     }

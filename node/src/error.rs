@@ -14,19 +14,19 @@ pub enum Error {
     DataDir(#[from] raft::data_dir::Error),
     /// The peer registry cannot be read.
     #[error(transparent)]
-    Registry(#[from] raft::peer::RegistryReadError),
+    PeerRegistry(#[from] raft::peer::RegistryReadError),
     /// The write-ahead log is damaged or cannot be read.
     #[error(transparent)]
-    Log(#[from] raft::log::Error),
+    WriteAheadLog(#[from] raft::log::Error),
     /// A snapshot is damaged or cannot be read.
     #[error(transparent)]
     Snapshot(#[from] raft::snapshot::Error),
     /// A snapshot does not contain a valid shard state.
     #[error("{0}")]
-    State(#[source] io::Error),
+    InvalidShardState(#[source] io::Error),
     /// The directory of the journal (the files that hold a shard's events) cannot be read or changed.
     #[error("{0}")]
-    Journal(#[source] io::Error),
+    EventJournal(#[source] io::Error),
     /// The log has purged entries that no snapshot covers.
     #[error(
         "the log of shard {shard} starts after entry {purged_index}, but no snapshot in {path} covers that entry: \
@@ -43,15 +43,15 @@ pub enum Error {
     /// A tombstone (the marker of a deleted replica) cannot be read or written, or the replica's data cannot
     /// be removed.
     #[error("cannot complete the deletion of a replica: {0}")]
-    Deletion(#[source] io::Error),
+    ReplicaDeletion(#[source] io::Error),
     #[error("invalid election timing: {0}")]
-    Timing(#[from] openraft::ConfigError),
+    ElectionTiming(#[from] openraft::ConfigError),
     #[error("shard {shard} failed to start: {reason}")]
-    Raft {
+    RaftStartup {
         shard: ShardId,
         /// The openraft error.
         reason: String,
     },
     #[error("cannot listen for peers: {0}")]
-    Listen(#[source] io::Error),
+    PeerListener(#[source] io::Error),
 }

@@ -8,14 +8,14 @@ use engine::codec;
 use raft::members::Members;
 use raft::replacement_history::ReplacementUpdate;
 
-use crate::audit::pages::AuditPageRequest;
-use crate::audit::report::{ReportRequest, ReportResponse};
-use crate::cluster_view::feed::{FeedRequest, FeedUpdate};
+use crate::audit::pagination::AuditPageRequest;
+use crate::audit::replica_report::{ReportRequest, ReportResponse};
+use crate::cluster_view::report_feed::{FeedRequest, FeedUpdate};
 use crate::cluster_view::store::StoredClusterView;
-use crate::journal::repair::{FetchResponse, JournalRequest};
+use crate::event_journal::repair::{FetchResponse, JournalRequest};
 use crate::lanes::UnitsRequest;
-use crate::membership::change::MembershipChangeRequest;
 use crate::membership::node_reports::NodeReport;
+use crate::membership::replica_change::MembershipChangeRequest;
 use crate::membership::status::{PeerStatus, StatusRequest};
 use crate::product_cache::ChangesPage;
 use crate::remote_cache::poller::ChangesPollRequest;
@@ -77,13 +77,13 @@ mod tests {
 
     use super::random::SeededRng;
     use super::*;
-    use crate::samples;
+    use crate::sample_messages;
 
     /// Peak memory allowed per input byte. A decoded value can be much larger than its encoding.
     const MEMORY_PER_INPUT_BYTE: usize = 128;
     /// Peak memory allowed regardless of input size, mostly for a connection's read buffer.
     const MEMORY_BASE_BYTES: usize = 256 << 10;
-    const CASE_COUNT: u64 = 30_000;
+    const FUZZ_CASE_COUNT: u64 = 30_000;
 
     /// Returns a random sample with zero to three random mutations.
     fn random_mutated_sample(rng: &mut SeededRng, samples: &[Vec<u8>]) -> Vec<u8> {
@@ -107,7 +107,7 @@ mod tests {
     fn fuzz_decoder(samples: &[Vec<u8>], decodes: impl Fn(&[u8]) -> bool) {
         samples.iter().for_each(|sample| assert!(decodes(sample), "unmodified sample must decode"));
         let mut rejected_count = 0;
-        for seed in 0..CASE_COUNT {
+        for seed in 0..FUZZ_CASE_COUNT {
             let bytes = random_mutated_sample(&mut SeededRng(seed), samples);
             let mut is_valid = false;
             let peak_bytes = measure(|| is_valid = decodes(&bytes)).bytes_max;
@@ -120,15 +120,17 @@ mod tests {
             rejected_count += u64::from(!is_valid);
         }
         assert!(
-            (CASE_COUNT / 100..CASE_COUNT).contains(&rejected_count),
-            "{rejected_count} of {CASE_COUNT} inputs were rejected"
+            (FUZZ_CASE_COUNT / 100..FUZZ_CASE_COUNT).contains(&rejected_count),
+            "{rejected_count} of {FUZZ_CASE_COUNT} inputs were rejected"
         );
     }
 
     #[test]
     fn mutated_frames_decode_safely() {
-        let samples: Vec<Vec<u8>> =
-            samples::encoded_samples().into_iter().filter(|frame| decode_peer_stream(frame) > 0).collect();
+        let samples: Vec<Vec<u8>> = sample_messages::encoded_samples()
+            .into_iter()
+            .filter(|frame| decode_peer_stream(frame) > 0)
+            .collect();
         assert!(samples.len() > 20, "{} samples", samples.len());
         fuzz_decoder(&samples, |bytes| decode_peer_stream(bytes) > 0);
     }

@@ -6,7 +6,7 @@
 //! - [`route`]: routing of requests to the shard's leader.
 //! - [`payments`], [`provider_events`], [`delivery`]: calls that a leader makes to external services.
 //! - [`waiting_lists`]: the leader's work for shuffling waiting-room queues and running lottery draws.
-//! - [`product_cache`], [`changes`]: local reads and change notifications.
+//! - [`product_cache`], [`change_notifications`]: local reads and change notifications.
 //! - `lanes`: the coordination of products whose stock is split across shards.
 //! - `remote_cache`: cached reads of the shards that this node does not hold.
 //! - `replicas`: opening and deleting this node's replicas as shards move between nodes.
@@ -14,40 +14,40 @@
 //! - [`Node`] assembles these parts on top of the `raft` crate.
 
 pub mod actors;
-pub mod archive;
-pub mod attempt_counts;
 mod audit;
 mod backup;
 pub mod call;
-pub mod changes;
+pub mod change_notifications;
 mod cluster_view;
 mod config;
 pub mod delivery;
 mod error;
+pub mod event_journal;
 mod failover;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzzing;
-mod handler;
-mod inspect;
-pub mod journal;
+mod inspect_replicas;
 mod lanes;
 pub mod log_entry;
 mod membership;
 mod memory_shortage;
 mod node;
+pub mod order_archive;
 pub mod payment_tasks;
 pub mod payments;
+mod peer_request_handler;
 pub mod product_cache;
 pub mod provider_events;
 mod remote_cache;
 mod remote_reads;
 mod replica;
 mod replicas;
+pub mod reservation_attempt_counts;
 pub mod restore;
 pub mod route;
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "tests may panic")]
-mod samples;
+mod sample_messages;
 pub mod shard;
 #[cfg(feature = "simulation")]
 pub mod simulation;
@@ -56,18 +56,18 @@ pub mod waiting_lists;
 pub mod webhooks;
 mod windowed_min;
 
-pub use audit::report::{AuditResult, ReplicaReport};
+pub use audit::replica_report::{AuditResult, ReplicaReport};
 pub use backup::BackupSnapshotError;
-pub use backup::cut::CutSnapshotId;
+pub use backup::consistent_cut::CutSnapshotId;
 pub use backup::download::SnapshotDownload;
-pub use config::{Config, Env, NodeAttributes, RaftTiming, Role};
+pub use config::{Config, NodeAttributes, NodeEnvironment, RaftTiming, Role};
 pub use error::Error;
 pub use failover::leadership::RaftGroupStatus;
 pub use lanes::LaneStats;
-pub use membership::change::ReplicaChangeStage;
+pub use membership::change_requests::{ChangeError, ChangeProgress, ShardMove};
 pub use membership::layout::{ActiveChange, ClusterChange, ClusterLayout, LayoutNode, PlannedMove};
 pub use membership::replace::{NodeReplacement, ReplaceError, ReplaceProgress};
-pub use membership::requests::{ChangeError, ChangeProgress, ShardMove};
+pub use membership::replica_change::ReplicaChangeStage;
 pub use membership::status::ClusterTopology;
 pub use node::Node;
-pub use remote_reads::{LocalLists, PageQuery};
+pub use remote_reads::{LocalReservationsAndOrders, PageQuery};

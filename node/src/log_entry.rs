@@ -80,7 +80,7 @@ pub fn from_payload(payload: &Payload) -> Result<Arc<BatchWithNonce>, Error> {
 #[cfg(test)]
 mod tests {
     use engine::command::{AdjustStock, Confirm, Pay, ProviderEvent, Purchase, PutProduct, Reserve};
-    use engine::lane::{LaneTerms, LaneTransfer, SyncLane};
+    use engine::lane::{LaneTransfer, SharedProductState, SyncLane};
     use engine::saga::{PaymentParams, PaymentTaskReport, ProviderResult};
     use engine::{
         AdjustmentId, DurationMillis, IdempotencyFingerprint, Money, OrderId, PaymentMode, Proposal,
@@ -90,10 +90,10 @@ mod tests {
     use super::*;
 
     /// Returns maximum-size commands with long text fields or metadata.
-    fn longest_text_commands() -> [Command; 8] {
+    fn max_size_commands_with_long_text() -> [Command; 8] {
         let text = |length| "x".repeat(length);
         let refund_id = RefundId([255; 16]);
-        let [_, Command::Reserve(reserve), ..] = longest_commands() else {
+        let [_, Command::Reserve(reserve), ..] = max_size_commands() else {
             panic!("the second command is a reserve")
         };
         let params = PaymentParams {
@@ -109,7 +109,7 @@ mod tests {
             intent: Some(text(255).parse().expect("the longest intent")),
             refund: Some(refund_id),
         };
-        let plain = Reserve { reference: None, ..reserve.clone() };
+        let reserve_without_reference = Reserve { reference: None, ..reserve.clone() };
         let metadata = (0..50).map(|key| (format!("{key:040}"), text(500))).collect();
         let metadata = engine::Metadata::new(metadata).expect("the largest metadata");
         let report = |result| {
@@ -121,8 +121,11 @@ mod tests {
             })
         };
         [
-            Command::Reserve(Reserve { metadata: engine::Extension(metadata), ..plain.clone() }),
-            Command::Reserve(plain),
+            Command::Reserve(Reserve {
+                metadata: engine::AddedField(metadata),
+                ..reserve_without_reference.clone()
+            }),
+            Command::Reserve(reserve_without_reference),
             Command::Pay(Box::new(Pay { reservation, buyer, order, params: params.clone() })),
             Command::Purchase(Box::new(Purchase { reserve, params })),
             Command::ProviderEvent(event),
@@ -132,7 +135,7 @@ mod tests {
         ]
     }
 
-    fn longest_commands() -> [Command; 6] {
+    fn max_size_commands() -> [Command; 6] {
         let text = |length| "x".repeat(length);
         let product = || text(64).parse().expect("the longest id");
         let buyer = || text(255).parse().expect("the longest id");
@@ -149,9 +152,9 @@ mod tests {
             payment_mode: PaymentMode::External,
             lane_count: u16::MAX,
         };
-        let source_terms = LaneTerms {
+        let shared_state = SharedProductState {
             product: product(),
-            version: u64::MAX,
+            sync_version: u64::MAX,
             terms: terms.clone(),
             details: Default::default(),
             revision: u64::MAX,
@@ -190,14 +193,14 @@ mod tests {
             Command::Reserve(reserve),
             Command::Confirm(confirm),
             Command::AdjustStock(adjust),
-            Command::SyncLane(Box::new(SyncLane { lane: u16::MAX, source_terms })),
+            Command::SyncLane(Box::new(SyncLane { lane: u16::MAX, shared_state })),
             Command::SendUnits(transfer),
         ]
     }
 
     #[test]
     fn weight_bounds_encoded_size() {
-        for command in longest_commands().into_iter().chain(longest_text_commands()) {
+        for command in max_size_commands().into_iter().chain(max_size_commands_with_long_text()) {
             let key_fingerprint =
                 Some(IdempotencyFingerprint { scope_hash: [255; 16], request_hash: [255; 16] });
             let proposal = Proposal { command, key_fingerprint, not_after: UnixMillis(u64::MAX) };
@@ -206,9 +209,12 @@ mod tests {
                 state_machine_version: u16::MAX,
                 proposals: vec![proposal],
             };
-            let bytes = encode(u64::MAX, &batch).len();
+            let encoded_len = encode(u64::MAX, &batch).len();
             let command = &batch.proposals[0].command;
-            assert!(bytes <= command_weight(command) * BYTES_PER_WEIGHT_UNIT, "{bytes} bytes: {command:?}");
+            assert!(
+                encoded_len <= command_weight(command) * BYTES_PER_WEIGHT_UNIT,
+                "{encoded_len} bytes: {command:?}"
+            );
         }
     }
 
@@ -217,7 +223,7 @@ mod tests {
         let batch = Batch {
             now: UnixMillis(7),
             state_machine_version: 1,
-            proposals: longest_commands().map(Proposal::new).to_vec(),
+            proposals: max_size_commands().map(Proposal::new).to_vec(),
         };
         let bytes = encode(42, &batch);
         let decoded = decode(&bytes).expect("valid entry");
@@ -228,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn inflight_batch_is_not_decoded() {
+    fn payload_reuses_in_memory_batch_instead_of_decoding() {
         let subscribe = Command::Subscribe("shop".parse().expect("valid name"));
         let batch =
             Batch { now: UnixMillis(7), state_machine_version: 1, proposals: vec![Proposal::new(subscribe)] };

@@ -8,7 +8,7 @@ use engine::{CommandResult, ShardId, SubmitError, UnixMillis};
 use raft::data_dir::DataDir;
 use raft::log::{self, Log};
 use raft::members::Members;
-use raft::peer::{PeerPool, PeerRegistry, Server};
+use raft::peer::{PeerPool, PeerRegistry, PeerServer};
 use raft::snapshot::SnapshotStore;
 use raft::types::NodeId;
 use tokio::task::JoinHandle;
@@ -17,24 +17,24 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::Config;
-use crate::archive::Archive;
-use crate::attempt_counts::ReservationAttemptCountsReader;
 use crate::cluster_view::ClusterView;
-use crate::delivery::DeliveryStatus;
-use crate::failover::disk_space::DiskShortageReceiver;
+use crate::delivery::DeliveryProgressByConsumer;
+use crate::failover::disk_problem_handover::DiskShortageReceiver;
 use crate::failover::leadership;
 use crate::lanes::LanesHandle;
 use crate::membership::coordinator::MembershipCoordinator;
+use crate::order_archive::Archive;
 use crate::payment_tasks::PaymentTaskQueue;
 use crate::product_cache::ProductCache;
 use crate::remote_cache::RemoteShardCache;
 use crate::remote_reads::RemoteReadState;
 use crate::replicas::{ReplicaSlot, Replicas};
+use crate::reservation_attempt_counts::AttemptCountsReader;
 use crate::route::Router;
 use crate::shard::clock::ClockReading;
 use crate::shard::request::ShardOp;
 use crate::shard::stats::ShardStats;
-use crate::waiting_lists::{Beacon, BeaconFetchStats};
+use crate::waiting_lists::{BeaconFetchStats, RandomnessBeacon};
 
 /// Interval between checks for connected peers during the shutdown leadership transfer.
 const PEER_CHECK_INTERVAL: Duration = Duration::from_millis(20);
@@ -52,33 +52,33 @@ pub struct Node {
     pub(crate) remote_cache: RemoteShardCache,
     /// Requests units from other shards when a product's stock lane (one shard's share of the stock) is
     /// short.
-    pub(crate) lanes: LanesHandle,
+    pub(crate) stock_lanes: LanesHandle,
     pub(crate) payment_tasks: Arc<PaymentTaskQueue>,
-    pub(crate) peers: PeerPool,
+    pub(crate) peer_pool: PeerPool,
     /// The recorded identities of this node and its peers, and the history of node replacements.
     pub(crate) peer_registry: PeerRegistry,
-    pub(crate) peer_server: Server,
-    pub(crate) log: Log,
+    pub(crate) peer_server: PeerServer,
+    pub(crate) raft_log: Log,
     pub(crate) disk_shortage: DiskShortageReceiver,
-    pub(crate) snapshots: SnapshotStore,
-    pub(crate) archive: Archive,
-    pub(crate) delivery_status: DeliveryStatus,
+    pub(crate) snapshot_store: SnapshotStore,
+    pub(crate) order_archive: Archive,
+    pub(crate) delivery_progress: DeliveryProgressByConsumer,
     /// Reads the HTTP layer's counters of reservation and purchase requests.
-    pub(crate) reservation_counts_reader: ReservationAttemptCountsReader,
+    pub(crate) attempt_counts_reader: AttemptCountsReader,
     /// The state of the reads that this node sends to, or serves for, other nodes.
     pub(crate) remote_reads: RemoteReadState,
     pub(crate) is_short_of_memory: Arc<AtomicBool>,
     /// The public randomness beacon whose signatures decide draws (lotteries).
-    pub(crate) randomness_beacon: Beacon,
+    pub(crate) randomness_beacon: RandomnessBeacon,
     pub(crate) beacon_fetch_stats: Arc<BeaconFetchStats>,
     /// The task that opens and deletes replicas.
     pub(crate) replica_lifecycle_task: JoinHandle<()>,
     /// Cancelled at the start of shutdown, so that no replica opens afterwards.
     pub(crate) replica_lifecycle_stop: CancellationToken,
-    pub(crate) tasks: TaskTracker,
-    pub(crate) stop: CancellationToken,
+    pub(crate) background_tasks: TaskTracker,
+    pub(crate) stop_token: CancellationToken,
     /// Cancelled at the start of shutdown. Disables leader balancing and incoming leadership transfers.
-    pub(crate) draining: CancellationToken,
+    pub(crate) draining_token: CancellationToken,
     // Holds the lock on the data directory for the lifetime of the node.
     pub(crate) data_dir: DataDir,
 }
@@ -122,7 +122,7 @@ impl Node {
     }
 
     pub fn log_stats(&self) -> log::Stats {
-        self.log.stats()
+        self.raft_log.stats()
     }
 
     /// Returns the reason why the next Raft log segment cannot be allocated, if any. While disk space is
@@ -133,7 +133,7 @@ impl Node {
 
     /// Returns the outgoing peer connections.
     pub fn peers(&self) -> &PeerPool {
-        &self.peers
+        &self.peer_pool
     }
 
     /// Returns the last known leader of each shard.
@@ -143,7 +143,7 @@ impl Node {
 
     /// Returns the time of the clock that timestamps the shard's log entries, if this node leads the shard.
     /// Otherwise returns the wall clock time.
-    pub fn log_time(&self, shard: ShardId) -> UnixMillis {
+    pub fn log_clock_time(&self, shard: ShardId) -> UnixMillis {
         let reading = ClockReading::now();
         let leader_time = self.replicas.slot(shard).and_then(|slot| {
             slot.leader_info.borrow().as_ref().map(|leader_info| leader_info.clock.now(reading))
@@ -160,7 +160,7 @@ impl Node {
     /// Returns whether this node and its connected peers form a quorum of at least one shard. If not, the
     /// node cannot serve any shard.
     pub fn can_reach_quorum(&self) -> bool {
-        let reachable = self.peers.connected_nodes().into_iter().chain([self.config.node]).collect();
+        let reachable = self.peer_pool.connected_nodes().into_iter().chain([self.config.node]).collect();
         self.replicas.slots().iter().any(|slot| slot.membership.get().is_quorum(&reachable))
     }
 
@@ -182,24 +182,24 @@ impl Node {
     /// Transfers leadership of all shards to other nodes, as the first step of a graceful shutdown. Returns
     /// early if no peer is connected, as when the whole cluster stops at once.
     pub async fn transfer_leadership(&self) {
-        self.draining.cancel();
+        self.draining_token.cancel();
         self.replica_lifecycle_stop.cancel();
         tokio::select! {
-            () = leadership::transfer_all(&self.replicas, &self.peers) => {}
+            () = leadership::transfer_all_leaderships(&self.replicas, &self.peer_pool) => {}
             () = self.wait_until_isolated() => tracing::info!("skipping leadership transfer: no peer is connected"),
         }
     }
 
     async fn wait_until_isolated(&self) {
         let mut ticks = tokio::time::interval(PEER_CHECK_INTERVAL);
-        while !self.peers.connected_nodes().is_empty() {
+        while !self.peer_pool.connected_nodes().is_empty() {
             ticks.tick().await;
         }
     }
 
     /// Stops all components in order and waits for them. All acknowledged writes are on disk.
     pub async fn stop(self) {
-        self.stop.cancel();
+        self.stop_token.cancel();
         self.peer_server.shutdown().await;
         // The join error can be ignored. A panic in the task aborts the process, so an error only means that
         // the task's runtime has shut down.
@@ -207,11 +207,11 @@ impl Node {
         for replica in self.replicas.open_replicas() {
             replica.stop().await;
         }
-        self.peers.shutdown().await;
+        self.peer_pool.shutdown().await;
         drop(self.router);
         drop(self.membership_coordinator);
-        self.tasks.close();
-        self.tasks.wait().await;
-        self.log.close().await;
+        self.background_tasks.close();
+        self.background_tasks.wait().await;
+        self.raft_log.close().await;
     }
 }

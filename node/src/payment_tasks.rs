@@ -20,13 +20,13 @@ pub struct TaskUpdates {
     /// Whether this node leads the shard.
     pub is_leader: bool,
     /// The complete task list of each reservation whose tasks have changed.
-    pub sagas: BTreeMap<ReservationId, Vec<PaymentTask>>,
+    pub tasks_by_reservation: BTreeMap<ReservationId, Vec<PaymentTask>>,
 }
 
 /// A node's pending payment task updates, by shard.
 #[derive(Debug, Default)]
 pub struct PaymentTaskQueue {
-    pending: Mutex<BTreeMap<ShardId, TaskUpdates>>,
+    pending_updates: Mutex<BTreeMap<ShardId, TaskUpdates>>,
     notify: Notify,
 }
 
@@ -45,8 +45,8 @@ impl PaymentTaskQueue {
 
     /// Replaces all tasks of `shard`. Called when this node becomes its leader.
     pub fn reset(&self, shard: ShardId, tasks: impl Iterator<Item = SagaTasks>) {
-        let sagas = tasks.map(|saga| (saga.reservation, saga.tasks)).collect();
-        self.lock().insert(shard, TaskUpdates { is_reset: true, is_leader: true, sagas });
+        let tasks_by_reservation = tasks.map(|saga| (saga.reservation, saga.tasks)).collect();
+        self.lock().insert(shard, TaskUpdates { is_reset: true, is_leader: true, tasks_by_reservation });
         self.notify.notify_one();
     }
 
@@ -58,7 +58,9 @@ impl PaymentTaskQueue {
         let mut pending = self.lock();
         let updates =
             pending.entry(shard).or_insert_with(|| TaskUpdates { is_leader: true, ..TaskUpdates::default() });
-        updates.sagas.extend(changed_sagas.into_iter().map(|saga| (saga.reservation, saga.tasks)));
+        updates
+            .tasks_by_reservation
+            .extend(changed_sagas.into_iter().map(|saga| (saga.reservation, saga.tasks)));
         drop(pending);
         self.notify.notify_one();
     }
@@ -70,7 +72,7 @@ impl PaymentTaskQueue {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<ShardId, TaskUpdates>> {
-        self.pending.lock().unwrap_or_else(PoisonError::into_inner)
+        self.pending_updates.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -85,7 +87,7 @@ mod tests {
     }
 
     fn reservations(updates: &TaskUpdates) -> Vec<ReservationId> {
-        updates.sagas.keys().copied().collect()
+        updates.tasks_by_reservation.keys().copied().collect()
     }
 
     #[tokio::test]

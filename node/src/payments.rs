@@ -85,19 +85,19 @@ impl PaymentWorker {
         let weak_node = Arc::downgrade(node);
         let deps = SagaDeps {
             task_queue: Arc::clone(&node.payment_tasks),
-            provider: Arc::clone(&provider_handle.provider),
+            payment_provider: Arc::clone(&provider_handle.provider),
             report_writer: Arc::new(NodeReportWriter(Arc::downgrade(node))),
             clock: Arc::new(move |shard| {
-                weak_node.upgrade().map_or(UnixMillis(0), |node| node.log_time(shard))
+                weak_node.upgrade().map_or(UnixMillis(0), |node| node.log_clock_time(shard))
             }),
         };
-        let core = SagaCore::new(provider_handle.retry_policy, Uuid::new_v4().as_u64_pair().0);
+        let saga_core = SagaCore::new(provider_handle.retry_policy, Uuid::new_v4().as_u64_pair().0);
         let event_poller = EventPoller::start(
             node,
             Arc::clone(&provider_handle.provider),
             provider_handle.event_poll_interval,
         );
-        PaymentWorker { provider_handle, saga: SagaHandle::start(core, deps), event_poller }
+        PaymentWorker { provider_handle, saga: SagaHandle::start(saga_core, deps), event_poller }
     }
 
     /// Stops all work. Each shard's next leader picks up the shard's unfinished payment tasks.

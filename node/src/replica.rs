@@ -20,8 +20,8 @@ use tokio_util::task::TaskTracker;
 
 use crate::actors::expiry::ExpiryActor;
 use crate::actors::inventory::{InventoryActor, InventoryDeps};
-use crate::audit::pages::AuditPageCache;
-use crate::journal::Journal;
+use crate::audit::pagination::AuditPageCache;
+use crate::event_journal::Journal;
 use crate::lanes::LanesHandle;
 use crate::payment_tasks::PaymentTaskQueue;
 use crate::product_cache::ProductCache;
@@ -36,7 +36,7 @@ use crate::shard::request::ShardSecret;
 use crate::shard::snapshot_trigger::SnapshotTrigger;
 use crate::shard::state_machine::{self, Raft, ShardStateMachine};
 use crate::shard::stats::ShardStats;
-use crate::waiting_lists::local_reads::LocalReads;
+use crate::waiting_lists::local_reads::LocalReadState;
 use crate::waiting_lists::task_channel::{WaitingListTaskPublisher, WaitingListTaskReceiver};
 use crate::waiting_lists::views::WaitingListsViews;
 use crate::{Config, Error, actors};
@@ -52,9 +52,9 @@ pub(crate) struct Replica {
     pub(crate) inbox: Arc<ShardInbox>,
     pub(crate) raft: Raft,
     pub(crate) leader_info: watch::Receiver<Option<LeaderInfo>>,
-    pub(crate) leader: watch::Sender<Option<NodeId>>,
+    pub(crate) leader_id_sender: watch::Sender<Option<NodeId>>,
     pub(crate) stats: Arc<ShardStats>,
-    pub(crate) journal: Journal,
+    pub(crate) event_journal: Journal,
     pub(crate) audit_pages: AuditPageCache,
     pub(crate) membership: SharedMembership,
     pub(crate) leadership_check: Arc<LeadershipCheck>,
@@ -62,7 +62,7 @@ pub(crate) struct Replica {
     pub(crate) waiting_list_tasks: WaitingListTaskReceiver,
     /// The cached views of the shard's buyer queues, waitlists and lottery draws.
     pub(crate) waiting_list_views: WaitingListsViews,
-    pub(crate) local_reads: LocalReads,
+    pub(crate) local_read_state: LocalReadState,
     /// `Some` if this node has deleted an earlier replica of the shard.
     pub(crate) tombstone: Option<Tombstone>,
     /// Whether any node that hosts the shard is short of memory. This is the value last sent to the actor
@@ -83,24 +83,25 @@ pub(crate) struct ReplicaDeps {
     pub(crate) snapshots: SnapshotStore,
     pub(crate) peers: PeerPool,
     pub(crate) product_cache: Arc<ProductCache>,
-    pub(crate) lanes: LanesHandle,
+    pub(crate) stock_lanes: LanesHandle,
     pub(crate) payment_tasks: Arc<PaymentTaskQueue>,
     pub(crate) payment_admission: SharedPaymentAdmission,
 }
 
 /// A shard's state as of its snapshot, or an empty state if it has none.
-pub(crate) struct SavedState {
+pub(crate) struct SavedShardState {
     engine: Box<engine::Shard>,
     snapshot: Option<SnapshotFile>,
 }
 
-impl SavedState {
+impl SavedShardState {
     /// Verifies and loads the snapshots of all shards on blocking threads. Returns the states in shard order.
     pub(crate) async fn load_all(
         snapshots: &SnapshotStore,
         config: &Config,
-    ) -> Result<Vec<SavedState>, Error> {
-        let loads = (0..config.shard_count).map(|shard| SavedState::load(snapshots, config, ShardId(shard)));
+    ) -> Result<Vec<SavedShardState>, Error> {
+        let loads =
+            (0..config.shard_count).map(|shard| SavedShardState::load(snapshots, config, ShardId(shard)));
         stream::iter(loads).buffered(CONCURRENT_LOADS_MAX).try_collect().await
     }
 
@@ -108,10 +109,10 @@ impl SavedState {
         snapshots: &SnapshotStore,
         config: &Config,
         shard: ShardId,
-    ) -> Result<SavedState, Error> {
+    ) -> Result<SavedShardState, Error> {
         let (snapshots, max_state_machine_version) = (snapshots.clone(), config.max_state_machine_version);
-        let read = blocking::run(move || SavedState::read(&snapshots, shard, max_state_machine_version));
-        read.await.map_err(|error| Error::State(error.into()))?
+        let read = blocking::run(move || SavedShardState::read(&snapshots, shard, max_state_machine_version));
+        read.await.map_err(|error| Error::InvalidShardState(error.into()))?
     }
 
     pub(crate) fn has_snapshot(&self) -> bool {
@@ -122,15 +123,14 @@ impl SavedState {
         snapshots: &SnapshotStore,
         shard: ShardId,
         max_state_machine_version: u16,
-    ) -> Result<SavedState, Error> {
+    ) -> Result<SavedShardState, Error> {
         let snapshot = snapshots.current(shard)?;
         let engine = match &snapshot {
-            Some(file) => {
-                state_machine::load_snapshot(shard, file, max_state_machine_version).map_err(Error::State)?
-            }
+            Some(file) => state_machine::load_snapshot(shard, file, max_state_machine_version)
+                .map_err(Error::InvalidShardState)?,
             None => engine::Shard::new(shard).with_max_state_machine_version(max_state_machine_version),
         };
-        Ok(SavedState { engine: Box::new(engine), snapshot })
+        Ok(SavedShardState { engine: Box::new(engine), snapshot })
     }
 }
 
@@ -139,26 +139,27 @@ impl Replica {
     pub(crate) async fn start(
         deps: &ReplicaDeps,
         slot: &ReplicaSlot,
-        state: SavedState,
+        state: SavedShardState,
     ) -> Result<Replica, Error> {
-        let SavedState { engine, snapshot } = state;
+        let SavedShardState { engine, snapshot } = state;
         let shard = engine.id();
-        let meta = snapshot.as_ref().map(|file| file.meta().clone());
-        let snapshot_bytes = snapshot.as_ref().map_or(0, SnapshotFile::file_bytes);
+        let snapshot_meta = snapshot.as_ref().map(|file| file.meta().clone());
+        let snapshot_bytes = snapshot.as_ref().map_or(0, SnapshotFile::file_size);
         let mut shard_log = slot.log.clone();
-        let purged = shard_log.get_log_state().await.map_err(Error::State)?.last_purged_log_id;
-        let snapshot_end = meta.as_ref().and_then(|meta| meta.last_log_id);
-        if let Some(purged) =
-            purged.filter(|purged| snapshot_end.is_none_or(|snapshot_end| snapshot_end < *purged))
-        {
+        let last_purged_log_id =
+            shard_log.get_log_state().await.map_err(Error::InvalidShardState)?.last_purged_log_id;
+        let snapshot_end = snapshot_meta.as_ref().and_then(|meta| meta.last_log_id);
+        if let Some(last_purged_log_id) = last_purged_log_id.filter(|last_purged_log_id| {
+            snapshot_end.is_none_or(|snapshot_end| snapshot_end < *last_purged_log_id)
+        }) {
             let path = deps.snapshots.dir().to_owned();
-            return Err(Error::MissingSnapshot { shard, purged_index: purged.index, path });
+            return Err(Error::MissingSnapshot { shard, purged_index: last_purged_log_id.index, path });
         }
         let core = ShardCore::new(*engine, snapshot_end, generate_random_seeds())
             .with_entry_bytes_max(deps.entry_bytes_max)
             .with_payment_admission(SharedPaymentAdmission::clone(&deps.payment_admission));
-        let journal =
-            Journal::open(Arc::clone(&deps.disk), &deps.config, shard).await.map_err(Error::Journal)?;
+        let event_journal =
+            Journal::open(Arc::clone(&deps.disk), &deps.config, shard).await.map_err(Error::EventJournal)?;
         let (inbox, stats) = (Arc::clone(&slot.inbox), Arc::clone(&slot.stats));
         inbox.open();
         let raft_cell = Arc::new(OnceLock::new());
@@ -167,7 +168,7 @@ impl Replica {
         let leadership_check =
             LeadershipCheck::new(deps.peers.clone(), shard, deps.config.node, shard_log.clone(), raft);
         let leadership_check = Arc::new(leadership_check);
-        let (expiry, deadlines) = ExpiryActor::new(Arc::clone(&inbox), leader_info.clone());
+        let (expiry_actor, deadline_sender) = ExpiryActor::new(Arc::clone(&inbox), leader_info.clone());
         let inventory_deps = InventoryDeps {
             shard,
             inbox: Arc::clone(&inbox),
@@ -175,11 +176,11 @@ impl Replica {
             clock_poller: ClockPoller::new(deps.peers.clone(), shard, deps.config.node, membership.clone()),
             leadership_check: Arc::clone(&leadership_check),
             product_cache: Arc::clone(&deps.product_cache),
-            lanes: deps.lanes.clone(),
-            journal: journal.clone(),
+            stock_lanes: deps.stock_lanes.clone(),
+            event_journal: event_journal.clone(),
             payment_tasks: Arc::clone(&deps.payment_tasks),
             leader_info: slot.leader_info_sender.clone(),
-            deadlines,
+            expiry_deadline_sender: deadline_sender,
             waiting_list_tasks: WaitingListTaskPublisher::default(),
             stats: Arc::clone(&stats),
             snapshot_trigger: SnapshotTrigger::new(
@@ -191,13 +192,13 @@ impl Replica {
         };
         let waiting_list_tasks = inventory_deps.waiting_list_tasks.subscribe();
         spawn_local(actors::run(InventoryActor::new(core, inventory_deps)));
-        spawn_local(actors::run(expiry));
+        spawn_local(actors::run(expiry_actor));
         let shard_state_machine = ShardStateMachine::new(
             shard,
             Arc::clone(&inbox),
             deps.snapshots.clone(),
-            journal.clone(),
-            meta.as_ref(),
+            event_journal.clone(),
+            snapshot_meta.as_ref(),
         )
         .with_max_state_machine_version(deps.config.max_state_machine_version);
         let (state_machine_dropped, tombstone) = (shard_state_machine.dropped_token(), slot.tombstone());
@@ -215,8 +216,8 @@ impl Replica {
         let raft = match started {
             Ok(raft) => raft,
             Err(fatal) => {
-                stop_actors_and_close_journal(shard, &inbox, &journal).await;
-                return Err(Error::Raft { shard, reason: fatal.to_string() });
+                stop_actors_and_close_journal(shard, &inbox, &event_journal).await;
+                return Err(Error::RaftStartup { shard, reason: fatal.to_string() });
             }
         };
         assert!(raft_cell.set(raft.clone()).is_ok(), "the Raft handle is set only once");
@@ -225,15 +226,15 @@ impl Replica {
             inbox,
             raft,
             leader_info,
-            leader: slot.leader.clone(),
+            leader_id_sender: slot.leader.clone(),
             stats,
-            journal,
+            event_journal,
             audit_pages: AuditPageCache::default(),
             membership,
             leadership_check,
             waiting_list_tasks,
             waiting_list_views: WaitingListsViews::default(),
-            local_reads: LocalReads::default(),
+            local_read_state: LocalReadState::default(),
             tombstone,
             is_short_of_memory: AtomicBool::new(false),
             closed: CancellationToken::new(),
@@ -261,7 +262,7 @@ impl Replica {
         if let Err(error) = self.raft.shutdown().await {
             tracing::warn!(shard = %self.shard, %error, "the Raft group did not shut down cleanly");
         }
-        stop_actors_and_close_journal(self.shard, &self.inbox, &self.journal).await;
+        stop_actors_and_close_journal(self.shard, &self.inbox, &self.event_journal).await;
     }
 
     /// After [`Replica::stop`], waits until openraft can no longer send entries or a snapshot to the inbox.
@@ -286,7 +287,7 @@ async fn stop_actors_and_close_journal(shard: ShardId, inbox: &ShardInbox, journ
 fn generate_random_seeds() -> RandomSeeds {
     let nonce = uuid::Uuid::new_v4().as_u64_pair();
     RandomSeeds {
-        secret: ShardSecret(uuid::Uuid::new_v4().into_bytes()),
+        shard_secret: ShardSecret(uuid::Uuid::new_v4().into_bytes()),
         first_batch_nonce: nonce.0 ^ nonce.1,
     }
 }

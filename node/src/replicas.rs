@@ -47,7 +47,7 @@ pub(crate) struct ReplicaSlot {
     pub(crate) tombstone: watch::Sender<Option<Tombstone>>,
     /// Asks this node to open a replica of the shard. It is notified when a Raft message for the shard
     /// arrives while no replica is open.
-    pub(crate) open_requests: Notify,
+    pub(crate) open_signal: Notify,
     serving: watch::Sender<bool>,
     replica: RwLock<Option<Arc<Replica>>>,
 }
@@ -67,7 +67,7 @@ impl ReplicaSlot {
             membership: SharedMembership::new(Members::from_config(initial_voters)),
             log,
             tombstone: watch::Sender::new(None),
-            open_requests: Notify::new(),
+            open_signal: Notify::new(),
             serving: watch::Sender::new(false),
             replica: RwLock::default(),
         }
@@ -106,7 +106,7 @@ impl ReplicaSlot {
 #[derive(Clone)]
 pub(crate) struct Replicas {
     slots: Arc<[ReplicaSlot]>,
-    changes: watch::Sender<()>,
+    change_notifier: watch::Sender<()>,
 }
 
 impl Replicas {
@@ -115,12 +115,12 @@ impl Replicas {
         let initial_placement = config.initial_placement();
         let slots = (0..config.shard_count).map(ShardId).map(|shard| {
             let (mut initial_voters, placement) =
-                (config.members.clone(), initial_placement.get(usize::from(shard.0)));
+                (config.peer_addresses.clone(), initial_placement.get(usize::from(shard.0)));
             initial_voters
                 .retain(|node, _| placement.is_some_and(|placement| placement.voters.contains(node)));
             ReplicaSlot::new(shard, log.shard(shard), initial_voters)
         });
-        Replicas { slots: slots.collect(), changes: watch::Sender::new(()) }
+        Replicas { slots: slots.collect(), change_notifier: watch::Sender::new(()) }
     }
 
     pub(crate) fn slot(&self, shard: ShardId) -> Option<&ReplicaSlot> {
@@ -148,7 +148,7 @@ impl Replicas {
 
     /// Returns a receiver that is notified when a replica opens, closes, or starts or stops serving.
     pub(crate) fn watch(&self) -> watch::Receiver<()> {
-        self.changes.subscribe()
+        self.change_notifier.subscribe()
     }
 
     /// Runs `task` once for each replica that is open or opens later, and drops the task's future when the
@@ -156,21 +156,21 @@ impl Replicas {
     /// waits until its task's future is dropped.
     pub(crate) async fn run_for_each<F: Future<Output = ()>>(&self, task: impl Fn(Arc<Replica>) -> F) {
         let mut changes = self.watch();
-        let mut started: BTreeMap<ShardId, Weak<Replica>> = BTreeMap::new();
-        let mut running = FuturesUnordered::new();
+        let mut replicas_with_task: BTreeMap<ShardId, Weak<Replica>> = BTreeMap::new();
+        let mut running_tasks = FuturesUnordered::new();
         loop {
             for replica in self.open_replicas() {
-                let previous = started.insert(replica.shard, Arc::downgrade(&replica));
+                let previous = replicas_with_task.insert(replica.shard, Arc::downgrade(&replica));
                 if previous.is_none_or(|previous| previous.as_ptr() != Arc::as_ptr(&replica)) {
                     let future = task(Arc::clone(&replica));
-                    running.push(async move { replica.while_open(future).await });
+                    running_tasks.push(async move { replica.while_open(future).await });
                 }
             }
             loop {
                 tokio::select! {
                     biased;
                     _ = changes.changed() => break,
-                    Some(_) = running.next() => {}
+                    Some(_) = running_tasks.next() => {}
                 }
             }
         }
@@ -179,12 +179,12 @@ impl Replicas {
     /// Sets or clears the open replica of `slot`, and notifies watchers.
     pub(crate) fn set_replica(&self, slot: &ReplicaSlot, replica: Option<Arc<Replica>>) {
         *slot.replica.write().unwrap_or_else(PoisonError::into_inner) = replica;
-        self.changes.send_replace(());
+        self.change_notifier.send_replace(());
     }
 
     pub(crate) fn set_serving(&self, slot: &ReplicaSlot, is_serving: bool) {
         if slot.serving.send_if_modified(|current| std::mem::replace(current, is_serving) != is_serving) {
-            self.changes.send_replace(());
+            self.change_notifier.send_replace(());
         }
     }
 }

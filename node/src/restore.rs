@@ -35,9 +35,9 @@ pub enum Error {
     #[error("{path} already exists: restore creates a new data directory; move it away, or choose another path", path = .path.display())]
     NotEmpty { path: PathBuf },
     #[error(
-        "the configuration has too few storage nodes for {replicas} replicas; add nodes or lower cluster.replicas"
+        "the configuration has too few storage nodes for {replica_count} replicas; add nodes or lower cluster.replicas"
     )]
-    TooFewNodes { replicas: u16 },
+    TooFewNodes { replica_count: u16 },
     /// A snapshot is corrupt, or cannot be read or written.
     #[error(transparent)]
     Snapshot(#[from] snapshot::Error),
@@ -46,7 +46,7 @@ pub enum Error {
     DataDir(#[from] raft::data_dir::Error),
     /// A snapshot does not contain valid shard state.
     #[error("{path}: {source}", path = .path.display())]
-    State { path: PathBuf, source: io::Error },
+    InvalidShardState { path: PathBuf, source: io::Error },
     #[error("cannot {operation} {path}: {source}", path = .path.display())]
     Io { operation: &'static str, path: PathBuf, source: io::Error },
 }
@@ -62,13 +62,13 @@ pub struct VerifiedSnapshot {
     pub event_sequence: u64,
     /// Sequence number up to which every event consumer (webhook, PostgreSQL or Kafka) had acknowledged the
     /// events.
-    pub acknowledged_sequence: u64,
+    pub acknowledged_event_sequence: u64,
     /// Whether the shard's events must be backed up from its journal (the event files on disk). False under
     /// state machine version 1, whose snapshots contain the undelivered events.
     pub needs_journal: bool,
     pub archive_files: Vec<Arc<ArchiveFile>>,
     /// The shard's lane of each product that has lanes. A lane is one shard's share of a product's stock.
-    pub lanes: Vec<(ProductId, LaneView)>,
+    pub stock_lanes: Vec<(ProductId, LaneView)>,
 }
 
 /// The verified files of a backup.
@@ -76,7 +76,7 @@ pub struct VerifiedSnapshot {
 pub struct BackupFiles {
     pub dir: PathBuf,
     /// One file per shard, in shard order.
-    pub snapshots: Vec<PathBuf>,
+    pub snapshot_paths: Vec<PathBuf>,
     /// Journal files (events) and archive files (old orders), in directories named after their shard. Each
     /// path is relative to `dir`, and the file is restored to the same relative path in the data directory.
     pub journal_and_archive_files: Vec<PathBuf>,
@@ -105,17 +105,17 @@ pub fn file_size_and_crc32c(path: &Path) -> io::Result<(u64, u32)> {
 pub fn verify_snapshot(path: &Path, shard: ShardId) -> Result<VerifiedSnapshot, Error> {
     let file = SnapshotFile::open(&RealDisk, path, shard)?;
     let state = state_machine::load_snapshot(shard, &file, MAX_STATE_MACHINE_VERSION)
-        .map_err(|source| Error::State { path: path.to_owned(), source })?;
+        .map_err(|source| Error::InvalidShardState { path: path.to_owned(), source })?;
     let (size_bytes, crc32c) = file_size_and_crc32c(path).map_err(io_error("read", path))?;
     Ok(VerifiedSnapshot {
         log_index: file.meta().last_log_id.map_or(0, |last| last.index),
         size_bytes,
         crc32c,
         event_sequence: state.event_sequence(),
-        acknowledged_sequence: acknowledged_sequence(&state),
+        acknowledged_event_sequence: acknowledged_sequence(&state),
         needs_journal: state.state_machine_version() > INITIAL_STATE_MACHINE_VERSION,
         archive_files: state.archive_manifest().files().cloned().collect(),
-        lanes: state
+        stock_lanes: state
             .products()
             .filter_map(|view| state.lane_view(&view.id).map(|lane| (view.id, lane)))
             .collect(),
@@ -129,40 +129,43 @@ pub fn verify_snapshot(path: &Path, shard: ShardId) -> Result<VerifiedSnapshot, 
 /// Fails if the directory is not empty, a snapshot is invalid, `config` has too few storage nodes, or I/O
 /// fails.
 pub fn restore(config: &Config, backup: &BackupFiles) -> Result<(), Error> {
-    let target = config.data_dir.as_path();
+    let target_dir = config.data_dir.as_path();
     if !config.can_bootstrap() {
-        return Err(Error::TooFewNodes { replicas: config.replica_count });
+        return Err(Error::TooFewNodes { replica_count: config.replica_count });
     }
-    if std::fs::read_dir(target).is_ok_and(|mut entries| entries.next().is_some()) {
-        return Err(Error::NotEmpty { path: target.to_owned() });
+    if std::fs::read_dir(target_dir).is_ok_and(|mut entries| entries.next().is_some()) {
+        return Err(Error::NotEmpty { path: target_dir.to_owned() });
     }
     let disk: Arc<dyn Disk> = Arc::new(RealDisk);
     // The parent of a bare name is the empty path, which cannot be opened, so use "." instead.
-    let parent = target.parent().filter(|parent| !parent.as_os_str().is_empty());
+    let parent = target_dir.parent().filter(|parent| !parent.as_os_str().is_empty());
     let parent = parent.unwrap_or(Path::new(".")).to_owned();
-    let mut staging = target.as_os_str().to_owned();
+    let mut staging = target_dir.as_os_str().to_owned();
     staging.push(".restoring");
-    let staging = PathBuf::from(staging);
-    if staging.exists() {
-        std::fs::remove_dir_all(&staging).map_err(io_error("remove", &staging))?;
+    let staging_dir = PathBuf::from(staging);
+    if staging_dir.exists() {
+        std::fs::remove_dir_all(&staging_dir).map_err(io_error("remove", &staging_dir))?;
     }
-    let owner =
-        DataDirOwner { cluster: config.cluster.clone(), node: config.node, shard_count: config.shard_count };
-    let data_dir = DataDir::open(&disk, &staging, &owner)?;
+    let owner = DataDirOwner {
+        cluster: config.cluster_name.clone(),
+        node: config.node,
+        shard_count: config.shard_count,
+    };
+    let data_dir = DataDir::open(&disk, &staging_dir, &owner)?;
     let store = SnapshotStore::open(Arc::clone(&disk), &data_dir.snapshot_dir())?;
     let placements = config.initial_placement();
     if placements.iter().any(|placement| !placement.voters.contains(&config.node)) {
         // Record that every shard already exists. Some shards are assigned only to other nodes. If the
         // operator restored none of those nodes, they would otherwise create such a shard as new and empty.
-        mark_all_shards_existing(Arc::clone(&disk), &staging, config.shard_count)
-            .map_err(io_error("write to", &staging))?;
+        mark_all_shards_existing(Arc::clone(&disk), &staging_dir, config.shard_count)
+            .map_err(io_error("write to", &staging_dir))?;
     }
-    let shards = (0..).map(ShardId).zip(&backup.snapshots).zip(placements);
+    let shards = (0..).map(ShardId).zip(&backup.snapshot_paths).zip(placements);
     for ((shard, path), placement) in shards.filter(|(_, placement)| placement.voters.contains(&config.node))
     {
-        let mut members = config.members.clone();
-        members.retain(|node, _| placement.voters.contains(node));
-        copy_snapshot(&store, path, shard, &members)?;
+        let mut voter_addresses = config.peer_addresses.clone();
+        voter_addresses.retain(|node, _| placement.voters.contains(node));
+        copy_snapshot(&store, path, shard, &voter_addresses)?;
         let shard_dir = shard.0.to_string();
         for file in backup
             .journal_and_archive_files
@@ -170,15 +173,15 @@ pub fn restore(config: &Config, backup: &BackupFiles) -> Result<(), Error> {
             .filter(|file| file.parent().is_some_and(|dir| dir.ends_with(&shard_dir)))
         {
             let source = backup.dir.join(file);
-            copy_file(&source, &staging.join(file)).map_err(io_error("copy", &source))?;
+            copy_file(&source, &staging_dir.join(file)).map_err(io_error("copy", &source))?;
         }
     }
     drop((store, data_dir));
-    if target.exists() {
-        std::fs::remove_dir(target).map_err(io_error("remove", target))?;
+    if target_dir.exists() {
+        std::fs::remove_dir(target_dir).map_err(io_error("remove", target_dir))?;
     }
-    disk.sync_dir(&staging).map_err(io_error("sync", &staging))?;
-    disk.rename(&staging, target).map_err(io_error("rename", &staging))?;
+    disk.sync_dir(&staging_dir).map_err(io_error("sync", &staging_dir))?;
+    disk.rename(&staging_dir, target_dir).map_err(io_error("rename", &staging_dir))?;
     disk.sync_dir(&parent).map_err(io_error("sync", &parent))
 }
 
@@ -202,13 +205,13 @@ fn copy_snapshot(
     store: &SnapshotStore,
     path: &Path,
     shard: ShardId,
-    members: &BTreeMap<NodeId, String>,
+    voter_addresses: &BTreeMap<NodeId, String>,
 ) -> Result<(), Error> {
     let file = SnapshotFile::open(&RealDisk, path, shard)?;
     state_machine::load_snapshot(shard, &file, MAX_STATE_MACHINE_VERSION)
-        .map_err(|source| Error::State { path: path.to_owned(), source })?;
+        .map_err(|source| Error::InvalidShardState { path: path.to_owned(), source })?;
     let index = file.meta().last_log_id.map_or(0, |last| last.index);
-    let mut writer = store.create(shard, initial_snapshot_meta(index, members))?;
+    let mut writer = store.create(shard, initial_snapshot_meta(index, voter_addresses))?;
     let mut offset = 0;
     loop {
         let bytes = file.read_at(offset, READ_CHUNK_BYTES)?;
@@ -223,11 +226,11 @@ fn copy_snapshot(
 }
 
 /// Returns the metadata of a new cluster's initial snapshot, which has term 0 and no leader.
-fn initial_snapshot_meta(index: u64, members: &BTreeMap<NodeId, String>) -> SnapshotMeta {
+fn initial_snapshot_meta(index: u64, voter_addresses: &BTreeMap<NodeId, String>) -> SnapshotMeta {
     let last_log_id = LogId::new(LeaderId { term: 0, node_id: 0 }, index);
     let nodes: BTreeMap<NodeId, BasicNode> =
-        members.iter().map(|(&node, address)| (node, BasicNode::new(address))).collect();
-    let voters = vec![members.keys().copied().collect()];
+        voter_addresses.iter().map(|(&node, address)| (node, BasicNode::new(address))).collect();
+    let voters = vec![voter_addresses.keys().copied().collect()];
     let membership = openraft::Membership::new(voters, nodes).expect("every voter has a node");
     SnapshotMeta {
         last_log_id: Some(last_log_id),

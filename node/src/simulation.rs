@@ -8,10 +8,10 @@ use engine::{Shard, ShardId};
 use raft::members::Members;
 use raft::types::{LogId, StoredMembership};
 
-use crate::shard::hash_history::HashHistory;
 use crate::shard::message::CommittedEntry;
 use crate::shard::reply::ReplyTo;
 use crate::shard::request::LeaderRequest;
+use crate::shard::state_hash_history::StateHashHistory;
 
 /// The simulated machine that a node runs on.
 pub trait SimulatedNodeHost: raft::simulation::SimulatedHost {
@@ -34,7 +34,7 @@ pub trait SimulatedNodeHost: raft::simulation::SimulatedHost {
     fn on_snapshot_restored(&self, shard: ShardId, applied: LogId, hash: u64);
 
     /// Called after a replica installs a snapshot that ends at `applied`.
-    fn on_snapshot_installed(&self, shard: ShardId, applied: LogId, hash: u64);
+    fn on_snapshot_installed(&self, shard: ShardId, last_applied: LogId, hash: u64);
 }
 
 thread_local! {
@@ -44,17 +44,17 @@ thread_local! {
 /// Makes `host` the current thread's host until the returned guard is dropped.
 #[must_use]
 pub fn enter_host(host: Rc<dyn SimulatedNodeHost>) -> HostGuard {
-    HostGuard { _raft: raft::simulation::enter(host.clone()), previous: HOST.replace(Some(host)) }
+    HostGuard { _raft_guard: raft::simulation::enter(host.clone()), previous_host: HOST.replace(Some(host)) }
 }
 
 pub struct HostGuard {
-    _raft: raft::simulation::HostGuard,
-    previous: Option<Rc<dyn SimulatedNodeHost>>,
+    _raft_guard: raft::simulation::HostGuard,
+    previous_host: Option<Rc<dyn SimulatedNodeHost>>,
 }
 
 impl Drop for HostGuard {
     fn drop(&mut self) {
-        HOST.set(self.previous.take());
+        HOST.set(self.previous_host.take());
     }
 }
 
@@ -69,19 +69,19 @@ pub(crate) fn on_requests(shard: ShardId, requests: &[(LeaderRequest, ReplyTo)])
     }
 }
 
-pub(crate) fn on_membership(shard: ShardId, stored: &StoredMembership) {
+pub(crate) fn on_membership(shard: ShardId, stored_membership: &StoredMembership) {
     if let Some(host) = current_host()
-        && let Some(members) = Members::from_log(stored)
+        && let Some(members) = Members::from_log(stored_membership)
     {
         host.on_membership(shard, &members);
     }
 }
 
 /// Reports that a replica has opened. If it starts from a snapshot, `applied` is the snapshot's last entry.
-pub(crate) fn on_replica_opened(shard: ShardId, applied: Option<LogId>, state: &Shard) {
+pub(crate) fn on_replica_opened(shard: ShardId, last_applied: Option<LogId>, state: &Shard) {
     let Some(host) = current_host() else { return };
     host.on_replica_opened(shard);
-    if let Some(applied) = applied {
+    if let Some(applied) = last_applied {
         host.on_snapshot_restored(shard, applied, state.state_hash());
     }
 }
@@ -92,9 +92,9 @@ pub(crate) fn on_replica_deleted(shard: ShardId) {
     }
 }
 
-pub(crate) fn on_snapshot_installed(shard: ShardId, applied: LogId, hash: u64) {
+pub(crate) fn on_snapshot_installed(shard: ShardId, last_applied: LogId, hash: u64) {
     if let Some(host) = current_host() {
-        host.on_snapshot_installed(shard, applied, hash);
+        host.on_snapshot_installed(shard, last_applied, hash);
     }
 }
 
@@ -108,10 +108,11 @@ impl ObservedEntries {
     }
 
     /// Reports each applied entry to the host, together with the hash of the shard's state after that entry.
-    pub(crate) fn report_applied(self, shard: ShardId, hashes: &HashHistory) {
+    pub(crate) fn report_applied(self, shard: ShardId, state_hashes: &StateHashHistory) {
         let Some(host) = current_host() else { return };
         for entry in &self.0 {
-            let hash = hashes.get(entry.log_id.index).expect("the newest hashes cover what was just applied");
+            let hash =
+                state_hashes.get(entry.log_id.index).expect("the newest hashes cover what was just applied");
             host.on_applied(shard, entry, hash);
         }
     }

@@ -9,7 +9,7 @@ use raft::data_dir::{DataDir, DataDirOwner};
 use raft::disk::Disk;
 use raft::fatal_exit::abort_on_panic;
 use raft::log::{self, Log};
-use raft::peer::{self, Listener, PeerPool, PeerRegistry, Server};
+use raft::peer::{self, Listener, PeerPool, PeerRegistry, PeerServer};
 use raft::snapshot::SnapshotStore;
 use raft::types::NodeId;
 use tokio::sync::watch;
@@ -17,30 +17,30 @@ use tokio::task::spawn_local;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::archive::Archive;
-use crate::attempt_counts::ReservationAttemptCountsReader;
 use crate::audit::{consistency_check, log_loss_check};
 use crate::cluster_view::ClusterView;
-use crate::delivery::DeliveryStatus;
-use crate::failover::disk_space::DiskSpaceMonitor;
+use crate::delivery::DeliveryProgressByConsumer;
+use crate::failover::disk_problem_handover::DiskSpaceMonitor;
 use crate::failover::{fast_failover, leadership};
-use crate::handler::NodeHandler;
 use crate::lanes::{LaneDispatcher, LanesHandle};
 use crate::membership::coordinator::MembershipCoordinator;
 use crate::membership::{bootstrap, state_machine_upgrade};
+use crate::order_archive::Archive;
 use crate::payment_tasks::PaymentTaskQueue;
+use crate::peer_request_handler::NodeHandler;
 use crate::product_cache::ProductCache;
 use crate::remote_cache::RemoteShardCache;
 use crate::remote_reads::RemoteReadState;
-use crate::replica::{ReplicaDeps, SavedState};
+use crate::replica::{ReplicaDeps, SavedShardState};
 use crate::replicas::Replicas;
 use crate::replicas::lifecycle::ReplicaLifecycle;
 use crate::replicas::store::ReplicaStore;
+use crate::reservation_attempt_counts::AttemptCountsReader;
 use crate::route::Router;
 use crate::shard::payment_admission::SharedPaymentAdmission;
 use crate::waiting_lists::task_runner::WaitingListTaskRunner;
 use crate::waiting_lists::views;
-use crate::{Config, Env, Error, Node, journal, memory_shortage};
+use crate::{Config, Error, Node, NodeEnvironment, event_journal, memory_shortage};
 
 impl Node {
     /// Opens the data directory, starts the replicas and serves peers on `listener`.
@@ -58,13 +58,13 @@ impl Node {
         listener: impl Listener,
         payment_admission: SharedPaymentAdmission,
     ) -> impl Future<Output = Result<Node, Error>> {
-        Node::start_with_env(Env::real(), config, listener, payment_admission)
+        Node::start_with_env(NodeEnvironment::real(), config, listener, payment_admission)
     }
 
     /// Like [`Node::start`], but takes the disk, network transport and other external dependencies from
     /// `env`.
     pub fn start_with_env(
-        env: Env,
+        env: NodeEnvironment,
         config: Config,
         listener: impl Listener,
         payment_admission: SharedPaymentAdmission,
@@ -75,7 +75,7 @@ impl Node {
     /// This function is non-generic and returns a boxed future, so that the node's code is compiled once in
     /// this crate instead of in every crate that starts a node.
     fn start_boxed(
-        env: Env,
+        env: NodeEnvironment,
         config: Config,
         listener: Box<dyn Listener>,
         payment_admission: SharedPaymentAdmission,
@@ -84,145 +84,151 @@ impl Node {
     }
 
     async fn init(
-        env: Env,
+        env: NodeEnvironment,
         config: Config,
         listener: Box<dyn Listener>,
         payment_admission: SharedPaymentAdmission,
     ) -> Result<Node, Error> {
         #[cfg(feature = "injected-bugs")]
         inject_bug_from_env();
-        let Env {
+        let NodeEnvironment {
             disk,
             write_mode,
             on_fatal,
             transport,
             tls,
-            archive_index,
-            beacon: randomness_beacon,
+            archive_index_storage,
+            randomness_beacon,
             draw_entries_per_command,
         } = env;
-        let owner = DataDirOwner {
-            cluster: config.cluster.clone(),
+        let data_dir_owner = DataDirOwner {
+            cluster: config.cluster_name.clone(),
             node: config.node,
             shard_count: config.shard_count,
         };
-        let data_dir = DataDir::open(&disk, &config.data_dir, &owner)?;
+        let data_dir = DataDir::open(&disk, &config.data_dir, &data_dir_owner)?;
         let log_options = log::Options {
             segment_bytes: config.segment_bytes,
-            cache_bytes: config.cache_bytes,
+            cache_bytes: config.log_cache_bytes,
             write_mode,
             on_fatal,
             ..log::Options::default()
         };
-        let snapshots = SnapshotStore::open(disk.clone(), &data_dir.snapshot_dir())?;
+        let snapshot_store = SnapshotStore::open(disk.clone(), &data_dir.snapshot_dir())?;
         // The snapshots start loading first, on other threads, because opening the log blocks this thread on
         // disk I/O.
-        let (saved_states, log) = try_join(SavedState::load_all(&snapshots, &config), async {
+        let (saved_states, raft_log) = try_join(SavedShardState::load_all(&snapshot_store, &config), async {
             let log = Log::open(disk.clone(), &data_dir.log_dir(), log_options)?;
             data_dir.mark_log_created(&*disk)?;
             Ok(log)
         })
         .await?;
-        let archive = Archive::open(disk.clone(), data_dir.path(), config.shard_count, archive_index)
-            .map_err(Error::State)?;
-        let delivery_status = DeliveryStatus::default();
-        let attempt_counts_reader = ReservationAttemptCountsReader::default();
+        let order_archive =
+            Archive::open(disk.clone(), data_dir.path(), config.shard_count, archive_index_storage)
+                .map_err(Error::InvalidShardState)?;
+        let delivery_progress = DeliveryProgressByConsumer::default();
+        let attempt_counts_reader = AttemptCountsReader::default();
         let remote_reads = RemoteReadState::new(config.shard_count);
         let is_short_of_memory = Arc::new(AtomicBool::new(false));
         let product_cache = Arc::new(ProductCache::default());
-        let (lanes, lane_requests) = LanesHandle::new();
+        let (stock_lanes, lane_requests) = LanesHandle::new();
         let payment_tasks = Arc::new(PaymentTaskQueue::default());
         let peer_registry = PeerRegistry::open(disk.clone(), data_dir.path(), data_dir.instance_id())?;
         let peer_options = peer::Options {
-            registry: peer_registry.clone(),
+            peer_registry: peer_registry.clone(),
             transport,
             tls,
-            ..peer::Options::new(config.cluster.clone(), config.node)
+            ..peer::Options::new(config.cluster_name.clone(), config.node)
         };
-        let peers = PeerPool::new(peer_options.clone(), peer_addresses(&config, &peer_registry));
-        let replicas = Replicas::new(&config, &log);
-        let store = ReplicaStore {
+        let peer_pool = PeerPool::new(peer_options.clone(), peer_addresses(&config, &peer_registry));
+        let replicas = Replicas::new(&config, &raft_log);
+        let replica_store = ReplicaStore {
             disk: Arc::clone(&disk),
             data_dir: data_dir.path().to_owned(),
-            snapshots: snapshots.clone(),
-            archive: archive.clone(),
+            snapshots: snapshot_store.clone(),
+            archive: order_archive.clone(),
         };
-        store.recover(replicas.slots()).await.map_err(Error::Deletion)?;
+        replica_store.recover(replicas.slots()).await.map_err(Error::ReplicaDeletion)?;
         let cluster_view = ClusterView::open(
             Arc::clone(&disk),
             &config,
             replicas.clone(),
-            peers.clone(),
+            peer_pool.clone(),
             peer_registry.clone(),
         )
-        .map_err(Error::State)?;
-        let deps = ReplicaDeps {
+        .map_err(Error::InvalidShardState)?;
+        let replica_deps = ReplicaDeps {
             config: config.clone(),
             raft_config: config.raft_config().validate()?,
             disk: Arc::clone(&disk),
-            entry_bytes_max: log.entry_bytes_max(),
-            snapshots: snapshots.clone(),
-            peers: peers.clone(),
+            entry_bytes_max: raft_log.entry_bytes_max(),
+            snapshots: snapshot_store.clone(),
+            peers: peer_pool.clone(),
             product_cache: Arc::clone(&product_cache),
-            lanes: lanes.clone(),
+            stock_lanes: stock_lanes.clone(),
             payment_tasks: Arc::clone(&payment_tasks),
             payment_admission,
         };
-        let lifecycle =
-            ReplicaLifecycle { deps, store, replicas: replicas.clone(), cluster_view: cluster_view.clone() };
-        if let Err(error) = lifecycle.open_at_startup(saved_states).await {
+        let replica_lifecycle = ReplicaLifecycle {
+            deps: replica_deps,
+            store: replica_store,
+            replicas: replicas.clone(),
+            cluster_view: cluster_view.clone(),
+        };
+        if let Err(error) = replica_lifecycle.open_at_startup(saved_states).await {
             join_all(replicas.open_replicas().iter().map(|replica| replica.stop())).await;
-            peers.shutdown().await;
-            log.close().await;
+            peer_pool.shutdown().await;
+            raft_log.close().await;
             return Err(error);
         }
         let disk_monitor = DiskSpaceMonitor {
-            log_shortage: log.watch_allocation_error(),
+            raft_log_shortage: raft_log.watch_allocation_error(),
             shortage_sender: watch::Sender::new(None),
         };
         let disk_shortage = disk_monitor.shortage_sender.subscribe();
-        let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
-        let (draining, replica_lifecycle_stop) = (stop.child_token(), stop.child_token());
+        let (background_tasks, stop_token) = (TaskTracker::new(), CancellationToken::new());
+        let (draining_token, replica_lifecycle_stop) = (stop_token.child_token(), stop_token.child_token());
         let remote_cache = RemoteShardCache::new(
             &config,
             replicas.clone(),
             cluster_view.clone(),
-            peers.clone(),
+            peer_pool.clone(),
             Arc::clone(&product_cache),
         );
-        let router = Router::start(&replicas, &peers, &tasks, &stop);
+        let router = Router::start(&replicas, &peer_pool, &background_tasks, &stop_token);
         let membership_coordinator = MembershipCoordinator {
             config: Arc::new(config.clone()),
             replicas: replicas.clone(),
             cluster_view: cluster_view.clone(),
             router: router.clone(),
-            peers: peers.clone(),
-            registry: peer_registry.clone(),
-            archive: archive.clone(),
-            stages: Arc::default(),
+            peers: peer_pool.clone(),
+            peer_registry: peer_registry.clone(),
+            archive: order_archive.clone(),
+            move_stages: Arc::default(),
         };
         let handler = NodeHandler {
-            coordinator: membership_coordinator.clone(),
+            membership_coordinator: membership_coordinator.clone(),
             node_id: config.node,
             http_address: config.http_address.clone(),
             max_state_machine_version: config.max_state_machine_version,
             replicas: replicas.clone(),
             cluster_view: cluster_view.clone(),
-            peers: peers.clone(),
-            registry: peer_registry.clone(),
-            snapshots: snapshots.clone(),
-            archive: archive.clone(),
+            peers: peer_pool.clone(),
+            peer_registry: peer_registry.clone(),
+            snapshot_store: snapshot_store.clone(),
+            order_archive: order_archive.clone(),
             remote_cache: remote_cache.clone(),
-            lanes: lanes.clone(),
-            delivery_status: delivery_status.clone(),
+            stock_lanes: stock_lanes.clone(),
+            delivery_progress: delivery_progress.clone(),
             attempt_counts_reader: attempt_counts_reader.clone(),
             remote_reads: remote_reads.clone(),
             is_short_of_memory: Arc::clone(&is_short_of_memory),
             disk_shortage: disk_monitor.shortage_sender.subscribe(),
-            draining: draining.clone(),
+            draining: draining_token.clone(),
         };
-        let peer_server = Server::start(listener, Arc::new(handler), peer_options).map_err(Error::Listen)?;
-        peers.connect_all().expect("peers are not shut down during startup");
+        let peer_server =
+            PeerServer::start(listener, Arc::new(handler), peer_options).map_err(Error::PeerListener)?;
+        peer_pool.connect_all().expect("peers are not shut down during startup");
         let node = Node {
             config,
             replicas,
@@ -231,32 +237,32 @@ impl Node {
             membership_coordinator,
             product_cache,
             remote_cache,
-            lanes,
+            stock_lanes,
             payment_tasks,
-            peers,
+            peer_pool,
             peer_registry,
             peer_server,
-            log,
+            raft_log,
             disk_shortage,
-            snapshots,
-            archive,
-            delivery_status,
-            reservation_counts_reader: attempt_counts_reader,
+            snapshot_store,
+            order_archive,
+            delivery_progress,
+            attempt_counts_reader,
             remote_reads,
             is_short_of_memory,
             randomness_beacon,
             beacon_fetch_stats: Arc::default(),
             replica_lifecycle_task: spawn_local(abort_on_panic(
-                lifecycle.run(replica_lifecycle_stop.clone()),
+                replica_lifecycle.run(replica_lifecycle_stop.clone()),
             )),
             replica_lifecycle_stop,
-            tasks,
-            stop,
-            draining,
+            background_tasks,
+            stop_token,
+            draining_token,
             data_dir,
         };
         node.spawn_tasks(disk, disk_monitor, draw_entries_per_command);
-        node.spawn(LaneDispatcher::new(&node).run(lane_requests, node.stop.clone()));
+        node.spawn(LaneDispatcher::new(&node).run(lane_requests, node.stop_token.clone()));
         Ok(node)
     }
 
@@ -266,11 +272,11 @@ impl Node {
         disk_monitor: DiskSpaceMonitor,
         draw_entries_per_command: usize,
     ) {
-        let (replicas, peers) = (|| self.replicas.clone(), || self.peers.clone());
-        let (stop, draining) = (|| self.stop.clone(), || self.draining.clone());
+        let (replicas, peers) = (|| self.replicas.clone(), || self.peer_pool.clone());
+        let (stop, draining) = (|| self.stop_token.clone(), || self.draining_token.clone());
         let (config, cluster_view) = (&self.config, || self.cluster_view.clone());
         let divergence_marker = || self.data_dir.divergence_marker();
-        self.spawn(leadership::watch_groups(replicas(), stop()));
+        self.spawn(leadership::watch_raft_groups(replicas(), stop()));
         self.spawn(cluster_view().run(stop()));
         self.spawn(leadership::balance_leaders(replicas(), cluster_view(), peers(), draining()));
         self.spawn(fast_failover::run_fast_failover(replicas(), peers(), draining(), stop()));
@@ -278,14 +284,14 @@ impl Node {
         self.spawn(consistency_check::run(replicas(), peers(), divergence_marker(), stop()));
         self.spawn(log_loss_check::run_log_loss_checks(replicas(), peers(), divergence_marker(), stop()));
         self.spawn(state_machine_upgrade::run(replicas(), peers(), config.max_state_machine_version, stop()));
-        self.spawn(self.archive.clone().run(
+        self.spawn(self.order_archive.clone().run(
             replicas(),
             peers(),
             self.router.clone(),
             config.archive_after,
             stop(),
         ));
-        self.spawn(journal::run(replicas(), peers(), disk, config.clone(), stop()));
+        self.spawn(event_journal::run(replicas(), peers(), disk, config.clone(), stop()));
         self.spawn(memory_shortage::run(
             config.node,
             Arc::clone(&self.is_short_of_memory),
@@ -306,7 +312,7 @@ impl Node {
     }
 
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.tasks.spawn(abort_on_panic(task));
+        self.background_tasks.spawn(abort_on_panic(task));
     }
 }
 
@@ -314,7 +320,7 @@ impl Node {
 fn peer_addresses(config: &Config, registry: &PeerRegistry) -> BTreeMap<NodeId, String> {
     let retired = registry.retired_nodes();
     let is_peer = |node: &NodeId| *node != config.node && !retired.contains(node);
-    config.members.clone().into_iter().filter(|(node, _)| is_peer(node)).collect()
+    config.peer_addresses.clone().into_iter().filter(|(node, _)| is_peer(node)).collect()
 }
 
 /// Enables the bug that `FLASHSALE_INJECTED_BUG` names, for tests that run real processes.

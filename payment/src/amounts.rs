@@ -82,7 +82,7 @@ pub fn amount_limits(currency: Currency) -> Option<AmountLimits> {
 mod tests {
     use super::*;
 
-    fn limits(code: &str) -> Option<(u64, u64, u64)> {
+    fn min_max_step(code: &str) -> Option<(u64, u64, u64)> {
         let limits = amount_limits(code.parse().expect("a code"))?;
         Some((limits.min, limits.max, limits.step))
     }
@@ -100,18 +100,18 @@ mod tests {
             ("huf", 17_500, 1),
             ("twd", 1, 1),
         ] {
-            assert_eq!(limits(code), Some((min, 999_999_999_999, step)), "{code}");
+            assert_eq!(min_max_step(code), Some((min, 999_999_999_999, step)), "{code}");
         }
         for code in ["ars", "cop", "idr", "ils", "krw", "php", "rub", "zar"] {
-            assert_eq!(limits(code).map(|(min, ..)| min), Some(50), "{code}");
+            assert_eq!(min_max_step(code).map(|(min, ..)| min), Some(50), "{code}");
         }
-        assert_eq!((limits("xxx"), limits("aaa")), (None, None));
+        assert_eq!((min_max_step("xxx"), min_max_step("aaa")), (None, None));
     }
 
     #[test]
     fn cards_allow_ordinary_prices_of_more_than_eight_digits() {
         for (code, major_units) in [("cop", 1_200_000), ("ars", 2_500_000), ("uzs", 15_000_000)] {
-            let (min, max, _) = limits(code).expect("a supported currency");
+            let (min, max, _) = min_max_step(code).expect("a supported currency");
             assert!((min..=max).contains(&(major_units * 100)), "{code}");
         }
     }
@@ -124,7 +124,7 @@ mod tests {
             .chain(MULTIPLE_OF_10_CURRENCIES)
             .chain(MULTIPLE_OF_100_CURRENCIES);
         for code in codes {
-            assert!(limits(code).is_some(), "{code}");
+            assert!(min_max_step(code).is_some(), "{code}");
         }
         assert!(
             SUPPORTED_CURRENCIES.split_whitespace().is_sorted_by(|a, b| a < b),

@@ -11,7 +11,7 @@ use crate::client::{CallOutcome, Endpoint, IntentStatus, ProviderObject};
 
 /// The buckets range from 10 ms to 80 s, which is the longest timeout of a call. A typical call takes a few
 /// tenths of a second.
-const LATENCY_BUCKETS: BucketLayout = BucketLayout::micros(&[
+const LATENCY_BUCKETS: BucketLayout = BucketLayout::from_micros_bounds(&[
     10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000, 2_500_000, 5_000_000, 10_000_000,
     30_000_000, 80_000_000,
 ]);
@@ -24,7 +24,7 @@ const RESULT_REQUIRES_ACTION: &str = "requires_action";
 /// Counters for this node's provider calls. A mutex is fast enough at a few hundred calls per second.
 #[derive(Debug)]
 pub(crate) struct CallMetrics {
-    calls: Mutex<BTreeMap<(Endpoint, &'static str), u64>>,
+    call_counts: Mutex<BTreeMap<(Endpoint, &'static str), u64>>,
     latencies: [Histogram; Endpoint::COUNT],
 }
 
@@ -36,7 +36,7 @@ impl Default for CallMetrics {
         let confirm_series =
             [RESULT_DECLINED, RESULT_REQUIRES_ACTION].map(|result| ((Endpoint::ConfirmIntent, result), 0));
         CallMetrics {
-            calls: Mutex::new(done_series.into_iter().chain(confirm_series).collect()),
+            call_counts: Mutex::new(done_series.into_iter().chain(confirm_series).collect()),
             latencies: std::array::from_fn(|_| Histogram::new(LATENCY_BUCKETS)),
         }
     }
@@ -47,35 +47,35 @@ pub struct CallMetricsSnapshot {
     /// Call counts by endpoint and result. The result is `done`, `requires_action` (the buyer must act
     /// first), `declined`, `refused`, `spent` (the idempotency key is no longer usable), or the reason for a
     /// retry.
-    pub calls: BTreeMap<(Endpoint, &'static str), u64>,
+    pub call_counts: BTreeMap<(Endpoint, &'static str), u64>,
     /// Call latency by endpoint, excluding the wait for a rate limit permit.
     pub latencies: BTreeMap<Endpoint, HistogramSnapshot>,
     /// The number of calls that are waiting for a rate limit permit, by provider account.
-    pub waiting_calls: BTreeMap<AccountName, usize>,
+    pub waiting_call_counts: BTreeMap<AccountName, usize>,
 }
 
 impl CallMetricsSnapshot {
     /// Returns the number of calls with the given `result`, summed over all endpoints.
-    pub fn calls_with_result(&self, result: &str) -> u64 {
-        self.calls.iter().filter(|((_, label), _)| *label == result).map(|(_, count)| count).sum()
+    pub fn call_count_with_result(&self, result: &str) -> u64 {
+        self.call_counts.iter().filter(|((_, label), _)| *label == result).map(|(_, count)| count).sum()
     }
 }
 
 impl CallMetrics {
     pub(crate) fn record_call(&self, endpoint: Endpoint, outcome: &CallOutcome, elapsed: Duration) {
-        *lock(&self.calls).entry((endpoint, result_label(endpoint, outcome))).or_default() += 1;
+        *lock(&self.call_counts).entry((endpoint, result_label(endpoint, outcome))).or_default() += 1;
         self.latencies[endpoint.index()].record_duration(elapsed);
     }
 
-    /// Returns the current counters. The caller fills in `waiting_calls`.
+    /// Returns the current counters. The caller fills in `waiting_call_counts`.
     pub(crate) fn snapshot(&self) -> CallMetricsSnapshot {
         CallMetricsSnapshot {
-            calls: lock(&self.calls).clone(),
+            call_counts: lock(&self.call_counts).clone(),
             latencies: Endpoint::ALL
                 .into_iter()
                 .zip(self.latencies.iter().map(Histogram::snapshot))
                 .collect(),
-            waiting_calls: BTreeMap::new(),
+            waiting_call_counts: BTreeMap::new(),
         }
     }
 }
@@ -116,10 +116,13 @@ mod tests {
             Duration::from_secs(81),
         );
         let snapshot = metrics.snapshot();
-        assert_eq!(snapshot.calls[&(Endpoint::ConfirmIntent, "in_use")], 2);
-        assert_eq!((snapshot.calls_with_result("in_use"), snapshot.calls_with_result("spent")), (2, 1));
+        assert_eq!(snapshot.call_counts[&(Endpoint::ConfirmIntent, "in_use")], 2);
         assert_eq!(
-            snapshot.calls[&(Endpoint::ConfirmIntent, RESULT_DECLINED)],
+            (snapshot.call_count_with_result("in_use"), snapshot.call_count_with_result("spent")),
+            (2, 1)
+        );
+        assert_eq!(
+            snapshot.call_counts[&(Endpoint::ConfirmIntent, RESULT_DECLINED)],
             0,
             "the series exists before the first call"
         );

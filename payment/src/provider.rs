@@ -36,7 +36,7 @@ impl Provider {
     /// Waits until the rate limiter is about to allow the first call of a new payment through the merchant
     /// account `account`. Returns `false` if the wait is cancelled or the rate limiter cannot queue the
     /// payment.
-    pub async fn wait_to_start(
+    pub async fn wait_to_start_payment(
         &self,
         account: &AccountName,
         deadline: Option<Instant>,
@@ -76,7 +76,7 @@ impl Provider {
         if let CallOutcome::Retry(retry) = &outcome
             && let RetryReason::RateLimited(scope) = retry.reason
         {
-            self.limiter.on_rate_limited(&call.account, call.endpoint, scope, retry.after);
+            self.limiter.on_rate_limited(&call.account, call.endpoint, scope, retry.delay_min);
         }
         outcome
     }
@@ -93,9 +93,9 @@ impl Provider {
 
     pub fn metrics(&self) -> CallMetricsSnapshot {
         let waiting_calls = self.accounts.iter().map(|account| account.name.clone());
-        let waiting_calls =
+        let waiting_call_counts =
             waiting_calls.map(|name| (name.clone(), self.limiter.waiter_count(&name))).collect();
-        CallMetricsSnapshot { waiting_calls, ..self.metrics.snapshot() }
+        CallMetricsSnapshot { waiting_call_counts, ..self.metrics.snapshot() }
     }
 
     /// Waits until the rate limiter stops, after [`Provider::shutdown`] or a panic.

@@ -3,17 +3,17 @@
 //! [`Platform`] covers tuning and monitoring. It has a Linux and a portable implementation, and
 //! `FLASHSALE_PLATFORM=portable` selects the portable one on Linux.
 //!
-//! `FLASHSALE_PLATFORM` does not affect [`micros_since_boot`] and [`drop_cache`]. The server's correctness
+//! `FLASHSALE_PLATFORM` does not affect [`micros_since_boot`] and [`evict_from_page_cache`]. The server's correctness
 //! depends on their using the right system call for the kernel, so that call is chosen at compile time.
 //!
 //! To flush a file to disk, use [`File::sync_all`] or [`File::sync_data`], never `rustix::fs::fsync`. On
 //! macOS, plain `fsync` leaves data in the drive's cache, and only the `File` methods use `F_FULLFSYNC`
 //! instead.
 
-mod kernel;
 #[cfg(target_os = "linux")]
 mod linux;
 mod portable;
+mod system_calls;
 
 use std::fs::File;
 use std::os::fd::BorrowedFd;
@@ -23,7 +23,7 @@ use std::sync::LazyLock;
 use std::time::Duration;
 use std::{env, io};
 
-pub use kernel::{CLOCK_COUNTS_SUSPEND, drop_cache, micros_since_boot};
+pub use system_calls::{CLOCK_COUNTS_SUSPEND, evict_from_page_cache, micros_since_boot};
 
 const PLATFORM_ENV_VAR: &str = "FLASHSALE_PLATFORM";
 
@@ -48,7 +48,7 @@ pub trait Platform: Sync {
 
     /// Opens an existing file for block-aligned writes that bypass the page cache. Returns `None` if that is
     /// not supported or fails.
-    fn open_direct(&self, path: &Path) -> Option<File>;
+    fn open_for_direct_io(&self, path: &Path) -> Option<File>;
 
     /// Bounds a TCP socket's unsent data, so that a slow SSE client receives the latest event instead of a
     /// backlog. Where supported, the kernel also closes the connection if the client accepts no data for
@@ -84,8 +84,8 @@ pub struct ProcessUsage {
     /// User and system time.
     pub cpu_time: Duration,
     pub resident_bytes: u64,
-    pub threads: Option<u64>,
-    pub open_files: Option<u64>,
+    pub thread_count: Option<u64>,
+    pub open_file_count: Option<u64>,
     /// Time since the process started.
     pub uptime: Option<Duration>,
 }

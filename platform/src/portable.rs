@@ -34,7 +34,7 @@ impl Platform for Portable {
         )
     }
 
-    fn open_direct(&self, _: &Path) -> Option<File> {
+    fn open_for_direct_io(&self, _: &Path) -> Option<File> {
         None
     }
 
@@ -74,8 +74,8 @@ impl Platform for Portable {
         Ok(ProcessUsage {
             cpu_time: clock_gettime(ClockId::ProcessCPUTime).try_into().map_err(io::Error::other)?,
             resident_bytes: self.memory_used()?,
-            threads: None,
-            open_files: None,
+            thread_count: None,
+            open_file_count: None,
             uptime: None,
         })
     }

@@ -20,7 +20,7 @@ const LOG_CREATED_FILE: &str = "log-begun";
 /// A file that is written when this node's state has diverged from the other replicas. It holds the reason.
 const DIVERGED_FILE: &str = "diverged";
 /// Maximum number of bytes read from [`DIVERGED_FILE`].
-const REASON_BYTES_MAX: u64 = 4 << 10;
+const DIVERGENCE_REASON_BYTES_MAX: u64 = 4 << 10;
 const MAGIC: [u8; 8] = *b"FLASHDIR";
 
 /// A node's data directory, locked by this process until dropped.
@@ -208,7 +208,7 @@ fn read_divergence_reason(disk: &dyn Disk, dir: &Path) -> Result<Option<String>,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         other => other.map_err(Error::io("open", &path))?,
     };
-    let len = file.len().map_err(Error::io("get the size of", &path))?.min(REASON_BYTES_MAX);
+    let len = file.len().map_err(Error::io("get the size of", &path))?.min(DIVERGENCE_REASON_BYTES_MAX);
     let mut reason = vec![0; usize::try_from(len).expect("length is capped")];
     file.read_at(0, &mut reason).map_err(Error::io("read", &path))?;
     let reason = String::from_utf8_lossy(&reason).into_owned();

@@ -14,8 +14,8 @@ use crate::peer::{Options, Refusal, TrafficCounters, wire};
 /// `count_rpc_decodings` is also called on each body. It returns how many of the application's own RPC
 /// decoders accept the body, and that number is added to the result.
 pub fn decode_stream(bytes: &[u8], count_rpc_decodings: impl Fn(&[u8]) -> usize) -> usize {
-    let bytes_max = Options::new("fuzzed", 1).frame_bytes_max;
-    let mut reader = FrameReader::new(bytes, bytes_max, Arc::new(TrafficCounters::default()));
+    let frame_bytes_max = Options::new("fuzzed", 1).frame_bytes_max;
+    let mut reader = FrameReader::new(bytes, frame_bytes_max, Arc::new(TrafficCounters::default()));
     let mut decoding_count = 0;
     // Reading from a slice never waits, so one poll is enough.
     while let Some(Ok(Some(frame))) = reader.next().now_or_never() {
@@ -33,7 +33,7 @@ fn count_decodings(body: &Bytes) -> usize {
         wire::decode::<wire::VoteRequest>(body).is_ok(),
         wire::decode::<wire::VoteResponse>(body).is_ok(),
         wire::decode::<wire::TransferLeader>(body).is_ok(),
-        wire::decode::<wire::TransferResponse>(body).is_ok(),
+        wire::decode::<wire::TransferLeaderReply>(body).is_ok(),
         wire::decode::<wire::SnapshotBegin>(body).is_ok_and(|begin| begin.validate(1).is_ok()),
         wire::decode::<wire::SnapshotInstalled>(body).is_ok(),
         codec::decode::<Refusal>(body).is_ok(),

@@ -19,7 +19,7 @@ pub mod peer;
 pub mod replacement_history;
 #[cfg(feature = "fuzzing")]
 #[allow(clippy::unwrap_used, reason = "tests may panic")]
-pub mod samples;
+pub mod sample_messages;
 #[cfg(feature = "simulation")]
 pub mod simulation;
 pub mod snapshot;

@@ -14,7 +14,7 @@ use crate::types::NodeId;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct ReplacementHistory {
     /// Replacements as `(old, new)`.
-    pairs: BTreeSet<(NodeId, NodeId)>,
+    replacements: BTreeSet<(NodeId, NodeId)>,
     /// Nodes that have been replaced in every shard, or removed. Their ids are never accepted again.
     retired_nodes: BTreeSet<NodeId>,
 }
@@ -53,27 +53,28 @@ pub enum ReplacementConflict {
 
 impl ReplacementHistory {
     pub fn from_pair(old: NodeId, new: NodeId) -> ReplacementHistory {
-        ReplacementHistory { pairs: [(old, new)].into(), retired_nodes: BTreeSet::new() }
+        ReplacementHistory { replacements: [(old, new)].into(), retired_nodes: BTreeSet::new() }
     }
 
     pub fn from_retired(nodes: BTreeSet<NodeId>) -> ReplacementHistory {
-        ReplacementHistory { pairs: BTreeSet::new(), retired_nodes: nodes }
+        ReplacementHistory { replacements: BTreeSet::new(), retired_nodes: nodes }
     }
 
     /// Returns the union of both histories.
     pub fn merge(mut self, other: &ReplacementHistory) -> ReplacementHistory {
-        self.pairs.extend(&other.pairs);
+        self.replacements.extend(&other.replacements);
         self.retired_nodes.extend(&other.retired_nodes);
         self
     }
 
     pub fn is_superset(&self, other: &ReplacementHistory) -> bool {
-        self.pairs.is_superset(&other.pairs) && self.retired_nodes.is_superset(&other.retired_nodes)
+        self.replacements.is_superset(&other.replacements)
+            && self.retired_nodes.is_superset(&other.retired_nodes)
     }
 
     /// Returns the number of replacements plus the number of retired nodes.
     pub(crate) fn len(&self) -> usize {
-        self.pairs.len() + self.retired_nodes.len()
+        self.replacements.len() + self.retired_nodes.len()
     }
 
     /// Returns the ids that are never accepted again.
@@ -88,14 +89,17 @@ impl ReplacementHistory {
 
     /// Returns whether `node` has replaced, or is replacing, another node.
     pub fn is_replacement(&self, node: NodeId) -> bool {
-        self.pairs.iter().any(|&(_, new)| new == node)
+        self.replacements.iter().any(|&(_, new)| new == node)
     }
 
     /// Returns `(old, new)` of a replacement that has started and is not complete. If the new node is itself
     /// being replaced, returns the last replacement of that chain.
     pub fn unfinished_replacement(&self) -> Option<(NodeId, NodeId)> {
         let is_last = |new: NodeId| self.successor(new).is_none();
-        self.pairs.iter().copied().find(|&(old, new)| !self.retired_nodes.contains(&old) && is_last(new))
+        self.replacements
+            .iter()
+            .copied()
+            .find(|&(old, new)| !self.retired_nodes.contains(&old) && is_last(new))
     }
 
     /// Returns the nodes to remove when `new` replaces `old`: every other node in their lineage.
@@ -111,10 +115,11 @@ impl ReplacementHistory {
         }
         // Compute the lineage of `old` without the pairs that add `new`. If `new` is recorded as replacing
         // two unrelated nodes, those pairs would join their lineages and hide the conflict.
-        let other_pairs = self.pairs.iter().copied().filter(|(_, added)| *added != new).collect();
-        let lineage = ReplacementHistory { pairs: other_pairs, retired_nodes: BTreeSet::new() }.lineage(old);
+        let other_pairs = self.replacements.iter().copied().filter(|(_, added)| *added != new).collect();
+        let lineage =
+            ReplacementHistory { replacements: other_pairs, retired_nodes: BTreeSet::new() }.lineage(old);
         if let Some(&(other_old, _)) =
-            self.pairs.iter().find(|(other_old, added)| *added == new && !lineage.contains(other_old))
+            self.replacements.iter().find(|(other_old, added)| *added == new && !lineage.contains(other_old))
         {
             return Err(ReplacementConflict::NewReplacesAnother { new, other_old, old });
         }
@@ -135,7 +140,7 @@ impl ReplacementHistory {
 
     /// Returns the node that has replaced `node`, or is replacing it.
     fn successor(&self, node: NodeId) -> Option<NodeId> {
-        self.pairs.iter().find(|(old, _)| *old == node).map(|&(_, new)| new)
+        self.replacements.iter().find(|(old, _)| *old == node).map(|&(_, new)| new)
     }
 
     /// Returns all nodes connected to `node` by replacements, including `node`.
@@ -143,7 +148,7 @@ impl ReplacementHistory {
         let mut lineage = BTreeSet::from([node]);
         loop {
             let adjacent =
-                self.pairs.iter().filter(|(old, new)| lineage.contains(old) || lineage.contains(new));
+                self.replacements.iter().filter(|(old, new)| lineage.contains(old) || lineage.contains(new));
             let grown: BTreeSet<NodeId> = adjacent.flat_map(|&(old, new)| [old, new]).chain([node]).collect();
             if grown == lineage {
                 return lineage;
@@ -160,7 +165,7 @@ mod tests {
 
     fn history(pairs: &[(NodeId, NodeId)], retired: &[NodeId]) -> ReplacementHistory {
         ReplacementHistory {
-            pairs: pairs.iter().copied().collect(),
+            replacements: pairs.iter().copied().collect(),
             retired_nodes: retired.iter().copied().collect(),
         }
     }

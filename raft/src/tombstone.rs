@@ -43,7 +43,7 @@ impl Tombstone {
     /// Returns whether the membership entry `log_id` is newer than this node's removal. If this node gets a
     /// replica of the shard again, that replica replays older membership entries, which may list this node.
     /// Those entries must not make the replica start an election or serve requests.
-    pub fn precedes_membership(&self, log_id: Option<LogId>) -> bool {
+    pub fn is_membership_after_removal(&self, log_id: Option<LogId>) -> bool {
         log_id > self.last_log_id && log_id.is_some_and(|log_id| log_id.index > self.removal_index)
     }
 

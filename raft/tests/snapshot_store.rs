@@ -20,7 +20,7 @@ const FLUSH_THRESHOLD_BYTES: usize = 256 << 10;
 const CORRUPTION_TEST_BYTES: usize = 100_000;
 /// Content of the golden snapshot in `tests/samples`. Tests read it to check that every format remains
 /// readable.
-const SAMPLE_CONTENT: &[u8] = b"what a shard was";
+const GOLDEN_CONTENT: &[u8] = b"what a shard was";
 
 fn snapshot_dir() -> &'static Path {
     Path::new("/node/snapshots")
@@ -77,7 +77,7 @@ fn read_content(file: &SnapshotFile) -> Vec<u8> {
 }
 
 /// Returns the last log index of the current snapshot. Panics if the snapshot is corrupt.
-fn current_index(store: &SnapshotStore) -> Option<u64> {
+fn current_last_log_index(store: &SnapshotStore) -> Option<u64> {
     let file = store.current(SHARD).unwrap()?;
     Some(file.meta().last_log_id.unwrap().index)
 }
@@ -108,7 +108,7 @@ fn content_of_any_length_round_trips() {
 }
 
 #[test]
-fn small_writes_happen_only_on_explicit_flush() {
+fn writer_buffers_up_to_threshold_unless_flushed() {
     let count_writes = |flush_eagerly| {
         let (disk, data) = (SimDisk::new(), test_content(1, 4 * FLUSH_THRESHOLD_BYTES));
         let mut writer = open_store(&disk).create(SHARD, snapshot_meta(9)).unwrap();
@@ -153,7 +153,7 @@ fn superseded_snapshot_stays_readable_while_open() {
             (read_content(&old), read_content(&new)),
             (test_content(1, 100_000), test_content(2, 100_000))
         );
-        assert_eq!(current_index(&store), Some(2));
+        assert_eq!(current_last_log_index(&store), Some(2));
     }
 }
 
@@ -161,15 +161,15 @@ fn superseded_snapshot_stays_readable_while_open() {
 fn older_snapshot_does_not_replace_newer() {
     let disk = SimDisk::new();
     let store = open_store(&disk);
-    let mut late = store.create(SHARD, snapshot_meta(1)).unwrap();
-    late.write(b"old").unwrap();
+    let mut late_writer = store.create(SHARD, snapshot_meta(1)).unwrap();
+    late_writer.write(b"old").unwrap();
     write_snapshot(&store, 2, b"new").unwrap();
-    let late = late.finish().unwrap();
-    assert_eq!(read_content(&late), b"old");
-    assert_eq!(current_index(&store), Some(2));
-    drop(late);
-    assert_eq!(disk.files(), [current_snapshot_path()]);
-    assert_eq!(current_index(&open_store(&disk)), Some(2));
+    let late_file = late_writer.finish().unwrap();
+    assert_eq!(read_content(&late_file), b"old");
+    assert_eq!(current_last_log_index(&store), Some(2));
+    drop(late_file);
+    assert_eq!(disk.file_paths(), [current_snapshot_path()]);
+    assert_eq!(current_last_log_index(&open_store(&disk)), Some(2));
 }
 
 #[test]
@@ -188,18 +188,18 @@ fn snapshot_of_another_shard_is_rejected() {
 fn temp_files_are_removed_on_drop_and_open() {
     let disk = SimDisk::new();
     let store = open_store(&disk);
-    let mut abandoned = store.create(SHARD, snapshot_meta(1)).unwrap();
-    abandoned.write(&test_content(1, 200_000)).unwrap();
-    assert_eq!(disk.files().len(), 1);
-    drop(abandoned);
-    assert!(disk.files().is_empty());
+    let mut abandoned_writer = store.create(SHARD, snapshot_meta(1)).unwrap();
+    abandoned_writer.write(&test_content(1, 200_000)).unwrap();
+    assert_eq!(disk.file_paths().len(), 1);
+    drop(abandoned_writer);
+    assert!(disk.file_paths().is_empty());
 
-    let killed = store.create(SHARD, snapshot_meta(1)).unwrap();
+    let killed_writer = store.create(SHARD, snapshot_meta(1)).unwrap();
     disk.kill();
-    drop(killed);
-    assert_eq!(disk.files().len(), 1);
+    drop(killed_writer);
+    assert_eq!(disk.file_paths().len(), 1);
     open_store(&disk);
-    assert!(disk.files().is_empty());
+    assert!(disk.file_paths().is_empty());
 }
 
 #[test]
@@ -221,8 +221,8 @@ fn bit_flip_is_detected() {
     let disk = SimDisk::new();
     write_snapshot(&open_store(&disk), 1, &test_content(1, CORRUPTION_TEST_BYTES)).unwrap();
     let len = disk.contents(&current_snapshot_path()).len();
-    let ends = (0..200).chain(len - 200..len);
-    for offset in ends.chain((0..len).step_by(2777)) {
+    let edge_offsets = (0..200).chain(len - 200..len);
+    for offset in edge_offsets.chain((0..len).step_by(2777)) {
         let error = error_after_corruption(|disk| {
             disk.flip_bit(&current_snapshot_path(), offset, u8::try_from(offset % 8).unwrap())
         });
@@ -275,11 +275,11 @@ fn snapshot_replacement_is_crash_atomic() {
                 .current(SHARD)
                 .unwrap_or_else(|error| panic!("{operation_count}, seed {seed}: {error}"));
             let file = file.expect("the first snapshot is durable");
-            let index = current_index(&store).unwrap();
+            let index = current_last_log_index(&store).unwrap();
             assert!(index == 2 || !has_finished, "{operation_count}, seed {seed}");
             let expected = if index == 2 { test_content(2, 700_000) } else { test_content(1, 150_000) };
             assert_eq!(read_content(&file), expected, "{operation_count}, seed {seed}");
-            assert_eq!(disk.files(), [current_snapshot_path()], "{operation_count}, seed {seed}");
+            assert_eq!(disk.file_paths(), [current_snapshot_path()], "{operation_count}, seed {seed}");
         }
     }
 }
@@ -293,17 +293,17 @@ fn failed_sync_keeps_previous_snapshot() {
         disk.fail_sync_after(sync_count);
         let error = write_snapshot(&store, 2, b"second").unwrap_err();
         assert!(matches!(error, Error::Sync { .. }), "{error}");
-        assert_eq!(current_index(&store), Some(1));
+        assert_eq!(current_last_log_index(&store), Some(1));
         // If the second sync failed, the new file was already complete and renamed. Either snapshot may then
         // be current after a crash.
         disk.crash(1);
-        let index = current_index(&open_store(&disk)).unwrap();
+        let index = current_last_log_index(&open_store(&disk)).unwrap();
         assert!(index == 1 || sync_count == 1, "{index}");
     }
 }
 
 #[test]
-fn full_disk_error_is_retryable() {
+fn write_can_be_retried_after_full_disk() {
     let disk = SimDisk::new();
     let store = open_store(&disk);
     write_snapshot(&store, 1, &test_content(1, 100_000)).unwrap();
@@ -313,13 +313,13 @@ fn full_disk_error_is_retryable() {
         matches!(&error, Error::Io { source, .. } if source.kind() == std::io::ErrorKind::StorageFull),
         "{error}"
     );
-    assert_eq!(disk.files(), [current_snapshot_path()]);
+    assert_eq!(disk.file_paths(), [current_snapshot_path()]);
     disk.set_capacity(None);
     write_snapshot(&store, 2, &test_content(2, 150_000)).unwrap();
-    assert_eq!(current_index(&open_store(&disk)), Some(2));
+    assert_eq!(current_last_log_index(&open_store(&disk)), Some(2));
 }
 
-fn sample_path() -> PathBuf {
+fn golden_file_path() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/samples/snapshot-format-1.bin")
 }
 
@@ -327,24 +327,27 @@ fn sample_path() -> PathBuf {
 fn format_1_snapshot_is_readable() {
     let disk = SimDisk::new();
     disk.create_dir(snapshot_dir()).unwrap();
-    disk.create(&current_snapshot_path()).unwrap().write_at(0, &fs::read(sample_path()).unwrap()).unwrap();
+    disk.create(&current_snapshot_path())
+        .unwrap()
+        .write_at(0, &fs::read(golden_file_path()).unwrap())
+        .unwrap();
     let file = open_store(&disk).current(SHARD).unwrap().unwrap();
-    assert_eq!((file.meta(), read_content(&file)), (&snapshot_meta(42), SAMPLE_CONTENT.to_vec()));
+    assert_eq!((file.meta(), read_content(&file)), (&snapshot_meta(42), GOLDEN_CONTENT.to_vec()));
 }
 
 #[test]
-fn written_snapshot_matches_format_1_sample() {
+fn written_snapshot_matches_format_1_golden_file() {
     let disk = SimDisk::new();
-    write_snapshot(&open_store(&disk), 42, SAMPLE_CONTENT).unwrap();
-    assert_eq!(disk.contents(&current_snapshot_path()), fs::read(sample_path()).unwrap());
+    write_snapshot(&open_store(&disk), 42, GOLDEN_CONTENT).unwrap();
+    assert_eq!(disk.contents(&current_snapshot_path()), fs::read(golden_file_path()).unwrap());
 }
 
 /// Writes the golden snapshot file. Run it manually for a new format, after incrementing the format version
-/// and updating the file name in `sample_path`.
+/// and updating the file name in `golden_file_path`.
 #[test]
 #[ignore = "writes a sample into the source tree"]
-fn write_sample() {
+fn write_golden_file() {
     let disk = SimDisk::new();
-    write_snapshot(&open_store(&disk), 42, SAMPLE_CONTENT).unwrap();
-    fs::write(sample_path(), disk.contents(&current_snapshot_path())).unwrap();
+    write_snapshot(&open_store(&disk), 42, GOLDEN_CONTENT).unwrap();
+    fs::write(golden_file_path(), disk.contents(&current_snapshot_path())).unwrap();
 }

@@ -4,7 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use engine::ProductId;
-use engine::lanes::CutError;
+use engine::lanes::InconsistentLanesError;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
@@ -40,7 +40,7 @@ pub(crate) enum Error {
         "the snapshots of product {product} are inconsistent: {cause}; run `flashsale audit` and take a new backup"
     )]
     /// The snapshots disagree about a product whose stock is split over several shards (lanes).
-    InconsistentLanes { product: ProductId, cause: CutError },
+    InconsistentLanes { product: ProductId, cause: InconsistentLanesError },
     #[error(
         "cannot download the capture of shard {shard} ({reason}); check `flashsale cluster status` and the nodes' \
          logs, then take a new backup"

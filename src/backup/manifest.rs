@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Error, private_files, stock_consistency};
 
-const FILE_NAME: &str = "manifest.json";
+const MANIFEST_FILE_NAME: &str = "manifest.json";
 /// The format of a backup that has only snapshots. Releases that predate journal files can restore it.
 const SNAPSHOTS_ONLY_FORMAT: u32 = 1;
 /// The format that adds journal and archive files.
@@ -55,15 +55,15 @@ pub(crate) struct ManifestShard {
     /// The journal files up to the snapshot's last event. An empty list is not serialized, so that a manifest
     /// in `SNAPSHOTS_ONLY_FORMAT` keeps the checksum that older releases compute.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    journal: Vec<HistoryFile>,
+    journal: Vec<JournalOrArchiveFile>,
     /// The archive files that the snapshot lists.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    archive: Vec<HistoryFile>,
+    archive: Vec<JournalOrArchiveFile>,
 }
 
 /// A journal or archive file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct HistoryFile {
+struct JournalOrArchiveFile {
     /// The file's relative path, which is the same in the backup and in a node's data directory.
     file: PathBuf,
     bytes: u64,
@@ -82,11 +82,11 @@ impl ManifestShard {
             let path = dir.join(&file);
             private_files::restrict_file(&path).map_err(Error::io("restrict access to", &path))?;
             let (bytes, crc32c) = restore::file_size_and_crc32c(&path).map_err(Error::io("read", &path))?;
-            Ok(HistoryFile { file, bytes, crc32c })
+            Ok(JournalOrArchiveFile { file, bytes, crc32c })
         };
         let archive = snapshot.archive_files.iter().map(|file| archive_path(shard, file.id));
         Ok(ManifestShard {
-            file: shard_file_name(shard),
+            file: snapshot_file_name(shard),
             bytes: snapshot.size_bytes,
             crc32c: snapshot.crc32c,
             log_index: snapshot.log_index,
@@ -99,17 +99,17 @@ impl ManifestShard {
     }
 
     pub(crate) fn total_bytes(&self) -> u64 {
-        self.bytes + self.history_files().map(|file| file.bytes).sum::<u64>()
+        self.bytes + self.journal_and_archive_files().map(|file| file.bytes).sum::<u64>()
     }
 
-    fn history_files(&self) -> impl Iterator<Item = &HistoryFile> {
+    fn journal_and_archive_files(&self) -> impl Iterator<Item = &JournalOrArchiveFile> {
         self.journal.iter().chain(&self.archive)
     }
 
     /// Verifies the files of `shard` in `dir`. Also checks that the manifest lists every archive file that
     /// the snapshot refers to.
     fn verify(&self, dir: &Path, shard: u16) -> Result<VerifiedSnapshot, Error> {
-        let path = dir.join(shard_file_name(shard));
+        let path = dir.join(snapshot_file_name(shard));
         let snapshot = restore::verify_snapshot(&path, ShardId(shard))?;
         if (snapshot.size_bytes, snapshot.crc32c, snapshot.log_index)
             != (self.bytes, self.crc32c, self.log_index)
@@ -122,19 +122,19 @@ impl ManifestShard {
         if let Some(file) = required_files.find(|file| !listed_files.contains(file)) {
             return Err(Error::ArchiveFileUnlisted { path: dir.join(file) });
         }
-        self.history_files().try_for_each(|file| file.verify(dir, shard))?;
+        self.journal_and_archive_files().try_for_each(|file| file.verify(dir, shard))?;
         Ok(snapshot)
     }
 }
 
-impl HistoryFile {
+impl JournalOrArchiveFile {
     fn verify(&self, dir: &Path, shard: u16) -> Result<(), Error> {
         // A restore writes to this path, so it must stay inside the shard's journal or archive directory.
         let has_name = matches!(self.file.components().next_back(), Some(Component::Normal(_)));
         let is_in = |parent: &PathBuf| self.file.parent() == Some(parent);
         if !has_name || ![journal_dir(shard), archive_dir(shard)].iter().any(is_in) {
             let reason = format!("{:?} is not a journal or archive file of shard {shard}", self.file);
-            return Err(Error::InvalidManifest { path: dir.join(FILE_NAME), reason });
+            return Err(Error::InvalidManifest { path: dir.join(MANIFEST_FILE_NAME), reason });
         }
         let path = dir.join(&self.file);
         let reason = match restore::file_size_and_crc32c(&path) {
@@ -157,8 +157,10 @@ struct ManifestFile {
 
 impl Manifest {
     pub(crate) fn new(cluster: String, nodes: Vec<ManifestNode>, shards: Vec<ManifestShard>) -> Manifest {
-        let has_history = shards.iter().flat_map(ManifestShard::history_files).next().is_some();
-        let format = if has_history { JOURNAL_AND_ARCHIVE_FORMAT } else { SNAPSHOTS_ONLY_FORMAT };
+        let has_journal_or_archive_files =
+            shards.iter().flat_map(ManifestShard::journal_and_archive_files).next().is_some();
+        let format =
+            if has_journal_or_archive_files { JOURNAL_AND_ARCHIVE_FORMAT } else { SNAPSHOTS_ONLY_FORMAT };
         let taken_at = humantime::format_rfc3339_millis(std::time::SystemTime::now()).to_string();
         let version = env!("CARGO_PKG_VERSION").to_owned();
         Manifest { format, cluster, taken_at, version, nodes, shards }
@@ -172,7 +174,8 @@ impl Manifest {
             let synced = OpenOptions::new().write(true).open(&path).and_then(|file| file.sync_all());
             synced.map_err(Error::io("sync", &path))?;
         }
-        let (path, temp_path) = (dir.join(FILE_NAME), dir.join(format!("{FILE_NAME}.unfinished")));
+        let (path, temp_path) =
+            (dir.join(MANIFEST_FILE_NAME), dir.join(format!("{MANIFEST_FILE_NAME}.unfinished")));
         let crc32c = self.crc32c();
         let text = serde_json::to_string_pretty(&ManifestFile { manifest: self, crc32c });
         let text = text.expect("a manifest serializes to JSON");
@@ -187,12 +190,12 @@ impl Manifest {
 
     /// Returns whether `dir` holds an interrupted backup: shard files without a manifest.
     pub(crate) fn is_incomplete_backup(dir: &Path) -> bool {
-        dir.join(shard_file_name(0)).exists() && !dir.join(FILE_NAME).exists()
+        dir.join(snapshot_file_name(0)).exists() && !dir.join(MANIFEST_FILE_NAME).exists()
     }
 
     /// Reads the manifest in `dir` and verifies its files. Performs blocking I/O.
-    pub(crate) fn read(dir: &Path) -> Result<(Manifest, BackupFiles), Error> {
-        let path = dir.join(FILE_NAME);
+    pub(crate) fn read_and_verify(dir: &Path) -> Result<(Manifest, BackupFiles), Error> {
+        let path = dir.join(MANIFEST_FILE_NAME);
         let invalid = |reason: String| Error::InvalidManifest { path: path.clone(), reason };
         let text = match catalog::text::read(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
@@ -214,13 +217,18 @@ impl Manifest {
         if manifest.crc32c() != crc32c {
             return Err(invalid("checksum mismatch".to_owned()));
         }
-        let mut files =
-            BackupFiles { dir: dir.to_owned(), snapshots: Vec::new(), journal_and_archive_files: Vec::new() };
+        let mut files = BackupFiles {
+            dir: dir.to_owned(),
+            snapshot_paths: Vec::new(),
+            journal_and_archive_files: Vec::new(),
+        };
         let mut snapshots = Vec::new();
         for (shard_id, shard) in (0..).zip(&manifest.shards) {
             snapshots.push(shard.verify(dir, shard_id)?);
-            files.snapshots.push(dir.join(shard_file_name(shard_id)));
-            files.journal_and_archive_files.extend(shard.history_files().map(|entry| entry.file.clone()));
+            files.snapshot_paths.push(dir.join(snapshot_file_name(shard_id)));
+            files
+                .journal_and_archive_files
+                .extend(shard.journal_and_archive_files().map(|entry| entry.file.clone()));
         }
         stock_consistency::check_lanes_consistent(&snapshots)?;
         Ok((manifest, files))
@@ -232,7 +240,7 @@ impl Manifest {
     }
 }
 
-pub(crate) fn shard_file_name(shard: u16) -> String {
+pub(crate) fn snapshot_file_name(shard: u16) -> String {
     format!("shard-{shard:05}.snapshot")
 }
 
@@ -245,7 +253,7 @@ pub(crate) fn archive_dir(shard: u16) -> PathBuf {
 }
 
 pub(crate) fn archive_path(shard: u16, id: ArchiveFileId) -> PathBuf {
-    archive_dir(shard).join(node::archive::file_name(id))
+    archive_dir(shard).join(node::order_archive::file_name(id))
 }
 
 /// Returns the files in `subdir` of `dir`, relative to `dir`. A missing directory counts as empty.

@@ -42,7 +42,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
         Some(id) => vec![config.node(id).map_err(Box::new)?],
         None => config.nodes.iter().collect(),
     };
-    let (manifest, files) = Manifest::read(&args.from)?;
+    let (manifest, shard_files) = Manifest::read_and_verify(&args.from)?;
     if config.cluster.name == manifest.cluster {
         return Err(Error::SameClusterName { path: args.config.clone(), name: manifest.cluster });
     }
@@ -54,7 +54,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
         ensure_old_cluster_stopped(&manifest)?;
     }
     for node in &nodes {
-        node::restore::restore(&node_config::build_node_config(&config, node), &files)?;
+        node::restore::restore(&node_config::build_node_config(&config, node), &shard_files)?;
         if !args.json {
             output::print_line(format!("node {}: {}", node.id, node.data_dir.display()));
         }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use engine::lanes::check_consistent_cut;
+use engine::lanes::check_lane_consistency;
 use node::restore::VerifiedSnapshot;
 
 use super::Error;
@@ -13,12 +13,12 @@ use super::Error;
 pub(crate) fn check_lanes_consistent<'a>(
     snapshots: impl IntoIterator<Item = &'a VerifiedSnapshot>,
 ) -> Result<(), Error> {
-    let mut products = BTreeMap::<_, Vec<_>>::new();
-    for (product, lane) in snapshots.into_iter().flat_map(|snapshot| &snapshot.lanes) {
-        products.entry(product).or_default().push(lane.clone());
+    let mut lanes_by_product = BTreeMap::<_, Vec<_>>::new();
+    for (product, lane) in snapshots.into_iter().flat_map(|snapshot| &snapshot.stock_lanes) {
+        lanes_by_product.entry(product).or_default().push(lane.clone());
     }
-    products.into_iter().try_for_each(|(product, lanes)| {
-        check_consistent_cut(&lanes)
+    lanes_by_product.into_iter().try_for_each(|(product, lanes)| {
+        check_lane_consistency(&lanes)
             .map_err(|cause| Error::InconsistentLanes { product: product.clone(), cause })
     })
 }

@@ -35,25 +35,25 @@ pub(super) struct CertificateAuthority {
 /// Paths of the CA bundle and the CA key.
 #[derive(Clone, Debug)]
 pub(super) struct CaPaths {
-    pub(super) certificates: PathBuf,
+    pub(super) bundle: PathBuf,
     pub(super) key: PathBuf,
 }
 
 impl CertificateAuthority {
     /// Loads the CA with blocking I/O, or returns `None` if neither file exists.
     pub(super) fn open(paths: &CaPaths) -> Result<Option<CertificateAuthority>, Error> {
-        let CaPaths { certificates, key } = paths;
+        let CaPaths { bundle, key } = paths;
         let incomplete = |existing: &Path, missing: &Path| Error::IncompleteCa {
             existing: existing.into(),
             missing: missing.into(),
         };
-        match (certificates.exists(), key.exists()) {
+        match (bundle.exists(), key.exists()) {
             (false, false) => return Ok(None),
-            (true, false) => return Err(incomplete(certificates, key)),
-            (false, true) => return Err(incomplete(key, certificates)),
+            (true, false) => return Err(incomplete(bundle, key)),
+            (false, true) => return Err(incomplete(key, bundle)),
             (true, true) => {}
         }
-        let trusted_certificates = pem::read_certificates(certificates)?;
+        let trusted_certificates = pem::read_certificates(bundle)?;
         let private_key = pem::read_private_key(key)?;
         // `CertifiedKey::from_der` fails if the key does not match the certificate.
         let matches_key = |certificate: &&CertificateDer<'static>| {
@@ -62,7 +62,7 @@ impl CertificateAuthority {
         };
         let signing_certificate = trusted_certificates.iter().find(matches_key).cloned();
         let signing_certificate = signing_certificate
-            .ok_or_else(|| Error::KeyMismatch { key: key.clone(), certificates: certificates.clone() })?;
+            .ok_or_else(|| Error::KeyMismatch { key: key.clone(), certificates: bundle.clone() })?;
         let ca_error = |source| Error::CaSigning { path: key.clone(), source };
         let key_pair = KeyPair::try_from(&private_key).map_err(ca_error)?;
         let issuer = Issuer::from_ca_cert_der(&signing_certificate, key_pair).map_err(ca_error)?;
@@ -74,17 +74,18 @@ impl CertificateAuthority {
         }))
     }
 
-    /// Creates and writes a new signing CA for `cluster`. The new CA bundle also contains the `trusted`
+    /// Creates and writes a new signing CA for `cluster_name`. The new CA bundle also contains the `old_certificates`
     /// certificates. Uses blocking I/O.
     pub(super) fn create(
         paths: &CaPaths,
-        cluster: &str,
-        trusted: Vec<CertificateDer<'static>>,
+        cluster_name: &str,
+        old_certificates: Vec<CertificateDer<'static>>,
     ) -> Result<CertificateAuthority, Error> {
         let ca_error = |source| Error::CaSigning { path: paths.key.clone(), source };
         let mut params = CertificateParams::default();
         let now = humantime::format_rfc3339_seconds(UNIX_EPOCH + telemetry::wall_clock::now()).to_string();
-        params.distinguished_name = common_name(&format!("CA of the flashsale cluster {cluster}, {now}"));
+        params.distinguished_name =
+            common_name(&format!("CA of the flashsale cluster {cluster_name}, {now}"));
         (params.not_before, params.not_after) = validity_period(CA_LIFETIME);
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
@@ -94,7 +95,7 @@ impl CertificateAuthority {
         let authority = CertificateAuthority {
             paths: paths.clone(),
             issuer: Issuer::new(params, key_pair),
-            trusted_certificates: [vec![signing_certificate.clone()], trusted].concat(),
+            trusted_certificates: [vec![signing_certificate.clone()], old_certificates].concat(),
             signing_certificate,
         };
         // Write the bundle before the key. After a crash between the two writes, the old key still matches a
@@ -128,7 +129,7 @@ impl CertificateAuthority {
 
     fn write_bundle(&self) -> Result<(), Error> {
         write_atomically(
-            &self.paths.certificates,
+            &self.paths.bundle,
             &pem::encode_certificates(&self.trusted_certificates),
             CERTIFICATE_FILE_MODE,
         )

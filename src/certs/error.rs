@@ -8,7 +8,7 @@ pub(crate) enum Error {
     #[error(transparent)]
     Config(#[from] crate::config::Error),
     #[error("{path}: `tls.directory` is not set; set it to the nodes' certificate directory, or use --out")]
-    NoDirectory { path: PathBuf },
+    DirectoryNotConfigured { path: PathBuf },
     #[error(transparent)]
     Pem(#[from] crate::tls::Error),
     #[error("cannot {action} {path}: {source}")]
@@ -24,7 +24,7 @@ pub(crate) enum Error {
     )]
     NotRenewed { path: PathBuf },
     #[error("{path} is not valid for {name}; add --renew to issue new certificates")]
-    MissingName { path: PathBuf, name: String },
+    MissingHostName { path: PathBuf, name: String },
     #[error("{key} does not match any certificate in {certificates}")]
     KeyMismatch { key: PathBuf, certificates: PathBuf },
     #[error("{path}: the CA cannot sign: {source}")]
@@ -45,10 +45,10 @@ impl Error {
     pub(crate) fn is_usage_error(&self) -> bool {
         match self {
             Error::Config(_)
-            | Error::NoDirectory { .. }
+            | Error::DirectoryNotConfigured { .. }
             | Error::IncompleteCa { .. }
             | Error::NotRenewed { .. }
-            | Error::MissingName { .. }
+            | Error::MissingHostName { .. }
             | Error::NodeCertificate { .. } => true,
             Error::Pem(_) | Error::Io { .. } | Error::KeyMismatch { .. } | Error::CaSigning { .. } => false,
         }

@@ -20,8 +20,8 @@ use crate::tls::{CertificateInfo, pem};
 /// Loopback names included in every node certificate.
 const LOOPBACK_NAMES: [&str; 2] = ["localhost", "127.0.0.1"];
 
-pub(crate) struct IssueRequest<'o> {
-    pub(crate) cluster: &'o str,
+pub(crate) struct IssuanceRequest<'o> {
+    pub(crate) cluster_name: &'o str,
     pub(crate) nodes: Vec<&'o NodeSection>,
     /// The TLS settings, which determine where the files are written.
     pub(crate) tls: &'o TlsConfig,
@@ -29,12 +29,12 @@ pub(crate) struct IssueRequest<'o> {
     pub(crate) extra_host_names: &'o [String],
     /// Validity period of a node certificate.
     pub(crate) lifetime: Duration,
-    pub(crate) mode: IssueMode,
+    pub(crate) mode: IssuanceMode,
 }
 
 /// How existing certificates are treated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum IssueMode {
+pub(crate) enum IssuanceMode {
     /// Keep existing files and create the missing ones.
     CreateMissing,
     /// Replace the node certificates.
@@ -46,53 +46,58 @@ pub(crate) enum IssueMode {
 }
 
 /// Issues certificates with blocking I/O.
-pub(crate) fn issue(request: &IssueRequest<'_>) -> Result<IssueReport, Error> {
+pub(crate) fn issue_certificates(request: &IssuanceRequest<'_>) -> Result<IssuanceReport, Error> {
     private_files::create_dir(&request.tls.directory).map_err(Error::io("create", &request.tls.directory))?;
-    let bundle = request.tls.paths(0).ca;
-    let paths = CaPaths { key: bundle.with_extension("key"), certificates: bundle };
+    let ca_bundle_path = request.tls.paths(0).ca;
+    let paths = CaPaths { key: ca_bundle_path.with_extension("key"), bundle: ca_bundle_path };
     let (ca_report, authority) = prepare_ca(request, &paths)?;
     let nodes: Result<Vec<NodeCertificateReport>, Error> = match request.mode {
-        IssueMode::CreateMissing | IssueMode::Renew => {
+        IssuanceMode::CreateMissing | IssuanceMode::Renew => {
             request.nodes.iter().map(|node| issue_for_node(request, node, &authority)).collect()
         }
         // Issue no node certificate here. One signed by a new CA works only once every node trusts that CA.
-        IssueMode::NewCa | IssueMode::DropOldCa => Ok(Vec::new()),
+        IssuanceMode::NewCa | IssuanceMode::DropOldCa => Ok(Vec::new()),
     };
-    Ok(IssueReport { cluster: request.cluster.to_owned(), mode: request.mode, ca: ca_report, nodes: nodes? })
+    Ok(IssuanceReport {
+        cluster: request.cluster_name.to_owned(),
+        mode: request.mode,
+        ca: ca_report,
+        nodes: nodes?,
+    })
 }
 
 fn prepare_ca(
-    request: &IssueRequest<'_>,
+    request: &IssuanceRequest<'_>,
     paths: &CaPaths,
 ) -> Result<(CaReport, CertificateAuthority), Error> {
     let existing = CertificateAuthority::open(paths)?;
     let (authority, is_new) = match (existing, request.mode) {
-        (None, _) => (CertificateAuthority::create(paths, request.cluster, Vec::new())?, true),
-        (Some(old), IssueMode::NewCa) => {
-            (CertificateAuthority::create(paths, request.cluster, old.trusted_certificates)?, true)
+        (None, _) => (CertificateAuthority::create(paths, request.cluster_name, Vec::new())?, true),
+        (Some(old), IssuanceMode::NewCa) => {
+            (CertificateAuthority::create(paths, request.cluster_name, old.trusted_certificates)?, true)
         }
-        (Some(mut existing), IssueMode::DropOldCa) => {
-            check_renewed(request, &existing, &paths.certificates)?;
+        (Some(mut existing), IssuanceMode::DropOldCa) => {
+            check_node_certificates_renewed(request, &existing, &paths.bundle)?;
             existing.remove_old_cas()?;
             (existing, false)
         }
-        (Some(existing), IssueMode::CreateMissing | IssueMode::Renew) => (existing, false),
+        (Some(existing), IssuanceMode::CreateMissing | IssuanceMode::Renew) => (existing, false),
     };
     let certificates = authority.trusted_certificates.iter();
-    let trusted = certificates.map(|certificate| CertificateInfo::parse(certificate, &paths.certificates));
+    let trusted = certificates.map(|certificate| CertificateInfo::parse(certificate, &paths.bundle));
     let expires = trusted.map(|parsed| Ok(parsed?.expiry_date())).collect::<Result<_, Error>>()?;
-    let (file, key) = (paths.certificates.clone(), paths.key.clone());
+    let (file, key) = (paths.bundle.clone(), paths.key.clone());
     Ok((CaReport { file, key, is_new, expires }, authority))
 }
 
 /// Fails if a node certificate is still signed by an old CA, because dropping that CA would lock the node
 /// out.
-fn check_renewed(
-    request: &IssueRequest<'_>,
+fn check_node_certificates_renewed(
+    request: &IssuanceRequest<'_>,
     authority: &CertificateAuthority,
-    bundle: &Path,
+    ca_bundle_path: &Path,
 ) -> Result<(), Error> {
-    let ca = CertificateInfo::parse(&authority.signing_certificate, bundle)?;
+    let ca = CertificateInfo::parse(&authority.signing_certificate, ca_bundle_path)?;
     let certificate_paths = request.nodes.iter().map(|node| request.tls.paths(node.id).peer.certificate);
     for path in certificate_paths.filter(|path| path.exists()) {
         if read_certificate(&path)?.has_other_issuer(&ca) {
@@ -103,14 +108,14 @@ fn check_renewed(
 }
 
 fn issue_for_node(
-    request: &IssueRequest<'_>,
+    request: &IssuanceRequest<'_>,
     node: &NodeSection,
     authority: &CertificateAuthority,
 ) -> Result<NodeCertificateReport, Error> {
     let paths = request.tls.paths(node.id);
     let peer_paths = paths.peer;
     let is_new =
-        request.mode == IssueMode::Renew || !(peer_paths.certificate.exists() && peer_paths.key.exists());
+        request.mode == IssuanceMode::Renew || !(peer_paths.certificate.exists() && peer_paths.key.exists());
     if is_new {
         let node_error = |source| Error::NodeCertificate { node: node.id, source };
         let params = certificate_params(request, node).map_err(node_error)?;
@@ -121,7 +126,7 @@ fn issue_for_node(
     let info = read_certificate(&peer_paths.certificate)?;
     let (expires, names) = (info.expiry_date(), info.subject_alt_names);
     if let Some(name) = request.extra_host_names.iter().find(|name| !is_new && !contains_name(name, &names)) {
-        return Err(Error::MissingName { path: peer_paths.certificate, name: name.clone() });
+        return Err(Error::MissingHostName { path: peer_paths.certificate, name: name.clone() });
     }
     Ok(NodeCertificateReport {
         node: node.id,
@@ -149,7 +154,7 @@ fn read_certificate(path: &Path) -> Result<CertificateInfo, Error> {
 /// Builds the certificate parameters: a URI that identifies the node to its peers, and host names for
 /// clients.
 fn certificate_params(
-    request: &IssueRequest<'_>,
+    request: &IssuanceRequest<'_>,
     node: &NodeSection,
 ) -> Result<CertificateParams, rcgen::Error> {
     let mut hosts: Vec<String> = Vec::new();
@@ -162,22 +167,22 @@ fn certificate_params(
         }
     }
     let mut params = CertificateParams::new(hosts)?;
-    let uri = Ia5String::try_from(raft::peer::tls::node_uri(request.cluster, node.id))?;
+    let uri = Ia5String::try_from(raft::peer::tls::node_uri(request.cluster_name, node.id))?;
     params.subject_alt_names.insert(0, SanType::URI(uri));
     params.distinguished_name =
-        common_name(&format!("node {} of the flashsale cluster {}", node.id, request.cluster));
+        common_name(&format!("node {} of the flashsale cluster {}", node.id, request.cluster_name));
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.extended_key_usages =
         vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
     Ok(params)
 }
 
-/// The files that [`issue`] created or kept.
+/// The files that [`issue_certificates`] created or kept.
 #[derive(Debug, Serialize)]
-pub(crate) struct IssueReport {
+pub(crate) struct IssuanceReport {
     cluster: String,
     #[serde(skip)]
-    mode: IssueMode,
+    mode: IssuanceMode,
     ca: CaReport,
     nodes: Vec<NodeCertificateReport>,
 }
@@ -206,13 +211,13 @@ struct NodeCertificateReport {
     expires: String,
 }
 
-impl Display for IssueReport {
+impl Display for IssuanceReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let IssueReport { ca, nodes, mode, .. } = self;
+        let IssuanceReport { ca, nodes, mode, .. } = self;
         let action = |is_new| if is_new { "created" } else { "kept" };
-        let (bundle, ca_key) = (ca.file.display(), ca.key.display());
-        let bundle_status = if *mode == IssueMode::DropOldCa { "changed" } else { action(ca.is_new) };
-        writeln!(f, "{bundle_status:<7} {bundle}, valid until {}", ca.expires.join(" and "))?;
+        let (ca_bundle_path, ca_key) = (ca.file.display(), ca.key.display());
+        let bundle_status = if *mode == IssuanceMode::DropOldCa { "changed" } else { action(ca.is_new) };
+        writeln!(f, "{bundle_status:<7} {ca_bundle_path}, valid until {}", ca.expires.join(" and "))?;
         writeln!(f, "{:<7} {ca_key}, keep it safe and do not copy it to any node", action(ca.is_new))?;
         for NodeCertificateReport { is_new, certificate, key, names, expires, .. } in nodes {
             let files = format!("{} and {}", certificate.display(), key.display());
@@ -221,14 +226,14 @@ impl Display for IssueReport {
         for NodeCertificateReport { node, ca, certificate, key, .. } in nodes {
             writeln!(f, "copy to node {node}: {} {} {}", ca.display(), certificate.display(), key.display())?;
         }
-        let next_step = format!("next: replace the CA file on all nodes and clients with {bundle}");
+        let next_step = format!("next: replace the CA file on all nodes and clients with {ca_bundle_path}");
         match mode {
-            IssueMode::NewCa => write!(f, "{next_step}, then run --renew"),
-            IssueMode::DropOldCa => f.write_str(&next_step),
-            IssueMode::CreateMissing | IssueMode::Renew => {
+            IssuanceMode::NewCa => write!(f, "{next_step}, then run --renew"),
+            IssuanceMode::DropOldCa => f.write_str(&next_step),
+            IssuanceMode::CreateMissing | IssuanceMode::Renew => {
                 write!(
                     f,
-                    "clients verify the nodes with {bundle}: curl --cacert {bundle}, flashsale --ca {bundle}"
+                    "clients verify the nodes with {ca_bundle_path}: curl --cacert {ca_bundle_path}, flashsale --ca {ca_bundle_path}"
                 )
             }
         }

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 pub(crate) use error::Error;
-pub(crate) use issue::{IssueMode, IssueRequest, issue};
+pub(crate) use issue::{IssuanceMode, IssuanceRequest, issue_certificates};
 
 use crate::config::Topology;
 use crate::output;
@@ -57,21 +57,21 @@ pub(crate) struct Args {
 /// Issues the certificates and prints the next steps.
 pub(crate) fn run(args: &Args) -> Result<(), Error> {
     let mut topology = Topology::load(&args.config)?;
-    let tls = match (&args.out, topology.tls.take()) {
-        (None, None) => return Err(Error::NoDirectory { path: args.config.clone() }),
+    let tls_config = match (&args.out, topology.tls.take()) {
+        (None, None) => return Err(Error::DirectoryNotConfigured { path: args.config.clone() }),
         (None, Some(tls)) => tls,
         (Some(out), tls) => tls.unwrap_or_default().with_directory(out),
     };
     let mode = match args {
-        Args { renew: true, .. } => IssueMode::Renew,
-        Args { new_ca: true, .. } => IssueMode::NewCa,
-        Args { drop_old_ca: true, .. } => IssueMode::DropOldCa,
-        _ => IssueMode::CreateMissing,
+        Args { renew: true, .. } => IssuanceMode::Renew,
+        Args { new_ca: true, .. } => IssuanceMode::NewCa,
+        Args { drop_old_ca: true, .. } => IssuanceMode::DropOldCa,
+        _ => IssuanceMode::CreateMissing,
     };
-    let report = issue(&IssueRequest {
-        cluster: &topology.cluster_name,
+    let report = issue_certificates(&IssuanceRequest {
+        cluster_name: &topology.cluster_name,
         nodes: topology.select_nodes(&args.nodes)?,
-        tls: &tls,
+        tls: &tls_config,
         extra_host_names: &args.names,
         lifetime: Duration::from_secs(u64::from(args.days) * 86_400),
         mode,

@@ -6,7 +6,7 @@ use super::deserializers::non_empty_items;
 use super::error::Error;
 use super::jwt::{self, JwtConfig};
 use super::secret::Secret;
-use super::settings::RawSettings;
+use super::untyped_settings::RawSettings;
 
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct AuthConfig {
@@ -33,18 +33,18 @@ pub(crate) enum BuyerAuthConfig {
 }
 
 pub(super) fn read_auth(settings: &RawSettings) -> Result<AuthConfig, Error> {
-    let buyers = match settings.parse_value("auth.buyers", String::deserialize)?.as_str() {
+    let buyer_auth = match settings.parse_value("auth.buyers", String::deserialize)?.as_str() {
         "open" => BuyerAuthConfig::Open,
         "service" => BuyerAuthConfig::Service,
         "jwt" => BuyerAuthConfig::Jwt(Box::new(jwt::read_jwt(settings)?)),
         _ => return Err(settings.invalid_value_error("auth.buyers")),
     };
-    Ok(AuthConfig { buyers, ..settings.parse_section("auth.tokens")? })
+    Ok(AuthConfig { buyers: buyer_auth, ..settings.parse_section("auth.tokens")? })
 }
 
-pub(super) fn read_cors(settings: &RawSettings) -> Result<gateway::Cors, Error> {
+pub(super) fn read_cors(settings: &RawSettings) -> Result<gateway::CorsPolicy, Error> {
     const KEY: &str = "cors.origins";
-    let mut cors = gateway::Cors::default();
+    let mut cors = gateway::CorsPolicy::default();
     for origin in settings.parse_value(KEY, non_empty_items)? {
         // Browsers send the origin in lower case and without a trailing slash.
         cors.allow(&origin.trim_end_matches('/').to_ascii_lowercase())

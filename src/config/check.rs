@@ -7,14 +7,14 @@ use serde_json::Value as Json;
 
 use super::auth::BuyerAuthConfig;
 use super::error::Error;
-use super::model::Config;
+use super::event_sink::{self, SinkKind};
 use super::nodes::NodeSection;
 use super::schema::{
     ACCOUNT_SECTIONS, DefaultValue, NODE_SECTIONS, SETTINGS, SINK_SECTIONS, SettingSpec, WEBHOOK_SECTIONS,
 };
-use super::settings::{RawSettings, format_for_display, mask_secrets};
-use super::sink::{self, SinkKind};
-use super::{sources, warnings};
+use super::untyped_settings::{RawSettings, format_for_display, mask_secrets};
+use super::validated_config::Config;
+use super::{file_and_env, warnings};
 use crate::tls::inspect::{self, CertificateSummary};
 
 /// Key prefixes of the settings that must be the same on all nodes.
@@ -54,7 +54,7 @@ struct SettingRow {
 /// Validates the configuration at `path` and reports its settings. If `node_id` is given, the report omits
 /// the other nodes.
 pub(crate) fn build_report(path: &Path, node_id: Option<u64>) -> Result<ConfigReport, Error> {
-    let settings = sources::read_settings(path)?;
+    let settings = file_and_env::read_settings(path)?;
     let config = Config::from_settings(&settings)?;
     let nodes: Vec<&NodeSection> = match node_id {
         Some(id) => vec![config.node(id)?],
@@ -64,28 +64,33 @@ pub(crate) fn build_report(path: &Path, node_id: Option<u64>) -> Result<ConfigRe
         inspect::summarize_certificates(&config, &nodes, node_id.is_some())?;
     let mut warnings = warnings::collect_warnings(&config, &nodes);
     warnings.extend(certificate_warnings);
-    let non_list_settings = SETTINGS.iter().filter(|setting| !setting.key.contains('*'));
+    let non_repeated_settings = SETTINGS.iter().filter(|setting| !setting.key.contains('*'));
     let mut rows: Vec<_> =
-        non_list_settings.map(|setting| build_row(setting, "", &config, &settings)).collect();
-    let items = [&ACCOUNT_SECTIONS, &WEBHOOK_SECTIONS, &SINK_SECTIONS]
+        non_repeated_settings.map(|setting| build_row(setting, "", &config, &settings)).collect();
+    let named_sections = [&ACCOUNT_SECTIONS, &WEBHOOK_SECTIONS, &SINK_SECTIONS]
         .into_iter()
         .flat_map(|list| settings.item_names(list).iter().map(move |name| (list, name.clone())));
-    for (list, name) in items.chain(nodes.iter().map(|node| (&NODE_SECTIONS, node.id.to_string()))) {
-        let list_settings = SETTINGS.iter().filter(|setting| list.split_key(setting.key).is_some());
-        rows.extend(list_settings.map(|setting| build_row(setting, &name, &config, &settings)));
+    for (list, name) in named_sections.chain(nodes.iter().map(|node| (&NODE_SECTIONS, node.id.to_string()))) {
+        let section_settings = SETTINGS.iter().filter(|setting| list.split_key(setting.key).is_some());
+        rows.extend(section_settings.map(|setting| build_row(setting, &name, &config, &settings)));
     }
-    rows.retain(|row| !sink::is_for_other_sink_type(&settings, &row.key));
+    rows.retain(|row| !event_sink::is_for_other_sink_type(&settings, &row.key));
     Ok(ConfigReport { ok: true, path: path.display().to_string(), warnings, settings: rows, certificates })
 }
 
-/// Returns the row of `setting`. If the setting is in a repeated section such as `[[node]]`, `item` is that
+/// Returns the row of `setting`. If the setting is in a repeated section such as `[[node]]`, `section_name` is that
 /// section's name or id.
-fn build_row(setting: &SettingSpec, item: &str, config: &Config, settings: &RawSettings) -> SettingRow {
-    let key = setting.key.replace('*', item);
-    let (value, from) = match settings.entries.get(&key) {
+fn build_row(
+    setting: &SettingSpec,
+    section_name: &str,
+    config: &Config,
+    settings: &RawSettings,
+) -> SettingRow {
+    let key = setting.key.replace('*', section_name);
+    let (value, from) = match settings.explicit_settings.get(&key) {
         Some((value, origin)) => (mask_secrets(setting.kind, value), origin.to_string()),
         None => {
-            let derived = derived_default(setting, item, config);
+            let derived = derived_default(setting, section_name, config);
             (derived.unwrap_or_else(|| setting.default_value()), "default".to_owned())
         }
     };
@@ -103,9 +108,9 @@ fn build_row(setting: &SettingSpec, item: &str, config: &Config, settings: &RawS
     SettingRow { key, value, display_value, from, scope, takes: setting.accepted_values }
 }
 
-/// Computes the default of a setting from other settings. `item` is as in [`build_row`].
-fn derived_default(setting: &SettingSpec, item: &str, config: &Config) -> Option<Json> {
-    let node = || config.node(item.parse().ok()?).ok();
+/// Computes the default of a setting from other settings. `section_name` is as in [`build_row`].
+fn derived_default(setting: &SettingSpec, section_name: &str, config: &Config) -> Option<Json> {
+    let node = || config.node(section_name.parse().ok()?).ok();
     Some(match setting.key {
         "cluster.replicas" => config.replica_count().into(),
         "node.*.data" => node()?.data_dir.display().to_string().into(),
@@ -114,20 +119,20 @@ fn derived_default(setting: &SettingSpec, item: &str, config: &Config) -> Option
         "node.*.admin.advertise" => node()?.admin.as_ref()?.advertise.as_str().into(),
         "auth.jwt.issuers" => {
             let BuyerAuthConfig::Jwt(jwt) = &config.auth.buyers else { return None };
-            jwt.policy.issuers.clone().into()
+            jwt.claims_policy.issuers.clone().into()
         }
-        "draw.beacon_urls" => config.draw.beacon_urls.iter().map(ToString::to_string).collect(),
+        "draw.beacon_urls" => config.lottery_draw.beacon_urls.iter().map(ToString::to_string).collect(),
         "events.retention" if !config.cluster.keep_events => "0s".into(),
         "sink.*.tls" => {
-            let sink = config.sinks.iter().find(|sink| sink.name == item)?;
+            let sink = config.event_sinks.iter().find(|sink| sink.name == section_name)?;
             matches!(&sink.kind, SinkKind::Kafka(options) if options.tls.is_some()).into()
         }
         "limits.idle_timeout" => format!("{}s", config.limits.idle_timeout.as_secs_f64()).into(),
         "payment.account.*.requests_per_second" => {
             // Convert the rate through text, so that a whole number is printed as `100`, not `100.0`.
-            setting
-                .kind
-                .parse(&config.payment.as_ref()?.accounts.get(item)?.rate_limits.per_account.to_string())?
+            setting.kind.parse(
+                &config.payment.as_ref()?.accounts.get(section_name)?.rate_limits.per_account.to_string(),
+            )?
         }
         _ => return None,
     })

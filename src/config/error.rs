@@ -27,12 +27,12 @@ impl fmt::Display for SettingOrigin {
 pub(crate) enum Error {
     #[error("{path}: cannot be read: {source}; --config must be the path of the cluster's TOML file")]
     Unreadable { path: PathBuf, source: std::io::Error },
-    #[error("{origin}: {}", unknown_key_message(key, nearest))]
-    UnknownKey { origin: SettingOrigin, key: String, nearest: String },
+    #[error("{origin}: {}", unknown_key_message(key, nearest_key))]
+    UnknownKey { origin: SettingOrigin, key: String, nearest_key: String },
     #[error("{origin}: `{key}` is missing; expected {expected}")]
     MissingKey { origin: SettingOrigin, key: String, expected: &'static str },
-    #[error("{origin}: `{key}` cannot be {got}; expected {expected}")]
-    InvalidValue { origin: SettingOrigin, key: String, got: String, expected: String },
+    #[error("{origin}: `{key}` cannot be {value_description}; expected {expected}")]
+    InvalidValue { origin: SettingOrigin, key: String, value_description: String, expected: String },
     /// Any other problem, such as a conflict between settings. The message includes the remedy.
     #[error("{origin}: {message}")]
     Rejected { origin: SettingOrigin, message: String },
@@ -40,13 +40,13 @@ pub(crate) enum Error {
     Certificates(#[from] crate::tls::Error),
     #[error("[auth.jwt]: cannot create the client that fetches the keys: {0}")]
     JwtKeyClient(#[source] crate::outbound_http::Error),
-    #[error("--node {node}: no such node; the configuration has {known}")]
-    NoSuchNode { node: u64, known: String },
+    #[error("--node {node}: no such node; the configuration has {known_node_ids}")]
+    NoSuchNode { node: u64, known_node_ids: String },
 }
 
-fn unknown_key_message(key: &str, nearest: &str) -> String {
-    match key == nearest {
+fn unknown_key_message(key: &str, nearest_key: &str) -> String {
+    match key == nearest_key {
         true => format!("`{key}` is a section; specify one of its settings"),
-        false => format!("`{key}` is not a setting; the nearest is `{nearest}`"),
+        false => format!("`{key}` is not a setting; the nearest is `{nearest_key}`"),
     }
 }

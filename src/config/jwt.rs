@@ -10,16 +10,16 @@ use serde::{Deserialize, Deserializer};
 use super::deserializers::{deserialize_and_convert, duration, has_credentials, non_empty_items};
 use super::error::Error;
 use super::secret::Secret;
-use super::settings::RawSettings;
+use super::untyped_settings::RawSettings;
 
 /// Path of the discovery document below an issuer's URL (OpenID Connect Discovery 1.0, section 4).
 const DISCOVERY_PATH: &str = "/.well-known/openid-configuration";
 
 #[derive(Clone, Debug)]
 pub(crate) struct JwtConfig {
-    pub(crate) policy: ClaimsPolicy,
+    pub(crate) claims_policy: ClaimsPolicy,
     /// HS256 secrets shared with the issuer.
-    pub(crate) secrets: KeySet,
+    pub(crate) hmac_secrets: KeySet,
     pub(crate) key_source: Option<JwtKeySource>,
 }
 
@@ -57,32 +57,32 @@ struct KeySettings {
 /// policy.
 pub(super) fn read_jwt(settings: &RawSettings) -> Result<JwtConfig, Error> {
     let section: KeySettings = settings.parse_section("auth.jwt")?;
-    let mut secrets = KeySet::default();
+    let mut hmac_secrets = KeySet::default();
     for secret in &section.secrets {
-        secrets.add_secret(secret.expose()).map_err(|error| {
+        hmac_secrets.add_hs256_secret(secret.expose()).map_err(|error| {
             let message =
                 format!("`auth.jwt.secrets`: {error}; generate a secret with `openssl rand -hex 32`");
             settings.error_at("auth.jwt.secrets", message)
         })?;
     }
     let key_source = read_key_source(settings, section)?;
-    if secrets.is_empty() && key_source.is_none() {
+    if hmac_secrets.is_empty() && key_source.is_none() {
         let message = "`auth.buyers` = \"jwt\", but no verification key is configured; set \
                        `auth.jwt.discovery_url`, `auth.jwt.keys_url`, `auth.jwt.keys` or `auth.jwt.secrets`";
         return Err(settings.error_at("auth.buyers", message));
     }
-    let mut policy = ClaimsPolicy {
+    let mut claims_policy = ClaimsPolicy {
         issuers: settings.parse_value("auth.jwt.issuers", non_empty_items)?,
         audiences: settings.parse_value("auth.jwt.audiences", non_empty_items)?,
         rules: read_claim_rules(settings)?,
         leeway: settings.parse_value("auth.jwt.leeway", duration::<_, 0, 300_000>)?,
     };
     if let Some(JwtKeySource::IdentityProvider { location, .. }) = &key_source
-        && policy.issuers.is_empty()
+        && claims_policy.issuers.is_empty()
     {
         match location {
-            JwtKeyLocation::DiscoveryUrl(url) => policy.issuers = issuers_from_discovery_url(url),
-            JwtKeyLocation::KeysUrl(_) if policy.audiences.is_empty() => {
+            JwtKeyLocation::DiscoveryUrl(url) => claims_policy.issuers = issuers_from_discovery_url(url),
+            JwtKeyLocation::KeysUrl(_) if claims_policy.audiences.is_empty() => {
                 let message = "`auth.jwt.keys_url` requires `auth.jwt.issuers` or `auth.jwt.audiences`, because \
                                a provider may sign the tokens of all its customers with the same keys";
                 return Err(settings.error_at("auth.jwt.keys_url", message));
@@ -90,11 +90,12 @@ pub(super) fn read_jwt(settings: &RawSettings) -> Result<JwtConfig, Error> {
             JwtKeyLocation::KeysUrl(_) => {}
         }
     }
-    Ok(JwtConfig { policy, secrets, key_source })
+    Ok(JwtConfig { claims_policy, hmac_secrets, key_source })
 }
 
 fn read_key_source(settings: &RawSettings, section: KeySettings) -> Result<Option<JwtKeySource>, Error> {
-    let provider = |location| JwtKeySource::IdentityProvider { location, refresh_interval: section.refresh };
+    let identity_provider_source =
+        |location| JwtKeySource::IdentityProvider { location, refresh_interval: section.refresh };
     Ok(Some(match (section.keys, section.keys_url, section.discovery_url) {
         (None, None, None) => return Ok(None),
         (Some(path), None, None) if path.starts_with("https://") || path.starts_with("http://") => {
@@ -106,8 +107,8 @@ fn read_key_source(settings: &RawSettings, section: KeySettings) -> Result<Optio
                 .map_err(|error| settings.error_at("auth.jwt.keys", format!("`auth.jwt.keys`: {error}")))?;
             JwtKeySource::File(file, keys)
         }
-        (None, Some(url), None) => provider(JwtKeyLocation::KeysUrl(url)),
-        (None, None, Some(url)) => provider(JwtKeyLocation::DiscoveryUrl(url)),
+        (None, Some(url), None) => identity_provider_source(JwtKeyLocation::KeysUrl(url)),
+        (None, None, Some(url)) => identity_provider_source(JwtKeyLocation::DiscoveryUrl(url)),
         _ => {
             let message = "set only one of `auth.jwt.keys`, `auth.jwt.keys_url` and `auth.jwt.discovery_url`";
             return Err(settings.error_at("auth.jwt", message));

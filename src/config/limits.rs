@@ -12,7 +12,7 @@ use super::deserializers::{
 };
 use super::error::Error;
 use super::secret::Secret;
-use super::settings::RawSettings;
+use super::untyped_settings::RawSettings;
 
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct LimitsConfig {
@@ -30,10 +30,10 @@ pub(crate) struct LimitsConfig {
     #[serde(deserialize_with = "number::<_, _, 0, 1_000_000>")]
     pub(crate) streams: usize,
     /// Number of worker threads; at least one.
-    #[serde(deserialize_with = "thread_count")]
+    #[serde(deserialize_with = "deserialize_thread_count")]
     pub(crate) threads: usize,
     /// Memory that the node may use, or 0 to detect it.
-    #[serde(deserialize_with = "memory_bytes")]
+    #[serde(deserialize_with = "deserialize_memory_bytes")]
     pub(crate) memory_bytes: u64,
     /// How long connections are still accepted after the shutdown signal, while `/readyz` fails.
     #[serde(deserialize_with = "duration::<_, 0, 300_000>")]
@@ -59,7 +59,7 @@ pub(crate) struct LimitsConfig {
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct CaptchaConfig {
     /// URL of the `siteverify` endpoint.
-    #[serde(deserialize_with = "captcha_url")]
+    #[serde(deserialize_with = "deserialize_captcha_url")]
     pub(crate) url: Uri,
     /// Public key that browsers send to the service.
     #[serde(deserialize_with = "public_key")]
@@ -67,10 +67,10 @@ pub(crate) struct CaptchaConfig {
     /// Secret that nodes send to the service.
     pub(crate) secret: Secret,
     /// The action that a token must have been issued for, if any.
-    #[serde(deserialize_with = "captcha_action")]
+    #[serde(deserialize_with = "deserialize_captcha_action")]
     pub(crate) action: Option<String>,
     /// The sites on which a token may have been issued. An empty list accepts any site.
-    #[serde(deserialize_with = "host_names")]
+    #[serde(deserialize_with = "deserialize_host_names")]
     pub(crate) hostnames: Vec<String>,
 }
 
@@ -89,18 +89,18 @@ struct GatewayLimits {
     queue_delay: Duration,
     #[serde(deserialize_with = "rate")]
     suspicious: Option<Rate>,
-    #[serde(deserialize_with = "product_ids")]
+    #[serde(deserialize_with = "deserialize_product_ids")]
     challenge_always: Vec<String>,
     #[serde(deserialize_with = "networks")]
     unlimited: Vec<IpNet>,
     #[serde(deserialize_with = "networks")]
     trusted_proxies: Vec<IpNet>,
-    #[serde(deserialize_with = "forwarded_header")]
+    #[serde(deserialize_with = "deserialize_forwarded_header")]
     forwarded_by: ForwardedHeader,
 }
 
 pub(super) fn read(settings: &RawSettings) -> Result<LimitsConfig, Error> {
-    let limits: GatewayLimits = settings.parse_section("limits")?;
+    let gateway_limits: GatewayLimits = settings.parse_section("limits")?;
     let GatewayLimits {
         per_ip,
         per_buyer,
@@ -109,14 +109,15 @@ pub(super) fn read(settings: &RawSettings) -> Result<LimitsConfig, Error> {
         queue_delay,
         unlimited: exempt_networks,
         ..
-    } = limits;
-    let proxies = TrustedProxies { networks: limits.trusted_proxies, header: limits.forwarded_by };
-    let section: LimitsConfig = settings.parse_section("limits")?;
+    } = gateway_limits;
+    let proxies =
+        TrustedProxies { networks: gateway_limits.trusted_proxies, header: gateway_limits.forwarded_by };
+    let node_limits: LimitsConfig = settings.parse_section("limits")?;
     let idle_timeout = match settings.is_set("limits.idle_timeout") {
         true => settings.parse_value("limits.idle_timeout", duration::<_, 1_000, 7_200_000>)?,
         // Default to at least `client_timeout`, because an operator may have raised that setting to keep idle
         // connections open longer than a proxy does.
-        false => section.client_timeout.max(ConnectionConfig::default().idle_timeout),
+        false => node_limits.client_timeout.max(ConnectionConfig::default().idle_timeout),
     };
     Ok(LimitsConfig {
         idle_timeout,
@@ -130,19 +131,19 @@ pub(super) fn read(settings: &RawSettings) -> Result<LimitsConfig, Error> {
             queue_delay_target: queue_delay,
         },
         challenges: ChallengeConfig {
-            suspicious_rate: limits.suspicious,
-            always_required_products: limits.challenge_always,
+            suspicious_rate: gateway_limits.suspicious,
+            always_required_products: gateway_limits.challenge_always,
             captcha_verifier: None,
         },
         captcha: settings
             .is_set("limits.verifier")
             .then(|| settings.parse_section("limits.verifier"))
             .transpose()?,
-        ..section
+        ..node_limits
     })
 }
 
-fn thread_count<'de, D: Deserializer<'de>>(input: D) -> Result<usize, D::Error> {
+fn deserialize_thread_count<'de, D: Deserializer<'de>>(input: D) -> Result<usize, D::Error> {
     Ok(match number::<_, _, 0, 1_024>(input)? {
         0 => std::thread::available_parallelism().map_or(1, usize::from),
         threads => threads,
@@ -151,20 +152,20 @@ fn thread_count<'de, D: Deserializer<'de>>(input: D) -> Result<usize, D::Error> 
 
 /// Deserializes the memory limit in bytes. Nonzero values below 1 MiB are rejected, because they were
 /// probably meant as MiB or GiB. With so low a limit, the node would refuse every reservation.
-fn memory_bytes<'de, D: Deserializer<'de>>(input: D) -> Result<u64, D::Error> {
+fn deserialize_memory_bytes<'de, D: Deserializer<'de>>(input: D) -> Result<u64, D::Error> {
     deserialize_and_convert(input, |bytes: u64| {
         (bytes == 0 || (1 << 20..=1 << 50).contains(&bytes)).then_some(bytes)
     })
 }
 
 /// Deserializes a list of product ids or product group names, which have the same syntax.
-fn product_ids<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<String>, D::Error> {
+fn deserialize_product_ids<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<String>, D::Error> {
     deserialize_and_convert(input, |ids: Vec<String>| {
         ids.iter().all(|id| engine::ProductId::new(id).is_ok()).then_some(ids)
     })
 }
 
-fn captcha_action<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error> {
+fn deserialize_captcha_action<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error> {
     let is_valid = |action: &String| {
         (1..=256).contains(&action.len()) && action.bytes().all(|byte| byte.is_ascii_graphic())
     };
@@ -173,13 +174,13 @@ fn captcha_action<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>,
     })
 }
 
-fn host_names<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<String>, D::Error> {
+fn deserialize_host_names<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<String>, D::Error> {
     deserialize_and_convert(input, |names: Vec<String>| {
         names.iter().all(|name| is_host_name(name)).then_some(names)
     })
 }
 
-fn forwarded_header<'de, D: Deserializer<'de>>(input: D) -> Result<ForwardedHeader, D::Error> {
+fn deserialize_forwarded_header<'de, D: Deserializer<'de>>(input: D) -> Result<ForwardedHeader, D::Error> {
     deserialize_and_convert(input, |name: String| match name.as_str() {
         "x-forwarded-for" => Some(ForwardedHeader::XForwardedFor),
         "forwarded" => Some(ForwardedHeader::Forwarded),
@@ -189,7 +190,7 @@ fn forwarded_header<'de, D: Deserializer<'de>>(input: D) -> Result<ForwardedHead
 
 /// Deserializes the CAPTCHA URL. Plain HTTP is allowed only on loopback, because requests contain the secret
 /// key.
-fn captcha_url<'de, D: Deserializer<'de>>(input: D) -> Result<Uri, D::Error> {
+fn deserialize_captcha_url<'de, D: Deserializer<'de>>(input: D) -> Result<Uri, D::Error> {
     let is_allowed = |url: &Uri| {
         matches!(
             (url.scheme_str(), url.host()),

@@ -3,18 +3,18 @@
 use std::path::Path;
 
 use super::error::Error;
-use super::model::{ClusterSection, Config, StorageConfig, Topology};
-use super::settings::RawSettings;
+use super::untyped_settings::RawSettings;
+use super::validated_config::{ClusterSection, Config, StorageConfig, Topology};
 use super::{
-    auth, draw, limits, nodes, outbound, payment_provider, retention, sale_page, sink, sources, tls,
-    validate, webhook,
+    auth, event_sink, file_and_env, limits, lottery_draw, nodes, outbound_connections, payment_provider,
+    retention, sale_page, tls, validate, webhook,
 };
 use crate::tls::load_peer_credentials;
 
 impl Config {
     /// Loads the file at `path` and applies environment overrides.
     pub(crate) fn load(path: &Path) -> Result<Config, Error> {
-        Config::from_settings(&sources::read_settings(path)?)
+        Config::from_settings(&file_and_env::read_settings(path)?)
     }
 
     /// Builds and validates the configuration.
@@ -23,28 +23,28 @@ impl Config {
         let mut config = Config {
             nodes: nodes::read_nodes(settings)?,
             peer_port_error: None,
-            tls: tls::read(settings)?,
+            tls: tls::read_section(settings)?,
             storage: settings.parse_section("storage")?,
             auth: auth::read_auth(settings)?,
             cors: auth::read_cors(settings)?,
             sale_page: None,
             limits: limits::read(settings)?,
-            traces: outbound::read_traces(settings)?,
-            outbound: outbound::read_outbound(settings)?,
-            draw: draw::read(settings)?,
+            traces: outbound_connections::read_traces(settings)?,
+            outbound_http: outbound_connections::read_outbound(settings)?,
+            lottery_draw: lottery_draw::read_section(settings)?,
             payment: payment_provider::read_payment_config(settings, cluster.insecure)?,
             webhooks: webhook::read_webhooks(settings)?,
-            sinks: sink::read(settings)?,
+            event_sinks: event_sink::read_sinks(settings)?,
             journal_retention: retention::read_journal_retention(settings, cluster.keep_events)?,
-            archive_after: retention::read_archive_after(settings)?,
+            archive_orders_after: retention::read_archive_after(settings)?,
             cluster,
         };
         config.sale_page = sale_page::read(settings, &config)?;
-        validate::check(&config, settings)?;
+        validate::check_config(&config, settings)?;
         if let [node] = config.nodes.as_slice()
             && settings.is_set(&format!("node.{}.peer", node.id))
         {
-            match config.with_single_peer_port(settings) {
+            match config.with_peer_port_for_single_node(settings) {
                 Ok(with_port) => config = with_port,
                 Err(error) => config.peer_port_error = Some(error.to_string()),
             }
@@ -55,10 +55,10 @@ impl Config {
     /// Returns a copy of this single-node configuration in which the node listens for peers, so that nodes
     /// can be added without a restart. The caller treats an error as only a warning, because a single node
     /// can run without a peer port.
-    fn with_single_peer_port(&self, settings: &RawSettings) -> Result<Config, Error> {
+    fn with_peer_port_for_single_node(&self, settings: &RawSettings) -> Result<Config, Error> {
         let (mut config, id) = (self.clone(), self.nodes[0].id);
         config.nodes[0].peer = Some(nodes::read_listener(settings, &format!("node.{id}.peer"))?);
-        validate::check(&config, settings)?;
+        validate::check_config(&config, settings)?;
         if let Some(tls) = &config.tls {
             load_peer_credentials(&tls.paths(id), &config.cluster.name, id)?;
         }
@@ -69,12 +69,12 @@ impl Config {
 impl Topology {
     /// Loads the file at `path` and applies environment overrides, without resolving secrets.
     pub(crate) fn load(path: &Path) -> Result<Topology, Error> {
-        let settings = sources::read_settings(path)?;
+        let settings = file_and_env::read_settings(path)?;
         let cluster: ClusterSection = settings.parse_section("cluster")?;
         Ok(Topology {
             cluster_name: cluster.name,
             nodes: nodes::read_nodes(&settings)?,
-            tls: tls::read(&settings)?,
+            tls: tls::read_section(&settings)?,
         })
     }
 }
@@ -82,6 +82,6 @@ impl Topology {
 impl StorageConfig {
     /// Loads the file at `path` and applies environment overrides, without resolving secrets.
     pub(crate) fn load(path: &Path) -> Result<StorageConfig, Error> {
-        sources::read_settings(path)?.parse_section("storage")
+        file_and_env::read_settings(path)?.parse_section("storage")
     }
 }

@@ -9,7 +9,7 @@ use serde::{Deserialize, Deserializer};
 use super::deserializers::{deserialize_and_convert, is_host_name};
 use super::error::Error;
 use super::schema::NODE_SECTIONS;
-use super::settings::RawSettings;
+use super::untyped_settings::RawSettings;
 
 const ZONE_BYTES_MAX: usize = 64;
 
@@ -71,18 +71,19 @@ pub(super) fn read_nodes(settings: &RawSettings) -> Result<Vec<NodeSection>, Err
 }
 
 fn read_node(settings: &RawSettings, id: u64, has_peers: bool) -> Result<NodeSection, Error> {
-    let [http, peer, admin, data] = ["http", "peer", "admin", "data"].map(|name| format!("node.{id}.{name}"));
+    let [http_key, peer_key, admin_key, data_dir_key] =
+        ["http", "peer", "admin", "data"].map(|name| format!("node.{id}.{name}"));
     Ok(NodeSection {
         id,
         attributes: NodeAttributes {
             zone: settings.parse_value(&format!("node.{id}.zone"), deserialize_zone)?,
             role: settings.parse_value(&format!("node.{id}.role"), deserialize_role)?,
         },
-        http: read_listener(settings, &http)?,
-        peer: has_peers.then(|| read_listener(settings, &peer)).transpose()?,
-        admin: settings.is_set(&admin).then(|| read_listener(settings, &admin)).transpose()?,
-        data_dir: match settings.is_set(&data) {
-            true => settings.resolve_path(&data)?,
+        http: read_listener(settings, &http_key)?,
+        peer: has_peers.then(|| read_listener(settings, &peer_key)).transpose()?,
+        admin: settings.is_set(&admin_key).then(|| read_listener(settings, &admin_key)).transpose()?,
+        data_dir: match settings.is_set(&data_dir_key) {
+            true => settings.resolve_path(&data_dir_key)?,
             false => settings.resolve_path("storage.data")?.join(format!("node-{id}")),
         },
     })

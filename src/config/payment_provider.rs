@@ -9,7 +9,7 @@ use super::deserializers::{deserialize_and_convert, duration, number, public_key
 use super::error::Error;
 use super::schema::ACCOUNT_SECTIONS;
 use super::secret::Secret;
-use super::settings::RawSettings;
+use super::untyped_settings::RawSettings;
 
 #[derive(Deserialize)]
 struct PaymentSection {
@@ -36,15 +36,18 @@ struct AccountSection {
     publishable_key: String,
     #[serde(deserialize_with = "signing_secrets")]
     webhook_secrets: Vec<Secret>,
-    #[serde(deserialize_with = "optional_rate")]
+    #[serde(deserialize_with = "optional_requests_per_second")]
     requests_per_second: Option<u32>,
     #[serde(deserialize_with = "number::<_, _, 1, 100_000>")]
     requests_per_second_per_endpoint: u32,
     retired: bool,
 }
 
-/// Returns `None` if there are no payment settings. `insecure` allows a remote provider over plain HTTP.
-pub(super) fn read_payment_config(settings: &RawSettings, insecure: bool) -> Result<Option<Config>, Error> {
+/// Returns `None` if there are no payment settings. `allows_plain_http` allows a remote provider over plain HTTP.
+pub(super) fn read_payment_config(
+    settings: &RawSettings,
+    allows_plain_http: bool,
+) -> Result<Option<Config>, Error> {
     if !settings.is_set("payment") {
         return Ok(None);
     }
@@ -72,9 +75,12 @@ pub(super) fn read_payment_config(settings: &RawSettings, insecure: bool) -> Res
     }
     let accounts = Accounts::new(accounts)
         .map_err(|error| settings.error_at("payment", format!("[payment]: {error}")))?;
-    let base_url = BaseUrl::new(&section.base_url, insecure).map_err(|error| {
-        let got = settings.describe_value("payment.base_url").unwrap_or_default();
-        settings.error_at("payment.base_url", format!("`payment.base_url` cannot be {got}: {error}"))
+    let base_url = BaseUrl::new(&section.base_url, allows_plain_http).map_err(|error| {
+        let value_description = settings.describe_value("payment.base_url").unwrap_or_default();
+        settings.error_at(
+            "payment.base_url",
+            format!("`payment.base_url` cannot be {value_description}: {error}"),
+        )
     })?;
     if webhook_secrets.is_empty() {
         let message = "[payment] has no `webhook_secrets`, so the provider's events cannot be authenticated; \
@@ -92,7 +98,7 @@ pub(super) fn read_payment_config(settings: &RawSettings, insecure: bool) -> Res
     }))
 }
 
-fn optional_rate<'de, D: Deserializer<'de>>(input: D) -> Result<Option<u32>, D::Error> {
+fn optional_requests_per_second<'de, D: Deserializer<'de>>(input: D) -> Result<Option<u32>, D::Error> {
     deserialize_and_convert(input, |rate: Option<u32>| {
         rate.is_none_or(|rate| (1..=100_000).contains(&rate)).then_some(rate)
     })

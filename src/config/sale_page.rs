@@ -12,29 +12,29 @@ use super::auth::BuyerAuthConfig;
 use super::deserializers::deserialize_and_convert;
 use super::error::Error;
 use super::limits::CaptchaConfig;
-use super::model::Config;
-use super::settings::RawSettings;
+use super::untyped_settings::RawSettings;
+use super::validated_config::Config;
 
-const NAME_CHARACTERS_MAX: usize = 200;
+const SHOP_NAME_CHARACTERS_MAX: usize = 200;
 const URL_BYTES_MAX: usize = 2_048;
 /// Prefix of the payment simulator's publishable keys. Stripe.js rejects these keys, so the sale page offers
 /// test cards instead of Stripe's form.
 const SIMULATOR_KEY_PREFIX: &str = "pk_test_flashsale_";
 
 #[derive(Deserialize)]
-struct ShopSection {
+struct SalePageSection {
     enabled: bool,
-    #[serde(deserialize_with = "groups")]
+    #[serde(deserialize_with = "deserialize_product_groups")]
     groups: Option<BTreeSet<GroupId>>,
-    #[serde(deserialize_with = "name")]
+    #[serde(deserialize_with = "deserialize_shop_name")]
     name: Option<String>,
-    #[serde(deserialize_with = "web_url")]
+    #[serde(deserialize_with = "deserialize_web_url")]
     logo_url: Option<String>,
-    #[serde(deserialize_with = "color")]
+    #[serde(deserialize_with = "deserialize_color")]
     color: Option<String>,
-    #[serde(deserialize_with = "web_url")]
+    #[serde(deserialize_with = "deserialize_web_url")]
     login_url: Option<String>,
-    #[serde(deserialize_with = "web_url")]
+    #[serde(deserialize_with = "deserialize_web_url")]
     checkout_url: Option<String>,
     contact: ContactDetails,
     captcha: Option<CaptchaService>,
@@ -43,8 +43,17 @@ struct ShopSection {
 /// Reads `[shop]`, or returns `None` if the sale page is off. `config` holds the other sections, already
 /// read.
 pub(super) fn read(settings: &RawSettings, config: &Config) -> Result<Option<SalePageConfig>, Error> {
-    let ShopSection { enabled, groups, name, logo_url, color, login_url, checkout_url, contact, captcha } =
-        settings.parse_section("shop")?;
+    let SalePageSection {
+        enabled,
+        groups: product_groups,
+        name,
+        logo_url,
+        color,
+        login_url,
+        checkout_url,
+        contact,
+        captcha,
+    } = settings.parse_section("shop")?;
     if !enabled {
         return Ok(None);
     }
@@ -53,17 +62,17 @@ pub(super) fn read(settings: &RawSettings, config: &Config) -> Result<Option<Sal
                        `auth.buyers` = \"jwt\" and configure [auth.jwt]";
         return Err(settings.error_at("shop.enabled", message));
     }
-    let build_captcha_widget = |verifier: &CaptchaConfig| {
-        let service = captcha.or_else(|| captcha_service(verifier.url.host()?));
+    let build_captcha_widget = |captcha_config: &CaptchaConfig| {
+        let service = captcha.or_else(|| captcha_service(captcha_config.url.host()?));
         let service =
             service.ok_or_else(|| settings.missing_key_error("shop.captcha", "limits.verifier.url"))?;
-        Ok::<_, Error>(CaptchaWidget { service, action: verifier.action.clone() })
+        Ok::<_, Error>(CaptchaWidget { service, action: captcha_config.action.clone() })
     };
     if captcha.is_some() && config.limits.captcha.is_none() {
         return Err(settings.missing_key_error("limits.verifier.url", "shop.captcha"));
     }
     Ok(Some(SalePageConfig {
-        groups,
+        product_groups,
         profile: ShopProfile { name, logo_url, color, login_url, checkout_url, contact },
         payment_form: config.payment.as_ref().map(|payment| payment_form(&payment.accounts)),
         captcha: config.limits.captcha.as_ref().map(build_captcha_widget).transpose()?,
@@ -87,7 +96,9 @@ fn captcha_service(host: &str) -> Option<CaptchaService> {
 }
 
 /// Rejects an empty list, which could mean either all product groups or none.
-fn groups<'de, D: Deserializer<'de>>(input: D) -> Result<Option<BTreeSet<GroupId>>, D::Error> {
+fn deserialize_product_groups<'de, D: Deserializer<'de>>(
+    input: D,
+) -> Result<Option<BTreeSet<GroupId>>, D::Error> {
     deserialize_and_convert(input, |names: Option<Vec<String>>| match names {
         None => Some(None),
         Some(names) if names.is_empty() => None,
@@ -97,7 +108,7 @@ fn groups<'de, D: Deserializer<'de>>(input: D) -> Result<Option<BTreeSet<GroupId
 
 /// Deserializes optional text with `parse`. Blank text counts as not set, so an environment variable can
 /// unset a value.
-fn optional_text<'de, D: Deserializer<'de>>(
+fn deserialize_optional_text<'de, D: Deserializer<'de>>(
     input: D,
     parse: fn(&str) -> Option<String>,
 ) -> Result<Option<String>, D::Error> {
@@ -107,25 +118,25 @@ fn optional_text<'de, D: Deserializer<'de>>(
     })
 }
 
-fn name<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error> {
-    optional_text(input, |name| {
-        (name.chars().count() <= NAME_CHARACTERS_MAX && !name.contains(char::is_control))
+fn deserialize_shop_name<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error> {
+    deserialize_optional_text(input, |name| {
+        (name.chars().count() <= SHOP_NAME_CHARACTERS_MAX && !name.contains(char::is_control))
             .then(|| name.to_owned())
     })
 }
 
 /// Accepts only HTTP and HTTPS URLs, because the sale page navigates to them and a `javascript:` URL would
 /// run code. Rejects URLs with credentials, because the page shows its URLs to every buyer.
-fn web_url<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error> {
-    optional_text(input, |text| {
+fn deserialize_web_url<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error> {
+    deserialize_optional_text(input, |text| {
         let url = Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"))?;
         let has_no_credentials = url.username().is_empty() && url.password().is_none();
         (has_no_credentials && url.as_str().len() <= URL_BYTES_MAX).then(|| url.into())
     })
 }
 
-fn color<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error> {
-    optional_text(input, parse_color)
+fn deserialize_color<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error> {
+    deserialize_optional_text(input, parse_color)
 }
 
 /// Converts `#rrggbb` or `#rgb`, with or without `#`, or `rgb(r, g, b)` to `#rrggbb`.

@@ -150,8 +150,9 @@ impl SectionList {
     }
 }
 
-const EXPECTED_LISTEN: &str = "an IP address and a port from 1 to 65535, like \"127.0.0.1:8080\"";
-const EXPECTED_ADVERTISE: &str = "a host and a port from 1 to 65535, like \"node-1.example.net:8080\"";
+const EXPECTED_LISTEN_ADDRESS: &str = "an IP address and a port from 1 to 65535, like \"127.0.0.1:8080\"";
+const EXPECTED_ADVERTISED_ADDRESS: &str =
+    "a host and a port from 1 to 65535, like \"node-1.example.net:8080\"";
 const SAME_AS_LISTEN: &str = "same as `listen`, unless that is a wildcard";
 const EXPECTED_PEM_FILE: &str =
     "a PEM file, relative to `tls.directory`; {node} is replaced with the node id";
@@ -191,12 +192,12 @@ pub(super) const SETTINGS: &[SettingSpec] = &[
     setting("node.*.id", Integer, Required, "a number from 1 to 4294967295"),
     setting("node.*.role", Text, Fixed("storage"), "\"storage\" or \"gateway\""),
     setting("node.*.zone", Text, Derived("none"), "a name of 1 to 64 bytes on one line, like \"eu-west-1a\""),
-    setting("node.*.http.listen", Text, Required, EXPECTED_LISTEN),
-    setting("node.*.http.advertise", Text, Derived(SAME_AS_LISTEN), EXPECTED_ADVERTISE),
-    setting("node.*.peer.listen", Text, Required, EXPECTED_LISTEN),
-    setting("node.*.peer.advertise", Text, Derived(SAME_AS_LISTEN), EXPECTED_ADVERTISE),
-    setting("node.*.admin.listen", Text, Derived("none: operator routes use `http.listen`"), EXPECTED_LISTEN),
-    setting("node.*.admin.advertise", Text, Derived(SAME_AS_LISTEN), EXPECTED_ADVERTISE),
+    setting("node.*.http.listen", Text, Required, EXPECTED_LISTEN_ADDRESS),
+    setting("node.*.http.advertise", Text, Derived(SAME_AS_LISTEN), EXPECTED_ADVERTISED_ADDRESS),
+    setting("node.*.peer.listen", Text, Required, EXPECTED_LISTEN_ADDRESS),
+    setting("node.*.peer.advertise", Text, Derived(SAME_AS_LISTEN), EXPECTED_ADVERTISED_ADDRESS),
+    setting("node.*.admin.listen", Text, Derived("none: operator routes use `http.listen`"), EXPECTED_LISTEN_ADDRESS),
+    setting("node.*.admin.advertise", Text, Derived(SAME_AS_LISTEN), EXPECTED_ADVERTISED_ADDRESS),
     setting("node.*.data", Text, Derived("node-ID in `storage.data`"), "a directory"),
     setting("storage.data", Text, Required, "a directory, relative to the configuration file"),
     setting("storage.segment_bytes", ByteSize, Fixed("67108864"), "a multiple of 4096 bytes from 1048576 to 1073741824"),
@@ -340,17 +341,17 @@ pub(super) fn may_hold_secrets(key: &str) -> bool {
 pub(super) fn nearest_key(key: &str) -> String {
     let key_pattern = wildcard_key(key);
     let depth = key_pattern.split('.').count();
-    let candidates = SETTINGS.iter().flat_map(|setting| prefixes(setting.key));
+    let candidates = SETTINGS.iter().flat_map(|setting| key_prefixes(setting.key));
     let distance = |known: &str| {
         let same_depth = known.split('.').count() == depth;
         (strsim::damerau_levenshtein(known, &key_pattern), usize::from(!same_depth))
     };
-    let is_item = |known: &str| SECTION_LISTS.iter().any(|list| list.item_key("*") == known);
+    let is_list_item_section = |known: &str| SECTION_LISTS.iter().any(|list| list.item_key("*") == known);
     // For a key in a list such as `[[node]]`, suggest only settings of the same list.
     let list = SECTION_LISTS.iter().find(|list| list.split_key(key).is_some());
     let is_in_list = |known: &str| list.is_none_or(|list| known.starts_with(list.path));
     let closest = candidates
-        .filter(|known| !is_item(known) && is_in_list(known))
+        .filter(|known| !is_list_item_section(known) && is_in_list(known))
         .min_by_key(|known| distance(known))
         .unwrap_or_default();
     match SECTION_LISTS.iter().find_map(|list| list.split_key(key)) {
@@ -360,7 +361,7 @@ pub(super) fn nearest_key(key: &str) -> String {
 }
 
 /// Returns all parent sections of `key`, followed by `key`.
-fn prefixes(key: &str) -> impl Iterator<Item = &str> {
+fn key_prefixes(key: &str) -> impl Iterator<Item = &str> {
     key.match_indices('.').map(|(dot, _)| &key[..dot]).chain([key])
 }
 

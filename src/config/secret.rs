@@ -19,15 +19,15 @@ pub(crate) struct Secret(String);
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
     #[error("cannot read the file {path}: {source}")]
-    File { path: PathBuf, source: std::io::Error },
+    UnreadableFile { path: PathBuf, source: std::io::Error },
     #[error("the environment variable {name} is not set")]
-    Env { name: String },
+    UnsetEnvVar { name: String },
     #[error("the secret is empty")]
     Empty,
     #[error("the secret must be 1 to 256 visible ASCII characters")]
-    Malformed,
+    InvalidHeaderValue,
     #[error("the secret must be one line of at most 4096 bytes")]
-    MalformedText,
+    InvalidFreeText,
     #[error("invalid signing key; generate one with `echo whsec_$(openssl rand -base64 32)`")]
     InvalidSigningKey,
 }
@@ -43,7 +43,7 @@ impl Secret {
         match Secret::read(text, base_dir)?.trim_start_matches('\u{feff}').trim() {
             "" => Err(Error::Empty),
             line if line.len() > TEXT_SECRET_BYTES_MAX || line.contains(char::is_control) => {
-                Err(Error::MalformedText)
+                Err(Error::InvalidFreeText)
             }
             line => Ok(Secret(line.to_owned())),
         }
@@ -54,10 +54,10 @@ impl Secret {
             text.to_owned()
         } else if let Some(path) = text.strip_prefix("file:") {
             let path = base_dir.join(path);
-            catalog::text::read(&path).map_err(|source| Error::File { path, source })?
+            catalog::text::read(&path).map_err(|source| Error::UnreadableFile { path, source })?
         } else {
             let name = text.trim_start_matches("env:");
-            env_var(name).ok_or_else(|| Error::Env { name: name.to_owned() })?
+            env_var(name).ok_or_else(|| Error::UnsetEnvVar { name: name.to_owned() })?
         })
     }
 
@@ -72,7 +72,7 @@ impl Secret {
             {
                 Ok(Secret(text.to_owned()))
             }
-            _ => Err(Error::Malformed),
+            _ => Err(Error::InvalidHeaderValue),
         }
     }
 
@@ -127,10 +127,10 @@ mod tests {
         let resolve = |text| Secret::resolve(text, dir.path());
         assert_eq!(resolve("plain").expect("a secret").expose(), "plain");
         assert_eq!(resolve("file:token").expect("a secret").expose(), "s3cret");
-        assert!(matches!(resolve("file:none"), Err(Error::File { .. })));
-        assert!(matches!(resolve("env:FLASHSALE_NO_SUCH_VARIABLE"), Err(Error::Env { .. })));
+        assert!(matches!(resolve("file:none"), Err(Error::UnreadableFile { .. })));
+        assert!(matches!(resolve("env:FLASHSALE_NO_SUCH_VARIABLE"), Err(Error::UnsetEnvVar { .. })));
         assert!(matches!(resolve(""), Err(Error::Empty)));
-        assert!(matches!(resolve("two words"), Err(Error::Malformed)));
+        assert!(matches!(resolve("two words"), Err(Error::InvalidHeaderValue)));
     }
 
     #[test]

@@ -6,7 +6,7 @@ use serde::Deserialize;
 
 use super::error::Error;
 use super::schema::{DEFAULT_CA_FILE, DEFAULT_CERTIFICATE_FILE, DEFAULT_KEY_FILE};
-use super::settings::RawSettings;
+use super::untyped_settings::RawSettings;
 
 /// TLS settings. The certificate and key files are only named here, not read or checked. In a file name,
 /// `{node}` stands for the node id.
@@ -43,7 +43,7 @@ pub(crate) struct CertKeyPaths {
 }
 
 /// Reads the `[tls]` section, if present.
-pub(super) fn read(settings: &RawSettings) -> Result<Option<TlsConfig>, Error> {
+pub(super) fn read_section(settings: &RawSettings) -> Result<Option<TlsConfig>, Error> {
     if !settings.is_set("tls") {
         return Ok(None);
     }
@@ -76,12 +76,13 @@ impl TlsConfig {
     }
 
     pub(crate) fn paths(&self, node: u64) -> TlsPaths {
-        let file = |name: &str| self.directory.join(name.replace("{node}", &node.to_string()));
-        let peer = CertKeyPaths { certificate: file(&self.certificate), key: file(&self.key) };
+        let resolve_path = |name: &str| self.directory.join(name.replace("{node}", &node.to_string()));
+        let peer =
+            CertKeyPaths { certificate: resolve_path(&self.certificate), key: resolve_path(&self.key) };
         let http = self.http.then(|| CertKeyPaths {
-            certificate: file(self.http_certificate.as_ref().unwrap_or(&self.certificate)),
-            key: file(self.http_key.as_ref().unwrap_or(&self.key)),
+            certificate: resolve_path(self.http_certificate.as_ref().unwrap_or(&self.certificate)),
+            key: resolve_path(self.http_key.as_ref().unwrap_or(&self.key)),
         });
-        TlsPaths { ca: file(&self.ca), peer, http }
+        TlsPaths { ca: resolve_path(&self.ca), peer, http }
     }
 }

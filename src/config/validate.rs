@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 
 use super::auth::{AuthConfig, BuyerAuthConfig};
 use super::error::Error;
-use super::model::Config;
 use super::nodes::NodeSection;
-use super::settings::RawSettings;
+use super::untyped_settings::RawSettings;
+use super::validated_config::Config;
 
 /// Minimum token length on non-loopback listeners. On loopback, a shorter token causes a warning.
 pub(super) const TOKEN_LENGTH_MIN: usize = 16;
 
 /// Validates the configuration as a whole.
-pub(super) fn check(config: &Config, settings: &RawSettings) -> Result<(), Error> {
+pub(super) fn check_config(config: &Config, settings: &RawSettings) -> Result<(), Error> {
     let (count, max) = (config.nodes.len(), node::Config::NODES_MAX);
     if !(1..=max).contains(&count) {
         let message = format!("found {count} [[node]] sections; a cluster must have 1 to {max} nodes");
@@ -25,7 +25,7 @@ pub(super) fn check(config: &Config, settings: &RawSettings) -> Result<(), Error
     }
     check_timeouts(config, settings)?;
     check_addresses(config, settings)?;
-    check_peers(config, settings)?;
+    check_peer_listeners_secured(config, settings)?;
     check_tokens(config, settings)?;
     config.nodes.iter().try_for_each(|node| check_exposed_listeners(node, config, settings))
 }
@@ -59,20 +59,20 @@ fn check_addresses(config: &Config, settings: &RawSettings) -> Result<(), Error>
             format!("`{key}` is {address}, the same as `{other_key}`; each listener needs its own address");
         Err(settings.error_at(&key, message))
     };
-    let mut advertised = BTreeMap::new();
+    let mut keys_by_advertised_address = BTreeMap::new();
     for node in &config.nodes {
-        let mut listening = BTreeMap::new();
+        let mut keys_by_listen_address = BTreeMap::new();
         for (section, listener) in node.listeners() {
             let key = |name| format!("node.{}.{section}.{name}", node.id);
-            register_unique_address(&mut listening, key("listen"), listener.listen.to_string())?;
+            register_unique_address(&mut keys_by_listen_address, key("listen"), listener.listen.to_string())?;
             let name = if settings.is_set(&key("advertise")) { "advertise" } else { "listen" };
-            register_unique_address(&mut advertised, key(name), listener.advertise.clone())?;
+            register_unique_address(&mut keys_by_advertised_address, key(name), listener.advertise.clone())?;
         }
     }
     Ok(())
 }
 
-fn check_peers(config: &Config, settings: &RawSettings) -> Result<(), Error> {
+fn check_peer_listeners_secured(config: &Config, settings: &RawSettings) -> Result<(), Error> {
     let allows_remote_peers = config.cluster.insecure || config.tls.is_some();
     let mut peers = config.nodes.iter().filter_map(|node| Some((node, node.peer.as_ref()?)));
     let Some((node, peer)) = peers.find(|(_, peer)| !allows_remote_peers && !peer.is_loopback()) else {

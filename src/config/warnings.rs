@@ -1,15 +1,15 @@
 //! Warnings about valid but risky configurations.
 
 use gateway::PaymentFormKind;
-use payment::config::{Accounts, KeyMode};
+use payment::config::{Accounts, ApiKeyMode};
 use sinks::kafka::SaslMechanism;
 
 use super::auth::BuyerAuthConfig;
-use super::model::Config;
+use super::event_sink::{SinkConfig, SinkKind};
 use super::nodes::NodeSection;
-use super::sink::{SinkConfig, SinkKind};
 use super::tls::TlsConfig;
 use super::validate::{TOKEN_LENGTH_MIN, api_tokens, short_tokens};
+use super::validated_config::Config;
 
 /// The warning that the CLI shows when it configures, starts or inspects a cluster of one node.
 pub(crate) const NO_FAILOVER_WARNING: &str = "a single node has no failover: sales stop while it is down, and its disk holds the \
@@ -28,27 +28,27 @@ pub(super) fn collect_warnings(config: &Config, nodes: &[&NodeSection]) -> Vec<S
     let has_tokens = api_tokens(config).next().is_some();
     let is_plain_http = !config.tls.as_ref().is_some_and(TlsConfig::is_https_enabled);
     let listener_warnings =
-        nodes.iter().filter(|_| has_tokens && is_plain_http).flat_map(|node| plaintext_warnings(node));
+        nodes.iter().filter(|_| has_tokens && is_plain_http).flat_map(|node| plain_http_warnings(node));
     token_warnings
         .chain(listener_warnings)
         .chain(audience_warning(config))
         .chain(nodes.iter().filter_map(|node| shared_origin_warning(config, node)))
         .chain(config.payment.iter().flat_map(|payment| key_mode_warnings(&payment.accounts)))
-        .chain(config.sinks.iter().filter_map(plain_password_warning))
+        .chain(config.event_sinks.iter().filter_map(plain_password_warning))
         .chain(replica_warning(config))
         .chain(single_node_warnings(config))
         .collect()
 }
 
 fn replica_warning(config: &Config) -> Option<String> {
-    let (storage_node_count, replicas) = (config.storage_node_count(), config.replica_count());
-    if storage_node_count < usize::from(replicas) {
+    let (storage_node_count, replica_count) = (config.storage_node_count(), config.replica_count());
+    if storage_node_count < usize::from(replica_count) {
         return Some(format!(
-            "`cluster.replicas` is {replicas}, but the number of storage nodes is {storage_node_count}, so these nodes can join a \
+            "`cluster.replicas` is {replica_count}, but the number of storage nodes is {storage_node_count}, so these nodes can join a \
              cluster but cannot bootstrap one; for a new cluster, add storage nodes or lower `cluster.replicas`"
         ));
     }
-    (replicas == 1 && config.nodes.len() > 1).then(|| {
+    (replica_count == 1 && config.nodes.len() > 1).then(|| {
         "with one replica, a shard has no failover and one disk holds its only copy; use three storage nodes and \
          `cluster.replicas = 3`, or run `flashsale backup` regularly"
             .to_owned()
@@ -57,7 +57,7 @@ fn replica_warning(config: &Config) -> Option<String> {
 
 /// Warns about Stripe test keys that are used together with live keys.
 fn key_mode_warnings(accounts: &Accounts) -> impl Iterator<Item = String> {
-    let within_accounts = accounts.iter().filter_map(|account| {
+    let mismatched_key_warnings = accounts.iter().filter_map(|account| {
         let (secret, publishable) = (account.secret_key_mode()?, account.publishable_key_mode()?);
         (secret != publishable).then(|| {
             format!(
@@ -71,14 +71,14 @@ fn key_mode_warnings(accounts: &Accounts) -> impl Iterator<Item = String> {
     });
     let find_active =
         |mode| accounts.iter().find(|account| !account.is_retired && account.secret_key_mode() == Some(mode));
-    let between_accounts = find_active(KeyMode::Test).zip(find_active(KeyMode::Live)).map(|(test, live)| {
+    let mixed_accounts_warning = find_active(ApiKeyMode::Test).zip(find_active(ApiKeyMode::Live)).map(|(test, live)| {
         format!(
             "the payment account {} has a test key and {} has a live key, so some buyers can order with a test \
              card and pay nothing; retire the test account or give it live keys",
             test.name, live.name
         )
     });
-    within_accounts.chain(between_accounts)
+    mismatched_key_warnings.chain(mixed_accounts_warning)
 }
 
 fn plain_password_warning(sink: &SinkConfig) -> Option<String> {
@@ -118,9 +118,9 @@ fn single_node_warnings(config: &Config) -> Vec<String> {
         .collect()
 }
 
-fn short_token_warning(key: &str, length: usize) -> String {
+fn short_token_warning(config_key: &str, length: usize) -> String {
     format!(
-        "`{key}` has a token of {length} characters, which is guessable; non-loopback \
+        "`{config_key}` has a token of {length} characters, which is guessable; non-loopback \
          listeners require at least {TOKEN_LENGTH_MIN}"
     )
 }
@@ -129,7 +129,7 @@ fn short_token_warning(key: &str, length: usize) -> String {
 /// same keys, so those tokens would be accepted too.
 fn audience_warning(config: &Config) -> Option<String> {
     let BuyerAuthConfig::Jwt(jwt) = &config.auth.buyers else { return None };
-    jwt.policy.audiences.is_empty().then(|| {
+    jwt.claims_policy.audiences.is_empty().then(|| {
         "`auth.jwt.audiences` is empty, so tokens that the identity provider issued for other services are \
          accepted too; set it to the `aud` value of your buyers' tokens"
             .to_owned()
@@ -152,7 +152,7 @@ fn shared_origin_warning(config: &Config, node: &NodeSection) -> Option<String> 
 }
 
 /// Warns about each non-loopback listener of `node` that receives tokens over plain HTTP.
-fn plaintext_warnings(node: &NodeSection) -> impl Iterator<Item = String> {
+fn plain_http_warnings(node: &NodeSection) -> impl Iterator<Item = String> {
     let listeners =
         node.listeners().filter(|(section, listener)| *section != "peer" && !listener.is_loopback());
     listeners.map(|(section, listener)| {

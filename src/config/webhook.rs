@@ -9,11 +9,11 @@ use super::deserializers::{consumer_name, deserialize_and_convert, has_credentia
 use super::error::Error;
 use super::schema::WEBHOOK_SECTIONS;
 use super::secret::{self, Secret};
-use super::settings::RawSettings;
+use super::untyped_settings::RawSettings;
 
 /// Maximum total number of webhooks and sinks (PostgreSQL or Kafka destinations). Each is an event consumer,
-/// and a shard tracks at most `CONSUMERS_MAX` consumers. One of those is reserved for `GET /v1/events`.
-pub(super) const WEBHOOKS_AND_SINKS_MAX: usize = engine::limits::CONSUMERS_MAX - 1;
+/// and a shard tracks at most `EVENT_CONSUMERS_MAX` consumers. One of those is reserved for `GET /v1/events`.
+pub(super) const WEBHOOKS_AND_SINKS_MAX: usize = engine::limits::EVENT_CONSUMERS_MAX - 1;
 
 /// An outbound webhook.
 #[derive(Clone, Debug)]
@@ -21,7 +21,7 @@ pub(crate) struct WebhookConfig {
     /// Name, URL and signing keys.
     pub(crate) endpoint: WebhookEndpoint,
     /// Event types to deliver.
-    pub(crate) events: Vec<EventType>,
+    pub(crate) event_types: Vec<EventType>,
     /// Maximum number of events in a delivery.
     pub(crate) batch_size: usize,
 }
@@ -53,14 +53,16 @@ pub(super) fn read_webhooks(settings: &RawSettings) -> Result<Vec<WebhookConfig>
 }
 
 fn read_webhook(settings: &RawSettings, section: &str) -> Result<WebhookConfig, Error> {
-    let WebhookSection { name, url, secrets, events, batch_size } = settings.parse_section(section)?;
-    let key = format!("{section}.secrets");
+    let WebhookSection { name, url, secrets, events: event_types, batch_size } =
+        settings.parse_section(section)?;
+    let secrets_setting = format!("{section}.secrets");
     if secrets.is_empty() {
-        return Err(settings.invalid_value_error(&key));
+        return Err(settings.invalid_value_error(&secrets_setting));
     }
-    let keys = secrets.iter().map(|secret| secret.expose().parse()).collect::<Result<_, _>>();
-    let signing_keys = keys.map_err(|_| settings.secret_error(&key, secret::Error::InvalidSigningKey))?;
-    Ok(WebhookConfig { endpoint: WebhookEndpoint { name, url, signing_keys }, events, batch_size })
+    let parsed_keys = secrets.iter().map(|secret| secret.expose().parse()).collect::<Result<_, _>>();
+    let signing_keys =
+        parsed_keys.map_err(|_| settings.secret_error(&secrets_setting, secret::Error::InvalidSigningKey))?;
+    Ok(WebhookConfig { endpoint: WebhookEndpoint { name, url, signing_keys }, event_types, batch_size })
 }
 
 /// Deserializes an HTTP or HTTPS URL. Rejects credentials in the URL, because deliveries would not send them.
@@ -75,7 +77,7 @@ fn url<'de, D: Deserializer<'de>>(input: D) -> Result<Uri, D::Error> {
 /// that an existing receiver is not sent types that were added later.
 fn events<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<EventType>, D::Error> {
     deserialize_and_convert(input, |names: Vec<String>| match names.is_empty() {
-        true => Some(EventType::DEFAULT.to_vec()),
+        true => Some(EventType::DEFAULT_FILTER.to_vec()),
         false => names.iter().map(|name| name.parse().ok()).collect(),
     })
 }

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 
-use super::plan::DemoPlan;
+use super::sale_plan::DemoPlan;
 use crate::loadgen::{ArrivalSchedule, BuyerAttempt, LoadGenerator, LoadProgress, start_reservation};
 
 /// Interval between groups of arrivals.
@@ -25,7 +25,7 @@ const WARM_UP_DURATION: Duration = Duration::from_millis(500);
 /// Maximum duration of the warm-up while it waits for the demo to kill a leader.
 const WARM_UP_DURATION_MAX: Duration = Duration::from_secs(10);
 /// Interval between checks for available units, once only returning buyers are left.
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
+const STOCK_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Maximum number of reservation requests that wait for a connection. If requests are sent in batches, the
 /// batch size is added to this limit. Arrivals slow down while the queue is full.
@@ -48,9 +48,9 @@ pub(super) async fn run_buyers(plan: DemoPlan, generator: &Rc<LoadGenerator>) {
     } else {
         // Wait for the outstanding requests before ending the arrival phase, or the measured rate would omit
         // them. If requests are sent in batches, thousands can be in flight.
-        let LoadProgress { arrivals, completed_attempts, .. } = &*generator.progress;
+        let LoadProgress { arrived_buyers, completed_requests, .. } = &*generator.progress;
         while generator.waiting_request_count() > 0
-            || (plan.batch_size.is_some() && completed_attempts.get() < arrivals.get())
+            || (plan.batch_size.is_some() && completed_requests.get() < arrived_buyers.get())
         {
             tokio::time::sleep(TICK_INTERVAL).await;
         }
@@ -78,7 +78,8 @@ async fn send_new_buyers(plan: &DemoPlan, generator: &Rc<LoadGenerator>, started
         }
         // Pause arrivals while checkout requests are backlogged. Otherwise reservations would expire before
         // they are paid.
-        let capacity = if generator.is_checkout_backlogged() { 0 } else { free_capacity(generator) };
+        let capacity =
+            if generator.is_checkout_backlogged() { 0 } else { free_request_queue_slots(generator) };
         let due_arrivals = match plan.watch_pace {
             Some(pace) => pace
                 .arrivals_by(now - started_at, plan.stock, plan.buyer_count)
@@ -88,7 +89,7 @@ async fn send_new_buyers(plan: &DemoPlan, generator: &Rc<LoadGenerator>, started
         last_tick = now;
         for _ in 0..due_arrivals.min(capacity) {
             if next_buyer < plan.buyer_count {
-                generator.progress.arrivals.add(1);
+                generator.progress.arrived_buyers.add(1);
                 start_reservation(generator, BuyerAttempt::first(next_buyer.into()));
                 next_buyer += 1;
             }
@@ -104,21 +105,23 @@ async fn send_new_buyers(plan: &DemoPlan, generator: &Rc<LoadGenerator>, started
 fn is_warming_up(plan: &DemoPlan, generator: &LoadGenerator, started_at: Instant) -> bool {
     let timeout = if plan.kills_leader { WARM_UP_DURATION_MAX } else { WARM_UP_DURATION };
     let has_enough_stock =
-        generator.progress.available_units(generator.workload.stock) * 5 > i64::from(plan.stock);
-    has_enough_stock && !generator.outage.has_started() && started_at.elapsed() < timeout
+        generator.progress.available_units(generator.workload.initial_stock) * 5 > i64::from(plan.stock);
+    has_enough_stock && !generator.outage_tracker.has_started() && started_at.elapsed() < timeout
 }
 
 /// Lets buyers who got no unit try again. Sends two such buyers for each available unit.
 async fn send_returning_buyers(generator: &Rc<LoadGenerator>, deadline: Instant) {
     while Instant::now() < deadline {
-        tokio::time::sleep(POLL_INTERVAL).await;
-        let is_sold_out = generator.progress.sold_units.get().unsigned_abs() >= generator.workload.stock;
+        tokio::time::sleep(STOCK_POLL_INTERVAL).await;
+        let is_sold_out =
+            generator.progress.sold_units.get().unsigned_abs() >= generator.workload.initial_stock;
         let has_no_buyers = generator.returning_buyers.borrow().is_empty();
         if generator.is_idle() && (is_sold_out || has_no_buyers) {
             return;
         }
-        let available = generator.progress.available_units(generator.workload.stock);
-        let limit = usize::try_from(available.max(0) * 2).unwrap_or(0).min(free_capacity(generator));
+        let available = generator.progress.available_units(generator.workload.initial_stock);
+        let limit =
+            usize::try_from(available.max(0) * 2).unwrap_or(0).min(free_request_queue_slots(generator));
         let returning: Vec<BuyerAttempt> = {
             let mut queued = generator.returning_buyers.borrow_mut();
             let count = limit.min(queued.len());
@@ -129,11 +132,11 @@ async fn send_returning_buyers(generator: &Rc<LoadGenerator>, deadline: Instant)
 }
 
 /// Returns how many more reservation requests may wait for a connection.
-fn free_capacity(generator: &LoadGenerator) -> usize {
+fn free_request_queue_slots(generator: &LoadGenerator) -> usize {
     let limit = if generator.is_request_queue_full() {
         0
     } else {
-        QUEUED_REQUESTS_MAX + generator.workload.batch_size.unwrap_or(0)
+        QUEUED_REQUESTS_MAX + generator.workload.batch_size_max.unwrap_or(0)
     };
     limit.saturating_sub(generator.waiting_request_count())
 }

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::{client, loadgen, signals, up};
+use crate::{admin_client, loadgen, signals, up};
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
@@ -36,7 +36,7 @@ pub(crate) enum Error {
     #[error(transparent)]
     LocalCluster(#[from] up::Error),
     #[error(transparent)]
-    Client(#[from] client::Error),
+    Client(#[from] admin_client::Error),
     #[error(transparent)]
     Signals(#[from] signals::Error),
 }

@@ -7,9 +7,9 @@ use draw::{BeaconChain, Proof, VerifyOptions};
 use serde::Serialize;
 
 use super::Error;
-use super::plan::{AccessMode, DemoPlan};
-use super::queue_or_draw::group_path;
-use crate::client::ApiRequest;
+use super::queue_or_draw::product_group_path;
+use super::sale_plan::{AccessMode, DemoPlan};
+use crate::admin_client::ApiRequest;
 use crate::loadgen::{self, ClientStats, EntrantRecord, QueueOrDrawStats};
 use crate::up::LocalCluster;
 
@@ -44,20 +44,25 @@ pub(super) async fn verify(
 ) -> Result<FairnessReport, Error> {
     let (api, entrant_stats) = (cluster.api_client()?, &stats.queue_or_draw_stats);
     let orders = loadgen::fetch_orders(&api, DemoPlan::PRODUCT_ID).await?;
-    let mut bypassed: BTreeSet<_> =
+    let mut unauthorized_buyers: BTreeSet<_> =
         orders.iter().map(|order| &*order.buyer_id).chain(stats.buyers_with_holds()).collect();
-    bypassed.retain(|&id| {
-        !entrant_stats.buyers.get(id).is_some_and(|buyer| buyer.was_admitted_or_won || buyer.has_offer)
+    unauthorized_buyers.retain(|&id| {
+        !entrant_stats
+            .buyers
+            .get(id)
+            .is_some_and(|buyer| buyer.was_admitted_or_won || buyer.has_waitlist_reservation)
     });
     let mut violations: Vec<_> =
-        bypassed.iter().map(|id| format!("{id} got a unit without admission")).collect();
+        unauthorized_buyers.iter().map(|id| format!("{id} got a unit without admission")).collect();
     if mode == AccessMode::Draw {
         let path = cluster.cluster_dir.file_path("proof.json");
-        api.download(&ApiRequest::get(group_path("/draw/proof")), &path).await?;
+        api.download(&ApiRequest::get(product_group_path("/draw/proof")), &path).await?;
         let read = |path| std::fs::read(path).map_err(|source| Error::ReadDrawProof { source });
-        let (proof, chain) = (read(path)?, read(cluster.cluster_dir.beacon_chain_path())?);
-        violations
-            .extend(check_proof(&proof, &chain, entrant_stats).err().map(|error| format!("draw: {error}")));
+        let (proof, beacon_info_json) =
+            (read(path)?, read(cluster.cluster_dir.randomness_beacon_info_path())?);
+        violations.extend(
+            check_proof(&proof, &beacon_info_json, entrant_stats).err().map(|error| format!("draw: {error}")),
+        );
     }
     violations.extend(entrant_stats.violations.iter().cloned());
     violations.truncate(VIOLATIONS_MAX);
@@ -68,9 +73,9 @@ pub(super) async fn verify(
         joined: entrant_stats.buyers.len(),
         polls: entrant_stats.poll_count,
         selected: entrant_stats.buyers.values().filter(|buyer| buyer.was_admitted_or_won).count(),
-        offers: entrant_stats.buyers.values().filter(|buyer| buyer.has_offer).count(),
-        bypassed: bypassed.len(),
-        timing_checked: (mode == AccessMode::Draw).then_some(entrant_stats.commitment.is_some()),
+        offers: entrant_stats.buyers.values().filter(|buyer| buyer.has_waitlist_reservation).count(),
+        bypassed: unauthorized_buyers.len(),
+        timing_checked: (mode == AccessMode::Draw).then_some(entrant_stats.entries_hash.is_some()),
     })
 }
 
@@ -78,25 +83,27 @@ pub(super) async fn verify(
 /// that the buyers got.
 fn check_proof(
     proof: &[u8],
-    chain: &[u8],
+    beacon_info_json: &[u8],
     entrant_stats: &QueueOrDrawStats,
 ) -> Result<(), Box<dyn std::error::Error>> {
     let mut proof = Proof::from_json(proof)?;
-    let commitment = entrant_stats.commitment.as_deref().map(draw::parse_hex).transpose()?;
-    let report =
-        proof.verify(&BeaconChain::from_info_json(chain)?, &VerifyOptions { ticket: None, commitment })?;
+    let commitment = entrant_stats.entries_hash.as_deref().map(draw::parse_hex).transpose()?;
+    let report = proof.verify(
+        &BeaconChain::from_info_json(beacon_info_json)?,
+        &VerifyOptions { ticket: None, commitment },
+    )?;
     let ranking = proof.draw_winners(proof.signature.ok_or("the proof has no signature")?)?;
     let ranked_tickets: Vec<_> =
         ranking.iter().map(|&index| hex::encode(proof.entries[index as usize].ticket)).collect();
     // Every entry is for one unit, so the winners are the first tickets.
     let (winners, losers) = ranked_tickets.split_at(report.winner_count);
-    let tickets = |filter: fn(&EntrantRecord) -> bool| -> BTreeSet<&String> {
+    let tickets_of_buyers = |filter: fn(&EntrantRecord) -> bool| -> BTreeSet<&String> {
         entrant_stats.buyers.values().filter(|buyer| filter(buyer)).flat_map(|buyer| &buyer.ticket).collect()
     };
-    let offered_tickets = tickets(|buyer| buyer.has_offer);
-    if tickets(|_| true) != ranked_tickets.iter().collect() {
+    let offered_tickets = tickets_of_buyers(|buyer| buyer.has_waitlist_reservation);
+    if tickets_of_buyers(|_| true) != ranked_tickets.iter().collect() {
         Err("the proof's tickets differ from those that the buyers got".into())
-    } else if tickets(|buyer| buyer.was_admitted_or_won) != winners.iter().collect() {
+    } else if tickets_of_buyers(|buyer| buyer.was_admitted_or_won) != winners.iter().collect() {
         Err("the proof's winners differ from the buyers who were told that they won".into())
     } else if offered_tickets != losers.iter().take(offered_tickets.len()).collect() {
         Err("the offers did not go to the losers in ranking order".into())
@@ -128,27 +135,38 @@ impl fmt::Display for FairnessReport {
 
 #[cfg(test)]
 mod tests {
-    use draw::{Entry, LocalBeacon, Manifest};
+    use draw::{LocalRandomnessBeacon, Manifest, PublicEntry};
 
     use super::*;
 
     #[test]
     fn results_that_differ_from_the_proof_are_violations() {
-        let beacon = LocalBeacon::new([1; 32], 1_000, 1);
-        let (chain, stock) = (beacon.chain().hash, [("a".into(), 1)].into());
-        let manifest = Manifest { group: "a".to_owned(), chain, round: 5, closes_at_ms: 0, stock };
-        let entries = (0..3).map(|byte| Entry { ticket: [byte; 32], product_id: "a".into(), quantity: 1 });
+        let randomness_beacon = LocalRandomnessBeacon::new([1; 32], 1_000, 1);
+        let (beacon_chain_hash, stock) = (randomness_beacon.chain().hash, [("a".into(), 1)].into());
+        let manifest = Manifest {
+            product_group: "a".to_owned(),
+            beacon_chain_hash,
+            beacon_round: 5,
+            closes_at_ms: 0,
+            stock,
+        };
+        let entries =
+            (0..3).map(|byte| PublicEntry { ticket: [byte; 32], product_id: "a".into(), quantity: 1 });
         let mut proof = Proof::commit(&manifest, entries.collect());
-        let ranking = proof.draw_winners(beacon.sign(5)).expect("a valid manifest");
-        let check = |buyer_count: usize, winner: usize, offered: usize| {
+        let ranking = proof.draw_winners(randomness_beacon.sign(5)).expect("a valid manifest");
+        let check = |buyer_count: usize, winner_rank: usize, offered_rank: usize| {
             let mut entrant_stats = QueueOrDrawStats::default();
             for (rank, &index) in ranking.iter().enumerate().take(buyer_count) {
                 let ticket = Some(hex::encode(proof.entries[index as usize].ticket));
-                let buyer =
-                    EntrantRecord { ticket, was_admitted_or_won: rank == winner, has_offer: rank == offered };
+                let buyer = EntrantRecord {
+                    ticket,
+                    was_admitted_or_won: rank == winner_rank,
+                    has_waitlist_reservation: rank == offered_rank,
+                };
                 entrant_stats.buyers.insert(rank.to_string(), buyer);
             }
-            let result = check_proof(&proof.to_json(), beacon.to_info_json().as_bytes(), &entrant_stats);
+            let result =
+                check_proof(&proof.to_json(), randomness_beacon.to_info_json().as_bytes(), &entrant_stats);
             result.err().map(|error| error.to_string()).unwrap_or_default()
         };
         assert_eq!(check(3, 0, 1), "");

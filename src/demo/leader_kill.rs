@@ -6,10 +6,10 @@ use engine::{ProductId, ShardId};
 use rustix::process::Signal;
 
 use super::Error;
-use super::plan::{AccessMode, DemoPlan};
+use super::sale_plan::{AccessMode, DemoPlan};
 use super::watch_pace::WatchPace;
-use crate::client::{ApiClient, ApiRequest, ClusterStatus};
-use crate::loadgen::{LeaderOutage, LoadProgress};
+use crate::admin_client::{ApiClient, ApiRequest, ClusterStatus};
+use crate::loadgen::{LeaderOutageTracker, LoadProgress};
 use crate::up::LocalCluster;
 
 const CONDITION_POLL_INTERVAL: Duration = Duration::from_millis(1);
@@ -27,7 +27,7 @@ pub(super) async fn kill_and_restart(
     plan: &DemoPlan,
     cluster: &mut LocalCluster,
     progress: &LoadProgress,
-    outage: &LeaderOutage,
+    outage_tracker: &LeaderOutageTracker,
     spared_node: Option<u64>,
 ) -> Result<Option<u64>, Error> {
     let api = cluster.api_client()?;
@@ -45,12 +45,12 @@ pub(super) async fn kill_and_restart(
         return Ok(None);
     }
     let Some(node) = cluster.node(leader) else { return Ok(None) };
-    outage.record_kill();
+    outage_tracker.record_kill();
     node.send_signal(Signal::KILL);
     // Fails only if the process was already reaped.
     let _ = node.wait().await;
-    outage.record_exit();
-    wait_until(plan, || outage.is_over()).await;
+    outage_tracker.record_exit();
+    wait_until(plan, || outage_tracker.is_over()).await;
     tokio::time::sleep(plan.watch_delay(WatchPace::leader_downtime)).await;
     cluster.restart(leader)?;
     Ok(Some(leader))
@@ -104,7 +104,7 @@ async fn wait_for_leader(api: &ApiClient, spared_node: Option<u64>) -> Result<Op
 
 /// Returns the demo product's shard and that shard's leader.
 pub(super) async fn find_leader(api: &ApiClient) -> Result<(ShardId, Option<u64>), Error> {
-    let status: ClusterStatus = api.call(ApiRequest::get("/v1/cluster")).await?.json()?;
+    let status: ClusterStatus = api.api_request(ApiRequest::get("/v1/cluster")).await?.json()?;
     let product = ProductId::new(DemoPlan::PRODUCT_ID).expect("the product id is valid");
     let shard_count = u16::try_from(status.shards.len()).unwrap_or(u16::MAX);
     let shard = product.shard(shard_count);

@@ -12,13 +12,13 @@ mod arrivals;
 mod error;
 mod fairness;
 mod leader_kill;
-mod plan;
 mod provider_ledger;
 mod queue_or_draw;
 mod run;
+mod sale_plan;
 mod watch_pace;
 mod watch_prompts;
 
 pub(crate) use error::Error;
-pub(crate) use plan::Args;
 pub(crate) use run::run;
+pub(crate) use sale_plan::Args;

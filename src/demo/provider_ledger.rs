@@ -6,8 +6,8 @@ use std::time::Duration;
 use simulator::{AuditedIntent, RunningSimulator};
 
 use super::Error;
-use super::plan::DemoPlan;
-use crate::client::{ApiClient, Order};
+use super::sale_plan::DemoPlan;
+use crate::admin_client::{ApiClient, Order};
 use crate::loadgen;
 
 /// How long captures and cancellations may take to finish after the sale.
@@ -23,14 +23,15 @@ pub(super) struct LedgerSummary {
 
 /// Compares the ledger with the orders, retrying until they match or `SETTLE_TIMEOUT` elapses.
 pub(super) async fn verify_ledger(
-    provider: &RunningSimulator,
+    payment_simulator: &RunningSimulator,
     api: &ApiClient,
 ) -> Result<LedgerSummary, Error> {
     let mut intents: Vec<AuditedIntent> = Vec::new();
     let violations = loadgen::retry_until_no_violations(SETTLE_TIMEOUT, async || {
         let orders = loadgen::fetch_orders(api, DemoPlan::PRODUCT_ID).await?;
-        intents = provider.audit().accounts.into_iter().flat_map(|account| account.intents).collect();
-        Ok(compare_orders_with_charges(&orders, &intents))
+        intents =
+            payment_simulator.audit().accounts.into_iter().flat_map(|account| account.intents).collect();
+        Ok(compare_orders_with_payments(&orders, &intents))
     });
     let violations = violations.await?;
     let refunds = intents.iter().flat_map(|intent| &intent.refunds);
@@ -39,7 +40,7 @@ pub(super) async fn verify_ledger(
         successful_refund_count: refunds
             .filter(|refund| refund.status == simulator::RefundStatus::Succeeded)
             .count() as u64,
-        injected_fault_count: provider.fault_counts().into_iter().sum(),
+        injected_fault_count: payment_simulator.fault_counts().into_iter().sum(),
         violations,
     })
 }
@@ -47,13 +48,13 @@ pub(super) async fn verify_ledger(
 /// Checks that each order has exactly one payment that is not fully refunded, and that its amount after
 /// refunds is right. Also checks that no reservation without an order was charged, and that no authorization
 /// is left open.
-fn compare_orders_with_charges(orders: &[Order], intents: &[AuditedIntent]) -> Vec<String> {
+fn compare_orders_with_payments(orders: &[Order], intents: &[AuditedIntent]) -> Vec<String> {
     let mut violations = Vec::new();
-    let mut charges_by_reservation: BTreeMap<&str, Vec<&AuditedIntent>> = BTreeMap::new();
+    let mut payments_by_reservation: BTreeMap<&str, Vec<&AuditedIntent>> = BTreeMap::new();
     for intent in intents {
         let reservation = intent.metadata.get("reservation").map_or("", String::as_str);
         if intent.captured > intent.refunded {
-            charges_by_reservation.entry(reservation).or_default().push(intent);
+            payments_by_reservation.entry(reservation).or_default().push(intent);
         }
         if intent.status == simulator::IntentStatus::RequiresCapture {
             violations
@@ -61,7 +62,7 @@ fn compare_orders_with_charges(orders: &[Order], intents: &[AuditedIntent]) -> V
         }
     }
     for order in orders {
-        let payments = charges_by_reservation.remove(order.reservation_id.as_str()).unwrap_or_default();
+        let payments = payments_by_reservation.remove(order.reservation_id.as_str()).unwrap_or_default();
         let amounts: Vec<i64> = payments.iter().map(|intent| intent.captured - intent.refunded).collect();
         if amounts.len() != 1 || amounts.first().copied() != i64::try_from(order.amount).ok() {
             let format_money = |amount| catalog::money::format_with_currency(amount, &order.currency);
@@ -74,8 +75,8 @@ fn compare_orders_with_charges(orders: &[Order], intents: &[AuditedIntent]) -> V
             violations.push(format!("the capture of order {} is {}", order.id, order.capture));
         }
     }
-    let orphans = charges_by_reservation.into_iter();
-    violations.extend(orphans.map(|(reservation, payments)| {
+    let payments_without_order = payments_by_reservation.into_iter();
+    violations.extend(payments_without_order.map(|(reservation, payments)| {
         format!("reservation {reservation} has no order but was charged {} times", payments.len())
     }));
     violations

@@ -13,9 +13,9 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::Error;
-use super::plan::{AccessMode, DemoPlan};
+use super::sale_plan::{AccessMode, DemoPlan};
 use super::watch_pace::WatchPace;
-use crate::client::{ApiClient, ApiRequest};
+use crate::admin_client::{ApiClient, ApiRequest};
 use crate::loadgen::{self, BuyerAttempt, LoadGenerator, QueueOrDrawBuyer};
 
 /// Interval between the reservation requests of buyers who ignore the queue or draw.
@@ -25,7 +25,7 @@ const BYPASS_ATTEMPT_INTERVAL: Duration = Duration::from_millis(20);
 const DRAW_DELAY_SECONDS: u64 = 4;
 
 /// Returns the API path of the product group that contains the demo's product, followed by `suffix`.
-pub(super) fn group_path(suffix: &str) -> String {
+pub(super) fn product_group_path(suffix: &str) -> String {
     format!("/v1/groups/{}{suffix}", DemoPlan::PRODUCT_ID)
 }
 
@@ -33,21 +33,21 @@ pub(super) fn group_path(suffix: &str) -> String {
 /// the queue starts admitting them or the draw closes.
 pub(super) async fn set_access_mode(plan: &DemoPlan, mode: AccessMode, api: &ApiClient) -> Result<(), Error> {
     let buyer_count = u64::from(plan.buyer_count);
-    let join_time = Duration::from_millis(3_000 + buyer_count) + plan.watch_delay(WatchPace::join_period);
-    let join_deadline = format!("{:.3}", Timestamp::now() + join_time);
-    let max_active = plan.stock / if plan.watch_pace.is_some() { 4 } else { 2 };
-    let access = match mode {
+    let join_period = Duration::from_millis(3_000 + buyer_count) + plan.watch_delay(WatchPace::join_period);
+    let join_deadline = format!("{:.3}", Timestamp::now() + join_period);
+    let max_admitted_buyers = plan.stock / if plan.watch_pace.is_some() { 4 } else { 2 };
+    let access_settings = match mode {
         // An admitted buyer has `admission_seconds` to reserve, and waiting buyers poll three times in that
         // period. The period grows with the number of buyers, so that the total poll rate stays bounded.
         AccessMode::Queue => json!({
-            "mode": mode, "opens_at": join_deadline, "max_active": max_active,
+            "mode": mode, "opens_at": join_deadline, "max_active": max_admitted_buyers,
             "admission_seconds": 3 + buyer_count / 500,
         }),
         AccessMode::Draw => {
             json!({ "mode": mode, "closes_at": join_deadline, "draw_delay_seconds": DRAW_DELAY_SECONDS })
         }
     };
-    api.call(ApiRequest::put(group_path("/access"), access)).await?;
+    api.api_request(ApiRequest::put(product_group_path("/access"), access_settings)).await?;
     Ok(())
 }
 
@@ -73,7 +73,7 @@ pub(super) async fn run_buyers(
         });
     }
     let started_at = generator.stats.borrow().started_at;
-    let has_time = || started_at.elapsed() < plan.sale_timeout();
+    let has_time_left = || started_at.elapsed() < plan.sale_timeout();
     // These extra buyers bypass the queue or draw, and must all be refused. The demo also uses their requests
     // to measure how long the cluster is unavailable after its leader is killed.
     for bypassing_buyer in u64::from(plan.buyer_count).. {
@@ -83,7 +83,7 @@ pub(super) async fn run_buyers(
         }
         while buyers.try_join_next().is_some() {}
         let is_sold_out = generator.progress.sold_units.get() >= plan.stock.into();
-        if is_sold_out || (buyers.is_empty() && generator.is_idle()) || !has_time() {
+        if is_sold_out || (buyers.is_empty() && generator.is_idle()) || !has_time_left() {
             break;
         }
         sleep(BYPASS_ATTEMPT_INTERVAL).await;
@@ -91,7 +91,7 @@ pub(super) async fn run_buyers(
     generator.sale_ended.cancel();
     draw_done.cancel();
     buyers.join_all().await;
-    while !generator.is_idle() && has_time() {
+    while !generator.is_idle() && has_time_left() {
         sleep(BYPASS_ATTEMPT_INTERVAL).await;
     }
 }
@@ -99,15 +99,17 @@ pub(super) async fn run_buyers(
 /// Returns whether the draw is done. Also saves the draw's commitment, but only while the beacon's random
 /// value is still unknown. A saved commitment thus proves that the cluster published it in time.
 async fn is_draw_done(api: &ApiClient, generator: &LoadGenerator) -> bool {
-    let Ok(draw) =
-        api.call(ApiRequest::get(group_path("/draw"))).await.and_then(|reply| reply.json::<DrawResponse>())
+    let Ok(draw) = api
+        .api_request(ApiRequest::get(product_group_path("/draw")))
+        .await
+        .and_then(|reply| reply.json::<DrawResponse>())
     else {
         return false;
     };
     if draw.commitment.is_some()
         && draw.round_due_at.parse().is_ok_and(|due_at: Timestamp| Timestamp::now() < due_at)
     {
-        generator.stats.borrow_mut().queue_or_draw_stats.commitment = draw.commitment;
+        generator.stats.borrow_mut().queue_or_draw_stats.entries_hash = draw.commitment;
     }
     draw.status == "done"
 }

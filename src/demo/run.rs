@@ -8,13 +8,13 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::fairness::{self, FairnessReport};
-use super::plan::DemoPlan;
+use super::sale_plan::DemoPlan;
 use super::watch_prompts::WatchPrompts;
 use super::{Args, Error, arrivals, leader_kill, provider_ledger, queue_or_draw};
-use crate::client::ApiRequest;
+use crate::admin_client::ApiRequest;
 use crate::loadgen::{
-    self, ClientStats, LeaderOutage, LoadConfig, LoadProgress, LoadReport, NodeToVerify, RunConditions,
-    SalesTotals,
+    self, ClientStats, LeaderOutageTracker, LoadConfig, LoadProgress, LoadReport, NodeToVerify,
+    RunConditions, SalesTotals,
 };
 use crate::output;
 use crate::signals::ShutdownSignals;
@@ -91,28 +91,30 @@ async fn sell_and_verify(
     if let Some(mode) = plan.access_mode {
         queue_or_draw::set_access_mode(plan, mode, &cluster.api_client()?).await?;
     }
-    let outage = Arc::default();
-    let (stats, killed_node) = run_sale(plan, cluster, &outage, console_node).await?;
+    let outage_tracker = Arc::default();
+    let (stats, killed_node) = run_sale(plan, cluster, &outage_tracker, console_node).await?;
     loadgen::warn_if_behind_schedule(&stats);
-    let ledger = provider_ledger::verify_ledger(&cluster.provider, &cluster.api_client()?).await?;
+    let ledger_check =
+        provider_ledger::verify_ledger(&cluster.payment_simulator, &cluster.api_client()?).await?;
     cluster.wait_ready().await?;
     let workload = plan.workload();
-    let verification = loadgen::verify(&workload, &nodes_to_verify(cluster)?, &stats, true).await?;
-    let unreachable = verification.unreachable_errors.clone();
-    let verification = verification.with_violations(&ledger.violations).with_violations(&unreachable);
+    let verification = loadgen::verify_nodes(&workload, &nodes_to_verify(cluster)?, &stats, true).await?;
+    let unreachable_errors = verification.unreachable_errors.clone();
+    let verification =
+        verification.with_violations(&ledger_check.violations).with_violations(&unreachable_errors);
     let sold = loadgen::fetch_stock(&cluster.api_client()?, DemoPlan::PRODUCT_ID).await?.sold;
     let totals = SalesTotals {
         sold,
-        oversold: verification.orders.max(sold).saturating_sub(workload.stock),
-        captured: ledger.captured_payment_count,
-        refunded: ledger.successful_refund_count,
+        oversold: verification.orders.max(sold).saturating_sub(workload.initial_stock),
+        captured: ledger_check.captured_payment_count,
+        refunded: ledger_check.successful_refund_count,
     };
     let conditions = RunConditions {
-        buyers: plan.buyer_count.into(),
-        provider_faults: Some(ledger.injected_fault_count),
+        buyer_count: plan.buyer_count.into(),
+        provider_fault_count: Some(ledger_check.injected_fault_count),
         killed_node,
     };
-    let report = LoadReport::new(&workload, conditions, &stats, &outage, totals, verification);
+    let report = LoadReport::new(&workload, conditions, &stats, &outage_tracker, totals, verification);
     let fairness = match plan.access_mode {
         Some(mode) => Some(fairness::verify(mode, cluster, &stats).await?),
         None => None,
@@ -120,8 +122,8 @@ async fn sell_and_verify(
     output::print_report(&DemoReport { load: &report, access: fairness.as_ref() }, as_json);
     let mut violations = report.violations();
     violations.extend(fairness.into_iter().flat_map(|fairness| fairness.violations));
-    if sold != workload.stock {
-        violations.push(format!("{sold} of {} units were sold", workload.stock));
+    if sold != workload.initial_stock {
+        violations.push(format!("{sold} of {} units were sold", workload.initial_stock));
     }
     if plan.kills_leader && killed_node.is_none() {
         violations.push("no leader was killed".to_owned());
@@ -151,7 +153,7 @@ async fn create_product(plan: &DemoPlan, cluster: &LocalCluster) -> Result<(), E
     });
     cluster
         .api_client()?
-        .call(ApiRequest::put(format!("/v1/products/{}", DemoPlan::PRODUCT_ID), product))
+        .api_request(ApiRequest::put(format!("/v1/products/{}", DemoPlan::PRODUCT_ID), product))
         .await?;
     Ok(())
 }
@@ -161,7 +163,7 @@ async fn create_product(plan: &DemoPlan, cluster: &LocalCluster) -> Result<(), E
 async fn run_sale(
     plan: &DemoPlan,
     cluster: &mut LocalCluster,
-    outage: &Arc<LeaderOutage>,
+    outage_tracker: &Arc<LeaderOutageTracker>,
     console_node: Option<u64>,
 ) -> Result<(ClientStats, Option<u64>), Error> {
     let progress = Arc::new(LoadProgress::default());
@@ -170,22 +172,23 @@ async fn run_sale(
         workload: plan.workload(),
         nodes,
         progress: Arc::clone(&progress),
-        outage: Arc::clone(outage),
+        outage_tracker: Arc::clone(outage_tracker),
     };
     let (owned_plan, api) = (*plan, cluster.api_client()?);
-    let stats = loadgen::spawn(config, async move |generator| match owned_plan.access_mode {
-        Some(mode) => queue_or_draw::run_buyers(owned_plan, mode, &api, generator).await,
-        None => arrivals::run_buyers(owned_plan, generator).await,
-    })?;
+    let stats_future =
+        loadgen::spawn_load_generator(config, async move |generator| match owned_plan.access_mode {
+            Some(mode) => queue_or_draw::run_buyers(owned_plan, mode, &api, generator).await,
+            None => arrivals::run_buyers(owned_plan, generator).await,
+        })?;
     let sale = async {
         let (stats, killed_node) = tokio::join!(
-            stats,
-            leader_kill::kill_and_restart(plan, cluster, &progress, outage, console_node)
+            stats_future,
+            leader_kill::kill_and_restart(plan, cluster, &progress, outage_tracker, console_node)
         );
         Ok((stats?, killed_node?))
     };
     tokio::select! {
         result = sale => result,
-        never = loadgen::show_progress(plan.buyer_count.into(), &progress, outage) => match never {},
+        never = loadgen::show_progress(plan.buyer_count.into(), &progress, outage_tracker) => match never {},
     }
 }

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-const DURATION_MIN: Duration = Duration::from_secs(2);
-const DURATION_MAX: Duration = Duration::from_secs(30 * 60);
+const SALE_DURATION_MIN: Duration = Duration::from_secs(2);
+const SALE_DURATION_MAX: Duration = Duration::from_secs(30 * 60);
 /// The fraction of the sale's duration after which the stock should be sold out. The remaining buyers then
 /// arrive in one wave.
 const SOLD_OUT_TIME_FRACTION: f64 = 0.65;
@@ -21,7 +21,8 @@ impl WatchPace {
     /// Parses a duration with a unit, or a number of seconds.
     pub(super) fn parse(text: &str) -> Result<WatchPace, &'static str> {
         let duration = text.parse().map(Duration::from_secs).or_else(|_| humantime::parse_duration(text));
-        let duration = duration.ok().filter(|duration| (DURATION_MIN..=DURATION_MAX).contains(duration));
+        let duration =
+            duration.ok().filter(|duration| (SALE_DURATION_MIN..=SALE_DURATION_MAX).contains(duration));
         duration.map(WatchPace).ok_or("expected a duration from 2s to 30m, like 90s or 2m")
     }
 
@@ -61,11 +62,13 @@ impl WatchPace {
     #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "from 0 to `buyers`")]
     pub(super) fn arrivals_by(self, elapsed: Duration, stock: u32, buyer_count: u32) -> usize {
         let elapsed_fraction = elapsed.div_duration_f64(self.0);
-        let early_buyers = f64::from(stock) * BUYERS_PER_UNIT_SOLD;
-        let ramp = (elapsed_fraction / SOLD_OUT_TIME_FRACTION).min(1.0).powi(2);
-        let wave =
+        let early_buyer_count = f64::from(stock) * BUYERS_PER_UNIT_SOLD;
+        let ramp_fraction = (elapsed_fraction / SOLD_OUT_TIME_FRACTION).min(1.0).powi(2);
+        let wave_fraction =
             ((elapsed_fraction - SOLD_OUT_TIME_FRACTION) / (1.0 - SOLD_OUT_TIME_FRACTION)).clamp(0.0, 1.0);
-        let wave = wave * wave * (3.0 - 2.0 * wave);
-        (early_buyers * ramp + (f64::from(buyer_count) - early_buyers) * wave).ceil() as usize
+        let smoothed_wave_fraction = wave_fraction * wave_fraction * (3.0 - 2.0 * wave_fraction);
+        (early_buyer_count * ramp_fraction
+            + (f64::from(buyer_count) - early_buyer_count) * smoothed_wave_fraction)
+            .ceil() as usize
     }
 }

@@ -167,18 +167,22 @@ impl SeededRng {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::loadgen::THINK_TIME_MAX;
+    use crate::loadgen::DEFAULT_THINK_TIME_MAX;
 
     #[test]
     fn same_seed_gives_same_actions() {
         let action = |buyer, seed| {
-            BuyerAttempt::first(buyer).choose_hold_action(BuyerBehavior::Realistic, seed, THINK_TIME_MAX)
+            BuyerAttempt::first(buyer).choose_hold_action(
+                BuyerBehavior::Realistic,
+                seed,
+                DEFAULT_THINK_TIME_MAX,
+            )
         };
         let actions = |seed| (0..1_000).map(|buyer| action(buyer, seed)).collect::<Vec<_>>();
         assert_eq!(actions(7), actions(7));
         assert_ne!(actions(7), actions(8));
-        let abandoned = actions(7).into_iter().filter(|action| *action == HoldAction::Abandon).count();
-        assert!((100..200).contains(&abandoned), "{abandoned}");
+        let abandoned_count = actions(7).into_iter().filter(|action| *action == HoldAction::Abandon).count();
+        assert!((100..200).contains(&abandoned_count), "{abandoned_count}");
     }
 
     #[test]
@@ -187,7 +191,7 @@ mod tests {
         let mut attempt_count = 1;
         while let Some(next) = attempt.next_attempt() {
             assert!(matches!(
-                next.choose_hold_action(BuyerBehavior::Realistic, 7, THINK_TIME_MAX),
+                next.choose_hold_action(BuyerBehavior::Realistic, 7, DEFAULT_THINK_TIME_MAX),
                 HoldAction::Pay { .. }
             ));
             (attempt, attempt_count) = (next, attempt_count + 1);
@@ -198,13 +202,14 @@ mod tests {
     #[test]
     fn paying_buyer_has_valid_second_card() {
         let card_sequences = (0..1_000).map(|buyer| {
-            match BuyerAttempt::first(buyer).choose_hold_action(BuyerBehavior::Pay, 7, THINK_TIME_MAX) {
+            match BuyerAttempt::first(buyer).choose_hold_action(BuyerBehavior::Pay, 7, DEFAULT_THINK_TIME_MAX)
+            {
                 HoldAction::Pay { cards, .. } => cards,
                 action => panic!("{action:?}"),
             }
         });
-        let declined = card_sequences.inspect(|cards| assert_eq!(cards[1], TestCard::Good));
-        let declined = declined.filter(|cards| cards[0] == TestCard::Declined).count();
-        assert!((20..80).contains(&declined), "{declined}");
+        let checked_sequences = card_sequences.inspect(|cards| assert_eq!(cards[1], TestCard::Good));
+        let declined_count = checked_sequences.filter(|cards| cards[0] == TestCard::Declined).count();
+        assert!((20..80).contains(&declined_count), "{declined_count}");
     }
 }

@@ -10,21 +10,26 @@ use tokio::time::sleep;
 use super::buyer::{BuyerAttempt, CardSequence, HoldAction, TestCard};
 use super::connection::RawResponse;
 use super::generator::LoadGenerator;
-use super::request::{RawRequest, RequestFactory};
+use super::http_request::{RawRequest, RequestFactory};
 use super::stats::{HoldOutcome, HoldRecord};
 use super::workload::{BuyerBehavior, Workload};
 
 /// Extra wait for an abandoned hold to expire, because the cluster's clock can lag this machine's.
 const EXPIRY_MARGIN: Duration = Duration::from_millis(200);
 /// Interval between polls of the payment's status.
-const POLL_INTERVAL: Duration = Duration::from_millis(60);
+const PAYMENT_POLL_INTERVAL: Duration = Duration::from_millis(60);
 /// How long a buyer polls a payment. It exceeds the time that the cluster takes to resolve a payment.
-const POLL_TIMEOUT: Duration = Duration::from_secs(100);
+const PAYMENT_POLL_TIMEOUT: Duration = Duration::from_secs(100);
 
 /// Pays for, cancels or abandons a hold, as the workload determines for this buyer, and records the outcome.
-pub(super) async fn run_checkout(generator: Rc<LoadGenerator>, attempt: BuyerAttempt, reservation: String) {
+pub(super) async fn run_checkout(
+    generator: Rc<LoadGenerator>,
+    attempt: BuyerAttempt,
+    reservation_id: String,
+) {
     let buyer = attempt.buyer_id(&generator.workload);
-    let active_hold = ActiveHold { generator: &generator, attempt, buyer: &buyer, reservation: &reservation };
+    let active_hold =
+        ActiveHold { generator: &generator, attempt, buyer_id: &buyer, reservation_id: &reservation_id };
     let Workload { behavior, seed, think_time_max, .. } = generator.workload;
     let outcome = match attempt.choose_hold_action(behavior, seed, think_time_max) {
         HoldAction::Abandon => {
@@ -44,26 +49,29 @@ pub(super) async fn run_checkout(generator: Rc<LoadGenerator>, attempt: BuyerAtt
             active_hold.pay(cards, auth_time).await
         }
     };
-    let hold = HoldRecord { reservation, buyer, outcome };
+    let hold = HoldRecord { reservation: reservation_id, buyer, outcome };
     generator.progress.held_units.add(-1);
     match hold.outcome {
         HoldOutcome::Paid { .. } => generator.progress.sold_units.add(1),
         // A buyer whose hold expired during checkout tries again.
-        HoldOutcome::TooLate if generator.workload.behavior == BuyerBehavior::Realistic => {
+        HoldOutcome::ExpiredBeforeBuyerActed if generator.workload.behavior == BuyerBehavior::Realistic => {
             generator.returning_buyers.borrow_mut().extend(attempt.next_attempt());
         }
-        HoldOutcome::TooLate | HoldOutcome::Expired | HoldOutcome::Cancelled | HoldOutcome::Unknown => {}
+        HoldOutcome::ExpiredBeforeBuyerActed
+        | HoldOutcome::Expired
+        | HoldOutcome::Cancelled
+        | HoldOutcome::Unknown => {}
     }
     generator.stats.borrow_mut().holds.push(hold);
-    generator.record_task_finish();
+    generator.decrement_in_flight();
 }
 
 /// A hold that its buyer has not yet paid or cancelled.
 struct ActiveHold<'c> {
     generator: &'c LoadGenerator,
     attempt: BuyerAttempt,
-    buyer: &'c str,
-    reservation: &'c str,
+    buyer_id: &'c str,
+    reservation_id: &'c str,
 }
 
 impl ActiveHold<'_> {
@@ -71,8 +79,14 @@ impl ActiveHold<'_> {
     async fn pay(&self, cards: CardSequence, auth_time: Duration) -> HoldOutcome {
         for (try_number, card) in (1..).zip(cards) {
             self.generator.progress.units_in_payment.add(1);
-            let build_request = |requests: &RequestFactory| {
-                requests.pay_request(self.attempt, self.buyer, self.reservation, try_number, card)
+            let build_request = |request_factory: &RequestFactory| {
+                request_factory.pay_request(
+                    self.attempt,
+                    self.buyer_id,
+                    self.reservation_id,
+                    try_number,
+                    card,
+                )
             };
             let outcome = match self.send(build_request).await {
                 Some(response) if response.status == 202 => self.await_payment(card, auth_time).await,
@@ -82,7 +96,7 @@ impl ActiveHold<'_> {
             if let Some(outcome) = outcome {
                 return outcome;
             }
-            self.generator.stats.borrow_mut().declined_cards += 1;
+            self.generator.stats.borrow_mut().declined_card_count += 1;
         }
         self.cancel().await
     }
@@ -91,13 +105,13 @@ impl ActiveHold<'_> {
     /// the card was declined and the hold is still active.
     async fn await_payment(&self, card: TestCard, auth_time: Duration) -> Option<HoldOutcome> {
         let (started_at, mut authenticated_url) = (Instant::now(), None);
-        while started_at.elapsed() < POLL_TIMEOUT {
-            sleep(POLL_INTERVAL).await;
+        while started_at.elapsed() < PAYMENT_POLL_TIMEOUT {
+            sleep(PAYMENT_POLL_INTERVAL).await;
             let Some(PolledReservation { status, order_id, payment }) = self.poll().await else { continue };
             match (status.as_str(), payment) {
                 ("paid", _) => return Some(HoldOutcome::Paid { order: order_id.unwrap_or_default() }),
                 ("held", _) => return None,
-                ("expired", _) => return Some(HoldOutcome::TooLate),
+                ("expired", _) => return Some(HoldOutcome::ExpiredBeforeBuyerActed),
                 ("paying", Some(Payment { status, next_action: Some(action) }))
                     if status == "requires_action" =>
                 {
@@ -115,24 +129,30 @@ impl ActiveHold<'_> {
     }
 
     async fn poll(&self) -> Option<PolledReservation> {
-        let response =
-            self.send(|requests| requests.get_reservation_request(self.buyer, self.reservation)).await?;
+        let response = self
+            .send(|request_factory| {
+                request_factory.get_reservation_request(self.buyer_id, self.reservation_id)
+            })
+            .await?;
         serde_json::from_slice(&response.body).ok()
     }
 
     async fn authenticate(&self, url: &str, card: TestCard) {
-        let form = self
+        let form_request = self
             .generator
             .card_auth_client
             .post(url)
             .header("Content-Type", "application/x-www-form-urlencoded");
-        if let Err(error) = form.body(card.auth_form()).send().await {
+        if let Err(error) = form_request.body(card.auth_form()).send().await {
             tracing::warn!(%error, "cannot submit the card authentication form");
         }
     }
 
     async fn cancel(&self) -> HoldOutcome {
-        match self.send(|requests| requests.cancel_request(self.buyer, self.reservation)).await {
+        match self
+            .send(|request_factory| request_factory.cancel_request(self.buyer_id, self.reservation_id))
+            .await
+        {
             Some(response) if response.status == 200 => match response.str_field("status") {
                 Some("expired") => HoldOutcome::Expired,
                 _ => HoldOutcome::Cancelled,
@@ -176,8 +196,12 @@ struct Redirect {
 fn outcome_of_failure(response: Option<RawResponse>) -> HoldOutcome {
     match response {
         None => HoldOutcome::Unknown,
-        Some(response) if response.str_field("code") == Some("reservation_expired") => HoldOutcome::TooLate,
-        Some(response) if response.str_field("current_status") == Some("expired") => HoldOutcome::TooLate,
+        Some(response) if response.str_field("code") == Some("reservation_expired") => {
+            HoldOutcome::ExpiredBeforeBuyerActed
+        }
+        Some(response) if response.str_field("current_status") == Some("expired") => {
+            HoldOutcome::ExpiredBeforeBuyerActed
+        }
         Some(response) => {
             tracing::warn!(status = response.status, body = ?response.body, "checkout request was unexpectedly refused");
             HoldOutcome::Unknown

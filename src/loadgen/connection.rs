@@ -9,8 +9,8 @@ use bytes::{Bytes, BytesMut};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
-use super::request::RawRequest;
-use crate::client::{NodeEndpoint, NodeStream};
+use super::http_request::RawRequest;
+use crate::admin_client::{NodeEndpoint, NodeStream};
 
 /// Timeout for connecting and for each request. It is slightly longer than the server's own request timeout.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(6);
@@ -42,7 +42,7 @@ impl Connection {
     pub(super) async fn open(node: &NodeEndpoint) -> Result<Connection, NoResponse> {
         let opened = timeout(REQUEST_TIMEOUT, node.connect()).await.map_err(|_| NoResponse)?;
         let stream = opened.map_err(|_| NoResponse)?;
-        let host = node.host().to_owned();
+        let host = node.host_header().to_owned();
         Ok(Connection { stream, host, send_buffer: Vec::new(), receive_buffer: BytesMut::new() })
     }
 
@@ -59,9 +59,9 @@ impl Connection {
             let bytes_read = self.stream.read_buf(&mut self.receive_buffer).await.map_err(|_| NoResponse)?;
             if let Some((response, length)) = RawResponse::parse(&self.receive_buffer)? {
                 // Requests are not pipelined, so trailing bytes are a protocol error.
-                let is_exact = length == self.receive_buffer.len();
+                let has_no_trailing_bytes = length == self.receive_buffer.len();
                 self.receive_buffer.clear();
-                return if is_exact { Ok(response) } else { Err(NoResponse) };
+                return if has_no_trailing_bytes { Ok(response) } else { Err(NoResponse) };
             }
             if bytes_read == 0 {
                 return Err(NoResponse);

@@ -1,6 +1,6 @@
 //! Load generator errors.
 
-use crate::client;
+use crate::admin_client;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
@@ -25,7 +25,7 @@ pub(crate) enum Error {
     )]
     BatchRefused { node: String, status: u16, detail: String },
     #[error(transparent)]
-    Client(#[from] client::Error),
+    Client(#[from] admin_client::Error),
 }
 
 impl Error {

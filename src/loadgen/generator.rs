@@ -11,16 +11,16 @@ use tokio::task::LocalSet;
 use tokio_util::sync::CancellationToken;
 
 use super::Error;
-use super::batch::{self, BatchQueue};
 use super::buyer::BuyerAttempt;
-use super::failover::TargetNodes;
-use super::outage::LeaderOutage;
-use super::pool::ClientPool;
+use super::client_pool::ClientPool;
+use super::failover_client::TargetNodes;
+use super::http_request::RequestFactory;
+use super::leader_outage::LeaderOutageTracker;
 use super::progress::LoadProgress;
-use super::request::RequestFactory;
+use super::reservation_batch::{self, BatchQueue};
 use super::stats::ClientStats;
 use super::workload::Workload;
-use crate::client::NodeEndpoint;
+use crate::admin_client::NodeEndpoint;
 
 /// Maximum concurrent checkout requests (pay, poll, cancel), separate from the limit on reservation requests.
 const CHECKOUT_CONCURRENCY: usize = 48;
@@ -41,7 +41,7 @@ pub(crate) struct LoadGenerator {
     /// Client for the payment provider's 3-D Secure pages.
     pub(super) card_auth_client: reqwest::Client,
     pub(crate) progress: Arc<LoadProgress>,
-    pub(crate) outage: Arc<LeaderOutage>,
+    pub(crate) outage_tracker: Arc<LeaderOutageTracker>,
     /// Buyers who will try again if units become available.
     pub(crate) returning_buyers: RefCell<VecDeque<BuyerAttempt>>,
     /// The number of unfinished reservation requests, plus the reservations whose checkout is unfinished.
@@ -58,14 +58,14 @@ pub(crate) struct LoadConfig {
     pub(crate) workload: Workload,
     pub(crate) nodes: Vec<NodeEndpoint>,
     pub(crate) progress: Arc<LoadProgress>,
-    pub(crate) outage: Arc<LeaderOutage>,
+    pub(crate) outage_tracker: Arc<LeaderOutageTracker>,
 }
 
 /// Starts the load generator on a dedicated thread, so that other work cannot delay it.
 ///
 /// `run_buyers` schedules the arrivals and returns when all buyers have finished. The returned future then
 /// yields the statistics.
-pub(crate) fn spawn<F>(
+pub(crate) fn spawn_load_generator<F>(
     config: LoadConfig,
     run_buyers: F,
 ) -> Result<impl Future<Output = Result<ClientStats, Error>>, Error>
@@ -75,8 +75,8 @@ where
     let (sender, receiver) = oneshot::channel();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|source| Error::Runtime { source })?;
-    let thread = std::thread::Builder::new().name("loadgen".to_owned());
-    let spawned = thread.spawn(move || {
+    let thread_builder = std::thread::Builder::new().name("loadgen".to_owned());
+    let spawned = thread_builder.spawn(move || {
         let stats = LocalSet::new().block_on(&runtime, run(config, run_buyers));
         // The receiver is gone only if the CLI command was interrupted.
         let _ = sender.send(stats);
@@ -90,26 +90,26 @@ async fn run(
     config: LoadConfig,
     run_buyers: impl AsyncFnOnce(&Rc<LoadGenerator>),
 ) -> Result<ClientStats, Error> {
-    let LoadConfig { workload, nodes, progress, outage } = config;
+    let LoadConfig { workload, nodes, progress, outage_tracker } = config;
     let nodes = Rc::new(TargetNodes::new(nodes));
     let auth_client = crate::outbound_http::external_client([], None);
     let card_auth_client = auth_client.map_err(|error| Error::Thread { reason: error.to_string() })?;
     let generator = Rc::new(LoadGenerator {
         request_factory: RequestFactory::new(&workload),
-        reservation_pool: ClientPool::new(Rc::clone(&nodes), workload.concurrency),
-        batch_queue: workload.batch_size.map(|size| Rc::new(BatchQueue::new(size))),
+        reservation_pool: ClientPool::new(Rc::clone(&nodes), workload.requests_in_flight_max),
+        batch_queue: workload.batch_size_max.map(|size| Rc::new(BatchQueue::new(size))),
         checkout_pool: ClientPool::new(Rc::clone(&nodes), CHECKOUT_CONCURRENCY),
         workload,
         card_auth_client,
         progress,
-        outage,
+        outage_tracker,
         returning_buyers: RefCell::default(),
         in_flight_count: Cell::new(0),
         arrivals_done: CancellationToken::new(),
         sale_ended: CancellationToken::new(),
         stats: RefCell::new(ClientStats::new()),
     });
-    batch::spawn_senders(&generator, &nodes);
+    reservation_batch::spawn_senders(&generator, &nodes);
     generator.stats.borrow_mut().started_at = Instant::now();
     run_buyers(&generator).await;
     let mut stats = generator.stats.replace(ClientStats::new());
@@ -119,12 +119,12 @@ async fn run(
 
 impl LoadGenerator {
     /// Counts a reservation request or a checkout as in flight.
-    pub(super) fn record_task_start(&self) {
+    pub(super) fn increment_in_flight(&self) {
         self.in_flight_count.set(self.in_flight_count.get() + 1);
     }
 
     /// Counts a reservation request or a checkout as finished.
-    pub(super) fn record_task_finish(&self) {
+    pub(super) fn decrement_in_flight(&self) {
         self.in_flight_count.set(self.in_flight_count.get().saturating_sub(1));
     }
 

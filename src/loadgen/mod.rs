@@ -2,43 +2,45 @@
 //!
 //! The [`generator`] runs on its own thread, and the caller decides when buyers arrive.
 //! - [`schedule`] computes open-loop arrival times.
-//! - [`attempt`] sends one reservation request, and [`batch`] sends many in one HTTP request.
+//! - [`reservation`] sends one reservation request, and [`reservation_batch`] sends many in one HTTP request.
 //! - [`queue_or_draw`] simulates buyers who must first pass a queue (waiting room) or win a lottery draw.
 //! - [`checkout`] follows a granted reservation until it is paid, cancelled or expired.
 //! - [`verification`] checks after the run that the cluster's state matches the responses to buyers.
 //! - [`report`] formats the results.
 
-mod attempt;
-mod batch;
 mod buyer;
 mod checkout;
+mod client_pool;
 mod connection;
 mod error;
-mod failover;
+mod failover_client;
 mod generator;
+mod http_request;
+mod leader_outage;
 mod options;
-mod outage;
-mod pool;
 mod progress;
 mod queue_or_draw;
 mod report;
-mod request;
+mod reservation;
+mod reservation_batch;
 mod schedule;
 mod stats;
 mod verification;
 mod workload;
 
-pub(crate) use attempt::{reserve, start_reservation};
-pub(crate) use batch::check_batch_route;
 pub(crate) use buyer::BuyerAttempt;
 pub(crate) use error::Error;
-pub(crate) use generator::{LoadConfig, LoadGenerator, spawn};
+pub(crate) use generator::{LoadConfig, LoadGenerator, spawn_load_generator};
+pub(crate) use leader_outage::LeaderOutageTracker;
 pub(crate) use options::{BatchArgs, parse_rate};
-pub(crate) use outage::LeaderOutage;
 pub(crate) use progress::{LoadProgress, show_progress};
 pub(crate) use queue_or_draw::{EntrantRecord, QueueOrDrawBuyer, QueueOrDrawStats};
 pub(crate) use report::{LoadReport, RunConditions, SalesTotals};
+pub(crate) use reservation::{reserve, start_reservation};
+pub(crate) use reservation_batch::check_batch_route;
 pub(crate) use schedule::{ArrivalSchedule, warn_if_behind_schedule};
 pub(crate) use stats::ClientStats;
-pub(crate) use verification::{NodeToVerify, fetch_orders, fetch_stock, retry_until_no_violations, verify};
-pub(crate) use workload::{BuyerBehavior, THINK_TIME_MAX, Workload};
+pub(crate) use verification::{
+    NodeToVerify, fetch_orders, fetch_stock, retry_until_no_violations, verify_nodes,
+};
+pub(crate) use workload::{BuyerBehavior, DEFAULT_THINK_TIME_MAX, Workload};

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
 
-use super::outage::LeaderOutage;
+use super::leader_outage::LeaderOutageTracker;
 
 const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -14,8 +14,8 @@ const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
 #[derive(Debug, Default)]
 pub(crate) struct LoadProgress {
     /// Completed reservation requests.
-    pub(crate) completed_attempts: SharedCounter,
-    pub(crate) refused_attempts: SharedCounter,
+    pub(crate) completed_requests: SharedCounter,
+    pub(crate) refused_requests: SharedCounter,
     pub(crate) granted_holds: SharedCounter,
     /// Units that are reserved but not yet sold, including those being paid for.
     pub(crate) held_units: SharedCounter,
@@ -23,7 +23,7 @@ pub(crate) struct LoadProgress {
     pub(crate) units_in_payment: SharedCounter,
     pub(crate) sold_units: SharedCounter,
     /// Buyers who have arrived so far. A buyer who returns to try again is not counted twice.
-    pub(crate) arrivals: SharedCounter,
+    pub(crate) arrived_buyers: SharedCounter,
 }
 
 /// A counter that one thread writes and others read.
@@ -49,23 +49,27 @@ impl LoadProgress {
 
 /// Draws the progress bar until the future is dropped. Draws nothing unless stderr is a terminal. `total` is
 /// the expected number of buyer arrivals.
-pub(crate) async fn show_progress(total: u64, progress: &LoadProgress, outage: &LeaderOutage) -> Infallible {
+pub(crate) async fn show_progress(
+    total: u64,
+    progress: &LoadProgress,
+    outage_tracker: &LeaderOutageTracker,
+) -> Infallible {
     let bar = ProgressBar::new(total);
     let style = ProgressStyle::with_template("{bar:32} {pos}/{len} buyers  {msg}");
     bar.set_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
     let (mut last_tick, mut last_completed) = (Instant::now(), 0);
     loop {
         tokio::time::sleep(REFRESH_INTERVAL).await;
-        let completed = progress.completed_attempts.get();
+        let completed = progress.completed_requests.get();
         let rate = per_second(completed.abs_diff(last_completed), last_tick.elapsed());
         (last_tick, last_completed) = (Instant::now(), completed);
-        bar.set_position(progress.arrivals.get().unsigned_abs());
-        bar.set_message(format_message(progress, outage, rate));
+        bar.set_position(progress.arrived_buyers.get().unsigned_abs());
+        bar.set_message(format_message(progress, outage_tracker, rate));
     }
 }
 
-fn format_message(progress: &LoadProgress, outage: &LeaderOutage, rate: u64) -> String {
-    let outage_note = match (outage.has_started(), outage.duration()) {
+fn format_message(progress: &LoadProgress, outage_tracker: &LeaderOutageTracker, rate: u64) -> String {
+    let outage_note = match (outage_tracker.has_started(), outage_tracker.duration()) {
         (false, _) => String::new(),
         (true, None) => "  leader killed".to_owned(),
         (true, Some(duration)) => format!("  leader killed, back after {} ms", duration.as_millis()),
@@ -75,7 +79,7 @@ fn format_message(progress: &LoadProgress, outage: &LeaderOutage, rate: u64) -> 
         progress.held_units.get(),
         progress.units_in_payment.get(),
         progress.sold_units.get(),
-        progress.refused_attempts.get()
+        progress.refused_requests.get()
     )
 }
 

@@ -8,9 +8,9 @@ use std::time::Duration;
 use serde::Deserialize;
 use tokio::time::timeout;
 
-use super::attempt;
 use super::buyer::BuyerAttempt;
 use super::generator::LoadGenerator;
+use super::reservation;
 
 /// The shortest interval at which a buyer polls a waitlist entry or a draw entry.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -25,7 +25,7 @@ pub(crate) struct QueueOrDrawStats {
     pub(crate) poll_count: u64,
     /// The hash of the draw's entries and stock, as published by the cluster. The hash must be fixed before
     /// the random value that decides the draw is known, so a hash that is first seen later is not recorded.
-    pub(crate) commitment: Option<String>,
+    pub(crate) entries_hash: Option<String>,
     /// Responses that a correct cluster does not give, such as reporting that a queued buyer has no place.
     pub(crate) violations: Vec<String>,
     winner_count: u64,
@@ -38,7 +38,7 @@ pub(crate) struct EntrantRecord {
     /// Whether the queue admitted the buyer, or the buyer won the draw.
     pub(crate) was_admitted_or_won: bool,
     /// Whether the waitlist reserved units for the buyer.
-    pub(crate) has_offer: bool,
+    pub(crate) has_waitlist_reservation: bool,
 }
 
 /// The fields that a buyer reads from a place in a queue, or from an entry in a waitlist or draw.
@@ -83,14 +83,15 @@ impl QueueOrDrawBuyer {
             place = self.poll(&path).await?;
             is_sale_on.then_some(())?;
         }
-        (place.status == "admitted").then(|| self.update_record(|buyer| buyer.was_admitted_or_won = true))?;
+        (place.status == "admitted")
+            .then(|| self.update_entrant_record(|buyer| buyer.was_admitted_or_won = true))?;
         loop {
-            let response = attempt::reserve(&self.generator, self.attempt).await?;
+            let response = reservation::reserve(&self.generator, self.attempt).await?;
             (response.str_field("code") == Some("sold_out")).then_some(())?;
             self.attempt = self.attempt.next_attempt()?;
             // The waitlist refuses a buyer if a unit has just become available. Then try to reserve again.
             if self.join(&self.waitlist_path(), "{}").await.is_some() {
-                return self.await_offer().await;
+                return self.await_waitlist_reservation().await;
             }
         }
     }
@@ -110,32 +111,32 @@ impl QueueOrDrawBuyer {
         }
         if entry.status != "won" {
             self.attempt = self.attempt.next_attempt()?;
-            return self.await_offer().await;
+            return self.await_waitlist_reservation().await;
         }
-        self.update_record(|buyer| buyer.was_admitted_or_won = true);
+        self.update_entrant_record(|buyer| buyer.was_admitted_or_won = true);
         {
             let winner_count = &mut self.generator.stats.borrow_mut().queue_or_draw_stats.winner_count;
             self.attempt.has_valid_card = !winner_count.is_multiple_of(WINNERS_PER_INVALID_CARD);
             *winner_count += 1;
         }
-        attempt::start_checkout(&self.generator, self.attempt, &entry.reservation_id?);
+        reservation::start_checkout(&self.generator, self.attempt, &entry.reservation_id?);
         Some(())
     }
 
     /// Polls the waitlist until it has reserved units for the buyer, and starts the checkout. Gives up after
     /// one last poll when the sale has ended.
-    async fn await_offer(&self) -> Option<()> {
+    async fn await_waitlist_reservation(&self) -> Option<()> {
         let mut is_sale_on = true;
         loop {
             let entry = self.poll(&self.waitlist_path()).await?;
             if let Some(reservation) = entry.reservation_id {
-                self.update_record(|buyer| buyer.has_offer = true);
-                attempt::start_checkout(&self.generator, self.attempt, &reservation);
+                self.update_entrant_record(|buyer| buyer.has_waitlist_reservation = true);
+                reservation::start_checkout(&self.generator, self.attempt, &reservation);
                 return Some(());
             }
             is_sale_on.then_some(())?;
             // Buyers further back poll less often, which bounds the total rate.
-            let stock_quarters_ahead = entry.ahead? * 4 / self.generator.workload.stock;
+            let stock_quarters_ahead = entry.ahead? * 4 / self.generator.workload.initial_stock;
             is_sale_on = self
                 .sleep_unless_sale_ends(POLL_INTERVAL * u32::try_from(1 + stock_quarters_ahead).ok()?)
                 .await;
@@ -174,11 +175,11 @@ impl QueueOrDrawBuyer {
     }
 
     fn record_join(&self, ticket: Option<String>) {
-        self.generator.progress.arrivals.add(1);
-        self.update_record(|buyer| buyer.ticket = ticket);
+        self.generator.progress.arrived_buyers.add(1);
+        self.update_entrant_record(|buyer| buyer.ticket = ticket);
     }
 
-    fn update_record(&self, change: impl FnOnce(&mut EntrantRecord)) {
+    fn update_entrant_record(&self, change: impl FnOnce(&mut EntrantRecord)) {
         change(
             self.generator.stats.borrow_mut().queue_or_draw_stats.buyers.entry(self.id.clone()).or_default(),
         );

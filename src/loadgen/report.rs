@@ -7,7 +7,7 @@ use std::time::Duration;
 use hdrhistogram::Histogram;
 use serde::Serialize;
 
-use super::outage::LeaderOutage;
+use super::leader_outage::LeaderOutageTracker;
 use super::progress::per_second;
 use super::schedule::RateReport;
 use super::stats::ClientStats;
@@ -81,9 +81,9 @@ pub(crate) struct SalesTotals {
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct RunConditions {
-    pub(crate) buyers: u64,
+    pub(crate) buyer_count: u64,
     /// The number of faults injected at the payment provider. It is known only for the built-in simulator.
-    pub(crate) provider_faults: Option<u64>,
+    pub(crate) provider_fault_count: Option<u64>,
     pub(crate) killed_node: Option<u64>,
 }
 
@@ -118,36 +118,36 @@ impl LoadReport {
         workload: &Workload,
         conditions: RunConditions,
         stats: &ClientStats,
-        outage: &LeaderOutage,
+        outage_tracker: &LeaderOutageTracker,
         totals: SalesTotals,
         verification: VerificationReport,
     ) -> LoadReport {
-        let (arrival_attempts, arrival_time) = stats.arrival_phase();
+        let (arrival_attempts, arrival_time) = stats.arrival_phase_totals();
         let whole_millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         LoadReport {
-            stock: workload.stock,
-            buyers: conditions.buyers,
+            stock: workload.initial_stock,
+            buyers: conditions.buyer_count,
             seed: workload.seed,
             attempts: stats.attempt_count,
             granted: stats.grants_before_leader_kill + stats.grants_after_leader_kill,
             refused: stats.refusals_by_code.clone(),
-            unknown: stats.unknown_outcomes,
+            unknown: stats.unknown_outcome_count,
             totals,
-            declined: stats.declined_cards,
-            provider_faults: conditions.provider_faults,
+            declined: stats.declined_card_count,
+            provider_faults: conditions.provider_fault_count,
             leader_kills: u64::from(conditions.killed_node.is_some()),
             killed_node: conditions.killed_node,
             grants_before_kill: stats.grants_before_leader_kill,
             grants_after_kill: stats.grants_after_leader_kill,
-            failover_ms: outage.duration().map(whole_millis),
+            failover_ms: outage_tracker.duration().map(whole_millis),
             seconds: (to_rounded_millis(stats.finished_at - stats.started_at) / 10.0).round() / 100.0,
             arrival_seconds: arrival_time.as_secs_f64(),
             attempts_per_second: per_second(arrival_attempts, arrival_time),
-            attempts_in_best_second: stats.peak_rate(),
-            rate: stats.rate,
-            batch: workload.batch_size.map(|size| BatchReport { size, requests: stats.batch_count }),
-            latency_ms: LatencyPercentiles::from_histogram(&stats.latency),
-            measured: stats.latency.len(),
+            attempts_in_best_second: stats.peak_attempts_per_second(),
+            rate: stats.rate_report,
+            batch: workload.batch_size_max.map(|size| BatchReport { size, requests: stats.batch_count }),
+            latency_ms: LatencyPercentiles::from_histogram(&stats.latency_histogram),
+            measured: stats.latency_histogram.len(),
             excluded: stats.excluded_latency_count,
             audit: verification,
         }

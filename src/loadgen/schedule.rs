@@ -9,10 +9,10 @@ use serde::Serialize;
 use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 
-use super::attempt::{record_not_sent, start_reservation};
 use super::buyer::BuyerAttempt;
 use super::generator::LoadGenerator;
 use super::progress::per_second;
+use super::reservation::{record_not_sent, start_reservation};
 use super::stats::ClientStats;
 use crate::output;
 
@@ -59,7 +59,7 @@ impl ArrivalSchedule {
     pub(crate) async fn run_arrivals(&self, generator: &Rc<LoadGenerator>) {
         let started_at = Instant::now();
         let (arrival_count, lag) = self.send_attempts(generator, started_at).await;
-        while generator.progress.completed_attempts.get() < generator.progress.arrivals.get() {
+        while generator.progress.completed_requests.get() < generator.progress.arrived_buyers.get() {
             tokio::time::sleep(TICK_INTERVAL).await;
         }
         // Measure at least until the next request would have been due. Otherwise a short run could report a
@@ -67,9 +67,9 @@ impl ArrivalSchedule {
         let elapsed = Instant::now().max(self.scheduled_at(started_at, arrival_count)) - started_at;
         let mut stats = generator.stats.borrow_mut();
         stats.end_arrival_phase();
-        stats.rate = Some(RateReport {
+        stats.rate_report = Some(RateReport {
             offered: self.attempts_per_sec,
-            achieved: per_second(arrival_count.saturating_sub(stats.unserved_attempts), elapsed),
+            achieved: per_second(arrival_count.saturating_sub(stats.unserved_attempt_count), elapsed),
             lag_ms: u64::try_from(lag.as_millis()).unwrap_or(u64::MAX),
         });
     }
@@ -87,7 +87,7 @@ impl ArrivalSchedule {
             let now = Instant::now();
             lag = lag.max(now.saturating_duration_since(due_at));
             while arrival_count < self.attempt_count && due_at <= now {
-                generator.progress.arrivals.add(1);
+                generator.progress.arrived_buyers.add(1);
                 match generator.is_request_queue_full() {
                     false => start_reservation(generator, self.build_attempt(arrival_count, due_at)),
                     true => record_not_sent(generator),
@@ -115,7 +115,7 @@ impl ArrivalSchedule {
 
 /// Prints a note if the load generator fell behind its schedule.
 pub(crate) fn warn_if_behind_schedule(stats: &ClientStats) {
-    if let Some(RateReport { lag_ms, .. }) = stats.rate.filter(|rate| rate.lag_ms > LAG_WARNING_MS) {
+    if let Some(RateReport { lag_ms, .. }) = stats.rate_report.filter(|rate| rate.lag_ms > LAG_WARNING_MS) {
         output::print_note(format_args!(
             "this machine sent attempts up to {lag_ms} ms late, which inflates the latencies; use another \
              machine or a lower --rate"
@@ -160,22 +160,22 @@ mod tests {
     async fn latency_includes_time_queued_before_send() {
         let workload = Workload {
             product: "shoe".to_owned(),
-            stock: 0,
+            initial_stock: 0,
             hold_duration: Duration::from_secs(60),
             think_time_max: Duration::ZERO,
             max_per_buyer: 1,
             behavior: BuyerBehavior::HoldOnly,
             buyer_prefix: "rehearsal-1".to_owned(),
-            token: None,
+            bearer_token: None,
             seed: 1,
-            concurrency: 1,
-            batch_size: None,
+            requests_in_flight_max: 1,
+            batch_size_max: None,
         };
         let config = LoadConfig {
             workload: workload.clone(),
             nodes: vec![start_slow_node().await.into()],
             progress: Arc::default(),
-            outage: Arc::default(),
+            outage_tracker: Arc::default(),
         };
         let schedule = ArrivalSchedule {
             attempts_per_sec: 100,
@@ -183,8 +183,9 @@ mod tests {
             buyer_numbers: 0..10,
             stop: CancellationToken::new(),
         };
-        let stats =
-            loadgen::spawn(config, async move |generator| schedule.run_to_completion(generator).await);
+        let stats = loadgen::spawn_load_generator(config, async move |generator| {
+            schedule.run_to_completion(generator).await
+        });
         let stats = stats.expect("a thread").await.expect("the run succeeds");
         let (conditions, outage, totals, audit) = Default::default();
         let report = LoadReport::new(&workload, conditions, &stats, &outage, totals, audit);

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use hdrhistogram::Histogram;
 
-use super::outage::LeaderOutage;
+use super::leader_outage::LeaderOutageTracker;
 use super::queue_or_draw::QueueOrDrawStats;
 use super::schedule::RateReport;
 
@@ -23,26 +23,26 @@ pub(crate) struct ClientStats {
     attempts_by_second: Vec<u64>,
     /// Refusal counts by the error code in the response.
     pub(super) refusals_by_code: BTreeMap<String, u64>,
-    pub(super) unknown_outcomes: u64,
+    pub(super) unknown_outcome_count: u64,
     /// Reservation requests that were not sent, or that ended with no response, a 429 or a 5xx.
-    pub(super) unserved_attempts: u64,
+    pub(super) unserved_attempt_count: u64,
     /// Number of batch requests sent, including retries. A batch request carries many reservation requests.
     pub(super) batch_count: u64,
     /// The offered and achieved request rates. Set only if buyers arrived on a fixed schedule, once that
     /// schedule ends.
-    pub(super) rate: Option<RateReport>,
+    pub(super) rate_report: Option<RateReport>,
     /// Latencies of reservation requests in microseconds.
-    pub(super) latency: Histogram<u64>,
-    /// Number of reservation requests left out of `latency` because they overlapped the outage that follows
+    pub(super) latency_histogram: Histogram<u64>,
+    /// Number of reservation requests left out of `latency_histogram` because they overlapped the outage that follows
     /// when the demo kills the shard leader.
     pub(super) excluded_latency_count: u64,
     pub(super) holds: Vec<HoldRecord>,
-    pub(super) declined_cards: u64,
+    pub(super) declined_card_count: u64,
     /// Results of the buyers who go through a queue, a waitlist or a draw (lottery).
     pub(crate) queue_or_draw_stats: QueueOrDrawStats,
     pub(crate) started_at: Instant,
     /// When new buyers stopped arriving: the number of reservation requests completed by then, and the time.
-    pub(super) arrivals_end: Option<(u64, Instant)>,
+    pub(super) arrival_phase_end: Option<(u64, Instant)>,
     pub(super) finished_at: Instant,
 }
 
@@ -54,32 +54,37 @@ impl ClientStats {
             grants_after_leader_kill: 0,
             attempts_by_second: Vec::new(),
             refusals_by_code: BTreeMap::new(),
-            unknown_outcomes: 0,
-            unserved_attempts: 0,
+            unknown_outcome_count: 0,
+            unserved_attempt_count: 0,
             batch_count: 0,
-            rate: None,
-            latency: Histogram::new_with_bounds(1, LATENCY_MAX_MICROS, 3)
+            rate_report: None,
+            latency_histogram: Histogram::new_with_bounds(1, LATENCY_MAX_MICROS, 3)
                 .expect("the histogram bounds and precision are valid"),
             excluded_latency_count: 0,
             holds: Vec::new(),
-            declined_cards: 0,
+            declined_card_count: 0,
             queue_or_draw_stats: QueueOrDrawStats::default(),
             started_at: Instant::now(),
-            arrivals_end: None,
+            arrival_phase_end: None,
             finished_at: Instant::now(),
         }
     }
 
     /// Counts a completed reservation request, and records its latency unless the request overlapped
     /// `outage`.
-    pub(super) fn record_attempt(&mut self, sent_at: Instant, done_at: Instant, outage: &LeaderOutage) {
+    pub(super) fn record_attempt(
+        &mut self,
+        sent_at: Instant,
+        done_at: Instant,
+        outage_tracker: &LeaderOutageTracker,
+    ) {
         self.attempt_count += 1;
         self.count_by_second(done_at);
-        if outage.overlaps(sent_at, done_at) {
+        if outage_tracker.overlaps(sent_at, done_at) {
             self.excluded_latency_count += 1;
         } else {
             let micros = u64::try_from((done_at - sent_at).as_micros()).unwrap_or(u64::MAX);
-            self.latency.saturating_record(micros);
+            self.latency_histogram.saturating_record(micros);
         }
     }
 
@@ -90,12 +95,12 @@ impl ClientStats {
     }
 
     /// Returns the highest number of reservation requests completed in one second.
-    pub(super) fn peak_rate(&self) -> u64 {
+    pub(super) fn peak_attempts_per_second(&self) -> u64 {
         self.attempts_by_second.iter().copied().max().unwrap_or(0)
     }
 
-    pub(super) fn record_grant(&mut self, done_at: Instant, outage: &LeaderOutage) {
-        match outage.started_before(done_at) {
+    pub(super) fn record_grant(&mut self, done_at: Instant, outage_tracker: &LeaderOutageTracker) {
+        match outage_tracker.started_before(done_at) {
             true => self.grants_after_leader_kill += 1,
             false => self.grants_before_leader_kill += 1,
         }
@@ -115,13 +120,13 @@ impl ClientStats {
 
     /// Marks the end of the arrival phase, in which new buyers arrive.
     pub(crate) fn end_arrival_phase(&mut self) {
-        self.arrivals_end = Some((self.attempt_count, Instant::now()));
+        self.arrival_phase_end = Some((self.attempt_count, Instant::now()));
     }
 
     /// Returns the number of reservation requests and the duration of the arrival phase. Later requests by
     /// returning buyers are excluded.
-    pub(super) fn arrival_phase(&self) -> (u64, Duration) {
-        let (attempts, ended_at) = self.arrivals_end.unwrap_or((self.attempt_count, self.finished_at));
+    pub(super) fn arrival_phase_totals(&self) -> (u64, Duration) {
+        let (attempts, ended_at) = self.arrival_phase_end.unwrap_or((self.attempt_count, self.finished_at));
         (attempts, ended_at - self.started_at)
     }
 }
@@ -145,7 +150,7 @@ pub(super) enum HoldOutcome {
         order: String,
     },
     /// The hold expired before the buyer could pay or cancel.
-    TooLate,
+    ExpiredBeforeBuyerActed,
     /// A request or the payment timed out, or a request was unexpectedly refused.
     Unknown,
 }
@@ -154,7 +159,9 @@ impl HoldOutcome {
     /// Returns whether the `status` and `order` reported by the cluster are consistent with this outcome.
     pub(super) fn is_consistent_with(&self, status: &str, order: Option<&str>) -> bool {
         match self {
-            HoldOutcome::Expired | HoldOutcome::TooLate => status == "expired" && order.is_none(),
+            HoldOutcome::Expired | HoldOutcome::ExpiredBeforeBuyerActed => {
+                status == "expired" && order.is_none()
+            }
             HoldOutcome::Cancelled => status == "cancelled" && order.is_none(),
             HoldOutcome::Paid { order: expected } => status == "paid" && order == Some(expected),
             HoldOutcome::Unknown => true,

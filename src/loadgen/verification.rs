@@ -11,7 +11,7 @@ use tokio::task::JoinSet;
 use super::Error;
 use super::stats::{ClientStats, HoldOutcome, HoldRecord};
 use super::workload::Workload;
-use crate::client::{self, ApiClient, ApiRequest, AuditReport, ListPage, Order, Stock};
+use crate::admin_client::{self, ApiClient, ApiRequest, AuditReport, ListPage, Order, Stock};
 
 /// How long a restarted node may take to catch up.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(15);
@@ -51,7 +51,7 @@ impl VerificationReport {
 
 /// Verifies every reachable node, giving lagging nodes time to catch up. With `expect_sold_out`, also
 /// requires as many orders as there were units in stock.
-pub(crate) async fn verify(
+pub(crate) async fn verify_nodes(
     workload: &Workload,
     nodes: &[NodeToVerify],
     stats: &ClientStats,
@@ -59,7 +59,7 @@ pub(crate) async fn verify(
 ) -> Result<VerificationReport, Error> {
     let holds = &stats.holds;
     let mut report = VerificationReport { holds: holds.len(), ..VerificationReport::default() };
-    let mut reachable = Vec::new();
+    let mut reachable_nodes = Vec::new();
     for node in nodes {
         match retry_until_no_violations(CATCH_UP_TIMEOUT, async || {
             audit_violations(&node.api, workload).await
@@ -67,22 +67,22 @@ pub(crate) async fn verify(
         .await
         {
             Err(Error::Client(
-                client::Error::NoResponse { reasons } | client::Error::Unavailable { reasons },
+                admin_client::Error::NoResponse { reasons } | admin_client::Error::Unavailable { reasons },
             )) => report.unreachable_errors.push(reasons),
             violations => {
                 let name = &node.name;
                 let violations = violations?.into_iter().map(|violation| format!("{name}: {violation}"));
                 report.violations.extend(violations);
-                reachable.push(node.clone());
+                reachable_nodes.push(node.clone());
             }
         }
     }
-    if reachable.is_empty() {
-        return Err(client::Error::NoResponse { reasons: report.unreachable_errors.join("; ") }.into());
+    if reachable_nodes.is_empty() {
+        return Err(admin_client::Error::NoResponse { reasons: report.unreachable_errors.join("; ") }.into());
     }
-    report.nodes = reachable.len();
-    report.violations.extend(check_holds(&reachable, holds).await?);
-    for NodeToVerify { name, api } in &reachable {
+    report.nodes = reachable_nodes.len();
+    report.violations.extend(check_holds(&reachable_nodes, holds).await?);
+    for NodeToVerify { name, api } in &reachable_nodes {
         let violations = retry_until_no_violations(CATCH_UP_TIMEOUT, async || {
             let mut orders = self::fetch_orders(api, &workload.product).await?;
             orders.retain(|order| workload.has_buyer(&order.buyer_id));
@@ -97,7 +97,7 @@ pub(crate) async fn verify(
 }
 
 pub(crate) async fn fetch_stock(api: &ApiClient, product: &str) -> Result<Stock, Error> {
-    Ok(api.call(ApiRequest::get(format!("/v1/products/{product}/stock"))).await?.json()?)
+    Ok(api.api_request(ApiRequest::get(format!("/v1/products/{product}/stock"))).await?.json()?)
 }
 
 /// Repeats `check` until it finds no violations or `timeout` elapses, because a node may be lagging.
@@ -116,8 +116,8 @@ pub(crate) async fn retry_until_no_violations(
 }
 
 async fn audit_violations(api: &ApiClient, workload: &Workload) -> Result<Vec<String>, Error> {
-    let call = ApiRequest::get("/v1/audit").query("product_id", Some(workload.product.as_str()));
-    let report: AuditReport = api.call(call).await?.json()?;
+    let request = ApiRequest::get("/v1/audit").query("product_id", Some(workload.product.as_str()));
+    let report: AuditReport = api.api_request(request).await?.json()?;
     match report.ok {
         true => Ok(Vec::new()),
         false if report.violations.is_empty() => {
@@ -151,11 +151,11 @@ struct ReservationResponse {
 }
 
 async fn check_hold(api: &ApiClient, hold: &HoldRecord) -> Result<Option<String>, Error> {
-    let call =
+    let request =
         ApiRequest::get(format!("/v1/reservations/{}", hold.reservation)).header("Buyer-Id", &hold.buyer);
-    let actual: ReservationResponse = match api.call(call).await {
+    let actual: ReservationResponse = match api.api_request(request).await {
         Ok(reply) => reply.json()?,
-        Err(client::Error::Refused { status: 404, .. }) => {
+        Err(admin_client::Error::Refused { status: 404, .. }) => {
             return Ok(Some(format!("acknowledged hold {} of {} is missing", hold.reservation, hold.buyer)));
         }
         Err(error) => return Err(error.into()),
@@ -176,8 +176,8 @@ fn check_orders(
     expect_sold_out: bool,
 ) -> Vec<String> {
     let mut violations = Vec::new();
-    if expect_sold_out && orders.len() as u64 != workload.stock {
-        violations.push(format!("{} orders for {} units", orders.len(), workload.stock));
+    if expect_sold_out && orders.len() as u64 != workload.initial_stock {
+        violations.push(format!("{} orders for {} units", orders.len(), workload.initial_stock));
     }
     let mut units_by_buyer: BTreeMap<&str, u64> = BTreeMap::new();
     for order in orders {
@@ -198,13 +198,13 @@ fn check_orders(
 /// Fetches every page of a product's orders.
 pub(crate) async fn fetch_orders(api: &ApiClient, product: &str) -> Result<Vec<Order>, Error> {
     let mut orders = Vec::new();
-    let mut after = None;
+    let mut page_cursor = None;
     loop {
-        let call = ApiRequest::get(format!("/v1/products/{product}/orders")).query("limit", Some("100"));
-        let page: ListPage<Order> = api.call(call.query("after", after)).await?.json()?;
+        let request = ApiRequest::get(format!("/v1/products/{product}/orders")).query("limit", Some("100"));
+        let page: ListPage<Order> = api.api_request(request.query("after", page_cursor)).await?.json()?;
         orders.extend(page.data);
         match page.next_cursor.filter(|_| page.has_more) {
-            Some(cursor) => after = Some(cursor),
+            Some(cursor) => page_cursor = Some(cursor),
             None => return Ok(orders),
         }
     }

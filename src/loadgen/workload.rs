@@ -5,14 +5,14 @@ use std::time::Duration;
 use crate::config::Secret;
 
 /// The default for [`Workload::think_time_max`]. `flashsale demo` can raise it so that viewers can follow.
-pub(crate) const THINK_TIME_MAX: Duration = Duration::from_millis(60);
+pub(crate) const DEFAULT_THINK_TIME_MAX: Duration = Duration::from_millis(60);
 
 /// The product under test and the behavior of its buyers.
 #[derive(Clone, Debug)]
 pub(crate) struct Workload {
     pub(crate) product: String,
     /// Units available at the start.
-    pub(crate) stock: u64,
+    pub(crate) initial_stock: u64,
     pub(crate) hold_duration: Duration,
     /// The longest time that a buyer keeps a hold before paying or cancelling.
     pub(crate) think_time_max: Duration,
@@ -21,14 +21,14 @@ pub(crate) struct Workload {
     /// The prefix that identifies this run's buyer ids.
     pub(crate) buyer_prefix: String,
     /// The bearer token that lets the generator act for buyers, if the cluster requires one.
-    pub(crate) token: Option<Secret>,
+    pub(crate) bearer_token: Option<Secret>,
     /// The seed for the buyers' random choices.
     pub(crate) seed: u64,
     /// Maximum number of single (unbatched) reservation requests in flight across all nodes.
-    pub(crate) concurrency: usize,
+    pub(crate) requests_in_flight_max: usize,
     /// Maximum number of reservation attempts in a batch request. `None` sends each attempt in its own
     /// request.
-    pub(crate) batch_size: Option<usize>,
+    pub(crate) batch_size_max: Option<usize>,
 }
 
 impl Workload {

@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use crate::{client, loadgen, signals};
+use crate::{admin_client, loadgen, signals};
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
     #[error(
-        "--pay: {product} has payment mode \"{payment}\", but the load test can pay only through the \
+        "--pay: {product} has payment mode \"{payment_mode}\", but the load test can pay only through the \
          provider; omit --pay"
     )]
-    NotPayable { product: String, payment: String },
+    NotPayable { product: String, payment_mode: String },
     #[error(
         "{product} has payment mode \"none\", so every reservation would become an order that cannot be \
          cancelled; use a product that requires payment, or --copy"
@@ -25,17 +25,17 @@ pub(crate) enum Error {
         "no node gave a definite response ({reasons}); pass the address of a running node's buyer listener with \
          --buyers-url"
     )]
-    NoBuyerNode { reasons: String },
+    NoReachableBuyerListener { reasons: String },
     #[error("verification failed: {reasons}")]
     VerificationFailed { reasons: String },
     #[error("the copy may still be open ({reason}); archive it with `flashsale product archive {id}`")]
-    NotArchived { id: String, reason: String },
+    ProductCopyNotArchived { id: String, reason: String },
     #[error("interrupted")]
     Interrupted,
     #[error("interrupted before all holds were cancelled; the rest expire within {} s", .hold_duration.as_secs())]
     HoldsAbandoned { hold_duration: Duration },
     #[error(transparent)]
-    Client(#[from] client::Error),
+    Client(#[from] admin_client::Error),
     #[error(transparent)]
     LoadGenerator(#[from] loadgen::Error),
     #[error(transparent)]

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 use serde_json::{Value, json};
 
 use super::Error;
-use crate::client::{self, ApiClient, ApiRequest};
+use crate::admin_client::{self, ApiClient, ApiRequest};
 use crate::output;
 
 /// Time from the test's planned end until the copy's sale closes. The closing time takes the copy off sale
@@ -17,7 +17,7 @@ pub(super) struct ProductCopy {
     /// The copy's id. It is random and has no dot, so that the copy cannot share a per-buyer limit with the
     /// original. Products can share such a limit if their ids match up to the first dot.
     pub(super) id: String,
-    body: Value,
+    create_request_body: Value,
 }
 
 impl ProductCopy {
@@ -28,14 +28,18 @@ impl ProductCopy {
         duration: Duration,
         will_pay: bool,
     ) -> Result<ProductCopy, Error> {
-        let original: Value = api.call(ApiRequest::get(client::product_path(product, ""))).await?.json()?;
-        let payment = original["payment"].as_str().unwrap_or_default();
-        if will_pay && payment != "provider" {
-            return Err(Error::NotPayable { product: product.to_owned(), payment: payment.to_owned() });
+        let original: Value =
+            api.api_request(ApiRequest::get(admin_client::product_path(product, ""))).await?.json()?;
+        let payment_mode = original["payment"].as_str().unwrap_or_default();
+        if will_pay && payment_mode != "provider" {
+            return Err(Error::NotPayable {
+                product: product.to_owned(),
+                payment_mode: payment_mode.to_owned(),
+            });
         }
         let closes_at = SystemTime::now() + duration + CLOSE_MARGIN;
         // No SKU or metadata, so that a warehouse cannot mistake the copy for the real product.
-        let body = json!({
+        let create_request_body = json!({
             "name": "Rehearsal (not for sale)",
             "price": original["price"],
             "stock": original["current_stock"]["available"],
@@ -48,17 +52,23 @@ impl ProductCopy {
             // merchant can confirm a payment, so that real buyers cannot pay for the copy.
             "payment": if will_pay { "provider" } else { "external" },
         });
-        Ok(ProductCopy { id: format!("rehearsal-{}", uuid::Uuid::new_v4().simple()), body })
+        Ok(ProductCopy { id: format!("rehearsal-{}", uuid::Uuid::new_v4().simple()), create_request_body })
     }
 
-    pub(super) async fn create(&self, api: &ApiClient) -> Result<(), client::Error> {
-        api.call(ApiRequest::put(client::product_path(&self.id, ""), self.body.clone())).await.map(drop)
+    pub(super) async fn create(&self, api: &ApiClient) -> Result<(), admin_client::Error> {
+        api.api_request(ApiRequest::put(
+            admin_client::product_path(&self.id, ""),
+            self.create_request_body.clone(),
+        ))
+        .await
+        .map(drop)
     }
 
     /// Archives the copy, if it was created.
-    pub(super) async fn archive(&self, api: &ApiClient) -> Result<(), client::Error> {
-        match api.call(ApiRequest::post(client::product_path(&self.id, "/archive"), None)).await {
-            Err(client::Error::Refused { status: 404, .. }) => Ok(()),
+    pub(super) async fn archive(&self, api: &ApiClient) -> Result<(), admin_client::Error> {
+        match api.api_request(ApiRequest::post(admin_client::product_path(&self.id, "/archive"), None)).await
+        {
+            Err(admin_client::Error::Refused { status: 404, .. }) => Ok(()),
             archived => archived.map(|_| output::print_note(format_args!("archived the copy {}", self.id))),
         }
     }

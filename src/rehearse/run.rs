@@ -8,10 +8,10 @@ use tokio_util::sync::CancellationToken;
 
 use super::Error;
 use super::product_copy::ProductCopy;
-use crate::client::{self, ApiClient, ApiRequest, ConnectionArgs, Order, Product, SinkList};
+use crate::admin_client::{self, ApiClient, ApiRequest, ConnectionArgs, Order, Product, SinkList};
 use crate::loadgen::{
-    self, ArrivalSchedule, BatchArgs, BuyerBehavior, ClientStats, LeaderOutage, LoadConfig, LoadProgress,
-    LoadReport, NodeToVerify, RunConditions, SalesTotals, Workload,
+    self, ArrivalSchedule, BatchArgs, BuyerBehavior, ClientStats, LeaderOutageTracker, LoadConfig,
+    LoadProgress, LoadReport, NodeToVerify, RunConditions, SalesTotals, Workload,
 };
 use crate::output;
 use crate::signals::ShutdownSignals;
@@ -92,7 +92,7 @@ pub(crate) async fn run(args: &Args) -> Result<(), Error> {
             () = signals.recv() => return Err(Error::Interrupted),
         }
     }
-    warn_about_access_mode(&api, args).await;
+    warn_if_queue_or_lottery(&api, args).await;
     if !args.copy {
         return run_load_test(args, &args.product, &api, &mut signals).await;
     }
@@ -104,7 +104,7 @@ pub(crate) async fn run(args: &Args) -> Result<(), Error> {
     // the request below has tried to archive it, and the copy would stay on sale.
     let result = match copy.create(&api).await {
         Ok(()) => run_load_test(args, &copy.id, &api, &mut signals).await,
-        Err(refused @ client::Error::Refused { status: 400..500, .. }) => return Err(refused.into()),
+        Err(refused @ admin_client::Error::Refused { status: 400..500, .. }) => return Err(refused.into()),
         Err(error) => Err(error.into()),
     };
     let archived = tokio::select! {
@@ -115,16 +115,16 @@ pub(crate) async fn run(args: &Args) -> Result<(), Error> {
     if let Err(error) = result {
         output::print_note(error);
     }
-    Err(Error::NotArchived { id: copy.id, reason: reason.to_string() })
+    Err(Error::ProductCopyNotArchived { id: copy.id, reason: reason.to_string() })
 }
 
 /// Prints a note if the product is sold through a waiting queue or a lottery draw, because the test's buyers
 /// join neither. Prints nothing if the cluster cannot say how the product is sold, for example because it
 /// runs an older release or is being upgraded.
-async fn warn_about_access_mode(api: &ApiClient, args: &Args) {
+async fn warn_if_queue_or_lottery(api: &ApiClient, args: &Args) {
     let id = &args.product;
     let Ok(product) = id.parse::<engine::ProductId>() else { return };
-    let response_future = api.call(ApiRequest::get(format!("/v1/groups/{}/access", product.group())));
+    let response_future = api.api_request(ApiRequest::get(format!("/v1/groups/{}/access", product.group())));
     let Ok(Ok(reply)) = tokio::time::timeout(Duration::from_secs(2), response_future).await else { return };
     let access: serde_json::Value = reply.json().unwrap_or_default();
     let Some(mode @ ("queue" | "draw")) = access["mode"].as_str() else { return };
@@ -143,9 +143,9 @@ async fn warn_about_access_mode(api: &ApiClient, args: &Args) {
 /// Fails if the cluster has sinks (PostgreSQL databases or Kafka clusters that receive its events), because
 /// the test's holds and orders would stay there permanently.
 async fn check_no_sinks(api: &ApiClient) -> Result<(), Error> {
-    let SinkList { sinks } = match api.call(ApiRequest::get("/v1/sinks")).await {
+    let SinkList { sinks } = match api.api_request(ApiRequest::get("/v1/sinks")).await {
         // A release without this route has no sinks.
-        Err(client::Error::Refused { status: 404, .. }) => return Ok(()),
+        Err(admin_client::Error::Refused { status: 404, .. }) => return Ok(()),
         reply => reply?.json()?,
     };
     let names: Vec<_> =
@@ -178,9 +178,9 @@ async fn run_load_test(
     };
     output::print_note(format_args!(
         "{} units of {}, {} attempts per second for {} s by {buyer_count} buyers",
-        workload.stock, workload.product, args.rate, args.duration
+        workload.initial_stock, workload.product, args.rate, args.duration
     ));
-    let stats = run_load(&workload, &buyer_api, schedule, signals).await?;
+    let stats = generate_load_with_progress(&workload, &buyer_api, schedule, signals).await?;
     tokio::select! {
         result = verify_and_report(args, &workload, api, &stats, buyer_count) => result,
         () = signals.recv() => Err(Error::Interrupted),
@@ -195,12 +195,13 @@ async fn prepare_workload(
     api: &ApiClient,
     buyer_api: &ApiClient,
 ) -> Result<Workload, Error> {
-    let product: Product = api.call(ApiRequest::get(client::product_path(id, ""))).await?.json()?;
+    let product: Product =
+        api.api_request(ApiRequest::get(admin_client::product_path(id, ""))).await?.json()?;
     if product.payment == "none" {
         return Err(Error::NoPaymentStep { product: product.id });
     }
     if args.pay && product.payment != "provider" {
-        return Err(Error::NotPayable { product: product.id, payment: product.payment });
+        return Err(Error::NotPayable { product: product.id, payment_mode: product.payment });
     }
     if matches!(product.status.as_str(), "scheduled" | "paused" | "closed") {
         output::print_note(format_args!(
@@ -210,17 +211,17 @@ async fn prepare_workload(
     }
     let workload = build_workload(args, &product)?;
     // Fail now if the token lacks the role that the audit after the test needs.
-    api.call(ApiRequest::get("/v1/cluster")).await?;
+    api.api_request(ApiRequest::get("/v1/cluster")).await?;
     let buyer = format!("{}-0", workload.buyer_prefix);
-    match buyer_api.call(ApiRequest::get("/v1/payment-config").header("Buyer-Id", buyer)).await {
+    match buyer_api.api_request(ApiRequest::get("/v1/payment-config").header("Buyer-Id", buyer)).await {
         // A 404 means that the buyer was authenticated, but no provider is configured.
-        Ok(_) | Err(client::Error::Refused { status: 404, .. }) => {}
-        Err(client::Error::NoResponse { reasons }) if !args.buyers_urls.is_empty() => {
-            return Err(Error::NoBuyerNode { reasons });
+        Ok(_) | Err(admin_client::Error::Refused { status: 404, .. }) => {}
+        Err(admin_client::Error::NoResponse { reasons }) if !args.buyers_urls.is_empty() => {
+            return Err(Error::NoReachableBuyerListener { reasons });
         }
         Err(error) => return Err(error.into()),
     }
-    if workload.batch_size.is_some() {
+    if workload.batch_size_max.is_some() {
         loadgen::check_batch_route(&workload, &buyer_api.endpoints().await?).await?;
     }
     Ok(workload)
@@ -240,13 +241,14 @@ async fn verify_and_report(
         .into_iter()
         .map(|(name, api)| NodeToVerify { name, api: Arc::new(api) });
     let nodes: Vec<_> = nodes.collect();
-    let verification = loadgen::verify(workload, &nodes, stats, false).await?;
+    let verification = loadgen::verify_nodes(workload, &nodes, stats, false).await?;
     for failure in &verification.unreachable_errors {
         output::print_note(format_args!("unreachable node excluded from the audit: {failure}"));
     }
-    let totals = sales_totals(workload, api).await?;
-    let conditions = RunConditions { buyers: buyer_count, ..RunConditions::default() };
-    let report = LoadReport::new(workload, conditions, stats, &LeaderOutage::default(), totals, verification);
+    let totals = fetch_sales_totals(workload, api).await?;
+    let conditions = RunConditions { buyer_count, ..RunConditions::default() };
+    let report =
+        LoadReport::new(workload, conditions, stats, &LeaderOutageTracker::default(), totals, verification);
     output::print_report(&report, args.target.json);
     match report.violations() {
         violations if violations.is_empty() => Ok(()),
@@ -259,36 +261,39 @@ fn build_workload(args: &Args, product: &Product) -> Result<Workload, Error> {
     let seed = RandomState::new().hash_one(&args.product) % 1_000_000_000;
     Ok(Workload {
         product: product.id.clone(),
-        stock: product.current_stock.available,
+        initial_stock: product.current_stock.available,
         hold_duration: Duration::from_secs(product.hold_seconds),
-        think_time_max: loadgen::THINK_TIME_MAX,
+        think_time_max: loadgen::DEFAULT_THINK_TIME_MAX,
         max_per_buyer: product.max_per_buyer,
         behavior: if args.pay { BuyerBehavior::Pay } else { BuyerBehavior::HoldOnly },
         buyer_prefix: format!("rehearsal-{seed}"),
-        token: ConnectionArgs::token_from_env()?,
+        bearer_token: ConnectionArgs::token_from_env()?,
         seed,
-        concurrency: CONCURRENT_REQUESTS_MAX,
-        batch_size: args.batch.size(),
+        requests_in_flight_max: CONCURRENT_REQUESTS_MAX,
+        batch_size_max: args.batch.size(),
     })
 }
 
 /// Runs the load generator on its own thread and the progress bar on the current thread. The first shutdown
 /// signal stops new buyers from arriving; the second aborts the test.
-async fn run_load(
+async fn generate_load_with_progress(
     workload: &Workload,
     buyer_api: &ApiClient,
     schedule: ArrivalSchedule,
     signals: &mut ShutdownSignals,
 ) -> Result<ClientStats, Error> {
-    let (progress, outage) = (Arc::new(LoadProgress::default()), Arc::new(LeaderOutage::default()));
+    let (progress, outage_tracker) =
+        (Arc::new(LoadProgress::default()), Arc::new(LeaderOutageTracker::default()));
     let (attempt_count, stop) = (schedule.attempt_count, schedule.stop.clone());
     let config = LoadConfig {
         workload: workload.clone(),
         nodes: buyer_api.endpoints().await?,
         progress: Arc::clone(&progress),
-        outage: Arc::clone(&outage),
+        outage_tracker: Arc::clone(&outage_tracker),
     };
-    let stats = loadgen::spawn(config, async move |generator| schedule.run_to_completion(generator).await)?;
+    let stats = loadgen::spawn_load_generator(config, async move |generator| {
+        schedule.run_to_completion(generator).await
+    })?;
     let interrupted = async {
         signals.recv().await;
         stop.cancel();
@@ -296,7 +301,7 @@ async fn run_load(
     };
     let stats = tokio::select! {
         stats = stats => stats?,
-        never = loadgen::show_progress(attempt_count, &progress, &outage) => match never {},
+        never = loadgen::show_progress(attempt_count, &progress, &outage_tracker) => match never {},
         () = interrupted => return Err(Error::HoldsAbandoned { hold_duration: workload.hold_duration }),
     };
     loadgen::warn_if_behind_schedule(&stats);
@@ -304,7 +309,7 @@ async fn run_load(
 }
 
 /// Waits for pending captures, then totals this run's orders.
-async fn sales_totals(workload: &Workload, api: &ApiClient) -> Result<SalesTotals, Error> {
+async fn fetch_sales_totals(workload: &Workload, api: &ApiClient) -> Result<SalesTotals, Error> {
     let mut orders: Vec<Order> = Vec::new();
     let pending = loadgen::retry_until_no_violations(CAPTURE_TIMEOUT, async || {
         orders = loadgen::fetch_orders(api, &workload.product).await?;

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) use collect::run;
 use engine::snapshot::{
-    CappedList, MismatchKind, OpenAlarms, PaymentMismatch, PaymentStats, ProductAudit as EngineAudit,
+    CappedList, MismatchKind, OpenAlarms, PaymentMismatch, PaymentStats, ProductAudit as EngineProductAudit,
 };
 use engine::{ShardId, Stock};
 use gateway::backend_api::{AuditReport, PaymentAudit, PaymentCounts, ProductAudit, ReplicaHash, ShardAudit};
@@ -42,7 +42,7 @@ fn highest_common_hash_index(reports: &[ReplicaReport]) -> Option<u64> {
     let mut indexes = reports
         .iter()
         .filter_map(audit_result)
-        .map(|audit| audit.hashes.iter().map(|&(index, _)| index).collect::<BTreeSet<u64>>());
+        .map(|audit| audit.recent_state_hashes.iter().map(|&(index, _)| index).collect::<BTreeSet<u64>>());
     let first = indexes.next()?;
     indexes.fold(first, |common, other| &common & &other).last().copied()
 }
@@ -94,8 +94,10 @@ fn audit_result(report: &ReplicaReport) -> Option<&AuditResult> {
 fn compare_hashes(shard: ShardId, reports: &[ReplicaReport], violations: &mut Vec<String>) -> ShardAudit {
     let index = highest_common_hash_index(reports);
     let hash_at_index = |report: &ReplicaReport| {
-        let &(_, hash) =
-            audit_result(report)?.hashes.iter().find(|(hash_index, _)| Some(*hash_index) == index)?;
+        let &(_, hash) = audit_result(report)?
+            .recent_state_hashes
+            .iter()
+            .find(|(hash_index, _)| Some(*hash_index) == index)?;
         Some((report.node, hash))
     };
     let hashes: BTreeMap<_, _> = reports.iter().filter_map(hash_at_index).collect();
@@ -115,17 +117,18 @@ fn compare_hashes(shard: ShardId, reports: &[ReplicaReport], violations: &mut Ve
 
 fn audit_product(
     node: u64,
-    index: u64,
-    product_audit: &EngineAudit,
+    log_index: u64,
+    product_audit: &EngineProductAudit,
     violations: &mut Vec<String>,
 ) -> ProductAudit {
-    let EngineAudit { ref product, stock, counted_held, counted_sold, order_count, frozen, .. } =
+    let EngineProductAudit { ref product, stock, counted_held, counted_sold, order_count, frozen, .. } =
         *product_audit;
     let Stock { total, available, held, sold, .. } = stock;
     let mut add_violation = |message: &str| {
         let lane =
             product_audit.lane.0.as_ref().map(|view| format!(", lane {},", view.lane)).unwrap_or_default();
-        violations.push(format!("product {product}{lane} on node {node} at log index {index}: {message}"));
+        violations
+            .push(format!("product {product}{lane} on node {node} at log index {log_index}: {message}"));
     };
     if available.checked_add(held).and_then(|sum| sum.checked_add(sold)) != Some(total) {
         add_violation(&format!(
@@ -144,7 +147,7 @@ fn audit_product(
     ProductAudit {
         product_id: product.to_string(),
         node,
-        index,
+        index: log_index,
         total,
         available,
         held,
@@ -162,9 +165,10 @@ fn audit_product(
 fn payment_violations(node: u64, audit: &AuditResult) -> impl Iterator<Item = String> {
     let CappedList { count, items: listed } = &audit.payments.mismatches;
     let location = format!("on node {node} at log index {}", audit.index);
-    let more = count.saturating_sub(listed.len() as u64);
-    let more = (more > 0).then(|| format!("{more} more mismatches between orders and charges {location}"));
-    listed.iter().map(move |mismatch| describe_mismatch(mismatch, &location)).chain(more)
+    let omitted_count = count.saturating_sub(listed.len() as u64);
+    let omitted_line = (omitted_count > 0)
+        .then(|| format!("{omitted_count} more mismatches between orders and charges {location}"));
+    listed.iter().map(move |mismatch| describe_mismatch(mismatch, &location)).chain(omitted_line)
 }
 
 fn describe_mismatch(
@@ -172,10 +176,10 @@ fn describe_mismatch(
     location: &str,
 ) -> String {
     let order = order.map_or("without an order".to_owned(), |order| format!("with order {order}"));
-    format!("reservation {reservation} {order} {location}: {}", describe_kind(*kind))
+    format!("reservation {reservation} {order} {location}: {}", describe_mismatch_kind(*kind))
 }
 
-fn describe_kind(kind: MismatchKind) -> &'static str {
+fn describe_mismatch_kind(kind: MismatchKind) -> &'static str {
     match kind {
         MismatchKind::MissingOrder => "funds are authorized or captured, but no order references the charge",
         MismatchKind::CaptureStatus => "the order's capture status differs from its payment's",

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use gateway::backend_api::{CaptchaVerifier, VerifyFuture};
+use gateway::backend_api::{CaptchaVerdictFuture, CaptchaVerifier};
 use http::StatusCode;
 use http::header::CONTENT_TYPE;
 use reqwest::{Client, Proxy, RequestBuilder};
@@ -37,7 +37,7 @@ const INVALID_TOKEN_ERROR_CODES: [&str; 7] = [
 #[derive(Debug)]
 pub(super) struct CaptchaClient {
     config: CaptchaConfig,
-    client: Client,
+    http_client: Client,
     fault_log_limiter: LogLimiter,
     mismatch_log_limiter: LogLimiter,
 }
@@ -69,13 +69,13 @@ impl LogLimiter {
 }
 
 impl CaptchaClient {
-    pub(super) fn open(
+    pub(super) fn new_verifier(
         config: &CaptchaConfig,
         proxy: Option<&Proxy>,
     ) -> Result<Arc<dyn CaptchaVerifier>, outbound_http::Error> {
         Ok(Arc::new(CaptchaClient {
             config: config.clone(),
-            client: outbound_http::external_client([&config.url], proxy)?,
+            http_client: outbound_http::external_client([&config.url], proxy)?,
             fault_log_limiter: LogLimiter::default(),
             mismatch_log_limiter: LogLimiter::default(),
         }))
@@ -87,7 +87,7 @@ impl CaptchaClient {
         let mut form = form_urlencoded::Serializer::new(String::new());
         form.append_pair("secret", self.config.secret.expose()).append_pair("response", token);
         form.append_pair("idempotency_key", &idempotency_key.to_string());
-        self.client
+        self.http_client
             .post(self.config.url.to_string())
             .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
             .body(form.finish())
@@ -137,7 +137,7 @@ impl CaptchaVerifier for CaptchaClient {
         &self.config.site_key
     }
 
-    fn verify<'a>(&'a self, token: &'a str, idempotency_key: Uuid) -> VerifyFuture<'a> {
+    fn verify<'a>(&'a self, token: &'a str, idempotency_key: Uuid) -> CaptchaVerdictFuture<'a> {
         Box::pin(async move {
             let result = self.verify_token(token, idempotency_key).await;
             if let Err(error) = &result
@@ -186,7 +186,7 @@ mod tests {
         };
         let app = Router::new().route("/siteverify", post(handler));
         let server = tokio::spawn(axum::serve(listener, app).into_future());
-        let verifier = CaptchaClient::open(
+        let verifier = CaptchaClient::new_verifier(
             &CaptchaConfig {
                 url: url.parse().expect("a URL"),
                 site_key: "our-shop".to_owned(),

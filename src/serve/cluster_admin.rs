@@ -51,12 +51,14 @@ impl ClusterAdmin for NodeClusterAdmin {
         is_dry_run: bool,
     ) -> Result<ClusterChangeStatus, ClusterChangeError> {
         let change = match change {
-            ClusterChange::AddNodes { nodes, replicas } => {
+            ClusterChange::AddNodes { nodes, replicas_per_shard } => {
                 let nodes = nodes.into_iter().map(|node| (node.id, node.peer)).collect();
-                node::ClusterChange::Add { nodes, replicas }
+                node::ClusterChange::Add { nodes, replica_count: replicas_per_shard }
             }
             ClusterChange::RemoveNode { node } => node::ClusterChange::Remove { node },
-            ClusterChange::Rebalance { replicas } => node::ClusterChange::Rebalance { replicas },
+            ClusterChange::Rebalance { replicas_per_shard } => {
+                node::ClusterChange::Rebalance { replica_count: replicas_per_shard }
+            }
         };
         match self.node.change_cluster(&change, is_dry_run).await {
             Ok(progress) => Ok(cluster_status::change_status(change, progress)),
@@ -78,7 +80,7 @@ impl ClusterAdmin for NodeClusterAdmin {
             ReplaceError::Refused(reason) => ReplacementError::Refused(reason),
             ReplaceError::WrongNode => ReplacementError::WrongNode,
         })?;
-        let shards = progress.shards.into_iter();
+        let shards = progress.shard_stages.into_iter();
         let shards = shards
             .map(|(shard, stage)| ShardReplacementStatus { id: shard.0, stage: to_api_stage(stage) })
             .collect();
@@ -128,13 +130,13 @@ impl ClusterAdmin for NodeClusterAdmin {
     async fn read_journal_page(
         &self,
         shard: u16,
-        after: u64,
-        through: u64,
+        after_sequence: u64,
+        through_sequence: u64,
     ) -> Result<Bytes, SnapshotExportError> {
         self.node
-            .journal_page(ShardId(shard), after, through)
+            .journal_page(ShardId(shard), after_sequence, through_sequence)
             .await
-            .map_err(|error| export_error(shard, &error))
+            .map_err(|error| to_export_error(shard, &error))
     }
 
     async fn read_archive_file(
@@ -143,11 +145,11 @@ impl ClusterAdmin for NodeClusterAdmin {
         name: &str,
         log_index: u64,
     ) -> Result<Bytes, SnapshotExportError> {
-        let id = node::archive::parse_file_name(name).ok_or(SnapshotExportError::InvalidFileName)?;
+        let id = node::order_archive::parse_file_name(name).ok_or(SnapshotExportError::InvalidFileName)?;
         self.node
             .archive_file_for_backup(ShardId(shard), id, log_index)
             .await
-            .map_err(|error| export_error(shard, &error))
+            .map_err(|error| to_export_error(shard, &error))
     }
 
     fn check_ready(&self) -> Result<(), String> {
@@ -185,7 +187,7 @@ impl ClusterAdmin for NodeClusterAdmin {
     }
 }
 
-fn export_error(shard: u16, error: &BackupReadError) -> SnapshotExportError {
+fn to_export_error(shard: u16, error: &BackupReadError) -> SnapshotExportError {
     match error {
         BackupReadError::UnknownShard => SnapshotExportError::ShardNotFound,
         BackupReadError::FileOutdated => SnapshotExportError::FileOutdated,

@@ -20,11 +20,11 @@ const LAYOUT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Returns the cluster status as seen by `node`.
 pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u64, String>) -> ClusterStatus {
     let config = node.config();
-    let requests = (0..config.shard_count)
+    let report_fetches = (0..config.shard_count)
         .map(ShardId)
         .map(|shard| async move { (shard, node.replica_reports(shard, false, None).await) });
     let layout = tokio::time::timeout(LAYOUT_TIMEOUT, node.cluster_layout());
-    let (reports, topology, layout) = tokio::join!(join_all(requests), node.topology(), layout);
+    let (reports, topology, layout) = tokio::join!(join_all(report_fetches), node.topology(), layout);
     let (layout, progress) = layout.ok().and_then(Result::ok).unzip();
     let pids: BTreeMap<u64, u32> = reports
         .iter()
@@ -34,28 +34,31 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
     // List the nodes from both the layout and the Raft memberships, because each can lack some. The
     // memberships lack nodes without replicas. The layout lacks a new node until it has finished replacing an
     // old one.
-    let layout_peers = layout
+    let layout_addresses = layout
         .iter()
         .flat_map(|layout| &layout.nodes)
         .map(|(&id, layout_node)| (id, layout_node.peer_address.clone()));
-    let members = topology.members.values().flat_map(|members| members.addresses.clone());
-    let peers: BTreeMap<u64, String> = members.chain(layout_peers).collect();
-    let nodes = peers.into_iter().map(|(id, peer)| {
+    let member_addresses = topology.members.values().flat_map(|members| members.addresses.clone());
+    let peer_addresses: BTreeMap<u64, String> = member_addresses.chain(layout_addresses).collect();
+    let nodes = peer_addresses.into_iter().map(|(id, peer)| {
         let layout_node = layout.as_ref().and_then(|layout| layout.nodes.get(&id));
-        let configured = config.attributes.get(&id).cloned().unwrap_or_default();
+        let configured_attributes = config.node_attributes.get(&id).cloned().unwrap_or_default();
         let (role, zone) = layout_node
-            .map_or((configured.role, configured.zone), |listed| (listed.role, listed.zone.clone()));
+            .map_or((configured_attributes.role, configured_attributes.zone), |listed| {
+                (listed.role, listed.zone.clone())
+            });
         let reported_http = topology.http_addresses.get(&id);
-        let http = reported_http
+        let http_address = reported_http
             .or_else(|| configured_http_addresses.get(&id))
             .or(layout_node.map(|listed| &listed.http_address));
-        let configured_peer = config.members.get(&id);
-        let is_overridden = !peer.is_empty() && configured_peer.is_some_and(|configured| *configured != peer);
+        let configured_peer = config.peer_addresses.get(&id);
+        let is_peer_address_overridden =
+            !peer.is_empty() && configured_peer.is_some_and(|configured| *configured != peer);
         NodeStatus {
             id,
-            http: http.cloned().unwrap_or_default(),
+            http: http_address.cloned().unwrap_or_default(),
             peer: configured_peer.unwrap_or(&peer).clone(),
-            recorded_peer: is_overridden.then_some(peer),
+            recorded_peer: is_peer_address_overridden.then_some(peer),
             reachable: reported_http.is_some() || pids.contains_key(&id),
             pid: pids.get(&id).copied(),
             role: match role {
@@ -73,7 +76,7 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
         u16::try_from(members.target_voters().len()).ok()
     };
     ClusterStatus {
-        name: config.cluster.clone(),
+        name: config.cluster_name.clone(),
         answered_by: config.node,
         nodes: nodes.collect(),
         shards: shards.collect(),
@@ -90,19 +93,21 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
 
 pub(super) fn change_status(change: node::ClusterChange, progress: ChangeProgress) -> ClusterChangeStatus {
     let change = match change {
-        node::ClusterChange::Add { nodes, replicas } => {
+        node::ClusterChange::Add { nodes, replica_count: replicas_per_shard } => {
             let nodes = nodes.into_iter().map(|(id, peer)| NewNode { id, peer }).collect();
-            ClusterChange::AddNodes { nodes, replicas }
+            ClusterChange::AddNodes { nodes, replicas_per_shard }
         }
         node::ClusterChange::Remove { node } => ClusterChange::RemoveNode { node },
-        node::ClusterChange::Rebalance { replicas } => ClusterChange::Rebalance { replicas },
+        node::ClusterChange::Rebalance { replica_count: replicas_per_shard } => {
+            ClusterChange::Rebalance { replicas_per_shard }
+        }
     };
-    let moves = progress.moves.into_iter().map(move_status).collect();
+    let moves = progress.moves.into_iter().map(shard_move_status).collect();
     ClusterChangeStatus::new(change, progress.is_done, moves, progress.wait_reason)
 }
 
-fn move_status(shard_move: node::ShardMove) -> ShardMove {
-    let node::ShardMove { shard, from, to, stage } = shard_move;
+fn shard_move_status(shard_move: node::ShardMove) -> ShardMove {
+    let node::ShardMove { shard, old_voters, new_voters, stage } = shard_move;
     let (stage, behind, reason) = match stage {
         ReplicaChangeStage::Done => (MoveStage::Done, None, None),
         ReplicaChangeStage::Adding => (MoveStage::Adding, None, None),
@@ -113,21 +118,28 @@ fn move_status(shard_move: node::ShardMove) -> ShardMove {
             (MoveStage::Waiting, None, Some(reason))
         }
     };
-    ShardMove { shard: shard.0, from: Vec::from_iter(from), to: Vec::from_iter(to), stage, behind, reason }
+    ShardMove {
+        shard: shard.0,
+        from: Vec::from_iter(old_voters),
+        to: Vec::from_iter(new_voters),
+        stage,
+        behind,
+        reason,
+    }
 }
 
 /// Builds a shard's status from its members and their reports.
 fn shard_status(shard: ShardId, members: &Members, reports: &[ReplicaReport]) -> ShardStatus {
     let max_log_index = reports.iter().map(|report| report.last_log_index).max().unwrap_or(0);
     // The replica with the highest term has the most recent view of the leader.
-    let newest = reports.iter().max_by_key(|report| (report.term, report.leader));
-    let leader = newest.and_then(|report| report.leader);
+    let highest_term_report = reports.iter().max_by_key(|report| (report.term, report.leader));
+    let leader = highest_term_report.and_then(|report| report.leader);
     let is_reached = |leader: &u64| reports.iter().any(|report| report.node == *leader);
     let has_quorum = members.is_quorum(&reports.iter().map(|report| report.node).collect());
     ShardStatus {
         id: shard.0,
         leader: leader.filter(|leader| has_quorum && is_reached(leader)),
-        term: newest.map_or(0, |report| report.term),
+        term: highest_term_report.map_or(0, |report| report.term),
         members: members
             .nodes()
             .map(|node| MemberStatus { node, role: member_role(members, node) })

@@ -14,7 +14,7 @@ pub(crate) enum Error {
     )]
     Listen { listener: &'static str, node: u64, address: SocketAddr, cause: io::Error },
     #[error("node {node} cannot start: {cause}")]
-    Node { node: u64, cause: node::Error },
+    NodeStart { node: u64, cause: node::Error },
     #[error("node {node} cannot run in this cluster: {reason}")]
     RejectedByPeer { node: u64, reason: String },
     #[error("cannot create the trace exporter: {0}")]
@@ -26,7 +26,7 @@ pub(crate) enum Error {
     #[error("[[webhook]]: cannot create the HTTP client: {0}")]
     WebhookClient(#[source] outbound_http::Error),
     #[error("cannot start a runtime: {0}")]
-    Runtime(#[source] io::Error),
+    RuntimeStart(#[source] io::Error),
     #[error(transparent)]
     Signals(crate::signals::Error),
 }

@@ -35,12 +35,12 @@ pub(super) fn build(
     GatewayConfig {
         cluster_name: config.cluster.name.clone(),
         buyer_auth,
-        tokens: build_api_tokens(config),
+        api_tokens: build_api_tokens(config),
         request_timeout: config.limits.request_timeout,
         in_flight_max: config.limits.in_flight,
         streams_max: config.limits.streams,
         body_bytes_max: config.limits.body_bytes,
-        limits: config.limits.rate_limits.clone(),
+        limiter_config: config.limits.rate_limits.clone(),
         challenges: ChallengeConfig { captcha_verifier, ..config.limits.challenges.clone() },
         operator_listener: if has_admin_listener {
             OperatorListener::AdminListener
@@ -56,7 +56,7 @@ pub(super) fn build(
             connections_max: open_file_limit::connection_limit(config.limits.connections),
             shutdown_accept_period: config.limits.drain_notice,
             header_read_timeout: config.limits.client_timeout,
-            response_read_timeout: config.limits.client_timeout,
+            stalled_response_timeout: config.limits.client_timeout,
             idle_timeout: config.limits.idle_timeout,
             key_fetching_verifier,
             ..ConnectionConfig::default()
@@ -65,13 +65,13 @@ pub(super) fn build(
 }
 
 fn build_api_tokens(config: &Config) -> ApiTokens {
-    let roles = [
+    let secrets_by_role = [
         (Role::Viewer, &config.auth.viewer),
         (Role::Service, &config.auth.service),
         (Role::Admin, &config.auth.admin),
     ];
     let mut tokens = ApiTokens::default();
-    for (role, secrets) in roles {
+    for (role, secrets) in secrets_by_role {
         for secret in secrets {
             tokens
                 .add(role, secret.expose())

@@ -37,10 +37,10 @@ pub(super) enum FetchError {
 pub(super) struct JwtKeyFetcher {
     location: JwtKeyLocation,
     /// The issuers that a discovery document may name.
-    issuers: Vec<String>,
+    allowed_issuers: Vec<String>,
     client: Client,
     /// The response that the current keys came from.
-    last_body: Option<Bytes>,
+    last_keys_response: Option<Bytes>,
 }
 
 /// The relevant part of a discovery document (OpenID Connect Discovery 1.0, section 3).
@@ -58,7 +58,12 @@ impl JwtKeyFetcher {
     ) -> Result<JwtKeyFetcher, outbound_http::Error> {
         let (JwtKeyLocation::KeysUrl(url) | JwtKeyLocation::DiscoveryUrl(url)) = location;
         let client = outbound_http::discovery_client(url, proxy)?;
-        Ok(JwtKeyFetcher { location: location.clone(), issuers: issuers.to_vec(), client, last_body: None })
+        Ok(JwtKeyFetcher {
+            location: location.clone(),
+            allowed_issuers: issuers.to_vec(),
+            client,
+            last_keys_response: None,
+        })
     }
 
     /// Fetches the keys. Returns `None` if they are unchanged, so that the caller does not replace them.
@@ -66,24 +71,24 @@ impl JwtKeyFetcher {
     pub(super) async fn fetch(&mut self) -> Result<Option<KeySet>, FetchError> {
         let url = match &self.location {
             JwtKeyLocation::KeysUrl(url) => url.clone(),
-            JwtKeyLocation::DiscoveryUrl(url) => self.discover(url).await?,
+            JwtKeyLocation::DiscoveryUrl(url) => self.discover_keys_url(url).await?,
         };
         let body = self.get(&url).await?;
-        if self.last_body.as_ref() == Some(&body) {
+        if self.last_keys_response.as_ref() == Some(&body) {
             return Ok(None);
         }
         let keys = KeySet::parse_published(&KeyFile::normalize_encoding(&body));
         let keys = keys.map_err(|cause| FetchError::InvalidKeys { url, cause })?;
-        self.last_body = Some(body);
+        self.last_keys_response = Some(body);
         Ok(Some(keys))
     }
 
     /// Fetches the discovery document at `url` and returns its `jwks_uri`.
-    async fn discover(&self, url: &Uri) -> Result<Uri, FetchError> {
+    async fn discover_keys_url(&self, url: &Uri) -> Result<Uri, FetchError> {
         let document = serde_json::from_slice(&self.get(url).await?);
         let DiscoveryDocument { issuer, jwks_uri } =
             document.map_err(|_| FetchError::NotDiscoveryDocument(url.clone()))?;
-        if !self.issuers.contains(&issuer) {
+        if !self.allowed_issuers.contains(&issuer) {
             return Err(FetchError::UnexpectedIssuer(issuer));
         }
         // Accept a loopback key URL only from a loopback identity provider. Otherwise a remote provider could
@@ -119,8 +124,8 @@ mod tests {
     #[tokio::test]
     async fn fetch_errors_name_their_cause() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-        let base = format!("http://{}", listener.local_addr().expect("an address"));
-        let discovery = |issuer: &str, jwks_uri: String| {
+        let base_url = format!("http://{}", listener.local_addr().expect("an address"));
+        let discovery_route = |issuer: &str, jwks_uri: String| {
             let document = json!({ "issuer": issuer, "jwks_uri": jwks_uri }).to_string();
             get(async move || document)
         };
@@ -129,11 +134,11 @@ mod tests {
             .route("/large", get(async || JWKS.to_owned() + &" ".repeat(RESPONSE_BYTES_MAX)))
             .route("/moved", get(async || Redirect::temporary("/keys")))
             .route("/empty", get(async || r#"{"keys": []}"#))
-            .route("/good", discovery("shop", format!("{base}/keys")))
-            .route("/other-issuer", discovery("other", format!("{base}/keys")))
-            .route("/not-https", discovery("shop", base.replace("http", "ftp")));
+            .route("/good", discovery_route("shop", format!("{base_url}/keys")))
+            .route("/other-issuer", discovery_route("other", format!("{base_url}/keys")))
+            .route("/not-https", discovery_route("shop", base_url.replace("http", "ftp")));
         let server = tokio::spawn(axum::serve(listener, app).into_future());
-        let url = |path: &str| format!("{base}{path}").parse().expect("a URL");
+        let url = |path: &str| format!("{base_url}{path}").parse().expect("a URL");
         let fetcher = |location| JwtKeyFetcher::new(&location, &["shop".to_owned()], None).expect("a client");
         for location in [JwtKeyLocation::KeysUrl(url("/keys")), JwtKeyLocation::DiscoveryUrl(url("/good"))] {
             let mut fetcher = fetcher(location);

@@ -20,7 +20,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Builds the JWT verifier with the keys loaded at startup.
 pub(super) fn build_verifier(settings: &JwtConfig) -> JwtVerifier {
-    let (policy, secrets) = (settings.policy.clone(), settings.secrets.clone());
+    let (policy, secrets) = (settings.claims_policy.clone(), settings.hmac_secrets.clone());
     match &settings.key_source {
         None => JwtVerifier::new(policy, secrets),
         Some(JwtKeySource::File(_, keys)) => JwtVerifier::new(policy, secrets.merge(keys)),
@@ -35,7 +35,7 @@ pub(super) struct JwtKeyWatcher {
     secrets: KeySet,
     fetches_succeeded: Counter,
     fetches_failed: Counter,
-    fetches: Family<[(&'static str, &'static str); 1], Counter>,
+    fetches_by_outcome: Family<[(&'static str, &'static str); 1], Counter>,
 }
 
 enum WatchedSource {
@@ -49,29 +49,29 @@ impl JwtKeyWatcher {
     pub(super) fn new(config: &Config) -> Result<JwtKeyWatcher, outbound_http::Error> {
         let (mut source, mut secrets) = (None, KeySet::default());
         if let BuyerAuthConfig::Jwt(settings) = &config.auth.buyers {
-            secrets = settings.secrets.clone();
+            secrets = settings.hmac_secrets.clone();
             source = match &settings.key_source {
                 None => None,
                 Some(JwtKeySource::File(file, _)) => Some(WatchedSource::File(file.clone())),
                 Some(JwtKeySource::IdentityProvider { location, refresh_interval }) => {
                     let fetcher = JwtKeyFetcher::new(
                         location,
-                        &settings.policy.issuers,
-                        config.outbound.proxy.as_ref(),
+                        &settings.claims_policy.issuers,
+                        config.outbound_http.proxy.as_ref(),
                     )?;
                     Some(WatchedSource::IdentityProvider(fetcher, *refresh_interval))
                 }
             };
         }
-        let fetches = Family::<_, Counter>::default();
-        let [fetches_succeeded, fetches_failed] =
-            ["succeeded", "failed"].map(|outcome| fetches.get_or_create_owned(&[("outcome", outcome)]));
-        Ok(JwtKeyWatcher { source, secrets, fetches_succeeded, fetches_failed, fetches })
+        let fetches_by_outcome = Family::<_, Counter>::default();
+        let [fetches_succeeded, fetches_failed] = ["succeeded", "failed"]
+            .map(|outcome| fetches_by_outcome.get_or_create_owned(&[("outcome", outcome)]));
+        Ok(JwtKeyWatcher { source, secrets, fetches_succeeded, fetches_failed, fetches_by_outcome })
     }
 
     pub(super) fn register_metrics(&self, registry: &mut Registry) {
         let help = "Fetches of the identity provider's keys, by outcome";
-        registry.register("flashsale_jwt_key_fetches", help, self.fetches.clone());
+        registry.register("flashsale_jwt_key_fetches", help, self.fetches_by_outcome.clone());
     }
 
     /// Runs until `stop` is cancelled.
@@ -82,9 +82,9 @@ impl JwtKeyWatcher {
                 poll_key_file(file, &self.secrets, verifier, POLL_INTERVAL, stop).await
             }
             WatchedSource::IdentityProvider(mut fetcher, interval) => {
-                let fetches =
-                    verifier.run_fetches(interval, async || self.fetch(&mut fetcher, verifier).await);
-                stop.run_until_cancelled(Box::pin(fetches)).await;
+                let fetch_loop =
+                    verifier.run_key_fetch_loop(interval, async || self.fetch(&mut fetcher, verifier).await);
+                stop.run_until_cancelled(Box::pin(fetch_loop)).await;
             }
         }
     }
@@ -162,24 +162,32 @@ mod tests {
         write(UNRELATED_JWKS);
         let (mut file, keys) = KeyFile::open(&path).expect("keys");
         let key_source = Some(JwtKeySource::File(file.clone(), keys));
-        let settings = JwtConfig { policy: ClaimsPolicy::default(), secrets: KeySet::default(), key_source };
+        let settings =
+            JwtConfig { claims_policy: ClaimsPolicy::default(), hmac_secrets: KeySet::default(), key_source };
         let verifier = build_verifier(&settings);
         let is_valid = || verifier.verify(TOKEN.as_bytes(), UnixMillis(1_790_000_000_000)).is_ok();
         assert!(!is_valid());
         write(MATCHING_JWKS);
         let stop = CancellationToken::new();
-        let polling =
-            poll_key_file(file.clone(), &settings.secrets, &verifier, Duration::from_millis(1), stop.clone());
+        let polling = poll_key_file(
+            file.clone(),
+            &settings.hmac_secrets,
+            &verifier,
+            Duration::from_millis(1),
+            stop.clone(),
+        );
         let reloaded = async {
             while !is_valid() {
                 tokio::task::yield_now().await;
             }
             stop.cancel();
         };
-        let both = async { tokio::join!(polling, reloaded) };
-        tokio::time::timeout(Duration::from_secs(20), both).await.expect("the new key is loaded");
+        let poll_until_reloaded = async { tokio::join!(polling, reloaded) };
+        tokio::time::timeout(Duration::from_secs(20), poll_until_reloaded)
+            .await
+            .expect("the new key is loaded");
         write("broken");
-        apply_update(file.reload().expect("the file has changed"), &settings.secrets, &verifier);
+        apply_update(file.reload().expect("the file has changed"), &settings.hmac_secrets, &verifier);
         assert!(is_valid());
     }
 }

@@ -20,7 +20,7 @@ const NEVER_PURGE: &str = "-1";
 /// One block size per mimalloc size class (small, medium, large, huge). Every class must be prefaulted,
 /// because each class allocates from its own memory regions. Otherwise a sale's first reservations would
 /// still allocate from untouched regions, as a class fills its current region first.
-const BLOCK_BYTES: [usize; 4] = [4 << 10, 32 << 10, 256 << 10, 2 << 20];
+const PREFAULT_BLOCK_SIZES: [usize; 4] = [4 << 10, 32 << 10, 256 << 10, 2 << 20];
 /// Margin to subtract from `RLIMIT_AS` and `RLIMIT_DATA`. These limits count reserved address space, and
 /// mimalloc reserves this much at a time.
 const ADDRESS_SPACE_HEADROOM_BYTES: u64 = 1 << 30;
@@ -62,9 +62,10 @@ pub(super) async fn prefault(requested: u64, limit: Option<u64>) {
     }
     let (bytes, started_at) = (cap_to_limit(requested, limit.min(address_space_limit())), Instant::now());
     info!(bytes, "prefaulting memory");
-    let bytes_per_class = usize::try_from(bytes).unwrap_or(usize::MAX) / BLOCK_BYTES.len();
+    let bytes_per_class = usize::try_from(bytes).unwrap_or(usize::MAX) / PREFAULT_BLOCK_SIZES.len();
     let mut blocks = Vec::new();
-    for size in BLOCK_BYTES.into_iter().flat_map(|size| iter::repeat_n(size, bytes_per_class / size)) {
+    for size in PREFAULT_BLOCK_SIZES.into_iter().flat_map(|size| iter::repeat_n(size, bytes_per_class / size))
+    {
         let mut block = Vec::new();
         if block.try_reserve_exact(size).is_err() {
             drop(blocks);
@@ -92,7 +93,7 @@ fn cap_to_limit(requested: u64, limit: u64) -> u64 {
 
 /// Returns the `configured` limit on resident memory. If `configured` is 0, returns how much memory the
 /// process can use before it is killed or throttled, or `None` if the platform does not say.
-pub(super) fn effective_limit(configured: u64) -> Option<u64> {
+pub(super) fn effective_memory_limit(configured: u64) -> Option<u64> {
     let limit = if configured > 0 { Some(configured) } else { platform::current().memory_limit() };
     if limit.is_none() {
         warn!(

@@ -2,24 +2,24 @@
 
 mod assets;
 mod audit;
-mod beacon_relay;
 mod captcha;
 mod cluster_admin;
 mod cluster_status;
 mod error;
 mod events;
 mod gateway_config;
-mod imports;
-mod inventory;
 mod jwt_fetcher;
 mod jwt_keys;
-mod lists;
+mod list_endpoints;
 pub(crate) mod memory;
 mod memory_monitor;
 mod metrics;
 pub(crate) mod node_config;
 mod open_file_limit;
 mod payments;
+mod product_imports;
+mod randomness_beacon_relay;
+mod shard_client;
 mod stats;
 #[cfg(test)]
 mod test_node;
@@ -39,11 +39,11 @@ pub(crate) use error::Error;
 use events::EventDeliveryTasks;
 use gateway::{Backend, Gateway};
 use jwt_keys::JwtKeyWatcher;
-use lists::ListCache;
+use list_endpoints::ListCache;
 use memory_monitor::MemoryMonitor;
 use node::payments::{PaymentWorker, ProviderHandle};
-use node::shard::payment_admission::{AdmitAll, SharedPaymentAdmission};
-use node::{Env, Node};
+use node::shard::payment_admission::{AdmitAllPayments, SharedPaymentAdmission};
+use node::{Node, NodeEnvironment};
 use prometheus_client::registry::Registry;
 use threads::HttpWorkerThreads;
 use tokio::net::TcpListener;
@@ -66,11 +66,11 @@ const NODE_RELEASE_POLL_INTERVAL: Duration = Duration::from_millis(5);
 pub(crate) fn run(config: Config, id: u64) -> Result<(), Error> {
     threads::install_abort_hook();
     log_platform();
-    let workers = HttpWorkerThreads::start(config.limits.threads - 1).map_err(Error::Runtime)?;
+    let http_workers = HttpWorkerThreads::start(config.limits.threads - 1).map_err(Error::RuntimeStart)?;
     let mut runtime = runtime::Builder::new_current_thread();
-    let runtime = runtime.enable_all().build_local(LocalOptions::default()).map_err(Error::Runtime)?;
-    let result = runtime.block_on(serve(&config, id, workers.runtime_handles()));
-    drop((runtime, workers));
+    let runtime = runtime.enable_all().build_local(LocalOptions::default()).map_err(Error::RuntimeStart)?;
+    let result = runtime.block_on(serve(&config, id, http_workers.runtime_handles()));
+    drop((runtime, http_workers));
     if matches!(result, Ok(()) | Err(Error::RejectedByPeer { .. })) {
         info!(node = id, "node has stopped");
     }
@@ -91,61 +91,63 @@ fn log_platform() {
     }
 }
 
-async fn serve(config: &Config, id: u64, workers: Vec<Handle>) -> Result<(), Error> {
-    let settings = config.node(id)?;
-    let mut stop = pin!(signals::shutdown_signal().map_err(Error::Signals)?);
+async fn serve(config: &Config, id: u64, http_runtimes: Vec<Handle>) -> Result<(), Error> {
+    let node_settings = config.node(id)?;
+    let mut shutdown_signal = pin!(signals::shutdown_signal().map_err(Error::Signals)?);
     let certificates = NodeCertificates::open(config, id).map_err(config::Error::from)?;
-    let listeners = Listeners::bind(settings, config.nodes.len() == 1).await?;
-    let memory_limit = memory::effective_limit(config.limits.memory_bytes);
+    let listeners = Listeners::bind(node_settings, config.nodes.len() == 1).await?;
+    let memory_limit = memory::effective_memory_limit(config.limits.memory_bytes);
     // Prefaulting touches memory in advance, to avoid page faults later. It runs after the ports are bound:
     // if this node is already running, the new process then fails before it takes any memory. It runs before
     // the stored state is loaded, so that loading can use the prefaulted memory.
     tokio::select! {
         () = memory::prefault(config.storage.prefault_bytes, memory_limit) => {}
-        () = &mut stop => return Ok(()),
+        () = &mut shutdown_signal => return Ok(()),
     }
     let trace_exporter = TraceExporter::start(config, id).map_err(Error::TraceExporter)?;
-    let proxy = config.outbound.proxy.as_ref();
-    let provider = config.payment.as_ref().map(|payment| {
+    let proxy = config.outbound_http.proxy.as_ref();
+    let payment_provider = config.payment.as_ref().map(|payment| {
         outbound_http::payment_provider_transport(payment, proxy)
             .map(|transport| ProviderHandle::new(transport, payment))
     });
-    let provider = provider.transpose().map_err(Error::PaymentProviderClient)?;
-    let captcha_client = config.limits.captcha.as_ref().map(|verifier| CaptchaClient::open(verifier, proxy));
+    let payment_provider = payment_provider.transpose().map_err(Error::PaymentProviderClient)?;
+    let captcha_client =
+        config.limits.captcha.as_ref().map(|verifier| CaptchaClient::new_verifier(verifier, proxy));
     let captcha_client = captcha_client.transpose().map_err(Error::CaptchaClient)?;
     let jwt_key_watcher = JwtKeyWatcher::new(config).map_err(config::Error::JwtKeyClient)?;
     let webhook_client = events::webhook_client(config)?;
-    let payment_admission = provider
+    let payment_admission = payment_provider
         .as_ref()
-        .map_or_else(|| Arc::new(AdmitAll) as SharedPaymentAdmission, ProviderHandle::admission);
-    let env = Env {
+        .map_or_else(|| Arc::new(AdmitAllPayments) as SharedPaymentAdmission, ProviderHandle::admission);
+    let env = NodeEnvironment {
         tls: certificates.as_ref().and_then(NodeCertificates::peer_tls),
-        beacon: beacon_relay::build_beacon(config),
-        ..Env::real()
+        randomness_beacon: randomness_beacon_relay::build_beacon(config),
+        ..NodeEnvironment::real()
     };
     let node = Node::start_with_env(
         env,
-        node_config::build_node_config(config, settings),
+        node_config::build_node_config(config, node_settings),
         listeners.peer,
         payment_admission,
     )
     .await
-    .map_err(|cause| Error::Node { node: id, cause })?;
+    .map_err(|cause| Error::NodeStart { node: id, cause })?;
     // Huge pages avoid most page faults while the stored state loads, so they stay enabled until here.
     memory::disable_huge_pages();
     let node = Arc::new(node);
     let (list_cache, list_worker) = ListCache::start(&node);
     let is_draining = Arc::new(AtomicBool::new(false));
-    let payment_worker = provider.map(|provider| Arc::new(PaymentWorker::start(provider, &node)));
+    let payment_worker = payment_provider.map(|provider| Arc::new(PaymentWorker::start(provider, &node)));
     let mut registry = build_registry(&node, payment_worker.as_ref(), certificates.as_ref());
     jwt_key_watcher.register_metrics(&mut registry);
     let memory_monitor = MemoryMonitor::new(memory_limit, &mut registry);
-    let webhook_runtime = workers.first().cloned().unwrap_or_else(Handle::current);
+    let webhook_runtime = http_runtimes.first().cloned().unwrap_or_else(Handle::current);
     let delivery_tasks =
         EventDeliveryTasks::start(config, &node, &mut registry, webhook_runtime, webhook_client);
     let (tls, has_admin_listener) =
-        (certificates.as_ref().and_then(NodeCertificates::https_acceptor), settings.admin.is_some());
-    let gateway_settings = gateway_config::build(config, has_admin_listener, tls, workers, captcha_client);
+        (certificates.as_ref().and_then(NodeCertificates::https_acceptor), node_settings.admin.is_some());
+    let gateway_settings =
+        gateway_config::build(config, has_admin_listener, tls, http_runtimes, captcha_client);
     let backend = build_backend(
         config,
         &node,
@@ -156,8 +158,8 @@ async fn serve(config: &Config, id: u64, workers: Vec<Handle>) -> Result<(), Err
     );
     let gateway = Gateway::new(gateway_settings, backend, Arc::new(Mutex::new(registry)));
     stats::share_attempt_counters(&node, gateway.attempt_counters());
-    let peer = settings.peer.as_ref().map(|peer| tracing::field::display(peer.listen));
-    info!(node = id, http = %settings.http.listen, peer, "serving requests");
+    let peer_address = node_settings.peer.as_ref().map(|peer| tracing::field::display(peer.listen));
+    info!(node = id, http = %node_settings.http.listen, peer = peer_address, "serving requests");
 
     let shutdown = CancellationToken::new();
     let public_server =
@@ -173,20 +175,20 @@ async fn serve(config: &Config, id: u64, workers: Vec<Handle>) -> Result<(), Err
         }
     };
     let drain = async {
-        let eviction = tokio::select! {
-            () = stop => None,
+        let eviction_reason = tokio::select! {
+            () = shutdown_signal => None,
             reason = node.wait_for_eviction() => Some(reason),
         };
         info!(node = id, "shutting down: transferring leadership and draining requests");
         is_draining.store(true, Ordering::Release);
         node.transfer_leadership().await;
         shutdown.cancel();
-        eviction
+        eviction_reason
     };
     let jwt_key_watcher = jwt_key_watcher.run(gateway.buyer_auth(), shutdown.clone());
     let memory_monitor = shutdown.run_until_cancelled(memory_monitor.run(&node));
     let remote_read_server = shutdown.run_until_cancelled(Box::pin(node.serve_remote_reads(&list_cache)));
-    let (_drained, (), (), (), _, _, eviction) = tokio::join!(
+    let (_drained, (), (), (), _, _, eviction_reason) = tokio::join!(
         public_server,
         admin_server,
         jwt_key_watcher,
@@ -204,7 +206,7 @@ async fn serve(config: &Config, id: u64, workers: Vec<Handle>) -> Result<(), Err
     if let Some(trace_exporter) = trace_exporter {
         trace_exporter.shutdown().await;
     }
-    eviction.map_or(Ok(()), |reason| Err(Error::RejectedByPeer { node: id, reason }))
+    eviction_reason.map_or(Ok(()), |reason| Err(Error::RejectedByPeer { node: id, reason }))
 }
 
 async fn stop_node(node: Arc<Node>, list_worker: JoinHandle<()>) {
@@ -239,8 +241,12 @@ fn build_registry(
     registry
 }
 
-type NodeBackend =
-    Backend<inventory::NodeInventory, ListCache, cluster_admin::NodeClusterAdmin, payments::NodePayments>;
+type NodeBackend = Backend<
+    shard_client::NodeShardClient,
+    ListCache,
+    cluster_admin::NodeClusterAdmin,
+    payments::NodePaymentProvider,
+>;
 
 fn build_backend(
     config: &Config,
@@ -260,20 +266,20 @@ fn build_backend(
         was_ready: AtomicBool::new(false),
     };
     Backend {
-        inventory: Arc::new(inventory::NodeInventory {
+        shard_client: Arc::new(shard_client::NodeShardClient {
             node: Arc::clone(node),
             list_cache: list_cache.clone(),
         }),
-        lists: Arc::new(list_cache),
+        reservation_and_order_lister: Arc::new(list_cache),
         cluster_admin: Arc::new(cluster_admin),
-        payments: Arc::new(payments::NodePayments {
+        payment_provider: Arc::new(payments::NodePaymentProvider {
             node: Arc::clone(node),
             provider_handle: payment_worker.map(|worker| worker.provider_handle.clone()),
         }),
-        sinks: delivery_tasks.sink_admin(),
-        imports: Arc::new(imports::CatalogPlanner),
+        sink_admin: delivery_tasks.sink_admin(),
+        import_planner: Arc::new(product_imports::CatalogImportPlanner),
         waiting_lists: Arc::new(waiting_list_backend::NodeWaitingListBackend::new(node)),
-        statistics: Arc::new(stats::NodeStatistics::new(node)),
+        stats_source: Arc::new(stats::SaleStatsReader::new(node)),
     }
 }
 
@@ -307,6 +313,11 @@ impl Listeners {
     }
 }
 
-async fn listen(listener: &'static str, node: u64, address: SocketAddr) -> Result<TcpListener, Error> {
-    TcpListener::bind(address).await.map_err(|cause| Error::Listen { listener, node, address, cause })
+async fn listen(listener_name: &'static str, node: u64, address: SocketAddr) -> Result<TcpListener, Error> {
+    TcpListener::bind(address).await.map_err(|cause| Error::Listen {
+        listener: listener_name,
+        node,
+        address,
+        cause,
+    })
 }

@@ -6,11 +6,11 @@ use crate::config::{Config, NodeSection};
 
 pub(crate) fn build_node_config(config: &Config, node: &NodeSection) -> NodeConfig {
     NodeConfig {
-        cluster: config.cluster.name.clone(),
+        cluster_name: config.cluster.name.clone(),
         node: node.id,
         http_address: node.http.advertise.clone(),
-        members: config.peer_addresses(),
-        attributes: config.nodes.iter().map(|node| (node.id, node.attributes.clone())).collect(),
+        peer_addresses: config.peer_addresses(),
+        node_attributes: config.nodes.iter().map(|node| (node.id, node.attributes.clone())).collect(),
         replica_count: config.replica_count(),
         shard_count: config.cluster.shards,
         data_dir: node.data_dir.clone(),
@@ -20,11 +20,11 @@ pub(crate) fn build_node_config(config: &Config, node: &NodeSection) -> NodeConf
             election_max: config.cluster.election_timeout_max,
         },
         segment_bytes: u32::try_from(config.storage.segment_bytes).unwrap_or(u32::MAX),
-        cache_bytes: usize::try_from(config.storage.cache_bytes).unwrap_or(usize::MAX),
+        log_cache_bytes: usize::try_from(config.storage.cache_bytes).unwrap_or(usize::MAX),
         snapshot_log_bytes: config.storage.snapshot_log_bytes,
-        retained_entries: NodeConfig::RETAINED_ENTRIES,
+        retained_entry_count: NodeConfig::DEFAULT_RETAINED_ENTRY_COUNT,
         journal_retention: config.journal_retention,
-        archive_after: config.archive_after,
+        archive_after: config.archive_orders_after,
         max_state_machine_version: engine::MAX_STATE_MACHINE_VERSION,
     }
 }

@@ -8,20 +8,20 @@ const RESERVED_FDS: u64 = 1_024;
 
 /// Caps `requested` client connections so that the node can still open its own files.
 pub(super) fn connection_limit(requested: usize) -> usize {
-    let Some(limit) = getrlimit(Resource::Nofile).current else { return requested };
-    let allowed = cap_connections(requested, limit);
+    let Some(open_file_limit) = getrlimit(Resource::Nofile).current else { return requested };
+    let allowed = cap_connections(requested, open_file_limit);
     if allowed < requested {
         tracing::warn!(
             "only {allowed} clients can connect, not the {requested} set by `limits.connections`, because the \
-             open file limit is {limit}; raise it with `ulimit -n` or the service's `LimitNOFILE=`"
+             open file limit is {open_file_limit}; raise it with `ulimit -n` or the service's `LimitNOFILE=`"
         );
     }
     allowed
 }
 
-fn cap_connections(requested: usize, limit: u64) -> usize {
+fn cap_connections(requested: usize, open_file_limit: u64) -> usize {
     // Under a very low limit, still accept some clients.
-    let allowed = limit.saturating_sub(RESERVED_FDS).max(limit / 2).max(1);
+    let allowed = open_file_limit.saturating_sub(RESERVED_FDS).max(open_file_limit / 2).max(1);
     requested.min(usize::try_from(allowed).unwrap_or(usize::MAX))
 }
 

@@ -12,13 +12,13 @@ use node::payments::ProviderHandle;
 use node::provider_events::{self, EventOutcome};
 use tracing::debug;
 
-pub(super) struct NodePayments {
+pub(super) struct NodePaymentProvider {
     pub(super) node: Arc<Node>,
     /// `None` if no payment provider is configured.
     pub(super) provider_handle: Option<ProviderHandle>,
 }
 
-impl PaymentProvider for NodePayments {
+impl PaymentProvider for NodePaymentProvider {
     fn is_configured(&self) -> bool {
         self.provider_handle.is_some()
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::{DurationMillis, Money, PaymentMode, SaleTerms, UnixMillis};
-use node::shard::payment_admission::AdmitAll;
+use node::shard::payment_admission::AdmitAllPayments;
 use node::{Config, Node, RaftTiming};
 use tokio::net::TcpListener;
 
@@ -20,20 +20,21 @@ pub(super) async fn start_cluster(node_count: u64, data_dir: &Path) -> Vec<Arc<N
     }
     let mut nodes = Vec::new();
     for (id, listener) in listeners {
-        let node = Node::start(config(id, &members, data_dir), listener, Arc::new(AdmitAll)).await;
+        let node =
+            Node::start(node_config(id, &members, data_dir), listener, Arc::new(AdmitAllPayments)).await;
         nodes.push(Arc::new(node.expect("the node starts")));
     }
     nodes
 }
 
-fn config(id: u64, members: &BTreeMap<u64, String>, parent_dir: &Path) -> Config {
+fn node_config(id: u64, members: &BTreeMap<u64, String>, parent_dir: &Path) -> Config {
     let millis = Duration::from_millis;
     Config {
-        cluster: "test".to_owned(),
+        cluster_name: "test".to_owned(),
         node: id,
         http_address: String::new(),
-        members: members.clone(),
-        attributes: BTreeMap::new(),
+        peer_addresses: members.clone(),
+        node_attributes: BTreeMap::new(),
         replica_count: Config::default_replica_count(members.len()),
         shard_count: 1,
         data_dir: parent_dir.join(id.to_string()),
@@ -43,16 +44,16 @@ fn config(id: u64, members: &BTreeMap<u64, String>, parent_dir: &Path) -> Config
             election_max: millis(2_000),
         },
         segment_bytes: 1 << 20,
-        cache_bytes: 1 << 20,
+        log_cache_bytes: 1 << 20,
         snapshot_log_bytes: 1 << 20,
-        retained_entries: Config::RETAINED_ENTRIES,
-        journal_retention: node::journal::JournalRetention::default(),
+        retained_entry_count: Config::DEFAULT_RETAINED_ENTRY_COUNT,
+        journal_retention: node::event_journal::JournalRetention::default(),
         archive_after: None,
         max_state_machine_version: engine::MAX_STATE_MACHINE_VERSION,
     }
 }
 
-pub(super) fn sale_terms() -> SaleTerms {
+pub(super) fn sample_sale_terms() -> SaleTerms {
     SaleTerms {
         name: "Shoe".parse().expect("valid name"),
         price: Money { amount: 100, currency: "usd".parse().expect("valid currency") },

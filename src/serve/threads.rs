@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 /// Worker threads, each with its own runtime. Dropping this stops and joins them.
 #[derive(Default)]
 pub(super) struct HttpWorkerThreads {
-    stop: CancellationToken,
+    stop_token: CancellationToken,
     threads: Vec<JoinHandle<()>>,
     runtime_handles: Vec<Handle>,
 }
@@ -22,7 +22,7 @@ impl HttpWorkerThreads {
         for number in 1..=count {
             let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
             workers.runtime_handles.push(runtime.handle().clone());
-            let stop = workers.stop.clone();
+            let stop = workers.stop_token.clone();
             let run = move || runtime.block_on(stop.cancelled());
             workers.threads.push(Builder::new().name(format!("http-{number}")).spawn(run)?);
         }
@@ -36,7 +36,7 @@ impl HttpWorkerThreads {
 
 impl Drop for HttpWorkerThreads {
     fn drop(&mut self) {
-        self.stop.cancel();
+        self.stop_token.cancel();
         for thread in self.threads.drain(..) {
             // Ignore the result: it cannot be an error, because a panic on a worker thread aborts the
             // process.

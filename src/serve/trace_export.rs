@@ -19,7 +19,7 @@ pub(super) struct TraceExporter(SdkTracerProvider);
 
 /// Builds a blocking client for plain HTTP, without root certificates or proxies. The client is built on
 /// another thread, because reqwest forbids building a blocking client inside an async runtime.
-fn http_client() -> reqwest::blocking::Client {
+fn build_http_client() -> reqwest::blocking::Client {
     let build = || {
         reqwest::blocking::ClientBuilder::from(outbound_http::base_client_builder(outbound_http::tls_config(
             RootCertStore::empty(),
@@ -32,11 +32,11 @@ fn http_client() -> reqwest::blocking::Client {
 impl TraceExporter {
     /// Starts tracing requests, if a collector is configured.
     pub(super) fn start(config: &Config, node: u64) -> Result<Option<TraceExporter>, ExporterBuildError> {
-        let Some(traces) = &config.traces else { return Ok(None) };
+        let Some(traces_config) = &config.traces else { return Ok(None) };
         let exporter = SpanExporter::builder()
             .with_http()
-            .with_http_client(http_client())
-            .with_endpoint(&traces.endpoint);
+            .with_http_client(build_http_client())
+            .with_endpoint(&traces_config.endpoint);
         let exporter = exporter.build()?;
         let attributes = [
             KeyValue::new("service.namespace", config.cluster.name.clone()),
@@ -45,11 +45,11 @@ impl TraceExporter {
         ];
         let resource =
             Resource::builder_empty().with_service_name("flashsale").with_attributes(attributes).build();
-        let provider =
+        let tracer_provider =
             SdkTracerProvider::builder().with_batch_exporter(exporter).with_resource(resource).build();
-        global::set_tracer_provider(provider.clone());
-        telemetry::traces::set_sample_interval(traces.sample_interval);
-        Ok(Some(TraceExporter(provider)))
+        global::set_tracer_provider(tracer_provider.clone());
+        telemetry::traces::set_sample_interval(traces_config.requests_per_trace);
+        Ok(Some(TraceExporter(tracer_provider)))
     }
 
     /// Flushes the remaining spans and stops the exporter.

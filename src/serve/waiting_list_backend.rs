@@ -31,23 +31,23 @@ impl WaitingListBackend for NodeWaitingListBackend {
         Box::pin(self.node.local_query(shard, query))
     }
 
-    fn beacon_round(&self, time: UnixMillis) -> BeaconRound {
-        let chain = &self.node.beacon().chain;
+    fn next_beacon_round(&self, time: UnixMillis) -> BeaconRound {
+        let chain = &self.node.randomness_beacon().chain;
         let round = chain.round_at_or_after(time.0);
         BeaconRound { chain_hash: chain.hash, round, due_at: UnixMillis(chain.due_at_ms(round)) }
     }
 
-    fn is_default_beacon(&self) -> bool {
-        self.node.beacon().chain == BeaconChain::quicknet()
+    fn uses_default_beacon(&self) -> bool {
+        self.node.randomness_beacon().chain == BeaconChain::quicknet()
     }
 
-    fn verify_beacon(
+    fn verify_beacon_signature(
         &self,
         round: BeaconRound,
         signature: [u8; 48],
     ) -> BoxFuture<'_, Result<(), BeaconError>> {
         Box::pin(async move {
-            let beacon = self.node.beacon();
+            let beacon = self.node.randomness_beacon();
             if round.chain_hash != beacon.chain.hash {
                 return Err(BeaconError::BeaconMismatch);
             }

@@ -24,9 +24,9 @@ const WARN_INTERVAL: Duration = Duration::from_secs(86_400);
 
 /// Reloadable peer and client-facing certificates of a running node.
 pub(crate) struct NodeCertificates {
-    peer: Option<FileReloader<Arc<Credentials>>>,
-    http: Option<FileReloader<Arc<CertifiedKey>>>,
-    expiry: ExpiryMetric,
+    peer_reloader: Option<FileReloader<Arc<Credentials>>>,
+    https_reloader: Option<FileReloader<Arc<CertifiedKey>>>,
+    expiry_metric: ExpiryMetric,
 }
 
 /// Gauges of certificate expiry, in seconds since the Unix epoch.
@@ -40,44 +40,52 @@ struct ExpiryLabel {
 }
 
 impl NodeCertificates {
-    /// Loads the certificates of node `id`, or returns `None` if TLS is not configured. Blocks briefly.
-    pub(crate) fn open(config: &Config, id: u64) -> Result<Option<NodeCertificates>, Error> {
-        let Some(paths) = config.tls.as_ref().map(|tls| tls.paths(id)) else { return Ok(None) };
-        let (expiry, cluster) = (ExpiryMetric::default(), config.cluster.name.clone());
+    /// Loads the certificates of node `node_id`, or returns `None` if TLS is not configured. Blocks briefly.
+    pub(crate) fn open(config: &Config, node_id: u64) -> Result<Option<NodeCertificates>, Error> {
+        let Some(paths) = config.tls.as_ref().map(|tls| tls.paths(node_id)) else { return Ok(None) };
+        let (expiry_metric, cluster_name) = (ExpiryMetric::default(), config.cluster.name.clone());
         let TlsPaths { ca, peer: CertKeyPaths { certificate, key }, http } = paths.clone();
-        let metric = expiry.clone();
+        let metric = expiry_metric.clone();
         let peer = config.nodes.iter().any(|node| node.peer.is_some()).then(|| {
             FileReloader::open("the peer certificates", vec![ca, certificate, key], move || {
-                let (credentials, certificate) = load_peer_credentials(&paths, &cluster, id)?;
+                let (credentials, certificate) = load_peer_credentials(&paths, &cluster_name, node_id)?;
                 metric.record("nodes", &certificate);
                 Ok(Arc::new(credentials))
             })
         });
-        let metric = expiry.clone();
-        let http = http.map(|pair| {
-            let files = vec![pair.certificate.clone(), pair.key.clone()];
+        let metric = expiry_metric.clone();
+        let http = http.map(|cert_key_paths| {
+            let files = vec![cert_key_paths.certificate.clone(), cert_key_paths.key.clone()];
             FileReloader::open("the HTTPS certificate", files, move || {
-                let (certified_key, certificate) = load_https_certificate(&pair)?;
+                let (certified_key, certificate) = load_https_certificate(&cert_key_paths)?;
                 metric.record("clients", &certificate);
                 Ok(Arc::new(certified_key))
             })
         });
-        Ok(Some(NodeCertificates { peer: peer.transpose()?, http: http.transpose()?, expiry }))
+        Ok(Some(NodeCertificates {
+            peer_reloader: peer.transpose()?,
+            https_reloader: http.transpose()?,
+            expiry_metric,
+        }))
     }
 
     /// Returns the mutual TLS configuration for peer connections, or `None` without a peer port.
     pub(crate) fn peer_tls(&self) -> Option<raft::peer::Tls> {
-        self.peer.as_ref().map(|reloader| raft::peer::Tls::new(reloader.subscribe()))
+        self.peer_reloader.as_ref().map(|reloader| raft::peer::Tls::new(reloader.subscribe()))
     }
 
     /// Returns the TLS acceptor for client connections, if HTTPS is enabled.
     pub(crate) fn https_acceptor(&self) -> Option<gateway::HttpsAcceptor> {
-        self.http.as_ref().map(|reloader| gateway::HttpsAcceptor::new(reloader.subscribe()))
+        self.https_reloader.as_ref().map(|reloader| gateway::HttpsAcceptor::new(reloader.subscribe()))
     }
 
     pub(crate) fn register_metrics(&self, registry: &mut Registry) {
         let help = "Expiry time of the presented certificate, in seconds since the Unix epoch";
-        registry.register("flashsale_certificate_expiry_timestamp_seconds", help, self.expiry.0.clone());
+        registry.register(
+            "flashsale_certificate_expiry_timestamp_seconds",
+            help,
+            self.expiry_metric.0.clone(),
+        );
     }
 
     /// Reloads changed files and logs expiry warnings until `stop` is cancelled.
@@ -88,14 +96,14 @@ impl NodeCertificates {
             tokio::select! {
                 _ = poll_timer.tick() => {}
                 _ = warning_timer.tick() => {
-                    self.expiry.warn_if_expiring();
+                    self.expiry_metric.warn_if_expiring();
                     continue;
                 }
                 () = stop.cancelled() => return,
             }
             let task = tokio::task::spawn_blocking(move || {
-                self.peer.iter_mut().for_each(FileReloader::reload_if_changed);
-                self.http.iter_mut().for_each(FileReloader::reload_if_changed);
+                self.peer_reloader.iter_mut().for_each(FileReloader::reload_if_changed);
+                self.https_reloader.iter_mut().for_each(FileReloader::reload_if_changed);
                 self
             });
             self = task.await.expect("reading files does not panic");
@@ -106,22 +114,24 @@ impl NodeCertificates {
 /// Loads a node's peer credentials and parses its certificate. Blocks.
 pub(crate) fn load_peer_credentials(
     paths: &TlsPaths,
-    cluster: &str,
-    id: u64,
+    cluster_name: &str,
+    node_id: u64,
 ) -> Result<(Credentials, CertificateInfo), Error> {
     let path = &paths.peer.certificate;
     let (chain, key) = (pem::read_certificates(path)?, pem::read_private_key(&paths.peer.key)?);
     let certificate = CertificateInfo::parse(&chain[0], path)?;
-    let credentials = Credentials::new(cluster, id, chain, key, pem::read_certificates(&paths.ca)?);
+    let credentials = Credentials::new(cluster_name, node_id, chain, key, pem::read_certificates(&paths.ca)?);
     let credentials =
         credentials.map_err(|source| Error::InvalidPeerCredentials { path: path.clone(), source })?;
     Ok((credentials, certificate))
 }
 
 /// Loads and parses the certificate presented to clients. Blocks.
-pub(super) fn load_https_certificate(pair: &CertKeyPaths) -> Result<(CertifiedKey, CertificateInfo), Error> {
-    let path = &pair.certificate;
-    let (chain, key) = (pem::read_certificates(path)?, pem::read_private_key(&pair.key)?);
+pub(super) fn load_https_certificate(
+    cert_key_paths: &CertKeyPaths,
+) -> Result<(CertifiedKey, CertificateInfo), Error> {
+    let path = &cert_key_paths.certificate;
+    let (chain, key) = (pem::read_certificates(path)?, pem::read_private_key(&cert_key_paths.key)?);
     let certificate = CertificateInfo::parse(&chain[0], path)?;
     let certified_key = CertifiedKey::from_der(chain, key, &ring::default_provider());
     let certified_key =
@@ -139,15 +149,19 @@ impl ExpiryMetric {
     /// Logs certificates that have expired or expire soon.
     fn warn_if_expiring(&self) {
         let now = i64::try_from(telemetry::wall_clock::now().as_secs()).unwrap_or(0);
-        for to in ["nodes", "clients"] {
-            let Some(expires_at) = self.0.get(&ExpiryLabel { to }).map(|expires_at| expires_at.get()) else {
+        for audience in ["nodes", "clients"] {
+            let Some(expires_at) =
+                self.0.get(&ExpiryLabel { to: audience }).map(|expires_at| expires_at.get())
+            else {
                 continue;
             };
-            let days = (expires_at - now).div_euclid(86_400);
-            if days < 0 {
-                tracing::error!("the certificate presented to {to} has expired; replace it");
-            } else if days < i64::try_from(EXPIRY_WARNING_DAYS).unwrap_or(i64::MAX) {
-                tracing::warn!("the certificate presented to {to} expires in {days} days; renew it");
+            let days_left = (expires_at - now).div_euclid(86_400);
+            if days_left < 0 {
+                tracing::error!("the certificate presented to {audience} has expired; replace it");
+            } else if days_left < i64::try_from(EXPIRY_WARNING_DAYS).unwrap_or(i64::MAX) {
+                tracing::warn!(
+                    "the certificate presented to {audience} expires in {days_left} days; renew it"
+                );
             }
         }
     }

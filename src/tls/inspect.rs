@@ -32,12 +32,14 @@ pub(crate) fn summarize_certificates(
     let Some(tls) = &config.tls else { return Ok((summaries, warnings)) };
     for node in nodes {
         let paths = tls.paths(node.id);
-        let peer = node.peer.as_ref().map(|_| &paths.peer);
-        if !require_all && peer.or(paths.http.as_ref()).is_some_and(|pair| !pair.certificate.exists()) {
+        let peer_cert_paths = node.peer.as_ref().map(|_| &paths.peer);
+        if !require_all
+            && peer_cert_paths.or(paths.http.as_ref()).is_some_and(|pair| !pair.certificate.exists())
+        {
             continue;
         }
-        let separate_http = paths.http.as_ref().filter(|&http| Some(http) != peer);
-        let mut add = |shown_to, path: &Path, certificate: CertificateInfo| {
+        let separate_http_cert_paths = paths.http.as_ref().filter(|&http| Some(http) != peer_cert_paths);
+        let mut add_summary = |shown_to, path: &Path, certificate: CertificateInfo| {
             warnings.extend(expiry_warning(&certificate, path));
             let (file, expires) = (path.display().to_string(), certificate.expiry_date());
             summaries.push(CertificateSummary {
@@ -48,14 +50,18 @@ pub(crate) fn summarize_certificates(
                 expires,
             });
         };
-        if let Some(peer) = peer {
+        if let Some(peer_cert_paths) = peer_cert_paths {
             let (_, certificate) = load_peer_credentials(&paths, &config.cluster.name, node.id)?;
-            let is_shared = paths.http.is_some() && separate_http.is_none();
-            add(if is_shared { "nodes and clients" } else { "nodes" }, &peer.certificate, certificate);
+            let is_also_http_certificate = paths.http.is_some() && separate_http_cert_paths.is_none();
+            add_summary(
+                if is_also_http_certificate { "nodes and clients" } else { "nodes" },
+                &peer_cert_paths.certificate,
+                certificate,
+            );
         }
-        if let Some(pair) = separate_http {
-            let (_, certificate) = load_https_certificate(pair)?;
-            add("clients", &pair.certificate, certificate);
+        if let Some(http_cert_paths) = separate_http_cert_paths {
+            let (_, certificate) = load_https_certificate(http_cert_paths)?;
+            add_summary("clients", &http_cert_paths.certificate, certificate);
         }
     }
     if summaries.is_empty() {

@@ -11,9 +11,10 @@ use tokio::time::timeout;
 
 use super::node::NodeProcess;
 use super::{
-    ClusterDir, ClusterPorts, Error, LocalClusterOptions, SimulatorOptions, beacon, cluster_config, provider,
+    ClusterDir, ClusterPorts, Error, LocalClusterOptions, PaymentSimulatorOptions, cluster_config,
+    payment_simulator, randomness_beacon,
 };
-use crate::client::{ApiClient, ApiRequest, ClusterStatus};
+use crate::admin_client::{ApiClient, ApiRequest, ClusterStatus};
 use crate::config::{Config, Secret, env_var};
 use crate::output;
 
@@ -30,8 +31,8 @@ pub(crate) struct LocalCluster {
     pub(crate) nodes: Vec<NodeProcess>,
     pub(crate) admin_token: Secret,
     pub(crate) viewer_token: Secret,
-    pub(crate) provider: RunningSimulator,
-    _beacon_relay: LocalRelay,
+    pub(crate) payment_simulator: RunningSimulator,
+    _randomness_relay: LocalRelay,
     /// The path of the CA certificate, if TLS is enabled.
     pub(crate) ca_path: Option<PathBuf>,
     /// Whether the nodes serve the built-in web page on which buyers purchase products.
@@ -44,17 +45,17 @@ impl LocalCluster {
     pub(crate) async fn start(
         cluster_dir: ClusterDir,
         ports: ClusterPorts,
-        provider_options: SimulatorOptions,
+        payment_simulator_options: PaymentSimulatorOptions,
         options: &LocalClusterOptions,
     ) -> Result<LocalCluster, Error> {
-        let relay = beacon::start_local_relay(&cluster_dir)?;
+        let randomness_relay = randomness_beacon::start_local_relay(&cluster_dir)?;
         let write_config = |has_sale_page| {
             cluster_dir.write(
                 "cluster.toml",
                 &cluster_config::render_cluster_toml(
                     ports,
-                    &provider_options,
-                    &relay,
+                    &payment_simulator_options,
+                    &randomness_relay,
                     options,
                     has_sale_page,
                 ),
@@ -66,7 +67,9 @@ impl LocalCluster {
         }
         let uses_tls = options.uses_tls;
         let ca_path = uses_tls.then(|| cluster_config::issue_certificates(&cluster_dir)).transpose()?;
-        let provider = provider::start(&cluster_dir, ports, &provider_options, ca_path.clone()).await?;
+        let running_simulator =
+            payment_simulator::start(&cluster_dir, ports, &payment_simulator_options, ca_path.clone())
+                .await?;
         let admin_token = cluster_dir.ensure_token("admin.token", env_var("FLASHSALE_ADMIN_TOKEN"))?;
         cluster_dir.ensure_token("service.token", None)?;
         let viewer_token = cluster_dir.ensure_token("viewer.token", None)?;
@@ -96,8 +99,8 @@ impl LocalCluster {
             nodes,
             admin_token,
             viewer_token,
-            provider,
-            _beacon_relay: relay,
+            payment_simulator: running_simulator,
+            _randomness_relay: randomness_relay,
             ca_path,
             has_sale_page,
         })
@@ -168,7 +171,7 @@ impl LocalCluster {
             }
         }
         // The simulator needs no flush: it has already saved every request that it acknowledged.
-        self.provider.shutdown().await;
+        self.payment_simulator.shutdown().await;
         killed
     }
 }
@@ -178,7 +181,7 @@ async fn poll_until_ready(api_clients: &[ApiClient]) -> Result<(), Error> {
     loop {
         let Some(reason) = not_ready_reason(api_clients).await else { return Ok(()) };
         if start.elapsed() > READY_TIMEOUT {
-            return Err(Error::NotReady { seconds: READY_TIMEOUT.as_secs(), reason });
+            return Err(Error::ClusterNotReady { seconds: READY_TIMEOUT.as_secs(), reason });
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
@@ -187,10 +190,14 @@ async fn poll_until_ready(api_clients: &[ApiClient]) -> Result<(), Error> {
 /// Returns the reason why the cluster is not ready, or `None` if it is.
 async fn not_ready_reason(api_clients: &[ApiClient]) -> Option<String> {
     for api in api_clients {
-        if let Err(error) = api.call(ApiRequest::get("/readyz")).await {
+        if let Err(error) = api.api_request(ApiRequest::get("/readyz")).await {
             return Some(error.to_string());
         }
-        match api.call(ApiRequest::get("/v1/cluster")).await.and_then(|reply| reply.json::<ClusterStatus>()) {
+        match api
+            .api_request(ApiRequest::get("/v1/cluster"))
+            .await
+            .and_then(|reply| reply.json::<ClusterStatus>())
+        {
             Err(error) => return Some(error.to_string()),
             Ok(status) => {
                 if let Some(shard) = status.shards.iter().find(|shard| shard.leader.is_none()) {

@@ -10,8 +10,8 @@ use http::Uri;
 use uuid::Uuid;
 
 use super::cluster_dir::{CERTIFICATES_DIR, WEBHOOK_KEY_FILE};
-use super::{ClusterDir, ClusterPorts, Error, SimulatorOptions, beacon, provider};
-use crate::certs::{self, IssueMode, IssueRequest};
+use super::{ClusterDir, ClusterPorts, Error, PaymentSimulatorOptions, payment_simulator, randomness_beacon};
+use crate::certs::{self, IssuanceMode, IssuanceRequest};
 use crate::config::Topology;
 
 /// Validity of a node certificate. Each start of the cluster issues new certificates.
@@ -33,7 +33,7 @@ pub(crate) struct LocalClusterOptions {
     pub(crate) applies_limits: bool,
     pub(crate) uses_tls: bool,
     /// The value of `cluster.replicas`, or `None` for the default.
-    pub(crate) replicas: Option<u16>,
+    pub(crate) replica_count: Option<u16>,
     /// The URL that receives webhook events.
     pub(crate) webhook_url: Option<Uri>,
 }
@@ -41,8 +41,8 @@ pub(crate) struct LocalClusterOptions {
 /// Returns the contents of `cluster.toml`.
 pub(super) fn render_cluster_toml(
     ports: ClusterPorts,
-    provider_options: &SimulatorOptions,
-    beacon_relay: &LocalRelay,
+    payment_simulator_options: &PaymentSimulatorOptions,
+    drand_relay: &LocalRelay,
     options: &LocalClusterOptions,
     has_sale_page: bool,
 ) -> String {
@@ -55,7 +55,7 @@ pub(super) fn render_cluster_toml(
         String::new()
     };
     let webhook = options.webhook_url.as_ref().map(webhook_section).unwrap_or_default();
-    let replicas = options.replicas.map(|count| format!("replicas = {count}\n")).unwrap_or_default();
+    let replicas = options.replica_count.map(|count| format!("replicas = {count}\n")).unwrap_or_default();
     let nodes: String = (1..=ports.node_count).map(|node| node_section(ports, node)).collect();
     format!(
         "# Written by `flashsale up` each time it starts.\n\n\
@@ -66,8 +66,8 @@ pub(super) fn render_cluster_toml(
          admin = [\"file:admin.token\"]\n\n\
          [shop]\nenabled = {has_sale_page}\n\n\
          [limits]\n# The nodes share one machine.\nthreads = {threads_per_node}\n{limits}{tls}{}{}{webhook}{nodes}",
-        beacon::config_section(beacon_relay),
-        provider::config_section(ports, provider_options)
+        randomness_beacon::config_section(drand_relay),
+        payment_simulator::config_section(ports, payment_simulator_options)
     )
 }
 
@@ -98,14 +98,14 @@ pub(super) fn ensure_webhook_key(directory: &ClusterDir) -> Result<(), Error> {
 pub(super) fn issue_certificates(directory: &ClusterDir) -> Result<PathBuf, Error> {
     let topology = Topology::load(&directory.config_path()).map_err(certs::Error::from)?;
     let tls = topology.tls.clone().expect("the generated configuration has a [tls] section");
-    let request = IssueRequest {
-        cluster: &topology.cluster_name,
+    let request = IssuanceRequest {
+        cluster_name: &topology.cluster_name,
         nodes: topology.nodes.iter().collect(),
         tls: &tls,
         extra_host_names: &[],
         lifetime: CERTIFICATE_LIFETIME,
-        mode: IssueMode::Renew,
+        mode: IssuanceMode::Renew,
     };
-    certs::issue(&request)?;
+    certs::issue_certificates(&request)?;
     Ok(tls.paths(1).ca)
 }

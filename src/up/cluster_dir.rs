@@ -25,14 +25,14 @@ const MANAGED_FILES: [&str; 12] = [
     "webhook-3.secret",
     "webhook-4.secret",
     WEBHOOK_KEY_FILE,
-    BEACON_KEY_FILE,
-    BEACON_CHAIN_FILE,
+    RANDOMNESS_BEACON_KEY_FILE,
+    RANDOMNESS_BEACON_INFO_FILE,
     LOCK_FILE,
 ];
 const LOCK_FILE: &str = "up.lock";
 pub(super) const WEBHOOK_KEY_FILE: &str = "webhook.key";
-pub(super) const BEACON_KEY_FILE: &str = "beacon.key";
-pub(super) const BEACON_CHAIN_FILE: &str = "beacon.json";
+pub(super) const RANDOMNESS_BEACON_KEY_FILE: &str = "beacon.key";
+pub(super) const RANDOMNESS_BEACON_INFO_FILE: &str = "beacon.json";
 pub(super) const CERTIFICATES_DIR: &str = "tls";
 
 /// A local cluster's directory, locked until this value is dropped.
@@ -85,7 +85,7 @@ impl ClusterDir {
         }
         if let Some(requested) = requested_replica_count.filter(|&replicas| replicas != stored_replica_count)
         {
-            return Err(Error::ReplicasMismatch {
+            return Err(Error::ReplicaCountMismatch {
                 path: self.path.clone(),
                 stored: stored_replica_count,
                 requested,
@@ -127,8 +127,8 @@ impl ClusterDir {
 
     /// Returns the path of the file that describes the local randomness beacon, which supplies the random
     /// values for lottery draws. Verifying a draw requires this file.
-    pub(crate) fn beacon_chain_path(&self) -> PathBuf {
-        self.file_path(BEACON_CHAIN_FILE)
+    pub(crate) fn randomness_beacon_info_path(&self) -> PathBuf {
+        self.file_path(RANDOMNESS_BEACON_INFO_FILE)
     }
 
     /// Writes a file that only its owner can read.
@@ -150,7 +150,7 @@ impl ClusterDir {
             Some(token) if !token.is_empty() => Secret::new(token),
             _ => Secret::new(&random_token()),
         };
-        let token = token.map_err(|source| Error::Token { source })?;
+        let token = token.map_err(|source| Error::InvalidAdminToken { source })?;
         self.write(name, &format!("{}\n", token.expose()))?;
         Ok(token)
     }
@@ -193,10 +193,10 @@ fn check_created_by_up(path: &Path) -> Result<(), Error> {
     let names: Vec<String> = std::fs::read_dir(path)
         .and_then(|dir| dir.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect())
         .map_err(Error::file(path))?;
-    let unknown = names.iter().find(|name| !managed_entries().any(|known| known == name.as_str()));
+    let unexpected_entry = names.iter().find(|name| !managed_entries().any(|known| known == name.as_str()));
     // `up` always creates the lock file. If a non-empty directory has none, `up` did not create its files.
-    let unmanaged = names.first().filter(|_| !names.iter().any(|name| name == LOCK_FILE));
-    match unknown.or(unmanaged) {
+    let entry_without_lock_file = names.first().filter(|_| !names.iter().any(|name| name == LOCK_FILE));
+    match unexpected_entry.or(entry_without_lock_file) {
         Some(entry) => Err(Error::UnmanagedDirectory { path: path.to_owned(), entry: entry.clone() }),
         None => Ok(()),
     }
@@ -208,7 +208,7 @@ fn lock(path: &Path) -> Result<File, Error> {
     let file = file.map_err(Error::file(&lock_path))?;
     match file.try_lock() {
         Ok(()) => Ok(file),
-        Err(TryLockError::WouldBlock) => Err(Error::InUse { path: path.to_owned() }),
+        Err(TryLockError::WouldBlock) => Err(Error::DirectoryInUse { path: path.to_owned() }),
         Err(TryLockError::Error(source)) => Err(Error::File { path: lock_path, source }),
     }
 }
@@ -251,7 +251,7 @@ mod tests {
     fn directory_lock_is_exclusive() {
         let dir = tempfile::tempdir().expect("a directory");
         let first = ClusterDir::open(dir.path(), false).expect("opened");
-        assert!(matches!(ClusterDir::open(dir.path(), false), Err(Error::InUse { .. })));
+        assert!(matches!(ClusterDir::open(dir.path(), false), Err(Error::DirectoryInUse { .. })));
         drop(first);
         assert!(ClusterDir::open(dir.path(), false).is_ok());
     }

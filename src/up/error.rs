@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::{client, config, signals};
+use crate::{admin_client, config, signals};
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
@@ -22,19 +22,19 @@ pub(crate) enum Error {
         "--replicas {requested}: {path} holds a cluster that was created with {stored}; omit --replicas to run it, \
          then change the number with `flashsale cluster rebalance --replicas {requested}`"
     )]
-    ReplicasMismatch { path: PathBuf, stored: u16, requested: u16 },
+    ReplicaCountMismatch { path: PathBuf, stored: u16, requested: u16 },
     #[error("--nodes {nodes}: too few for {replicas} replicas of each shard; add nodes or lower --replicas")]
     TooFewNodes { nodes: u64, replicas: u16 },
     #[error(transparent)]
     Config(#[from] Box<config::Error>),
     #[error("--data {path}: in use by another `flashsale up`; stop it or choose another directory")]
-    InUse { path: PathBuf },
+    DirectoryInUse { path: PathBuf },
     #[error("{path}: {source}")]
     File { path: PathBuf, source: std::io::Error },
     #[error("FLASHSALE_ADMIN_TOKEN: {source}; expected 1 to 256 visible ASCII characters")]
-    Token { source: config::SecretError },
+    InvalidAdminToken { source: config::SecretError },
     #[error("--http-port {port}: must be at most 63535, because higher ports are also used")]
-    PortRange { port: u16 },
+    HttpPortTooHigh { port: u16 },
     #[error(
         "port {port}: {source}; --http-port needs one consecutive free port per node, the same number 1000 \
          higher, and one 2000 higher"
@@ -43,24 +43,24 @@ pub(crate) enum Error {
     #[error("no free ports were found on 127.0.0.1")]
     NoFreePorts,
     #[error("cannot start the payment provider simulator: {source}")]
-    Provider { source: simulator::Error },
+    PaymentSimulatorStart { source: simulator::Error },
     /// The local randomness beacon failed to start. It supplies the random values for lottery draws.
     #[error("cannot start the local beacon: {source}")]
-    Beacon { source: std::io::Error },
+    RandomnessBeaconStart { source: std::io::Error },
     #[error("{path}: expected 64 hex digits; delete the file to generate a new beacon key")]
-    BeaconKey { path: PathBuf },
+    InvalidBeaconKey { path: PathBuf },
     #[error("cannot start node {node}: {source}")]
-    Spawn { node: u64, source: std::io::Error },
+    NodeSpawn { node: u64, source: std::io::Error },
     #[error("node {node} exited ({status}) before it was ready: {last_error}")]
     NodeExited { node: u64, status: String, last_error: String },
     #[error("the cluster was not ready after {seconds} s: {reason}")]
-    NotReady { seconds: u64, reason: String },
+    ClusterNotReady { seconds: u64, reason: String },
     #[error(transparent)]
     Certs(#[from] crate::certs::Error),
     #[error("all nodes have exited")]
     AllNodesExited,
     #[error(transparent)]
-    Client(#[from] client::Error),
+    Client(#[from] admin_client::Error),
     #[error(transparent)]
     Signals(#[from] signals::Error),
 }
@@ -75,11 +75,11 @@ impl Error {
             Error::UnmanagedDirectory { .. }
             | Error::NotADirectory { .. }
             | Error::NodeCountMismatch { .. }
-            | Error::ReplicasMismatch { .. }
+            | Error::ReplicaCountMismatch { .. }
             | Error::TooFewNodes { .. }
             | Error::Config(_)
-            | Error::Token { .. }
-            | Error::PortRange { .. } => true,
+            | Error::InvalidAdminToken { .. }
+            | Error::HttpPortTooHigh { .. } => true,
             Error::Client(error) => error.is_usage_error(),
             _ => false,
         }

@@ -30,7 +30,7 @@ impl NodeProcess {
         http_address: SocketAddr,
         uses_tls: bool,
     ) -> Result<NodeProcess, Error> {
-        let spawn_error = |source| Error::Spawn { node: id, source };
+        let spawn_error = |source| Error::NodeSpawn { node: id, source };
         let log_path = directory.log_path(id);
         let stderr = OpenOptions::new().create(true).append(true).open(&log_path);
         let stderr = stderr.map_err(Error::file(&log_path))?;

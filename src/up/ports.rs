@@ -8,29 +8,29 @@ use super::Error;
 /// Offset of the peer ports from the HTTP ports.
 const PEER_PORT_OFFSET: u16 = 1_000;
 /// Offset of the payment provider simulator's port from the first HTTP port.
-const PROVIDER_PORT_OFFSET: u16 = 2_000;
+const PAYMENT_SIMULATOR_PORT_OFFSET: u16 = 2_000;
 
 /// The loopback ports of a local cluster.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ClusterPorts {
-    first_http: u16,
+    first_http_port: u16,
     pub(super) node_count: u64,
 }
 
 impl ClusterPorts {
     /// The highest first HTTP port for which the peer and provider ports are still valid.
-    pub(crate) const FIRST_HTTP_PORT_MAX: u16 = u16::MAX - PROVIDER_PORT_OFFSET;
+    pub(crate) const FIRST_HTTP_PORT_MAX: u16 = u16::MAX - PAYMENT_SIMULATOR_PORT_OFFSET;
 
-    /// Returns the ports starting at `first_http`, after checking that all are free. Picks free ports if
-    /// `first_http` is 0.
-    pub(crate) fn starting_at(first_http: u16, node_count: u64) -> Result<ClusterPorts, Error> {
-        if first_http == 0 {
+    /// Returns the ports starting at `first_http_port`, after checking that all are free. Picks free ports if
+    /// `first_http_port` is 0.
+    pub(crate) fn starting_at(first_http_port: u16, node_count: u64) -> Result<ClusterPorts, Error> {
+        if first_http_port == 0 {
             return ClusterPorts::pick_free(node_count);
         }
-        if first_http > ClusterPorts::FIRST_HTTP_PORT_MAX {
-            return Err(Error::PortRange { port: first_http });
+        if first_http_port > ClusterPorts::FIRST_HTTP_PORT_MAX {
+            return Err(Error::HttpPortTooHigh { port: first_http_port });
         }
-        let ports = ClusterPorts { first_http, node_count };
+        let ports = ClusterPorts { first_http_port, node_count };
         ports.check_free()?;
         Ok(ports)
     }
@@ -40,34 +40,34 @@ impl ClusterPorts {
     pub(crate) fn pick_free(node_count: u64) -> Result<ClusterPorts, Error> {
         let mut candidates = (0..100).map(|_| {
             let random = RandomState::new().hash_one(0) % 20_000;
-            ClusterPorts { first_http: 10_000 + u16::try_from(random).unwrap_or(0), node_count }
+            ClusterPorts { first_http_port: 10_000 + u16::try_from(random).unwrap_or(0), node_count }
         });
         candidates.find(|ports| ports.check_free().is_ok()).ok_or(Error::NoFreePorts)
     }
 
     /// Returns a node's HTTP address. Ids start at 1.
     pub(crate) fn http_address(self, node: u64) -> SocketAddr {
-        self.address(self.first_http, node)
+        self.address(self.first_http_port, node)
     }
 
     /// Returns a node's peer address. Ids start at 1.
     pub(crate) fn peer_address(self, node: u64) -> SocketAddr {
-        self.address(self.first_http + PEER_PORT_OFFSET, node)
+        self.address(self.first_http_port + PEER_PORT_OFFSET, node)
     }
 
-    pub(crate) fn provider_address(self) -> SocketAddr {
-        self.address(self.first_http + PROVIDER_PORT_OFFSET, 1)
+    pub(crate) fn payment_simulator_address(self) -> SocketAddr {
+        self.address(self.first_http_port + PAYMENT_SIMULATOR_PORT_OFFSET, 1)
     }
 
-    fn address(self, first: u16, node: u64) -> SocketAddr {
+    fn address(self, first_port: u16, node: u64) -> SocketAddr {
         let index = u16::try_from(node.saturating_sub(1)).unwrap_or(u16::MAX);
-        (Ipv4Addr::LOCALHOST, first.saturating_add(index)).into()
+        (Ipv4Addr::LOCALHOST, first_port.saturating_add(index)).into()
     }
 
     fn check_free(self) -> Result<(), Error> {
         let peers = (1..=self.node_count).filter(|_| self.node_count > 1).map(|node| self.peer_address(node));
         let addresses = (1..=self.node_count).map(|node| self.http_address(node)).chain(peers);
-        addresses.chain([self.provider_address()]).try_for_each(|address| {
+        addresses.chain([self.payment_simulator_address()]).try_for_each(|address| {
             let bound = TcpListener::bind(address);
             bound.map(drop).map_err(|source| Error::PortInUse { port: address.port(), source })
         })
@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn error_names_port_in_use() {
+    fn error_reports_which_port_is_in_use() {
         let ports = ClusterPorts::pick_free(7).expect("free ports");
         let _listener = TcpListener::bind(ports.peer_address(7)).expect("bound");
         let error = ClusterPorts::starting_at(ports.http_address(1).port(), 7).expect_err("a port is in use");
@@ -89,7 +89,10 @@ mod tests {
     #[test]
     fn out_of_range_ports_are_rejected() {
         for port in [63_536, u16::MAX] {
-            assert!(matches!(ClusterPorts::starting_at(port, 3), Err(Error::PortRange { .. })), "{port}");
+            assert!(
+                matches!(ClusterPorts::starting_at(port, 3), Err(Error::HttpPortTooHigh { .. })),
+                "{port}"
+            );
         }
     }
 }

@@ -7,8 +7,8 @@ use serde_json::json;
 
 use super::cluster_dir::{NODE_COUNT_MAX, default_replica_count};
 use super::node::NodeProcess;
-use super::{ClusterDir, ClusterPorts, Error, LocalCluster, LocalClusterOptions, SimulatorOptions};
-use crate::client::{self, ApiRequest};
+use super::{ClusterDir, ClusterPorts, Error, LocalCluster, LocalClusterOptions, PaymentSimulatorOptions};
+use crate::admin_client::{self, ApiRequest};
 use crate::config::NO_FAILOVER_WARNING;
 use crate::output;
 use crate::signals::ShutdownSignals;
@@ -75,8 +75,8 @@ fn parse_replica_count(text: &str) -> Result<u16, &'static str> {
 /// Runs a local cluster until SIGINT or SIGTERM.
 pub(crate) async fn run(args: &Args) -> Result<(), Error> {
     let mut signals = ShutdownSignals::install()?;
-    let directory = ClusterDir::open(&args.data, args.fresh)?;
-    let (node_count, replica_count) = directory.resolve_cluster_size(args.nodes, args.replicas)?;
+    let cluster_dir = ClusterDir::open(&args.data, args.fresh)?;
+    let (node_count, replica_count) = cluster_dir.resolve_cluster_size(args.nodes, args.replicas)?;
     let ports = ClusterPorts::starting_at(args.http_port, node_count)?;
     if ports.node_count == 1 {
         output::print_note(format_args!("warning: {NO_FAILOVER_WARNING}"));
@@ -84,10 +84,11 @@ pub(crate) async fn run(args: &Args) -> Result<(), Error> {
     let options = LocalClusterOptions {
         applies_limits: args.limits,
         uses_tls: args.tls,
-        replicas: (replica_count != default_replica_count(node_count)).then_some(replica_count),
+        replica_count: (replica_count != default_replica_count(node_count)).then_some(replica_count),
         webhook_url: args.webhook.clone(),
     };
-    let mut cluster = LocalCluster::start(directory, ports, SimulatorOptions::default(), &options).await?;
+    let mut cluster =
+        LocalCluster::start(cluster_dir, ports, PaymentSimulatorOptions::default(), &options).await?;
     let result = tokio::select! {
         result = supervise(&mut cluster, replica_count, args.json) => result,
         () = signals.recv() => Ok(()),
@@ -112,21 +113,22 @@ async fn supervise(cluster: &mut LocalCluster, replica_count: u16, as_json: bool
 async fn create_sample_product(cluster: &LocalCluster) -> Result<(), Error> {
     let api = cluster.api_client()?;
     let path = format!("/v1/products/{SAMPLE_PRODUCT_ID}");
-    match api.call(ApiRequest::get(&path)).await {
-        Err(client::Error::Refused { status: 404, .. }) => {}
+    match api.api_request(ApiRequest::get(&path)).await {
+        Err(admin_client::Error::Refused { status: 404, .. }) => {}
         result => return Ok(result.map(drop)?),
     }
     let product = json!({"name": "A sample", "price": {"amount": 1999, "currency": "usd"}, "stock": 100});
-    api.call(ApiRequest::put(path, product)).await?;
+    api.api_request(ApiRequest::put(path, product)).await?;
     Ok(())
 }
 
 /// Returns a curl command that reserves one unit of the product `SAMPLE_PRODUCT_ID`.
-fn sample_curl(cluster: &LocalCluster) -> String {
+fn sample_curl_command(cluster: &LocalCluster) -> String {
     let url = cluster.nodes.first().map(NodeProcess::url).unwrap_or_default();
-    let ca = cluster.ca_path.as_ref().map(|ca| format!("--cacert {} ", ca.display())).unwrap_or_default();
+    let ca_option =
+        cluster.ca_path.as_ref().map(|ca| format!("--cacert {} ", ca.display())).unwrap_or_default();
     format!(
-        "curl -si {ca}{url}/v1/products/{SAMPLE_PRODUCT_ID}/reservations -H 'Buyer-Id: alice' -H 'Idempotency-Key: alice-1' \
+        "curl -si {ca_option}{url}/v1/products/{SAMPLE_PRODUCT_ID}/reservations -H 'Buyer-Id: alice' -H 'Idempotency-Key: alice-1' \
          -H 'Content-Type: application/json' -d '{{\"quantity\": 1}}'"
     )
 }
@@ -134,8 +136,9 @@ fn sample_curl(cluster: &LocalCluster) -> String {
 /// Prints what the user needs to try the cluster: node addresses, token paths, a curl command and links. The
 /// text output ends with the line `ready`.
 fn print_ready(cluster: &LocalCluster, as_json: bool) {
-    let (token_path, curl) = (cluster.cluster_dir.file_path("admin.token"), sample_curl(cluster));
-    let beacon_chain_path = cluster.cluster_dir.beacon_chain_path();
+    let (admin_token_path, curl) =
+        (cluster.cluster_dir.file_path("admin.token"), sample_curl_command(cluster));
+    let beacon_chain_path = cluster.cluster_dir.randomness_beacon_info_path();
     let viewer_token_path = cluster.cluster_dir.file_path("viewer.token");
     let url = cluster.nodes.first().map(NodeProcess::url).unwrap_or_default();
     let console_url = format!("{url}/console");
@@ -144,7 +147,7 @@ fn print_ready(cluster: &LocalCluster, as_json: bool) {
         let node_json = |node: &NodeProcess| json!({"id": node.id, "http": node.url(), "pid": node.pid(), "log": node.log_path});
         let nodes: Vec<_> = cluster.nodes.iter().map(node_json).collect();
         return output::print_json(&json!({
-            "nodes": nodes, "product": SAMPLE_PRODUCT_ID, "curl": curl, "admin_token": token_path, "ca": cluster.ca_path,
+            "nodes": nodes, "product": SAMPLE_PRODUCT_ID, "curl": curl, "admin_token": admin_token_path, "ca": cluster.ca_path,
             "beacon_chain": beacon_chain_path, "viewer_token": viewer_token_path, "console_url": console_url,
             "shop_url": sale_page_url, "ready": true,
         }));
@@ -160,7 +163,7 @@ fn print_ready(cluster: &LocalCluster, as_json: bool) {
     }
     output::print_line(format_args!(
         "admin token in {0}: export FLASHSALE_TOKEN=$(cat {0})",
-        token_path.display()
+        admin_token_path.display()
     ));
     if let Some(ca) = &cluster.ca_path {
         output::print_line(format_args!("CA certificate in {}", ca.display()));
@@ -183,7 +186,7 @@ fn print_ready(cluster: &LocalCluster, as_json: bool) {
 /// Removes a node that has exited from the cluster, and prints how to restart it.
 fn remove_exited_node(cluster: &mut LocalCluster, replica_count: u16, node: u64, status: &str) {
     let program = std::env::current_exe().unwrap_or_else(|_| env!("CARGO_PKG_NAME").into());
-    let config = cluster.cluster_dir.config_path();
+    let config_path = cluster.cluster_dir.config_path();
     let last_error = cluster.node(node).map(|node| node.last_error()).unwrap_or_default();
     cluster.nodes.retain(|other| other.id != node);
     output::print_note(format_args!(
@@ -191,7 +194,7 @@ fn remove_exited_node(cluster: &mut LocalCluster, replica_count: u16, node: u64,
          {} serve --config {} --node {node}",
         describe_availability(cluster.nodes.len() as u64, cluster.ports.node_count, replica_count.into()),
         program.display(),
-        config.display()
+        config_path.display()
     ));
 }
 
@@ -210,7 +213,7 @@ fn describe_availability(running_count: u64, node_count: u64, replica_count: u64
 async fn stop(cluster: LocalCluster, signals: &mut ShutdownSignals) {
     output::print_note("stopping; press Ctrl-C again to kill the remaining nodes");
     tokio::select! {
-        killed = cluster.stop() => for node in killed {
+        killed_nodes = cluster.stop() => for node in killed_nodes {
             output::print_note(format_args!("node {node} did not stop in time and was killed"));
         },
         () = signals.recv() => output::print_note("killed the remaining nodes"),

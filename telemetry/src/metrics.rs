@@ -20,19 +20,19 @@ pub struct BucketLayout {
 impl BucketLayout {
     /// Buckets for request latencies from 0.1 ms to 10 s, three per factor of ten. The bounds include 50 ms
     /// and 100 ms, because those are the server's latency targets.
-    pub const LATENCY: BucketLayout = BucketLayout::micros(&[
+    pub const LATENCY: BucketLayout = BucketLayout::from_micros_bounds(&[
         100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000,
         2_500_000, 5_000_000, 10_000_000,
     ]);
 
     /// Creates a layout for durations from ascending upper bounds in microseconds. An overflow bucket is
     /// added.
-    pub const fn micros(bounds: &'static [u64]) -> BucketLayout {
+    pub const fn from_micros_bounds(bounds: &'static [u64]) -> BucketLayout {
         BucketLayout { bounds, export_divisor: 1e6 }
     }
 
-    /// Like [`BucketLayout::micros`], for unitless values.
-    pub const fn counts(bounds: &'static [u64]) -> BucketLayout {
+    /// Like [`BucketLayout::from_micros_bounds`], for unitless values.
+    pub const fn from_unitless_bounds(bounds: &'static [u64]) -> BucketLayout {
         BucketLayout { bounds, export_divisor: 1.0 }
     }
 
@@ -192,7 +192,7 @@ mod tests {
 
     #[test]
     fn upper_bounds_are_inclusive() {
-        let layout = BucketLayout::counts(&[1, 10, 100]);
+        let layout = BucketLayout::from_unitless_bounds(&[1, 10, 100]);
         let buckets = [0, 1, 2, 10, 11, 100, 101, u64::MAX].map(|value| layout.bucket_index(value));
         assert_eq!((buckets, layout.bucket_count()), ([0, 0, 1, 1, 2, 2, 3, 3], 4));
     }
@@ -207,7 +207,7 @@ mod tests {
 
     #[test]
     fn repeated_values_count_individually() {
-        let histogram = Histogram::new(BucketLayout::micros(&[5, 10, 1_000]));
+        let histogram = Histogram::new(BucketLayout::from_micros_bounds(&[5, 10, 1_000]));
         let handle = histogram.clone();
         histogram.record(5);
         histogram.record_many(6, 10);
@@ -220,7 +220,7 @@ mod tests {
 
     #[test]
     fn encodes_in_prometheus_format() {
-        let histogram = Histogram::new(BucketLayout::micros(&[100, 1_000]));
+        let histogram = Histogram::new(BucketLayout::from_micros_bounds(&[100, 1_000]));
         [50, 900, 1_000, 7_000].into_iter().for_each(|value| histogram.record(value));
         let mut registry = Registry::default();
         registry.register("wait_seconds", "Waits", histogram);

@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn header_round_trips() {
+    fn traceparent_header_round_trips() {
         let header = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
         let (parent, is_sampled) = TraceParent::parse(header).expect("example from the specification");
         assert!(is_sampled && parent.to_header() == header);

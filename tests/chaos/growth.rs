@@ -9,11 +9,11 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-use cluster::invariants::{check_settled_payments, unknown_outcomes};
+use cluster::invariants::{check_settled_payments, unknown_outcome_violations};
 use cluster::{
     AttemptRecord, AvailabilityProbe, BackgroundTask, CardPaymentFixture, CheckoutClient, Cluster,
-    ClusterSettings, Customer, MachineShare, NodeRole, Product, TestCard, TestRng, by_test_run_length,
-    env_number, let_time_pass, wait_until, wait_until_empty,
+    ClusterSettings, Customer, MachineShare, NodeRole, Product, TestCard, TestRng, env_number,
+    if_short_run_else, let_time_pass, wait_until, wait_until_empty,
 };
 use futures_util::future::join_all;
 use serde_json::json;
@@ -33,7 +33,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn purchases_survive_growing_and_shrinking_under_kills() {
-    let changes_wanted = env_number("FLASHSALE_CHANGES").unwrap_or(by_test_run_length(2, 8));
+    let changes_wanted = env_number("FLASHSALE_CHANGES").unwrap_or(if_short_run_else(2, 8));
     let mut changes_done = 0;
     while changes_done < changes_wanted {
         changes_done += run_membership_changes(changes_done, changes_wanted - changes_done).await;
@@ -46,11 +46,11 @@ async fn purchases_survive_growing_and_shrinking_under_kills() {
 async fn run_membership_changes(rng_stream: u64, changes_max: u64) -> u64 {
     let settings = ClusterSettings {
         spare_nodes: SPARE_NODE_IDS,
-        has_provider: true,
+        has_payment_provider: true,
         machine_share: MachineShare::Half,
         ..ClusterSettings::with_small_log()
     };
-    let CardPaymentFixture { mut cluster, provider, checkout, sampler } =
+    let CardPaymentFixture { mut cluster, payment_simulator, checkout_client, stock_sampler } =
         CardPaymentFixture::start_with(settings, STOCK, |_| String::new()).await;
     let mut products = vec![cluster::PRODUCT_ID.to_owned()];
     for shard in (0..cluster.shard_count()).filter(|&shard| shard != cluster.shard_of(cluster::PRODUCT_ID)) {
@@ -61,7 +61,7 @@ async fn run_membership_changes(rng_stream: u64, changes_max: u64) -> u64 {
     let mut probe = AvailabilityProbe::start(&cluster).await;
     let mut rng = TestRng::new(cluster.seed, u64::MAX - rng_stream);
     let customer_count = Arc::new(AtomicUsize::new(0));
-    let purchases = start_purchases(checkout, products.clone(), Arc::clone(&customer_count));
+    let purchases = start_purchases(checkout_client, products.clone(), Arc::clone(&customer_count));
 
     let (mut spare_nodes, mut change_count) = (SPARE_NODE_IDS, 0);
     while change_count < changes_max && !spare_nodes.is_empty() {
@@ -73,23 +73,23 @@ async fn run_membership_changes(rng_stream: u64, changes_max: u64) -> u64 {
         let member_count = cluster.api.client.members().len();
         // Growing and shrinking mostly alternate, so that even a run with only two changes does both.
         if member_count == NODES_MIN || (member_count < NODES_MAX && change_count % 2 == 0) {
-            let count = rng.pick(&[1, 2]).min(NODES_MAX - member_count).min(spare_nodes.len());
+            let added_count = rng.pick(&[1, 2]).min(NODES_MAX - member_count).min(spare_nodes.len());
             let added;
-            (added, spare_nodes) = spare_nodes.split_at(count);
-            grow(&mut cluster, &mut probe, &mut rng, added).await;
+            (added, spare_nodes) = spare_nodes.split_at(added_count);
+            add_nodes_with_kill(&mut cluster, &mut probe, &mut rng, added).await;
         } else {
-            shrink(&mut cluster, &mut probe, &mut rng).await;
+            remove_node_with_kill(&mut cluster, &mut probe, &mut rng).await;
         }
         change_count += 1;
     }
 
-    let records = purchases.stop().await;
-    sampler.stop_and_check().await;
-    provider.assert_no_violations(&unknown_outcomes(&records));
-    provider.wait_until_settled().await;
+    let request_history = purchases.stop().await;
+    stock_sampler.stop_and_check().await;
+    payment_simulator.assert_no_violations(&unknown_outcome_violations(&request_history));
+    payment_simulator.wait_until_settled().await;
     let products: Vec<&str> = products.iter().map(String::as_str).collect();
-    check_settled_payments(&cluster, &provider, &products, &records).await;
-    check_order_events(&cluster, &records).await;
+    check_settled_payments(&cluster, &payment_simulator, &products, &request_history).await;
+    check_order_events(&cluster, &request_history).await;
     change_count
 }
 
@@ -101,33 +101,38 @@ fn start_purchases(
 ) -> BackgroundTask<Vec<AttemptRecord>> {
     BackgroundTask::spawn(|stop| async move {
         let buy_repeatedly = |_| async {
-            let mut records = Vec::new();
+            let mut request_history = Vec::new();
             while !stop.is_set() {
                 let number = customer_count.fetch_add(1, Relaxed);
                 let customer = Customer::new(&products[number % products.len()], number, &[TestCard::GOOD]);
                 let customer =
-                    if number.is_multiple_of(2) { customer.with_single_request() } else { customer };
-                records.push(checkout.run(&customer, number as u64).await);
+                    if number.is_multiple_of(2) { customer.paying_when_reserving() } else { customer };
+                request_history.push(checkout.run(&customer, number as u64).await);
             }
-            records
+            request_history
         };
         join_all((0..CONCURRENT_CUSTOMERS).map(buy_repeatedly)).await.concat()
     })
 }
 
-async fn grow(cluster: &mut Cluster, probe: &mut AvailabilityProbe, rng: &mut TestRng, added: &[u64]) {
-    cluster.start_joining_nodes(added, NodeRole::Storage).await;
-    cluster.start_adding_nodes(added).await;
+async fn add_nodes_with_kill(
+    cluster: &mut Cluster,
+    probe: &mut AvailabilityProbe,
+    rng: &mut TestRng,
+    added_nodes: &[u64],
+) {
+    cluster.start_joining_nodes(added_nodes, NodeRole::Storage).await;
+    cluster.start_adding_nodes(added_nodes).await;
     kill_and_restart(cluster, probe, rng).await;
-    cluster.api.client.set_members([cluster.api.client.members().as_slice(), added].concat());
+    cluster.api.client.set_members([cluster.api.client.members().as_slice(), added_nodes].concat());
     cluster.wait_for_cluster_change().await;
 }
 
-async fn shrink(cluster: &mut Cluster, probe: &mut AvailabilityProbe, rng: &mut TestRng) {
+async fn remove_node_with_kill(cluster: &mut Cluster, probe: &mut AvailabilityProbe, rng: &mut TestRng) {
     let members = cluster.api.client.members();
     let removed = rng.pick(&members);
     cluster.api.client.set_members(members.into_iter().filter(|&node| node != removed));
-    let is_killed_before_removal = rng.below(3) == 0;
+    let is_killed_before_removal = rng.next_below(3) == 0;
     if is_killed_before_removal {
         cluster.kill(&[removed]);
     }
@@ -143,23 +148,23 @@ async fn shrink(cluster: &mut Cluster, probe: &mut AvailabilityProbe, rng: &mut 
 /// Kills and restarts the leader of shard 0 (40% chance), a random node (40%) or all nodes (20%). The leader
 /// of shard 0 is the node that carries out membership changes.
 async fn kill_and_restart(cluster: &mut Cluster, probe: &mut AvailabilityProbe, rng: &mut TestRng) {
-    let_time_pass(Duration::from_millis(rng.below(KILL_DELAY_MS_MAX))).await;
+    let_time_pass(Duration::from_millis(rng.next_below(KILL_DELAY_MS_MAX))).await;
     let running = cluster.running_nodes();
-    let victims = match rng.below(5) {
+    let victims = match rng.next_below(5) {
         0 | 1 => vec![cluster.leader_among(0, &running).await],
         2 | 3 => vec![rng.pick(&running)],
         _ => running,
     };
     cluster.kill(&victims);
-    let_time_pass(Duration::from_millis(rng.below(DOWNTIME_MS_MAX))).await;
+    let_time_pass(Duration::from_millis(rng.next_below(DOWNTIME_MS_MAX))).await;
     victims.into_iter().for_each(|victim| cluster.start_node(victim));
     probe.assert_recovers(Instant::now()).await;
 }
 
 /// Checks that every node serves an event for every order. This shows that a shard's stored events are copied
 /// when its replica moves to another node.
-async fn check_order_events(cluster: &Cluster, records: &[AttemptRecord]) {
-    let orders: Vec<&str> = records.iter().filter_map(AttemptRecord::order).collect();
+async fn check_order_events(cluster: &Cluster, request_history: &[AttemptRecord]) {
+    let orders: Vec<&str> = request_history.iter().filter_map(AttemptRecord::order).collect();
     assert!(!orders.is_empty(), "nothing was sold");
     for node in cluster.api.client.members() {
         wait_until_empty(&format!("node {node} serves an event for these orders"), TIMEOUT, || async {

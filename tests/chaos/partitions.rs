@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 use cluster::invariants::{check_all_invariants, grant_order};
 use cluster::{
     Api, AttemptRecord, AvailabilityProbe, BuyerLoad, Cluster, ClusterClient, ClusterSettings, LinkState,
-    LoadProfile, Product, ReservationRequest, TestRng, assert_no_violations, by_test_run_length,
-    count_granted, let_time_pass, run_attempt, shard_of, wait_until,
+    LoadProfile, Product, ReservationRequest, TestRng, assert_no_violations, count_granted,
+    if_short_run_else, let_time_pass, run_one_buyer, shard_of, wait_until,
 };
 use tokio::task::JoinSet;
 
@@ -43,29 +43,29 @@ async fn cluster_stays_available_in_bridge_partition() {
 #[tokio::test]
 async fn isolated_leader_serves_nothing_while_others_keep_selling() {
     let mut sale = NetworkFaultFixture::start().await;
-    let mut extra_records = Vec::new();
-    for (number, link_state) in (0..).zip([LinkState::Blackhole, LinkState::Disconnected]) {
+    let mut pinned_buyer_requests = Vec::new();
+    for (round, link_state) in (0..).zip([LinkState::Blackhole, LinkState::Disconnected]) {
         let leader = sale.leader().await;
         sale.cluster.set_node_links(leader, link_state);
-        let pinned = start_pinned_buyers(&sale.cluster, leader, number);
+        let pinned_buyers = start_pinned_buyers(&sale.cluster, leader, round);
         sale.assert_recovers().await;
         sale.cluster.leader_among(shard_of(PRODUCT_ID), &sale.cluster.other_nodes(leader)).await;
         sale.wait_for_progress().await;
         let healed_at = Instant::now();
         sale.heal().await;
-        for record in pinned.join_all().await {
+        for record in pinned_buyers.join_all().await {
             // An isolated node cannot know whether a request committed, so it must not grant or refuse it.
             assert!(record.finished_at > healed_at, "isolated node gave a definite response: {record:?}");
-            extra_records.push(record);
+            pinned_buyer_requests.push(record);
         }
         sale.wait_for_progress().await;
     }
-    sale.sell_out_and_check(extra_records).await;
+    sale.sell_out_and_check(pinned_buyer_requests).await;
 }
 
 #[tokio::test]
 async fn isolated_follower_rejoins_without_election() {
-    let mut sale = NetworkFaultFixture::start_with(ClusterSettings::whole_machine()).await;
+    let mut sale = NetworkFaultFixture::start_with(ClusterSettings::with_exclusive_machine_use()).await;
     for link_state in [LinkState::Blackhole, LinkState::Disconnected] {
         let leader = sale.leader().await;
         let term = sale.term(leader).await;
@@ -133,7 +133,7 @@ async fn acknowledged_writes_survive_partition_with_restart() {
 async fn leadership_transfers_under_load_on_slow_links() {
     let mut sale = NetworkFaultFixture::start().await;
     sale.cluster.set_all_links(LinkState::Delayed(Duration::from_millis(20)));
-    for _ in 0..by_test_run_length(1, 2) {
+    for _ in 0..if_short_run_else(1, 2) {
         let leader = sale.leader().await;
         let status = sale.cluster.stop(leader).await;
         assert!(status.success(), "{status}");
@@ -156,16 +156,16 @@ async fn sale_continues_when_links_from_followers_to_leader_break() {
     check_sale_survives_broken_links(|leader, follower| (follower, leader)).await;
 }
 
-/// Breaks one direction of the link between the leader and each follower. `link` maps `(leader, follower)` to
+/// Breaks one direction of the link between the leader and each follower. `link_direction` maps `(leader, follower)` to
 /// the `(source, destination)` of the direction to break.
-async fn check_sale_survives_broken_links(link: fn(u64, u64) -> (u64, u64)) {
+async fn check_sale_survives_broken_links(link_direction: fn(u64, u64) -> (u64, u64)) {
     let mut sale = NetworkFaultFixture::start().await;
     // With `OneWay`, the source's requests arrive but it gets no responses. With the other states, it cannot
     // send at all.
     for link_state in [LinkState::Blackhole, LinkState::OneWay, LinkState::Disconnected] {
         let leader = sale.leader().await;
         for follower in sale.cluster.other_nodes(leader) {
-            let (from, to) = link(leader, follower);
+            let (from, to) = link_direction(leader, follower);
             sale.cluster.set_link(from, to, link_state);
         }
         sale.assert_recovers().await;
@@ -179,14 +179,14 @@ async fn check_sale_survives_broken_links(link: fn(u64, u64) -> (u64, u64)) {
 /// Starts buyers that never fail over. Each retries one reservation request on `node` with the same
 /// idempotency key, and neither pays for nor cancels the reservation.
 fn start_pinned_buyers(cluster: &Cluster, node: u64, round: u64) -> JoinSet<AttemptRecord> {
-    let client =
-        ClusterClient::new(vec![(node, cluster.ports.http(node))]).with_timeout(Duration::from_secs(2));
+    let client = ClusterClient::new(vec![(node, cluster.ports.http_address(node))])
+        .with_timeout(Duration::from_secs(2));
     let profile = LoadProfile { cancel_percent: 0, pay_percent: 0, ..LoadProfile::default() };
     let buyer = |number| {
         let name = format!("pinned-{round}-{number}");
         let attempt = ReservationRequest::new(PRODUCT_ID, &name, &name);
         let (api, mut rng) = (Api { client: client.clone() }, TestRng::new(cluster.seed, 1_000_000 + number));
-        async move { run_attempt(&api, attempt, profile, &mut rng).await }
+        async move { run_one_buyer(&api, attempt, profile, &mut rng).await }
     };
     (0..PINNED_BUYER_COUNT).map(buyer).collect()
 }
@@ -194,7 +194,7 @@ fn start_pinned_buyers(cluster: &Cluster, node: u64, round: u64) -> JoinSet<Atte
 /// A running sale on a cluster whose nodes connect through fault-injecting proxies.
 struct NetworkFaultFixture {
     cluster: Cluster,
-    probe: AvailabilityProbe,
+    availability_probe: AvailabilityProbe,
     load: BuyerLoad,
 }
 
@@ -206,18 +206,19 @@ impl NetworkFaultFixture {
 
     async fn start_with(settings: ClusterSettings) -> NetworkFaultFixture {
         let cluster = Cluster::start_with_proxies(settings).await;
-        let probe = AvailabilityProbe::start(&cluster).await;
+        let availability_probe = AvailabilityProbe::start(&cluster).await;
         // The short timeout makes buyers retry elsewhere when a node is isolated. Buyers never cancel, so
         // stock only falls. The final check can therefore require that no request is granted if it starts
         // after a `sold_out` response.
-        let timeout = Duration::from_millis(700);
-        let pause = Duration::from_millis(100);
-        let slow_profile = LoadProfile { buyer_count: 8, timeout, pause, ..LoadProfile::default() };
+        let request_timeout = Duration::from_millis(700);
+        let delay_between_buyers = Duration::from_millis(100);
+        let slow_profile =
+            LoadProfile { buyer_count: 8, request_timeout, delay_between_buyers, ..LoadProfile::default() };
         let profile = LoadProfile { cancel_percent: 0, replaces_sold_out_product: false, ..slow_profile };
         let load =
             BuyerLoad::start_with_stock_sampling(&cluster, Product::new(PRODUCT_ID, INITIAL_STOCK), profile)
                 .await;
-        let sale = NetworkFaultFixture { cluster, probe, load };
+        let sale = NetworkFaultFixture { cluster, availability_probe, load };
         sale.wait_for_progress().await;
         sale
     }
@@ -239,7 +240,7 @@ impl NetworkFaultFixture {
 
     /// Asserts that every shard recovers in time. Call this right after a change that leaves a quorum.
     async fn assert_recovers(&mut self) {
-        self.probe.assert_recovers(Instant::now()).await;
+        self.availability_probe.assert_recovers(Instant::now()).await;
     }
 
     /// Heals all links and asserts that every shard recovers in time.
@@ -250,14 +251,14 @@ impl NetworkFaultFixture {
 
     /// Sells the remaining stock and checks all invariants. `extra_records` are reservation requests made
     /// outside the load generator.
-    async fn sell_out_and_check(self, extra_records: Vec<AttemptRecord>) {
+    async fn sell_out_and_check(self, extra_requests: Vec<AttemptRecord>) {
         let NetworkFaultFixture { mut cluster, load, .. } = self;
         cluster.wait_until_ready().await;
-        load.disable_pauses();
-        load.wait_for_total_reserved_units(INITIAL_STOCK - count_granted(&extra_records)).await;
-        let mut records = load.stop().await;
-        records.extend(extra_records);
-        check_all_invariants(&cluster, &records).await;
-        assert_no_violations(&grant_order::violations(&records));
+        load.disable_delay_between_buyers();
+        load.wait_for_total_reserved_units(INITIAL_STOCK - count_granted(&extra_requests)).await;
+        let mut request_history = load.stop().await;
+        request_history.extend(extra_requests);
+        check_all_invariants(&cluster, &request_history).await;
+        assert_no_violations(&grant_order::violations(&request_history));
     }
 }

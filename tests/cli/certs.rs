@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use tempfile::TempDir;
 
-use crate::runner::{CliOutput, assert_usage_error, path_str, run_flashsale};
+use crate::cli_runner::{CliOutput, assert_usage_error, path_str, run_flashsale};
 
 /// A cluster configuration with non-loopback addresses. The admin token comes from the environment.
 const CLUSTER_CONFIG_TOML: &str = r#"[cluster]
@@ -103,29 +103,29 @@ fn issues_ca_and_node_certificates() {
 fn existing_files_are_replaced_only_on_request() {
     let fixture = CertsFixture::new();
     fixture.issue_certs(&["--node", "1", "--node", "2"]);
-    let (ca, original) = (fixture.read_tls_file("ca.crt"), fixture.read_tls_file("node-1.crt"));
+    let (ca, original_node_cert) = (fixture.read_tls_file("ca.crt"), fixture.read_tls_file("node-1.crt"));
     assert!(!fixture.tls_file_path("node-3.crt").exists());
     fixture.issue_certs(&[]);
     assert_eq!(
         (fixture.read_tls_file("ca.crt"), fixture.read_tls_file("node-1.crt")),
-        (ca.clone(), original.clone())
+        (ca.clone(), original_node_cert.clone())
     );
     assert!(fixture.tls_file_path("node-3.crt").exists(), "the missing certificate should be created");
 
     fixture.issue_certs(&["--renew", "--node", "1"]);
-    let renewed = fixture.read_tls_file("node-1.crt");
-    assert!(fixture.read_tls_file("ca.crt") == ca && renewed != original);
+    let renewed_node_cert = fixture.read_tls_file("node-1.crt");
+    assert!(fixture.read_tls_file("ca.crt") == ca && renewed_node_cert != original_node_cert);
 
     fixture.issue_certs(&["--new-ca"]);
-    let bundle = fixture.read_tls_file("ca.crt");
+    let ca_bundle = fixture.read_tls_file("ca.crt");
     assert!(
-        certificate_count(&bundle) == 2
-            && bundle.contains(&ca)
-            && fixture.read_tls_file("node-1.crt") == renewed
+        certificate_count(&ca_bundle) == 2
+            && ca_bundle.contains(&ca)
+            && fixture.read_tls_file("node-1.crt") == renewed_node_cert
     );
     assert_eq!(fixture.run_config_check(&["--node", "1"]).status, 0);
     assert_usage_error(&fixture.run_certs(&["--drop-old-ca"]), &["node-1.crt", "run --renew first"]);
-    assert_eq!(fixture.read_tls_file("ca.crt"), bundle);
+    assert_eq!(fixture.read_tls_file("ca.crt"), ca_bundle);
     assert_usage_error(
         &fixture.run_certs(&["--name", "sale.example"]),
         &["node-1.crt", "sale.example", "--renew"],
@@ -179,19 +179,21 @@ fn config_check_reports_certificate_problems() {
 #[test]
 fn compose_secrets_and_config_are_valid() {
     let dir = tempfile::tempdir().expect("create temp dir");
-    let source = std::path::Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/deploy/compose"));
-    let config = std::fs::read_to_string(source.join("cluster.toml")).expect("read config file");
-    let file = dir.path().join("cluster.toml");
-    std::fs::write(&file, config.replace("/run/secrets", "secrets")).expect("write file");
+    let compose_dir = std::path::Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/deploy/compose"));
+    let config = std::fs::read_to_string(compose_dir.join("cluster.toml")).expect("read config file");
+    let config_path = dir.path().join("cluster.toml");
+    std::fs::write(&config_path, config.replace("/run/secrets", "secrets")).expect("write file");
     // The script creates the secrets in its own directory, so run it through a symlink in the temporary one.
     let script = dir.path().join("create-secrets");
-    std::os::unix::fs::symlink(source.join("create-secrets"), &script).expect("link script");
+    std::os::unix::fs::symlink(compose_dir.join("create-secrets"), &script).expect("link script");
     let binary_dir = std::path::Path::new(env!("CARGO_BIN_EXE_flashsale")).with_file_name("");
-    let path = format!("{}:{}", binary_dir.display(), std::env::var("PATH").expect("PATH is set"));
-    let created = std::process::Command::new(script).env("PATH", path).output().expect("run script");
-    assert!(created.status.success(), "{created:?}");
+    let search_path = format!("{}:{}", binary_dir.display(), std::env::var("PATH").expect("PATH is set"));
+    let script_output =
+        std::process::Command::new(script).env("PATH", search_path).output().expect("run script");
+    assert!(script_output.status.success(), "{script_output:?}");
     for node in ["1", "2", "3"] {
-        let run = run_flashsale(&["config", "check", "--config", path_str(&file), "--node", node], &[]);
+        let run =
+            run_flashsale(&["config", "check", "--config", path_str(&config_path), "--node", node], &[]);
         assert!(run.status == 0 && !run.stdout.contains("warning: "), "{}{}", run.stdout, run.stderr);
     }
 }
@@ -202,11 +204,11 @@ fn kubernetes_config_is_valid() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/deploy/kubernetes/cluster.toml");
     let config = std::fs::read_to_string(path).expect("read config file");
     let config = config.replace("/etc/flashsale/tokens", path_str(dir.path()));
-    let file = dir.path().join("cluster.toml");
-    std::fs::write(&file, config).expect("write file");
+    let config_path = dir.path().join("cluster.toml");
+    std::fs::write(&config_path, config).expect("write file");
     for (role, token) in [("admin", "0123456789abcdef"), ("service", "fedcba9876543210")] {
         std::fs::write(dir.path().join(role), token).expect("write file");
     }
-    let run = run_flashsale(&["config", "check", "--config", path_str(&file)], &[]);
+    let run = run_flashsale(&["config", "check", "--config", path_str(&config_path)], &[]);
     assert_eq!(run.status, 0, "{}", run.stderr);
 }

@@ -9,19 +9,19 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
 
-use crate::runner::run_flashsale;
+use crate::cli_runner::run_flashsale;
 
 /// Runs `flashsale demo --access MODE`, asserts that it succeeds, and returns its JSON report.
-fn run_demo(access_mode: &str) -> Value {
+fn run_demo(sale_mode: &str) -> Value {
     let run =
-        run_flashsale(&["demo", "--access", access_mode, "--stock", "20", "--buyers", "200", "--json"], &[]);
+        run_flashsale(&["demo", "--access", sale_mode, "--stock", "20", "--buyers", "200", "--json"], &[]);
     run.assert_success();
     let report = run.json();
     assert_eq!(json!([report["sold"], report["leader_kills"], report["audit"]["ok"]]), json!([20, 1, true]));
-    let access_report = &report["access"];
+    let sale_mode_report = &report["access"];
     assert_eq!(
-        json!([access_report["mode"], access_report["ok"], access_report["bypassed"]]),
-        json!([access_mode, true, 0])
+        json!([sale_mode_report["mode"], sale_mode_report["ok"], sale_mode_report["bypassed"]]),
+        json!([sale_mode, true, 0])
     );
     assert!(report["refused"]["not_admitted"].as_u64() > Some(0), "{report}");
     report
@@ -29,16 +29,16 @@ fn run_demo(access_mode: &str) -> Value {
 
 #[test]
 fn queue_admits_buyers_until_the_stock_is_sold() {
-    let access_report = &run_demo("queue")["access"];
-    assert_eq!(access_report["joined"], 200);
-    assert!(access_report["selected"].as_u64() >= Some(20), "{access_report}");
+    let queue_report = &run_demo("queue")["access"];
+    assert_eq!(queue_report["joined"], 200);
+    assert!(queue_report["selected"].as_u64() >= Some(20), "{queue_report}");
 }
 
 #[test]
 fn draw_offers_the_units_of_failed_payments_to_losers() {
-    let access_report = &run_demo("draw")["access"];
-    assert_eq!(access_report["selected"], 20);
-    assert!(access_report["offers"].as_u64() >= Some(2), "{access_report}");
+    let draw_report = &run_demo("draw")["access"];
+    assert_eq!(draw_report["selected"], 20);
+    assert!(draw_report["offers"].as_u64() >= Some(2), "{draw_report}");
 }
 
 #[test]

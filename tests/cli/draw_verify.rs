@@ -3,10 +3,10 @@
 use std::fs::{self, File};
 use std::process::Command;
 
-use draw::{LocalBeacon, Manifest, Proof};
+use draw::{LocalRandomnessBeacon, Manifest, Proof};
 use serde_json::json;
 
-use crate::runner::{CliOutput, assert_usage_error, path_str, run_flashsale, windows_encodings};
+use crate::cli_runner::{CliOutput, assert_usage_error, path_str, run_flashsale, windows_encodings};
 
 const PROOF_PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/draw/tests/round-123.json");
 const PROOF_JSON: &str = include_str!("../../draw/tests/round-123.json");
@@ -14,7 +14,7 @@ const COMMITMENT: &str = "7161c07a14978b6a73c7ba1dc8f9e8b9afce5d9be7ba56d55d2049
 const WINNING_TICKET: &str = "d4ea3fc5537ce615543ea44f074bff451fb6c9749e9e8692c111f7070b4780c7";
 const LOSING_TICKET: &str = "8655173af1ec080de2dae0c6d0a7a2da5ade8b2cf8117645da18b90aaefd0ee2";
 
-fn verify(contents: impl AsRef<[u8]>, options: &[&str]) -> CliOutput {
+fn run_draw_verify(contents: impl AsRef<[u8]>, options: &[&str]) -> CliOutput {
     let file = tempfile::NamedTempFile::new().expect("a temporary file");
     fs::write(&file, contents).expect("the proof is written");
     run_flashsale(&[&["draw", "verify", path_str(file.path())], options].concat(), &[])
@@ -27,13 +27,14 @@ fn assert_prints(run: &CliOutput, expected: &str) {
 
 #[test]
 fn a_valid_proof_reports_the_ticket_and_whether_timing_was_checked() {
-    let run = verify(PROOF_JSON, &["--ticket", LOSING_TICKET]);
+    let run = run_draw_verify(PROOF_JSON, &["--ticket", LOSING_TICKET]);
     assert_prints(&run, "lost: rank 2 of 7, product coat.m, quantity 2");
     assert_prints(&run, "Timing was not checked");
-    let run = verify(PROOF_JSON, &["--commitment", &format!(" 0x{} ", COMMITMENT.to_uppercase())]);
+    let run = run_draw_verify(PROOF_JSON, &["--commitment", &format!(" 0x{} ", COMMITMENT.to_uppercase())]);
     assert_prints(&run, "on time if you saved it before 2023-08-23T15:15:33.000Z");
 
-    let run = verify(PROOF_JSON, &["--ticket", WINNING_TICKET, "--commitment", COMMITMENT, "--json"]);
+    let run =
+        run_draw_verify(PROOF_JSON, &["--ticket", WINNING_TICKET, "--commitment", COMMITMENT, "--json"]);
     run.assert_success();
     let expected = json!({
         "ok": true, "group": "coat", "quicknet": true, "round": 123, "entries": 7, "winners": 4,
@@ -47,20 +48,21 @@ fn a_valid_proof_reports_the_ticket_and_whether_timing_was_checked() {
 
 #[test]
 fn an_invalid_proof_exits_with_1_and_names_the_problem() {
-    let changed = PROOF_JSON.replace(r#""quantity": 3"#, r#""quantity": 4"#);
-    verify(&changed, &[]).assert_one_line_error(1, &["does not match the manifest and the entries"]);
-    verify(PROOF_JSON, &["--commitment", WINNING_TICKET])
+    let tampered_proof = PROOF_JSON.replace(r#""quantity": 3"#, r#""quantity": 4"#);
+    run_draw_verify(&tampered_proof, &[])
+        .assert_one_line_error(1, &["does not match the manifest and the entries"]);
+    run_draw_verify(PROOF_JSON, &["--commitment", WINNING_TICKET])
         .assert_one_line_error(1, &["differs from the expected", WINNING_TICKET]);
-    verify(PROOF_JSON, &["--ticket", COMMITMENT]).assert_one_line_error(1, &["is not in the draw"]);
-    verify("<html>", &[]).assert_one_line_error(1, &["is not a draw proof"]);
-    let run = verify(&changed, &["--json"]);
+    run_draw_verify(PROOF_JSON, &["--ticket", COMMITMENT]).assert_one_line_error(1, &["is not in the draw"]);
+    run_draw_verify("<html>", &[]).assert_one_line_error(1, &["is not a draw proof"]);
+    let run = run_draw_verify(&tampered_proof, &["--json"]);
     assert_eq!(run.status, 1);
     assert_eq!((&run.json()["ok"], &run.json()["code"]), (&json!(false), &json!("commitment_mismatch")));
 }
 
 #[test]
 fn text_from_the_proof_cannot_control_the_terminal() {
-    let run = verify(PROOF_JSON.replace("closes_at", r"\\u001b[2J\\n\\u009b"), &[]);
+    let run = run_draw_verify(PROOF_JSON.replace("closes_at", r"\\u001b[2J\\n\\u009b"), &[]);
     run.assert_one_line_error(1, &["unknown field", r"\u001b[2J"]);
     assert!(!run.stderr.trim_end().contains(char::is_control), "{run:?}");
 }
@@ -69,7 +71,7 @@ fn text_from_the_proof_cannot_control_the_terminal() {
 fn a_proof_is_read_from_windows_files_and_stdin() {
     let without_bom = PROOF_JSON.encode_utf16().flat_map(u16::to_le_bytes).collect();
     for contents in windows_encodings(PROOF_JSON).into_iter().chain([without_bom]) {
-        assert_prints(&verify(contents, &[]), COMMITMENT);
+        assert_prints(&run_draw_verify(contents, &[]), COMMITMENT);
     }
     let mut command = Command::new(env!("CARGO_BIN_EXE_flashsale"));
     command.args(["draw", "verify", "-"]).stdin(File::open(PROOF_PATH).expect("the proof exists"));
@@ -78,28 +80,33 @@ fn a_proof_is_read_from_windows_files_and_stdin() {
 
 #[test]
 fn another_beacon_is_trusted_only_with_the_chain_option() {
-    let beacon = LocalBeacon::new([1; 32], 1_692_803_367, 3);
+    let beacon = LocalRandomnessBeacon::new([1; 32], 1_692_803_367, 3);
     let quicknet_proof = Proof::from_json(PROOF_JSON.as_bytes()).expect("a valid proof");
     let manifest = Manifest::from_json(&quicknet_proof.manifest).expect("a valid manifest");
-    let mut proof =
-        Proof::commit(&Manifest { chain: beacon.chain().hash, ..manifest }, quicknet_proof.entries);
+    let mut proof = Proof::commit(
+        &Manifest { beacon_chain_hash: beacon.chain().hash, ..manifest },
+        quicknet_proof.entries,
+    );
     let chain_info_file = tempfile::NamedTempFile::new().expect("a temporary file");
     fs::write(&chain_info_file, beacon.to_info_json()).expect("the description is written");
     let options = ["--chain", path_str(chain_info_file.path())];
 
-    verify(proof.to_json(), &options).assert_one_line_error(1, &["the draw has not happened yet"]);
+    run_draw_verify(proof.to_json(), &options).assert_one_line_error(1, &["the draw has not happened yet"]);
     proof.draw_winners(beacon.sign(123)).expect("a valid manifest");
-    verify(proof.to_json(), &[]).assert_one_line_error(1, &["unknown beacon chain", "--chain"]);
-    assert_prints(&verify(proof.to_json(), &options), "This is not drand quicknet");
+    run_draw_verify(proof.to_json(), &[]).assert_one_line_error(1, &["unknown beacon chain", "--chain"]);
+    assert_prints(&run_draw_verify(proof.to_json(), &options), "This is not drand quicknet");
 }
 
 #[test]
 fn invalid_arguments_are_usage_errors() {
     assert_usage_error(
-        &verify(PROOF_JSON, &["--ticket", "abc"]),
+        &run_draw_verify(PROOF_JSON, &["--ticket", "abc"]),
         &["--ticket", "64 hexadecimal digits, found 3"],
     );
-    assert_usage_error(&verify(PROOF_JSON, &["--chain", PROOF_PATH]), &["not a drand chain description"]);
+    assert_usage_error(
+        &run_draw_verify(PROOF_JSON, &["--chain", PROOF_PATH]),
+        &["not a drand chain description"],
+    );
     let directory = tempfile::tempdir().expect("a temporary directory");
     let path = directory.path().join("proof.json");
     let run = || run_flashsale(&["draw", "verify", path_str(&path)], &[]);

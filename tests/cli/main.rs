@@ -2,15 +2,15 @@
 
 mod catalog;
 mod certs;
+mod cli_runner;
 mod config;
 mod demo;
 mod draw_verify;
+mod event_sinks;
 mod man_and_completions;
 mod orders;
+mod payment_simulator;
 mod rehearse;
-mod runner;
 mod sale_modes;
-mod simulator;
-mod sinks;
-mod up;
+mod up_command;
 mod usage;

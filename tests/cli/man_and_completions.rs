@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::runner::{assert_usage_error, path_str, run_flashsale};
+use crate::cli_runner::{assert_usage_error, path_str, run_flashsale};
 
 #[test]
 fn bash_completes_nested_commands() {
@@ -23,18 +23,20 @@ fn bash_completes_nested_commands() {
 #[test]
 fn man_pages_describe_options_without_their_secret_values() {
     let dir = tempfile::tempdir().expect("create temp dir");
-    let pages = dir.path().join("man/man1");
-    let run = run_flashsale(&["man", path_str(&pages)], &[("FLASHSALE_URL", "http://hunter2@127.0.0.1:9")]);
+    let pages_dir = dir.path().join("man/man1");
+    let run =
+        run_flashsale(&["man", path_str(&pages_dir)], &[("FLASHSALE_URL", "http://hunter2@127.0.0.1:9")]);
     assert_eq!((run.status, run.stderr.as_str()), (0, ""));
-    let read = |name| std::fs::read_to_string(pages.join(name)).expect(name);
-    assert!(read("flashsale.1").contains(r"flashsale\-serve(1)"));
-    let import_page = read("flashsale-product-import.1");
+    let read_page = |name| std::fs::read_to_string(pages_dir.join(name)).expect(name);
+    assert!(read_page("flashsale.1").contains(r"flashsale\-serve(1)"));
+    let import_page = read_page("flashsale-product-import.1");
     assert!(
         import_page.contains(r"\-\-skip\-invalid") && import_page.contains("FLASHSALE_URL"),
         "{import_page}"
     );
     assert!(!import_page.contains("hunter2"));
 
-    let file = pages.join("flashsale.1");
-    run_flashsale(&["man", path_str(&file)], &[]).assert_one_line_error(1, &["flashsale.1", "writable"]);
+    let file_instead_of_dir = pages_dir.join("flashsale.1");
+    run_flashsale(&["man", path_str(&file_instead_of_dir)], &[])
+        .assert_one_line_error(1, &["flashsale.1", "writable"]);
 }

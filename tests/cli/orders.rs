@@ -5,8 +5,8 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use cluster::{
-    ApiRequest, Cluster, ClusterSettings, Product, ProviderApi, ProviderSimulator, TestCard, wait_until,
-    wait_until_some,
+    ApiRequest, Cluster, ClusterSettings, PaymentProviderSimulator, Product, ProviderApi, TestCard,
+    wait_until, wait_until_some,
 };
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -17,14 +17,16 @@ const RECONCILE_COMMAND: &str = "reconcile --config cluster.toml";
 /// One node with a payment provider, and the product `shoe` at 10.00 USD.
 struct OrdersFixture {
     cluster: Cluster,
-    provider: ProviderSimulator,
+    provider: PaymentProviderSimulator,
 }
 
 impl OrdersFixture {
-    async fn start(faults: &str) -> OrdersFixture {
-        let mut cluster =
-            Cluster::prepare(ClusterSettings { storage_node_count: 1, ..ClusterSettings::with_provider() });
-        let provider = ProviderSimulator::start(&cluster, faults).await;
+    async fn start(provider_fault_script: &str) -> OrdersFixture {
+        let mut cluster = Cluster::prepare(ClusterSettings {
+            storage_node_count: 1,
+            ..ClusterSettings::with_payment_provider()
+        });
+        let provider = PaymentProviderSimulator::start(&cluster, provider_fault_script).await;
         cluster.start_all().await;
         let fixture = OrdersFixture { cluster, provider };
         // The test cluster has four payment provider accounts, and the node polls each for events. Wait for
@@ -37,10 +39,13 @@ impl OrdersFixture {
 
     /// Runs a command, asserts its exit status and that its output contains `expected`, and returns stdout.
     async fn run_expecting(&self, command_line: &str, status: i32, expected: &str) -> String {
-        let run = self.cluster.run_cli(&[1], command_line).await;
-        let is_found = run.stdout.contains(expected) || run.stderr.contains(expected);
-        assert!(run.status == status && is_found, "`{command_line}` should print `{expected}`: {run:?}");
-        run.stdout
+        let output = self.cluster.run_cli(&[1], command_line).await;
+        let is_found = output.stdout.contains(expected) || output.stderr.contains(expected);
+        assert!(
+            output.status == status && is_found,
+            "`{command_line}` should print `{expected}`: {output:?}"
+        );
+        output.stdout
     }
 
     /// Waits until `order show` prints `expected`, ignoring the padding of its tables.
@@ -123,10 +128,10 @@ async fn charges_and_returns_are_shown_and_exported() {
     fixture.send_as_admin(Method::POST, &format!("{reservation}/payment"), card).await;
     let order = fixture.await_order(&reservation).await;
 
-    let return_units = format!("order return {order} --quantity");
-    fixture.run_expecting(&format!("{return_units} 1"), 0, "1 back on sale, 1 in total").await;
-    fixture.run_expecting(&format!("{return_units} 3"), 2, "quantity").await;
-    fixture.run_expecting(&format!("{return_units} 1 --json"), 0, r#""returned_quantity":2"#).await;
+    let return_command = format!("order return {order} --quantity");
+    fixture.run_expecting(&format!("{return_command} 1"), 0, "1 back on sale, 1 in total").await;
+    fixture.run_expecting(&format!("{return_command} 3"), 2, "quantity").await;
+    fixture.run_expecting(&format!("{return_command} 1 --json"), 0, r#""returned_quantity":2"#).await;
     fixture.run_expecting("product show shoe", 0, "9 available + 0 held + 1 sold").await;
 
     fixture.await_order_output(&order, "units 3 returned 2 amount 33.15 USD").await;
@@ -144,7 +149,7 @@ async fn charges_and_returns_are_shown_and_exported() {
 }
 
 #[tokio::test]
-async fn sync_records_a_dashboard_refund_that_reconcile_reports() {
+async fn dashboard_refund_fails_reconciliation_until_order_is_synced() {
     let fixture = OrdersFixture::start("[[fault]]\nkind = \"webhook_drop\"").await;
     let order = fixture.await_order(&fixture.purchase(TestCard::GOOD).await).await;
     fixture.run_expecting(&format!("order refund {order} --amount 100"), 0, "").await;
@@ -204,9 +209,11 @@ async fn dispute_raises_an_alarm_until_lost_and_passes_reconciliation() {
 
 #[tokio::test]
 async fn metrics_count_refused_provider_requests_and_failed_polls() {
-    let mut cluster =
-        Cluster::prepare(ClusterSettings { storage_node_count: 1, ..ClusterSettings::with_provider() });
-    let provider = ProviderSimulator::start(&cluster, "[[fault]]\nkind = \"refuse\"").await;
+    let mut cluster = Cluster::prepare(ClusterSettings {
+        storage_node_count: 1,
+        ..ClusterSettings::with_payment_provider()
+    });
+    let provider = PaymentProviderSimulator::start(&cluster, "[[fault]]\nkind = \"refuse\"").await;
     cluster.start_all().await;
     let fixture = OrdersFixture { cluster, provider };
     fixture.await_metric("flashsale_payment_event_polls_total", "failed", 4).await;

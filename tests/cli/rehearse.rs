@@ -8,15 +8,15 @@ use std::time::{Duration, Instant};
 use axum::routing::post;
 use axum::{Json, Router};
 use cluster::{
-    ADMIN_TOKEN, ApiRequest, CliOutput, Cluster, ClusterSettings, NODE_IDS, Product, ProviderSimulator,
-    RunningCommand, flashsale_binary,
+    ADMIN_TOKEN, ApiRequest, CliOutput, Cluster, ClusterSettings, NODE_IDS, PaymentProviderSimulator,
+    Product, RunningCommand, flashsale_binary,
 };
 use reqwest::Method;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, BufReader};
 
-use crate::runner::assert_usage_error;
+use crate::cli_runner::assert_usage_error;
 
 const STOCK: u64 = 40;
 
@@ -54,8 +54,8 @@ const REPORT_FIELDS: [&str; 18] = [
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rehearsal_with_payments_sells_out_and_passes_audit() {
-    let mut cluster = Cluster::prepare(ClusterSettings::with_provider());
-    let provider = ProviderSimulator::start(&cluster, "").await;
+    let mut cluster = Cluster::prepare(ClusterSettings::with_payment_provider());
+    let payment_simulator = PaymentProviderSimulator::start(&cluster, "").await;
     cluster.start_all().await;
     cluster.api.put_product(&Product::new("shoe", STOCK).with_provider_payment()).await;
     let report =
@@ -77,7 +77,7 @@ async fn rehearsal_with_payments_sells_out_and_passes_audit() {
     for percentile in ["p50", "p90", "p99", "p999", "max"] {
         assert!(report["latency_ms"][percentile].as_f64() > Some(0.0), "{percentile}: {report}");
     }
-    let captured = provider.ledger().iter().filter(|intent| intent.captured_amount > 0).count();
+    let captured = payment_simulator.ledger().iter().filter(|intent| intent.captured_amount > 0).count();
     assert_eq!(captured as u64, STOCK);
 }
 
@@ -86,16 +86,18 @@ async fn rehearsal_works_with_a_separate_admin_listener() {
     let mut cluster = Cluster::prepare(ClusterSettings::light_load());
     // The test's `cluster` client needs the admin API, so put each node's admin listener on the node's usual
     // HTTP port. Move the listener for buyers to a spare port.
-    let urls = NODE_IDS.map(|node| format!("http://{}", cluster.ports.http(node + 3))).join(" ");
+    let buyer_urls =
+        NODE_IDS.map(|node| format!("http://{}", cluster.ports.http_address(node + 3))).join(" ");
     for node in NODE_IDS {
-        let (admin, http) = (cluster.ports.http(node).to_string(), cluster.ports.http(node + 3).to_string());
-        let listen = |listener: &str| format!("FLASHSALE__NODE__{node}__{listener}__LISTEN");
-        cluster.node(node).add_env(vec![(listen("ADMIN"), admin), (listen("HTTP"), http)]);
+        let (admin, http) =
+            (cluster.ports.http_address(node).to_string(), cluster.ports.http_address(node + 3).to_string());
+        let listen_env_var = |listener: &str| format!("FLASHSALE__NODE__{node}__{listener}__LISTEN");
+        cluster.node(node).add_env(vec![(listen_env_var("ADMIN"), admin), (listen_env_var("HTTP"), http)]);
     }
     cluster.start_all().await;
     cluster.api.put_product(&Product::new("shoe", STOCK)).await;
     let mut command = cluster.command(flashsale_binary(), &NODE_IDS);
-    command.args("rehearse --product shoe --rate 100 --duration 1 --buyers-url".split(' ')).arg(urls);
+    command.args("rehearse --product shoe --rate 100 --duration 1 --buyers-url".split(' ')).arg(buyer_urls);
     let run = RunningCommand::spawn(&mut command).wait().await;
     run.assert_success();
     assert!(run.stdout.contains("granted    40"), "{}", run.stdout);
@@ -113,7 +115,7 @@ async fn rehearsal_without_payments_cancels_all_holds() {
     {
         assert!(run.stdout.contains(line), "{line}: {}", run.stdout);
     }
-    let stock = cluster.api.stock(1, "shoe").await.expect("node responds");
+    let stock = cluster.api.fetch_stock(1, "shoe").await.expect("node responds");
     assert_eq!((&stock["available"], &stock["held"], &stock["sold"]), (&STOCK.into(), &0.into(), &0.into()));
 
     let with_pay = rehearse(&cluster, "--product shoe --pay").await;
@@ -125,7 +127,7 @@ async fn rehearsal_without_payments_cancels_all_holds() {
 /// URL.
 async fn start_proxy(cluster: &Cluster, router: Router) -> String {
     let http = cluster::http_client_builder().build().expect("a client");
-    let node = cluster.ports.http(1);
+    let node = cluster.ports.http_address(1);
     let router = router.fallback(async move |method: Method, uri: http::Uri, headers: http::HeaderMap| {
         let response = http.request(method, format!("http://{node}{uri}")).headers(headers).send().await;
         let response = response.expect("the node responds");
@@ -144,9 +146,9 @@ async fn batch_retries_reuse_idempotency_keys_and_count_toward_latency() {
         Cluster::start(ClusterSettings { storage_node_count: 1, ..ClusterSettings::light_load() }).await;
     cluster.api.put_product(&Product::new("shoe", STOCK)).await;
     let http = cluster::http_client_builder().build().expect("a client");
-    let route_url = format!("http://{}{ROUTE}", cluster.ports.http(1));
+    let route_url = format!("http://{}{ROUTE}", cluster.ports.http_address(1));
     let send_times_by_key: Arc<Mutex<HashMap<String, Vec<Instant>>>> = Arc::default();
-    let proxy_sends = Arc::clone(&send_times_by_key);
+    let proxy_send_times = Arc::clone(&send_times_by_key);
     // The node executes every reservation request, but the proxy replaces the first two results for each
     // idempotency key with retryable errors.
     let hide_results = async move |Json(batch): Json<Value>| {
@@ -154,7 +156,7 @@ async fn batch_retries_reuse_idempotency_keys_and_count_toward_latency() {
         let mut body: Value = response.expect("the node responds").json().await.expect("valid JSON");
         let attempts = batch["attempts"].as_array().expect("JSON array");
         assert!(attempts.len() <= 7, "{batch}");
-        let mut sends = proxy_sends.lock().expect("not poisoned");
+        let mut sends = proxy_send_times.lock().expect("not poisoned");
         for (index, attempt) in attempts.iter().enumerate() {
             let Some(key) = attempt["idempotency_key"].as_str() else { continue };
             let times = sends.entry(key.to_owned()).or_default();
@@ -178,10 +180,10 @@ async fn batch_retries_reuse_idempotency_keys_and_count_toward_latency() {
         assert!(times.len() == 3 && times[2] - times[1] >= Duration::from_secs(1), "{times:?}");
     }
 
-    let old_release = Router::new().route(ROUTE, post(async || http::StatusCode::METHOD_NOT_ALLOWED));
-    let old_release = start_proxy(&cluster, old_release).await;
-    let run = rehearse(&cluster, &format!("{args} {proxy},{old_release}")).await;
-    assert_usage_error(&run, &[old_release.trim_start_matches("http://"), "upgrade every node"]);
+    let old_release_router = Router::new().route(ROUTE, post(async || http::StatusCode::METHOD_NOT_ALLOWED));
+    let old_release_url = start_proxy(&cluster, old_release_router).await;
+    let run = rehearse(&cluster, &format!("{args} {proxy},{old_release_url}")).await;
+    assert_usage_error(&run, &[old_release_url.trim_start_matches("http://"), "upgrade every node"]);
 }
 
 #[tokio::test]
@@ -193,7 +195,7 @@ async fn terminal_shows_live_progress() {
     let rehearsal = format!("stty cols 200; {flashsale} rehearse --product shoe --rate 100 --duration 2");
     let mut terminal = tokio::process::Command::new("script");
     terminal.args(["--quiet", "--return", "--command", &rehearsal, "/dev/null"]);
-    let urls = NODE_IDS.map(|node| format!("http://{}", cluster.ports.http(node))).join(",");
+    let urls = NODE_IDS.map(|node| format!("http://{}", cluster.ports.http_address(node))).join(",");
     terminal.env("FLASHSALE_URL", urls).env("FLASHSALE_TOKEN", ADMIN_TOKEN).env("TERM", "xterm");
     let output = terminal.output().await.expect("`script` from util-linux is installed");
     let screen = String::from_utf8(output.stdout).expect("valid UTF-8");
@@ -213,7 +215,7 @@ async fn temporary_product_copy_is_archived_even_after_ctrl_c() {
         "name": "Shoe", "price": {"amount": 900, "currency": "eur"}, "stock": STOCK, "payment": "none",
         "max_per_buyer": 3, "max_per_buyer_in_group": 2, "opens_at": "2099-01-01T00:00:00Z", "sku": "SHOE-42",
     });
-    let before = send(ApiRequest::new(Method::PUT, "/v1/products/shoe.42").body(product)).await;
+    let product_before = send(ApiRequest::new(Method::PUT, "/v1/products/shoe.42").body(product)).await;
     let args = "--product shoe.42 --copy --buyers 10 --rate 50 --json --duration";
     let report = parse_report(&rehearse(&cluster, &format!("{args} 1s")).await);
     assert_eq!(report["granted"], 20, "the group limit applies to the copy: {report}");
@@ -239,7 +241,7 @@ async fn temporary_product_copy_is_archived_even_after_ctrl_c() {
     let (original, copies): (Vec<_>, Vec<_>) =
         products.iter().partition(|product| product["id"] == "shoe.42");
     for field in ["status", "revision", "current_stock"] {
-        assert_eq!(original[0][field], before[field]);
+        assert_eq!(original[0][field], product_before[field]);
     }
     assert_eq!(copies.len(), 2, "{list}");
     for copy in copies {

@@ -2,7 +2,7 @@
 
 use std::net::TcpListener;
 
-use crate::runner::{assert_usage_error, path_str, run_flashsale};
+use crate::cli_runner::{assert_usage_error, path_str, run_flashsale};
 
 const COMMANDS: &[&[&str]] = &[
     &[],
@@ -76,8 +76,8 @@ fn simulator_help_documents_virtual_clock() {
 
 #[test]
 fn commands_with_output_support_json() {
-    let exempt: &[&[&str]] = &[&[], &["serve"]];
-    for command in COMMANDS.iter().filter(|command| !exempt.contains(command)) {
+    let commands_without_json: &[&[&str]] = &[&[], &["serve"]];
+    for command in COMMANDS.iter().filter(|command| !commands_without_json.contains(command)) {
         let run = run_flashsale(&[*command, &["--help"]].concat(), &[]);
         assert!(run.stdout.contains("--json"), "{command:?}");
     }

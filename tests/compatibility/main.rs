@@ -1,14 +1,14 @@
 //! Tests this build against the data and interfaces of the released build. See `docs/compatibility.md`.
 
-mod cli;
-mod fixture;
+mod cli_runner;
+mod fixture_files;
 mod openapi;
 mod public_names;
 mod recorded_call;
 mod released_data;
 // Not a compatibility test. It is here to reuse the CLI runner, and to avoid linking another test binary.
-mod orders;
-mod sale;
+mod order_command;
+mod sample_sale;
 mod upgrade;
 
 use std::time::Duration;

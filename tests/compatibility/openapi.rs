@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use crate::fixture;
+use crate::fixture_files;
 use crate::recorded_call::{json_array, json_str};
 
 const REQUIRED_SUFFIX: &str = " is required";
@@ -24,7 +24,7 @@ pub(crate) fn breaking_changes(current: &Value) -> Vec<String> {
 }
 
 fn released_document() -> Value {
-    serde_json::from_str(&fixture::read("openapi.json")).expect("valid JSON")
+    serde_json::from_str(&fixture_files::read("openapi.json")).expect("valid JSON")
 }
 
 /// Flattens a document to a set of lines, called facts. An example is `get /v1/orders 200
@@ -35,16 +35,16 @@ fn flatten_document(document: &Value) -> BTreeSet<String> {
         for (method, operation) in object_members(operations) {
             flattener.facts.insert(format!("{method} {path} is {}", operation["operationId"]));
             let request = format!("{method} {path} request");
-            flattener.add_message(&request, &operation["requestBody"]);
+            flattener.add_request_or_response(&request, &operation["requestBody"]);
             for parameter in json_array(&operation["parameters"]) {
-                let parameter = flattener.resolve(parameter);
+                let parameter = flattener.resolve_ref(parameter);
                 let location =
                     format!("{request}.{} {}", json_str(&parameter["in"]), json_str(&parameter["name"]));
                 flattener.add_schema(&location, &parameter["schema"]);
                 flattener.facts.extend((parameter["required"] == true).then(|| location + REQUIRED_SUFFIX));
             }
             for (status, response) in object_members(&operation["responses"]) {
-                flattener.add_message(&format!("{method} {path} {status}"), response);
+                flattener.add_request_or_response(&format!("{method} {path} {status}"), response);
             }
         }
     }
@@ -57,22 +57,22 @@ struct DocumentFlattener<'a> {
 }
 
 impl<'a> DocumentFlattener<'a> {
-    fn resolve(&self, value: &'a Value) -> &'a Value {
+    fn resolve_ref(&self, value: &'a Value) -> &'a Value {
         value["$ref"]
             .as_str()
             .map_or(value, |target| self.document.pointer(&target[1..]).expect("a local reference"))
     }
 
-    fn add_message(&mut self, location: &str, message: &'a Value) {
-        let message = self.resolve(message);
+    fn add_request_or_response(&mut self, location: &str, message: &'a Value) {
+        let message = self.resolve_ref(message);
         self.facts.insert(location.to_owned());
         for (name, part) in object_members(&message["headers"]).chain(object_members(&message["content"])) {
-            self.add_schema(&format!("{location} {name}"), &self.resolve(part)["schema"]);
+            self.add_schema(&format!("{location} {name}"), &self.resolve_ref(part)["schema"]);
         }
     }
 
     fn add_schema(&mut self, location: &str, schema: &'a Value) {
-        let schema = self.resolve(schema);
+        let schema = self.resolve_ref(schema);
         self.facts.insert(location.to_owned());
         for allowed in ["type", "enum", "const"].iter().filter_map(|keyword| schema.get(keyword)) {
             let allowed =
@@ -105,11 +105,12 @@ impl<'a> DocumentFlattener<'a> {
             flattener.add_schema(location, schema);
             flattener.facts
         };
-        let per_alternative: Vec<_> = alternatives.iter().map(facts_of).collect();
+        let facts_per_alternative: Vec<_> = alternatives.iter().map(facts_of).collect();
         let is_guaranteed = |fact: &&String| {
-            !fact.ends_with(REQUIRED_SUFFIX) || per_alternative.iter().all(|facts| facts.contains(*fact))
+            !fact.ends_with(REQUIRED_SUFFIX)
+                || facts_per_alternative.iter().all(|facts| facts.contains(*fact))
         };
-        self.facts.extend(per_alternative.iter().flatten().filter(is_guaranteed).cloned());
+        self.facts.extend(facts_per_alternative.iter().flatten().filter(is_guaranteed).cloned());
     }
 }
 
@@ -120,7 +121,7 @@ fn object_members(value: &Value) -> impl Iterator<Item = (&String, &Value)> {
 #[test]
 fn breaking_changes_are_detected() {
     for name in ["/v1/audit", "refunded_amount", "partially_refunded", "Idempotency-Key", "412"] {
-        let renamed = fixture::read("openapi.json").replace(&format!("\"{name}\""), "\"renamed\"");
+        let renamed = fixture_files::read("openapi.json").replace(&format!("\"{name}\""), "\"renamed\"");
         assert!(!breaking_changes(&serde_json::from_str(&renamed).expect("valid JSON")).is_empty(), "{name}");
     }
     for required in [false, true] {

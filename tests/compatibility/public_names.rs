@@ -5,20 +5,20 @@ use std::collections::BTreeSet;
 use std::process::Stdio;
 
 use cluster::invariants::wait_until_caught_up;
-use cluster::{ApiRequest, Cluster, ClusterSettings, NODE_IDS, ProviderSimulator};
+use cluster::{ApiRequest, Cluster, ClusterSettings, NODE_IDS, PaymentProviderSimulator};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt, BufReader};
 
 use crate::recorded_call::{json_array, json_str, record_get};
-use crate::sale::{self, WebhookReceiver, index_by_id, poll_events};
-use crate::{RELEASED_COMMIT, cli, fixture, openapi};
+use crate::sample_sale::{self, WebhookReceiver, index_by_id, poll_events};
+use crate::{RELEASED_COMMIT, cli_runner, fixture_files, openapi};
 
 #[tokio::test]
 async fn released_names_still_exist() {
-    let (names, document) = collect_public_names(include_str!("../../docs/metrics.md")).await;
-    let mut breaking_changes = openapi::breaking_changes(&document);
-    let released = fixture::read("names.txt");
+    let (names, openapi_document) = collect_public_names(include_str!("../../docs/metrics.md")).await;
+    let mut breaking_changes = openapi::breaking_changes(&openapi_document);
+    let released = fixture_files::read("names.txt");
     breaking_changes.extend(
         released.lines().filter(|name| !names.0.contains(*name)).map(|name| format!("removed: {name}")),
     );
@@ -32,32 +32,32 @@ async fn record() {
     let output =
         git.args(["show", &format!("{RELEASED_COMMIT}:docs/metrics.md")]).output().expect("git runs");
     assert!(output.status.success(), "{output:?}");
-    let (names, document) = collect_public_names(&String::from_utf8_lossy(&output.stdout)).await;
-    fixture::write("names.txt", names.0.into_iter().map(|name| name + "\n").collect::<String>());
-    fixture::write("openapi.json", format!("{document}\n"));
+    let (names, openapi_document) = collect_public_names(&String::from_utf8_lossy(&output.stdout)).await;
+    fixture_files::write("names.txt", names.0.into_iter().map(|name| name + "\n").collect::<String>());
+    fixture_files::write("openapi.json", format!("{openapi_document}\n"));
 }
 
 /// Runs the flashsale binary, and returns its public names and its OpenAPI document.
 async fn collect_public_names(metrics_reference: &str) -> (PublicNames, Value) {
     // Some metrics exist only after a sale, or only with TLS, a payment provider and a webhook configured.
-    let receiver = WebhookReceiver::start().await;
+    let webhook_receiver = WebhookReceiver::start().await;
     let mut cluster = Cluster::prepare(ClusterSettings {
         has_tls: true,
-        webhook_url: Some(receiver.url.clone()),
+        webhook_url: Some(webhook_receiver.url.clone()),
         supports_released_binary: true,
-        ..ClusterSettings::with_provider()
+        ..ClusterSettings::with_payment_provider()
     });
-    let _provider = ProviderSimulator::start(&cluster, "").await;
+    let _payment_simulator = PaymentProviderSimulator::start(&cluster, "").await;
     cluster.start_all().await;
-    let mut cursor = sale::await_subscription(&cluster, &receiver).await;
-    sale::run(&cluster.api, 1, "sale").await;
+    let mut cursor = sample_sale::await_subscription(&cluster, &webhook_receiver).await;
+    sample_sale::run(&cluster.api, 1, "sale").await;
     wait_until_caught_up(&cluster).await;
     let events = index_by_id(&poll_events(&cluster.api, 1, &mut cursor).await);
-    receiver.await_events(&events).await;
+    webhook_receiver.await_events(&events).await;
 
     let mut names = PublicNames::default();
-    receiver.deliveries().iter().for_each(|delivery| names.add_fields("webhook ", delivery));
-    names.add_flags(&cluster).await;
+    webhook_receiver.deliveries().iter().for_each(|delivery| names.add_json_fields("webhook ", delivery));
+    names.add_cli_names(&cluster).await;
     names.add_json_output(&cluster).await;
     names.add_exit_codes(&cluster).await;
     names.add_label_values(metrics_reference);
@@ -67,13 +67,13 @@ async fn collect_public_names(metrics_reference: &str) -> (PublicNames, Value) {
     for link in get_text(&cluster, 1, "/problems").await.split('"') {
         names.0.extend(link.strip_prefix("/problems/").map(|code| format!("problem {code}")));
     }
-    let document = record_get(&cluster.api, 1, "/openapi.json").await.response;
+    let openapi_document = record_get(&cluster.api, 1, "/openapi.json").await.response;
     cluster.kill(&NODE_IDS);
     names.add_ready_line_fields(&cluster, "simulator", "--port 0 --virtual-clock").await;
-    // `--port` is a hidden alias in `up`, so `add_flags` cannot find it in the help. Using it here checks
+    // `--port` is a hidden alias in `up`, so `add_cli_names` cannot find it in the help. Using it here checks
     // that it still exists.
     names.add_ready_line_fields(&cluster, "up", "--port 0").await;
-    (names, document)
+    (names, openapi_document)
 }
 
 async fn get_text(cluster: &Cluster, node: u64, path: &str) -> String {
@@ -90,15 +90,16 @@ struct PublicNames(BTreeSet<String>);
 
 impl PublicNames {
     /// Adds subcommands, flags, their environment variables and their possible values.
-    async fn add_flags(&mut self, cluster: &Cluster) {
-        let mut pending = vec![String::new()];
-        while let Some(command) = pending.pop() {
-            let help = cli::run_cli(cluster, &format!("{command} -h")).await;
+    async fn add_cli_names(&mut self, cluster: &Cluster) {
+        let mut unvisited_commands = vec![String::new()];
+        while let Some(command) = unvisited_commands.pop() {
+            let help = cli_runner::run_cli(cluster, &format!("{command} -h")).await;
             let subcommands = help.lines().skip_while(|line| *line != "Commands:").skip(1);
             for line in
                 subcommands.take_while(|line| !line.is_empty()).filter(|line| !line.starts_with("   "))
             {
-                pending.extend(line.split_whitespace().next().map(|name| format!("{command} {name}")));
+                unvisited_commands
+                    .extend(line.split_whitespace().next().map(|name| format!("{command} {name}")));
             }
             for line in help.lines().filter(|line| line.starts_with("  -") || line.starts_with("      --")) {
                 let flags = line.split([' ', ',', '[']).filter(|word| !word.is_empty());
@@ -143,9 +144,9 @@ impl PublicNames {
             ("certs", "--config cluster.toml --out more-certificates"),
             ("config check", "--config cluster.toml"),
         ] {
-            let output = cli::run_cli(cluster, &format!("{command} {args} --json")).await;
+            let output = cli_runner::run_cli(cluster, &format!("{command} {args} --json")).await;
             let output: Value = serde_json::from_str(&output).expect("one JSON value");
-            self.add_fields(&format!("json {command} "), &output);
+            self.add_json_fields(&format!("json {command} "), &output);
             self.0.extend(
                 json_array(&output["settings"])
                     .iter()
@@ -156,33 +157,35 @@ impl PublicNames {
 
     async fn add_exit_codes(&mut self, cluster: &Cluster) {
         for args in ["product show missing", "product show a/b", "product", "config check --config missing"] {
-            let output = cli::cli_command(cluster, args).output().await.expect("the binary runs");
+            let output = cli_runner::cli_command(cluster, args).output().await.expect("the binary runs");
             self.0.insert(format!("exit {args}: {}", output.status.code().expect("an exit code")));
         }
     }
 
     /// Adds the fields of the JSON line that a long-running command prints once it is ready.
     async fn add_ready_line_fields(&mut self, cluster: &Cluster, name: &str, args: &str) {
-        let mut command = cli::cli_command(cluster, &format!("{name} {args} --json"));
+        let mut command = cli_runner::cli_command(cluster, &format!("{name} {args} --json"));
         command.env("FLASHSALE__STORAGE__SEGMENT_BYTES", "1048576").stdout(Stdio::piped());
         let mut child = command.spawn().expect("the binary runs");
         let mut lines = BufReader::new(child.stdout.take().expect("piped")).lines();
         let line = lines.next_line().await.expect("UTF-8").expect("the command starts");
-        self.add_fields(&format!("json {name} "), &serde_json::from_str(&line).expect("valid JSON"));
+        self.add_json_fields(&format!("json {name} "), &serde_json::from_str(&line).expect("valid JSON"));
         let pid = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)).expect("a process id");
         kill_process(pid, Signal::TERM).expect("the command is running");
         child.wait().await.expect("the command exits");
     }
 
     /// Adds the path and type of every JSON value.
-    fn add_fields(&mut self, path: &str, value: &Value) {
+    fn add_json_fields(&mut self, path: &str, value: &Value) {
         let kind = match value {
             Value::Object(members) => {
-                members.iter().for_each(|(name, member)| self.add_fields(&format!("{path}.{name}"), member));
+                members
+                    .iter()
+                    .for_each(|(name, member)| self.add_json_fields(&format!("{path}.{name}"), member));
                 "object"
             }
             Value::Array(items) => {
-                items.iter().for_each(|item| self.add_fields(&format!("{path}[]"), item));
+                items.iter().for_each(|item| self.add_json_fields(&format!("{path}[]"), item));
                 "array"
             }
             Value::String(_) => "string",
@@ -207,11 +210,11 @@ impl PublicNames {
         }
     }
 
-    /// Adds the metric label values that `reference` (docs/metrics.md) lists. A running cluster would show
+    /// Adds the metric label values that `metrics_doc` (docs/metrics.md) lists. A running cluster would show
     /// only some of the values. The tests in `tests/e2e/metrics` check that document against the real
     /// metrics.
-    fn add_label_values(&mut self, reference: &str) {
-        for row in reference.lines().filter_map(|line| line.strip_prefix("| `")) {
+    fn add_label_values(&mut self, metrics_doc: &str) {
+        for row in metrics_doc.lines().filter_map(|line| line.strip_prefix("| `")) {
             let [metric, _, labels, ..] = row.split(" | ").collect::<Vec<_>>()[..] else { continue };
             for (label, values) in labels.split("; ").filter_map(|label| label.split_once(": ")) {
                 let values =

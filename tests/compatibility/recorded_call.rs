@@ -37,7 +37,7 @@ impl RecordedCall {
             ..ApiRequest::new(method.parse().expect("a method"), path)
         };
         let actual = send_as_admin(api, node, request).await;
-        if (actual.status, actual.is_replay) != (status, self.key.is_some()) {
+        if (actual.status, actual.is_idempotent_replay) != (status, self.key.is_some()) {
             return vec![format!("{location}returned {actual:?}")];
         }
         breaking_differences(&location, &response, &actual.body)

@@ -5,14 +5,15 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use cluster::invariants::{check_cluster_state, wait_until_caught_up};
 use cluster::{
-    Api, Cluster, ClusterSettings, NODE_IDS, Product, ProviderSimulator, ReservationRequest, wait_until,
+    Api, Cluster, ClusterSettings, NODE_IDS, PaymentProviderSimulator, Product, ReservationRequest,
+    wait_until,
 };
 use serde_json::Value;
 
 use crate::recorded_call::{RecordedCall, json_array, json_str, record_get, send_as_admin};
-use crate::sale::{self, WebhookReceiver, index_by_id, poll_events};
+use crate::sample_sale::{self, WebhookReceiver, index_by_id, poll_events};
 use crate::upgrade::{take_snapshots, wait_for_state_machine_upgrade};
-use crate::{TIMEOUT, cli, fixture};
+use crate::{TIMEOUT, cli_runner, fixture_files};
 
 fn cluster_settings(name: &'static str, receiver: &WebhookReceiver) -> ClusterSettings {
     ClusterSettings {
@@ -20,7 +21,7 @@ fn cluster_settings(name: &'static str, receiver: &WebhookReceiver) -> ClusterSe
         webhook_url: Some(receiver.url.clone()),
         segment_bytes: 1 << 20,
         supports_released_binary: true,
-        ..ClusterSettings::with_provider()
+        ..ClusterSettings::with_payment_provider()
     }
 }
 
@@ -28,15 +29,19 @@ fn cluster_settings(name: &'static str, receiver: &WebhookReceiver) -> ClusterSe
 async fn released_data_directories_open_without_loss() {
     let receiver = WebhookReceiver::start().await;
     let mut cluster = Cluster::prepare(cluster_settings("released", &receiver));
-    let _provider = ProviderSimulator::start(&cluster, "").await;
-    fixture::unpack_directory(&cluster.file_path(""), "nodes");
+    let _provider = PaymentProviderSimulator::start(&cluster, "").await;
+    fixture_files::unpack_directory(&cluster.file_path(""), "nodes");
     start_at_recorded_time(&mut cluster, Duration::ZERO).await;
     verify_recorded_responses(&cluster, "nodes-responses.jsonl").await;
 
-    let pending = index_by_id(&fixture::read_jsonl::<Value>("undelivered-events.jsonl"));
-    receiver.await_events(&pending).await;
+    let undelivered_events = index_by_id(&fixture_files::read_jsonl::<Value>("undelivered-events.jsonl"));
+    receiver.await_events(&undelivered_events).await;
     let count = |events: &Value| events.as_object().expect("an object").len();
-    assert_eq!(count(&receiver.events()), count(&pending), "the webhook resumes at its stored cursor");
+    assert_eq!(
+        count(&receiver.events()),
+        count(&undelivered_events),
+        "the webhook resumes at its stored cursor"
+    );
 
     // The same state must survive being rewritten in the current format.
     wait_for_state_machine_upgrade(&cluster).await;
@@ -51,7 +56,7 @@ async fn released_data_directories_open_without_loss() {
     wait_until("the stored holds expire", TIMEOUT, || async {
         cluster
             .api
-            .stock(1, &shoe_product_id())
+            .fetch_stock(1, &shoe_product_id())
             .await
             .is_some_and(|stock| stock["held"] == 0 && stock["sold"] == 4)
     })
@@ -62,12 +67,12 @@ async fn released_data_directories_open_without_loss() {
 async fn released_backup_restores_without_loss() {
     let receiver = WebhookReceiver::start().await;
     let mut cluster = Cluster::prepare(cluster_settings("restored", &receiver));
-    let _provider = ProviderSimulator::start(&cluster, "").await;
-    fixture::unpack_directory(&cluster.file_path(""), "backup");
+    let _provider = PaymentProviderSimulator::start(&cluster, "").await;
+    fixture_files::unpack_directory(&cluster.file_path(""), "backup");
     // Configure no payment provider. With one, `restore` checks that the backed-up cluster has stopped by
     // connecting to its ports, and this test does not own those ports.
     cluster.write_other_cluster_config("restored", &NODE_IDS, false);
-    cli::run_cli(&cluster, "restore --from backup --config restored.toml").await;
+    cli_runner::run_cli(&cluster, "restore --from backup --config restored.toml").await;
     std::fs::rename(cluster.file_path("restored"), cluster.file_path("nodes")).expect("restored data");
     start_at_recorded_time(&mut cluster, Duration::ZERO).await;
     verify_recorded_responses(&cluster, "backup-responses.jsonl").await;
@@ -77,7 +82,8 @@ async fn released_backup_restores_without_loss() {
 /// Starts the nodes with their clocks set to `elapsed` after the fixtures were recorded, so that the test
 /// does not depend on the date.
 async fn start_at_recorded_time(cluster: &mut Cluster, elapsed: Duration) {
-    let recorded_at = humantime::parse_rfc3339(fixture::read("recorded-at.txt").trim()).expect("a time");
+    let recorded_at =
+        humantime::parse_rfc3339(fixture_files::read("recorded-at.txt").trim()).expect("a time");
     let millis = |time: SystemTime| {
         i64::try_from(time.duration_since(UNIX_EPOCH).expect("after 1970").as_millis()).expect("in range")
     };
@@ -90,7 +96,7 @@ async fn start_at_recorded_time(cluster: &mut Cluster, elapsed: Duration) {
 async fn verify_recorded_responses(cluster: &Cluster, responses_file: &str) {
     check_cluster_state(cluster, &[]).await;
     let mut differences = Vec::new();
-    for call in fixture::read_jsonl::<RecordedCall>(responses_file) {
+    for call in fixture_files::read_jsonl::<RecordedCall>(responses_file) {
         for node in NODE_IDS {
             differences.extend(call.replay_and_compare(&cluster.api, node).await);
         }
@@ -108,8 +114,8 @@ async fn verify_buyer_limits(cluster: &Cluster) {
     for (buyer, status, code) in
         [("holds", 403, "limit_reached"), ("keeps", 403, "limit_reached"), ("new", 201, "")]
     {
-        let attempt = ReservationRequest::new(&shoe_product_id(), buyer, "another");
-        let response = send_as_admin(&cluster.api, 1, attempt.request()).await;
+        let reservation_request = ReservationRequest::new(&shoe_product_id(), buyer, "another");
+        let response = send_as_admin(&cluster.api, 1, reservation_request.to_api_request()).await;
         assert_eq!((response.status, response.str_field("code")), (status, code), "{buyer}");
     }
 }
@@ -119,37 +125,46 @@ async fn verify_buyer_limits(cluster: &Cluster) {
 async fn record() {
     let receiver = WebhookReceiver::start().await;
     let mut cluster = Cluster::prepare(cluster_settings("released", &receiver));
-    let _provider = ProviderSimulator::start(&cluster, "").await;
+    let _provider = PaymentProviderSimulator::start(&cluster, "").await;
     cluster.start_all().await;
     let api = cluster.api.clone();
-    let mut cursor = sale::await_subscription(&cluster, &receiver).await;
+    let mut cursor = sample_sale::await_subscription(&cluster, &receiver).await;
 
-    let mut writes = sale::run(&api, 1, "snapshot").await;
+    let mut recorded_writes = sample_sale::run(&api, 1, "snapshot").await;
     wait_until_caught_up(&cluster).await;
     let events = index_by_id(&poll_events(&api, 1, &mut cursor).await);
     receiver.await_events(&events).await;
     receiver.refuse_deliveries();
-    cli::run_cli(&cluster, "backup --out backup").await;
-    fixture::pack_directory(&cluster.file_path(""), "backup");
+    cli_runner::run_cli(&cluster, "backup --out backup").await;
+    fixture_files::pack_directory(&cluster.file_path(""), "backup");
     // Record only the first page of events, without its cursor. A restored cluster keeps the events, but
     // rejects the original cluster's event cursors.
-    let mut reads = record_all_reads(&api).await;
-    reads.retain(|read| !read.path.starts_with("/v1/events"));
+    let mut recorded_reads = record_all_reads(&api).await;
+    recorded_reads.retain(|read| !read.path.starts_with("/v1/events"));
     let mut events = record_get(&api, 1, "/v1/events?limit=100").await;
     events.response.as_object_mut().expect("a page").remove("next_cursor");
-    fixture::write_jsonl("backup-responses.jsonl", &[writes.clone(), reads, vec![events]].concat());
+    fixture_files::write_jsonl(
+        "backup-responses.jsonl",
+        &[recorded_writes.clone(), recorded_reads, vec![events]].concat(),
+    );
 
     // Node 3 takes no snapshot. A later comparison of state hashes then checks its full log replay against
     // the snapshots that nodes 1 and 2 load.
     take_snapshots(&cluster, &[1, 2]).await;
-    writes.extend(sale::run(&api, 1, "tail").await);
+    recorded_writes.extend(sample_sale::run(&api, 1, "tail").await);
     wait_until_caught_up(&cluster).await;
-    fixture::write_jsonl("undelivered-events.jsonl", &poll_events(&api, 1, &mut cursor).await);
-    fixture::write_jsonl("nodes-responses.jsonl", &[writes, record_all_reads(&api).await].concat());
+    fixture_files::write_jsonl("undelivered-events.jsonl", &poll_events(&api, 1, &mut cursor).await);
+    fixture_files::write_jsonl(
+        "nodes-responses.jsonl",
+        &[recorded_writes, record_all_reads(&api).await].concat(),
+    );
     cluster.stop(1).await;
     cluster.kill(&[2, 3]);
-    fixture::pack_directory(&cluster.file_path(""), "nodes");
-    fixture::write("recorded-at.txt", format!("{}\n", humantime::format_rfc3339_millis(SystemTime::now())));
+    fixture_files::pack_directory(&cluster.file_path(""), "nodes");
+    fixture_files::write(
+        "recorded-at.txt",
+        format!("{}\n", humantime::format_rfc3339_millis(SystemTime::now())),
+    );
 }
 
 /// Records the response for every page of each list endpoint, and for each listed item fetched by its id. The

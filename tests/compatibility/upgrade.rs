@@ -10,14 +10,14 @@ use std::time::Duration;
 use cluster::invariants::{check_cluster_state, check_idempotent_replays, replica_hashes};
 use cluster::{
     Api, ApiRequest, AttemptRecord, BackgroundTask, BuyerLoad, Cluster, ClusterSettings, LoadProfile,
-    NODE_IDS, Product, ProviderSimulator, StopSignal, wait_until, wait_until_empty,
+    NODE_IDS, PaymentProviderSimulator, Product, StopSignal, wait_until, wait_until_empty,
 };
 use reqwest::Method;
 use serde_json::{Value, json};
 
 use crate::TIMEOUT;
 use crate::recorded_call::{RecordedCall, breaking_differences, json_str, record_get, send_as_admin};
-use crate::sale::{self, WebhookReceiver, index_by_id, poll_events};
+use crate::sample_sale::{self, WebhookReceiver, index_by_id, poll_events};
 
 const SHARD_IDS: [u16; 3] = [0, 1, 2];
 
@@ -31,20 +31,20 @@ enum Build {
 #[ignore = "needs the released binary; run `.ci/extended upgrade`"]
 async fn rolling_upgrade_loses_no_reservations_or_events() {
     let receiver = WebhookReceiver::start().await;
-    let webhook = Some(receiver.url.clone());
+    let webhook_url = Some(receiver.url.clone());
     let extra_log_filter = ClusterSettings::with_small_log().extra_log_filter;
     let mut cluster = Cluster::prepare(ClusterSettings {
-        webhook_url: webhook,
+        webhook_url,
         extra_log_filter,
         supports_released_binary: true,
-        ..ClusterSettings::with_provider()
+        ..ClusterSettings::with_payment_provider()
     });
-    let _provider = ProviderSimulator::start(&cluster, "").await;
+    let _payment_simulator = PaymentProviderSimulator::start(&cluster, "").await;
     NODE_IDS.into_iter().for_each(|node| select_build(&mut cluster, node, Build::Released));
     cluster.start_all().await;
     let api = cluster.api.clone();
-    let mut start_cursor = sale::await_subscription(&cluster, &receiver).await;
-    let consumer =
+    let mut start_cursor = sample_sale::await_subscription(&cluster, &receiver).await;
+    let event_poller =
         BackgroundTask::spawn(|stop| poll_events_until_stopped(api.clone(), start_cursor.clone(), stop));
     let mut loads = Vec::new();
     for shard in SHARD_IDS {
@@ -52,7 +52,7 @@ async fn rolling_upgrade_loses_no_reservations_or_events() {
         loads.push(BuyerLoad::start(&cluster, Product::on_shard(shard, "load", 1_000_000), profile).await);
     }
     api.put_product(&Product::new("plain", 10)).await;
-    let mut writes = sale::run(&api, 1, "released").await;
+    let mut writes = sample_sale::run(&api, 1, "released").await;
 
     restart_with_build(&mut cluster, 1, Build::Current).await;
     verify_mixed_versions(&cluster, "one-upgraded", &mut writes).await;
@@ -88,27 +88,29 @@ async fn rolling_upgrade_loses_no_reservations_or_events() {
     select_build(&mut cluster, 3, Build::Current);
     cluster.start_and_wait(&[3]).await;
 
-    let mut records = Vec::new();
+    let mut buyer_request_history = Vec::new();
     for load in loads {
         load.wait_for_reserved_units(20).await;
-        records.extend(load.stop().await);
+        buyer_request_history.extend(load.stop().await);
     }
-    check_cluster_state(&cluster, &records).await;
-    let polled = consumer.stop().await;
-    let stored = poll_events(&api, 3, &mut start_cursor).await;
-    verify_events(&stored, &polled, &receiver, &records).await;
-    check_idempotent_replays(&cluster, &records).await;
-    eprintln!("verified {} reservations and {} events", records.len(), stored.len());
+    check_cluster_state(&cluster, &buyer_request_history).await;
+    let polled_events = event_poller.stop().await;
+    let stored_events = poll_events(&api, 3, &mut start_cursor).await;
+    verify_events(&stored_events, &polled_events, &receiver, &buyer_request_history).await;
+    check_idempotent_replays(&cluster, &buyer_request_history).await;
+    eprintln!("verified {} reservations and {} events", buyer_request_history.len(), stored_events.len());
 }
 
 /// Selects the binary for a node's next start.
 fn select_build(cluster: &mut Cluster, node: u64, build: Build) {
     cluster.timeline.record(format!("node {node} gets the {build:?} build"));
-    let released = std::env::var("FLASHSALE_RELEASED_BIN").expect("FLASHSALE_RELEASED_BIN is set");
-    cluster.node(node).set_launcher(match build {
+    let released_binary = std::env::var("FLASHSALE_RELEASED_BIN").expect("FLASHSALE_RELEASED_BIN is set");
+    cluster.node(node).set_wrapper_command(match build {
         // The launcher is a wrapper command that receives the current binary as its first argument. `shift`
         // drops that argument, and the shell runs the released binary instead.
-        Build::Released => ["/bin/sh", "-c", r#"shift; exec "$0" "$@""#, &released].map(String::from).into(),
+        Build::Released => {
+            ["/bin/sh", "-c", r#"shift; exec "$0" "$@""#, &released_binary].map(String::from).into()
+        }
         Build::Current => Vec::new(),
     });
 }
@@ -122,17 +124,17 @@ async fn restart_with_build(cluster: &mut Cluster, node: u64, build: Build) {
 /// Makes node 3, which runs the released build, install snapshots written by the current build. Keeps node 3
 /// down until the upgraded nodes have compacted the log entries that it is missing.
 async fn install_snapshots_on_released_node(cluster: &mut Cluster) {
-    let replica = async |api: &Api, node, shard| api.shard(node, shard).await?.replica(node);
+    let replica_status = async |api: &Api, node, shard| api.shard(node, shard).await?.replica(node);
     let api = &cluster.api.clone();
     for shard in SHARD_IDS {
-        assert_eq!(replica(api, 3, shard).await.expect("a status").snapshot_index, 0);
+        assert_eq!(replica_status(api, 3, shard).await.expect("a status").snapshot_index, 0);
     }
     cluster.kill(&[3]);
     for shard in SHARD_IDS {
-        let last_index = replica(api, 1, shard).await.expect("a status").last_log_index;
-        let target_index = last_index + 2 * node::Config::RETAINED_ENTRIES;
+        let last_index = replica_status(api, 1, shard).await.expect("a status").last_log_index;
+        let target_index = last_index + 2 * node::Config::DEFAULT_RETAINED_ENTRY_COUNT;
         wait_until("the log grows", TIMEOUT, || async {
-            replica(api, 1, shard).await.is_some_and(|replica| replica.applied_index > target_index)
+            replica_status(api, 1, shard).await.is_some_and(|replica| replica.applied_index > target_index)
         })
         .await;
     }
@@ -147,8 +149,9 @@ async fn install_snapshots_on_released_node(cluster: &mut Cluster) {
     // Node 3's log is too small to trigger a snapshot, so any snapshot that it has came from a leader.
     for shard in SHARD_IDS {
         wait_until("the released node installs an upgraded leader's snapshot", TIMEOUT, || async {
-            let index =
-                async |node| replica(api, node, shard).await.map_or(0, |replica| replica.snapshot_index);
+            let index = async |node| {
+                replica_status(api, node, shard).await.map_or(0, |replica| replica.snapshot_index)
+            };
             let installed = index(3).await;
             installed > 0 && [index(1).await, index(2).await].contains(&installed)
         })
@@ -174,14 +177,14 @@ async fn verify_mixed_versions(cluster: &Cluster, phase_name: &str, writes: &mut
         }
     }
     cluster.run_cli(&[1], "cluster rebalance").await.assert_fails(1, "upgrade every node");
-    writes.extend(sale::run(api, 1, &format!("{phase_name}-current")).await);
-    let released = sale::run(api, 3, &format!("{phase_name}-released")).await;
-    verify_idempotent_replays(api, &released).await;
-    writes.extend(released);
+    writes.extend(sample_sale::run(api, 1, &format!("{phase_name}-current")).await);
+    let released_node_writes = sample_sale::run(api, 3, &format!("{phase_name}-released")).await;
+    verify_idempotent_replays(api, &released_node_writes).await;
+    writes.extend(released_node_writes);
     for node in [1, 3] {
         wait_until_empty("all state hashes agree", TIMEOUT, || async {
             replica_hashes::violations(
-                &api.audit(node).await.unwrap_or_default(),
+                &api.fetch_audit(node).await.unwrap_or_default(),
                 SHARD_IDS.len(),
                 NODE_IDS.len(),
             )
@@ -219,8 +222,8 @@ fn requests_with_new_values() -> [(ApiRequest, Value); 3] {
 /// test also sends these requests during the upgrade, when they must be refused. The first request must later
 /// find an empty queue, which shows that the refused requests to join it had no effect.
 fn requests_to_new_routes() -> [(ApiRequest, Value); 2] {
-    let queue = json!({"mode": "queue", "max_active": 1, "paused": true});
-    let set_mode = ApiRequest::new(Method::PUT, "/v1/groups/plain/access").body(queue);
+    let queue_settings = json!({"mode": "queue", "max_active": 1, "paused": true});
+    let set_mode = ApiRequest::new(Method::PUT, "/v1/groups/plain/access").body(queue_settings);
     let join = ApiRequest::post("/v1/groups/plain/queue").buyer("buyer");
     [
         (set_mode, json!({"mode": "queue", "queue": {"waiting": 0}})),
@@ -246,17 +249,23 @@ async fn poll_events_until_stopped(api: Api, mut cursor: Option<String>, stop: S
 /// Checks that every granted reservation has an event, and that the webhook receiver and the polling client
 /// both received every event.
 async fn verify_events(
-    stored: &[Value],
-    polled: &[Value],
+    stored_events: &[Value],
+    polled_events: &[Value],
     receiver: &WebhookReceiver,
-    records: &[AttemptRecord],
+    buyer_request_history: &[AttemptRecord],
 ) {
-    let subjects: BTreeSet<&str> = stored.iter().map(|event| json_str(&event["data"]["id"])).collect();
-    assert!(records.iter().filter_map(AttemptRecord::reservation).all(|id| subjects.contains(id)));
-    let ids: Value = stored.iter().map(|event| (json_str(&event["id"]), json!({}))).collect();
-    receiver.await_events(&ids).await;
-    assert_eq!(breaking_differences("", &ids, &index_by_id(polled)), [""; 0]);
-    assert_eq!(breaking_differences("", &index_by_id(polled), &index_by_id(stored)), [""; 0]);
+    let event_object_ids: BTreeSet<&str> =
+        stored_events.iter().map(|event| json_str(&event["data"]["id"])).collect();
+    assert!(
+        buyer_request_history
+            .iter()
+            .filter_map(AttemptRecord::reservation)
+            .all(|id| event_object_ids.contains(id))
+    );
+    let event_ids: Value = stored_events.iter().map(|event| (json_str(&event["id"]), json!({}))).collect();
+    receiver.await_events(&event_ids).await;
+    assert_eq!(breaking_differences("", &event_ids, &index_by_id(polled_events)), [""; 0]);
+    assert_eq!(breaking_differences("", &index_by_id(polled_events), &index_by_id(stored_events)), [""; 0]);
 }
 
 async fn runs_state_machine_version(api: &Api, node: u64, version: u64) -> bool {

@@ -18,7 +18,7 @@ async fn fake_siteverify(form: String) -> (StatusCode, String) {
 #[tokio::test]
 async fn bad_captcha_token_returns_403_and_verifier_failure_returns_503() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-    let url = format!("http://{}/", listener.local_addr().expect("an address"));
+    let siteverify_url = format!("http://{}/", listener.local_addr().expect("an address"));
     tokio::spawn(axum::serve(listener, Router::new().route("/", post(fake_siteverify))).into_future());
     let limits_toml = "challenge_always = [\"shoe\"]\n\
                   verifier = { site_key = \"k\", secret = \"s\", action = \"buy\", hostnames = [\"Shop.example\"] }\n";
@@ -27,7 +27,7 @@ async fn bad_captcha_token_returns_403_and_verifier_failure_returns_503() {
         limits_toml,
         ..ClusterSettings::light_load()
     });
-    cluster.set_env("FLASHSALE__LIMITS__VERIFIER__URL", &url);
+    cluster.set_env("FLASHSALE__LIMITS__VERIFIER__URL", &siteverify_url);
     cluster.start_all().await;
     cluster.api.put_product(&Product::new("shoe", 10)).await;
 
@@ -50,12 +50,13 @@ async fn bad_captcha_token_returns_403_and_verifier_failure_returns_503() {
         (200, success(json!("buy"), "shop.example"), 201),
     ];
     let client = http_client_builder().build().expect("a client");
-    let url = format!("http://{}/v1/products/shoe/reservations", cluster.node(1).http_address);
-    for (status, body, expected) in cases {
-        let request = client.post(&url).header("Buyer-Id", "anna").header("Idempotency-Key", "k");
-        let request = request.header("Challenge-Solution", format!("{status} {body}"));
+    let reservations_url = format!("http://{}/v1/products/shoe/reservations", cluster.node(1).http_address);
+    for (verifier_status, verifier_body, expected_status) in cases {
+        let request =
+            client.post(&reservations_url).header("Buyer-Id", "anna").header("Idempotency-Key", "k");
+        let request = request.header("Challenge-Solution", format!("{verifier_status} {verifier_body}"));
         let response = request.json(&json!({ "quantity": 1 })).send().await.expect("the node responds");
-        assert_eq!(response.status(), expected, "{status} {body}");
+        assert_eq!(response.status(), expected_status, "{verifier_status} {verifier_body}");
     }
     assert_eq!(cluster.api.metric_sum(1, "flashsale_challenges_total", "unjudged").await, Some(6));
     let node = cluster.node(1);

@@ -16,18 +16,18 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 
 struct JwtSigningKey {
     id: &'static str,
-    pair: KeyPair,
+    key_pair: KeyPair,
 }
 
 impl JwtSigningKey {
     fn generate(id: &'static str) -> JwtSigningKey {
-        JwtSigningKey { id, pair: KeyPair::generate_for(&PKCS_ED25519).expect("a key") }
+        JwtSigningKey { id, key_pair: KeyPair::generate_for(&PKCS_ED25519).expect("a key") }
     }
 
     fn sign(&self, claims: &Value) -> String {
         let header = json!({ "alg": "EdDSA", "kid": self.id });
         let message = [&header, claims].map(|part| BASE64.encode(part.to_string())).join(".");
-        format!("{message}.{}", BASE64.encode(self.pair.sign(message.as_bytes()).expect("a signature")))
+        format!("{message}.{}", BASE64.encode(self.key_pair.sign(message.as_bytes()).expect("a signature")))
     }
 }
 
@@ -41,11 +41,11 @@ impl IdentityProvider {
     async fn start() -> IdentityProvider {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let issuer = format!("http://{}/", listener.local_addr().expect("an address"));
-        let discovery = json!({ "issuer": issuer, "jwks_uri": format!("{issuer}keys") });
+        let discovery_document = json!({ "issuer": issuer, "jwks_uri": format!("{issuer}keys") });
         let key_set = Arc::<Mutex<Option<Value>>>::default();
-        let served = Arc::clone(&key_set);
-        let keys = async move || {
-            served
+        let served_key_set = Arc::clone(&key_set);
+        let keys_handler = async move || {
+            served_key_set
                 .lock()
                 .expect("lock is not poisoned")
                 .clone()
@@ -53,15 +53,15 @@ impl IdentityProvider {
                 .ok_or(StatusCode::SERVICE_UNAVAILABLE)
         };
         let app = Router::new()
-            .route("/.well-known/openid-configuration", get(async move || Json(discovery)))
-            .route("/keys", get(keys));
+            .route("/.well-known/openid-configuration", get(async move || Json(discovery_document)))
+            .route("/keys", get(keys_handler));
         tokio::spawn(axum::serve(listener, app).into_future());
         IdentityProvider { issuer, key_set }
     }
 
     fn publish(&self, key: Option<&JwtSigningKey>) {
         *self.key_set.lock().expect("lock is not poisoned") = key.map(|key| {
-            let x = BASE64.encode(key.pair.public_key_raw());
+            let x = BASE64.encode(key.key_pair.public_key_raw());
             json!({ "keys": [{ "kty": "AKP", "kid": "future" }, { "kty": "OKP", "crv": "Ed25519", "kid": key.id, "x": x }] })
         });
     }
@@ -71,12 +71,12 @@ impl IdentityProvider {
     }
 }
 
-async fn start_node(provider: &IdentityProvider, refresh: &str) -> Cluster {
+async fn start_node(provider: &IdentityProvider, key_refresh_interval: &str) -> Cluster {
     let mut cluster =
         Cluster::prepare(ClusterSettings { storage_node_count: 1, ..ClusterSettings::light_load() });
     cluster.set_env("FLASHSALE__AUTH__BUYERS", "jwt");
     cluster.set_env("FLASHSALE__AUTH__JWT__DISCOVERY_URL", provider.issuer.trim_end_matches('/'));
-    cluster.set_env("FLASHSALE__AUTH__JWT__REFRESH", refresh);
+    cluster.set_env("FLASHSALE__AUTH__JWT__REFRESH", key_refresh_interval);
     cluster.set_env("FLASHSALE__AUTH__JWT__AUDIENCES", "shop");
     cluster.set_env("FLASHSALE__AUTH__JWT__REQUIRED_CLAIMS", "is_anonymous != true");
     cluster.start_all().await;
@@ -140,10 +140,10 @@ async fn node_starts_without_identity_provider_and_keeps_keys_during_outage() {
         .await;
     assert_eq!(reserve(&cluster, &key, &provider.claims("anna")).await.status, 201);
 
-    let failures = key_fetch_count(&cluster, "failed").await;
+    let failure_count = key_fetch_count(&cluster, "failed").await;
     provider.publish(None);
     wait_until("a periodic fetch fails", TIMEOUT, async || {
-        key_fetch_count(&cluster, "failed").await > failures
+        key_fetch_count(&cluster, "failed").await > failure_count
     })
     .await;
     assert_eq!(reserve(&cluster, &key, &provider.claims("ben")).await.status, 201);

@@ -1,17 +1,17 @@
 //! End-to-end tests against clusters of real processes.
 
 mod archive;
-mod batch;
 mod captcha;
+mod event_streams;
 mod identity_provider;
 mod injected_bug;
 mod membership;
-mod memory;
+mod memory_shortage;
 mod metrics;
 mod observability;
+mod os_portability;
 mod payments;
-mod platform;
+mod reservation_batches;
 mod scale;
 mod stats;
-mod streams;
 mod webhook_delivery;

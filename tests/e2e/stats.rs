@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use cluster::{
-    ApiRequest, Cluster, ClusterSettings, Product, ReservationRequest, UNIT_PRICE_CENTS, confirm_request,
-    wait_until_some,
+    ApiRequest, Cluster, ClusterSettings, Product, ReservationRequest, UNIT_PRICE_CENTS,
+    confirm_payment_request, wait_until_some,
 };
 use http::Method;
 use serde_json::{Value, json};
@@ -59,12 +59,16 @@ async fn sell_shoes(cluster: &Cluster) {
     cluster.api.put_product(&Product::new("shoe.42", 4)).await;
     for (node, number) in [(1, 0), (2, 0), (2, 1), (3, 0), (3, 1), (3, 2), (3, 3)] {
         let buyer = format!("buyer-{node}-{number}");
-        let request = ReservationRequest::new("shoe.41", &buyer, "key").request();
+        let request = ReservationRequest::new("shoe.41", &buyer, "key").to_api_request();
         let response = cluster.api.client.send(node, &request).await.expect("the node responds");
         assert_eq!(response.status, if number < 3 { 201 } else { 409 }, "{response:?}");
         if number == 0 {
             assert!(
-                cluster.api.call(node, &confirm_request(response.str_field("id"), &buyer)).await.is_success()
+                cluster
+                    .api
+                    .call(node, &confirm_payment_request(response.str_field("id"), &buyer))
+                    .await
+                    .is_success()
             );
         }
     }
@@ -86,8 +90,9 @@ async fn any_node_reports_cluster_wide_stats() {
         };
         let stats = poll_stats_until(&cluster, node, "", is_complete).await;
         assert_eq!(stats["answered_by"], node);
-        let attempts = json!([{ "granted": 1 }, { "granted": 2 }, { "granted": 3, "sold_out": 1 }]);
-        assert_eq!(field_of_each(&stats["nodes"], "/attempts"), attempts);
+        let expected_request_counts =
+            json!([{ "granted": 1 }, { "granted": 2 }, { "granted": 3, "sold_out": 1 }]);
+        assert_eq!(field_of_each(&stats["nodes"], "/attempts"), expected_request_counts);
         let buckets: Vec<Vec<u64>> =
             serde_json::from_value(field_of_each(&stats["nodes"], "/latency_buckets")).expect("counts");
         assert_eq!(Vec::from_iter(buckets.iter().map(|counts| counts.iter().sum::<u64>())), [1, 2, 4]);
@@ -101,8 +106,9 @@ async fn any_node_reports_cluster_wide_stats() {
         ]);
         assert_eq!(json!(groups), expected);
     }
-    let unknown = cluster.api.call(1, &ApiRequest::get("/v1/stats?group=sock").with_admin_token()).await;
-    assert_eq!(unknown.status, 404);
+    let unknown_group_response =
+        cluster.api.call(1, &ApiRequest::get("/v1/stats?group=sock").with_admin_token()).await;
+    assert_eq!(unknown_group_response.status, 404);
 
     // Node 2 hangs with its connections open, which leaves node 1 without a quorum.
     cluster.kill(&[3]);
@@ -111,7 +117,7 @@ async fn any_node_reports_cluster_wide_stats() {
     let mut stats = poll_stats_until(&cluster, 1, "?group=shoe", is_alone).await;
     assert_eq!(field_of_each(&stats["nodes"], "/id"), json!([1]));
     stats["sale"].as_object_mut().expect("an object").remove("read_at");
-    let shoes = json!({
+    let expected_shoe_stats = json!({
         "products": 2,
         "stock": { "total": 10, "available": 4, "held": 3, "sold": 3 },
         "reservations": { "held": 3, "paying": 0, "paid": 3, "expired": 0, "cancelled": 0 },
@@ -119,7 +125,7 @@ async fn any_node_reports_cluster_wide_stats() {
         "revenue": [{ "currency": "usd", "amount": 3 * UNIT_PRICE_CENTS, "refunded": 0 }],
         "queue": null, "waitlisted": 0, "draw": null,
     });
-    assert_eq!(stats["sale"], shoes);
+    assert_eq!(stats["sale"], expected_shoe_stats);
     poll_stats_until(&cluster, 1, "?group=hat", |stats| stats["sale"]["queue"]["waiting"] == 1).await;
     cluster.resume(2);
     poll_stats_until(&cluster, 1, "", |stats| stats["not_reached"] == json!([3])).await;

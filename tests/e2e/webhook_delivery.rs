@@ -11,8 +11,8 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::routing::post;
 use axum::{Json, Router};
 use cluster::{
-    Cluster, ClusterSettings, NODE_IDS, Product, ReservationRequest, by_test_run_length, confirm_request,
-    wait_until, wait_until_some,
+    Cluster, ClusterSettings, NODE_IDS, Product, ReservationRequest, confirm_payment_request,
+    if_short_run_else, wait_until, wait_until_some,
 };
 use engine::EventId;
 use futures_util::StreamExt;
@@ -26,7 +26,7 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(180);
 #[derive(Clone, Debug)]
 struct Delivery {
     id: String,
-    missed_events: u64,
+    missed_event_count: u64,
     /// Each event's sequence number, and the id of the object (such as an order) that the event describes.
     events: Vec<(u64, String)>,
 }
@@ -46,10 +46,10 @@ impl WebhookReceiver {
         self.0.lock().expect("lock is not poisoned")
     }
 
-    /// Waits until every id in `orders` has been delivered. Removes and returns all deliveries received so
+    /// Waits until every id in `order_ids` has been delivered. Removes and returns all deliveries received so
     /// far.
-    async fn wait_for_orders(&self, orders: &BTreeSet<String>) -> Vec<Delivery> {
-        let (mut deliveries, mut pending) = (Vec::new(), orders.clone());
+    async fn wait_for_orders(&self, order_ids: &BTreeSet<String>) -> Vec<Delivery> {
+        let (mut deliveries, mut pending) = (Vec::new(), order_ids.clone());
         let poll = || {
             for delivery in self.state().deliveries.drain(..) {
                 for (_, object) in &delivery.events {
@@ -81,15 +81,18 @@ async fn receive_webhook(
     };
     state.deliveries.push(Delivery {
         id: headers["webhook-id"].to_str().expect("text").to_owned(),
-        missed_events: body["missed"].as_u64().expect("a number"),
+        missed_event_count: body["missed"].as_u64().expect("a number"),
         events: body["data"].as_array().expect("a list").iter().map(summarize).collect(),
     });
     StatusCode::NO_CONTENT
 }
 
-/// Starts a cluster with one product and the webhook `shop`. `extra` is appended to the webhook's
+/// Starts a cluster with one product and the webhook `shop`. `extra_webhook_config` is appended to the webhook's
 /// configuration section.
-async fn start_with_webhook(settings: ClusterSettings, extra: &str) -> (Cluster, WebhookReceiver) {
+async fn start_with_webhook(
+    settings: ClusterSettings,
+    extra_webhook_config: &str,
+) -> (Cluster, WebhookReceiver) {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let (address, receiver) = (listener.local_addr().expect("an address"), WebhookReceiver::default());
     let app = Router::new().route("/", post(receive_webhook)).layer(DefaultBodyLimit::disable());
@@ -98,7 +101,7 @@ async fn start_with_webhook(settings: ClusterSettings, extra: &str) -> (Cluster,
     let config = std::fs::read_to_string(cluster.config_path()).expect("file is readable");
     let webhook = format!(
         "\n[[webhook]]\nname = \"shop\"\nurl = \"http://{address}/\"\n\
-         secrets = [\"whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw\"]\n{extra}\n"
+         secrets = [\"whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw\"]\n{extra_webhook_config}\n"
     );
     std::fs::write(cluster.config_path(), config + &webhook).expect("file is written");
     cluster.start_all().await;
@@ -106,26 +109,31 @@ async fn start_with_webhook(settings: ClusterSettings, extra: &str) -> (Cluster,
     (cluster, receiver)
 }
 
-/// Sells one unit to each of `buyers`, and returns the order ids. Each order emits three events. Each event
+/// Sells one unit to each of `buyer_numbers`, and returns the order ids. Each order emits three events. Each event
 /// carries `metadata_key_count` metadata values of 500 bytes.
-async fn sell(
+async fn sell_to_buyers(
     cluster: &Cluster,
-    buyers: std::ops::Range<usize>,
+    buyer_numbers: std::ops::Range<usize>,
     metadata_key_count: usize,
 ) -> BTreeSet<String> {
     let metadata: &Value = &(0..metadata_key_count).map(|key| (key.to_string(), "x".repeat(500))).collect();
     let nodes = &cluster.running_nodes();
     let buy = |number: usize| async move {
         let (buyer, node) = (format!("buyer-{number}"), nodes[number % nodes.len()]);
-        let reserve = ReservationRequest::new(PRODUCT_ID, &buyer, &buyer).request();
-        let held =
-            cluster.api.call(node, &reserve.body(json!({ "quantity": 1, "metadata": metadata }))).await;
-        assert_eq!(held.status, 201, "{held:?}");
-        let confirmed = cluster.api.call(node, &confirm_request(held.str_field("id"), &buyer)).await;
+        let reservation_request = ReservationRequest::new(PRODUCT_ID, &buyer, &buyer).to_api_request();
+        let reservation_response = cluster
+            .api
+            .call(node, &reservation_request.body(json!({ "quantity": 1, "metadata": metadata })))
+            .await;
+        assert_eq!(reservation_response.status, 201, "{reservation_response:?}");
+        let confirmed = cluster
+            .api
+            .call(node, &confirm_payment_request(reservation_response.str_field("id"), &buyer))
+            .await;
         assert!(confirmed.is_success(), "{confirmed:?}");
         confirmed.body["order_id"].as_str().unwrap_or_else(|| confirmed.str_field("id")).to_owned()
     };
-    futures_util::stream::iter(buyers).map(buy).buffer_unordered(32).collect().await
+    futures_util::stream::iter(buyer_numbers).map(buy).buffer_unordered(32).collect().await
 }
 
 /// Polls `sink status` at `node` until the webhook's status satisfies `condition`.
@@ -146,7 +154,7 @@ fn delivered_events(deliveries: &[Delivery]) -> Vec<&(u64, String)> {
 async fn outage_shows_on_every_node_and_backlog_arrives_in_full_batches() {
     let (cluster, receiver) =
         start_with_webhook(ClusterSettings::light_load(), "events = [\"order\"]\nbatch_size = 7").await;
-    let orders = sell(&cluster, 0..30, 0).await;
+    let order_ids = sell_to_buyers(&cluster, 0..30, 0).await;
     let (leader, shard) = (cluster.leader_of(PRODUCT_ID).await, usize::from(cluster::shard_of(PRODUCT_ID)));
     for node in NODE_IDS {
         let is_failing = |status: &Value| status["shards"][shard]["failures"].as_u64() >= Some(2);
@@ -156,40 +164,48 @@ async fn outage_shows_on_every_node_and_backlog_arrives_in_full_batches() {
         assert_eq!(status["shards"][shard]["leader"], leader);
         assert!(status["shards"][shard]["error"].as_str().is_some_and(|error| error.contains("503")));
     }
-    let lag = async || {
+    let fetch_lag_metric = async || {
         cluster.api.metric_sum(leader, "flashsale_sink_lag_events", &format!("shard=\"{shard}\"")).await
     };
-    assert!(lag().await >= Some(60));
+    assert!(fetch_lag_metric().await >= Some(60));
 
     receiver.state().is_up = true;
-    let deliveries = receiver.wait_for_orders(&orders).await;
+    let deliveries = receiver.wait_for_orders(&order_ids).await;
     // The first batch may be short, because it was formed while orders were still being placed and retries do
     // not extend it. The last batch holds the remainder.
-    let sizes: Vec<usize> = deliveries.iter().map(|delivery| delivery.events.len()).collect();
-    assert!(sizes[1..sizes.len() - 1].iter().all(|&size| size == 7), "{sizes:?}");
-    assert_eq!((sizes.iter().sum(), sizes.iter().max()), (30, Some(&7)));
+    let batch_sizes: Vec<usize> = deliveries.iter().map(|delivery| delivery.events.len()).collect();
+    assert!(batch_sizes[1..batch_sizes.len() - 1].iter().all(|&size| size == 7), "{batch_sizes:?}");
+    assert_eq!((batch_sizes.iter().sum(), batch_sizes.iter().max()), (30, Some(&7)));
     let status = wait_for_sink_status(&cluster, 1, |status| status["lag_events"] == 0).await;
     assert_eq!((&status["lag_seconds"], &status["shards"][shard]["error"]), (&json!(0.0), &Value::Null));
-    assert_eq!(lag().await, Some(0));
-    let log_count = |line| cluster.nodes.iter().map(|node| node.count_in_log(line)).sum::<usize>();
-    assert_eq!(["webhook delivery failed, retrying", "webhook delivery recovered"].map(log_count), [1, 1]);
+    assert_eq!(fetch_lag_metric().await, Some(0));
+    let count_in_logs = |line| cluster.nodes.iter().map(|node| node.count_in_log(line)).sum::<usize>();
+    assert_eq!(
+        ["webhook delivery failed, retrying", "webhook delivery recovered"].map(count_in_logs),
+        [1, 1]
+    );
 }
 
 #[tokio::test]
 async fn replay_repeats_events_with_new_delivery_ids() {
     let (cluster, receiver) = start_with_webhook(ClusterSettings::light_load(), "batch_size = 1").await;
     receiver.state().is_up = true;
-    let orders = sell(&cluster, 0..3, 0).await;
+    let order_ids = sell_to_buyers(&cluster, 0..3, 0).await;
     wait_for_sink_status(&cluster, 1, |status| status["lag_events"] == 0).await;
-    let first = receiver.wait_for_orders(&orders).await;
-    assert_eq!(first[0].events, [(1, PRODUCT_ID.to_owned())], "a new cluster's first event is delivered");
+    let original_deliveries = receiver.wait_for_orders(&order_ids).await;
+    assert_eq!(
+        original_deliveries[0].events,
+        [(1, PRODUCT_ID.to_owned())],
+        "a new cluster's first event is delivered"
+    );
 
     cluster.run_cli(&[2], "sink replay shop --from oldest").await.assert_success();
     wait_for_sink_status(&cluster, 2, |status| status["lag_events"] == 0).await;
-    let second = receiver.wait_for_orders(&orders).await;
-    assert_eq!(delivered_events(&second), delivered_events(&first));
-    let ids: BTreeSet<&String> = first.iter().chain(&second).map(|delivery| &delivery.id).collect();
-    assert_eq!(ids.len(), first.len() + second.len());
+    let replayed_deliveries = receiver.wait_for_orders(&order_ids).await;
+    assert_eq!(delivered_events(&replayed_deliveries), delivered_events(&original_deliveries));
+    let delivery_ids: BTreeSet<&String> =
+        original_deliveries.iter().chain(&replayed_deliveries).map(|delivery| &delivery.id).collect();
+    assert_eq!(delivery_ids.len(), original_deliveries.len() + replayed_deliveries.len());
     assert_ne!(cluster.run_cli(&[2], "sink replay other --from oldest").await.status, 0);
 }
 
@@ -198,18 +214,18 @@ async fn every_order_of_a_large_sale_arrives_after_an_outage_and_a_failover() {
     // The test must emit over 32 MiB of events, which was the most that version 1 of the state machine kept
     // for a shard. This shows that the limit no longer applies. A short test run uses few large events, and a
     // full run uses many small ones.
-    let (order_count, metadata_key_count) = by_test_run_length((800, 30), (200_000, 0));
+    let (order_count, metadata_key_count) = if_short_run_else((800, 30), (200_000, 0));
     let (mut cluster, receiver) =
         start_with_webhook(ClusterSettings::default(), "events = [\"order\"]").await;
-    let mut orders = sell(&cluster, 0..order_count / 2, metadata_key_count).await;
+    let mut order_ids = sell_to_buyers(&cluster, 0..order_count / 2, metadata_key_count).await;
     let leader = cluster.leader_of(PRODUCT_ID).await;
     cluster.kill(&[leader]);
-    orders.extend(sell(&cluster, order_count / 2..order_count, metadata_key_count).await);
-    assert_eq!(orders.len(), order_count);
+    order_ids.extend(sell_to_buyers(&cluster, order_count / 2..order_count, metadata_key_count).await);
+    assert_eq!(order_ids.len(), order_count);
 
     receiver.state().is_up = true;
-    let deliveries = receiver.wait_for_orders(&orders).await;
-    assert!(deliveries.iter().all(|delivery| delivery.missed_events == 0));
+    let deliveries = receiver.wait_for_orders(&order_ids).await;
+    assert!(deliveries.iter().all(|delivery| delivery.missed_event_count == 0));
     let mut seen = BTreeSet::new();
     let first_arrivals =
         delivered_events(&deliveries).into_iter().filter(|(sequence, _)| seen.insert(*sequence));
@@ -220,19 +236,19 @@ async fn every_order_of_a_large_sale_arrives_after_an_outage_and_a_failover() {
 async fn events_dropped_at_the_size_limit_are_reported_and_counted_once() {
     let (cluster, receiver) =
         start_with_webhook(ClusterSettings::light_load(), "[events]\nretention_bytes = 1048576").await;
-    sell(&cluster, 0..60, 30).await;
-    let last = sell(&cluster, 60..61, 0).await;
+    sell_to_buyers(&cluster, 0..60, 30).await;
+    let last_order_ids = sell_to_buyers(&cluster, 60..61, 0).await;
     wait_for_sink_status(&cluster, 1, |status| status["missed_events"].as_u64() > Some(0)).await;
 
     receiver.state().is_up = true;
     let status = wait_for_sink_status(&cluster, 1, |status| status["lag_events"] == 0).await;
-    let deliveries = receiver.wait_for_orders(&last).await;
-    let missed: u64 = deliveries.iter().map(|delivery| delivery.missed_events).sum();
+    let deliveries = receiver.wait_for_orders(&last_order_ids).await;
+    let missed_event_count: u64 = deliveries.iter().map(|delivery| delivery.missed_event_count).sum();
     let cursor = &status["shards"][usize::from(cluster::shard_of(PRODUCT_ID))]["cursor"];
     assert_eq!(
         *cursor,
-        missed + delivered_events(&deliveries).len() as u64,
+        missed_event_count + delivered_events(&deliveries).len() as u64,
         "each event is delivered or missed"
     );
-    assert_eq!(status["missed_events"], missed);
+    assert_eq!(status["missed_events"], missed_event_count);
 }

@@ -45,7 +45,7 @@ impl Buyer {
                 tokio::time::sleep(self.backoff).await;
             }
             self.backoff = self.reserve(&mut stats).await.unwrap_or_else(|error| {
-                *stats.other_outcomes.entry(error.to_string()).or_default() += 1;
+                *stats.other_outcome_counts.entry(error.to_string()).or_default() += 1;
                 self.stream = None;
                 RECONNECT_DELAY
             });
@@ -74,9 +74,12 @@ impl Buyer {
         let response = read_response(stream, &mut self.buffer).await?;
         match response.status {
             200..300 => stats.record_grant(sent_at.elapsed()),
-            _ if response.code == "overloaded" => stats.shed_count += 1,
+            _ if response.error_code == "overloaded" => stats.shed_count += 1,
             // For example `unavailable`, if the OS briefly descheduled a node during an election.
-            status => *stats.other_outcomes.entry(format!("{status} {}", response.code)).or_default() += 1,
+            status => {
+                *stats.other_outcome_counts.entry(format!("{status} {}", response.error_code)).or_default() +=
+                    1
+            }
         }
         Ok(response.retry_after.unwrap_or_default())
     }
@@ -86,7 +89,7 @@ struct ReserveResponse {
     status: u16,
     retry_after: Option<Duration>,
     /// The `code` field of an error response's body, or empty if there is none.
-    code: String,
+    error_code: String,
 }
 
 /// Reads one complete response.
@@ -108,8 +111,8 @@ async fn read_response(stream: &mut TcpStream, buffer: &mut Vec<u8>) -> std::io:
                 let status = response.code.ok_or_else(|| std::io::Error::other("no status"))?;
                 let body: serde_json::Value =
                     serde_json::from_slice(&buffer[head_len..end]).unwrap_or_default();
-                let code = body["code"].as_str().unwrap_or_default().to_owned();
-                return Ok(ReserveResponse { status, retry_after, code });
+                let error_code = body["code"].as_str().unwrap_or_default().to_owned();
+                return Ok(ReserveResponse { status, retry_after, error_code });
             }
         }
         if stream.read_buf(buffer).await? == 0 {

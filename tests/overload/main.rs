@@ -15,7 +15,7 @@ mod stats;
 
 use std::time::Duration;
 
-use cluster::by_test_run_length;
+use cluster::if_short_run_else;
 use run::{OverloadPlan, OverloadRun};
 
 /// The number of buyers that maximizes throughput on two cores. Fewer produce smaller batches, and more only
@@ -25,7 +25,7 @@ const PEAK_THROUGHPUT_BUYER_COUNT: usize = 1_024;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn overload_causes_no_elections() {
     let (baseline_duration, overload_duration) =
-        (Duration::from_secs(by_test_run_length(1, 2)), Duration::from_secs(by_test_run_length(3, 6)));
+        (Duration::from_secs(if_short_run_else(1, 2)), Duration::from_secs(if_short_run_else(3, 6)));
     let run = OverloadRun::execute(OverloadPlan {
         baseline_buyer_count: 128,
         limits_toml: "in_flight = 128\n",
@@ -38,7 +38,7 @@ async fn overload_causes_no_elections() {
     run.assert_no_elections();
     run.assert_status_available();
     run.assert_memory_bounded();
-    assert!(run.overload.grant_count() > 0, "no attempt was granted: {}", run.overload);
+    assert!(run.overload_stats.grant_count() > 0, "no attempt was granted: {}", run.overload_stats);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

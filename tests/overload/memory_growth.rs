@@ -25,22 +25,23 @@ async fn prefaulting_reduces_page_faults() {
     cluster.node(1).set_env("FLASHSALE__STORAGE__PREFAULT_BYTES", PREFAULT_BYTES);
     cluster.start_all().await;
     cluster.api.put_product(&Product::new(PRODUCT_ID, 100_000_000)).await;
-    let addresses = NODE_IDS.map(|node| cluster.ports.http(node));
+    let addresses = NODE_IDS.map(|node| cluster.ports.http_address(node));
     // The warm-up also pages in the program's code and stacks.
     BuyerPool::new(&addresses, addresses.len()).run_for(WARM_UP).await;
     let mut pool = BuyerPool::new(&addresses, 128);
-    let before = NODE_IDS.map(|node| (node, cluster.node(node).page_faults()));
+    let page_faults_before = NODE_IDS.map(|node| (node, cluster.node(node).minor_page_fault_count()));
     let mut stats = LoadStats::default();
     while stats.grant_count() < HOLD_COUNT {
         stats += pool.run_for(LOAD_ROUND_DURATION).await;
         assert!(stats.elapsed < TIMEOUT, "{stats}");
     }
     let hold_count = stats.grant_count();
-    let [prefaulted, second, third] = before.map(|(node, before)| cluster.node(node).page_faults() - before);
+    let [node_1_faults, node_2_faults, node_3_faults] =
+        page_faults_before.map(|(node, before)| cluster.node(node).minor_page_fault_count() - before);
     eprintln!(
-        "page faults for {hold_count} holds: {prefaulted} with prefaulting, {second} and {third} without"
+        "page faults for {hold_count} holds: {node_1_faults} with prefaulting, {node_2_faults} and {node_3_faults} without"
     );
-    assert!(4 * prefaulted < second.min(third));
+    assert!(4 * node_1_faults < node_2_faults.min(node_3_faults));
     let memory = cluster.node(1).memory_bytes();
     assert!((PREFAULT_BYTES..2 * PREFAULT_BYTES).contains(&memory), "node 1 uses {memory} bytes");
 }

@@ -20,7 +20,7 @@ const OVERLOAD_FACTOR: usize = 10;
 const BYTES_PER_GRANT: u64 = 1 << 10;
 /// Additional memory growth allowed for connection buffers and bounded queues.
 const OVERHEAD_BYTES: u64 = 256 << 20;
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
+const STATUS_POLL_INTERVAL: Duration = Duration::from_millis(250);
 const STATUS_LATENCY_MAX: Duration = Duration::from_secs(4);
 /// The fraction of peak goodput that must remain under overload in the alternating rounds.
 const GOODPUT_RATIO_MIN: f64 = 0.8;
@@ -53,12 +53,12 @@ pub(crate) struct OverloadPlan {
 pub(crate) struct OverloadRun {
     _cluster: Cluster,
     baseline_buyer_count: usize,
-    baseline: LoadStats,
-    pub(crate) overload: LoadStats,
+    baseline_stats: LoadStats,
+    pub(crate) overload_stats: LoadStats,
     /// Totals of the baseline rounds and of the overload rounds.
     round_totals: [LoadStats; 2],
     status_polls: PollStats,
-    terms_before_and_after: [Vec<u64>; 2],
+    raft_terms_before_and_after: [Vec<u64>; 2],
     /// The memory of each node before and after the overload, in bytes.
     memory_before_and_after: Vec<(u64, u64)>,
 }
@@ -67,18 +67,20 @@ impl OverloadRun {
     pub(crate) async fn execute(plan: OverloadPlan) -> OverloadRun {
         let OverloadPlan { baseline_buyer_count, limits_toml, .. } = plan;
         let mut cluster =
-            Cluster::start(ClusterSettings { limits_toml, ..ClusterSettings::whole_machine() }).await;
+            Cluster::start(ClusterSettings { limits_toml, ..ClusterSettings::with_exclusive_machine_use() })
+                .await;
         cluster.api.put_product(&Product::new(PRODUCT_ID, 100_000_000)).await;
-        let addresses = NODE_IDS.map(|node| cluster.ports.http(node));
-        let baseline = BuyerPool::new(&addresses, baseline_buyer_count).run_for(plan.baseline_duration).await;
-        let first_terms = shard_terms(&cluster).await;
+        let addresses = NODE_IDS.map(|node| cluster.ports.http_address(node));
+        let baseline_stats =
+            BuyerPool::new(&addresses, baseline_buyer_count).run_for(plan.baseline_duration).await;
+        let raft_terms_before = shard_terms(&cluster).await;
         let memory_before = NODE_IDS.map(|node| cluster.node(node).memory_bytes());
         let poller = BackgroundTask::spawn(|stop| poll_status(cluster.api.clone(), stop));
         let mut overload_pool = BuyerPool::new(&addresses, OVERLOAD_FACTOR * baseline_buyer_count);
-        let mut overload = overload_pool.run_for(plan.overload_duration).await;
-        if !is_full_test_run() && overload.shed_count <= shed_count_min(baseline_buyer_count) {
+        let mut overload_stats = overload_pool.run_for(plan.overload_duration).await;
+        if !is_full_test_run() && overload_stats.shed_count <= shed_count_min(baseline_buyer_count) {
             // Extend the phase, because in a short test run some buyers may not have had a response yet.
-            overload += overload_pool.run_for(plan.overload_duration).await;
+            overload_stats += overload_pool.run_for(plan.overload_duration).await;
         }
         let round_totals = run_alternating_rounds(
             BuyerPool::new(&addresses, baseline_buyer_count),
@@ -89,15 +91,15 @@ impl OverloadRun {
         let memory_before_and_after =
             memory_before.into_iter().zip(NODE_IDS.map(|node| cluster.node(node).memory_bytes())).collect();
         let status_polls = poller.stop().await;
-        let terms_before_and_after = [first_terms, shard_terms(&cluster).await];
+        let raft_terms_before_and_after = [raft_terms_before, shard_terms(&cluster).await];
         let run = OverloadRun {
             _cluster: cluster,
             baseline_buyer_count,
-            baseline,
-            overload,
+            baseline_stats,
+            overload_stats,
             round_totals,
             status_polls,
-            terms_before_and_after,
+            raft_terms_before_and_after,
             memory_before_and_after,
         };
         run.print_report();
@@ -107,8 +109,8 @@ impl OverloadRun {
     fn print_report(&self) {
         let (baseline_buyer_count, overload_buyer_count) =
             (self.baseline_buyer_count, OVERLOAD_FACTOR * self.baseline_buyer_count);
-        eprintln!("{baseline_buyer_count} buyers, baseline: {}", self.baseline);
-        eprintln!("{overload_buyer_count} buyers, sustained: {}", self.overload);
+        eprintln!("{baseline_buyer_count} buyers, baseline: {}", self.baseline_stats);
+        eprintln!("{overload_buyer_count} buyers, sustained: {}", self.overload_stats);
         eprintln!("{baseline_buyer_count} buyers, alternating: {}", self.round_totals[0]);
         eprintln!("{overload_buyer_count} buyers, alternating: {}", self.round_totals[1]);
         let (ratio, sustained) =
@@ -120,7 +122,7 @@ impl OverloadRun {
             .map(|(before, after)| format!("{} to {} MiB", before >> 20, after >> 20));
         eprintln!(
             "terms {:?}; {:?}; memory {:?}",
-            self.terms_before_and_after,
+            self.raft_terms_before_and_after,
             self.status_polls,
             memory.collect::<Vec<_>>()
         );
@@ -132,28 +134,36 @@ impl OverloadRun {
     }
 
     fn sustained_goodput_ratio(&self) -> f64 {
-        self.overload.goodput() / self.baseline.goodput().midpoint(self.round_totals[0].goodput())
+        self.overload_stats.goodput() / self.baseline_stats.goodput().midpoint(self.round_totals[0].goodput())
     }
 
     pub(crate) fn assert_sheds_only_under_overload(&self) {
-        let baseline_shed = self.baseline.shed_count + self.round_totals[0].shed_count;
+        let baseline_shed = self.baseline_stats.shed_count + self.round_totals[0].shed_count;
         assert_eq!(baseline_shed, 0, "no request may be shed at baseline load");
-        assert!(self.overload.shed_count > shed_count_min(self.baseline_buyer_count), "{}", self.overload);
+        assert!(
+            self.overload_stats.shed_count > shed_count_min(self.baseline_buyer_count),
+            "{}",
+            self.overload_stats
+        );
     }
 
     pub(crate) fn assert_no_elections(&self) {
-        let [before, after] = &self.terms_before_and_after;
+        let [before, after] = &self.raft_terms_before_and_after;
         assert_eq!(before, after, "shard terms must not change");
     }
 
     pub(crate) fn assert_status_available(&self) {
-        let PollStats { succeeded, failed, latency_max } = self.status_polls;
-        assert!(succeeded > 0 && failed == 0 && latency_max < STATUS_LATENCY_MAX, "{:?}", self.status_polls);
+        let PollStats { success_count, failure_count, latency_max } = self.status_polls;
+        assert!(
+            success_count > 0 && failure_count == 0 && latency_max < STATUS_LATENCY_MAX,
+            "{:?}",
+            self.status_polls
+        );
     }
 
     pub(crate) fn assert_memory_bounded(&self) {
-        let granted =
-            self.overload.grant_count() + self.round_totals.iter().map(LoadStats::grant_count).sum::<u64>();
+        let granted = self.overload_stats.grant_count()
+            + self.round_totals.iter().map(LoadStats::grant_count).sum::<u64>();
         for &(before, after) in &self.memory_before_and_after {
             let allowed = before + granted * BYTES_PER_GRANT + OVERHEAD_BYTES;
             assert!(
@@ -175,7 +185,7 @@ impl OverloadRun {
             sustained >= SUSTAINED_GOODPUT_RATIO_MIN,
             "goodput is {sustained:.2} of the peak under sustained overload"
         );
-        let baseline_ratio = self.round_totals[0].goodput() / self.baseline.goodput();
+        let baseline_ratio = self.round_totals[0].goodput() / self.baseline_stats.goodput();
         assert!(
             baseline_ratio >= SUSTAINED_GOODPUT_RATIO_MIN,
             "baseline goodput fell to {baseline_ratio:.2} of its initial value"
@@ -183,14 +193,14 @@ impl OverloadRun {
     }
 
     pub(crate) fn assert_latency_bounded(&self) {
-        let p99 = self.overload.tail_latency(10);
+        let p99 = self.overload_stats.tail_latency(10);
         assert!(p99 <= P99_LATENCY_MAX, "p99 latency is {p99:?}");
     }
 }
 
 /// Returns the number of shed requests that an overload must exceed: half the number of buyers.
-fn shed_count_min(baseline_buyers: usize) -> u64 {
-    (OVERLOAD_FACTOR * baseline_buyers / 2) as u64
+fn shed_count_min(baseline_buyer_count: usize) -> u64 {
+    (OVERLOAD_FACTOR * baseline_buyer_count / 2) as u64
 }
 
 /// Alternates between the two pools for `round_count` rounds, and returns the totals of each.
@@ -218,8 +228,8 @@ async fn shard_terms(cluster: &Cluster) -> Vec<u64> {
 /// The results of [`poll_status`].
 #[derive(Clone, Debug, Default)]
 struct PollStats {
-    succeeded: u64,
-    failed: u64,
+    success_count: u64,
+    failure_count: u64,
     latency_max: Duration,
 }
 
@@ -235,9 +245,9 @@ async fn poll_status(api: Api, stop: StopSignal) -> PollStats {
         stats.latency_max = stats.latency_max.max(sent_at.elapsed());
         // A response in which a shard has no leader counts as a failure.
         let is_healthy = shards.is_some_and(|shards| shards.iter().all(|shard| shard.leader.is_some()));
-        stats.succeeded += u64::from(is_healthy);
-        stats.failed += u64::from(!is_healthy);
-        tokio::time::sleep(POLL_INTERVAL).await;
+        stats.success_count += u64::from(is_healthy);
+        stats.failure_count += u64::from(!is_healthy);
+        tokio::time::sleep(STATUS_POLL_INTERVAL).await;
     }
     stats
 }

@@ -13,8 +13,8 @@ use std::path::Path;
 use std::time::{Duration, Instant, SystemTime};
 
 use cluster::{
-    ApiRequest, CliOutput, Cluster, ClusterSettings, MachineShare, Product, by_test_run_length, env_number,
-    flashsale_binary, let_time_pass, list_orders, wait_until, wait_until_some,
+    ApiRequest, CliOutput, Cluster, ClusterSettings, MachineShare, Product, env_number, flashsale_binary,
+    if_short_run_else, let_time_pass, list_orders, wait_until, wait_until_some,
 };
 use destinations::{DeliveredOrder, Destinations};
 use engine::OrderId;
@@ -27,7 +27,7 @@ const NEW_NODE_ID: u64 = 4;
 const STATUS_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 fn order_count() -> usize {
-    env_number("FLASHSALE_ORDERS").unwrap_or(by_test_run_length(2_000, 100_000))
+    env_number("FLASHSALE_ORDERS").unwrap_or(if_short_run_else(2_000, 100_000))
 }
 
 /// Returns the time allowed for each step of the test. It exceeds the longest delay between delivery retries.
@@ -38,20 +38,20 @@ fn step_timeout() -> Duration {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs PostgreSQL, and Java and Maven for Kafka"]
 async fn consumers_receive_every_order_in_sequence_after_an_outage() {
-    let (count, mut destinations) = (order_count(), Destinations::prepare().await);
-    let machine_share = if count > 10_000 { MachineShare::Whole } else { MachineShare::Half };
+    let (total_orders, mut destinations) = (order_count(), Destinations::prepare().await);
+    let machine_share = if total_orders > 10_000 { MachineShare::Whole } else { MachineShare::Half };
     let mut cluster = Cluster::prepare(ClusterSettings {
         spare_nodes: &[NEW_NODE_ID],
         machine_share,
         ..ClusterSettings::default()
     });
-    let sections = destinations.config_sections();
-    append_config_sections(&cluster.config_path(), &sections);
+    let consumer_config_sections = destinations.config_sections();
+    append_config_sections(&cluster.config_path(), &consumer_config_sections);
     cluster.start_all().await;
-    let products = create_products(&cluster, count).await;
+    let products = create_products(&cluster, total_orders).await;
     destinations.stop_postgres_once_synced(products.len()).await;
     wait_until("every consumer has its cursors", step_timeout(), async || {
-        let sinks = sink_status(&cluster).await;
+        let sinks = fetch_consumer_statuses(&cluster).await;
         let has_cursors =
             |sink: &Value| (0..SHARD_COUNT).all(|id| sink["shards"][usize::from(id)]["cursor"].is_u64());
         sinks.len() == Destinations::COUNT && sinks.iter().all(has_cursors)
@@ -59,19 +59,26 @@ async fn consumers_receive_every_order_in_sequence_after_an_outage() {
     .await;
 
     let (load, started_at) = (PurchaseLoad::new(&cluster, &products), Instant::now());
-    let mut sold = load.sell_during_fault(0..count / 3, restart_leader(&mut cluster, 0)).await;
-    sold.extend(load.sell_during_fault(count / 3..count / 3 * 2, restart_leader(&mut cluster, 1)).await);
+    let mut sold = load.sell_during_fault(0..total_orders / 3, restart_leader(&mut cluster, 0)).await;
     sold.extend(
-        load.sell_during_fault(count / 3 * 2..count, replace_leader(&mut cluster, 2, &sections)).await,
+        load.sell_during_fault(total_orders / 3..total_orders / 3 * 2, restart_leader(&mut cluster, 1)).await,
     );
-    println!("sold {count} orders in {:.1?}", started_at.elapsed());
+    sold.extend(
+        load.sell_during_fault(
+            total_orders / 3 * 2..total_orders,
+            replace_leader(&mut cluster, 2, &consumer_config_sections),
+        )
+        .await,
+    );
+    println!("sold {total_orders} orders in {:.1?}", started_at.elapsed());
     // Wait until the new node leads a shard, so that it has to deliver events from before it joined.
     let is_leading = async || cluster.api.leaders(NEW_NODE_ID).await.contains(&Some(NEW_NODE_ID));
     wait_until("the new node leads a shard", step_timeout(), is_leading).await;
 
     let backlogs = wait_until_some("every consumer lacks every order", step_timeout(), async || {
         let lags = consumer_lags(&cluster).await;
-        (lags.len() == Destinations::COUNT && lags.values().all(|&lag| lag >= count as u64)).then_some(lags)
+        (lags.len() == Destinations::COUNT && lags.values().all(|&lag| lag >= total_orders as u64))
+            .then_some(lags)
     })
     .await;
     let catch_up = |name| wait_for_catch_up(&cluster, name, backlogs[name]);
@@ -85,17 +92,21 @@ async fn consumers_receive_every_order_in_sequence_after_an_outage() {
     });
 
     let (listed, received) =
-        tokio::join!(list_all_orders(&cluster, &products), destinations.delivered_orders(count));
+        tokio::join!(list_all_orders(&cluster, &products), destinations.delivered_orders(total_orders));
     let sold = HashSet::<OrderId>::from_iter(sold);
-    assert_eq!((sold.len(), listed.len()), (count, count), "distinct orders sold, and listed");
+    assert_eq!((sold.len(), listed.len()), (total_orders, total_orders), "distinct orders sold, and listed");
     assert_eq!(sold.iter().find(|order| !listed.contains_key(order)), None, "a sold order is not listed");
-    let mut histories = Vec::new();
+    let mut orders_by_consumer = Vec::new();
     for (name, arrivals) in received {
-        histories.push((name, check_delivered_orders(name, &arrivals, &listed)));
-        println!("{name}: all {count} orders in order, {} duplicates", arrivals.len() - count);
+        orders_by_consumer.push((name, check_delivered_orders(name, &arrivals, &listed)));
+        println!("{name}: all {total_orders} orders in order, {} duplicates", arrivals.len() - total_orders);
     }
-    for (name, history) in &histories {
-        assert!(*history == histories[0].1, "{name} and {} have different sequences", histories[0].0);
+    for (name, history) in &orders_by_consumer {
+        assert!(
+            *history == orders_by_consumer[0].1,
+            "{name} and {} have different sequences",
+            orders_by_consumer[0].0
+        );
     }
 }
 
@@ -133,30 +144,32 @@ async fn restart_leader(cluster: &mut Cluster, shard: u16) {
 
 /// Kills the leader of `shard`, deletes its data, and replaces it with a new node.
 async fn replace_leader(cluster: &mut Cluster, shard: u16, sections: &str) {
-    let old = kill_leader(cluster, shard).await;
-    fs::remove_dir_all(cluster.data_dir(old)).expect("the data directory is removed");
-    let (config, started_at) = (cluster.write_replacement_config(old, NEW_NODE_ID), Instant::now());
-    append_config_sections(&config, sections);
-    cluster.start_node_with_config(NEW_NODE_ID, &config);
+    let old_node = kill_leader(cluster, shard).await;
+    fs::remove_dir_all(cluster.data_dir(old_node)).expect("the data directory is removed");
+    let (config_path, started_at) = (cluster.write_replacement_config(old_node, NEW_NODE_ID), Instant::now());
+    append_config_sections(&config_path, sections);
+    cluster.start_node_with_config(NEW_NODE_ID, &config_path);
     let health_check = ApiRequest::get("/healthz");
     let is_up = async || cluster.api.client.send(NEW_NODE_ID, &health_check).await.is_ok();
     wait_until("the new node responds", step_timeout(), is_up).await;
 
     // Run the CLI directly, because the timeout of `Cluster::cli` is too short to copy a large sale's data to
     // the new node.
-    let args =
-        format!("cluster replace --old {old} --new {NEW_NODE_ID} --peer {}", cluster.ports.peer(NEW_NODE_ID));
+    let args = format!(
+        "cluster replace --old {old_node} --new {NEW_NODE_ID} --peer {}",
+        cluster.ports.peer_address(NEW_NODE_ID)
+    );
     let mut command =
-        tokio::process::Command::from(cluster.command(flashsale_binary(), &cluster.other_nodes(old)));
+        tokio::process::Command::from(cluster.command(flashsale_binary(), &cluster.other_nodes(old_node)));
     let output =
         tokio::time::timeout(step_timeout(), command.args(args.split(' ')).kill_on_drop(true).output());
     CliOutput::from(output.await.expect("the replacement ends").expect("the command starts"))
         .assert_success();
-    cluster.api.client.replace_member(old, NEW_NODE_ID);
-    println!("replaced node {old} in {:.1?}", started_at.elapsed());
+    cluster.api.client.replace_member(old_node, NEW_NODE_ID);
+    println!("replaced node {old_node} in {:.1?}", started_at.elapsed());
 }
 
-async fn sink_status(cluster: &Cluster) -> Vec<Value> {
+async fn fetch_consumer_statuses(cluster: &Cluster) -> Vec<Value> {
     let status = cluster
         .api
         .try_fetch_json(cluster.running_nodes()[0], &ApiRequest::get("/v1/sinks").with_admin_token())
@@ -170,7 +183,7 @@ async fn consumer_lags(cluster: &Cluster) -> BTreeMap<String, u64> {
         assert_eq!(sink["missed_events"], 0, "{sink}");
         (sink["name"].as_str().expect("a name").to_owned(), sink["lag_events"].as_u64().expect("a number"))
     };
-    sink_status(cluster).await.iter().map(lag).collect()
+    fetch_consumer_statuses(cluster).await.iter().map(lag).collect()
 }
 
 /// Waits until a consumer that has just started has no lag, and prints the elapsed time. That time includes
@@ -181,7 +194,11 @@ async fn wait_for_catch_up(cluster: &Cluster, name: &str, backlog: u64) {
         let_time_pass(STATUS_POLL_INTERVAL).await;
         let (lag, elapsed) =
             (consumer_lags(cluster).await.get(name).copied().unwrap_or(backlog), started_at.elapsed());
-        assert!(elapsed < step_timeout(), "{name} still lags: {:#}", json!(sink_status(cluster).await));
+        assert!(
+            elapsed < step_timeout(),
+            "{name} still lags: {:#}",
+            json!(fetch_consumer_statuses(cluster).await)
+        );
         if lag < backlog {
             let resumed = resumed_after.get_or_insert(elapsed);
             if lag == 0 {

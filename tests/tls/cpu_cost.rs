@@ -19,8 +19,8 @@ const CLIENT_COUNT: u32 = 32;
 const REQUEST_INTERVAL: Duration = Duration::from_millis(8);
 const REQUESTS_PER_CLIENT: u32 = 1_250;
 /// Number of single-request connections used to measure connection setup.
-const ONE_SHOT_CONNECTIONS: u32 = 2_000;
-const ROUNDS: usize = 3;
+const ONE_SHOT_CONNECTION_COUNT: u32 = 2_000;
+const ROUND_COUNT: usize = 3;
 
 trait Connection: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Connection for T {}
@@ -52,76 +52,85 @@ async fn send(connection: &mut dyn Connection, request: &str) -> u16 {
 }
 
 /// Sends reservation requests at a fixed rate on one connection, each as a different buyer.
-async fn send_reservations(target: NodeEndpoint, product: &'static str, client: u32, expected_status: u16) {
+async fn send_reservations(
+    target: NodeEndpoint,
+    product: &'static str,
+    client_number: u32,
+    expected_status: u16,
+) {
     let mut connection = target.connect().await;
     let mut ticks = interval(REQUEST_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Burst);
     for number in 0..REQUESTS_PER_CLIENT {
         ticks.tick().await;
         let request = format!(
-            "POST /v1/products/{product}/reservations HTTP/1.1\r\nHost: shop\r\nBuyer-Id: b-{client}-{number}\r\n\
+            "POST /v1/products/{product}/reservations HTTP/1.1\r\nHost: shop\r\nBuyer-Id: b-{client_number}-{number}\r\n\
              Idempotency-Key: k\r\nContent-Type: application/json\r\nContent-Length: 14\r\n\r\n{{\"quantity\":1}}"
         );
         assert_eq!(send(&mut *connection, &request).await, expected_status);
     }
 }
 
-async fn open_connections(target: NodeEndpoint) {
-    for _ in 0..ONE_SHOT_CONNECTIONS / CLIENT_COUNT {
+async fn open_one_shot_connections(target: NodeEndpoint) {
+    for _ in 0..ONE_SHOT_CONNECTION_COUNT / CLIENT_COUNT {
         let mut connection = target.connect().await;
         assert_eq!(send(&mut *connection, "GET /healthz HTTP/1.1\r\nHost: shop\r\n\r\n").await, 200);
     }
 }
 
-/// Runs `CLIENT_COUNT` clients that perform `count` operations in total, and returns the nodes' CPU time per
+/// Runs `CLIENT_COUNT` clients that perform `operation_count` operations in total, and returns the nodes' CPU time per
 /// operation in microseconds.
 async fn cpu_micros_per_op<F: Future<Output = ()> + Send + 'static>(
     cluster: &Cluster,
-    count: u32,
-    mut client: impl FnMut(u32) -> F,
+    operation_count: u32,
+    mut run_client: impl FnMut(u32) -> F,
 ) -> f64 {
     let cpu_time = || cluster.nodes.iter().map(|node| node.cpu_time()).sum::<Duration>();
-    let before = cpu_time();
-    let clients: Vec<_> = (0..CLIENT_COUNT).map(|number| tokio::spawn(client(number))).collect();
+    let cpu_time_before = cpu_time();
+    let clients: Vec<_> = (0..CLIENT_COUNT).map(|number| tokio::spawn(run_client(number))).collect();
     for client in clients {
         client.await.expect("client task does not panic");
     }
-    (cpu_time() - before).as_secs_f64() * 1e6 / f64::from(count)
+    (cpu_time() - cpu_time_before).as_secs_f64() * 1e6 / f64::from(operation_count)
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "benchmark"]
-async fn cpu_time_with_and_without_tls() {
+async fn reports_cpu_time_with_and_without_tls() {
     eprintln!("CPU time of all nodes, in µs\n          granted   refused   connection");
-    for round in 0..2 * ROUNDS {
+    for round in 0..2 * ROUND_COUNT {
         let has_tls = round % 2 == 1;
-        let cluster = Cluster::start(ClusterSettings { has_tls, ..ClusterSettings::whole_machine() }).await;
-        let ca = has_tls.then(|| cluster.certificate_path("ca.crt"));
-        let target = |client: u32| {
+        let cluster =
+            Cluster::start(ClusterSettings { has_tls, ..ClusterSettings::with_exclusive_machine_use() })
+                .await;
+        let ca_file_path = has_tls.then(|| cluster.certificate_path("ca.crt"));
+        let endpoint_for_client = |client: u32| {
             let node = NODE_IDS[client as usize % NODE_IDS.len()];
-            NodeEndpoint { address: cluster.ports.http(node), ca_file: ca.clone() }
+            NodeEndpoint { address: cluster.ports.http_address(node), ca_file: ca_file_path.clone() }
         };
         cluster.api.put_product(&Product::new("shoe", 1_000_000)).await;
         cluster.api.put_product(&Product::new("gone", 1)).await;
-        let mut first = target(0).connect().await;
-        let last_unit = "POST /v1/products/gone/reservations HTTP/1.1\r\nHost: shop\r\nBuyer-Id: first\r\n\
+        let mut first_connection = endpoint_for_client(0).connect().await;
+        let last_unit_request = "POST /v1/products/gone/reservations HTTP/1.1\r\nHost: shop\r\nBuyer-Id: first\r\n\
                     Idempotency-Key: k\r\nContent-Type: application/json\r\nContent-Length: 14\r\n\r\n{\"quantity\":1}";
-        assert_eq!(send(&mut *first, last_unit).await, 201);
-        let requests = CLIENT_COUNT * REQUESTS_PER_CLIENT;
-        let granted = cpu_micros_per_op(&cluster, requests, |client| {
-            send_reservations(target(client), "shoe", client, 201)
+        assert_eq!(send(&mut *first_connection, last_unit_request).await, 201);
+        let request_count = CLIENT_COUNT * REQUESTS_PER_CLIENT;
+        let granted_cpu_micros = cpu_micros_per_op(&cluster, request_count, |client| {
+            send_reservations(endpoint_for_client(client), "shoe", client, 201)
         })
         .await;
-        let refused = cpu_micros_per_op(&cluster, requests, |client| {
-            send_reservations(target(client), "gone", client, 409)
+        let refused_cpu_micros = cpu_micros_per_op(&cluster, request_count, |client| {
+            send_reservations(endpoint_for_client(client), "gone", client, 409)
         })
         .await;
-        let connection =
-            cpu_micros_per_op(&cluster, ONE_SHOT_CONNECTIONS / CLIENT_COUNT * CLIENT_COUNT, |client| {
-                open_connections(target(client))
+        let connection_cpu_micros =
+            cpu_micros_per_op(&cluster, ONE_SHOT_CONNECTION_COUNT / CLIENT_COUNT * CLIENT_COUNT, |client| {
+                open_one_shot_connections(endpoint_for_client(client))
             })
             .await;
-        let name = if has_tls { "TLS" } else { "plain" };
-        eprintln!("{name:<8} {granted:>8.1}  {refused:>8.1}  {connection:>8.1}");
+        let transport_name = if has_tls { "TLS" } else { "plain" };
+        eprintln!(
+            "{transport_name:<8} {granted_cpu_micros:>8.1}  {refused_cpu_micros:>8.1}  {connection_cpu_micros:>8.1}"
+        );
     }
 }

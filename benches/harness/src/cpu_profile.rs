@@ -13,11 +13,11 @@ const SAMPLE_FREQUENCY_HZ: &str = "4999";
 const TOP_FUNCTION_COUNT: usize = 20;
 
 /// Stages of request handling. A function belongs to the first stage that lists a prefix of its Rust path.
-const STAGES: [(&str, &[&str]); 11] = [
+const PATH_PREFIXES_BY_STAGE: [(&str, &[&str]); 11] = [
     ("HTTP", &["hyper", "http", "axum", "matchit", "tower"]),
     ("gateway", &["gateway", "flashsale", "serde", "telemetry", "sha2", "uuid", "humantime"]),
     ("route", &["node::route", "engine::types::idempotency"]),
-    ("peers", &["raft::peer", "node::handler"]),
+    ("peers", &["raft::peer", "node::peer_request_handler"]),
     ("disk", &["raft::log", "raft::disk", "raft::snapshot", "engine::snapshot", "crc32c"]),
     ("actor", &["node", "raft", "actix"]),
     ("codec", &["bincode", "primitives::codec", "engine::types", "smol_str"]),
@@ -29,8 +29,8 @@ const STAGES: [(&str, &[&str]); 11] = [
 
 /// CPU microseconds per request, by stage and by function, in descending order.
 pub struct CpuProfile {
-    stages: Vec<(String, f64)>,
-    functions: Vec<(String, f64)>,
+    micros_by_stage: Vec<(String, f64)>,
+    micros_by_function: Vec<(String, f64)>,
 }
 
 impl CpuProfile {
@@ -38,7 +38,12 @@ impl CpuProfile {
     ///
     /// Sampling adds overhead, so the samples give only proportions. They are scaled to `micros`, the CPU
     /// time per request that was measured without sampling.
-    pub fn record(pids: &[i32], micros: f64, duration: Duration, run_load: impl FnOnce()) -> CpuProfile {
+    pub fn record(
+        pids: &[i32],
+        cpu_micros_per_request: f64,
+        duration: Duration,
+        run_load: impl FnOnce(),
+    ) -> CpuProfile {
         let dir = tempfile::tempdir().unwrap();
         let perf = |arguments: &[&str]| {
             let mut perf = Command::new("perf");
@@ -55,11 +60,11 @@ impl CpuProfile {
         assert!(recording.wait().unwrap().success(), "perf record failed; check kernel.perf_event_paranoid");
         let report =
             perf(&["report", "-i", "samples", "--stdio", "--fields", "sample,sym"]).output().unwrap();
-        CpuProfile::parse(&String::from_utf8_lossy(&report.stdout), micros)
+        CpuProfile::parse(&String::from_utf8_lossy(&report.stdout), cpu_micros_per_request)
     }
 
     /// Parses lines such as `12  [k] tcp_ack`.
-    fn parse(report: &str, micros: f64) -> CpuProfile {
+    fn parse(report: &str, cpu_micros_per_request: f64) -> CpuProfile {
         let rows = report.lines().filter_map(|line| {
             let (samples, rest) = line.split_once('[')?;
             let (mode, function) = rest.trim_end().split_once("] ")?;
@@ -68,15 +73,18 @@ impl CpuProfile {
         });
         let total: f64 = rows.clone().map(|(_, _, samples)| samples).sum();
         assert!(total > 0.0, "perf recorded no samples");
-        let stages = sum_by_name(rows.clone().map(|(stage, _, samples)| (stage, samples / total * micros)));
-        let mut functions =
-            sum_by_name(rows.map(|(_, function, samples)| (function, samples / total * micros)));
-        functions.truncate(TOP_FUNCTION_COUNT);
-        CpuProfile { stages, functions }
+        let micros_by_stage = sum_by_name(
+            rows.clone().map(|(stage, _, samples)| (stage, samples / total * cpu_micros_per_request)),
+        );
+        let mut micros_by_function = sum_by_name(
+            rows.map(|(_, function, samples)| (function, samples / total * cpu_micros_per_request)),
+        );
+        micros_by_function.truncate(TOP_FUNCTION_COUNT);
+        CpuProfile { micros_by_stage, micros_by_function }
     }
 
     pub fn to_json(&self) -> Value {
-        json!({"cpu_us_by_stage": self.stages, "cpu_us_by_function": self.functions})
+        json!({"cpu_us_by_stage": self.micros_by_stage, "cpu_us_by_function": self.micros_by_function})
     }
 }
 
@@ -92,9 +100,11 @@ fn sum_by_name<'a>(values: impl Iterator<Item = (&'a str, f64)>) -> Vec<(String,
 impl fmt::Display for CpuProfile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let stages: Vec<_> =
-            self.stages.iter().map(|(stage, micros)| format!("{stage} {micros:.2}")).collect();
+            self.micros_by_stage.iter().map(|(stage, micros)| format!("{stage} {micros:.2}")).collect();
         write!(f, "by stage: {}", stages.join(", "))?;
-        self.functions.iter().try_for_each(|(function, micros)| write!(f, "\n{micros:>8.2} {function}"))
+        self.micros_by_function
+            .iter()
+            .try_for_each(|(function, micros)| write!(f, "\n{micros:>8.2} {function}"))
     }
 }
 
@@ -104,7 +114,9 @@ impl fmt::Display for CpuProfile {
 /// its caller.
 fn stage_of_function(function: &str) -> &'static str {
     let stage = |path: &str| {
-        STAGES.iter().find(|(_, prefixes)| prefixes.iter().any(|prefix| path.starts_with(prefix)))
+        PATH_PREFIXES_BY_STAGE
+            .iter()
+            .find(|(_, prefixes)| prefixes.iter().any(|prefix| path.starts_with(prefix)))
     };
     function.split(['<', ' ', '&']).find_map(stage).map_or("other", |(name, _)| name)
 }

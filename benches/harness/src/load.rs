@@ -18,8 +18,8 @@ pub const IN_STOCK_PRODUCT: &str = "plenty";
 /// One in this many open-loop requests is for the in-stock product.
 const REQUESTS_PER_IN_STOCK_REQUEST: u64 = 1_000;
 /// HTTP statuses of a granted and of a refused reservation request.
-pub const STATUS_GRANTED: u16 = 201;
-pub const STATUS_REFUSED: u16 = 409;
+pub const RESERVATION_GRANTED_STATUS: u16 = 201;
+pub const RESERVATION_REFUSED_STATUS: u16 = 409;
 /// JWTs to sign in advance for each millisecond of a run. If the server handles requests faster than this,
 /// the tokens are used up and the run ends early.
 const JWTS_PER_MILLISECOND: u128 = 25;
@@ -48,8 +48,8 @@ struct LoadRun {
     expected_status_counter: StatusCounter,
     granted_counter: StatusCounter,
     /// Requests per second in an open-loop run; `None` in a closed-loop run.
-    rate: Option<f64>,
-    next_index: Cell<u64>,
+    requests_per_second: Option<f64>,
+    next_request_index: Cell<u64>,
     result: Rc<RefCell<LoadResult>>,
 }
 
@@ -99,10 +99,15 @@ impl HttpClients {
     ///
     /// Latency counts from each request's scheduled time and is accurate to a millisecond.
     pub fn run_open_loop(&mut self, duration: Duration, rate: f64) -> LoadResult {
-        self.run_load(duration, STATUS_REFUSED, Some(rate))
+        self.run_load(duration, RESERVATION_REFUSED_STATUS, Some(rate))
     }
 
-    fn run_load(&mut self, duration: Duration, expected_status: u16, rate: Option<f64>) -> LoadResult {
+    fn run_load(
+        &mut self,
+        duration: Duration,
+        expected_status: u16,
+        requests_per_second: Option<f64>,
+    ) -> LoadResult {
         self.presign_tokens(duration);
         LoadResult::measure(|result| {
             let run = Rc::new(LoadRun {
@@ -110,9 +115,9 @@ impl HttpClients {
                 started_at: Instant::now(),
                 duration,
                 expected_status_counter: StatusCounter::new(&self.workload, expected_status),
-                granted_counter: StatusCounter::new(&self.workload, STATUS_GRANTED),
-                rate,
-                next_index: Cell::new(0),
+                granted_counter: StatusCounter::new(&self.workload, RESERVATION_GRANTED_STATUS),
+                requests_per_second,
+                next_request_index: Cell::new(0),
                 result,
             });
             let (local_set, mut tasks) = (LocalSet::new(), JoinSet::new());
@@ -128,10 +133,10 @@ impl LoadRun {
     /// Waits until the next request is due. Returns its scheduled time and whether it is for the in-stock
     /// product, or `None` if the run is over.
     async fn wait_for_next_request(&self) -> Option<(Instant, bool)> {
-        let (due, is_for_in_stock) = match self.rate {
+        let (due, is_for_in_stock) = match self.requests_per_second {
             None => (Instant::now(), false),
             Some(rate) => {
-                let index = self.next_index.replace(self.next_index.get() + 1);
+                let index = self.next_request_index.replace(self.next_request_index.get() + 1);
                 let due = self.started_at + Duration::from_secs_f64(index as f64 / rate);
                 tokio::time::sleep_until(due.into()).await;
                 (due, index.is_multiple_of(REQUESTS_PER_IN_STOCK_REQUEST))

@@ -43,9 +43,9 @@ impl LoadResult {
     }
 
     /// Records a call that has just completed, and the results of the reservation requests in it.
-    pub fn record(&mut self, sent_at: Instant, expected: u64, unexpected: u64) {
-        self.expected_count += expected;
-        self.unexpected_count += unexpected;
+    pub fn record(&mut self, sent_at: Instant, expected_count: u64, unexpected_count: u64) {
+        self.expected_count += expected_count;
+        self.unexpected_count += unexpected_count;
         self.latency_us.record(u64::try_from(sent_at.elapsed().as_micros()).unwrap()).unwrap();
     }
 

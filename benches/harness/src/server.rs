@@ -19,7 +19,7 @@ const AMPLE_STOCK: u32 = 999_000_000;
 const PRODUCT_CREATION_THREADS_MAX: usize = 16;
 
 /// A running server or local cluster, started as one child process and stopped on drop.
-pub struct RunningServer {
+pub struct RunningDeployment {
     pub addresses: Vec<SocketAddr>,
     pub pids: Vec<i32>,
     uses_tls: bool,
@@ -47,18 +47,18 @@ pub fn http_client() -> reqwest::blocking::Client {
     reqwest::blocking::Client::builder().tls_certs_only([]).no_proxy().build().unwrap()
 }
 
-impl RunningServer {
+impl RunningDeployment {
     /// Starts a three-node cluster with `flashsale up`, passing `settings` as environment variables.
-    pub fn start_cluster(binary: &Path, settings: &[(&str, &str)]) -> RunningServer {
-        RunningServer::start_cluster_with_flags(binary, &[], settings)
+    pub fn start_cluster(binary: &Path, settings: &[(&str, &str)]) -> RunningDeployment {
+        RunningDeployment::start_cluster_with_flags(binary, &[], settings)
     }
 
-    /// Starts a cluster like [`RunningServer::start_cluster`], with further `flags` for `flashsale up`.
+    /// Starts a cluster like [`RunningDeployment::start_cluster`], with further `flags` for `flashsale up`.
     pub fn start_cluster_with_flags(
         binary: &Path,
         flags: &[&str],
         settings: &[(&str, &str)],
-    ) -> RunningServer {
+    ) -> RunningDeployment {
         let dir = tempfile::tempdir().unwrap();
         let mut command = Command::new(binary);
         command
@@ -69,20 +69,20 @@ impl RunningServer {
             // Without this flag, `flashsale up` applies no rate or connection limits to local clients.
             command.arg("--limits");
         }
-        RunningServer::start(command, dir, None)
+        RunningDeployment::start(command, dir, None)
     }
 
     /// Starts the benchmark executable itself as a server, with `arguments`.
-    pub fn spawn_self(arguments: &[&OsStr], database: Option<DatabaseProcess>) -> RunningServer {
+    pub fn spawn_self(arguments: &[&OsStr], database: Option<DatabaseProcess>) -> RunningDeployment {
         let mut command = Command::new(std::env::current_exe().unwrap());
         command.args(arguments);
-        RunningServer::start(command, tempfile::tempdir().unwrap(), database)
+        RunningDeployment::start(command, tempfile::tempdir().unwrap(), database)
     }
 
-    fn start(mut command: Command, dir: TempDir, database: Option<DatabaseProcess>) -> RunningServer {
+    fn start(mut command: Command, dir: TempDir, database: Option<DatabaseProcess>) -> RunningDeployment {
         command.stdout(Stdio::piped()).stderr(File::create(dir.path().join("stderr")).unwrap());
         let child = command.spawn().unwrap_or_else(|error| panic!("cannot run {command:?}: {error}"));
-        let mut server = RunningServer {
+        let mut server = RunningDeployment {
             addresses: Vec::new(),
             pids: Vec::new(),
             uses_tls: false,
@@ -168,7 +168,7 @@ impl RunningServer {
     }
 
     /// Adds more stock than a run can reserve to the product `sample`, which `flashsale up` creates.
-    pub fn add_sample_stock(&self, binary: &Path) {
+    pub fn add_stock_to_sample_product(&self, binary: &Path) {
         let arguments =
             ["product", "adjust", "sample", "--reason", "a bench", "--delta", &AMPLE_STOCK.to_string()];
         let status = self.admin_command(binary, &arguments).stdout(Stdio::null()).status();
@@ -228,7 +228,7 @@ impl DatabaseProcess {
     }
 }
 
-impl Drop for RunningServer {
+impl Drop for RunningDeployment {
     fn drop(&mut self) {
         terminate(&mut self.child, Signal::TERM);
     }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use memchr::memmem;
 
-use crate::token_issuer::TokenIssuer;
+use crate::jwt_issuer::TokenIssuer;
 
 /// The width of the number in a buyer id or an idempotency key.
 pub(crate) const ID_DIGITS: usize = 12;
@@ -38,7 +38,7 @@ pub enum Credentials {
     #[default]
     BuyerId,
     /// The buyer's id and this API token.
-    Service(String),
+    ServiceToken(String),
     /// The buyer's JWT.
     Jwt(Rc<TokenIssuer>),
 }
@@ -57,7 +57,7 @@ impl RequestTemplate {
         let mut headers = String::new();
         let (token, is_jwt) = match &workload.credentials {
             Credentials::BuyerId => (None, false),
-            Credentials::Service(token) => (Some(token.clone()), false),
+            Credentials::ServiceToken(token) => (Some(token.clone()), false),
             Credentials::Jwt(issuer) => (Some(issuer.sign_token()), true),
         };
         if let Some(token) = &token {
@@ -93,7 +93,7 @@ impl RequestTemplate {
         let token_offset = token.filter(|_| is_jwt).and_then(|token| text.find(&token));
         let mut request =
             RequestTemplate { bytes: text.into_bytes(), key_offsets, buyer_offsets, token_offset };
-        request.write_numbers(true);
+        request.write_next_ids(true);
         request
     }
 
@@ -104,15 +104,15 @@ impl RequestTemplate {
             let Some(token) = issuer.take_presigned() else { return false };
             self.bytes[offset..offset + token.len()].copy_from_slice(token.as_bytes());
         }
-        self.write_numbers(!workload.repeats_buyer);
+        self.write_next_ids(!workload.repeats_buyer);
         true
     }
 
-    fn write_numbers(&mut self, includes_buyers: bool) {
+    fn write_next_ids(&mut self, should_change_buyers: bool) {
         for (index, &offset) in self.key_offsets.iter().enumerate() {
             let digits = zero_padded_digits(next_id_number());
             self.bytes[offset..offset + ID_DIGITS].copy_from_slice(&digits);
-            if includes_buyers && let Some(&offset) = self.buyer_offsets.get(index) {
+            if should_change_buyers && let Some(&offset) = self.buyer_offsets.get(index) {
                 self.bytes[offset..offset + ID_DIGITS].copy_from_slice(&digits);
             }
         }

@@ -1,6 +1,6 @@
 //! Reads CSV separated by commas, semicolons, tabs or pipes.
 
-use super::{HEADER_SEARCH_ROWS, SheetBuilder};
+use super::{HEADER_SEARCH_ROWS_MAX, SheetBuilder};
 use crate::row::{CellKind, Sheet};
 use crate::{Error, SizeLimits};
 
@@ -9,9 +9,9 @@ use crate::{Error, SizeLimits};
 pub(super) fn read_sheet(text: &str, limits: SizeLimits) -> Result<Sheet, Error> {
     let text = unify_line_breaks(text);
     for separator in *b",;\t|" {
-        let (bytes, unclosed_row) = normalize_csv(&text, separator);
-        let Some(sheet) = parse(&bytes, separator, limits)? else { continue };
-        return match unclosed_row {
+        let (bytes, unclosed_quote_row) = normalize_csv(&text, separator);
+        let Some(sheet) = parse_with_separator(&bytes, separator, limits)? else { continue };
+        return match unclosed_quote_row {
             None => Ok(sheet),
             Some(row) => Err(Error::Unreadable(format!(
                 "row {row} has a quote that is not closed; close it, or export the file again if it was cut off"
@@ -30,35 +30,36 @@ pub(crate) fn csv_reader(bytes: &[u8], separator: u8) -> csv::Reader<&[u8]> {
     csv::ReaderBuilder::new().delimiter(separator).has_headers(false).flexible(true).from_reader(bytes)
 }
 
-fn parse(bytes: &[u8], separator: u8, limits: SizeLimits) -> Result<Option<Sheet>, Error> {
+fn parse_with_separator(bytes: &[u8], separator: u8, limits: SizeLimits) -> Result<Option<Sheet>, Error> {
     let mut builder = SheetBuilder::new(limits);
-    let mut widths = std::collections::HashMap::new();
-    for (number, record) in (1..).zip(csv_reader(bytes, separator).into_records()) {
+    let mut cell_counts_by_row = std::collections::HashMap::new();
+    for (row_number, record) in (1..).zip(csv_reader(bytes, separator).into_records()) {
         let record = record.map_err(|error| Error::Unreadable(error.to_string()))?;
         for (column, text) in record.iter().enumerate() {
-            builder.push_cell(number, column, CellKind::Text, text)?;
+            builder.push_cell(row_number, column, CellKind::Text, text)?;
         }
-        if builder.rows.len() > widths.len() {
-            widths.insert(number, record.len());
-            if widths.len() == HEADER_SEARCH_ROWS
-                && builder.rows.iter().all(|row| crate::layout::detect_layout(row).is_none())
+        if builder.rows.len() > cell_counts_by_row.len() {
+            cell_counts_by_row.insert(row_number, record.len());
+            if cell_counts_by_row.len() == HEADER_SEARCH_ROWS_MAX
+                && builder.rows.iter().all(|row| crate::column_layout::detect_layout(row).is_none())
             {
                 return Ok(None);
             }
         }
     }
     let Some(mut sheet) = builder.take_sheet() else { return Ok(None) };
-    let header_width = widths[&sheet.header.number];
+    let header_width = cell_counts_by_row[&sheet.header.number];
     // Some programs add a trailing separator to every row except the header. Others omit trailing empty
     // cells. Neither is an error.
-    let are_all_wider = sheet.rows.iter().all(|row| widths[&row.number] > header_width);
-    let narrow_row_count = sheet.rows.iter().filter(|row| widths[&row.number] < header_width).count();
+    let are_all_rows_wider = sheet.rows.iter().all(|row| cell_counts_by_row[&row.number] > header_width);
+    let narrow_row_count =
+        sheet.rows.iter().filter(|row| cell_counts_by_row[&row.number] < header_width).count();
     let truncated_row =
         sheet.rows.last().map(|row| row.number).filter(|_| narrow_row_count == 1 && !bytes.ends_with(b"\n"));
     for row in &mut sheet.rows {
-        let width = widths[&row.number];
+        let width = cell_counts_by_row[&row.number];
         let remedy = if width > header_width
-            && (!are_all_wider || row.cells.iter().any(|cell| cell.column >= header_width))
+            && (!are_all_rows_wider || row.cells.iter().any(|cell| cell.column >= header_width))
         {
             "put quotes around values that contain the separator"
         } else if width < header_width && truncated_row == Some(row.number) {
@@ -81,33 +82,36 @@ fn parse(bytes: &[u8], separator: u8, limits: SizeLimits) -> Result<Option<Sheet
 /// Returns the fixed input and the number of the first row with an unclosed quote.
 pub(crate) fn normalize_csv(text: &str, separator: u8) -> (Vec<u8>, Option<usize>) {
     #[derive(Clone, Copy, PartialEq)]
-    enum State {
+    enum ParserState {
         FieldStart,
         Unquoted,
         Quoted,
         AfterQuote,
     }
     let mut bytes = Vec::with_capacity(text.len());
-    let (mut state, mut row, mut is_multiline, mut unclosed_row) = (State::FieldStart, 1, false, None);
+    let (mut state, mut row, mut is_field_multiline, mut unclosed_quote_row) =
+        (ParserState::FieldStart, 1, false, None);
     for byte in text.bytes() {
         state = match (state, byte) {
-            (State::Quoted, b'"') => State::AfterQuote,
-            (State::Quoted, _) | (State::FieldStart | State::AfterQuote, b'"') => State::Quoted,
+            (ParserState::Quoted, b'"') => ParserState::AfterQuote,
+            (ParserState::Quoted, _) | (ParserState::FieldStart | ParserState::AfterQuote, b'"') => {
+                ParserState::Quoted
+            }
             (_, b'\n') => {
                 bytes.push(b' ');
                 row += 1;
-                State::FieldStart
+                ParserState::FieldStart
             }
-            _ if byte == separator => State::FieldStart,
-            (State::FieldStart, b' ' | b'\t') => continue,
-            (State::AfterQuote, _) if is_multiline && byte != b' ' => {
-                unclosed_row.get_or_insert(row);
-                State::Unquoted
+            _ if byte == separator => ParserState::FieldStart,
+            (ParserState::FieldStart, b' ' | b'\t') => continue,
+            (ParserState::AfterQuote, _) if is_field_multiline && byte != b' ' => {
+                unclosed_quote_row.get_or_insert(row);
+                ParserState::Unquoted
             }
-            _ => State::Unquoted,
+            _ => ParserState::Unquoted,
         };
-        is_multiline = state != State::FieldStart && (is_multiline || byte == b'\n');
+        is_field_multiline = state != ParserState::FieldStart && (is_field_multiline || byte == b'\n');
         bytes.push(byte);
     }
-    (bytes, unclosed_row.or((state == State::Quoted).then_some(row)))
+    (bytes, unclosed_quote_row.or((state == ParserState::Quoted).then_some(row)))
 }

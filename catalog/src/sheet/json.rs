@@ -10,26 +10,26 @@ use crate::product::Price;
 use crate::row::{Cell, CellKind, Row, Sheet};
 use crate::{Error, SizeLimits, money};
 
-type Object = Map<String, Value>;
+type JsonObject = Map<String, Value>;
 
 pub(super) fn read_sheet(text: &str, limits: SizeLimits) -> Result<Sheet, Error> {
     let mut builder = SheetBuilder::new(limits);
-    let mut columns = HashMap::new();
+    let mut column_by_key = HashMap::new();
     if text.trim_start().starts_with('[') {
-        check_size(text, limits)?;
-        let objects: Vec<Object> = serde_json::from_str(text)
+        check_value_count(text, limits)?;
+        let objects: Vec<JsonObject> = serde_json::from_str(text)
             .map_err(|error| Error::Unreadable(format!("invalid JSON: {error}")))?;
         (1..)
             .zip(objects)
-            .try_for_each(|(number, object)| add_row(&mut builder, &mut columns, number, object))?;
+            .try_for_each(|(number, object)| add_row(&mut builder, &mut column_by_key, number, object))?;
     } else {
         let lines = text
             .split(if text.contains('\n') { '\n' } else { '\r' })
             .map(|line| line.trim_matches(is_padding));
         for (number, line) in (1..).zip(lines).filter(|(_, line)| !line.is_empty()) {
-            check_size(line, limits)?;
+            check_value_count(line, limits)?;
             match serde_json::from_str(line) {
-                Ok(object) => add_row(&mut builder, &mut columns, number, object)?,
+                Ok(object) => add_row(&mut builder, &mut column_by_key, number, object)?,
                 Err(error) => {
                     let message =
                         format!("invalid JSON at character {}; write one object per line", error.column());
@@ -38,12 +38,12 @@ pub(super) fn read_sheet(text: &str, limits: SizeLimits) -> Result<Sheet, Error>
             }
         }
     }
-    if columns.is_empty() {
+    if column_by_key.is_empty() {
         return Err(Error::Unreadable(
             "no line is a valid JSON object; write one object per line".to_owned(),
         ));
     }
-    let mut cells: Vec<_> = columns
+    let mut cells: Vec<_> = column_by_key
         .into_iter()
         .map(|(key, column)| Cell { column, kind: CellKind::Text, text: key.into() })
         .collect();
@@ -54,20 +54,20 @@ pub(super) fn read_sheet(text: &str, limits: SizeLimits) -> Result<Sheet, Error>
 /// Rejects a JSON document that has too many values. The count is estimated without parsing, because a parsed
 /// document can take a hundred times its text's size in memory. Objects and arrays count extra, because they
 /// take several times as much memory as a plain value.
-fn check_size(document: &str, limits: SizeLimits) -> Result<(), Error> {
+fn check_value_count(document: &str, limits: SizeLimits) -> Result<(), Error> {
     let weights = document.bytes().map(|byte| match byte {
         b'{' | b'[' => 8,
         b',' => 1,
         _ => 0,
     });
-    if weights.sum::<usize>() > 2 * limits.cell_count { Err(Error::TooLarge(limits)) } else { Ok(()) }
+    if weights.sum::<usize>() > 2 * limits.cell_count_max { Err(Error::TooLarge(limits)) } else { Ok(()) }
 }
 
 fn add_row(
     builder: &mut SheetBuilder,
-    columns: &mut HashMap<String, usize>,
+    column_by_key: &mut HashMap<String, usize>,
     row_number: usize,
-    mut object: Object,
+    mut object: JsonObject,
 ) -> Result<(), Error> {
     // `price` may be an object as in the HTTP API, whose `amount` is an integer in minor units. Tools such as
     // pandas write that integer as `1999.0`, so convert it back.
@@ -90,13 +90,13 @@ fn add_row(
             (Value::String(text), _) => (CellKind::Text, text),
             (other, _) => (CellKind::Text, other.to_string()),
         };
-        let next_column = columns.len();
+        let next_column = column_by_key.len();
         if next_column > COLUMNS_MAX {
             return Err(Error::Unreadable(format!(
                 "the file has more than {COLUMNS_MAX} different keys; remove unused ones"
             )));
         }
-        builder.push_cell(row_number, *columns.entry(key).or_insert(next_column), kind, &text)?;
+        builder.push_cell(row_number, *column_by_key.entry(key).or_insert(next_column), kind, &text)?;
     }
     Ok(())
 }

@@ -10,12 +10,12 @@ use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 
 use crate::row::{Cell, CellKind, Row, Sheet};
-use crate::{Error, ImportReport, ParseOptions, SizeLimits, layout, text};
+use crate::{Error, ImportReport, ParseOptions, SizeLimits, column_layout, text};
 
 /// Excel's column limit.
 const COLUMNS_MAX: usize = 16_384;
 /// How many non-blank rows are searched for the header.
-pub(crate) const HEADER_SEARCH_ROWS: usize = 100;
+pub(crate) const HEADER_SEARCH_ROWS_MAX: usize = 100;
 
 /// Decodes a file. The format is detected from the content, because uploads and pipes have no reliable file
 /// name.
@@ -25,7 +25,7 @@ pub(crate) fn read_sheet(
     report: &mut ImportReport,
 ) -> Result<Sheet, Error> {
     let limits = options.limits;
-    if bytes.len() > limits.file_bytes {
+    if bytes.len() > limits.file_bytes_max {
         return Err(Error::TooLarge(limits));
     }
     let sheet = if bytes.starts_with(b"PK\x03\x04") {
@@ -44,7 +44,7 @@ pub(crate) fn read_sheet(
     };
     match sheet.rows.len() {
         0 => Err(Error::Empty),
-        count if count <= limits.row_count => Ok(sheet),
+        count if count <= limits.row_count_max => Ok(sheet),
         _ => Err(Error::TooLarge(limits)),
     }
 }
@@ -71,14 +71,14 @@ impl SheetBuilder {
         if self.rows.last().is_none_or(|row| row.number != number) {
             self.rows.push(Row { number, ..Row::default() });
         }
-        let fits = self.rows.len() <= self.limits.row_count + HEADER_SEARCH_ROWS;
+        let fits = self.rows.len() <= self.limits.row_count_max + HEADER_SEARCH_ROWS_MAX;
         self.rows.last_mut().filter(|_| fits).ok_or(Error::TooLarge(self.limits))
     }
 
     fn push_cell(&mut self, row: usize, column: usize, kind: CellKind, text: &str) -> Result<(), Error> {
         self.byte_count += text.len();
         let text = text.trim_matches(is_padding);
-        if self.byte_count > self.limits.expanded_bytes || self.cell_count >= self.limits.cell_count {
+        if self.byte_count > self.limits.expanded_bytes_max || self.cell_count >= self.limits.cell_count_max {
             return Err(Error::TooLarge(self.limits));
         }
         if !text.is_empty() || kind != CellKind::Text {
@@ -92,8 +92,9 @@ impl SheetBuilder {
     /// header. Returns `None` if there is no header.
     fn take_sheet(&mut self) -> Option<Sheet> {
         let mut rows = std::mem::take(&mut self.rows);
-        let is_header = |row: &Row| row.cells.len() <= COLUMNS_MAX && layout::detect_layout(row).is_some();
-        let position = rows.iter().take(HEADER_SEARCH_ROWS).position(is_header)?;
+        let is_header =
+            |row: &Row| row.cells.len() <= COLUMNS_MAX && column_layout::detect_layout(row).is_some();
+        let position = rows.iter().take(HEADER_SEARCH_ROWS_MAX).position(is_header)?;
         let header = rows.drain(..=position).next_back()?;
         rows.retain(|row| {
             !row.cells.iter().map(|cell| &cell.text).eq(header.cells.iter().map(|cell| &cell.text))

@@ -54,12 +54,12 @@ pub(super) fn read(bytes: &[u8], sheet_name: Option<&str>, limits: SizeLimits) -
 /// Fails if the decompressed entries exceed the limit. Decompresses each ZIP entry, because the sizes that an
 /// archive declares can be false.
 fn check_size(bytes: &[u8], limits: SizeLimits) -> Result<(), Error> {
-    let mut budget = limits.expanded_bytes as u64;
+    let mut remaining_bytes = limits.expanded_bytes_max as u64;
     let mut archive = zip::ZipArchive::new(Cursor::new(bytes)).map_err(unreadable_error)?;
     for index in 0..archive.len() {
-        let mut entry = archive.by_index(index).map_err(unreadable_error)?.take(budget + 1);
+        let mut entry = archive.by_index(index).map_err(unreadable_error)?.take(remaining_bytes + 1);
         let size = io::copy(&mut entry, &mut io::sink()).map_err(unreadable_error)?;
-        budget = budget.checked_sub(size).ok_or(Error::TooLarge(limits))?;
+        remaining_bytes = remaining_bytes.checked_sub(size).ok_or(Error::TooLarge(limits))?;
     }
     Ok(())
 }
@@ -111,8 +111,9 @@ mod tests {
     fn the_size_limit_applies_to_the_sum_of_decompressed_entries() {
         let padding = " ".repeat(50_000);
         let bytes = crate::tests::build_workbook(&[&padding, &padding]);
-        let check =
-            |expanded_bytes| check_size(&bytes, SizeLimits { expanded_bytes, ..SizeLimits::default() });
+        let check = |expanded_bytes_max| {
+            check_size(&bytes, SizeLimits { expanded_bytes_max, ..SizeLimits::default() })
+        };
         assert!(bytes.len() < 5_000 && check(110_000).is_ok());
         assert!(matches!(check(90_000), Err(Error::TooLarge(_))));
     }

@@ -1,7 +1,7 @@
 //! Tests the proofs that let anyone verify a lottery draw, and the randomness beacons that seed a draw.
 
-mod beacon;
-mod format;
+mod proof_format;
+mod randomness_beacon;
 mod tampering;
 
 use draw::{BeaconChain, Proof, VerifyError, VerifyOptions, VerifyReport};

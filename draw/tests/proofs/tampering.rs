@@ -76,16 +76,16 @@ fn an_invalid_manifest_is_rejected_even_if_it_was_committed_to() {
 #[test]
 fn invalid_entries_are_rejected_even_if_they_were_committed_to() {
     let ticket = known_proof().entries[0].ticket;
-    let duplicate = verify_error_after(|proof| {
+    let duplicate_ticket_error = verify_error_after(|proof| {
         proof.entries[4].ticket = ticket;
         recommit(proof);
     });
-    assert_eq!(duplicate, VerifyError::DuplicateTicket(ticket));
-    let zero = verify_error_after(|proof| {
+    assert_eq!(duplicate_ticket_error, VerifyError::DuplicateTicket(ticket));
+    let zero_quantity_error = verify_error_after(|proof| {
         proof.entries[0].quantity = 0;
         recommit(proof);
     });
-    assert_eq!(zero, VerifyError::ZeroQuantity(ticket));
+    assert_eq!(zero_quantity_error, VerifyError::ZeroQuantity(ticket));
 }
 
 #[test]
@@ -104,8 +104,8 @@ fn wrong_winner_errors_name_the_ticket() {
         verify_error_after(|proof| winners_mut(proof).push(winners[0])),
         VerifyError::DuplicateWinner(winners[0])
     );
-    let swapped = verify_error_after(|proof| winners_mut(proof).swap(1, 2));
-    assert_eq!(swapped, VerifyError::WinnerOrder { position: 2, expected: winners[1] });
+    let swapped_winners_error = verify_error_after(|proof| winners_mut(proof).swap(1, 2));
+    assert_eq!(swapped_winners_error, VerifyError::WinnerOrder { position: 2, expected: winners[1] });
 }
 
 #[test]

@@ -8,7 +8,7 @@ use engine::{
 
 use super::{BATCH_SIZE, Timing};
 
-pub(crate) const SHARD: ShardId = ShardId(3);
+pub(crate) const SHARD_ID: ShardId = ShardId(3);
 pub(crate) const DAY: DurationMillis = DurationMillis::from_secs(86_400);
 const START_MS: u64 = 1_795_737_600_000;
 const PRODUCT_COUNT: u64 = 8;
@@ -42,10 +42,10 @@ impl ShardFixture {
     pub(crate) fn with_terms(
         stock: u64,
         hold_duration: DurationMillis,
-        payment: PaymentMode,
+        payment_mode: PaymentMode,
     ) -> ShardFixture {
         let mut fixture = ShardFixture {
-            shard: Shard::new(SHARD),
+            shard: Shard::new(SHARD_ID),
             now: UnixMillis(START_MS),
             outcomes: Vec::new(),
             events: Vec::new(),
@@ -53,7 +53,8 @@ impl ShardFixture {
             next_reservation_number: 0,
         };
         let init = Command::InitShard(InitShard { secret: [5; 16] });
-        let put = |product: &ProductId| put_product_command(product.clone(), stock, hold_duration, payment);
+        let put =
+            |product: &ProductId| put_product_command(product.clone(), stock, hold_duration, payment_mode);
         let commands = [init].into_iter().chain(fixture.products.iter().map(put)).collect::<Vec<_>>();
         let batch = fixture.build_batch(commands.into_iter().map(Proposal::new).collect());
         fixture.apply(&batch);
@@ -88,7 +89,12 @@ impl ShardFixture {
     }
 
     /// Builds a batch of the next `count` reservation requests, optionally with idempotency keys.
-    pub(crate) fn next_reserve_batch(&mut self, count: u64, buyers: BuyerMix, with_keys: bool) -> Batch {
+    pub(crate) fn next_reserve_batch(
+        &mut self,
+        count: u64,
+        buyers: BuyerMix,
+        with_idempotency_keys: bool,
+    ) -> Batch {
         let numbers = self.next_reservation_number..self.next_reservation_number + count;
         self.next_reservation_number = numbers.end;
         let proposals = numbers.map(|number| {
@@ -97,7 +103,7 @@ impl ShardFixture {
                 BuyerMix::Existing(population) => splitmix64(number) % population,
             };
             Proposal {
-                key_fingerprint: with_keys.then(|| fingerprint(number)),
+                key_fingerprint: with_idempotency_keys.then(|| fingerprint(number)),
                 ..Proposal::new(self.reserve_command(number, buyer))
             }
         });
@@ -144,30 +150,30 @@ impl ShardFixture {
 
     /// Advances time by one millisecond and applies `count` reservation requests. The batch is built right
     /// before it is applied, so it is in the CPU cache, as a freshly decoded batch would be.
-    pub(crate) fn reserve(&mut self, count: u64, buyers: BuyerMix, with_keys: bool) -> Timing {
+    pub(crate) fn reserve(&mut self, count: u64, buyers: BuyerMix, with_idempotency_keys: bool) -> Timing {
         self.now.0 += 1;
-        let batch = self.next_reserve_batch(count, buyers, with_keys);
+        let batch = self.next_reserve_batch(count, buyers, with_idempotency_keys);
         self.apply_expecting_success(&batch)
     }
 
     /// Reserves one unit per new buyer, until the fixture has built `total_count` reservation requests.
-    pub(crate) fn fill_with_holds(&mut self, total_count: u64, with_keys: bool) {
+    pub(crate) fn fill_with_holds(&mut self, total_count: u64, with_idempotency_keys: bool) {
         while self.next_reservation_number < total_count {
             self.reserve(
                 BATCH_SIZE.min(total_count - self.next_reservation_number),
                 BuyerMix::New,
-                with_keys,
+                with_idempotency_keys,
             );
         }
     }
 }
 
 pub(crate) fn reservation_id(number: u64) -> ReservationId {
-    ReservationId::new(SHARD, START_MS, splitmix64(number))
+    ReservationId::new(SHARD_ID, START_MS, splitmix64(number))
 }
 
 pub(crate) fn order_id(number: u64) -> OrderId {
-    OrderId::new(SHARD, START_MS, splitmix64(number))
+    OrderId::new(SHARD_ID, START_MS, splitmix64(number))
 }
 
 /// Returns a distinct idempotency fingerprint for each number.

@@ -12,12 +12,12 @@ mod report;
 mod timing;
 pub(crate) mod waiting_lists;
 
-pub(crate) use fixture::{BuyerMix, DAY, SHARD, ShardFixture};
+pub(crate) use fixture::{BuyerMix, DAY, SHARD_ID, ShardFixture};
 pub(crate) use report::{Options, Reporter};
 pub(crate) use timing::Timing;
 
 /// The number of repetitions of each measurement.
-pub(crate) const ROUNDS: usize = 5;
+pub(crate) const ROUND_COUNT: usize = 5;
 /// The default number of commands per batch.
 pub(crate) const BATCH_SIZE: u64 = 1_000;
 

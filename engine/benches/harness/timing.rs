@@ -15,11 +15,12 @@ pub(crate) struct Timing {
 impl Timing {
     /// Runs `work` and returns its duration and result.
     pub(crate) fn measure<T>(work: impl FnOnce() -> T) -> (Timing, T) {
-        let (cpu, wall) = (read_clock_nanos(ClockId::ThreadCPUTime), read_clock_nanos(ClockId::Monotonic));
+        let (cpu_start, wall_start) =
+            (read_clock_nanos(ClockId::ThreadCPUTime), read_clock_nanos(ClockId::Monotonic));
         let result = std::hint::black_box(work());
         let timing = Timing {
-            cpu_nanos: read_clock_nanos(ClockId::ThreadCPUTime) - cpu,
-            wall_nanos: read_clock_nanos(ClockId::Monotonic) - wall,
+            cpu_nanos: read_clock_nanos(ClockId::ThreadCPUTime) - cpu_start,
+            wall_nanos: read_clock_nanos(ClockId::Monotonic) - wall_start,
         };
         (timing, result)
     }
@@ -62,6 +63,6 @@ impl Sum for Timing {
 
 fn read_clock_nanos(clock: ClockId) -> u64 {
     let time = clock_gettime(clock);
-    let part = |part: i64| u64::try_from(part).unwrap_or(0);
-    part(time.tv_sec) * 1_000_000_000 + part(time.tv_nsec)
+    let to_u64 = |part: i64| u64::try_from(part).unwrap_or(0);
+    to_u64(time.tv_sec) * 1_000_000_000 + to_u64(time.tv_nsec)
 }

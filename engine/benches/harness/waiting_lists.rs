@@ -5,7 +5,7 @@ use engine::{BuyerId, Command, DurationMillis, limits};
 
 use super::fixture::parse_text;
 
-pub(crate) const GROUP_ID: &str = "shoe-0";
+pub(crate) const PRODUCT_GROUP_ID: &str = "shoe-0";
 pub(crate) const PRODUCT_ID: &str = "shoe-0.42";
 
 /// Returns a 16-byte id.
@@ -17,12 +17,16 @@ pub(crate) fn waiting_list_command(command: WaitingListCommand) -> Command {
     Command::WaitingList(Box::new(command))
 }
 
-pub(crate) fn join_command(number: u64, request: JoinRequest) -> Command {
-    waiting_list_command(WaitingListCommand::Join(buyer_id(number), request))
+pub(crate) fn join_command(buyer_number: u64, request: JoinRequest) -> Command {
+    waiting_list_command(WaitingListCommand::Join(buyer_id(buyer_number), request))
 }
 
 pub(crate) fn set_sale_mode_command(mode: SaleMode) -> Command {
-    waiting_list_command(WaitingListCommand::SetMode { group: parse_text(GROUP_ID), mode, force: false })
+    waiting_list_command(WaitingListCommand::SetMode {
+        group: parse_text(PRODUCT_GROUP_ID),
+        mode,
+        force: false,
+    })
 }
 
 pub(crate) fn queue_settings(max_active: u32) -> QueueSettings {

@@ -2,7 +2,7 @@
 //!
 //! A value is one format byte followed by its bincode 2 encoding (little endian, variable-length integers).
 //! Data written by a released version must stay readable: new enum variants go at the end, and new struct
-//! fields are wrapped in [`Extension`]. Any other layout change needs a new format byte and a decoder for the
+//! fields are wrapped in [`AddedField`]. Any other layout change needs a new format byte and a decoder for the
 //! old format. The `samples` directories of `engine`, `raft` and `node` have examples of every format.
 
 use std::ops::Deref;
@@ -28,7 +28,7 @@ pub enum Error {
     #[error("failed to decode {bytes} bytes: {reason}")]
     Malformed { bytes: usize, reason: String },
     #[error("{trailing_bytes} trailing bytes after the value, in an input of {bytes} bytes")]
-    Trailing { bytes: usize, trailing_bytes: usize },
+    TrailingBytes { bytes: usize, trailing_bytes: usize },
 }
 
 /// Wraps a field that was added to a struct after the struct's encoding was released.
@@ -38,15 +38,15 @@ pub enum Error {
 ///
 /// The decoder detects the field by that byte, so the next field's encoding must never start with 0xFF. The
 /// next field can be a string, an `Option`, an enum, a `bool` or an integer wider than a byte. It must not be
-/// a UUID or another `Extension`.
+/// a UUID or another `AddedField`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Extension<T>(pub T);
+pub struct AddedField<T>(pub T);
 
-/// The byte that precedes a non-default [`Extension`]. bincode reserves it: no variable-length integer starts
+/// The byte that precedes a non-default [`AddedField`]. bincode reserves it: no variable-length integer starts
 /// with it.
 const EXTENSION_MARKER: u8 = 0xff;
 
-impl<T> Deref for Extension<T> {
+impl<T> Deref for AddedField<T> {
     type Target = T;
 
     fn deref(&self) -> &T {
@@ -54,23 +54,23 @@ impl<T> Deref for Extension<T> {
     }
 }
 
-impl<T: Encode + Default + PartialEq> Encode for Extension<T> {
+impl<T: Encode + Default + PartialEq> Encode for AddedField<T> {
     fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
         if self.0 == T::default() { Ok(()) } else { (EXTENSION_MARKER, &self.0).encode(encoder) }
     }
 }
 
-impl<C, T: Decode<C> + Default> Decode<C> for Extension<T> {
+impl<C, T: Decode<C> + Default> Decode<C> for AddedField<T> {
     fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Self, DecodeError> {
         if !matches!(decoder.reader().peek_read(1), Some([EXTENSION_MARKER])) {
-            return Ok(Extension::default());
+            return Ok(AddedField::default());
         }
         decoder.reader().consume(1);
-        T::decode(decoder).map(Extension)
+        T::decode(decoder).map(AddedField)
     }
 }
 
-impl<'de, C, T: Decode<C> + Default> BorrowDecode<'de, C> for Extension<T> {
+impl<'de, C, T: Decode<C> + Default> BorrowDecode<'de, C> for AddedField<T> {
     fn borrow_decode<D: BorrowDecoder<'de, Context = C>>(decoder: &mut D) -> Result<Self, DecodeError> {
         Self::decode(decoder)
     }
@@ -134,7 +134,7 @@ pub fn decode_without_format_byte<T: Decode<()>>(bytes: &[u8]) -> Result<T, Erro
     let (value, bytes_read) = decode_with_allocation_limit(bytes)?;
     match bytes.len() - bytes_read {
         0 => Ok(value),
-        trailing_bytes => Err(Error::Trailing { bytes: bytes.len(), trailing_bytes }),
+        trailing_bytes => Err(Error::TrailingBytes { bytes: bytes.len(), trailing_bytes }),
     }
 }
 
@@ -174,8 +174,8 @@ mod tests {
     #[test]
     fn default_extension_adds_no_bytes() {
         for next_field in [0, 250, 255, 65_535, u64::MAX] {
-            assert_eq!(encode(&(Extension(0_u8), next_field)), encode(&next_field));
-            for value in [(Extension(0_u8), next_field), (Extension(255), next_field)] {
+            assert_eq!(encode(&(AddedField(0_u8), next_field)), encode(&next_field));
+            for value in [(AddedField(0_u8), next_field), (AddedField(255), next_field)] {
                 assert_eq!(decode(&encode(&value)), Ok(value));
             }
         }
@@ -187,7 +187,7 @@ mod tests {
         assert_eq!(decode::<u64>(&[9, 1]), Err(Error::UnknownFormat { found: 9 }));
         assert_eq!(
             decode::<u8>(&[FORMAT_VERSION, 1, 2, 3]),
-            Err(Error::Trailing { bytes: 3, trailing_bytes: 2 })
+            Err(Error::TrailingBytes { bytes: 3, trailing_bytes: 2 })
         );
         assert!(matches!(
             decode::<String>(&[FORMAT_VERSION, 5, b'a']),

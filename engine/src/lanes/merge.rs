@@ -1,7 +1,7 @@
 //! Combines the views of a product's lanes into one view of the product. A lane is one shard's share of a
 //! product's stock.
 
-use crate::codec::Extension;
+use crate::codec::AddedField;
 use crate::types::lane::LaneUsage;
 use crate::types::view::ProductView;
 use crate::types::{ProductStatus, Stock};
@@ -38,7 +38,7 @@ pub(crate) fn whole_product_view(
     for other in others {
         held = held.saturating_add(other.held);
         sold = sold.saturating_add(other.sold);
-        version = version.saturating_add(other.version);
+        version = version.saturating_add(other.stock_version);
     }
     // The views may be from different instants. They then count a unit twice if it was freed in one lane and
     // reserved in another, so cap the counts at the total.
@@ -51,5 +51,5 @@ pub(crate) fn whole_product_view(
         status => status,
     };
     let stock = Stock { total, available, held, sold, version };
-    ProductView { lane: Extension(None), status, stock, ..lane_zero }
+    ProductView { lane: AddedField(None), status, stock, ..lane_zero }
 }

@@ -6,14 +6,14 @@
 //! and an upper bound on the available stock. Its state need not be saved: after a crash, a new rebalancer
 //! can start from scratch.
 
-mod cut;
-mod home;
+mod assignment;
+mod consistent_cut;
 mod merge;
 mod rebalancer;
 mod totals;
 
-pub use cut::{CutError, check_consistent_cut};
-pub use home::{home_lane, lane_shard};
+pub use assignment::{home_lane, lane_shard};
+pub use consistent_cut::{InconsistentLanesError, check_lane_consistency};
 pub use merge::merge_lane_views;
 pub(crate) use merge::whole_product_view;
 pub use rebalancer::{LaneDemand, RebalancePlan, Rebalancer, needs_refill};

@@ -73,7 +73,7 @@ impl Rebalancer {
     fn unfinished_transfers(&self, lanes: &[&LaneView]) -> Vec<LaneTransfer> {
         let pairs = lanes.iter().flat_map(|from| lanes.iter().map(move |to| (from, to.lane)));
         let transfers = pairs.filter_map(|(from, to)| {
-            let link = from.links.get(usize::from(to)).filter(|link| link.units_in_transit > 0)?;
+            let link = from.transfer_states.get(usize::from(to)).filter(|link| link.units_in_transit > 0)?;
             Some(self.new_transfer(from.lane, to, link.last_sent_number, link.units_in_transit))
         });
         transfers.collect()
@@ -83,21 +83,21 @@ impl Rebalancer {
     /// remaining units. Lanes that are well below their target get units from the lanes that are furthest
     /// above their target.
     fn plan_refills(&self, lanes: &[&LaneView], demands: &[LaneDemand]) -> Vec<LaneTransfer> {
-        let (granted, remaining) = allocate_to_demands(lanes, demands);
-        let share = remaining.checked_div(lanes.len() as u64).unwrap_or(0);
+        let (units_for_demands, remaining_units) = allocate_to_demands(lanes, demands);
+        let even_share = remaining_units.checked_div(lanes.len() as u64).unwrap_or(0);
         let above_target =
-            |(lane, granted): (&&LaneView, &u64)| lane.stock.available.saturating_sub(granted + share);
-        let mut surplus: Vec<u64> = lanes.iter().zip(&granted).map(above_target).collect();
+            |(lane, granted): (&&LaneView, &u64)| lane.stock.available.saturating_sub(granted + even_share);
+        let mut surplus: Vec<u64> = lanes.iter().zip(&units_for_demands).map(above_target).collect();
         let mut transfers = Vec::new();
-        for (to, &granted) in lanes.iter().zip(&granted) {
-            if to.stock.available.checked_sub(granted).is_some_and(|spare| !needs_refill(spare, share)) {
+        for (to, &granted) in lanes.iter().zip(&units_for_demands) {
+            if to.stock.available.checked_sub(granted).is_some_and(|spare| !needs_refill(spare, even_share)) {
                 continue;
             }
-            let mut missing = granted + share - to.stock.available;
-            while missing > 0 {
+            let mut missing_units = granted + even_share - to.stock.available;
+            while missing_units > 0 {
                 // A pair of lanes has at most one transfer in flight in each direction.
                 let sources = lanes.iter().zip(&mut surplus).filter_map(|(from, surplus)| {
-                    let link = from.links.get(usize::from(to.lane))?;
+                    let link = from.transfer_states.get(usize::from(to.lane))?;
                     (*surplus > 0 && link.units_in_transit == 0).then_some((
                         from.lane,
                         link.last_sent_number + 1,
@@ -107,17 +107,17 @@ impl Rebalancer {
                 let Some((from, number, surplus)) = sources.max_by_key(|(_, _, surplus)| **surplus) else {
                     break;
                 };
-                let units = missing.min(*surplus);
+                let units = missing_units.min(*surplus);
                 *surplus -= units;
-                missing -= units;
+                missing_units -= units;
                 transfers.push(self.new_transfer(from, to.lane, number, units));
             }
         }
         transfers
     }
 
-    fn new_transfer(&self, from: u16, to: u16, number: u64, units: u64) -> LaneTransfer {
-        LaneTransfer { product: self.product.clone(), from, to, number, units }
+    fn new_transfer(&self, from: u16, to: u16, transfer_number: u64, units: u64) -> LaneTransfer {
+        LaneTransfer { product: self.product.clone(), from, to, number: transfer_number, units }
     }
 }
 
@@ -138,8 +138,8 @@ fn allocate_to_demands(lanes: &[&LaneView], demands: &[LaneDemand]) -> (Vec<u64>
     }
     // Smallest first, so that the larger demands share what the smaller ones leave.
     other_request_demands.sort_unstable();
-    for (position, &(extra, index)) in other_request_demands.iter().enumerate() {
-        let units = extra.min(remaining / (other_request_demands.len() - position) as u64);
+    for (position, &(wanted_units, index)) in other_request_demands.iter().enumerate() {
+        let units = wanted_units.min(remaining / (other_request_demands.len() - position) as u64);
         remaining -= units;
         granted[index] += units;
     }

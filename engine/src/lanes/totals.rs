@@ -37,21 +37,24 @@ impl StockBound {
 ///
 /// Comparing the sums of the two rounds would not be enough. Both rounds can miss a unit that is released in
 /// one lane just before a unit is reserved in another lane.
-pub(super) fn compute_stock_bound(first: &[LaneView], second: &[LaneView]) -> Option<StockBound> {
-    let is_unchanged =
+pub(super) fn compute_stock_bound(first_round: &[LaneView], second_round: &[LaneView]) -> Option<StockBound> {
+    let has_no_stock_increase =
         |(first, second): (&LaneView, &LaneView)| first.stock_increase_count == second.stock_increase_count;
     #[cfg(feature = "injected-bugs")]
-    let is_unchanged = |views| {
-        is_unchanged(views) || crate::injected_bugs::is_active(crate::injected_bugs::Bug::LaneGainsIgnored)
+    let has_no_stock_increase = |views| {
+        has_no_stock_increase(views)
+            || crate::injected_bugs::is_active(crate::injected_bugs::Bug::LaneGainsIgnored)
     };
-    if first.len() != second.len() || !first.iter().zip(second).all(is_unchanged) {
+    if first_round.len() != second_round.len()
+        || !first_round.iter().zip(second_round).all(has_no_stock_increase)
+    {
         return None;
     }
-    let available_max = available_units(first);
+    let available_max = available_units(first_round);
     Some(StockBound {
         available_max,
-        available: available_units(second).min(available_max),
-        may_become_available: second.iter().any(|lane| lane.stock.held > 0),
+        available: available_units(second_round).min(available_max),
+        may_become_available: second_round.iter().any(|lane| lane.stock.held > 0),
     })
 }
 
@@ -71,11 +74,12 @@ pub fn total_units(lanes: &[LaneView]) -> u64 {
 /// Returns the units that one lane has sent and another lane has not yet received.
 fn units_in_transit(lanes: &[LaneView]) -> u64 {
     let in_transit_from = |from: &LaneView| {
-        let last_received =
-            |to: &LaneView| to.links.get(usize::from(from.lane)).map_or(0, |link| link.last_received_number);
-        let pairs = from.links.iter().zip(lanes);
-        let undelivered = pairs.filter(|(link, to)| last_received(to) < link.last_sent_number);
-        undelivered.map(|(link, _)| link.units_in_transit).fold(0, u64::saturating_add)
+        let last_received = |to: &LaneView| {
+            to.transfer_states.get(usize::from(from.lane)).map_or(0, |state| state.last_received_number)
+        };
+        let pairs = from.transfer_states.iter().zip(lanes);
+        let undelivered = pairs.filter(|(state, to)| last_received(to) < state.last_sent_number);
+        undelivered.map(|(state, _)| state.units_in_transit).fold(0, u64::saturating_add)
     };
     lanes.iter().map(in_transit_from).fold(0, u64::saturating_add)
 }

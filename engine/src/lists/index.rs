@@ -31,16 +31,19 @@ impl RecordIndex {
     /// Updates the index to snapshot `new`. The index must currently reflect snapshot `old`.
     pub(super) fn update<T: ListedRecord>(&mut self, old: &StateSnapshot, new: &StateSnapshot) {
         for (slot, before, after) in T::records_in(new).diff(T::records_in(old)) {
-            let entries = |make_entry: fn(&StateSnapshot, StorageSlot, &T) -> IndexEntry| {
+            let old_and_new_entries = |make_entry: fn(&StateSnapshot, StorageSlot, &T) -> IndexEntry| {
                 (
                     before.map(|record| make_entry(old, slot, record)),
                     after.map(|record| make_entry(new, slot, record)),
                 )
             };
-            replace_entry(&mut self.by_product, entries(product_entry));
-            replace_entry(&mut self.by_buyer, entries(buyer_entry));
-            let entry = |state, record: Option<&T>| reference_entry(state, slot, record?);
-            replace_entry(&mut self.by_reference, (entry(old, before), entry(new, after)));
+            replace_entry(&mut self.by_product, old_and_new_entries(product_entry));
+            replace_entry(&mut self.by_buyer, old_and_new_entries(buyer_entry));
+            let reference_entry_in = |state, record: Option<&T>| reference_entry(state, slot, record?);
+            replace_entry(
+                &mut self.by_reference,
+                (reference_entry_in(old, before), reference_entry_in(new, after)),
+            );
         }
     }
 
@@ -53,11 +56,14 @@ impl RecordIndex {
         filter: &ListFilter<T::Status>,
         after: Option<ListCursor>,
     ) -> impl Iterator<Item = impl Iterator<Item = IndexEntry> + use<'a, T>> + use<'a, T> {
-        let hashed_owner = |text: &str| vec![short_hash(hashing::hash_text(&state.hash_key(), text))];
-        let (entries, owners) = match filter {
+        let hash_as_indexed_values =
+            |text: &str| vec![short_hash(hashing::hash_text(&state.hash_key_or_zero(), text))];
+        let (entries, indexed_values) = match filter {
             // Prefer the buyer index, so that a buyer's request never scans the records of others.
-            ListFilter { buyer: Some(buyer), .. } => (&self.by_buyer, hashed_owner(buyer)),
-            ListFilter { reference: Some(reference), .. } => (&self.by_reference, hashed_owner(reference)),
+            ListFilter { buyer: Some(buyer), .. } => (&self.by_buyer, hash_as_indexed_values(buyer)),
+            ListFilter { reference: Some(reference), .. } => {
+                (&self.by_reference, hash_as_indexed_values(reference))
+            }
             ListFilter { product: Some(id), .. } => {
                 (&self.by_product, product_slots.get(id).copied().into_iter().collect())
             }
@@ -67,8 +73,9 @@ impl RecordIndex {
             _ => (&self.by_product, self.products_with_records()),
         };
         let status = filter.status.map(T::status_code);
-        let buckets =
-            owners.into_iter().flat_map(move |owner| BucketKey::for_owner_and_status(owner, status));
+        let buckets = indexed_values
+            .into_iter()
+            .flat_map(move |indexed_value| BucketKey::for_value_and_status(indexed_value, status));
         buckets.map(move |bucket| scan_bucket(entries, bucket, after))
     }
 
@@ -77,20 +84,20 @@ impl RecordIndex {
     fn products_with_records(&self) -> Vec<StorageSlot> {
         let next_product = |product| {
             let start = IndexEntry { bucket: BucketKey::new(product, 0), cursor: ListCursor::FIRST, slot: 0 };
-            self.by_product.range(start..).next().map(|entry| entry.bucket.owner())
+            self.by_product.range(start..).next().map(|entry| entry.bucket.indexed_value())
         };
         std::iter::successors(next_product(0), |product| next_product(product + 1)).collect()
     }
 }
 
 fn product_entry<T: ListedRecord>(_: &StateSnapshot, slot: StorageSlot, record: &T) -> IndexEntry {
-    let IndexKeys { product, status, cursor, .. } = record.index_keys();
-    IndexEntry { bucket: BucketKey::new(product, status), cursor, slot }
+    let IndexKeys { product_slot, status_code, cursor, .. } = record.index_keys();
+    IndexEntry { bucket: BucketKey::new(product_slot, status_code), cursor, slot }
 }
 
 fn buyer_entry<T: ListedRecord>(state: &StateSnapshot, slot: StorageSlot, record: &T) -> IndexEntry {
-    let IndexKeys { buyer, status, cursor, .. } = record.index_keys();
-    IndexEntry { bucket: BucketKey::new(short_hash(state.buyer_hash(buyer)), status), cursor, slot }
+    let IndexKeys { buyer_slot, status_code, cursor, .. } = record.index_keys();
+    IndexEntry { bucket: BucketKey::new(short_hash(state.buyer_hash(buyer_slot)), status_code), cursor, slot }
 }
 
 fn reference_entry<T: ListedRecord>(
@@ -98,9 +105,9 @@ fn reference_entry<T: ListedRecord>(
     slot: StorageSlot,
     record: &T,
 ) -> Option<IndexEntry> {
-    let hash = hashing::hash_text(&state.hash_key(), record.reference()?);
-    let IndexKeys { status, cursor, .. } = record.index_keys();
-    Some(IndexEntry { bucket: BucketKey::new(short_hash(hash), status), cursor, slot })
+    let hash = hashing::hash_text(&state.hash_key_or_zero(), record.reference()?);
+    let IndexKeys { status_code, cursor, .. } = record.index_keys();
+    Some(IndexEntry { bucket: BucketKey::new(short_hash(hash), status_code), cursor, slot })
 }
 
 fn replace_entry(entries: &mut BTreeSet<IndexEntry>, (old, new): (Option<IndexEntry>, Option<IndexEntry>)) {
@@ -138,20 +145,20 @@ struct BucketKey(u32);
 const STATUS_BITS: u32 = 3;
 
 impl BucketKey {
-    /// Drops the highest bits of `owner` to make room for the status. A product's storage slot never uses
+    /// Drops the highest bits of `indexed_value` to make room for the status. A product's storage slot never uses
     /// those bits. A hash does, so more hashes collide, and the caller's filter removes the wrong records.
-    fn new(owner: u32, status: u8) -> BucketKey {
-        BucketKey(owner << STATUS_BITS | u32::from(status))
+    fn new(indexed_value: u32, status: u8) -> BucketKey {
+        BucketKey(indexed_value << STATUS_BITS | u32::from(status))
     }
 
-    fn owner(self) -> u32 {
+    fn indexed_value(self) -> u32 {
         self.0 >> STATUS_BITS
     }
 
-    /// Returns the bucket of `owner` for `status`, or its buckets for all statuses if `status` is `None`.
-    fn for_owner_and_status(owner: u32, status: Option<u8>) -> impl Iterator<Item = BucketKey> {
+    /// Returns the bucket of `indexed_value` for `status`, or its buckets for all statuses if `status` is `None`.
+    fn for_value_and_status(indexed_value: u32, status: Option<u8>) -> impl Iterator<Item = BucketKey> {
         let statuses = status.map_or(0..1 << STATUS_BITS, |status| status..status + 1);
-        statuses.map(move |status| BucketKey::new(owner, status))
+        statuses.map(move |status| BucketKey::new(indexed_value, status))
     }
 }
 

@@ -9,15 +9,15 @@ use crate::state::order::Order;
 use crate::state::paged_slab::SlabSnapshot;
 use crate::state::reservation::Reservation;
 use crate::types::view::{OrderStatus, OrderView, ReservationStatus};
-use crate::types::{BuyerId, GroupId, ProductId, ShopReference};
+use crate::types::{BuyerId, GroupId, MerchantReference, ProductId};
 
 /// The fields by which a record is indexed. The product and the buyer are identified by their positions in
 /// the shard's storage.
 pub(super) struct IndexKeys {
-    pub(super) product: StorageSlot,
-    pub(super) buyer: StorageSlot,
+    pub(super) product_slot: StorageSlot,
+    pub(super) buyer_slot: StorageSlot,
     /// The status, as returned by [`ListedRecord::status_code`].
-    pub(super) status: u8,
+    pub(super) status_code: u8,
     pub(super) cursor: ListCursor,
 }
 
@@ -29,7 +29,7 @@ pub(super) trait ListedRecord: Clone {
     fn records_in(state: &StateSnapshot) -> &SlabSnapshot<Self>;
     fn status_code(status: Self::Status) -> u8;
     fn index_keys(&self) -> IndexKeys;
-    fn reference(&self) -> Option<&ShopReference>;
+    fn reference(&self) -> Option<&MerchantReference>;
 }
 
 impl ListedRecord for Reservation {
@@ -43,13 +43,18 @@ impl ListedRecord for Reservation {
         status as u8
     }
 
-    fn reference(&self) -> Option<&ShopReference> {
+    fn reference(&self) -> Option<&MerchantReference> {
         self.annotations.reference()
     }
 
     fn index_keys(&self) -> IndexKeys {
         let cursor = ListCursor::new(self.created_at, self.id.random_bits());
-        IndexKeys { product: self.product, buyer: self.buyer, status: Self::status_code(self.status), cursor }
+        IndexKeys {
+            product_slot: self.product_slot,
+            buyer_slot: self.buyer_slot,
+            status_code: Self::status_code(self.status),
+            cursor,
+        }
     }
 }
 
@@ -64,13 +69,18 @@ impl ListedRecord for Order {
         status as u8
     }
 
-    fn reference(&self) -> Option<&ShopReference> {
+    fn reference(&self) -> Option<&MerchantReference> {
         self.annotations.reference()
     }
 
     fn index_keys(&self) -> IndexKeys {
         let cursor = ListCursor::new(self.created_at, self.id.random_bits());
-        IndexKeys { product: self.product, buyer: self.buyer, status: Self::status_code(self.status), cursor }
+        IndexKeys {
+            product_slot: self.product,
+            buyer_slot: self.buyer,
+            status_code: Self::status_code(self.status),
+            cursor,
+        }
     }
 }
 
@@ -79,7 +89,7 @@ impl ListedRecord for Order {
 pub struct ListFilter<S> {
     pub product: Option<ProductId>,
     pub group: Option<GroupId>,
-    pub reference: Option<ShopReference>,
+    pub reference: Option<MerchantReference>,
     pub buyer: Option<BuyerId>,
     pub status: Option<S>,
 }
@@ -94,19 +104,22 @@ impl<S> Default for ListFilter<S> {
 impl<S: Copy> ListFilter<S> {
     /// Returns whether `record` matches every condition except the status. The caller has already selected
     /// records by status, through the list's index.
-    pub(super) fn matches<T: ListedRecord>(&self, state: &StateSnapshot, record: &T) -> bool {
+    pub(super) fn matches_ignoring_status<T: ListedRecord>(&self, state: &StateSnapshot, record: &T) -> bool {
         let keys = record.index_keys();
-        self.product.as_ref().is_none_or(|product| state.products.at(keys.product).id == *product)
-            && self.group.as_deref().is_none_or(|group| state.products.at(keys.product).id.group() == group)
+        self.product.as_ref().is_none_or(|product| state.products.at(keys.product_slot).id == *product)
+            && self
+                .group
+                .as_deref()
+                .is_none_or(|group| state.products.at(keys.product_slot).id.group() == group)
             && self.reference.as_ref().is_none_or(|reference| record.reference() == Some(reference))
-            && self.buyer.as_ref().is_none_or(|buyer| state.buyers.at(keys.buyer) == buyer)
+            && self.buyer.as_ref().is_none_or(|buyer| state.buyers.at(keys.buyer_slot) == buyer)
     }
 }
 
 impl ListFilter<OrderStatus> {
     /// Returns whether `order` matches every condition, including the status. Use it for orders that were not
     /// selected through an index.
-    pub fn matches_view(&self, order: &OrderView) -> bool {
+    pub fn matches_order(&self, order: &OrderView) -> bool {
         self.product.as_ref().is_none_or(|product| order.product == *product)
             && self.group.as_deref().is_none_or(|group| order.product.group() == group)
             && (self.reference.is_none() || order.reference == self.reference)

@@ -19,8 +19,8 @@ use crate::types::{ProductId, ReservationId};
 /// A snapshot of one shard's reservations and orders, with the indexes that list queries need.
 pub struct ShardLists {
     state: StateSnapshot,
-    reservations: RecordIndex,
-    orders: RecordIndex,
+    reservation_index: RecordIndex,
+    order_index: RecordIndex,
     product_slots: BTreeMap<ProductId, StorageSlot>,
     /// The storage position of each reservation's saga (the record of its payment attempts).
     saga_slots: BTreeMap<ReservationId, StorageSlot>,
@@ -32,13 +32,13 @@ impl ShardLists {
     /// The snapshot shares copy-on-write memory pages with the live shard. While the lists keep the snapshot
     /// alive, the shard must copy a shared page before writing to it.
     pub fn new(state: StateSnapshot) -> ShardLists {
-        let state = state.trim_for_lists();
-        let reservations = RecordIndex::new::<Reservation>(&state);
-        let orders = RecordIndex::new::<Order>(&state);
+        let state = state.trim_for_listing();
+        let reservation_index = RecordIndex::new::<Reservation>(&state);
+        let order_index = RecordIndex::new::<Order>(&state);
         let product_slots =
             state.products.enumerate().map(|(slot, product)| (product.id.clone(), slot)).collect();
         let saga_slots = state.sagas.enumerate().map(|(slot, saga)| (saga.reservation, slot)).collect();
-        ShardLists { state, reservations, orders, product_slots, saga_slots }
+        ShardLists { state, reservation_index, order_index, product_slots, saga_slots }
     }
 
     /// Returns the snapshot that the lists reflect. It has no refunds or idempotency records.
@@ -48,9 +48,9 @@ impl ShardLists {
 
     /// Updates the lists to a later snapshot. This takes a few microseconds per changed record.
     pub fn update(&mut self, state: StateSnapshot) {
-        let (old, new) = (&self.state, state.trim_for_lists());
-        self.reservations.update::<Reservation>(old, &new);
-        self.orders.update::<Order>(old, &new);
+        let (old, new) = (&self.state, state.trim_for_listing());
+        self.reservation_index.update::<Reservation>(old, &new);
+        self.order_index.update::<Order>(old, &new);
         update_slots(&mut self.product_slots, &old.products, &new.products, |product| &product.id);
         update_slots(&mut self.saga_slots, &old.sagas, &new.sagas, |saga| &saga.reservation);
         self.state = new;
@@ -114,7 +114,7 @@ pub fn list_reservations<'a>(
         let saga = lists.saga_slots.get(&reservation.id).map(|&slot| lists.state.sagas.at(slot));
         lists.state.reservation_view(reservation, saga)
     };
-    read_page::<Reservation, _>(shards, filter, after, limit, |lists| &lists.reservations, view)
+    read_page::<Reservation, _>(shards, filter, after, limit, |lists| &lists.reservation_index, view)
 }
 
 /// Like [`list_reservations`], for orders.
@@ -125,7 +125,7 @@ pub fn list_orders<'a>(
     limit: usize,
 ) -> ListPage<OrderView> {
     let view = |lists: &ShardLists, order: &Order| lists.state.order_view(order);
-    read_page::<Order, _>(shards, filter, after, limit, |lists| &lists.orders, view)
+    read_page::<Order, _>(shards, filter, after, limit, |lists| &lists.order_index, view)
 }
 
 fn read_page<'a, T: ListedRecord + 'a, View>(
@@ -142,7 +142,7 @@ fn read_page<'a, T: ListedRecord + 'a, View>(
     });
     let rows = scans.kmerge_by(|(a, _), (b, _)| a.cursor < b.cursor);
     let rows = rows.map(|(entry, lists)| (lists, T::records_in(&lists.state).at(entry.slot)));
-    let mut rows = rows.filter(|(lists, record)| filter.matches(&lists.state, *record));
+    let mut rows = rows.filter(|(lists, record)| filter.matches_ignoring_status(&lists.state, *record));
     let items = rows.by_ref().take(limit).map(|(lists, record)| make_view(lists, record)).collect();
     ListPage { items, has_more: rows.next().is_some() }
 }

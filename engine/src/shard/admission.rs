@@ -6,8 +6,8 @@ use super::commands::reservation_checks::{self, Availability};
 use crate::state::StorageSlot;
 use crate::state::idempotency::{IdempotencyRecord, ResultKind};
 use crate::types::command::{Command, ReservationAttempt};
+use crate::types::command_policy::{PaymentStart, RequiredObject};
 use crate::types::limits::{IDEMPOTENCY_KEYS_PER_BUYER, PROVIDER_PAYMENT_GRACE};
-use crate::types::policy::{PaymentStart, TargetObject};
 use crate::types::view::ReservationStatus;
 use crate::types::{
     AccountName, CommandSuccess, DurationMillis, INITIAL_STATE_MACHINE_VERSION, IdempotencyFingerprint,
@@ -23,30 +23,30 @@ impl Shard {
         key: &IdempotencyFingerprint,
     ) -> Option<Result<CommandSuccess, Refusal>> {
         let record = self.idempotency.find(&key.scope_hash)?;
-        let is_same_request = record.key.request_hash == key.request_hash;
+        let is_same_request = record.key_fingerprint.request_hash == key.request_hash;
         Some(if is_same_request { Ok(self.recorded_result(record)) } else { Err(Refusal::KeyReused) })
     }
 
     /// Checks a request to reserve or purchase against the applied state. Returns the available stock and how
-    /// much more the buyer may reserve. `has_key` is true if the request has an idempotency key that is not
+    /// much more the buyer may reserve. `has_idempotency_key` is true if the request has an idempotency key that is not
     /// recorded yet.
     pub fn check_reservation_attempt<'a>(
         &self,
         attempt: impl Into<ReservationAttempt<'a>>,
-        has_key: bool,
+        has_idempotency_key: bool,
     ) -> Result<Availability, Refusal> {
         let attempt = attempt.into();
-        let secret = self.secret.as_ref().ok_or(Refusal::NotReady)?;
-        let buyer = reservation_checks::find_buyer(self, secret, attempt.reserve, None);
-        self.check_buyer_key_limit(has_key, buyer.slot)?;
-        let product = reservation_checks::find_product(self, secret, &attempt)?;
+        let hash_key = self.hash_key.as_ref().ok_or(Refusal::NotReady)?;
+        let buyer = reservation_checks::find_buyer(self, hash_key, attempt.reserve, None);
+        self.check_buyer_idempotency_key_limit(has_idempotency_key, buyer.slot)?;
+        let product = reservation_checks::find_product(self, hash_key, &attempt)?;
         reservation_checks::check_reservable(self, &attempt, product, buyer)
     }
 
     /// Refuses a new idempotency key if the buyer already has the maximum number of recorded keys.
-    pub(super) fn check_buyer_key_limit(
+    pub(super) fn check_buyer_idempotency_key_limit(
         &self,
-        has_key: bool,
+        has_idempotency_key: bool,
         buyer: Option<StorageSlot>,
     ) -> Result<(), Refusal> {
         let key_count = buyer.map_or(0, |buyer| self.buyers.idempotency_key_count(buyer));
@@ -55,7 +55,10 @@ impl Shard {
         let is_placeholder = |buyer| {
             self.state_machine_version > INITIAL_STATE_MACHINE_VERSION && self.buyers.id(buyer).is_erased()
         };
-        if has_key && key_count >= IDEMPOTENCY_KEYS_PER_BUYER && !buyer.is_some_and(is_placeholder) {
+        if has_idempotency_key
+            && key_count >= IDEMPOTENCY_KEYS_PER_BUYER
+            && !buyer.is_some_and(is_placeholder)
+        {
             Err(Refusal::TooManyKeys)
         } else {
             Ok(())
@@ -66,12 +69,12 @@ impl Shard {
     /// deletion of old records does not count: it can wait for the next batch of commands, so an idle shard
     /// need not wake up.
     pub fn next_deadline(&self) -> Option<UnixMillis> {
-        self.next_timer().into_iter().chain(self.waiting_lists.next_step_time()).min()
+        self.next_timer_deadline().into_iter().chain(self.waiting_lists.next_step_time()).min()
     }
 
     /// Returns the next time at which a reservation or payment times out, or a sale opens or closes.
-    pub(super) fn next_timer(&self) -> Option<UnixMillis> {
-        let (timeout, sale_change) = (self.timers.next_deadline(), self.products.next_scheduled_time());
+    pub(super) fn next_timer_deadline(&self) -> Option<UnixMillis> {
+        let (timeout, sale_change) = (self.timers.next_deadline(), self.products.next_sale_timer_at());
         timeout.into_iter().chain(sale_change).min()
     }
 
@@ -83,20 +86,21 @@ impl Shard {
     /// O(max_timers), or O(1) if nothing is due.
     pub fn capped_batch_time(&self, now: UnixMillis, max_timers: usize) -> UnixMillis {
         let is_due = |&(time, _): &(UnixMillis, usize)| time <= now;
-        let timeouts = time_when_count_reaches(self.timers.deadline_counts().take_while(is_due), max_timers);
-        let sale_changes = time_when_count_reaches(
+        let timeout_cutoff =
+            time_when_count_reaches(self.timers.deadline_counts().take_while(is_due), max_timers);
+        let sale_change_cutoff = time_when_count_reaches(
             self.products.scheduled_times().map(|time| (time, 1)).take_while(is_due),
             max_timers,
         );
         let purge_times =
             self.timers.retained_slots().map(|slot| (self.reservations.at(slot).retained_until(), 1));
-        let purge_times = time_when_count_reaches(purge_times.take_while(is_due), max_timers);
-        let key_expiries = self.idempotency.nth_expiry(max_timers.saturating_sub(1));
-        let refund_poll_expiries = time_when_count_reaches(
-            self.pending_tasks.refund_poll_expiries().map(|time| (time, 1)).take_while(is_due),
+        let purge_cutoff = time_when_count_reaches(purge_times.take_while(is_due), max_timers);
+        let key_expiry_cutoff = self.idempotency.nth_expiry(max_timers.saturating_sub(1));
+        let refund_poll_cutoff = time_when_count_reaches(
+            self.pending_payment_tasks.refund_poll_expiries().map(|time| (time, 1)).take_while(is_due),
             max_timers,
         );
-        [timeouts, sale_changes, purge_times, key_expiries, refund_poll_expiries]
+        [timeout_cutoff, sale_change_cutoff, purge_cutoff, key_expiry_cutoff, refund_poll_cutoff]
             .into_iter()
             .flatten()
             .fold(now, UnixMillis::min)
@@ -130,9 +134,9 @@ impl Shard {
 
     /// Returns whether `command` targets a reservation or order that does not exist.
     pub fn is_target_missing(&self, command: &Command) -> bool {
-        let query = match command.policy().target {
-            Some(TargetObject::Reservation(id)) => Query::Reservation(id, None),
-            Some(TargetObject::Order(id)) => Query::Order(id, None),
+        let query = match command.policy().required_object {
+            Some(RequiredObject::Reservation(id)) => Query::Reservation(id, None),
+            Some(RequiredObject::Order(id)) => Query::Order(id, None),
             None => return false,
         };
         matches!(self.query(&query), Err(Refusal::NotFound))
@@ -145,7 +149,7 @@ impl Shard {
     pub fn payment_time_left<'c>(
         &self,
         command: &'c Command,
-        has_key: bool,
+        has_idempotency_key: bool,
         now: UnixMillis,
     ) -> Option<(&'c AccountName, DurationMillis)> {
         let payment = command.policy().payment?;
@@ -158,7 +162,7 @@ impl Shard {
                 is_payable.then(|| reservation.expires_at.after(PROVIDER_PAYMENT_GRACE))?.since(now)
             }
             PaymentStart::Purchase(purchase) => {
-                self.check_reservation_attempt(command.reservation_attempt()?, has_key).ok()?;
+                self.check_reservation_attempt(command.reservation_attempt()?, has_idempotency_key).ok()?;
                 let hold_duration = self.product(&purchase.reserve.product)?.terms.hold_duration;
                 DurationMillis(hold_duration.0.saturating_add(PROVIDER_PAYMENT_GRACE.0))
             }

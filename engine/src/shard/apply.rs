@@ -37,8 +37,8 @@ impl Shard {
             let commands =
                 proposals.iter().map(|proposal| (&proposal.command, proposal.key_fingerprint.as_ref()));
             let buyer_hashes = self.prefetch_commands(commands);
-            let execute = |(proposal, hash)| {
-                self.execute(proposal, hash, batch.state_machine_version, events.as_deref_mut())
+            let execute = |(proposal, buyer_hash)| {
+                self.execute(proposal, buyer_hash, batch.state_machine_version, events.as_deref_mut())
             };
             outcomes.extend(proposals.iter().zip(buyer_hashes).map(execute));
         }
@@ -50,16 +50,16 @@ impl Shard {
         &mut self,
         proposal: &Proposal,
         buyer_hash: Option<u64>,
-        batch_version: u16,
+        batch_state_machine_version: u16,
         events: Option<&mut Vec<Event>>,
     ) -> Outcome {
-        if !self.is_ready_for(&proposal.command, batch_version) {
+        if !self.is_ready_for(&proposal.command, batch_state_machine_version) {
             return Outcome::Refused(Refusal::NotReady);
         }
         let recorded_result =
             proposal.key_fingerprint.as_ref().and_then(|key| self.lookup_idempotency_key(key));
-        if let Some(Ok(done)) = recorded_result {
-            return Outcome::Replayed(done);
+        if let Some(Ok(success)) = recorded_result {
+            return Outcome::Replayed(success);
         }
         if proposal.not_after < self.now {
             return Outcome::Refused(Refusal::TooLate);
@@ -72,9 +72,9 @@ impl Shard {
             ..ApplyContext::new(self, events)
         };
         let outcome = match commands::run(&mut ctx, &proposal.command) {
-            Ok((done, target)) => {
-                ctx.record_result(&done, target);
-                Outcome::Done(done)
+            Ok((success, idempotency_target)) => {
+                ctx.record_result(&success, idempotency_target);
+                Outcome::Done(success)
             }
             Err(refusal) => Outcome::Refused(refusal),
         };
@@ -82,10 +82,10 @@ impl Shard {
         outcome
     }
 
-    fn is_ready_for(&self, command: &Command, batch_version: u16) -> bool {
-        let is_initialized = self.secret.is_some() || matches!(command, Command::InitShard(_));
+    fn is_ready_for(&self, command: &Command, batch_state_machine_version: u16) -> bool {
+        let is_initialized = self.hash_key.is_some() || matches!(command, Command::InitShard(_));
         is_initialized
             && (command.required_state_machine_version()..=self.state_machine_version)
-                .contains(&batch_version)
+                .contains(&batch_state_machine_version)
     }
 }

@@ -3,18 +3,21 @@
 
 use super::Shard;
 use crate::state::archive::ArchiveManifest;
-use crate::state::erasures::ErasedBuyers;
+use crate::state::buyer_erasures::ErasedBuyers;
 use crate::state::hashing;
 use crate::types::view::OrderView;
 use crate::types::{BuyerId, IntentId, ReservationId, UnixMillis};
 
 impl Shard {
     pub fn archive_manifest(&self) -> &ArchiveManifest {
-        &self.archive
+        &self.archive_manifest
     }
 
     pub fn erased_buyers(&self) -> ErasedBuyers {
-        ErasedBuyers { secret: self.secret.unwrap_or_default(), tombstones: self.erasure_tombstones.clone() }
+        ErasedBuyers {
+            hash_key: self.hash_key.unwrap_or_default(),
+            tombstones: self.erasure_tombstones.clone(),
+        }
     }
 
     /// Returns the number of orders in memory.
@@ -31,7 +34,7 @@ impl Shard {
     /// Returns whether a finished sale still has orders in memory. A sale is finished if its product was
     /// taken off sale for good at or before `cutoff`, has no reserved units awaiting payment, and is not
     /// frozen by an invariant violation. Cost: O(products).
-    pub fn has_finished_sales(&self, cutoff: UnixMillis) -> bool {
+    pub fn has_orders_of_finished_sales(&self, cutoff: UnixMillis) -> bool {
         let mut products = self.orders.products().map(|slot| self.products.at(slot));
         products.any(|product| product.is_sale_finished(cutoff))
     }
@@ -42,12 +45,12 @@ impl Shard {
     /// Cleanup runs only when a batch of commands is applied, and orders cannot be archived until it has run.
     /// The caller must therefore propose a batch at the returned time if the shard is idle.
     pub fn next_purge_time(&self) -> Option<UnixMillis> {
-        let reservation =
+        let reservation_purge_time =
             self.timers.retained_slots().next().map(|slot| self.reservations.at(slot).retained_until());
         [
-            reservation,
+            reservation_purge_time,
             self.idempotency.nth_expiry(0),
-            self.pending_tasks.refund_poll_expiries().next(),
+            self.pending_payment_tasks.refund_poll_expiries().next(),
             self.waiting_lists.next_purge_time(),
         ]
         .into_iter()
@@ -55,11 +58,11 @@ impl Shard {
         .min()
     }
 
-    /// Returns a buyer's orders in memory, in no particular order, or `None` if there are more than `max`.
+    /// Returns a buyer's orders in memory, in no particular order, or `None` if there are more than `order_count_max`.
     /// Cost: O(max).
-    pub fn orders_of_buyer(&self, buyer: &BuyerId, max: usize) -> Option<Vec<OrderView>> {
-        let buyer = self.buyers.find(hashing::hash_text(&self.secret.unwrap_or_default(), buyer), buyer);
+    pub fn orders_of_buyer(&self, buyer: &BuyerId, order_count_max: usize) -> Option<Vec<OrderView>> {
+        let buyer = self.buyers.find(hashing::hash_text(&self.hash_key.unwrap_or_default(), buyer), buyer);
         let slots = || buyer.into_iter().flat_map(|buyer| self.orders.of_buyer(buyer));
-        slots().nth(max).is_none().then(|| slots().map(|slot| self.order_view(slot)).collect())
+        slots().nth(order_count_max).is_none().then(|| slots().map(|slot| self.order_view(slot)).collect())
     }
 }

@@ -91,8 +91,11 @@ impl<'a> ApplyContext<'a> {
     /// Refuses a new idempotency key if the buyer has too many recorded keys. Only the commands that a buyer
     /// can repeat indefinitely call this check, so a buyer at the limit can still cancel, confirm or abandon
     /// a purchase.
-    pub(crate) fn check_buyer_key_limit(&self, buyer: Option<StorageSlot>) -> Result<(), Refusal> {
-        self.shard.check_buyer_key_limit(self.idempotency_key.is_some(), buyer)
+    pub(crate) fn check_buyer_idempotency_key_limit(
+        &self,
+        buyer: Option<StorageSlot>,
+    ) -> Result<(), Refusal> {
+        self.shard.check_buyer_idempotency_key_limit(self.idempotency_key.is_some(), buyer)
     }
 
     /// Refuses a new idempotency key if the shard has reached its limit on keys for operator commands.
@@ -106,35 +109,35 @@ impl<'a> ApplyContext<'a> {
     }
 
     /// Takes a product off sale after an invariant violation.
-    pub(crate) fn freeze_product(&mut self, product: StorageSlot) {
-        if !self.shard.products.at(product).frozen {
-            self.shard.products.mark_changed_mut(product).frozen = true;
-            self.emit_product_event(product);
+    pub(crate) fn freeze_product(&mut self, product_slot: StorageSlot) {
+        if !self.shard.products.at(product_slot).frozen {
+            self.shard.products.mark_changed_mut(product_slot).frozen = true;
+            self.emit_product_event(product_slot);
         }
     }
 
-    pub(crate) fn check_not_frozen(&self, product: StorageSlot) -> Result<(), Refusal> {
-        if self.shard.products.at(product).frozen { Err(Refusal::SalePaused) } else { Ok(()) }
+    pub(crate) fn check_not_frozen(&self, product_slot: StorageSlot) -> Result<(), Refusal> {
+        if self.shard.products.at(product_slot).frozen { Err(Refusal::SalePaused) } else { Ok(()) }
     }
 
     /// Freezes the product and refuses the command if `result` is an invariant violation.
     pub(crate) fn freeze_on_violation<T>(
         &mut self,
-        product: StorageSlot,
+        product_slot: StorageSlot,
         result: Result<T, InvariantViolation>,
     ) -> Result<T, Refusal> {
         result.map_err(|InvariantViolation| {
-            self.freeze_product(product);
+            self.freeze_product(product_slot);
             Refusal::SalePaused
         })
     }
 
     /// Emits a product event. If the product's stock is split over several shards (lanes), only lane 0 emits
     /// the event, so that consumers see one product.
-    pub(crate) fn emit_product_event(&mut self, product: StorageSlot) {
-        if self.shard.products.at(product).lane_index() == 0 {
+    pub(crate) fn emit_product_event(&mut self, product_slot: StorageSlot) {
+        if self.shard.products.at(product_slot).lane_index() == 0 {
             self.emit(|shard| {
-                EventPayload::Product(Box::new(shard.products.at(product).view_across_lanes(shard.now)))
+                EventPayload::Product(Box::new(shard.products.at(product_slot).view_across_lanes(shard.now)))
             });
         }
     }
@@ -156,16 +159,16 @@ impl<'a> ApplyContext<'a> {
     /// limit, only `Cancel`, `Confirm`, `AbandonCheckout` and `AbandonPayment` can succeed. These commands
     /// are safe without a record, because a retry finds the reservation already changed.
     pub(crate) fn record_result(&mut self, success: &CommandSuccess, target: IdempotencyTarget) {
-        let Some(key) = self.idempotency_key else { return };
-        let (owner, subject) = match target {
-            IdempotencyTarget::Reservation(slot) => (self.shard.reservations.at(slot).buyer, slot),
+        let Some(key_fingerprint) = self.idempotency_key else { return };
+        let (buyer_slot, subject) = match target {
+            IdempotencyTarget::Reservation(slot) => (self.shard.reservations.at(slot).buyer_slot, slot),
             IdempotencyTarget::Refund(slot) => {
                 let order = self.shard.refunds.at(slot).order;
                 (self.shard.orders.at(order).buyer, slot)
             }
             IdempotencyTarget::Admin => (NO_SLOT, NO_SLOT),
         };
-        if owner != NO_SLOT && self.check_buyer_key_limit(Some(owner)).is_err() {
+        if buyer_slot != NO_SLOT && self.check_buyer_idempotency_key_limit(Some(buyer_slot)).is_err() {
             return;
         }
         if let IdempotencyTarget::Reservation(slot) = target {
@@ -177,7 +180,13 @@ impl<'a> ApplyContext<'a> {
         } else {
             subject
         };
-        let record = IdempotencyRecord { key, created_at: self.shard.now, subject, owner, kind };
+        let record = IdempotencyRecord {
+            key_fingerprint,
+            created_at: self.shard.now,
+            subject,
+            owner: buyer_slot,
+            kind,
+        };
         self.shard.add_idempotency_record(record);
     }
 

@@ -18,7 +18,7 @@ impl ApplyContext<'_> {
     ) -> Result<(), Refusal> {
         let reservation = self.shard.reservations.at(slot);
         match reservation.status {
-            status if allowed.contains(&status) => self.check_not_frozen(reservation.product),
+            status if allowed.contains(&status) => self.check_not_frozen(reservation.product_slot),
             ReservationStatus::Expired => Err(Refusal::ReservationExpired),
             status => Err(Refusal::Conflict(ConflictState::Reservation(status))),
         }
@@ -27,7 +27,7 @@ impl ApplyContext<'_> {
     /// Checks that a hold has no order and that its expiry timer is armed.
     pub(crate) fn check_hold_invariants(&self, slot: StorageSlot) -> Result<(), InvariantViolation> {
         let deadline = self.shard.reservation_deadline(slot).ok_or(InvariantViolation)?;
-        if self.shard.reservations.at(slot).order != NO_SLOT {
+        if self.shard.reservations.at(slot).order_slot != NO_SLOT {
             return Err(InvariantViolation);
         }
         self.shard.timers.check_armed(deadline, slot)
@@ -43,25 +43,28 @@ impl ApplyContext<'_> {
 
     /// Puts an order's units back on sale, except units that were put back earlier. The caller must mark the
     /// order as restocked.
-    pub(crate) fn restock_remaining_units(&mut self, order: StorageSlot) -> Result<(), InvariantViolation> {
+    pub(crate) fn restock_remaining_units(
+        &mut self,
+        order_slot: StorageSlot,
+    ) -> Result<(), InvariantViolation> {
         #[cfg(feature = "injected-bugs")]
         if crate::injected_bugs::is_active(crate::injected_bugs::Bug::RestockReturned) {
-            return self.restock_units(order, self.shard.orders.at(order).quantity);
+            return self.restock_units(order_slot, self.shard.orders.at(order_slot).quantity);
         }
-        self.restock_units(order, self.shard.orders.at(order).sold_units())
+        self.restock_units(order_slot, self.shard.orders.at(order_slot).sold_units())
     }
 
     /// Puts `quantity` units of an order back on sale, and stops counting them against the buyer's limits.
     pub(crate) fn restock_units(
         &mut self,
-        order: StorageSlot,
+        order_slot: StorageSlot,
         quantity: u32,
     ) -> Result<(), InvariantViolation> {
-        let order = self.shard.orders.at(order);
+        let order = self.shard.orders.at(order_slot);
         let (product, buyer) = (order.product, order.buyer);
         self.shard.products.move_units(product, StockCounter::Sold, StockCounter::Available, quantity)?;
-        let usage_key = self.shard.usage_key(product);
-        self.shard.buyers.remove_units(buyer, usage_key, quantity);
+        let purchase_limit_key = self.shard.purchase_limit_key(product);
+        self.shard.buyers.remove_units(buyer, purchase_limit_key, quantity);
         Ok(())
     }
 
@@ -69,7 +72,7 @@ impl ApplyContext<'_> {
     ///
     /// Normally this is `compact_result`, and a retry rebuilds the response from the hold's original values.
     /// Those values are outdated if the hold was edited, so in that case the complete current view is stored.
-    pub(crate) fn live_hold_result(
+    pub(crate) fn result_for_hold_retries(
         &self,
         slot: StorageSlot,
         compact_result: CommandSuccess,
@@ -93,7 +96,7 @@ impl ApplyContext<'_> {
     /// investigation.
     pub(crate) fn expire_hold(&mut self, slot: StorageSlot, hold_check: Result<(), InvariantViolation>) {
         if hold_check.and_then(|()| self.free_held_units(slot)).is_err() {
-            self.freeze_product(self.shard.reservations.at(slot).product);
+            self.freeze_product(self.shard.reservations.at(slot).product_slot);
         }
         self.end_hold(slot, ReservationStatus::Expired);
     }
@@ -116,14 +119,15 @@ impl ApplyContext<'_> {
     pub(crate) fn end_hold(&mut self, slot: StorageSlot, status: ReservationStatus) {
         let shard = &mut *self.shard;
         let reservation = shard.reservations.at(slot);
-        let (product, buyer, quantity) = (reservation.product, reservation.buyer, reservation.quantity);
+        let (product, buyer, quantity) =
+            (reservation.product_slot, reservation.buyer_slot, reservation.quantity);
         if let Some(deadline) = shard.reservation_deadline(slot) {
             shard.timers.disarm(deadline, slot);
         }
-        let usage_key = shard.usage_key(product);
-        shard.buyers.unlink_live_reservation(buyer, usage_key, slot);
+        let purchase_limit_key = shard.purchase_limit_key(product);
+        shard.buyers.unlink_live_reservation(buyer, purchase_limit_key, slot);
         if status != ReservationStatus::Paid {
-            shard.buyers.remove_units(buyer, usage_key, quantity);
+            shard.buyers.remove_units(buyer, purchase_limit_key, quantity);
         }
         let retained_until = shard.now.after(RECORD_RETENTION);
         shard.change_reservation(slot, |reservation| {
@@ -137,8 +141,17 @@ impl ApplyContext<'_> {
         }
     }
 
-    fn move_held_units(&mut self, slot: StorageSlot, to: StockCounter) -> Result<(), InvariantViolation> {
+    fn move_held_units(
+        &mut self,
+        slot: StorageSlot,
+        target_counter: StockCounter,
+    ) -> Result<(), InvariantViolation> {
         let reservation = self.shard.reservations.at(slot);
-        self.shard.products.move_units(reservation.product, StockCounter::Held, to, reservation.quantity)
+        self.shard.products.move_units(
+            reservation.product_slot,
+            StockCounter::Held,
+            target_counter,
+            reservation.quantity,
+        )
     }
 }

@@ -7,26 +7,26 @@ use crate::types::{ConsumerName, EventBlock, INITIAL_STATE_MACHINE_VERSION};
 impl Shard {
     /// Returns the consumer's cursor: the sequence number of the last event that it acknowledged.
     pub fn consumer_cursor(&self, consumer: &ConsumerName) -> Option<u64> {
-        self.outbox.consumers().get(consumer).copied()
+        self.outbox.consumer_cursors().get(consumer).copied()
     }
 
     /// Iterates over the consumers and their cursors, in name order.
     pub fn consumers(&self) -> impl Iterator<Item = (&ConsumerName, u64)> {
-        self.outbox.consumers().iter().map(|(consumer, &sequence)| (consumer, sequence))
+        self.outbox.consumer_cursors().iter().map(|(consumer, &sequence)| (consumer, sequence))
     }
 
     /// Returns how many times an operator has moved the consumer's cursor. Each acknowledgement carries this
     /// count, and is ignored if its count differs. A late acknowledgement thus cannot undo the operator's
     /// change.
     pub fn replay_count(&self, consumer: &ConsumerName) -> u32 {
-        self.outbox.journal().replay_counts.get(consumer).copied().unwrap_or(0)
+        self.outbox.journal_state().replay_counts.get(consumer).copied().unwrap_or(0)
     }
 
     /// Returns the sequence number at which the journal starts: every later event was handed to the journal.
     /// If the shard has no consumer, returns the sequence number of the newest event.
     pub fn journal_start_cursor(&self) -> u64 {
         if self.state_machine_version > INITIAL_STATE_MACHINE_VERSION && self.outbox.has_consumers() {
-            return self.outbox.journal().start_sequence;
+            return self.outbox.journal_state().start_sequence;
         }
         self.outbox.oldest_sequence().map_or(self.event_sequence, |first| first.saturating_sub(1))
     }

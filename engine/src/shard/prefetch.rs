@@ -37,32 +37,34 @@ impl Shard {
         commands: impl Iterator<Item = (&'a Command, Option<&'a IdempotencyFingerprint>)> + Clone,
     ) -> BuyerHashes {
         let mut buyer_hashes = [None; PREFETCH_WINDOW];
-        let Some(secret) = self.secret.as_ref().filter(|_| self.buyers.len() >= PREFETCH_BUYERS_MIN) else {
+        let Some(hash_secret) = self.hash_key.as_ref().filter(|_| self.buyers.len() >= PREFETCH_BUYERS_MIN)
+        else {
             return buyer_hashes;
         };
-        let key_scopes = commands.clone().filter_map(|(_, key)| Some(&key?.scope_hash));
+        let idempotency_scope_hashes = commands.clone().filter_map(|(_, key)| Some(&key?.scope_hash));
         let commands = commands.take(PREFETCH_WINDOW).map(|(command, _)| command);
         for (hash, command) in buyer_hashes.iter_mut().zip(commands.clone()) {
             *hash = command
                 .reservation_attempt()
-                .map(|attempt| hashing::hash_text(secret, &attempt.reserve.buyer));
+                .map(|attempt| hashing::hash_text(hash_secret, &attempt.reserve.buyer));
         }
         // Each pass consists almost entirely of memory loads, so the CPU can overlap many cache misses.
-        let buyers = buyer_hashes.iter().flatten().copied();
-        self.buyers.prefetch(buyers.clone());
+        let present_buyer_hashes = buyer_hashes.iter().flatten().copied();
+        self.buyers.prefetch(present_buyer_hashes.clone());
         self.reservations.prefetch(
             commands
                 .clone()
-                .filter_map(|command| created_reservation(command).or(referenced_reservation(command))),
+                .filter_map(|command| created_reservation_id(command).or(referenced_reservation_id(command))),
         );
-        self.orders.prefetch(commands.clone().filter_map(created_order));
-        self.idempotency.prefetch(key_scopes);
-        let buyers: StorageSlots = buyers.filter_map(|hash| self.buyers.prefetch_record(hash)).collect();
-        let reservations: StorageSlots = commands
-            .filter_map(|command| self.reservations.prefetch_record(referenced_reservation(command)?))
+        self.orders.prefetch(commands.clone().filter_map(created_order_id));
+        self.idempotency.prefetch(idempotency_scope_hashes);
+        let buyer_slots: StorageSlots =
+            present_buyer_hashes.filter_map(|hash| self.buyers.prefetch_record(hash)).collect();
+        let reservation_slots: StorageSlots = commands
+            .filter_map(|command| self.reservations.prefetch_record(referenced_reservation_id(command)?))
             .collect();
-        buyers.iter().for_each(|&buyer| self.buyers.prefetch_id_and_reservations(buyer));
-        reservations.iter().for_each(|&slot| self.prefetch_timer_and_buyer(slot));
+        buyer_slots.iter().for_each(|&buyer| self.buyers.prefetch_id_and_reservations(buyer));
+        reservation_slots.iter().for_each(|&slot| self.prefetch_timer_and_buyer(slot));
         buyer_hashes
     }
 
@@ -81,7 +83,7 @@ impl Shard {
 
     /// Prefetches for up to [`PREFETCH_WINDOW`] reservations that are about to time out.
     pub(super) fn prefetch_timeouts(&self, slots: impl Iterator<Item = StorageSlot> + Clone) {
-        slots.clone().for_each(|slot| self.buyers.prefetch_counters(self.reservations.at(slot).buyer));
+        slots.clone().for_each(|slot| self.buyers.prefetch_counters(self.reservations.at(slot).buyer_slot));
         slots.for_each(|slot| self.prefetch_timer_and_buyer(slot));
     }
 
@@ -89,7 +91,7 @@ impl Shard {
     /// which may be purged too.
     pub(super) fn prefetch_removals(&self, slots: &[StorageSlot]) {
         let reservations = slots.iter().map(|&slot| self.reservations.at(slot));
-        let buyers = reservations.clone().map(|reservation| reservation.buyer);
+        let buyers = reservations.clone().map(|reservation| reservation.buyer_slot);
         self.reservations.prefetch(reservations.map(|reservation| reservation.id));
         buyers.clone().for_each(|buyer| self.buyers.prefetch_counters(buyer));
         self.buyers.prefetch(buyers.clone().map(|buyer| self.buyers.hash(buyer)));
@@ -98,15 +100,15 @@ impl Shard {
 
     fn prefetch_timer_and_buyer(&self, slot: StorageSlot) {
         self.timers.prefetch(slot);
-        self.buyers.prefetch_id_and_reservations(self.reservations.at(slot).buyer);
+        self.buyers.prefetch_id_and_reservations(self.reservations.at(slot).buyer_slot);
     }
 }
 
-fn created_reservation(command: &Command) -> Option<ReservationId> {
+fn created_reservation_id(command: &Command) -> Option<ReservationId> {
     command.reservation_attempt().map(|attempt| attempt.reserve.reservation)
 }
 
-fn created_order(command: &Command) -> Option<OrderId> {
+fn created_order_id(command: &Command) -> Option<OrderId> {
     match command {
         Command::Reserve(reserve) if reserve.order_immediately => Some(reserve.order),
         Command::Confirm(confirm) => Some(confirm.order),
@@ -114,7 +116,7 @@ fn created_order(command: &Command) -> Option<OrderId> {
     }
 }
 
-fn referenced_reservation(command: &Command) -> Option<ReservationId> {
+fn referenced_reservation_id(command: &Command) -> Option<ReservationId> {
     match command {
         Command::Cancel(cancel) => Some(cancel.reservation),
         Command::Checkout(checkout) => Some(checkout.reservation),

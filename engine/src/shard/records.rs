@@ -3,28 +3,28 @@
 
 use super::Shard;
 use crate::state::archive::ArchivedUnits;
-use crate::state::digest::cas_value_digest;
 use crate::state::idempotency::{IdempotencyRecord, ResultKind, SubjectKind, digest_of_result};
 use crate::state::order::{Order, ProviderPayment};
-use crate::state::provider_events::{RecentEventHashes, digest_of_cursor};
+use crate::state::payment_provider_events::{RecentEventHashes, digest_of_cursor};
+use crate::state::purchase_limit_usage::UsageKey;
 use crate::state::refund::Refund;
 use crate::state::reservation::Reservation;
 use crate::state::saga::{PaymentAttempt, Saga};
-use crate::state::usage::UsageKey;
-use crate::state::{NO_SLOT, StorageSlot, digest};
+use crate::state::state_hash::cas_value_digest;
+use crate::state::{NO_SLOT, StorageSlot, state_hash};
 use crate::types::command::CasRegister;
 use crate::types::{AccountName, ReservationId, UnixMillis};
 
 impl Shard {
     /// Returns the key under which a buyer's units of `product` are counted against the per-buyer limits.
-    pub(crate) fn usage_key(&self, product: StorageSlot) -> UsageKey {
+    pub(crate) fn purchase_limit_key(&self, product: StorageSlot) -> UsageKey {
         UsageKey { group: self.products.at(product).group_number, product }
     }
 
     pub(crate) fn add_reservation(&mut self, reservation: Reservation) -> StorageSlot {
-        self.buyers.add_ref(reservation.buyer);
+        self.buyers.add_ref(reservation.buyer_slot);
         self.digest.add(self.reservation_digest(&reservation));
-        self.stats.record_reservation_transition(reservation.product, None, Some(reservation.status));
+        self.stats.record_reservation_transition(reservation.product_slot, None, Some(reservation.status));
         self.reservations.add(reservation)
     }
 
@@ -34,18 +34,18 @@ impl Shard {
         change(self.reservations.at_mut(slot));
         let after = self.reservations.at(slot);
         self.digest.replace(old_digest, self.reservation_digest(after));
-        self.stats.record_reservation_transition(after.product, Some(old_status), Some(after.status));
+        self.stats.record_reservation_transition(after.product_slot, Some(old_status), Some(after.status));
     }
 
     /// Adds a payment attempt to the saga of a held reservation, and returns the attempt's number.
-    pub(crate) fn add_payment_attempt(&mut self, slot: StorageSlot, payment: PaymentAttempt) -> u8 {
+    pub(crate) fn add_payment_attempt(&mut self, slot: StorageSlot, attempt: PaymentAttempt) -> u8 {
         let reservation = self.reservations.at(slot).id;
         if self.sagas.find(reservation).is_some() {
-            self.change_saga(slot, |saga| saga.attempts.push(payment));
+            self.change_saga(slot, |saga| saga.attempts.push(attempt));
         } else {
             self.add_saga(Saga {
                 reservation,
-                attempts: vec![payment],
+                attempts: vec![attempt],
                 seen_events: RecentEventHashes::default(),
             });
         }
@@ -74,31 +74,33 @@ impl Shard {
         }
     }
 
-    /// Records in `pending_tasks` whether the saga still needs calls to the payment provider, and when the
+    /// Records in `pending_payment_tasks` whether the saga still needs calls to the payment provider, and when the
     /// polling of its succeeded refunds ends. Such refunds are polled because they can still fail at the
     /// bank.
     fn index_saga_tasks(&mut self, reservation: ReservationId) {
         let Some(saga) = self.sagas.find(reservation) else { return };
-        self.pending_tasks.update_saga(reservation, saga.is_open(self.now));
+        self.pending_payment_tasks.update_payment_saga(reservation, saga.is_open(self.now));
         let expiries = saga.open_until_times().filter(|until| *until != UnixMillis::NEVER);
-        expiries.for_each(|until| self.pending_tasks.add_refund_poll_expiry(reservation, until));
+        expiries.for_each(|until| self.pending_payment_tasks.add_refund_poll_expiry(reservation, until));
     }
 
     fn index_refund_task(&mut self, slot: StorageSlot) {
         let refund = self.refunds.at(slot);
         let reservation = self.orders.at(refund.order).reservation;
-        self.pending_tasks.update_refund(reservation, slot, refund.is_open(self.now));
+        self.pending_payment_tasks.update_refund(reservation, slot, refund.is_open(self.now));
         let expiry = refund.open_until().filter(|until| *until != UnixMillis::NEVER);
-        expiry.into_iter().for_each(|until| self.pending_tasks.add_refund_poll_expiry(reservation, until));
+        expiry
+            .into_iter()
+            .for_each(|until| self.pending_payment_tasks.add_refund_poll_expiry(reservation, until));
     }
 
     /// Returns when a `Held` or `Paying` reservation times out, or `None` for any other status.
     pub(crate) fn reservation_deadline(&self, slot: StorageSlot) -> Option<UnixMillis> {
-        self.deadline_of(self.reservations.at(slot))
+        self.deadline_of_reservation(self.reservations.at(slot))
     }
 
     /// Like [`Shard::reservation_deadline`], for a reservation that may not be stored yet.
-    pub(crate) fn deadline_of(&self, reservation: &Reservation) -> Option<UnixMillis> {
+    pub(crate) fn deadline_of_reservation(&self, reservation: &Reservation) -> Option<UnixMillis> {
         let release_by = reservation.release_by();
         reservation.deadline(|| self.sagas.find(reservation.id).map(|saga| saga.deadline(release_by)))
     }
@@ -107,11 +109,15 @@ impl Shard {
         if let Some(reservation) = self.reservations.remove(slot) {
             if let Some(saga) = self.sagas.remove(reservation.id) {
                 self.digest.subtract(saga.digest());
-                self.pending_tasks.update_saga(reservation.id, false);
+                self.pending_payment_tasks.update_payment_saga(reservation.id, false);
             }
             self.digest.subtract(self.reservation_digest(&reservation));
-            self.stats.record_reservation_transition(reservation.product, Some(reservation.status), None);
-            self.buyers.remove_ref(reservation.buyer);
+            self.stats.record_reservation_transition(
+                reservation.product_slot,
+                Some(reservation.status),
+                None,
+            );
+            self.buyers.remove_ref(reservation.buyer_slot);
         }
     }
 
@@ -124,15 +130,15 @@ impl Shard {
 
     pub(crate) fn change_order(&mut self, slot: StorageSlot, change: impl FnOnce(&mut Order)) {
         let old_digest = self.order_digest(self.orders.at(slot));
-        let old_sync = self.orders.at(slot).pending_sync_request();
+        let old_sync_request = self.orders.at(slot).pending_sync_request();
         self.stats.remove_order(self.orders.at(slot));
         self.orders.change(slot, change);
         self.stats.add_order(self.orders.at(slot));
         let new_digest = self.order_digest(self.orders.at(slot));
         self.digest.replace(old_digest, new_digest);
         let order = self.orders.at(slot);
-        if old_sync.or(order.pending_sync_request()).is_some() {
-            self.pending_tasks.update_order_sync(
+        if old_sync_request.or(order.pending_sync_request()).is_some() {
+            self.pending_payment_tasks.update_order_sync(
                 order.reservation,
                 slot,
                 order.pending_sync_request().is_some(),
@@ -159,7 +165,7 @@ impl Shard {
         }
         let new = ArchivedUnits { units, ..old };
         let (product_hash, buyer_hash) = (self.products.at(product).id_hash, self.buyers.hash(buyer));
-        let usage_key = self.usage_key(product);
+        let usage_key = self.purchase_limit_key(product);
         self.archived_units.set(new);
         if new.units > 0 {
             self.digest.add(new.digest(product_hash, buyer_hash));
@@ -184,9 +190,9 @@ impl Shard {
 
     /// Records that the payment provider's events for `account` have been handled up to the time `cursor`.
     pub(crate) fn set_provider_cursor(&mut self, account: AccountName, cursor: UnixMillis) {
-        let old_digest = self.provider_cursor(&account).map_or(0, |old| digest_of_cursor(&account, old));
+        let old_digest = self.payment_event_cursor(&account).map_or(0, |old| digest_of_cursor(&account, old));
         self.digest.replace(old_digest, digest_of_cursor(&account, cursor));
-        self.provider_cursors.insert(account, cursor);
+        self.payment_event_cursors.insert(account, cursor);
     }
 
     /// Replaces the shard's compare-and-set value. The `node` crate stores the cluster layout in this value,
@@ -199,7 +205,7 @@ impl Shard {
     pub(crate) fn add_refund(&mut self, refund: Refund) -> StorageSlot {
         let order = self.orders.at(refund.order);
         self.digest.add(refund.digest(order.id));
-        let is_provider_refund = refund.provider.is_some();
+        let is_provider_refund = refund.provider_refund.is_some();
         let slot = self.refunds.add(refund);
         if is_provider_refund {
             self.index_refund_task(slot);
@@ -240,16 +246,16 @@ impl Shard {
             SubjectKind::StoredResult => {
                 self.idempotency.stored_result(record.subject).map_or(0, digest_of_result)
             }
-            SubjectKind::Refund => digest::id_digest(self.refunds.at(record.subject).id.0),
-            SubjectKind::Reservation => digest::id_digest(self.reservations.at(record.subject).id.0),
+            SubjectKind::Refund => state_hash::id_digest(self.refunds.at(record.subject).id.0),
+            SubjectKind::Reservation => state_hash::id_digest(self.reservations.at(record.subject).id.0),
         };
         let owner_hash = if record.owner == NO_SLOT { 0 } else { self.buyers.hash(record.owner) };
         record.digest(subject_digest, owner_hash)
     }
 
     fn reservation_digest(&self, reservation: &Reservation) -> u64 {
-        let product_hash = self.products.at(reservation.product).id_hash;
-        reservation.digest(product_hash, self.buyers.hash(reservation.buyer))
+        let product_hash = self.products.at(reservation.product_slot).id_hash;
+        reservation.digest(product_hash, self.buyers.hash(reservation.buyer_slot))
     }
 
     fn order_digest(&self, order: &Order) -> u64 {

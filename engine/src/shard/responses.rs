@@ -15,7 +15,8 @@ impl Shard {
     /// Builds the response to a command. The response shows the reservation or other record as the command
     /// left it, even if the record has changed since.
     pub fn response(&self, success: &CommandSuccess) -> ShardResponse {
-        let reservation = |id: &ReservationId, status| self.reservation_response(*id, status, |_, _| None);
+        let response_with_status =
+            |id: &ReservationId, status| self.reservation_response(*id, status, |_, _| None);
         match success {
             CommandSuccess::Internal => ShardResponse::Empty,
             CommandSuccess::Product { created, product } => ShardResponse::Product(product.clone(), *created),
@@ -27,18 +28,22 @@ impl Shard {
             CommandSuccess::WaitingLists(view) => ShardResponse::WaitingLists(view.clone()),
             CommandSuccess::Entry(view) => ShardResponse::Entry(view.clone()),
             CommandSuccess::Reserved(id) | CommandSuccess::CheckoutAbandoned(id) => {
-                reservation(id, ReservationStatus::Held)
+                response_with_status(id, ReservationStatus::Held)
             }
             CommandSuccess::Ordered(id) | CommandSuccess::Confirmed(id) => {
-                reservation(id, ReservationStatus::Paid)
+                response_with_status(id, ReservationStatus::Paid)
             }
             CommandSuccess::Cancelled(id) => {
                 self.reservation_response(*id, ReservationStatus::Cancelled, |saga, release_by| {
                     saga?.view_after_failure(release_by)
                 })
             }
-            CommandSuccess::CheckedOut { reservation: id, .. } => reservation(id, ReservationStatus::Paying),
-            CommandSuccess::CheckoutAbandonedAndExpired(id) => reservation(id, ReservationStatus::Expired),
+            CommandSuccess::CheckedOut { reservation: id, .. } => {
+                response_with_status(id, ReservationStatus::Paying)
+            }
+            CommandSuccess::CheckoutAbandonedAndExpired(id) => {
+                response_with_status(id, ReservationStatus::Expired)
+            }
             CommandSuccess::PaymentStarted { reservation: id, attempt } => {
                 self.reservation_response(*id, ReservationStatus::Paying, |_, release_by| {
                     Some(Saga::initial_view(*attempt, release_by))
@@ -80,16 +85,16 @@ impl Shard {
     /// Returns [`Refusal::NotReady`] before the shard is initialized, and [`Refusal::NotFound`] if the object
     /// does not exist or belongs to another buyer.
     pub fn query(&self, query: &Query) -> Result<ShardResponse, Refusal> {
-        let secret = self.secret.as_ref().ok_or(Refusal::NotReady)?;
+        let hash_key = self.hash_key.as_ref().ok_or(Refusal::NotReady)?;
         let response = match query {
             Query::Product(id) => self
                 .products
-                .find(secret, id)
+                .find(hash_key, id)
                 .map(|slot| ShardResponse::Product(Box::new(self.products.at(slot).view(self.now)), false)),
             Query::Reservation(id, buyer) => self
                 .reservations
                 .find(*id)
-                .filter(|&slot| self.is_visible_to(self.reservations.at(slot).buyer, buyer.as_ref()))
+                .filter(|&slot| self.is_visible_to(self.reservations.at(slot).buyer_slot, buyer.as_ref()))
                 .map(|slot| ShardResponse::Reservation(Box::new(self.reservation_view(slot)))),
             Query::Order(id, buyer) => self
                 .orders
@@ -107,7 +112,9 @@ impl Shard {
                 })
             }
             Query::EventSequence => Some(ShardResponse::EventSequence(self.event_sequence)),
-            Query::ArchiveGeneration => Some(ShardResponse::ArchiveGeneration(self.archive.generation())),
+            Query::ArchiveGeneration => {
+                Some(ShardResponse::ArchiveGeneration(self.archive_manifest.generation()))
+            }
             Query::WaitingLists(group) => {
                 Some(ShardResponse::WaitingLists(Box::new(self.group_waiting_lists(group)?)))
             }
@@ -129,7 +136,7 @@ impl Shard {
         buyer: Option<&BuyerId>,
     ) -> Result<StorageSlot, Refusal> {
         let slot = self.reservations.find(id).ok_or(Refusal::NotFound)?;
-        let is_visible = self.is_visible_to(self.reservations.at(slot).buyer, buyer);
+        let is_visible = self.is_visible_to(self.reservations.at(slot).buyer_slot, buyer);
         if is_visible { Ok(slot) } else { Err(Refusal::NotFound) }
     }
 

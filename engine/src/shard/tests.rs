@@ -176,12 +176,14 @@ fn abandoning_expired_checkout_freezes_on_inconsistent_stock() {
 
 #[test]
 fn stock_overflow_or_underflow_freezes_product() {
-    let mut none_held = external_payment_shard();
-    *stock_mut(&mut none_held) = Stock { total: 2, available: 0, held: 0, sold: 2, version: 7 };
-    assert_freezes(none_held, cancel(1));
-    let mut overflowing = external_payment_shard();
-    *stock_mut(&mut overflowing) = Stock { total: 10, available: u64::MAX, held: 11, sold: 0, version: 7 };
-    assert_freezes(overflowing, reserve(9));
+    let mut shard_without_held_units = external_payment_shard();
+    *stock_mut(&mut shard_without_held_units) =
+        Stock { total: 2, available: 0, held: 0, sold: 2, version: 7 };
+    assert_freezes(shard_without_held_units, cancel(1));
+    let mut shard_with_overflowing_stock = external_payment_shard();
+    *stock_mut(&mut shard_with_overflowing_stock) =
+        Stock { total: 10, available: u64::MAX, held: 11, sold: 0, version: 7 };
+    assert_freezes(shard_with_overflowing_stock, reserve(9));
 }
 
 #[test]
@@ -198,9 +200,9 @@ fn hold_without_timer_freezes_product() {
 fn unpaid_reservation_with_an_order_freezes_product() {
     let mut shard = external_payment_shard();
     let slot = reservation_slot(&shard, 3);
-    shard.reservations.at_mut(slot).order = 0;
+    shard.reservations.at_mut(slot).order_slot = 0;
     let shard = assert_freezes(shard, abandon_checkout(3));
-    assert_ne!(shard.reservations.at(slot).order, NO_SLOT);
+    assert_ne!(shard.reservations.at(slot).order_slot, NO_SLOT);
 }
 
 #[test]
@@ -223,7 +225,7 @@ fn holds_expire_without_changing_inconsistent_stock() {
 }
 
 #[test]
-fn timer_of_final_reservation_is_dropped() {
+fn timer_of_cancelled_reservation_freezes_product_and_is_dropped() {
     let mut shard = external_payment_shard();
     let slot = reservation_slot(&shard, 1);
     shard.reservations.at_mut(slot).status = ReservationStatus::Cancelled;
@@ -347,7 +349,7 @@ fn payment_without_timer_creates_no_order() {
     let authorized = task_report(1, ProviderResult::Authorized { capture_before: None });
     apply(&mut shard, START_TIME, vec![authorized]);
     assert_eq!(product_status(&shard), ProductStatus::Frozen);
-    assert_eq!(shard.reservations.at(slot).order, NO_SLOT);
+    assert_eq!(shard.reservations.at(slot).order_slot, NO_SLOT);
     assert!(shard.reservation_deadline(slot) > Some(deadline), "a cancelling payment still has a deadline");
     apply(&mut shard, START_TIME.after(HOLD_DURATION).after(crate::limits::PROVIDER_PAYMENT_GRACE), vec![]);
     assert_eq!(shard.reservations.at(slot).status, ReservationStatus::Expired);

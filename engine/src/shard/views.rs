@@ -6,7 +6,7 @@ use crate::state::StorageSlot;
 use crate::state::product::Product;
 use crate::state::reservation::Reservation;
 use crate::types::ProductId;
-use crate::types::lane::{LaneTerms, LaneTransfer, LaneView};
+use crate::types::lane::{LaneTransfer, LaneView, SharedProductState};
 use crate::types::view::{OrderView, PaymentView, RefundView, ReservationStatus, ReservationView};
 
 impl Shard {
@@ -28,9 +28,9 @@ impl Shard {
         status: ReservationStatus,
         payment: Option<PaymentView>,
     ) -> ReservationView {
-        let order = self.orders.get(reservation.order).map(|order| order.id);
-        let product = &self.products.at(reservation.product).id;
-        reservation.view(product, self.buyers.id(reservation.buyer), order, status, payment)
+        let order = self.orders.get(reservation.order_slot).map(|order| order.id);
+        let product = &self.products.at(reservation.product_slot).id;
+        reservation.view(product, self.buyers.id(reservation.buyer_slot), order, status, payment)
     }
 
     pub(crate) fn order_view(&self, slot: StorageSlot) -> OrderView {
@@ -47,16 +47,16 @@ impl Shard {
     /// Returns this shard's lane of a product in O(lanes), or `None` if the product is unknown or not split
     /// into lanes.
     pub fn lane_view(&self, product: &ProductId) -> Option<LaneView> {
-        let slot = self.products.find(self.secret.as_ref()?, product)?;
+        let slot = self.products.find(self.hash_key.as_ref()?, product)?;
         let product = self.products.at(slot);
         Some(product.lane.as_ref()?.view(product.stock))
     }
 
     /// Like [`Shard::lane_view`], but returns the lane's copy of the product's sale terms.
-    pub fn lane_terms(&self, product: &ProductId) -> Option<LaneTerms> {
-        let product = self.products.at(self.products.find(self.secret.as_ref()?, product)?);
-        Some(LaneTerms {
-            version: product.lane.as_ref()?.terms_version,
+    pub fn lane_terms(&self, product: &ProductId) -> Option<SharedProductState> {
+        let product = self.products.at(self.products.find(self.hash_key.as_ref()?, product)?);
+        Some(SharedProductState {
+            sync_version: product.lane.as_ref()?.terms_version,
             product: product.id.clone(),
             terms: product.terms.clone(),
             details: product.details.0.clone(),
@@ -75,7 +75,7 @@ impl Shard {
     /// Returns the product's number of lanes, or 1 if the product is unknown. Needs no lookup if the shard
     /// has no lanes.
     pub fn lane_count(&self, product: &ProductId) -> u16 {
-        let secret = self.secret.as_ref().filter(|_| self.has_lanes());
+        let secret = self.hash_key.as_ref().filter(|_| self.has_lanes());
         let slot = secret.and_then(|secret| self.products.find(secret, product));
         slot.map_or(1, |slot| self.products.at(slot).terms.lane_count)
     }
@@ -95,7 +95,7 @@ impl Shard {
 
 fn unsettled_transfers_of(product: &Product) -> Vec<LaneTransfer> {
     let Some(lane) = &product.lane else { return Vec::new() };
-    let unsettled = (0..).zip(&lane.links).filter(|(_, link)| link.units_in_transit > 0);
+    let unsettled = (0..).zip(&lane.transfer_states).filter(|(_, link)| link.units_in_transit > 0);
     unsettled
         .map(|(to, link)| LaneTransfer {
             product: product.id.clone(),

@@ -7,12 +7,12 @@ use std::iter;
 use std::sync::Arc;
 
 use super::format::{Footer, Header, RecordCounts, SnapshotSection};
-use super::rows::{self, RankMaps};
+use super::records_to_rows::{self, RankMaps};
 use super::state_snapshot::StateSnapshot;
 use crate::codec;
 use crate::state::StorageSlot;
 use crate::state::outbox::{JournalState, OutboxPage};
-use crate::state::page::PAGE_LEN;
+use crate::state::page::RECORDS_PER_PAGE;
 use crate::state::paged_slab::SlabSnapshot;
 use crate::types::CommandSuccess;
 use crate::types::archive::ArchiveFile;
@@ -33,7 +33,8 @@ impl StateSnapshot {
             refunds: self.refunds.ranks(),
             stored_results: self.stored_results.ranks(),
         });
-        let lanes = sparse_sections(&self.products, 8, &ranks, SnapshotSection::Lanes, RankMaps::lane_row);
+        let stock_lanes =
+            sparse_sections(&self.products, 8, &ranks, SnapshotSection::Lanes, RankMaps::lane_row);
         let provider_payments = sparse_sections(
             &self.orders,
             16,
@@ -49,8 +50,8 @@ impl StateSnapshot {
             RankMaps::provider_refund_row,
         );
         let (consumers, outbox, journal) =
-            (self.consumer_sections(), self.outbox_sections(), self.journal_section());
-        let (archive_files, tombstones) = (self.archive_file_sections(), self.tombstone_sections());
+            (self.consumer_sections(), self.outbox_sections(), self.event_journal_section());
+        let (archive_files, erased_buyers) = (self.archive_file_sections(), self.erased_buyer_sections());
         let archived_units = sparse_sections(
             &self.archived_units,
             128,
@@ -58,14 +59,14 @@ impl StateSnapshot {
             SnapshotSection::ArchivedUnits,
             |ranks, _, units| Some(ranks.archived_units_row(units)),
         );
-        let cursors: Vec<_> = self.provider_cursors.clone().into_iter().collect();
+        let payment_event_cursors: Vec<_> = self.provider_event_cursors.clone().into_iter().collect();
         let (header, footer) =
             (SnapshotSection::Header(self.header()), SnapshotSection::Footer(self.footer()));
-        let results =
+        let stored_results =
             record_sections(self.stored_results, 8, &ranks, SnapshotSection::StoredResults, |_, result| {
                 CommandSuccess::clone(result)
             });
-        let idempotency = record_sections(
+        let idempotency_records = record_sections(
             self.idempotency_records,
             40,
             &ranks,
@@ -74,9 +75,9 @@ impl StateSnapshot {
         );
         iter::once(header)
             .chain(record_sections(self.products, 8, &ranks, SnapshotSection::Products, |_, product| {
-                rows::product_row(product)
+                records_to_rows::product_row(product)
             }))
-            .chain(lanes)
+            .chain(stock_lanes)
             .chain(record_sections(self.buyers, 96, &ranks, SnapshotSection::Buyers, |_, buyer| {
                 buyer.clone()
             }))
@@ -92,15 +93,18 @@ impl StateSnapshot {
             .chain(provider_payments)
             .chain(record_sections(self.refunds, 48, &ranks, SnapshotSection::Refunds, RankMaps::refund_row))
             .chain(provider_refunds)
-            .chain(results)
-            .chain(idempotency.filter(|_| includes_idempotency_records()))
+            .chain(stored_results)
+            .chain(idempotency_records.filter(|_| includes_idempotency_records()))
             .chain(consumers)
             .chain(outbox)
-            .chain((!cursors.is_empty()).then_some(SnapshotSection::ProviderCursors(cursors)))
+            .chain(
+                (!payment_event_cursors.is_empty())
+                    .then_some(SnapshotSection::ProviderCursors(payment_event_cursors)),
+            )
             .chain(journal)
             .chain(archive_files)
             .chain(archived_units)
-            .chain(tombstones)
+            .chain(erased_buyers)
             .chain(
                 (self.waiting_lists.next_list_id > 0)
                     .then_some(SnapshotSection::NextWaitingList(self.waiting_lists.next_list_id)),
@@ -125,7 +129,8 @@ impl StateSnapshot {
     }
 
     fn consumer_sections(&self) -> impl Iterator<Item = SnapshotSection> + use<> {
-        let consumers = self.outbox.consumers().iter().map(|(name, &sequence)| (name.clone(), sequence));
+        let consumers =
+            self.outbox.consumer_cursors().iter().map(|(name, &sequence)| (name.clone(), sequence));
         let consumers: Vec<_> = consumers.collect();
         (!consumers.is_empty()).then_some(SnapshotSection::Consumers(consumers)).into_iter()
     }
@@ -135,8 +140,8 @@ impl StateSnapshot {
         pages.into_iter().map(|page| SnapshotSection::Outbox(vec![OutboxPage::clone(&page)]))
     }
 
-    fn journal_section(&self) -> Option<SnapshotSection> {
-        let journal = self.outbox.journal();
+    fn event_journal_section(&self) -> Option<SnapshotSection> {
+        let journal = self.outbox.journal_state();
         (*journal != JournalState::default()).then(|| SnapshotSection::Journal(journal.clone()))
     }
 
@@ -149,8 +154,8 @@ impl StateSnapshot {
             .chain(split_rows(files, 512).map(SnapshotSection::ArchiveFiles))
     }
 
-    fn tombstone_sections(&self) -> impl Iterator<Item = SnapshotSection> + use<> {
-        split_rows(self.tombstones.iter().copied().collect(), 2_048).map(SnapshotSection::Tombstones)
+    fn erased_buyer_sections(&self) -> impl Iterator<Item = SnapshotSection> + use<> {
+        split_rows(self.erasure_tombstones.iter().copied().collect(), 2_048).map(SnapshotSection::Tombstones)
     }
 
     fn header(&self) -> Header {
@@ -158,7 +163,7 @@ impl StateSnapshot {
             shard: self.id,
             now: self.now,
             state_machine_version: self.state_machine_version,
-            secret: self.secret,
+            hash_key: self.hash_key,
             event_sequence: self.event_sequence,
         }
     }
@@ -213,7 +218,7 @@ fn sparse_sections<T, Row>(
         remaining.peek()?;
         let rows = remaining.by_ref().take(pages_per_section).flat_map(|page| {
             let first_slot = next_slot;
-            next_slot += StorageSlot::try_from(PAGE_LEN).unwrap_or(StorageSlot::MAX);
+            next_slot += StorageSlot::try_from(RECORDS_PER_PAGE).unwrap_or(StorageSlot::MAX);
             let rows =
                 page.enumerate().filter_map(|(offset, record)| to_row(&ranks, first_slot + offset, record));
             rows.collect::<Vec<_>>()

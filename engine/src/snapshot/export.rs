@@ -9,7 +9,7 @@ use crate::lists::ListCursor;
 use crate::state::StorageSlot;
 use crate::state::archive::ArchiveManifest;
 use crate::state::archived_order::{ArchivedOrder, can_archive_order};
-use crate::state::erasures::ErasedBuyers;
+use crate::state::buyer_erasures::ErasedBuyers;
 use crate::state::refund::Refund;
 use crate::types::UnixMillis;
 use crate::types::limits::{ARCHIVE_FILE_BYTES, ARCHIVE_FILE_ORDERS_MAX};
@@ -26,7 +26,7 @@ impl StateSnapshot {
     }
 
     pub fn erased_buyers(&self) -> ErasedBuyers {
-        ErasedBuyers { secret: self.hash_key(), tombstones: self.tombstones.clone() }
+        ErasedBuyers { hash_key: self.hash_key_or_zero(), tombstones: self.erasure_tombstones.clone() }
     }
 
     pub fn product_views(&self) -> impl Iterator<Item = ProductView> {
@@ -53,23 +53,28 @@ impl StateSnapshot {
     }
 
     /// Returns the orders to move to disk, grouped by archive file. An order qualifies if its product was
-    /// archived at or before `archived_by` and the order has no pending work, such as a capture, refund or
+    /// archived at or before `product_archive_cutoff` and the order has no pending work, such as a capture, refund or
     /// dispute. This call selects and sorts all the orders, and the iterator then builds one file at a time.
     pub fn into_archive_files(
         self,
-        archived_by: UnixMillis,
+        product_archive_cutoff: UnixMillis,
     ) -> impl Iterator<Item = Vec<ArchivedOrder>> + Send {
-        let mut refunds = BTreeMap::<StorageSlot, Vec<Refund>>::new();
-        self.refunds.iter().for_each(|refund| refunds.entry(refund.order).or_default().push(refund.clone()));
-        let is_finished = |product: StorageSlot| self.products.at(product).is_sale_finished(archived_by);
-        let retained = self.reservations.iter().filter(|reservation| is_finished(reservation.product));
-        let retained: BTreeSet<_> = retained.map(|reservation| reservation.id).collect();
-        let settled = self.orders.enumerate().filter(|&(slot, order)| {
+        let mut refunds_by_order = BTreeMap::<StorageSlot, Vec<Refund>>::new();
+        self.refunds
+            .iter()
+            .for_each(|refund| refunds_by_order.entry(refund.order).or_default().push(refund.clone()));
+        let is_finished =
+            |product: StorageSlot| self.products.at(product).is_sale_finished(product_archive_cutoff);
+        let finished_sale_reservations =
+            self.reservations.iter().filter(|reservation| is_finished(reservation.product_slot));
+        let retained_reservation_ids: BTreeSet<_> =
+            finished_sale_reservations.map(|reservation| reservation.id).collect();
+        let archivable_orders = self.orders.enumerate().filter(|&(slot, order)| {
             is_finished(order.product)
-                && !retained.contains(&order.reservation)
-                && can_archive_order(order, &refunds_of(&refunds, slot), self.now)
+                && !retained_reservation_ids.contains(&order.reservation)
+                && can_archive_order(order, &refunds_of(&refunds_by_order, slot), self.now)
         });
-        let mut settled: Vec<_> = settled
+        let mut sorted_orders: Vec<_> = archivable_orders
             .map(|(slot, order)| {
                 (
                     (order.product, order.currency),
@@ -78,23 +83,24 @@ impl StateSnapshot {
                 )
             })
             .collect();
-        settled.sort_unstable();
+        sorted_orders.sort_unstable();
 
-        let (state, mut settled) = (self.trim_for_lists(), settled.into_iter().peekable());
+        let (state, mut remaining_orders) = (self.trim_for_listing(), sorted_orders.into_iter().peekable());
         std::iter::from_fn(move || {
-            let (file_key, ..) = *settled.peek()?;
-            let (mut file, mut bytes) = (Vec::new(), 0);
-            while file.len() < ARCHIVE_FILE_ORDERS_MAX
-                && bytes < ARCHIVE_FILE_BYTES
-                && let Some((.., slot)) = settled.next_if(|(key, ..)| *key == file_key)
+            let (file_key, ..) = *remaining_orders.peek()?;
+            let (mut file_orders, mut file_size_bytes) = (Vec::new(), 0);
+            while file_orders.len() < ARCHIVE_FILE_ORDERS_MAX
+                && file_size_bytes < ARCHIVE_FILE_BYTES
+                && let Some((.., slot)) = remaining_orders.next_if(|(key, ..)| *key == file_key)
             {
                 let order = state.orders.at(slot);
                 let (product, buyer) = (state.products.at(order.product), state.buyers.at(order.buyer));
-                let archived = ArchivedOrder::new(order, product, buyer, &refunds_of(&refunds, slot));
-                bytes += codec::encoded_len(&archived);
-                file.push(archived);
+                let archived =
+                    ArchivedOrder::new(order, product, buyer, &refunds_of(&refunds_by_order, slot));
+                file_size_bytes += codec::encoded_len(&archived);
+                file_orders.push(archived);
             }
-            Some(file)
+            Some(file_orders)
         })
     }
 }

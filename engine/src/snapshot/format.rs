@@ -8,23 +8,23 @@
 
 use bincode::{Decode, Encode};
 
-use crate::codec::Extension;
-use crate::state::annotations::ReservationEdits;
-use crate::state::erasures::Tombstone;
+use crate::codec::AddedField;
+use crate::state::buyer_erasures::Tombstone;
 use crate::state::idempotency::ResultKind;
-use crate::state::lane::Lane;
+use crate::state::optional_fields::ReservationEdits;
 use crate::state::order::ProviderPayment;
 use crate::state::outbox::{JournalState, OutboxPage};
 use crate::state::refund::ProviderRefund;
 use crate::state::saga::Saga;
+use crate::state::stock_lane::Lane;
 use crate::state::waiting_list::{WaitingList, WaitingListEntry};
 use crate::types::archive::ArchiveFile;
 use crate::types::command::CasRegister;
 use crate::types::view::{OrderStatus, ReservationStatus};
 use crate::types::waiting_lists::WaitingListId;
 use crate::types::{
-    AccountName, BuyerId, CommandSuccess, ConsumerName, IdempotencyFingerprint, Metadata, Money, OrderId,
-    PaymentReference, ProductDetails, ProductId, RefundId, ReservationId, SaleTerms, ShardId, ShopReference,
+    AccountName, BuyerId, CommandSuccess, ConsumerName, IdempotencyFingerprint, MerchantReference, Metadata,
+    Money, OrderId, PaymentReference, ProductDetails, ProductId, RefundId, ReservationId, SaleTerms, ShardId,
     Sku, Stock, UnixMillis,
 };
 
@@ -76,7 +76,7 @@ pub(super) struct Header {
     pub(super) shard: ShardId,
     pub(super) now: UnixMillis,
     pub(super) state_machine_version: u16,
-    pub(super) secret: Option<[u8; 16]>,
+    pub(super) hash_key: Option<[u8; 16]>,
     pub(super) event_sequence: u64,
 }
 
@@ -84,9 +84,9 @@ pub(super) struct Header {
 pub(super) struct ProductRow {
     pub(super) id: ProductId,
     pub(super) terms: SaleTerms,
-    pub(super) details: Extension<ProductDetails>,
+    pub(super) details: AddedField<ProductDetails>,
     pub(super) revision: u64,
-    pub(super) archived_at: Extension<Option<UnixMillis>>,
+    pub(super) archived_at: AddedField<Option<UnixMillis>>,
     pub(super) stock: Stock,
     pub(super) created_at: UnixMillis,
     pub(super) paused: bool,
@@ -109,9 +109,9 @@ pub(super) struct ReservationRow {
     pub(super) sequence_or_purge_time: u64,
     pub(super) created_at: UnixMillis,
     pub(super) price: Money,
-    pub(super) metadata: Extension<Metadata>,
-    pub(super) reference: Option<ShopReference>,
-    pub(super) edits: Extension<ReservationEdits>,
+    pub(super) metadata: AddedField<Metadata>,
+    pub(super) reference: Option<MerchantReference>,
+    pub(super) edits: AddedField<ReservationEdits>,
     pub(super) product: u32,
     pub(super) buyer: u32,
     pub(super) quantity: u32,
@@ -123,18 +123,18 @@ pub(super) struct ReservationRow {
 pub(super) struct OrderRow {
     pub(super) id: OrderId,
     pub(super) reservation: ReservationId,
-    pub(super) metadata: Extension<Metadata>,
-    pub(super) reference: Option<ShopReference>,
-    pub(super) sku: Extension<Option<Sku>>,
+    pub(super) metadata: AddedField<Metadata>,
+    pub(super) reference: Option<MerchantReference>,
+    pub(super) sku: AddedField<Option<Sku>>,
     pub(super) payment: Option<PaymentReference>,
     pub(super) created_at: UnixMillis,
     pub(super) price: Money,
-    pub(super) refunded: u64,
-    pub(super) edits: Extension<ReservationEdits>,
+    pub(super) refunded_amount: u64,
+    pub(super) edits: AddedField<ReservationEdits>,
     pub(super) product: u32,
     pub(super) buyer: u32,
     pub(super) quantity: u32,
-    pub(super) returned: Extension<u32>,
+    pub(super) returned_units: AddedField<u32>,
     pub(super) status: OrderStatus,
     pub(super) restocked: bool,
 }
@@ -159,7 +159,7 @@ pub(super) struct RefundRow {
 #[derive(Encode, Decode)]
 pub(super) struct ProviderRefundRow {
     pub(super) refund: u32,
-    pub(super) provider: ProviderRefund,
+    pub(super) provider_refund: ProviderRefund,
 }
 
 /// A buyer's units of one product in archived orders. They still count against purchase limits.

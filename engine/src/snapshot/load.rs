@@ -13,7 +13,7 @@ use crate::types::view::ReservationStatus;
 pub struct SnapshotLoader {
     pub(super) shard: Shard,
     /// The [`SnapshotSection::write_order`] of the last section loaded.
-    last_write_order: Option<u8>,
+    last_section_write_order: Option<u8>,
     /// Live reservations (held or being paid), each with the sequence number of its creation event.
     pub(super) live_reservations: Vec<(u64, StorageSlot)>,
     /// Paid, expired and cancelled reservations, each with the time at which it will be purged.
@@ -27,7 +27,7 @@ impl SnapshotLoader {
     pub fn new(shard: ShardId) -> SnapshotLoader {
         SnapshotLoader {
             shard: Shard::new(shard),
-            last_write_order: None,
+            last_section_write_order: None,
             live_reservations: Vec::new(),
             finished_reservations: Vec::new(),
             linked_saga_count: 0,
@@ -49,9 +49,9 @@ impl SnapshotLoader {
     /// a record twice.
     pub fn feed(&mut self, chunk: &[u8]) -> Result<(), Error> {
         let section = codec::decode::<SnapshotSection>(chunk)?;
-        let is_new_kind = self.last_write_order != Some(section.write_order());
+        let is_new_section_kind = self.last_section_write_order != Some(section.write_order());
         self.check_section_order(section.write_order())?;
-        if is_new_kind {
+        if is_new_section_kind {
             self.finish_bulk_inserts().map_err(|DuplicateKey| Error::DuplicateId)?;
             self.start_bulk_insert(&section);
         }
@@ -85,17 +85,17 @@ impl SnapshotLoader {
                 rows.into_iter().try_for_each(|row| self.restore_idempotency_record(&row))
             }
             SnapshotSection::Consumers(rows) => {
-                rows.into_iter().try_for_each(|row| self.restore_consumer(row))
+                rows.into_iter().try_for_each(|row| self.restore_event_consumer(row))
             }
             SnapshotSection::Outbox(pages) => {
                 pages.into_iter().try_for_each(|page| self.restore_outbox_page(page))
             }
             SnapshotSection::ProviderCursors(rows) => {
-                rows.into_iter().try_for_each(|row| self.restore_provider_cursor(row))
+                rows.into_iter().try_for_each(|row| self.restore_payment_provider_cursor(row))
             }
             SnapshotSection::Journal(journal) => self.restore_journal_state(journal),
             SnapshotSection::ArchiveGeneration(generation) => {
-                self.shard.archive.set_generation(generation, &mut self.shard.digest);
+                self.shard.archive_manifest.set_generation(generation, &mut self.shard.digest);
                 Ok(())
             }
             SnapshotSection::ArchiveFiles(rows) => {
@@ -105,7 +105,7 @@ impl SnapshotLoader {
                 rows.iter().try_for_each(|row| self.restore_archived_units(row))
             }
             SnapshotSection::Tombstones(rows) => {
-                rows.into_iter().try_for_each(|row| self.restore_tombstone(row))
+                rows.into_iter().try_for_each(|row| self.restore_erasure_tombstone(row))
             }
             SnapshotSection::NextWaitingList(id) => {
                 self.shard.waiting_lists.set_next_list_id(id, &mut self.shard.digest);
@@ -134,7 +134,7 @@ impl SnapshotLoader {
         if footer.counts != self.record_counts() {
             return Err(Error::CountMismatch);
         }
-        if self.linked_saga_count != self.shard.sagas.len() || !self.are_lanes_complete() {
+        if self.linked_saga_count != self.shard.sagas.len() || !self.lanes_match_split_products() {
             return Err(Error::DanglingReference);
         }
         self.link_live_reservations_to_buyers();
@@ -154,14 +154,14 @@ impl SnapshotLoader {
     /// Enforces the section order: one header, then the other kinds of section in write order, then one
     /// footer.
     fn check_section_order(&mut self, write_order: u8) -> Result<(), Error> {
-        let is_in_order = match self.last_write_order {
+        let is_in_order = match self.last_section_write_order {
             None => write_order == 0,
             Some(previous) => write_order > 0 && write_order >= previous && self.footer.is_none(),
         };
         if !is_in_order {
             return Err(Error::OutOfOrder);
         }
-        self.last_write_order = Some(write_order);
+        self.last_section_write_order = Some(write_order);
         Ok(())
     }
 
@@ -199,7 +199,7 @@ impl SnapshotLoader {
         }
         self.shard.now = header.now;
         self.shard.state_machine_version = header.state_machine_version;
-        self.shard.secret = header.secret;
+        self.shard.hash_key = header.hash_key;
         self.shard.event_sequence = header.event_sequence;
         Ok(())
     }
@@ -218,7 +218,7 @@ impl SnapshotLoader {
 
     /// Returns whether each product that is split across shards has a lane (this shard's share of the stock),
     /// and no other product has a lane.
-    fn are_lanes_complete(&self) -> bool {
+    fn lanes_match_split_products(&self) -> bool {
         let mut products = self.shard.products.iter_by_id();
         products.all(|product| (product.terms.lane_count > 1) == product.lane.is_some())
     }
@@ -227,9 +227,9 @@ impl SnapshotLoader {
         self.live_reservations.sort_unstable();
         for &(_, slot) in &self.live_reservations {
             let reservation = self.shard.reservations.at(slot);
-            let (buyer, product) = (reservation.buyer, reservation.product);
-            let usage_key = self.shard.usage_key(product);
-            self.shard.buyers.link_live_reservation(buyer, usage_key, slot);
+            let (buyer, product) = (reservation.buyer_slot, reservation.product_slot);
+            let purchase_limit_key = self.shard.purchase_limit_key(product);
+            self.shard.buyers.link_live_reservation(buyer, purchase_limit_key, slot);
         }
     }
 
@@ -237,7 +237,7 @@ impl SnapshotLoader {
         self.finished_reservations.sort_unstable();
         for &(_, slot) in &self.finished_reservations {
             let reservation = self.shard.reservations.at(slot);
-            if reservation.status == ReservationStatus::Paid && reservation.order == NO_SLOT {
+            if reservation.status == ReservationStatus::Paid && reservation.order_slot == NO_SLOT {
                 return Err(Error::DanglingReference);
             }
             self.shard.timers.start_retention(slot);

@@ -10,8 +10,8 @@ mod error;
 mod export;
 mod format;
 mod load;
-mod restore;
-mod rows;
+mod records_to_rows;
+mod rows_to_records;
 mod state_snapshot;
 
 pub use audit::{

@@ -5,18 +5,18 @@ use std::sync::Arc;
 
 use crate::shard::{Shard, scalars_digest};
 use crate::state::archive::{ArchiveManifest, ArchivedUnits};
-use crate::state::digest::{self, DigestSum};
-use crate::state::erasures::Tombstones;
+use crate::state::buyer_erasures::Tombstones;
 use crate::state::idempotency::{IdempotencyRecord, SubjectKind, digest_of_result};
 use crate::state::order::Order;
 use crate::state::outbox::{Outbox, digest_of_consumer};
 use crate::state::paged_slab::SlabSnapshot;
+use crate::state::payment_provider_events::digest_of_cursor;
 use crate::state::product::{Product, digest_of_catalog_data};
-use crate::state::provider_events::digest_of_cursor;
 use crate::state::refund::Refund;
 use crate::state::reservation::Reservation;
 use crate::state::saga::Saga;
-use crate::state::waiting_lists::WaitingListsSnapshot;
+use crate::state::state_hash::{self, DigestSum};
+use crate::state::waiting_list_store::WaitingListsSnapshot;
 use crate::state::{NO_SLOT, StorageSlot, hashing};
 use crate::types::command::CasRegister;
 use crate::types::view::{OrderView, ReservationStatus, ReservationView};
@@ -29,7 +29,7 @@ pub struct StateSnapshot {
     pub(super) id: ShardId,
     pub(super) now: UnixMillis,
     pub(super) state_machine_version: u16,
-    pub(super) secret: Option<[u8; 16]>,
+    pub(super) hash_key: Option<[u8; 16]>,
     pub(super) event_sequence: u64,
     pub(super) state_hash: u64,
     pub(crate) products: SlabSnapshot<Product>,
@@ -43,10 +43,10 @@ pub struct StateSnapshot {
     pub(super) outbox: Outbox,
     pub(crate) archive: ArchiveManifest,
     pub(super) archived_units: SlabSnapshot<ArchivedUnits>,
-    pub(super) tombstones: Tombstones,
+    pub(super) erasure_tombstones: Tombstones,
     /// The queues (waiting rooms), waitlists and lottery draws.
     pub(super) waiting_lists: WaitingListsSnapshot,
-    pub(super) provider_cursors: BTreeMap<AccountName, UnixMillis>,
+    pub(super) provider_event_cursors: BTreeMap<AccountName, UnixMillis>,
     /// Opaque bytes that the server stores in the shard and updates by compare-and-set. The server uses them
     /// for its list of cluster nodes.
     pub(super) cas_value: CasRegister,
@@ -60,7 +60,7 @@ impl Shard {
             id: self.id,
             now: self.now,
             state_machine_version: self.state_machine_version,
-            secret: self.secret,
+            hash_key: self.hash_key,
             event_sequence: self.event_sequence,
             state_hash: self.state_hash(),
             products: self.products.snapshot(),
@@ -72,11 +72,11 @@ impl Shard {
             idempotency_records,
             stored_results,
             outbox: self.outbox.clone(),
-            archive: self.archive.clone(),
+            archive: self.archive_manifest.clone(),
             archived_units: self.archived_units.snapshot(),
-            tombstones: self.erasure_tombstones.clone(),
+            erasure_tombstones: self.erasure_tombstones.clone(),
             waiting_lists: self.waiting_lists.snapshot(),
-            provider_cursors: self.provider_cursors.clone(),
+            provider_event_cursors: self.payment_event_cursors.clone(),
             cas_value: self.cas_register.clone(),
         }
     }
@@ -89,7 +89,7 @@ impl StateSnapshot {
 
     /// Drops the data that is not needed to list reservations and orders (see [`crate::lists`]), so that the
     /// shard does not have to copy those pages on write.
-    pub(crate) fn trim_for_lists(self) -> StateSnapshot {
+    pub(crate) fn trim_for_listing(self) -> StateSnapshot {
         let (refunds, idempotency_records, stored_results) =
             (SlabSnapshot::default(), SlabSnapshot::default(), SlabSnapshot::default());
         StateSnapshot {
@@ -107,10 +107,10 @@ impl StateSnapshot {
         let mut digest = DigestSum::default();
         self.products.iter().for_each(|product| digest.add(self.product_digest(product)));
         for reservation in self.reservations.iter() {
-            digest.add(
-                reservation
-                    .digest(self.product_hash(reservation.product), self.buyer_hash(reservation.buyer)),
-            );
+            digest.add(reservation.digest(
+                self.product_hash(reservation.product_slot),
+                self.buyer_hash(reservation.buyer_slot),
+            ));
         }
         self.sagas.iter().for_each(|saga| digest.add(saga.digest()));
         for order in self.orders.iter() {
@@ -119,21 +119,21 @@ impl StateSnapshot {
         self.refunds.iter().for_each(|refund| digest.add(refund.digest(self.orders.at(refund.order).id)));
         self.idempotency_records.iter().for_each(|record| digest.add(self.idempotency_digest(record)));
         self.outbox.pages().for_each(|page| digest.add(page.digest()));
-        for (consumer, &sequence) in self.outbox.consumers() {
+        for (consumer, &sequence) in self.outbox.consumer_cursors() {
             digest.add(digest_of_consumer(consumer, sequence));
         }
-        self.provider_cursors
+        self.provider_event_cursors
             .iter()
             .for_each(|(account, &cursor)| digest.add(digest_of_cursor(account, cursor)));
-        digest.add(self.outbox.journal().digest());
+        digest.add(self.outbox.journal_state().digest());
         digest.add(self.archive.digest());
         digest.add(self.waiting_lists.digest());
-        digest.add(digest::cas_value_digest(&self.cas_value));
+        digest.add(state_hash::cas_value_digest(&self.cas_value));
         for units in self.archived_units.iter() {
             digest.add(units.digest(self.product_hash(units.product), self.buyer_hash(units.buyer)));
         }
-        self.tombstones.iter().for_each(|tombstone| digest.add(tombstone.digest()));
-        scalars_digest(self.now, self.state_machine_version, self.secret, self.event_sequence)
+        self.erasure_tombstones.iter().for_each(|tombstone| digest.add(tombstone.digest()));
+        scalars_digest(self.now, self.state_machine_version, self.hash_key, self.event_sequence)
             .wrapping_add(digest.sum())
     }
 
@@ -145,33 +145,33 @@ impl StateSnapshot {
     fn idempotency_digest(&self, record: &IdempotencyRecord) -> u64 {
         let subject_digest = match record.kind.subject_kind() {
             SubjectKind::StoredResult => digest_of_result(self.stored_results.at(record.subject)),
-            SubjectKind::Refund => digest::id_digest(self.refunds.at(record.subject).id.0),
-            SubjectKind::Reservation => digest::id_digest(self.reservations.at(record.subject).id.0),
+            SubjectKind::Refund => state_hash::id_digest(self.refunds.at(record.subject).id.0),
+            SubjectKind::Reservation => state_hash::id_digest(self.reservations.at(record.subject).id.0),
         };
         let owner_hash = if record.owner == NO_SLOT { 0 } else { self.buyer_hash(record.owner) };
         record.digest(subject_digest, owner_hash)
     }
 
     fn product_hash(&self, slot: StorageSlot) -> u64 {
-        hashing::hash_text(&self.hash_key(), &self.products.at(slot).id)
+        hashing::hash_text(&self.hash_key_or_zero(), &self.products.at(slot).id)
     }
 
     pub(crate) fn buyer_hash(&self, slot: StorageSlot) -> u64 {
-        hashing::hash_text(&self.hash_key(), self.buyers.at(slot))
+        hashing::hash_text(&self.hash_key_or_zero(), self.buyers.at(slot))
     }
 
     /// Returns the secret key for hashing ids. An uninitialized shard has no key, but it has no ids either,
     /// so the all-zero fallback is never used.
-    pub(crate) fn hash_key(&self) -> [u8; 16] {
-        self.secret.unwrap_or_default()
+    pub(crate) fn hash_key_or_zero(&self) -> [u8; 16] {
+        self.hash_key.unwrap_or_default()
     }
 
     pub(crate) fn reservation_view(&self, reservation: &Reservation, saga: Option<&Saga>) -> ReservationView {
         let status = reservation.status;
         let payment = saga.and_then(|saga| saga.view(reservation.release_by(), status));
-        let order = (status == ReservationStatus::Paid).then(|| self.orders.at(reservation.order).id);
-        let product = &self.products.at(reservation.product).id;
-        reservation.view(product, self.buyers.at(reservation.buyer), order, status, payment)
+        let order = (status == ReservationStatus::Paid).then(|| self.orders.at(reservation.order_slot).id);
+        let product = &self.products.at(reservation.product_slot).id;
+        reservation.view(product, self.buyers.at(reservation.buyer_slot), order, status, payment)
     }
 
     pub(crate) fn order_view(&self, order: &Order) -> OrderView {

@@ -6,9 +6,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::digest::{DigestKind, DigestMixer, DigestSum};
 use super::hash_index::HashIndex;
 use super::paged_slab::{PagedSlab, SlabSnapshot};
+use super::state_hash::{DigestKind, DigestMixer, DigestSum};
 use super::{StorageSlot, hashing};
 use crate::types::archive::ArchiveFile;
 

@@ -3,18 +3,18 @@
 
 use bincode::{Decode, Encode};
 
-use super::annotations::{Annotations, ReservationEdits};
-use super::digest::{DigestKind, DigestMixer};
+use super::optional_fields::{Annotations, ReservationEdits};
 use super::order::{Order, ProviderPayment};
 use super::product::Product;
 use super::refund::{ProviderRefund, Refund};
+use super::state_hash::{DigestKind, DigestMixer};
 use super::{NO_SLOT, StorageSlot};
 use crate::types::archive::ArchiveTotals;
 use crate::types::limits::{ARCHIVED_REFUNDS_MAX, RECORD_RETENTION};
 use crate::types::view::{CaptureStatus, OrderStatus, OrderView, RefundStatus, RefundView};
 use crate::types::{
-    BuyerId, IntentId, MAX_STATE_MACHINE_VERSION, Metadata, Money, OrderId, PaymentReference, ProductId,
-    RefundId, ReservationId, ShopReference, Sku, UnixMillis,
+    BuyerId, IntentId, MAX_STATE_MACHINE_VERSION, MerchantReference, Metadata, Money, OrderId,
+    PaymentReference, ProductId, RefundId, ReservationId, Sku, UnixMillis,
 };
 
 /// An archived order with its refunds. Its encoding is stored in archive files and in the Raft log.
@@ -25,7 +25,7 @@ pub struct ArchivedOrder {
     pub(crate) product: ProductId,
     buyer: BuyerId,
     sku: Option<Sku>,
-    reference: Option<ShopReference>,
+    reference: Option<MerchantReference>,
     metadata: Metadata,
     edits: ReservationEdits,
     payment_reference: Option<PaymentReference>,
@@ -47,7 +47,7 @@ struct ArchivedRefund {
     created_at: UnixMillis,
     amount: u64,
     wants_restock: bool,
-    provider: Option<Box<ProviderRefund>>,
+    provider_refund: Option<Box<ProviderRefund>>,
 }
 
 impl ArchivedOrder {
@@ -63,7 +63,7 @@ impl ArchivedOrder {
             created_at: refund.created_at,
             amount: refund.amount,
             wants_restock: refund.wants_restock,
-            provider: refund.provider.clone(),
+            provider_refund: refund.provider_refund.clone(),
         };
         ArchivedOrder {
             id: order.id,
@@ -95,7 +95,7 @@ impl ArchivedOrder {
         &self.buyer
     }
 
-    pub fn reference(&self) -> Option<&ShopReference> {
+    pub fn reference(&self) -> Option<&MerchantReference> {
         self.reference.as_ref()
     }
 
@@ -148,13 +148,13 @@ impl ArchivedOrder {
     /// Converts the refunds to in-memory records, oldest first.
     pub(crate) fn to_refunds(&self, order_slot: StorageSlot) -> impl DoubleEndedIterator<Item = Refund> {
         self.refunds.iter().cloned().map(
-            move |ArchivedRefund { id, created_at, amount, wants_restock, provider }| Refund {
+            move |ArchivedRefund { id, created_at, amount, wants_restock, provider_refund }| Refund {
                 id,
                 created_at,
                 amount,
                 order: order_slot,
                 wants_restock,
-                provider,
+                provider_refund,
             },
         )
     }

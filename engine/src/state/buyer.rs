@@ -7,8 +7,8 @@ use std::hint::black_box;
 use super::chunked_vec::ChunkedVec;
 use super::hash_index::{DuplicateKey, HashIndex};
 use super::paged_slab::{PagedSlab, SlabSnapshot};
+use super::purchase_limit_usage::{BuyerUsage, ProductUsage, UsageKey};
 use super::slot_lists::SlotLists;
-use super::usage::{BuyerUsage, ProductUsage, UsageKey};
 use super::{NO_SLOT, StorageSlot, hashing};
 use crate::types::BuyerId;
 
@@ -29,23 +29,23 @@ struct BuyerCounters {
 pub(crate) struct Buyers {
     ids: PagedSlab<BuyerId>,
     counters: ChunkedVec<BuyerCounters>,
-    index: HashIndex,
+    slots_by_id: HashIndex,
     live_reservation_lists: SlotLists,
 }
 
 impl Buyers {
     pub(crate) fn find(&self, hash: u64, id: &str) -> Option<StorageSlot> {
-        self.index.find(hash, |slot| &**self.ids.at(slot) == id)
+        self.slots_by_id.find(hash, |slot| &**self.ids.at(slot) == id)
     }
 
     pub(crate) fn prefetch(&self, hashes: impl Iterator<Item = u64>) {
-        self.index.prefetch(hashes);
+        self.slots_by_id.prefetch(hashes);
     }
 
     /// Loads a buyer's record into the CPU cache, and returns its slot. Ids are not compared, so a hash
     /// collision can select the wrong buyer.
     pub(crate) fn prefetch_record(&self, hash: u64) -> Option<StorageSlot> {
-        let slot = self.index.find_unverified(hash)?;
+        let slot = self.slots_by_id.find_unverified(hash)?;
         black_box((self.ids.get(slot).is_some(), self.idempotency_key_count(slot)));
         Some(slot)
     }
@@ -67,22 +67,22 @@ impl Buyers {
     pub(crate) fn add(&mut self, hash: u64, id: &BuyerId) -> StorageSlot {
         let slot = self.ids.insert(id.clone());
         *self.counters.get_or_allocate_mut(slot) = BuyerCounters { hash, ..BuyerCounters::default() };
-        self.index.insert(hash, slot);
+        self.slots_by_id.insert(hash, slot);
         slot
     }
 
     /// Defers indexing: buyers added from now on cannot be found until [`Buyers::finish_bulk_insert`].
     pub(crate) fn start_bulk_insert(&mut self) {
-        self.index.start_bulk_insert();
+        self.slots_by_id.start_bulk_insert();
     }
 
     pub(crate) fn finish_bulk_insert(&mut self) -> Result<(), DuplicateKey> {
-        self.index.finish_bulk_insert(|a, b| self.ids.at(a) == self.ids.at(b))
+        self.slots_by_id.finish_bulk_insert(|a, b| self.ids.at(a) == self.ids.at(b))
     }
 
     /// Finds or [adds](Buyers::add) a buyer.
-    pub(crate) fn find_or_add(&mut self, secret: &[u8; 16], id: &BuyerId) -> StorageSlot {
-        let hash = hashing::hash_text(secret, id);
+    pub(crate) fn find_or_add(&mut self, hash_key: &[u8; 16], id: &BuyerId) -> StorageSlot {
+        let hash = hashing::hash_text(hash_key, id);
         self.find(hash, id).unwrap_or_else(|| self.add(hash, id))
     }
 
@@ -105,7 +105,7 @@ impl Buyers {
         if counters.ref_count == 0 {
             let hash = counters.hash;
             *counters = BuyerCounters::default();
-            self.index.remove(hash, slot);
+            self.slots_by_id.remove(hash, slot);
             self.ids.remove(slot);
         }
     }
@@ -133,8 +133,8 @@ impl Buyers {
     }
 
     /// Like [`Buyers::units_of_product`], but summed over a product group (the variants of one product).
-    pub(crate) fn units_of_group(&self, slot: StorageSlot, group: u32) -> u64 {
-        self.usage(slot).map_or(0, |usage| usage.units_of_group(group))
+    pub(crate) fn units_of_group(&self, slot: StorageSlot, product_group: u32) -> u64 {
+        self.usage(slot).map_or(0, |usage| usage.units_of_group(product_group))
     }
 
     /// Returns, for each product, the buyer's units that count against purchase limits.
@@ -190,11 +190,11 @@ impl Buyers {
     pub(crate) fn live_reservations_of_group(
         &self,
         slot: StorageSlot,
-        group: u32,
+        product_group: u32,
     ) -> impl Iterator<Item = StorageSlot> {
         /// Maximum number of products to scan. Reservations of further products are omitted.
         const PRODUCTS_SCANNED_MAX: usize = 1_000;
-        let entries = self.usage(slot).into_iter().flat_map(move |entries| entries.iter_group(group));
+        let entries = self.usage(slot).into_iter().flat_map(move |entries| entries.iter_group(product_group));
         entries
             .take(PRODUCTS_SCANNED_MAX)
             .flat_map(|entry| self.live_reservation_lists.iter_back(entry.live_reservations_head))

@@ -26,7 +26,7 @@ impl<T: Default> ChunkedVec<T> {
     pub(crate) fn get_or_allocate_mut(&mut self, slot: StorageSlot) -> &mut T {
         let chunk_index = slot as usize / CHUNK_LEN;
         if self.chunks.get(chunk_index).is_none_or(|chunk| chunk.is_empty()) {
-            self.allocate(chunk_index);
+            self.allocate_chunk(chunk_index);
         }
         &mut self.chunks[chunk_index][slot as usize % CHUNK_LEN]
     }
@@ -39,7 +39,7 @@ impl<T: Default> ChunkedVec<T> {
 
     /// Allocates a chunk. It is `#[cold]` so that the inlined lookups stay a few instructions long.
     #[cold]
-    fn allocate(&mut self, chunk_index: usize) {
+    fn allocate_chunk(&mut self, chunk_index: usize) {
         self.chunks.resize_with(self.chunks.len().max(chunk_index + 1), Box::default);
         self.chunks[chunk_index] = (0..CHUNK_LEN).map(|_| T::default()).collect();
     }
@@ -51,22 +51,22 @@ mod tests {
 
     #[test]
     fn unwritten_entries_are_default() {
-        let mut chunks = ChunkedVec::<u32>::default();
-        assert_eq!(chunks.get(5_000), None);
-        *chunks.get_or_allocate_mut(5_000) = 7;
-        assert_eq!(chunks.get(5_000), Some(&7));
-        assert_eq!(chunks.get(5_001), Some(&0));
+        let mut entries = ChunkedVec::<u32>::default();
+        assert_eq!(entries.get(5_000), None);
+        *entries.get_or_allocate_mut(5_000) = 7;
+        assert_eq!(entries.get(5_000), Some(&7));
+        assert_eq!(entries.get(5_001), Some(&0));
     }
 
     #[test]
     fn releases_only_unused_chunks() {
-        let mut chunks = ChunkedVec::<u32>::default();
+        let mut entries = ChunkedVec::<u32>::default();
         [(1, 0), (2_047, 7), (3_000, 0)]
             .into_iter()
-            .for_each(|(slot, value)| *chunks.get_or_allocate_mut(slot) = value);
-        chunks.release_unused(|&value| value == 0);
-        assert_eq!([1, 2_047, 3_000].map(|slot| chunks.get(slot)), [None, Some(&7), None]);
-        *chunks.get_or_allocate_mut(1) = 8;
-        assert_eq!([1, 2_047].map(|slot| chunks.get(slot)), [Some(&8), Some(&7)]);
+            .for_each(|(slot, value)| *entries.get_or_allocate_mut(slot) = value);
+        entries.release_unused(|&value| value == 0);
+        assert_eq!([1, 2_047, 3_000].map(|slot| entries.get(slot)), [None, Some(&7), None]);
+        *entries.get_or_allocate_mut(1) = 8;
+        assert_eq!([1, 2_047].map(|slot| entries.get(slot)), [Some(&8), Some(&7)]);
     }
 }

@@ -58,25 +58,25 @@ impl HashIndex {
     /// Loads buckets into the CPU cache ahead of lookups or inserts. For each of the first
     /// [`PREFETCH_WINDOW`] hashes, loads the home bucket and the buckets that it overflows into.
     pub(crate) fn prefetch(&self, hashes: impl Iterator<Item = u64>) {
-        let (mut bucket_runs, mut count): ([&[Bucket]; PREFETCH_WINDOW], _) = ([&[]; PREFETCH_WINDOW], 0);
+        let (mut bucket_runs, mut run_count): ([&[Bucket]; PREFETCH_WINDOW], _) = ([&[]; PREFETCH_WINDOW], 0);
         for (run, hash) in bucket_runs.iter_mut().zip(hashes) {
             let partition = &self.partitions[usize::from(partition_of(hash))];
             *run = &partition.buckets[partition.home_bucket(tag_of(hash))..];
-            count += 1;
+            run_count += 1;
         }
-        while count > 0 {
+        while run_count > 0 {
             // This loop does little besides reading memory, so that many reads fit in the CPU's out-of-order
             // window (about 200 instructions). Their cache misses then overlap.
             black_box(
-                bucket_runs[..count]
+                bucket_runs[..run_count]
                     .iter()
                     .filter_map(|run| run.first())
                     .fold(0, |all, bucket| all | bucket.len),
             );
-            for index in 0..std::mem::take(&mut count) {
+            for index in 0..std::mem::take(&mut run_count) {
                 let [bucket, rest @ ..] = bucket_runs[index] else { continue };
-                bucket_runs[count] = rest;
-                count += usize::from(bucket.continues_probe());
+                bucket_runs[run_count] = rest;
+                run_count += usize::from(bucket.continues_probe());
             }
         }
     }
@@ -352,16 +352,16 @@ mod tests {
 
     #[test]
     fn bulk_insert_equals_single_inserts() {
-        for (single, bulk) in [(0, 0), (0, 1), (0, 60_000), (30_000, 60_000)] {
+        for (single_insert_count, total_count) in [(0, 0), (0, 1), (0, 60_000), (30_000, 60_000)] {
             let mut index = HashIndex::default();
-            (0..single).for_each(|slot| index.insert(hash(slot), slot));
+            (0..single_insert_count).for_each(|slot| index.insert(hash(slot), slot));
             index.start_bulk_insert();
-            (single..bulk).for_each(|slot| index.insert(hash(slot), slot));
+            (single_insert_count..total_count).for_each(|slot| index.insert(hash(slot), slot));
             assert_eq!(index.finish_bulk_insert(|a, b| a == b), Ok(()));
-            assert!((0..2 * bulk).all(|slot| contains(&index, slot) == (slot < bulk)));
-            (bulk..2 * bulk).for_each(|slot| index.insert(hash(slot), slot));
-            (0..2 * bulk).step_by(2).for_each(|slot| index.remove(hash(slot), slot));
-            assert!((0..2 * bulk).all(|slot| contains(&index, slot) == (slot % 2 == 1)));
+            assert!((0..2 * total_count).all(|slot| contains(&index, slot) == (slot < total_count)));
+            (total_count..2 * total_count).for_each(|slot| index.insert(hash(slot), slot));
+            (0..2 * total_count).step_by(2).for_each(|slot| index.remove(hash(slot), slot));
+            assert!((0..2 * total_count).all(|slot| contains(&index, slot) == (slot % 2 == 1)));
         }
     }
 
@@ -382,13 +382,14 @@ mod tests {
     #[test]
     fn entry_takes_eight_to_ten_bytes() {
         let mut index = HashIndex::default();
-        let bytes = (0..4_000_000).filter_map(|slot| {
+        let bytes_per_entry_samples = (0..4_000_000).filter_map(|slot| {
             index.insert(hash(slot), slot);
             let is_sampled = slot > 1_000_000 && slot % 100_000 == 0;
-            let buckets = || index.partitions.iter().map(|partition| partition.buckets.len()).sum::<usize>();
-            is_sampled.then(|| buckets() as f64 * 64.0 / f64::from(slot))
+            let bucket_count =
+                || index.partitions.iter().map(|partition| partition.buckets.len()).sum::<usize>();
+            is_sampled.then(|| bucket_count() as f64 * 64.0 / f64::from(slot))
         });
-        assert!(bytes.into_iter().all(|bytes| (8.0..=10.1).contains(&bytes)));
+        assert!(bytes_per_entry_samples.into_iter().all(|bytes| (8.0..=10.1).contains(&bytes)));
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::hash::Hasher;
 
 use siphasher::sip::SipHasher13;
 
-use super::digest::folded_multiply;
+use super::state_hash::folded_multiply;
 
 /// Hashes a client-controlled string, such as a buyer or product id.
 pub(crate) fn hash_text(secret: &[u8; 16], text: &str) -> u64 {

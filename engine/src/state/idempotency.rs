@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use bincode::{Decode, Encode};
 
-use super::digest::{DigestKind, DigestMixer};
 use super::hash_index::{DuplicateKey, HashIndex};
 use super::paged_queue::PagedQueue;
 use super::paged_slab::{PagedSlab, SlabSnapshot};
+use super::state_hash::{DigestKind, DigestMixer};
 use super::{NO_SLOT, StorageSlot, hashing};
 use crate::types::limits::RECORD_RETENTION;
 use crate::types::{CommandSuccess, IdempotencyFingerprint, UnixMillis};
@@ -72,7 +72,7 @@ pub(crate) enum SubjectKind {
 /// A recorded result. The objects that it refers to are retained at least as long as the record.
 #[derive(Clone)]
 pub(crate) struct IdempotencyRecord {
-    pub(crate) key: IdempotencyFingerprint,
+    pub(crate) key_fingerprint: IdempotencyFingerprint,
     pub(crate) created_at: UnixMillis,
     /// The slot of the reservation, refund or stored result. [`ResultKind::subject_kind`] says which.
     pub(crate) subject: StorageSlot,
@@ -89,8 +89,8 @@ impl IdempotencyRecord {
 
     pub(crate) fn digest(&self, subject_digest: u64, owner_hash: u64) -> u64 {
         DigestMixer::new(DigestKind::Idempotency)
-            .mix_id(self.key.scope_hash)
-            .mix_id(self.key.request_hash)
+            .mix_id(self.key_fingerprint.scope_hash)
+            .mix_id(self.key_fingerprint.request_hash)
             .mix_u64(self.created_at.0)
             .mix_u64(self.kind.hash_code())
             .mix_u64(subject_digest)
@@ -114,8 +114,9 @@ pub(crate) struct IdempotencyStore {
 
 impl IdempotencyStore {
     pub(crate) fn find(&self, scope_hash: &[u8; 16]) -> Option<&IdempotencyRecord> {
-        let is_match =
-            |slot| self.records.get(slot).is_some_and(|record| record.key.scope_hash == *scope_hash);
+        let is_match = |slot| {
+            self.records.get(slot).is_some_and(|record| record.key_fingerprint.scope_hash == *scope_hash)
+        };
         self.records.get(self.index.find(hashing::hash_idempotency_scope(scope_hash), is_match)?)
     }
 
@@ -125,7 +126,7 @@ impl IdempotencyStore {
 
     /// Adds a record. Its idempotency key must be new, and it must not be older than any stored record.
     pub(crate) fn add(&mut self, record: IdempotencyRecord) {
-        let hash = hashing::hash_idempotency_scope(&record.key.scope_hash);
+        let hash = hashing::hash_idempotency_scope(&record.key_fingerprint.scope_hash);
         self.operator_key_count += u32::from(record.owner == NO_SLOT);
         let slot = self.records.push(record);
         self.index.insert(hash, slot);
@@ -137,7 +138,7 @@ impl IdempotencyStore {
     }
 
     pub(crate) fn finish_bulk_insert(&mut self) -> Result<(), DuplicateKey> {
-        let scope = |slot| self.records.get(slot).map(|record| record.key.scope_hash);
+        let scope = |slot| self.records.get(slot).map(|record| record.key_fingerprint.scope_hash);
         self.index.finish_bulk_insert(|a, b| scope(a) == scope(b))
     }
 
@@ -147,7 +148,7 @@ impl IdempotencyStore {
             return None;
         }
         let (slot, record) = self.records.pop()?;
-        self.index.remove(hashing::hash_idempotency_scope(&record.key.scope_hash), slot);
+        self.index.remove(hashing::hash_idempotency_scope(&record.key_fingerprint.scope_hash), slot);
         self.operator_key_count -= u32::from(record.owner == NO_SLOT);
         Some(record)
     }
@@ -162,7 +163,7 @@ impl IdempotencyStore {
         Some(self.records.nth(self.records.len().checked_sub(1)?)?.created_at)
     }
 
-    pub(crate) fn at(&self, slot: StorageSlot) -> &IdempotencyRecord {
+    pub(crate) fn record_at(&self, slot: StorageSlot) -> &IdempotencyRecord {
         self.records.get(slot).expect("a referenced slot is occupied")
     }
 

@@ -5,37 +5,37 @@
 //! counters are derived from the records and are not part of snapshots. All structures grow in small steps,
 //! so that a large reallocation never stalls the shard.
 
-pub(crate) mod annotations;
 pub(crate) mod archive;
 pub(crate) mod archived_order;
 pub(crate) mod buyer;
+pub(crate) mod buyer_erasures;
 pub(crate) mod chunked_vec;
-pub(crate) mod digest;
-pub(crate) mod erasures;
 pub(crate) mod hash_index;
 pub(crate) mod hashing;
 pub(crate) mod idempotency;
-pub(crate) mod lane;
+pub(crate) mod optional_fields;
 pub(crate) mod order;
 pub(crate) mod outbox;
 pub(crate) mod page;
 pub(crate) mod page_directory;
 pub(crate) mod paged_queue;
 pub(crate) mod paged_slab;
+pub(crate) mod payment_provider_events;
 pub(crate) mod pending_tasks;
 pub(crate) mod product;
-pub(crate) mod provider_events;
+pub(crate) mod purchase_limit_usage;
 pub(crate) mod refund;
 pub(crate) mod reservation;
 pub(crate) mod saga;
+pub(crate) mod sales_stats;
 pub(crate) mod slot_lists;
-pub(crate) mod stats;
+pub(crate) mod state_hash;
 pub(crate) mod stock;
+pub(crate) mod stock_lane;
 pub(crate) mod timers;
-pub(crate) mod usage;
-pub(crate) mod waiters;
+pub(crate) mod waiting_buyers;
 pub(crate) mod waiting_list;
-pub(crate) mod waiting_lists;
+pub(crate) mod waiting_list_store;
 
 /// A record's index in its [`paged_slab::PagedSlab`].
 pub(crate) type StorageSlot = u32;

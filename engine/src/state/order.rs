@@ -5,16 +5,16 @@ use std::collections::BTreeMap;
 
 use bincode::{Decode, Encode};
 
-use super::annotations::Annotations;
 use super::chunked_vec::ChunkedVec;
-use super::digest::{DigestKind, DigestMixer};
 use super::hash_index::{DuplicateKey, HashIndex};
+use super::optional_fields::Annotations;
 use super::paged_slab::{PagedSlab, SlabSnapshot};
+use super::payment_provider_events::{ProviderEventCounter, RecentEventHashes};
 use super::product::Product;
-use super::provider_events::{ProviderEventCounter, RecentEventHashes};
 use super::slot_lists::SlotLists;
+use super::state_hash::{DigestKind, DigestMixer};
 use super::{NO_SLOT, StorageSlot, hashing};
-use crate::codec::Extension;
+use crate::codec::AddedField;
 use crate::types::view::{CaptureStatus, Dispute, OrderStatus, OrderView};
 use crate::types::{
     AccountName, BuyerId, Currency, INITIAL_STATE_MACHINE_VERSION, IntentId, Money, OrderId,
@@ -27,10 +27,10 @@ pub(crate) struct ProviderPayment {
     pub(crate) account: AccountName,
     pub(crate) intent: IntentId,
     /// The number of the payment attempt that was authorized.
-    pub(crate) attempt: u8,
+    pub(crate) attempt_number: u8,
     /// Boxed because it is `None` for most payments.
-    pub(crate) changes_at_provider: Extension<Option<Box<ChangesAtProvider>>>,
-    pub(crate) capture: CaptureStatus,
+    pub(crate) changes_at_provider: AddedField<Option<Box<ChangesAtProvider>>>,
+    pub(crate) capture_status: CaptureStatus,
     /// The amount in pending refunds, in minor units.
     pub(crate) pending_refund_amount: u64,
     /// Whether an operator asked for the units to go back on sale after the order is fully refunded.
@@ -56,10 +56,10 @@ impl ProviderPayment {
         self.changes_at_provider.0.get_or_insert_default()
     }
 
-    pub(crate) fn set_capture(&mut self, capture: CaptureStatus, uncaptured: u64) {
-        self.capture = capture;
-        if uncaptured > 0 {
-            self.changes_at_provider_mut().uncaptured_amount = uncaptured;
+    pub(crate) fn set_capture(&mut self, capture: CaptureStatus, uncaptured_amount: u64) {
+        self.capture_status = capture;
+        if uncaptured_amount > 0 {
+            self.changes_at_provider_mut().uncaptured_amount = uncaptured_amount;
         }
     }
 }
@@ -102,7 +102,7 @@ impl Order {
     }
 
     pub(crate) fn capture_status(&self) -> CaptureStatus {
-        self.provider_payment.as_ref().map_or(CaptureStatus::External, |payment| payment.capture)
+        self.provider_payment.as_ref().map_or(CaptureStatus::External, |payment| payment.capture_status)
     }
 
     pub(crate) fn changes_at_provider(&self) -> Option<&ChangesAtProvider> {
@@ -148,7 +148,7 @@ impl Order {
     }
 
     /// Sets the refunded total and updates the status to match.
-    pub(crate) fn set_refunded(&mut self, refunded: u64) {
+    pub(crate) fn set_refunded_amount(&mut self, refunded: u64) {
         self.refunded_amount = refunded;
         self.status = match refunded {
             _ if refunded >= self.paid_amount() => OrderStatus::Refunded,
@@ -180,23 +180,23 @@ impl Order {
         OrderView {
             id: self.id,
             reservation: self.reservation,
-            sku: Extension(self.sku.as_ref().or(product_sku).cloned()),
+            sku: AddedField(self.sku.as_ref().or(product_sku).cloned()),
             product: product.clone(),
             buyer: buyer.clone(),
-            charges: Extension(self.annotations.charges().map(<[_]>::to_vec)),
+            charges: AddedField(self.annotations.charges().map(<[_]>::to_vec)),
             quantity: self.quantity,
-            returned_units: Extension(returned),
+            returned_units: AddedField(returned),
             price: self.price(),
-            metadata: Extension(self.annotations.metadata()),
+            metadata: AddedField(self.annotations.metadata()),
             reference: self.annotations.reference().cloned(),
             payment: match &self.provider_payment {
                 Some(payment) => Some(PaymentReference::from(&payment.intent)),
                 None => self.payment_reference.clone(),
             },
             status: self.status,
-            uncaptured_amount: Extension(self.amount - self.paid_amount()),
+            uncaptured_amount: AddedField(self.amount - self.paid_amount()),
             capture: self.capture_status(),
-            dispute: Extension(dispute.cloned().map(Box::new)),
+            dispute: AddedField(dispute.cloned().map(Box::new)),
             refunded_amount: self.refunded_amount,
             created_at: self.created_at,
         }
@@ -223,7 +223,7 @@ impl Order {
             Some(payment) => mixer
                 .mix_text(Some(&payment.account))
                 .mix_text(Some(&payment.intent))
-                .mix_u32_pair(u32::from(payment.attempt), payment.capture as u32)
+                .mix_u32_pair(u32::from(payment.attempt_number), payment.capture_status as u32)
                 .mix_u32_pair(0, u32::from(payment.wants_restock))
                 .mix_u64(payment.pending_refund_amount)
                 .finish(),
@@ -239,9 +239,9 @@ pub(crate) struct Orders {
     /// webhook events identify an order by that id.
     provider_paid_by_reservation: HashIndex,
     /// Each buyer's orders, so that reading or erasing them needs no scan.
-    buyer_lists: SlotLists,
-    /// The first order of each list in `buyer_lists`, indexed by the buyer's slot.
-    buyer_heads: ChunkedVec<Option<StorageSlot>>,
+    orders_by_buyer: SlotLists,
+    /// The first order of each list in `orders_by_buyer`, indexed by the buyer's slot.
+    first_order_by_buyer: ChunkedVec<Option<StorageSlot>>,
     /// The number of orders of each product that has any.
     counts_by_product: BTreeMap<StorageSlot, u64>,
     failed_refund_after_restock_count: u64,
@@ -335,7 +335,7 @@ impl Orders {
 
     /// Iterates over a buyer's orders. The iteration order can differ between replicas.
     pub(crate) fn of_buyer(&self, buyer: StorageSlot) -> impl Iterator<Item = StorageSlot> {
-        self.buyer_lists.iter(self.buyer_heads.get(buyer).copied().flatten().unwrap_or(NO_SLOT))
+        self.orders_by_buyer.iter(self.first_order_by_buyer.get(buyer).copied().flatten().unwrap_or(NO_SLOT))
     }
 
     /// Iterates over the products that have orders.
@@ -344,8 +344,8 @@ impl Orders {
     }
 
     pub(crate) fn release_unused_memory(&mut self) {
-        self.buyer_lists.release_unused_memory();
-        self.buyer_heads.release_unused(|head| head.is_none_or(|head| head == NO_SLOT));
+        self.orders_by_buyer.release_unused_memory();
+        self.first_order_by_buyer.release_unused(|head| head.is_none_or(|head| head == NO_SLOT));
     }
 
     fn change_buyer_list(
@@ -354,8 +354,8 @@ impl Orders {
         order: StorageSlot,
         change: fn(&mut SlotLists, &mut StorageSlot, StorageSlot),
     ) {
-        let head = self.buyer_heads.get_or_allocate_mut(buyer);
-        change(&mut self.buyer_lists, head.get_or_insert(NO_SLOT), order);
+        let head = self.first_order_by_buyer.get_or_allocate_mut(buyer);
+        change(&mut self.orders_by_buyer, head.get_or_insert(NO_SLOT), order);
     }
 
     /// Updates `disputed_count` and `failed_refund_after_restock_count` for a new or changed order. If the

@@ -9,17 +9,17 @@ use std::sync::Arc;
 
 use bincode::{Decode, Encode};
 
-use super::digest::{DigestKind, DigestMixer, DigestSum};
+use super::state_hash::{DigestKind, DigestMixer, DigestSum};
 use crate::codec;
 use crate::types::limits::OUTBOX_BYTES_MAX;
 use crate::types::{ConsumerName, Event};
 
 /// The capacity of a page. All replicas must agree on page boundaries, so changing this constant or
-/// [`LAST_EVENT_BYTES`] needs a new [state machine version](crate::MAX_STATE_MACHINE_VERSION).
+/// [`PAGE_HEADROOM_BYTES`] needs a new [state machine version](crate::MAX_STATE_MACHINE_VERSION).
 const PAGE_BYTES: usize = 32 << 10;
 /// A page is full once fewer than this many bytes are free. An event that is longer than the free space
 /// doubles the page's allocation, but such events are rare.
-const LAST_EVENT_BYTES: usize = 1 << 10;
+const PAGE_HEADROOM_BYTES: usize = 1 << 10;
 
 /// A run of consecutive encoded events.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -83,7 +83,7 @@ pub(crate) struct Outbox {
     total_bytes: usize,
     /// Each consumer's cursor: the sequence number of the last event that it acknowledged.
     consumer_cursors: BTreeMap<ConsumerName, u64>,
-    journal: JournalState,
+    journal_state: JournalState,
 }
 
 /// The consumer state that state machine version 2 adds.
@@ -114,22 +114,22 @@ impl Outbox {
         !self.consumer_cursors.is_empty()
     }
 
-    pub(crate) fn consumers(&self) -> &BTreeMap<ConsumerName, u64> {
+    pub(crate) fn consumer_cursors(&self) -> &BTreeMap<ConsumerName, u64> {
         &self.consumer_cursors
     }
 
-    pub(crate) fn journal(&self) -> &JournalState {
-        &self.journal
+    pub(crate) fn journal_state(&self) -> &JournalState {
+        &self.journal_state
     }
 
-    pub(crate) fn change_journal(
+    pub(crate) fn change_journal_state(
         &mut self,
         state_hash: &mut DigestSum,
         change: impl FnOnce(&mut JournalState),
     ) {
-        let old_digest = self.journal.digest();
-        change(&mut self.journal);
-        state_hash.replace(old_digest, self.journal.digest());
+        let old_digest = self.journal_state.digest();
+        change(&mut self.journal_state);
+        state_hash.replace(old_digest, self.journal_state.digest());
     }
 
     /// Drops the pages left from state machine version 1. Each replica has already passed their events to its
@@ -156,12 +156,14 @@ impl Outbox {
     pub(crate) fn remove_consumer(&mut self, consumer: &ConsumerName, state_hash: &mut DigestSum) {
         let Some(sequence) = self.consumer_cursors.remove(consumer) else { return };
         state_hash.subtract(digest_of_consumer(consumer, sequence));
-        self.change_journal(state_hash, |journal| journal.replay_counts.retain(|name, _| name != consumer));
+        self.change_journal_state(state_hash, |journal| {
+            journal.replay_counts.retain(|name, _| name != consumer)
+        });
         self.drop_acknowledged(state_hash);
     }
 
     pub(crate) fn append(&mut self, event: &Event, state_hash: &mut DigestSum) {
-        let is_full = |entry: &HashedPage| entry.page.encoded_events.len() > PAGE_BYTES - LAST_EVENT_BYTES;
+        let is_full = |entry: &HashedPage| entry.page.encoded_events.len() > PAGE_BYTES - PAGE_HEADROOM_BYTES;
         if self.pages.back().is_none_or(is_full) {
             self.pages.push_back(HashedPage { page: Arc::new(OutboxPage::new(event.sequence)), digest: 0 });
         }

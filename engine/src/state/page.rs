@@ -5,12 +5,12 @@ use super::StorageSlot;
 
 /// Records per page, one for each bit of `occupied_mask`. Larger pages would give a snapshot fewer pages to
 /// share, but would make each copy of a changed page more expensive.
-pub(crate) const PAGE_LEN: usize = 32;
+pub(crate) const RECORDS_PER_PAGE: usize = 32;
 
 #[derive(Clone)]
 pub(crate) struct Page<T> {
     occupied_mask: u32,
-    records: [Option<T>; PAGE_LEN],
+    records: [Option<T>; RECORDS_PER_PAGE],
 }
 
 impl<T> Page<T> {
@@ -54,12 +54,12 @@ impl<T> Page<T> {
 
     pub(super) fn first_free_offset(&self) -> Option<usize> {
         let offset = self.occupied_mask.trailing_ones() as usize;
-        (offset < PAGE_LEN).then_some(offset)
+        (offset < RECORDS_PER_PAGE).then_some(offset)
     }
 }
 
 /// Splits a record's index into its page number and its offset within that page.
 pub(crate) fn page_and_offset(slot: StorageSlot) -> (usize, usize) {
     let slot = slot as usize;
-    (slot / PAGE_LEN, slot % PAGE_LEN)
+    (slot / RECORDS_PER_PAGE, slot % RECORDS_PER_PAGE)
 }

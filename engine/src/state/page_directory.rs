@@ -47,8 +47,8 @@ impl<T> PageDirectory<T> {
         self.len
     }
 
-    pub(crate) fn get(&self, number: usize) -> Option<&Page<T>> {
-        let index = number + self.head_offset;
+    pub(crate) fn get(&self, page_number: usize) -> Option<&Page<T>> {
+        let index = page_number + self.head_offset;
         self.groups.get(index / PAGES_PER_GROUP)?.pages[index % PAGES_PER_GROUP].as_deref()
     }
 
@@ -63,8 +63,8 @@ impl<T> PageDirectory<T> {
     }
 
     /// Replaces page `number`, which must exist. Other directories may hold the same `page`.
-    pub(crate) fn replace(&mut self, number: usize, page: Arc<Page<T>>) {
-        let index = number + self.head_offset;
+    pub(crate) fn replace(&mut self, page_number: usize, page: Arc<Page<T>>) {
+        let index = page_number + self.head_offset;
         Arc::make_mut(&mut self.groups[index / PAGES_PER_GROUP]).pages[index % PAGES_PER_GROUP] = Some(page);
     }
 
@@ -96,12 +96,14 @@ impl<T> PageDirectory<T> {
         );
         let groups = (0..self.groups.len().max(old.groups.len()))
             .map(move |number| (number, [old, self].map(|directory| directory.groups.get(number))));
-        let changed = groups.filter(|(_, groups)| !is_shared(*groups));
-        changed.flat_map(|(number, groups)| {
+        let changed_groups = groups.filter(|(_, groups)| !is_shared(*groups));
+        changed_groups.flat_map(|(number, groups)| {
             let pages =
                 (0..PAGES_PER_GROUP).map(move |index| groups.map(|group| group?.pages[index].as_ref()));
-            let numbered = (number * PAGES_PER_GROUP..).zip(pages).filter(|(_, pages)| !is_shared(*pages));
-            numbered.map(|(number, [old, new])| (number, old.map(|page| &**page), new.map(|page| &**page)))
+            let changed_pages =
+                (number * PAGES_PER_GROUP..).zip(pages).filter(|(_, pages)| !is_shared(*pages));
+            changed_pages
+                .map(|(number, [old, new])| (number, old.map(|page| &**page), new.map(|page| &**page)))
         })
     }
 
@@ -120,8 +122,8 @@ fn is_shared<T>([old, new]: [Option<&Arc<T>>; 2]) -> bool {
 
 impl<T: Clone> PageDirectory<T> {
     /// Returns a page for writing. Copies the page and its group's pointers if a snapshot shares them.
-    pub(crate) fn get_mut(&mut self, number: usize) -> Option<&mut Page<T>> {
-        let index = number + self.head_offset;
+    pub(crate) fn get_mut(&mut self, page_number: usize) -> Option<&mut Page<T>> {
+        let index = page_number + self.head_offset;
         let group = Arc::make_mut(self.groups.get_mut(index / PAGES_PER_GROUP)?);
         group.pages[index % PAGES_PER_GROUP].as_mut().map(Arc::make_mut)
     }

@@ -1,7 +1,7 @@
 //! A FIFO queue stored in copy-on-write pages. A snapshot shares the pages instead of copying them.
 
 use super::StorageSlot;
-use super::page::{self, PAGE_LEN, Page};
+use super::page::{self, Page, RECORDS_PER_PAGE};
 use super::page_directory::PageDirectory;
 use super::paged_slab::SlabSnapshot;
 
@@ -27,35 +27,35 @@ impl<T: Clone> PagedQueue<T> {
     /// Appends a record in O(1). If a snapshot shares the last page, that page is copied first.
     pub(crate) fn push(&mut self, value: T) -> StorageSlot {
         let slot = self.first_slot.wrapping_add(self.len);
-        let (page, offset) = self.locate(slot);
-        if page == self.pages.len() {
+        let (page_index, offset) = self.page_index_and_offset(slot);
+        if page_index == self.pages.len() {
             self.pages.push(Page::new());
         }
-        self.pages.get_mut(page).expect("the page exists or was just added").put(offset, value);
+        self.pages.get_mut(page_index).expect("the page exists or was just added").put(offset, value);
         self.len += 1;
         slot
     }
 
     pub(crate) fn pop(&mut self) -> Option<(StorageSlot, T)> {
         let slot = self.first_slot;
-        let (page, offset) = self.locate(slot);
-        let value = self.pages.get_mut(page)?.take(offset)?;
+        let (page_index, offset) = self.page_index_and_offset(slot);
+        let value = self.pages.get_mut(page_index)?.take(offset)?;
         self.first_slot = slot.wrapping_add(1);
         self.len -= 1;
-        if offset + 1 == PAGE_LEN {
+        if offset + 1 == RECORDS_PER_PAGE {
             self.pages.pop_front();
         }
         Some((slot, value))
     }
 
     pub(crate) fn get(&self, slot: StorageSlot) -> Option<&T> {
-        let (page, offset) = self.locate(slot);
-        self.pages.get(page)?.get(offset)
+        let (page_index, offset) = self.page_index_and_offset(slot);
+        self.pages.get(page_index)?.get(offset)
     }
 
     pub(crate) fn get_mut(&mut self, slot: StorageSlot) -> Option<&mut T> {
-        let (page, offset) = self.locate(slot);
-        self.pages.get_mut(page)?.get_mut(offset)
+        let (page_index, offset) = self.page_index_and_offset(slot);
+        self.pages.get_mut(page_index)?.get_mut(offset)
     }
 
     /// Iterates over the records with their slots, oldest first.
@@ -73,10 +73,10 @@ impl<T: Clone> PagedQueue<T> {
         SlabSnapshot { pages: self.pages.clone() }
     }
 
-    fn locate(&self, slot: StorageSlot) -> (usize, usize) {
+    fn page_index_and_offset(&self, slot: StorageSlot) -> (usize, usize) {
         let (_, first_offset) = page::page_and_offset(self.first_slot);
         let distance = slot.wrapping_sub(self.first_slot) as usize + first_offset;
-        (distance / PAGE_LEN, distance % PAGE_LEN)
+        (distance / RECORDS_PER_PAGE, distance % RECORDS_PER_PAGE)
     }
 }
 
@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn is_fifo_across_slot_wraparound() {
+    fn queue_stays_fifo_when_slot_numbers_wrap_around() {
         let mut queue = PagedQueue { first_slot: StorageSlot::MAX - 100, ..PagedQueue::default() };
         let mut expected = VecDeque::new();
         for number in 0..1_000_u64 {

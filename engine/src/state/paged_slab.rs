@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use triomphe::Arc;
 
 use super::StorageSlot;
-use super::page::{PAGE_LEN, Page, page_and_offset};
+use super::page::{Page, RECORDS_PER_PAGE, page_and_offset};
 use super::page_directory::PageDirectory;
 
 /// A slab that gives each record a stable index, called its slot. Free slots in lower pages are reused first.
@@ -16,10 +16,10 @@ pub(crate) struct PagedSlab<T> {
     /// The slot that [`PagedSlab::append`] uses next.
     next_append_slot: StorageSlot,
     /// One shared empty page. It replaces the pages that became empty, so that their memory is released.
-    empty_page: Option<Arc<Page<T>>>,
+    shared_empty_page: Option<Arc<Page<T>>>,
     /// The number of the page that most recently became empty. It keeps its memory, so that alternating
     /// inserts and removals do not allocate.
-    spare_page: Option<usize>,
+    spare_page_number: Option<usize>,
 }
 
 impl<T> Default for PagedSlab<T> {
@@ -29,8 +29,8 @@ impl<T> Default for PagedSlab<T> {
             pages_with_vacancy: BTreeSet::new(),
             len: 0,
             next_append_slot: 0,
-            empty_page: None,
-            spare_page: None,
+            shared_empty_page: None,
+            spare_page_number: None,
         }
     }
 }
@@ -95,10 +95,10 @@ impl<T: Clone> PagedSlab<T> {
         let record = page.take(offset);
         if page.len() == 0
             && let Some(previous) =
-                self.spare_page.replace(page_number).filter(|&previous| previous != page_number)
+                self.spare_page_number.replace(page_number).filter(|&previous| previous != page_number)
             && self.pages.get(previous).is_some_and(|page| page.len() == 0)
         {
-            let empty_page = self.empty_page.get_or_insert_with(|| Arc::new(Page::new()));
+            let empty_page = self.shared_empty_page.get_or_insert_with(|| Arc::new(Page::new()));
             self.pages.replace(previous, Arc::clone(empty_page));
         }
         record
@@ -120,7 +120,7 @@ impl<T: Clone> PagedSlab<T> {
 }
 
 fn slot_of(page: usize, offset: usize) -> StorageSlot {
-    StorageSlot::try_from(page * PAGE_LEN + offset).expect("fewer than 2^32 records fit in memory")
+    StorageSlot::try_from(page * RECORDS_PER_PAGE + offset).expect("fewer than 2^32 records fit in memory")
 }
 
 /// An immutable point-in-time view of a [`PagedSlab`].
@@ -156,7 +156,7 @@ impl<T> SlabSnapshot<T> {
     }
 
     pub(crate) fn enumerate(&self) -> impl Iterator<Item = (StorageSlot, &T)> {
-        let pages = (0..).step_by(PAGE_LEN).zip(self.pages.iter());
+        let pages = (0..).step_by(RECORDS_PER_PAGE).zip(self.pages.iter());
         pages.flat_map(|(first, page)| page.enumerate().map(move |(offset, record)| (first + offset, record)))
     }
 
@@ -170,7 +170,7 @@ impl<T> SlabSnapshot<T> {
         old: &'a SlabSnapshot<T>,
     ) -> impl Iterator<Item = (StorageSlot, Option<&'a T>, Option<&'a T>)> {
         self.pages.diff(&old.pages).flat_map(|(number, old, new)| {
-            (0..PAGE_LEN).filter_map(move |offset| {
+            (0..RECORDS_PER_PAGE).filter_map(move |offset| {
                 let [old, new] = [old, new].map(|page| page?.get(offset));
                 (old.is_some() || new.is_some()).then_some((slot_of(number, offset), old, new))
             })
@@ -251,7 +251,7 @@ mod tests {
             (100_000, None, Some(&100_001)),
         ];
         assert_eq!(changed, expected);
-        assert_eq!(new.diff(&old).count(), 2 * PAGE_LEN + 1);
+        assert_eq!(new.diff(&old).count(), 2 * RECORDS_PER_PAGE + 1);
         assert_eq!(new.diff(&new).count(), 0);
         assert!(new.enumerate().all(|(slot, &number)| slot == number || slot == 70_000 || slot > 99_998));
     }

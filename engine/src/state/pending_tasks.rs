@@ -10,12 +10,12 @@ use crate::types::{ReservationId, UnixMillis};
 #[derive(Default)]
 pub(crate) struct PendingTaskIndex {
     /// Reservations with at least one open payment attempt.
-    open_sagas: BTreeSet<ReservationId>,
+    open_payment_sagas: BTreeSet<ReservationId>,
     /// The open refunds, by reservation. The reservation itself may already have been deleted.
     refunds_by_reservation: BTreeMap<ReservationId, BTreeSet<StorageSlot>>,
     /// The orders whose payment must be read from the provider, by reservation. Here too, the reservation may
     /// already have been deleted.
-    order_syncs: BTreeMap<ReservationId, BTreeSet<StorageSlot>>,
+    orders_to_sync_by_reservation: BTreeMap<ReservationId, BTreeSet<StorageSlot>>,
     /// When to stop polling each succeeded refund. Such a refund is polled because it can still fail at the
     /// buyer's bank. Entries may be stale, so callers must check the refund itself.
     refund_poll_expiries: BTreeSet<(UnixMillis, ReservationId)>,
@@ -24,17 +24,17 @@ pub(crate) struct PendingTaskIndex {
 }
 
 impl PendingTaskIndex {
-    pub(crate) fn update_saga(&mut self, reservation: ReservationId, is_open: bool) {
+    pub(crate) fn update_payment_saga(&mut self, reservation: ReservationId, is_open: bool) {
         if is_open {
-            self.open_sagas.insert(reservation);
+            self.open_payment_sagas.insert(reservation);
         } else {
-            self.open_sagas.remove(&reservation);
+            self.open_payment_sagas.remove(&reservation);
         }
         self.changed_reservations.insert(reservation);
     }
 
     pub(crate) fn update_refund(&mut self, reservation: ReservationId, refund: StorageSlot, is_open: bool) {
-        set_membership(&mut self.refunds_by_reservation, reservation, refund, is_open);
+        insert_or_remove_slot(&mut self.refunds_by_reservation, reservation, refund, is_open);
         self.changed_reservations.insert(reservation);
     }
 
@@ -44,13 +44,13 @@ impl PendingTaskIndex {
         order: StorageSlot,
         is_pending: bool,
     ) {
-        set_membership(&mut self.order_syncs, reservation, order, is_pending);
+        insert_or_remove_slot(&mut self.orders_to_sync_by_reservation, reservation, order, is_pending);
         self.changed_reservations.insert(reservation);
     }
 
     /// Iterates over the reservation's orders whose payment must be read from the provider.
     pub(crate) fn orders_to_sync(&self, reservation: ReservationId) -> impl Iterator<Item = StorageSlot> {
-        self.order_syncs.get(&reservation).into_iter().flatten().copied()
+        self.orders_to_sync_by_reservation.get(&reservation).into_iter().flatten().copied()
     }
 
     /// Records when to stop polling a succeeded refund that belongs to `reservation`.
@@ -76,14 +76,14 @@ impl PendingTaskIndex {
     }
 
     /// Iterates in id order over the reservations that need a provider call, starting after the id `after`.
-    pub(crate) fn open_reservations(
+    pub(crate) fn reservations_with_tasks(
         &self,
         after: Option<ReservationId>,
     ) -> impl Iterator<Item = ReservationId> {
         let range = (after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
-        let mut sagas = self.open_sagas.range(range).copied().peekable();
+        let mut sagas = self.open_payment_sagas.range(range).copied().peekable();
         let mut refunds = self.refunds_by_reservation.range(range).map(|(&id, _)| id).peekable();
-        let mut syncs = self.order_syncs.range(range).map(|(&id, _)| id).peekable();
+        let mut syncs = self.orders_to_sync_by_reservation.range(range).map(|(&id, _)| id).peekable();
         std::iter::from_fn(move || {
             let next = *[sagas.peek(), refunds.peek(), syncs.peek()].into_iter().flatten().min()?;
             syncs.next_if_eq(&next);
@@ -100,7 +100,7 @@ impl PendingTaskIndex {
 }
 
 /// Adds `slot` to the reservation's set or removes it. Empty sets are dropped.
-fn set_membership(
+fn insert_or_remove_slot(
     sets: &mut BTreeMap<ReservationId, BTreeSet<StorageSlot>>,
     reservation: ReservationId,
     slot: StorageSlot,
@@ -122,43 +122,49 @@ mod tests {
     use super::*;
     use crate::types::id::ShardId;
 
-    fn id(number: u64) -> ReservationId {
+    fn reservation_id(number: u64) -> ReservationId {
         ReservationId::new(ShardId(0), 0, number)
     }
 
     #[test]
-    fn open_reservations_are_sorted_and_unique() {
+    fn reservations_with_tasks_are_sorted_and_unique() {
         let mut index = PendingTaskIndex::default();
-        [3, 1, 2].into_iter().for_each(|number| index.update_saga(id(number), true));
-        [2, 4].into_iter().for_each(|number| index.update_refund(id(number), 7, true));
-        assert_eq!(index.open_reservations(None).collect::<Vec<_>>(), [1, 2, 3, 4].map(id));
-        assert_eq!(index.open_reservations(Some(id(2))).collect::<Vec<_>>(), [3, 4].map(id));
-        index.update_saga(id(1), false);
-        index.update_saga(id(2), false);
-        index.update_refund(id(4), 7, false);
-        assert_eq!(index.open_reservations(None).collect::<Vec<_>>(), [2, 3].map(id));
-        assert!(index.open_refunds(id(2)).eq([7]) && index.open_refunds(id(4)).next().is_none());
+        [3, 1, 2].into_iter().for_each(|number| index.update_payment_saga(reservation_id(number), true));
+        [2, 4].into_iter().for_each(|number| index.update_refund(reservation_id(number), 7, true));
+        assert_eq!(index.reservations_with_tasks(None).collect::<Vec<_>>(), [1, 2, 3, 4].map(reservation_id));
+        assert_eq!(
+            index.reservations_with_tasks(Some(reservation_id(2))).collect::<Vec<_>>(),
+            [3, 4].map(reservation_id)
+        );
+        index.update_payment_saga(reservation_id(1), false);
+        index.update_payment_saga(reservation_id(2), false);
+        index.update_refund(reservation_id(4), 7, false);
+        assert_eq!(index.reservations_with_tasks(None).collect::<Vec<_>>(), [2, 3].map(reservation_id));
+        assert!(
+            index.open_refunds(reservation_id(2)).eq([7])
+                && index.open_refunds(reservation_id(4)).next().is_none()
+        );
     }
 
     #[test]
-    fn expiries_pop_when_due() {
+    fn refund_poll_expiries_pop_when_due() {
         let mut index = PendingTaskIndex::default();
         [(1, 20), (2, 10), (1, 20)].into_iter().for_each(|(number, expires_at)| {
-            index.add_refund_poll_expiry(id(number), UnixMillis(expires_at))
+            index.add_refund_poll_expiry(reservation_id(number), UnixMillis(expires_at))
         });
         assert_eq!(index.pop_expired_refund_poll(UnixMillis(9)), None);
-        assert_eq!(index.pop_expired_refund_poll(UnixMillis(20)), Some(id(2)));
-        assert_eq!(index.pop_expired_refund_poll(UnixMillis(20)), Some(id(1)));
+        assert_eq!(index.pop_expired_refund_poll(UnixMillis(20)), Some(reservation_id(2)));
+        assert_eq!(index.pop_expired_refund_poll(UnixMillis(20)), Some(reservation_id(1)));
         assert_eq!(index.pop_expired_refund_poll(UnixMillis(20)), None);
-        assert_eq!(index.take_changed().into_iter().collect::<Vec<_>>(), [1, 2].map(id));
+        assert_eq!(index.take_changed().into_iter().collect::<Vec<_>>(), [1, 2].map(reservation_id));
     }
 
     #[test]
-    fn change_is_reported_once_even_if_closed() {
+    fn changed_reservation_is_reported_once_even_if_its_saga_closed() {
         let mut index = PendingTaskIndex::default();
-        index.update_saga(id(1), true);
-        index.update_saga(id(1), false);
-        assert_eq!(index.take_changed().into_iter().collect::<Vec<_>>(), [id(1)]);
+        index.update_payment_saga(reservation_id(1), true);
+        index.update_payment_saga(reservation_id(1), false);
+        assert_eq!(index.take_changed().into_iter().collect::<Vec<_>>(), [reservation_id(1)]);
         assert!(index.take_changed().is_empty());
     }
 }

@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::digest::{DigestKind, DigestMixer, DigestSum};
 use super::hash_index::HashIndex;
-use super::lane::Lane;
 use super::paged_slab::{PagedSlab, SlabSnapshot};
+use super::state_hash::{DigestKind, DigestMixer, DigestSum};
 use super::stock::{self, StockCounter};
+use super::stock_lane::Lane;
 use super::{InvariantViolation, StorageSlot, hashing};
-use crate::codec::Extension;
+use crate::codec::AddedField;
 use crate::lanes::whole_product_view;
 use crate::types::view::ProductView;
 use crate::types::{
@@ -19,7 +19,7 @@ use crate::types::{
 pub(crate) struct Product {
     pub(crate) id: ProductId,
     pub(crate) terms: SaleTerms,
-    pub(crate) details: Extension<ProductDetails>,
+    pub(crate) details: AddedField<ProductDetails>,
     pub(crate) revision: u64,
     pub(crate) stock: Stock,
     pub(crate) created_at: UnixMillis,
@@ -49,7 +49,7 @@ pub(crate) struct ChangeTracking {
     /// [`Products::flush_digests`].
     flushed_digest: u64,
     /// Whether the product changed since the last [`Products::flush_digests`].
-    is_dirty: bool,
+    is_digest_stale: bool,
     /// Whether the product changed since the last [`Products::take_changed`].
     is_unreported: bool,
     /// Whether the product's group has or had a queue, a lottery draw or a waitlist. If not, reservations
@@ -62,8 +62,8 @@ impl Product {
         let units = terms.stock;
         Product {
             stock: Stock { total: units, available: units, held: 0, sold: 0, version: 1 },
-            catalog_digest: digest_of_catalog_data(&id, &terms, &Extension::default()),
-            details: Extension::default(),
+            catalog_digest: digest_of_catalog_data(&id, &terms, &AddedField::default()),
+            details: AddedField::default(),
             id,
             terms,
             lane: None,
@@ -85,12 +85,12 @@ impl Product {
     }
 
     pub(crate) fn with_details(self, details: ProductDetails) -> Product {
-        let details = Extension(details);
+        let details = AddedField(details);
         Product { catalog_digest: digest_of_catalog_data(&self.id, &self.terms, &details), details, ..self }
     }
 
     pub(crate) fn revise(&mut self, terms: SaleTerms, details: ProductDetails) {
-        self.details = Extension(details);
+        self.details = AddedField(details);
         self.catalog_digest = digest_of_catalog_data(&self.id, &terms, &self.details);
         self.terms = terms;
         self.revision += 1;
@@ -142,7 +142,7 @@ impl Product {
             terms: self.terms.clone(),
             details: self.details.clone(),
             revision: self.revision,
-            lane: Extension(self.lane.as_deref().map(Lane::info)),
+            lane: AddedField(self.lane.as_deref().map(Lane::to_product_view_lane)),
             status: self.status(now),
             stock: self.stock,
             created_at: self.created_at,
@@ -178,7 +178,7 @@ impl Product {
 pub(crate) fn digest_of_catalog_data(
     id: &ProductId,
     terms: &SaleTerms,
-    details: &Extension<ProductDetails>,
+    details: &AddedField<ProductDetails>,
 ) -> u64 {
     DigestMixer::new(DigestKind::Text).mix_text(Some(id)).mix_encoded(&(terms, details)).finish()
 }
@@ -193,7 +193,7 @@ pub(crate) struct Products {
     groups: BTreeMap<String, (u32, StorageSlot)>,
     sale_timers: BTreeSet<(UnixMillis, ProductId)>,
     /// The products that changed since the last [`Products::flush_digests`].
-    dirty_slots: Vec<StorageSlot>,
+    stale_digest_slots: Vec<StorageSlot>,
     /// The products that changed since the last [`Products::take_changed`].
     unreported_slots: Vec<StorageSlot>,
     /// The groups that have or had a queue, a lottery draw or a waitlist.
@@ -212,11 +212,11 @@ impl Products {
     }
 
     /// Finds a product by id. Skips hashing and lookup for the product that changed last.
-    pub(crate) fn find(&self, secret: &[u8; 16], id: &str) -> Option<StorageSlot> {
+    pub(crate) fn find(&self, hash_key: &[u8; 16], id: &str) -> Option<StorageSlot> {
         let is_match = |slot| &*self.records.at(slot).id == id;
         self.last_changed
             .filter(|&slot| is_match(slot))
-            .or_else(|| self.id_hash_index.find(hashing::hash_text(secret, id), is_match))
+            .or_else(|| self.id_hash_index.find(hashing::hash_text(hash_key, id), is_match))
     }
 
     pub(crate) fn at(&self, slot: StorageSlot) -> &Product {
@@ -228,8 +228,8 @@ impl Products {
         self.last_changed = Some(slot);
         let product = self.records.at_mut(slot);
         product.stock.version = product.stock.version.saturating_add(1);
-        if !std::mem::replace(&mut product.tracking.is_dirty, true) {
-            self.dirty_slots.push(slot);
+        if !std::mem::replace(&mut product.tracking.is_digest_stale, true) {
+            self.stale_digest_slots.push(slot);
         }
         if !std::mem::replace(&mut product.tracking.is_unreported, true) {
             self.unreported_slots.push(slot);
@@ -242,7 +242,7 @@ impl Products {
 
     /// Like [`Products::mark_changed_mut`], for a change that the other shards with a share of the product's
     /// stock must copy.
-    pub(crate) fn mark_edited_mut(&mut self, slot: StorageSlot) -> &mut Product {
+    pub(crate) fn mark_for_lane_sync_mut(&mut self, slot: StorageSlot) -> &mut Product {
         let product = self.mark_changed_mut(slot);
         if let Some(lane) = &mut product.lane {
             lane.terms_version = lane.terms_version.saturating_add(1);
@@ -251,10 +251,10 @@ impl Products {
     }
 
     /// Returns a product for a change that clients cannot see. Does not increment the stock version.
-    pub(crate) fn mark_dirty_mut(&mut self, slot: StorageSlot) -> &mut Product {
+    pub(crate) fn mark_digest_stale_mut(&mut self, slot: StorageSlot) -> &mut Product {
         let product = self.records.at_mut(slot);
-        if !std::mem::replace(&mut product.tracking.is_dirty, true) {
-            self.dirty_slots.push(slot);
+        if !std::mem::replace(&mut product.tracking.is_digest_stale, true) {
+            self.stale_digest_slots.push(slot);
         }
         product
     }
@@ -274,17 +274,21 @@ impl Products {
     }
 
     /// Adds a product. Its id must be unused.
-    pub(crate) fn add(&mut self, secret: &[u8; 16], mut product: Product) -> StorageSlot {
-        product.id_hash = hashing::hash_text(secret, &product.id);
+    pub(crate) fn add(&mut self, hash_key: &[u8; 16], mut product: Product) -> StorageSlot {
+        product.id_hash = hashing::hash_text(hash_key, &product.id);
         product.group_number = self.find_or_add_group(product.id.group());
         let has_waiting_lists = self.groups_with_waiting_lists.contains(&product.group_number);
-        product.tracking =
-            ChangeTracking { is_dirty: true, is_unreported: true, flushed_digest: 0, has_waiting_lists };
+        product.tracking = ChangeTracking {
+            is_digest_stale: true,
+            is_unreported: true,
+            flushed_digest: 0,
+            has_waiting_lists,
+        };
         let (id, hash) = (product.id.clone(), product.id_hash);
         let slot = self.records.insert(product);
         self.id_hash_index.insert(hash, slot);
         self.by_id.insert(id, slot);
-        self.dirty_slots.push(slot);
+        self.stale_digest_slots.push(slot);
         self.unreported_slots.push(slot);
         self.waiting_list_recheck_slots.extend(has_waiting_lists.then_some(slot));
         slot
@@ -310,13 +314,13 @@ impl Products {
     /// see no change.
     pub(crate) fn record_archive_time(&mut self, slot: StorageSlot, now: UnixMillis) {
         if self.at(slot).archived {
-            self.mark_dirty_mut(slot).archived_at.get_or_insert(now);
+            self.mark_digest_stale_mut(slot).archived_at.get_or_insert(now);
         }
     }
 
     pub(crate) fn set_lane(&mut self, slot: StorageSlot, lane: Lane) {
         self.groups_with_lanes.insert(self.at(slot).group_number);
-        self.mark_dirty_mut(slot).lane = Some(Box::new(lane));
+        self.mark_digest_stale_mut(slot).lane = Some(Box::new(lane));
     }
 
     pub(crate) fn has_lanes(&self) -> bool {
@@ -348,7 +352,7 @@ impl Products {
     }
 
     /// Returns the next time at which a sale opens or closes.
-    pub(crate) fn next_scheduled_time(&self) -> Option<UnixMillis> {
+    pub(crate) fn next_sale_timer_at(&self) -> Option<UnixMillis> {
         self.sale_timers.first().map(|&(time, _)| time)
     }
 
@@ -359,7 +363,7 @@ impl Products {
 
     /// Removes the earliest opening or closing timer if its time equals `due_at`, and returns its product.
     pub(crate) fn pop_sale_timer(&mut self, due_at: UnixMillis) -> Option<StorageSlot> {
-        if self.next_scheduled_time() != Some(due_at) {
+        if self.next_sale_timer_at() != Some(due_at) {
             return None;
         }
         let (_, id) = self.sale_timers.pop_first()?;
@@ -368,12 +372,12 @@ impl Products {
 
     /// Updates the state hash for the products that changed.
     pub(crate) fn flush_digests(&mut self, state_hash: &mut DigestSum) {
-        for slot in self.dirty_slots.drain(..) {
+        for slot in self.stale_digest_slots.drain(..) {
             let product = self.records.at_mut(slot);
             let new_digest = product.digest();
             state_hash.replace(product.tracking.flushed_digest, new_digest);
             product.tracking =
-                ChangeTracking { flushed_digest: new_digest, is_dirty: false, ..product.tracking };
+                ChangeTracking { flushed_digest: new_digest, is_digest_stale: false, ..product.tracking };
         }
     }
 
@@ -414,8 +418,8 @@ impl Products {
     }
 
     /// Returns the products of a group by scanning all products.
-    fn scan_group_slots(&self, group: u32) -> Vec<StorageSlot> {
-        self.snapshot().slots_where(|product| product.group_number == group)
+    fn scan_group_slots(&self, group_number: u32) -> Vec<StorageSlot> {
+        self.snapshot().slots_where(|product| product.group_number == group_number)
     }
 
     pub(crate) fn snapshot(&self) -> SlabSnapshot<Product> {

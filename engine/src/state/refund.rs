@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use bincode::{Decode, Encode};
 
-use super::digest::{DigestKind, DigestMixer};
 use super::hash_index::HashIndex;
 use super::paged_slab::{PagedSlab, SlabSnapshot};
-use super::provider_events::{ProviderEventCounter, RecentEventHashes};
+use super::payment_provider_events::{ProviderEventCounter, RecentEventHashes};
+use super::state_hash::{DigestKind, DigestMixer};
 use super::{StorageSlot, hashing};
-use crate::codec::Extension;
+use crate::codec::AddedField;
 use crate::types::limits::REFUND_RECHECK_PERIOD;
 use crate::types::view::{RefundStatus, RefundView};
 use crate::types::{Currency, DeclineCode, Money, OrderId, ProviderRefundId, RefundId, UnixMillis};
@@ -18,7 +18,7 @@ use crate::types::{Currency, DeclineCode, Money, OrderId, ProviderRefundId, Refu
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct ProviderRefund {
     pub(crate) status: RefundStatus,
-    pub(crate) origin: Extension<RefundOrigin>,
+    pub(crate) origin: AddedField<RefundOrigin>,
     /// The provider's refund id, once the refund exists there.
     pub(crate) id: Option<ProviderRefundId>,
     pub(crate) error: Option<DeclineCode>,
@@ -43,7 +43,7 @@ impl ProviderRefund {
     pub(crate) fn new(origin: RefundOrigin) -> ProviderRefund {
         ProviderRefund {
             status: RefundStatus::Pending,
-            origin: Extension(origin),
+            origin: AddedField(origin),
             id: None,
             error: None,
             event_counter: ProviderEventCounter::default(),
@@ -71,16 +71,16 @@ pub(crate) struct Refund {
     pub(crate) wants_restock: bool,
     /// `None` if the merchant refunded the money itself and only recorded it here. Such a refund is complete
     /// at once.
-    pub(crate) provider: Option<Box<ProviderRefund>>,
+    pub(crate) provider_refund: Option<Box<ProviderRefund>>,
 }
 
 impl Refund {
     pub(crate) fn status(&self) -> RefundStatus {
-        self.provider.as_ref().map_or(RefundStatus::Succeeded, |provider| provider.status)
+        self.provider_refund.as_ref().map_or(RefundStatus::Succeeded, |provider| provider.status)
     }
 
     pub(crate) fn origin(&self) -> RefundOrigin {
-        self.provider.as_ref().map(|provider| *provider.origin).unwrap_or_default()
+        self.provider_refund.as_ref().map(|provider| *provider.origin).unwrap_or_default()
     }
 
     /// Returns the amount at the time of the request, before any reduction.
@@ -93,8 +93,8 @@ impl Refund {
     }
 
     /// Returns whether the refund failed without having been created at the provider.
-    pub(crate) fn is_refused(&self) -> bool {
-        self.provider
+    pub(crate) fn failed_before_creation(&self) -> bool {
+        self.provider_refund
             .as_ref()
             .is_some_and(|provider| provider.status == RefundStatus::Failed && provider.id.is_none())
     }
@@ -106,7 +106,7 @@ impl Refund {
     pub(crate) fn open_until(&self) -> Option<UnixMillis> {
         // A refund made directly at the provider is never polled individually. The provider's events announce
         // its changes.
-        let provider = self.provider.as_ref().filter(|_| self.origin() != RefundOrigin::AtProvider)?;
+        let provider = self.provider_refund.as_ref().filter(|_| self.origin() != RefundOrigin::AtProvider)?;
         match provider.status {
             _ if provider.needs_poll() => Some(UnixMillis::NEVER),
             RefundStatus::Pending => Some(UnixMillis::NEVER),
@@ -127,10 +127,10 @@ impl Refund {
             id: self.id,
             order,
             price: Money { amount: self.amount, currency },
-            is_made_at_provider: Extension(self.origin() == RefundOrigin::AtProvider),
+            is_made_at_provider: AddedField(self.origin() == RefundOrigin::AtProvider),
             restock: self.wants_restock,
             status: self.status(),
-            error: self.provider.as_ref().and_then(|provider| provider.error.clone()),
+            error: self.provider_refund.as_ref().and_then(|provider| provider.error.clone()),
             created_at: self.created_at,
         }
     }
@@ -142,13 +142,13 @@ impl Refund {
             .mix_u64(self.created_at.0)
             .mix_u64(self.amount)
             .mix_u64(u64::from(self.wants_restock));
-        self.provider.as_ref().map_or(mixer, |provider| mixer.mix_u64(provider.digest())).finish()
+        self.provider_refund.as_ref().map_or(mixer, |provider| mixer.mix_u64(provider.digest())).finish()
     }
 }
 
 #[derive(Default)]
 pub(crate) struct Refunds {
-    pages: PagedSlab<Refund>,
+    records: PagedSlab<Refund>,
     index: HashIndex,
     /// Pairs of order slot and refund slot. Each new refund gets a higher slot than all earlier ones, so an
     /// order's refunds are in creation order on every replica.
@@ -157,29 +157,29 @@ pub(crate) struct Refunds {
 
 impl Refunds {
     pub(crate) fn find(&self, id: RefundId) -> Option<StorageSlot> {
-        self.index.find(hashing::hash_random_bits(id.random_bits()), |slot| self.pages.at(slot).id == id)
+        self.index.find(hashing::hash_random_bits(id.random_bits()), |slot| self.records.at(slot).id == id)
     }
 
     pub(crate) fn at(&self, slot: StorageSlot) -> &Refund {
-        self.pages.at(slot)
+        self.records.at(slot)
     }
 
     pub(crate) fn at_mut(&mut self, slot: StorageSlot) -> &mut Refund {
-        self.pages.at_mut(slot)
+        self.records.at_mut(slot)
     }
 
     /// Adds a refund. Its id must be unused.
     pub(crate) fn add(&mut self, refund: Refund) -> StorageSlot {
         let hash = hashing::hash_random_bits(refund.id.random_bits());
         let order = refund.order;
-        let slot = self.pages.append(refund);
+        let slot = self.records.append(refund);
         self.by_order.insert((order, slot));
         self.index.insert(hash, slot);
         slot
     }
 
     pub(crate) fn remove(&mut self, slot: StorageSlot) -> Option<Refund> {
-        let refund = self.pages.remove(slot)?;
+        let refund = self.records.remove(slot)?;
         self.by_order.remove(&(refund.order, slot));
         self.index.remove(hashing::hash_random_bits(refund.id.random_bits()), slot);
         Some(refund)
@@ -198,10 +198,10 @@ impl Refunds {
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.pages.len()
+        self.records.len()
     }
 
     pub(crate) fn snapshot(&self) -> SlabSnapshot<Refund> {
-        self.pages.snapshot()
+        self.records.snapshot()
     }
 }

@@ -3,12 +3,12 @@
 
 use std::borrow::Cow;
 
-use super::annotations::{Annotations, OriginalHold, ReservationEdits};
-use super::digest::{DigestKind, DigestMixer};
 use super::hash_index::{DuplicateKey, HashIndex};
+use super::optional_fields::{Annotations, OriginalHold, ReservationEdits};
 use super::paged_slab::{PagedSlab, SlabSnapshot};
+use super::state_hash::{DigestKind, DigestMixer};
 use super::{StorageSlot, hashing};
-use crate::codec::Extension;
+use crate::codec::AddedField;
 use crate::types::limits::{EXTERNAL_PAYMENT_GRACE, PROVIDER_PAYMENT_GRACE};
 use crate::types::view::{PaymentView, ReservationStatus, ReservationView};
 use crate::types::{BuyerId, Currency, DurationMillis, Money, OrderId, ProductId, ReservationId, UnixMillis};
@@ -23,12 +23,12 @@ pub(crate) struct Reservation {
     /// The total price including added charges such as shipping, in the currency's smallest unit.
     pub(crate) amount: u64,
     pub(crate) annotations: Annotations,
-    pub(crate) product: StorageSlot,
-    pub(crate) buyer: StorageSlot,
+    pub(crate) product_slot: StorageSlot,
+    pub(crate) buyer_slot: StorageSlot,
     pub(crate) quantity: u32,
     /// The slot of the resulting order, or `NO_SLOT` if there is none. This field can be rebuilt from the
     /// orders, because each order stores its reservation's id.
-    pub(crate) order: StorageSlot,
+    pub(crate) order_slot: StorageSlot,
     /// The hold duration in milliseconds, at most 14 days.
     pub(crate) hold_ms: u32,
     pub(crate) currency: Currency,
@@ -67,10 +67,10 @@ impl Reservation {
             id: self.id,
             product: product.clone(),
             buyer: buyer.clone(),
-            charges: Extension(self.annotations.charges().map(<[_]>::to_vec)),
+            charges: AddedField(self.annotations.charges().map(<[_]>::to_vec)),
             quantity: self.quantity,
             price: self.price(),
-            metadata: Extension(self.annotations.metadata()),
+            metadata: AddedField(self.annotations.metadata()),
             reference: self.annotations.reference().cloned(),
             status,
             created_at: self.created_at,
@@ -101,10 +101,13 @@ impl Reservation {
     }
 
     /// Returns when the hold or the payment times out, or `None` if the reservation is final.
-    pub(crate) fn deadline(&self, saga_deadline: impl FnOnce() -> Option<UnixMillis>) -> Option<UnixMillis> {
+    pub(crate) fn deadline(
+        &self,
+        provider_payment_deadline: impl FnOnce() -> Option<UnixMillis>,
+    ) -> Option<UnixMillis> {
         match self.status {
             ReservationStatus::Held => Some(self.expires_at()),
-            ReservationStatus::Paying => Some(saga_deadline().unwrap_or(self.confirm_by())),
+            ReservationStatus::Paying => Some(provider_payment_deadline().unwrap_or(self.confirm_by())),
             _ => None,
         }
     }
@@ -147,7 +150,7 @@ impl Reservations {
     /// Prefetches the record that most likely has this id into the CPU cache, and returns its slot.
     pub(crate) fn prefetch_record(&self, id: ReservationId) -> Option<StorageSlot> {
         let slot = self.index.find_unverified(hashing::hash_random_bits(id.random_bits()))?;
-        std::hint::black_box(self.at(slot).buyer);
+        std::hint::black_box(self.at(slot).buyer_slot);
         Some(slot)
     }
 

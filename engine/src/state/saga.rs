@@ -7,14 +7,14 @@
 
 use bincode::{Decode, Encode};
 
-use super::digest::{DigestKind, DigestMixer};
 use super::hash_index::HashIndex;
 use super::paged_slab::{PagedSlab, SlabSnapshot};
-use super::provider_events::{ProviderEventCounter, RecentEventHashes};
+use super::payment_provider_events::{ProviderEventCounter, RecentEventHashes};
+use super::state_hash::{DigestKind, DigestMixer};
 use super::{StorageSlot, hashing};
-use crate::codec::Extension;
+use crate::codec::AddedField;
 use crate::types::limits::{
-    FINAL_PAYMENT_CHECK_GRACE, PAYMENT_ATTEMPTS_HARD_MAX, PAYMENT_ATTEMPTS_MAX, PAYMENT_WINDOW,
+    DEFAULT_PAYMENT_WINDOW, FINAL_PAYMENT_CHECK_GRACE, PAYMENT_ATTEMPTS_HARD_MAX, PAYMENT_ATTEMPTS_MAX,
     REFUND_RECHECK_PERIOD,
 };
 use crate::types::saga::{IntentOptions, PaymentParams};
@@ -60,9 +60,9 @@ pub(crate) enum PaymentStage {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct PaymentAttempt {
     pub(crate) account: AccountName,
-    pub(crate) terms: Extension<AttemptTerms>,
+    pub(crate) settings: AddedField<AttemptSettings>,
     /// The payment method, kept until the intent is confirmed.
-    pub(crate) method: Option<PaymentMethod>,
+    pub(crate) payment_method: Option<PaymentMethod>,
     pub(crate) return_url: Option<ReturnUrl>,
     /// The id of the order to create.
     pub(crate) order: OrderId,
@@ -85,11 +85,11 @@ pub(crate) struct PaymentAttempt {
 /// The fields of a payment attempt that were added in version 2 of the shard's state machine. Under version
 /// 1, they are all `None`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct AttemptTerms {
+pub(crate) struct AttemptSettings {
     /// The total to charge. The attempt keeps its own copy, because the reservation's total can change while
     /// this attempt is still being cancelled.
     pub(crate) amount: Option<u64>,
-    /// The time allowed for the authorization, if not [`PAYMENT_WINDOW`]. It is set when the attempt starts.
+    /// The time allowed for the authorization, if not [`DEFAULT_PAYMENT_WINDOW`]. It is set when the attempt starts.
     pub(crate) authorization_window: Option<DurationMillis>,
     /// The options for the payment intent. They are kept until the intent is confirmed.
     pub(crate) intent_options: Option<Box<IntentOptions>>,
@@ -99,13 +99,13 @@ impl PaymentAttempt {
     pub(crate) fn new(
         order: OrderId,
         params: &PaymentParams,
-        terms: AttemptTerms,
+        settings: AttemptSettings,
         now: UnixMillis,
     ) -> PaymentAttempt {
         PaymentAttempt {
             account: params.account.clone(),
-            terms: Extension(terms),
-            method: Some(params.method.clone()),
+            settings: AddedField(settings),
+            payment_method: Some(params.method.clone()),
             return_url: params.return_url.clone(),
             order,
             requested_at: now,
@@ -123,7 +123,7 @@ impl PaymentAttempt {
     /// Moves to `stage`, and drops the buyer's payment details once they are no longer needed.
     pub(crate) fn set_stage(&mut self, stage: PaymentStage) {
         if !matches!(stage, PaymentStage::Queued | PaymentStage::Started | PaymentStage::Created) {
-            (self.method, self.return_url, self.terms.0.intent_options) = (None, None, None);
+            (self.payment_method, self.return_url, self.settings.0.intent_options) = (None, None, None);
         }
         self.stage = stage;
     }
@@ -163,7 +163,7 @@ impl PaymentAttempt {
     /// Returns the authorization deadline: the end of the payment window, capped at `release_by`. For a
     /// queued attempt it is `release_by`.
     pub(crate) fn pay_by(&self, release_by: UnixMillis) -> UnixMillis {
-        let window = self.terms.authorization_window.unwrap_or(PAYMENT_WINDOW);
+        let window = self.settings.authorization_window.unwrap_or(DEFAULT_PAYMENT_WINDOW);
         self.started_at.map_or(release_by, |started_at| started_at.after(window).min(release_by))
     }
 
@@ -172,7 +172,7 @@ impl PaymentAttempt {
     /// State machine version 1 has no such grace period.
     fn times_out_at(&self, release_by: UnixMillis) -> UnixMillis {
         let pay_by = self.pay_by(release_by);
-        let has_grace = self.terms.authorization_window.is_some() && self.intent.is_some();
+        let has_grace = self.settings.authorization_window.is_some() && self.intent.is_some();
         if has_grace { pay_by.after(FINAL_PAYMENT_CHECK_GRACE).min(release_by) } else { pay_by }
     }
 
@@ -189,14 +189,21 @@ impl PaymentAttempt {
         }
     }
 
-    fn view(&self, attempt: u8, release_by: UnixMillis, is_paying: bool) -> PaymentView {
+    fn view(&self, attempt_number: u8, release_by: UnixMillis, is_paying: bool) -> PaymentView {
         let next_action = match &self.stage {
             PaymentStage::RequiresAction(action) => Some(action.clone()),
             _ => None,
         };
         let (pay_by, error) = (self.pay_by(release_by), self.error.clone());
-        let amount = Extension(self.terms.amount);
-        PaymentView { status: self.status(is_paying), attempt, amount, pay_by, next_action, error }
+        let amount = AddedField(self.settings.amount);
+        PaymentView {
+            status: self.status(is_paying),
+            attempt: attempt_number,
+            amount,
+            pay_by,
+            next_action,
+            error,
+        }
     }
 
     fn status(&self, is_paying: bool) -> PaymentStatus {
@@ -274,9 +281,16 @@ impl Saga {
 
     /// Returns a view of an attempt as it was when requested. The amount is omitted, because at that time it
     /// equalled the reservation's total.
-    pub(crate) fn initial_view(attempt: u8, release_by: UnixMillis) -> PaymentView {
-        let (status, amount) = (PaymentStatus::Queued, Extension(None));
-        PaymentView { status, attempt, amount, pay_by: release_by, next_action: None, error: None }
+    pub(crate) fn initial_view(attempt_number: u8, release_by: UnixMillis) -> PaymentView {
+        let (status, amount) = (PaymentStatus::Queued, AddedField(None));
+        PaymentView {
+            status,
+            attempt: attempt_number,
+            amount,
+            pay_by: release_by,
+            next_action: None,
+            error: None,
+        }
     }
 
     /// Returns whether the buyer may start another attempt. Failures that the buyer did not cause count
@@ -305,22 +319,22 @@ impl Saga {
 /// All sagas. Each is retained as long as its reservation.
 #[derive(Default)]
 pub(crate) struct Sagas {
-    pages: PagedSlab<Saga>,
-    index: HashIndex,
-    alarms: AlarmCounts,
+    slab: PagedSlab<Saga>,
+    slots_by_reservation: HashIndex,
+    alarm_counts: AlarmCounts,
 }
 
 impl Sagas {
     pub(crate) fn find(&self, reservation: ReservationId) -> Option<&Saga> {
-        Some(self.pages.at(self.find_slot(reservation)?))
+        Some(self.slab.at(self.find_slot(reservation)?))
     }
 
     /// Adds a saga. Its reservation must not have one yet.
     pub(crate) fn add(&mut self, saga: Saga) {
         self.update_alarms(&AlarmCounts::default(), &saga.alarms());
         let hash = hashing::hash_random_bits(saga.reservation.random_bits());
-        let slot = self.pages.insert(saga);
-        self.index.insert(hash, slot);
+        let slot = self.slab.insert(saga);
+        self.slots_by_reservation.insert(hash, slot);
     }
 
     /// Updates a reservation's saga, if it has one, and returns the previous value.
@@ -330,7 +344,7 @@ impl Sagas {
         change: impl FnOnce(&mut Saga),
     ) -> Option<Saga> {
         let slot = self.find_slot(reservation)?;
-        let saga = self.pages.at_mut(slot);
+        let saga = self.slab.at_mut(slot);
         let before = saga.clone();
         change(saga);
         let alarms = saga.alarms();
@@ -340,34 +354,34 @@ impl Sagas {
 
     pub(crate) fn remove(&mut self, reservation: ReservationId) -> Option<Saga> {
         let slot = self.find_slot(reservation)?;
-        let removed = self.pages.remove(slot)?;
-        self.index.remove(hashing::hash_random_bits(reservation.random_bits()), slot);
+        let removed = self.slab.remove(slot)?;
+        self.slots_by_reservation.remove(hashing::hash_random_bits(reservation.random_bits()), slot);
         self.update_alarms(&removed.alarms(), &AlarmCounts::default());
         Some(removed)
     }
 
     pub(crate) fn alarms(&self) -> AlarmCounts {
-        self.alarms
+        self.alarm_counts
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.pages.len()
+        self.slab.len()
     }
 
     pub(crate) fn snapshot(&self) -> SlabSnapshot<Saga> {
-        self.pages.snapshot()
+        self.slab.snapshot()
     }
 
     fn find_slot(&self, reservation: ReservationId) -> Option<StorageSlot> {
-        if self.pages.len() == 0 {
+        if self.slab.len() == 0 {
             return None;
         }
         let hash = hashing::hash_random_bits(reservation.random_bits());
-        self.index.find(hash, |slot| self.pages.at(slot).reservation == reservation)
+        self.slots_by_reservation.find(hash, |slot| self.slab.at(slot).reservation == reservation)
     }
 
     fn update_alarms(&mut self, before: &AlarmCounts, after: &AlarmCounts) {
-        let total = &mut self.alarms;
+        let total = &mut self.alarm_counts;
         total.unsettled = total.unsettled + after.unsettled - before.unsettled;
         total.compensating = total.compensating + after.compensating - before.compensating;
         total.capture_failed = total.capture_failed + after.capture_failed - before.capture_failed;

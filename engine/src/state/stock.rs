@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn move_fails_and_leaves_inconsistent_stock_unchanged() {
+    fn moving_units_of_inconsistent_stock_fails_without_changes() {
         for mut counters in [stock(10, 7, 2, 2), stock(2, u64::MAX, 2, 1), stock(u64::MAX, u64::MAX, 0, 0)] {
             let before = counters;
             assert_eq!(

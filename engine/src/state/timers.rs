@@ -19,14 +19,18 @@ struct DeadlineBucket {
 
 /// A shard's reservation timers. Updates are O(1), plus a search among the distinct deadlines.
 pub(crate) struct ReservationTimers {
-    lists: SlotLists,
-    deadlines: BTreeMap<UnixMillis, DeadlineBucket>,
-    retained_head: StorageSlot,
+    slot_lists: SlotLists,
+    buckets_by_deadline: BTreeMap<UnixMillis, DeadlineBucket>,
+    first_retained_slot: StorageSlot,
 }
 
 impl Default for ReservationTimers {
     fn default() -> ReservationTimers {
-        ReservationTimers { lists: SlotLists::default(), deadlines: BTreeMap::new(), retained_head: NO_SLOT }
+        ReservationTimers {
+            slot_lists: SlotLists::default(),
+            buckets_by_deadline: BTreeMap::new(),
+            first_retained_slot: NO_SLOT,
+        }
     }
 }
 
@@ -34,26 +38,27 @@ impl ReservationTimers {
     /// Sets the timer of a reservation that is held or being paid.
     pub(crate) fn arm(&mut self, deadline: UnixMillis, slot: StorageSlot) {
         // Fast path: a product's holds all last equally long, so a new hold usually has the latest deadline.
-        let mut last = self.deadlines.last_entry().filter(|last| *last.key() == deadline);
+        let mut last = self.buckets_by_deadline.last_entry().filter(|last| *last.key() == deadline);
         let bucket = match &mut last {
             Some(last) => last.get_mut(),
-            None => {
-                self.deadlines.entry(deadline).or_insert(DeadlineBucket { first_slot: NO_SLOT, count: 0 })
-            }
+            None => self
+                .buckets_by_deadline
+                .entry(deadline)
+                .or_insert(DeadlineBucket { first_slot: NO_SLOT, count: 0 }),
         };
-        self.lists.push(&mut bucket.first_slot, slot);
+        self.slot_lists.push(&mut bucket.first_slot, slot);
         bucket.count += 1;
     }
 
     pub(crate) fn disarm(&mut self, deadline: UnixMillis, slot: StorageSlot) {
-        let Some(bucket) = self.deadlines.get_mut(&deadline) else { return };
-        if !self.lists.contains(slot) {
+        let Some(bucket) = self.buckets_by_deadline.get_mut(&deadline) else { return };
+        if !self.slot_lists.contains(slot) {
             return;
         }
-        self.lists.remove(&mut bucket.first_slot, slot);
+        self.slot_lists.remove(&mut bucket.first_slot, slot);
         bucket.count = bucket.count.saturating_sub(1);
         if bucket.first_slot == NO_SLOT {
-            self.deadlines.remove(&deadline);
+            self.buckets_by_deadline.remove(&deadline);
         }
     }
 
@@ -64,54 +69,54 @@ impl ReservationTimers {
         deadline: UnixMillis,
         slot: StorageSlot,
     ) -> Result<(), InvariantViolation> {
-        let is_armed = self.lists.contains(slot) && self.deadlines.contains_key(&deadline);
+        let is_armed = self.slot_lists.contains(slot) && self.buckets_by_deadline.contains_key(&deadline);
         if is_armed { Ok(()) } else { Err(InvariantViolation) }
     }
 
     pub(crate) fn prefetch(&self, slot: StorageSlot) {
-        self.lists.prefetch(slot);
+        self.slot_lists.prefetch(slot);
     }
 
     pub(crate) fn next_deadline(&self) -> Option<UnixMillis> {
-        self.deadlines.first_key_value().map(|(&deadline, _)| deadline)
+        self.buckets_by_deadline.first_key_value().map(|(&deadline, _)| deadline)
     }
 
     pub(crate) fn slots_due_at(&self, due_at: UnixMillis) -> impl Iterator<Item = StorageSlot> {
-        let first = self.deadlines.get(&due_at).map_or(NO_SLOT, |bucket| bucket.first_slot);
-        self.lists.iter(first)
+        let first = self.buckets_by_deadline.get(&due_at).map_or(NO_SLOT, |bucket| bucket.first_slot);
+        self.slot_lists.iter(first)
     }
 
     /// Removes all remaining timers with this deadline.
     pub(crate) fn clear_deadline(&mut self, deadline: UnixMillis) {
-        let Some(mut bucket) = self.deadlines.remove(&deadline) else { return };
+        let Some(mut bucket) = self.buckets_by_deadline.remove(&deadline) else { return };
         while bucket.first_slot != NO_SLOT {
             let slot = bucket.first_slot;
-            self.lists.remove(&mut bucket.first_slot, slot);
+            self.slot_lists.remove(&mut bucket.first_slot, slot);
         }
     }
 
     /// Iterates over the deadlines in order, each with its number of timers.
     pub(crate) fn deadline_counts(&self) -> impl Iterator<Item = (UnixMillis, usize)> {
-        self.deadlines.iter().map(|(&deadline, bucket)| (deadline, bucket.count as usize))
+        self.buckets_by_deadline.iter().map(|(&deadline, bucket)| (deadline, bucket.count as usize))
     }
 
     /// Starts or restarts an ended reservation's retention by moving it to the back of the retained list.
     pub(crate) fn start_retention(&mut self, slot: StorageSlot) {
-        self.lists.remove(&mut self.retained_head, slot);
-        self.lists.push(&mut self.retained_head, slot);
+        self.slot_lists.remove(&mut self.first_retained_slot, slot);
+        self.slot_lists.push(&mut self.first_retained_slot, slot);
     }
 
     pub(crate) fn end_retention(&mut self, slot: StorageSlot) {
-        self.lists.remove(&mut self.retained_head, slot);
+        self.slot_lists.remove(&mut self.first_retained_slot, slot);
     }
 
     pub(crate) fn release_unused_memory(&mut self) {
-        self.lists.release_unused_memory();
+        self.slot_lists.release_unused_memory();
     }
 
     /// Iterates over the retained reservations, oldest first.
     pub(crate) fn retained_slots(&self) -> impl Iterator<Item = StorageSlot> {
-        self.lists.iter(self.retained_head)
+        self.slot_lists.iter(self.first_retained_slot)
     }
 }
 

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use bincode::{Decode, Encode};
 
 use super::StorageSlot;
-use super::digest::{self, DigestKind, DigestMixer};
+use super::state_hash::{self, DigestKind, DigestMixer};
 use crate::types::waiting_lists::{
     DrawProgress, DrawSettings, DrawTicket, EntryStatus, QueueSettings, WaitingListId,
 };
@@ -124,7 +124,7 @@ pub(crate) struct DrawRecord {
     pub(crate) progress: DrawProgress,
     /// Whether the product group is still sold through this draw. Otherwise the draw is over and is kept so
     /// that its result can be verified.
-    pub(crate) is_current_mode: bool,
+    pub(crate) is_current_sale_mode: bool,
     /// For each product: (units available when the draw closed to new entries, units not yet won).
     pub(crate) stock: BTreeMap<StorageSlot, (u64, u64)>,
     pub(crate) done_at: Option<UnixMillis>,
@@ -169,24 +169,24 @@ pub(crate) struct WaitingListEntry {
     pub(crate) quantity: u32,
     /// The entry's draw ticket and reservation id. They are boxed to save memory, because an entry that waits
     /// in a queue or waitlist has neither.
-    pub(crate) ids: Option<Box<EntryIds>>,
+    pub(crate) ticket_and_reservation: Option<Box<TicketAndReservation>>,
 }
 
 const _: () = assert!(size_of::<Option<WaitingListEntry>>() <= 64);
 
 #[derive(Clone, Copy, Default, Encode, Decode)]
-pub(crate) struct EntryIds {
+pub(crate) struct TicketAndReservation {
     pub(crate) ticket: Option<DrawTicket>,
     pub(crate) reservation: Option<ReservationId>,
 }
 
 impl WaitingListEntry {
-    pub(crate) fn ids(&self) -> EntryIds {
-        self.ids.as_deref().copied().unwrap_or_default()
+    pub(crate) fn ticket_and_reservation(&self) -> TicketAndReservation {
+        self.ticket_and_reservation.as_deref().copied().unwrap_or_default()
     }
 
     pub(crate) fn set_reservation(&mut self, reservation: ReservationId) {
-        self.ids.get_or_insert_default().reservation = Some(reservation);
+        self.ticket_and_reservation.get_or_insert_default().reservation = Some(reservation);
     }
 
     #[expect(clippy::cast_possible_truncation, reason = "the number is the low half of the key")]
@@ -206,8 +206,8 @@ impl WaitingListEntry {
             .mix_u64(self.sort_key)
             .mix_u64(self.deadline.0)
             .mix_u32_pair(self.product, self.quantity);
-        let EntryIds { ticket, reservation } = self.ids();
+        let TicketAndReservation { ticket, reservation } = self.ticket_and_reservation();
         let mixer = ticket.map_or(mixer, |ticket| mixer.mix_bytes(&ticket));
-        reservation.map_or(mixer, |id| mixer.mix_u64(digest::id_digest(id.0))).finish()
+        reservation.map_or(mixer, |id| mixer.mix_u64(state_hash::id_digest(id.0))).finish()
     }
 }

@@ -3,24 +3,24 @@
 use bincode::{Decode, Encode};
 
 use super::archive::{ArchiveFileId, ArchiveOrders, RestoreOrder};
-use super::edit::EditReservation;
 use super::id::{AdjustmentId, OrderId, RefundId, ReservationId, ReturnId};
 use super::lane::{LaneTransfer, LaneUsage, SyncLane};
 use super::metadata::Metadata;
 use super::money::Money;
 use super::product::{ProductDetails, SaleTerms};
+use super::reservation_edit::EditReservation;
 use super::saga::{PaymentParams, PaymentTaskReport};
 use super::text::{
-    AccountName, AdjustmentReason, BuyerId, ConsumerName, GroupId, IntentId, PaymentReference, ProductId,
-    ProviderEventId, ShopReference, state_machine_version_for_id,
+    AccountName, AdjustmentReason, BuyerId, ConsumerName, GroupId, IntentId, MerchantReference,
+    PaymentReference, ProductId, ProviderEventId, state_machine_version_for_id,
 };
 use super::time::UnixMillis;
 use super::waiting_lists::WaitingListCommand;
-use crate::codec::Extension;
+use crate::codec::AddedField;
 
 /// A command proposed to a shard. Variant order is persisted: add new variants at the end.
 ///
-/// A new command, a newly allowed field value or an [`Extension`] field needs a new state machine version.
+/// A new command, a newly allowed field value or an [`AddedField`] field needs a new state machine version.
 /// Raise [`MAX_STATE_MACHINE_VERSION`](crate::MAX_STATE_MACHINE_VERSION), and return the new version from
 /// [`Command::required_state_machine_version`]. Otherwise an older replica would fail to decode the command
 /// during a rolling upgrade.
@@ -252,9 +252,9 @@ pub struct Reserve {
     pub buyer: BuyerId,
     pub quantity: u32,
     /// Contact and shipping data supplied with the reservation.
-    pub metadata: Extension<Metadata>,
+    pub metadata: AddedField<Metadata>,
     /// The merchant's own id for the reservation.
-    pub reference: Option<ShopReference>,
+    pub reference: Option<MerchantReference>,
     /// Whether the buyer requests an immediate order without a payment method. Only products with payment
     /// mode `None` allow this.
     pub order_immediately: bool,
@@ -346,7 +346,7 @@ pub struct AcknowledgeEvents {
     pub consumer: ConsumerName,
     /// The number of [`ReplayEvents`] commands that had been applied to this consumer when it read the
     /// events. If another has been applied since then, this command has no effect.
-    pub replay_count: Extension<u32>,
+    pub replay_count: AddedField<u32>,
     /// The sequence number of the last processed event.
     pub sequence: u64,
 }

@@ -19,7 +19,7 @@ pub struct EventBlock {
     pub first_sequence: u64,
     pub event_count: u32,
     /// No event in the block is later than this.
-    pub newest_at: UnixMillis,
+    pub newest_event_at: UnixMillis,
     /// For each event, its length as a little-endian `u32`, then its [`codec::encode`] output.
     pub bytes: Vec<u8>,
 }
@@ -35,7 +35,7 @@ impl EventBlock {
             blocks.push(EventBlock {
                 first_sequence: event.sequence,
                 event_count: 0,
-                newest_at: UnixMillis(0),
+                newest_event_at: UnixMillis(0),
                 bytes,
             });
         }
@@ -46,7 +46,7 @@ impl EventBlock {
         let len = u32::try_from(block.bytes.len() - start - 4).unwrap_or(u32::MAX);
         block.bytes[start..start + 4].copy_from_slice(&len.to_le_bytes());
         block.event_count += 1;
-        block.newest_at = event.occurred_at;
+        block.newest_event_at = event.occurred_at;
     }
 
     pub fn last_sequence(&self) -> u64 {
@@ -56,8 +56,9 @@ impl EventBlock {
     /// Returns whether the sequence numbers are valid and `bytes` holds exactly `event_count` events. The
     /// events are not decoded.
     pub fn is_well_formed(&self) -> bool {
-        let (count, len) =
-            self.records().fold((0, 0), |(count, len), record| (count + 1, len + record.len()));
+        let (count, len) = self
+            .length_prefixed_events()
+            .fold((0, 0), |(count, len), record| (count + 1, len + record.len()));
         let is_in_range = self.first_sequence > 0 && self.first_sequence.checked_add(count).is_some();
         is_in_range && count > 0 && count == u64::from(self.event_count) && len == self.bytes.len()
     }
@@ -65,7 +66,7 @@ impl EventBlock {
     /// Decodes the events whose sequence number is above `cursor`.
     pub fn events_after(&self, cursor: u64) -> impl Iterator<Item = Result<Event, codec::Error>> {
         let skipped = cursor.saturating_add(1).saturating_sub(self.first_sequence);
-        self.records()
+        self.length_prefixed_events()
             .skip(usize::try_from(skipped).unwrap_or(usize::MAX))
             .map(|record| codec::decode(&record[4..]))
     }
@@ -73,15 +74,20 @@ impl EventBlock {
     /// Copies the events in `range` to a new block, or returns `None` if there are none.
     pub fn slice(&self, range: &RangeInclusive<u64>) -> Option<EventBlock> {
         let first_sequence = self.first_sequence.max(*range.start());
-        let numbered = (self.first_sequence..=self.last_sequence()).zip(self.records());
+        let numbered = (self.first_sequence..=self.last_sequence()).zip(self.length_prefixed_events());
         let records: Vec<&[u8]> =
             numbered.filter(|(sequence, _)| range.contains(sequence)).map(|(_, record)| record).collect();
         let event_count = u32::try_from(records.len()).ok().filter(|&count| count > 0)?;
-        Some(EventBlock { first_sequence, event_count, newest_at: self.newest_at, bytes: records.concat() })
+        Some(EventBlock {
+            first_sequence,
+            event_count,
+            newest_event_at: self.newest_event_at,
+            bytes: records.concat(),
+        })
     }
 
     /// Iterates over the events with their length prefixes. Stops at a truncated event.
-    fn records(&self) -> impl Iterator<Item = &[u8]> {
+    fn length_prefixed_events(&self) -> impl Iterator<Item = &[u8]> {
         let mut rest = self.bytes.as_slice();
         std::iter::from_fn(move || {
             let len = u32::from_le_bytes(*rest.first_chunk()?) as usize;

@@ -141,10 +141,10 @@ mod tests {
 
     #[test]
     fn products_of_a_group_share_a_shard_and_groups_spread() {
-        let shard = |id: &str| ProductId::new(id).expect("valid id").shard(3);
-        assert_eq!(shard("sneaker.42"), shard("sneaker.43"));
+        let shard_of = |id: &str| ProductId::new(id).expect("valid id").shard(3);
+        assert_eq!(shard_of("sneaker.42"), shard_of("sneaker.43"));
         let mut counts = [0; 3];
-        (0..300).for_each(|n| counts[usize::from(shard(&format!("product-{n}")).0)] += 1);
+        (0..300).for_each(|n| counts[usize::from(shard_of(&format!("product-{n}")).0)] += 1);
         assert!(counts.iter().all(|&count| count > 70), "{counts:?}");
     }
 }

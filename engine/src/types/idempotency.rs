@@ -47,22 +47,22 @@ bincode::impl_borrow_decode!(IdempotencyFingerprint);
 
 impl IdempotencyFingerprint {
     /// Computes the fingerprint with two hashes and one encoding, in well under a microsecond.
-    pub fn new(secret: &[u8; 16], scope: &IdempotencyScope, command: &Command) -> IdempotencyFingerprint {
+    pub fn new(hash_key: &[u8; 16], scope: &IdempotencyScope, command: &Command) -> IdempotencyFingerprint {
         // Concatenate the parts before hashing, because the hasher is slow on short writes.
         let mut bytes = Vec::with_capacity(256);
         for part in [&scope.principal, &scope.route, &scope.key] {
             bytes.extend_from_slice(&(part.len() as u64).to_le_bytes());
             bytes.extend_from_slice(part.as_bytes());
         }
-        let scope_hash = keyed_hash(secret, &bytes);
+        let scope_hash = keyed_hash(hash_key, &bytes);
         bytes.clear();
         crate::codec::encode_into(&command.normalized_for_fingerprint(), &mut bytes);
-        IdempotencyFingerprint { scope_hash, request_hash: keyed_hash(secret, &bytes) }
+        IdempotencyFingerprint { scope_hash, request_hash: keyed_hash(hash_key, &bytes) }
     }
 }
 
-pub(crate) fn keyed_hash(secret: &[u8; 16], bytes: &[u8]) -> [u8; 16] {
-    let mut hasher = SipHasher24::new_with_key(secret);
+pub(crate) fn keyed_hash(hash_key: &[u8; 16], bytes: &[u8]) -> [u8; 16] {
+    let mut hasher = SipHasher24::new_with_key(hash_key);
     hasher.write(bytes);
     hasher.finish128().as_bytes()
 }
@@ -97,16 +97,16 @@ mod tests {
 
     #[test]
     fn fingerprint_ignores_generated_ids() {
-        let secret = [7; 16];
-        let first = IdempotencyFingerprint::new(&secret, &scope("k"), &reserve_command(1, 1));
-        assert_eq!(first, IdempotencyFingerprint::new(&secret, &scope("k"), &reserve_command(2, 1)));
+        let hash_key = [7; 16];
+        let first = IdempotencyFingerprint::new(&hash_key, &scope("k"), &reserve_command(1, 1));
+        assert_eq!(first, IdempotencyFingerprint::new(&hash_key, &scope("k"), &reserve_command(2, 1)));
         assert_ne!(
             first.request_hash,
-            IdempotencyFingerprint::new(&secret, &scope("k"), &reserve_command(1, 2)).request_hash
+            IdempotencyFingerprint::new(&hash_key, &scope("k"), &reserve_command(1, 2)).request_hash
         );
         assert_ne!(
             first.scope_hash,
-            IdempotencyFingerprint::new(&secret, &scope("l"), &reserve_command(1, 1)).scope_hash
+            IdempotencyFingerprint::new(&hash_key, &scope("l"), &reserve_command(1, 1)).scope_hash
         );
         assert_ne!(first, IdempotencyFingerprint::new(&[8; 16], &scope("k"), &reserve_command(1, 1)));
     }

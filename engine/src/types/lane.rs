@@ -21,10 +21,10 @@ use super::time::UnixMillis;
 
 /// The part of a product that the other lanes copy from lane 0.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct LaneTerms {
+pub struct SharedProductState {
     pub product: ProductId,
     /// Starts at 1 and increases with each change of the other fields, including `paused` and `archived`.
-    pub version: u64,
+    pub sync_version: u64,
     pub terms: SaleTerms,
     pub details: ProductDetails,
     /// The revision of `terms` and `details`. Pausing, resuming and archiving do not change it.
@@ -35,22 +35,22 @@ pub struct LaneTerms {
 }
 
 /// Creates a lane without stock, or updates it. Has no effect if the lane already has this or a newer
-/// [`LaneTerms::version`].
+/// [`SharedProductState::version`].
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SyncLane {
     /// The index of the lane on this shard, at least 1.
     pub lane: u16,
-    pub source_terms: LaneTerms,
+    pub shared_state: SharedProductState,
 }
 
 /// Identifies the lane that a [`ProductView`](super::view::ProductView) shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct LaneInfo {
+pub struct ProductViewLane {
     pub index: u16,
     /// See [`LaneView::net_exported_units`].
     pub net_exported_units: i64,
-    /// The [`LaneTerms::version`] that the lane has.
-    pub terms_version: u64,
+    /// The [`SharedProductState::version`] that the lane has.
+    pub sync_version: u64,
 }
 
 /// The numbers of held and sold units in one lane.
@@ -60,12 +60,12 @@ pub struct LaneUsage {
     pub held: u64,
     pub sold: u64,
     /// The lane's [`Stock::version`].
-    pub version: u64,
+    pub stock_version: u64,
 }
 
 impl LaneUsage {
     pub fn new(lane: u16, stock: Stock) -> LaneUsage {
-        LaneUsage { lane, held: stock.held, sold: stock.sold, version: stock.version }
+        LaneUsage { lane, held: stock.held, sold: stock.sold, stock_version: stock.version }
     }
 }
 
@@ -90,7 +90,7 @@ pub struct LaneTransfer {
 
 /// A lane's transfer state with one other lane.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub struct LaneLink {
+pub struct LaneTransferState {
     /// The number of the last transfer sent to the other lane.
     pub last_sent_number: u64,
     /// The units of that transfer, which the destination may already have received. Settling the transfer
@@ -111,12 +111,12 @@ pub struct LaneView {
     /// `stock.total`. For lane 0, that sum equals the product's stock over all lanes. For the other lanes, it
     /// is zero.
     pub net_exported_units: i64,
-    /// The [`LaneTerms::version`] that the lane has.
-    pub terms_version: u64,
+    /// The [`SharedProductState::version`] that the lane has.
+    pub sync_version: u64,
     /// A counter that increases whenever units become available in this lane: from an expired or cancelled
     /// reservation, a refund, a stock adjustment or a transfer. While the counter is unchanged, available
     /// stock can only decrease.
     pub stock_increase_count: u64,
     /// The state of transfers with each other lane, by index. This lane's own entry is unused.
-    pub links: Vec<LaneLink>,
+    pub transfer_states: Vec<LaneTransferState>,
 }

@@ -28,7 +28,7 @@ pub const EXTERNAL_PAYMENT_GRACE: DurationMillis = DurationMillis::from_secs(15 
 /// units are released unconditionally.
 pub const PROVIDER_PAYMENT_GRACE: DurationMillis = EXTERNAL_PAYMENT_GRACE;
 /// Default time allowed for a provider payment, measured from its first request.
-pub const PAYMENT_WINDOW: DurationMillis = DurationMillis::from_secs(120);
+pub const DEFAULT_PAYMENT_WINDOW: DurationMillis = DurationMillis::from_secs(120);
 /// Maximum payment attempts per reservation, not counting the failures that the buyer did not cause, such as
 /// a failed request to the provider.
 pub const PAYMENT_ATTEMPTS_MAX: u8 = 3;
@@ -41,7 +41,7 @@ pub const PAYMENT_ATTEMPTS_HARD_MAX: u8 = 10;
 pub const FINAL_PAYMENT_CHECK_GRACE: DurationMillis = DurationMillis::from_secs(30);
 
 /// Maximum disputes stored per order. A payment rarely has more than one.
-pub const DISPUTES_MAX: usize = 10;
+pub const DISPUTES_PER_ORDER_MAX: usize = 10;
 
 /// Maximum provider accounts for which a shard stores a position in the provider's event list.
 pub const PROVIDER_CURSORS_MAX: usize = 10_000;
@@ -72,7 +72,7 @@ pub const METADATA_VALUE_CHARS_MAX: usize = 500;
 /// Maximum UTF-8 size of all keys and values of a metadata map.
 pub const METADATA_BYTES_MAX: usize = 32 << 10;
 /// Maximum consumers, such as webhooks, of a shard's events.
-pub const CONSUMERS_MAX: usize = 16;
+pub const EVENT_CONSUMERS_MAX: usize = 16;
 /// Maximum size of the events that a shard keeps in its replicated state under state machine version 1.
 pub const OUTBOX_BYTES_MAX: usize = 32 << 20;
 /// Maximum lanes per product. A lane is one shard's share of a product's stock.
@@ -94,7 +94,7 @@ pub const ARCHIVE_FILE_BYTES: usize = 1 << 20;
 /// order with more refunds stays in memory.
 pub const ARCHIVED_REFUNDS_MAX: usize = 100;
 /// Maximum buyers per shard whose personal data has been erased.
-pub const ERASURES_MAX: usize = 10_000_000;
+pub const ERASED_BUYERS_MAX: usize = 10_000_000;
 /// Maximum size of a shard's [compare-and-set value](super::command::CasRegister).
 pub const CAS_REGISTER_BYTES_MAX: usize = 256 << 10;
 /// Maximum entries of one queue, waitlist or draw (lottery), including ended entries that are still retained.

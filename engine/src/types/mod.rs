@@ -3,8 +3,8 @@
 pub mod archive;
 pub mod batch;
 pub mod command;
+pub mod command_policy;
 pub(crate) mod decode;
-pub mod edit;
 pub mod event;
 pub mod event_block;
 pub mod id;
@@ -14,10 +14,10 @@ pub mod limits;
 pub mod metadata;
 pub mod money;
 pub mod outcome;
-pub mod policy;
 pub mod product;
 pub mod query;
 pub mod refusal;
+pub mod reservation_edit;
 pub mod saga;
 pub mod stats;
 pub mod text;
@@ -27,7 +27,6 @@ pub mod waiting_lists;
 
 pub use batch::{Batch, INITIAL_STATE_MACHINE_VERSION, MAX_STATE_MACHINE_VERSION, Proposal};
 pub use command::Command;
-pub use edit::{ChargeKind, ChargeLine, EditReservation, MetadataPatch};
 pub use event::{Event, EventPayload};
 pub use event_block::EventBlock;
 pub use id::{AdjustmentId, EventId, OrderId, RefundId, ReservationId, ReturnId, ShardId};
@@ -38,11 +37,12 @@ pub use outcome::{CommandResult, CommandSuccess, Outcome, SubmitError};
 pub use product::{PaymentMode, ProductDetails, ProductFilter, ProductStatus, SaleTerms, Stock};
 pub use query::{Query, ShardResponse};
 pub use refusal::{ConflictState, InvalidField, Refusal};
+pub use reservation_edit::{EditReservation, ExtraChargeKind, ExtraChargeLine, MetadataPatch};
 pub use stats::{Revenue, SalesStats};
 pub use text::{
     AccountName, AdjustmentReason, BuyerId, ConsumerName, CustomerId, DeclineCode, DisputeCode, DisputeId,
-    EmailAddress, GroupId, ImageUrl, IntentId, LongText, NextAction, OperatorMessage, PaymentMethod,
-    PaymentReference, ProductId, ProductName, ProviderEventId, ProviderRefundId, ReturnUrl, ShopReference,
+    EmailAddress, GroupId, ImageUrl, IntentId, LongText, MerchantReference, NextAction, OperatorMessage,
+    PaymentMethod, PaymentReference, ProductId, ProductName, ProviderEventId, ProviderRefundId, ReturnUrl,
     Sku,
 };
 pub use time::{DurationMillis, UnixMillis};

@@ -4,7 +4,7 @@ use bincode::{Decode, Encode};
 
 use super::command::CasRegister;
 use super::id::{OrderId, RefundId, ReservationId};
-use super::lane::{LaneTerms, LaneView};
+use super::lane::{LaneView, SharedProductState};
 use super::text::{BuyerId, GroupId, ProductId, state_machine_version_for_id};
 use super::view::{
     Adjustment, GroupSummary, OrderView, ProductView, RefundView, ReservationView, ReturnView,
@@ -90,5 +90,5 @@ pub enum ShardResponse {
     Entry(Box<EntryView>),
     CasRegister(Box<CasRegister>),
     Lane(Box<LaneView>),
-    LaneTerms(Box<LaneTerms>),
+    LaneTerms(Box<SharedProductState>),
 }

@@ -9,12 +9,12 @@ use bincode::{Decode, Encode};
 use super::id::{OrderId, RefundId, ReservationId};
 use super::money::Money;
 use super::text::{
-    AccountName, BuyerId, CustomerId, DeclineCode, EmailAddress, IntentId, NextAction, PaymentMethod,
-    ProductId, ProviderRefundId, ReturnUrl, ShopReference,
+    AccountName, BuyerId, CustomerId, DeclineCode, EmailAddress, IntentId, MerchantReference, NextAction,
+    PaymentMethod, ProductId, ProviderRefundId, ReturnUrl,
 };
 use super::time::{DurationMillis, UnixMillis};
 use super::view::{Dispute, RefundStatus};
-use crate::codec::Extension;
+use crate::codec::AddedField;
 
 /// A buyer's parameters for a payment through the provider.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -22,7 +22,7 @@ pub struct PaymentParams {
     /// The provider account that the card was tokenized for. A merchant can have several accounts, and a hash
     /// of the buyer's id selects one.
     pub account: AccountName,
-    pub options: Extension<PaymentOptions>,
+    pub options: AddedField<PaymentOptions>,
     /// The provider's id of the payment method, or of a confirmation token if `options` says so.
     pub method: PaymentMethod,
     /// The URL that the provider redirects the buyer to after a required action.
@@ -52,7 +52,7 @@ pub struct PaymentOptions {
 pub struct IntentOptions {
     pub payment: PaymentOptions,
     /// The id that the merchant's application gave the reservation.
-    pub reference: Option<ShopReference>,
+    pub reference: Option<MerchantReference>,
     pub has_return_url: bool,
 }
 

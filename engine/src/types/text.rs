@@ -184,7 +184,7 @@ validated_string!(
 
 validated_string!(
     /// The merchant's own id for a reservation, such as a cart id or an order number.
-    ShopReference,
+    MerchantReference,
     1..=255,
     |c| !c.is_control(),
     "1 to 255 characters of text without control characters"
@@ -344,12 +344,12 @@ impl GroupId {
     ) -> impl Iterator<Item = &'a T> + use<'a, T> {
         // A group's ids are not contiguous: `shoe-red` sorts between `shoe` and `shoe.42`.
         let after = after.map_or("", |id| id);
-        let exact_match = products.get(&**self).filter(|_| &**self > after);
+        let product_named_like_group = products.get(&**self).filter(|_| &**self > after);
         let prefix = format!("{self}.");
         let start =
             if after < prefix.as_str() { Bound::Included(prefix.as_str()) } else { Bound::Excluded(after) };
         let dotted_ids = products.range::<str, _>((start, Bound::Unbounded));
-        exact_match
+        product_named_like_group
             .into_iter()
             .chain(dotted_ids.take_while(|(id, _)| id.group() == &**self).map(|(_, member)| member))
     }
@@ -363,7 +363,7 @@ impl From<&GroupId> for ProductId {
 }
 
 /// Returns the [state machine version](crate::MAX_STATE_MACHINE_VERSION) needed to decode a [`BuyerId`] or a
-/// [`ShopReference`]. Version 1 limits both to 64 characters.
+/// [`MerchantReference`]. Version 1 limits both to 64 characters.
 pub(super) fn state_machine_version_for_id(id: Option<&str>) -> u16 {
     if id.is_some_and(|id| id.len() > 64 && id.chars().count() > 64) { 2 } else { 1 }
 }
@@ -404,8 +404,8 @@ mod tests {
 
     #[test]
     fn length_counts_characters_not_bytes() {
-        assert!(ShopReference::new(&"é".repeat(255)).is_ok());
-        assert!(ShopReference::new(&"é".repeat(256)).is_err());
+        assert!(MerchantReference::new(&"é".repeat(255)).is_ok());
+        assert!(MerchantReference::new(&"é".repeat(256)).is_err());
     }
 
     #[test]

@@ -71,7 +71,7 @@ pub struct DrawSettings {
     /// When entries open. `None` means immediately.
     pub opens_at: Option<UnixMillis>,
     pub closes_at: UnixMillis,
-    pub beacon: BeaconRound,
+    pub beacon_round: BeaconRound,
     /// How long a winner's units are held for payment. If `None`, the product's setting for waitlist offers
     /// applies.
     pub offer_duration: Option<DurationMillis>,
@@ -245,16 +245,16 @@ pub enum QueueState {
 }
 
 impl QueueView {
-    /// Estimates the time until a buyer with `ahead` buyers in front is admitted. Returns `None` while the
+    /// Estimates the time until a buyer with `buyers_ahead` buyers in front is admitted. Returns `None` while the
     /// queue is not admitting.
-    pub fn estimated_wait(&self, ahead: u32) -> Option<DurationMillis> {
+    pub fn estimated_wait(&self, buyers_ahead: u32) -> Option<DurationMillis> {
         let QueueSettings { max_active, admit_per_minute, .. } = self.settings;
         let slots_needed =
-            (u64::from(ahead) + 1 + u64::from(self.active_count)).saturating_sub(max_active.into());
+            (u64::from(buyers_ahead) + 1 + u64::from(self.active_count)).saturating_sub(max_active.into());
         let slot_wait_ms =
             slots_needed.saturating_mul(self.mean_slot_duration.0) / u64::from(max_active.max(1));
-        let rate_wait_ms =
-            admit_per_minute.map_or(0, |rate| (u64::from(ahead) + 1) * 60_000 / u64::from(rate.max(1)));
+        let rate_wait_ms = admit_per_minute
+            .map_or(0, |rate| (u64::from(buyers_ahead) + 1) * 60_000 / u64::from(rate.max(1)));
         (self.state == QueueState::Admitting).then_some(DurationMillis(slot_wait_ms.max(rate_wait_ms)))
     }
 }
@@ -283,7 +283,7 @@ impl DrawView {
     /// Returns whether the commitment (the hash of the entries and stock) was recorded after the beacon's
     /// round was due. The signature may then have been known in advance, so the draw is not provably fair.
     pub fn is_committed_late(&self) -> bool {
-        self.progress.committed_at.is_some_and(|time| time >= self.settings.beacon.due_at)
+        self.progress.committed_at.is_some_and(|time| time >= self.settings.beacon_round.due_at)
     }
 }
 

@@ -42,11 +42,11 @@ fn shard_with_orders(count: u32) -> Shard {
 /// Archives the product, advances time until its reservations are purged, and returns the orders for each
 /// archive file.
 fn finish_sale(shard: &mut Shard) -> Vec<Vec<ArchivedOrder>> {
-    send(shard, Command::ArchiveProduct(parse_valid("ticket")));
+    apply_two_days_later(shard, Command::ArchiveProduct(parse_valid("ticket")));
     shard.snapshot().into_archive_files(TWO_DAYS_LATER).collect()
 }
 
-fn send(shard: &mut Shard, command: Command) -> Outcome {
+fn apply_two_days_later(shard: &mut Shard, command: Command) -> Outcome {
     apply(shard, TWO_DAYS_LATER, [Proposal::new(command)]).outcomes.remove(0)
 }
 
@@ -57,7 +57,7 @@ fn archive_orders(shard: &mut Shard, files: &mut FakeArchiveFiles, orders: &[Arc
 
 #[test]
 fn archiving_releases_the_memory_of_orders_and_buyers() {
-    const ORDERS: u32 = 30_000;
+    const ORDER_COUNT: u32 = 30_000;
     let retained_bytes = |count, is_archived: bool| {
         let mut shard = None;
         let allocated = measure(|| {
@@ -72,33 +72,37 @@ fn archiving_releases_the_memory_of_orders_and_buyers() {
         );
         allocated.bytes_current
     };
-    let (small, large) = (retained_bytes(ORDERS, true), retained_bytes(2 * ORDERS, true));
-    let in_memory = retained_bytes(ORDERS, false);
-    let bytes_per_order = (large - small) / i64::from(ORDERS);
+    let (small_sale_bytes, large_sale_bytes) =
+        (retained_bytes(ORDER_COUNT, true), retained_bytes(2 * ORDER_COUNT, true));
+    let unarchived_bytes = retained_bytes(ORDER_COUNT, false);
+    let bytes_per_order = (large_sale_bytes - small_sale_bytes) / i64::from(ORDER_COUNT);
     assert!(
-        bytes_per_order < 4 && small < in_memory / 5,
-        "{in_memory} bytes before, {small} and {large} after"
+        bytes_per_order < 4 && small_sale_bytes < unarchived_bytes / 5,
+        "{unarchived_bytes} bytes before, {small_sale_bytes} and {large_sale_bytes} after"
     );
 }
 
 #[test]
-fn archiving_fills_files_in_list_order_and_updates_lists() {
+fn archiving_fills_files_in_listing_order_and_unlists_the_orders() {
     let (mut shard, mut files) = (shard_with_orders(5_000), FakeArchiveFiles::default());
     let mut index = ShardLists::new(shard.snapshot());
-    let list =
+    let listed_orders =
         |index: &ShardLists| lists::list_orders([index], &ListFilter::default(), None, usize::MAX).items;
-    let before = list(&index);
-    let plan = finish_sale(&mut shard);
+    let orders_before = listed_orders(&index);
+    let orders_by_file = finish_sale(&mut shard);
     assert_eq!(
-        plan.iter().map(Vec::len).collect::<Vec<_>>(),
+        orders_by_file.iter().map(Vec::len).collect::<Vec<_>>(),
         [ARCHIVE_FILE_ORDERS_MAX, ARCHIVE_FILE_ORDERS_MAX, 904]
     );
-    assert!(plan.iter().flatten().map(ArchivedOrder::view).eq(before.iter().cloned()));
-    assert!(before.is_sorted_by_key(ListCursor::of_order));
+    assert!(orders_by_file.iter().flatten().map(ArchivedOrder::view).eq(orders_before.iter().cloned()));
+    assert!(orders_before.is_sorted_by_key(ListCursor::of_order));
 
-    plan.iter().for_each(|orders| archive_orders(&mut shard, &mut files, orders));
+    orders_by_file.iter().for_each(|orders| archive_orders(&mut shard, &mut files, orders));
     index.update(shard.snapshot());
-    assert_eq!((list(&index), shard.has_finished_sales(TWO_DAYS_LATER)), (Vec::new(), false));
+    assert_eq!(
+        (listed_orders(&index), shard.has_orders_of_finished_sales(TWO_DAYS_LATER)),
+        (Vec::new(), false)
+    );
     // Restore the orders on two replicas whose memory layouts differ, and check that they still agree.
     // `shard` reuses the memory pages that archiving released, while `loaded` has no free pages.
     let mut loaded = reload_from_snapshot(&shard);
@@ -116,11 +120,11 @@ fn archiving_fills_files_in_list_order_and_updates_lists() {
         );
     }
     index.update(shard.snapshot());
-    assert_eq!((list(&index), shard.state_hash()), (before, loaded.state_hash()));
+    assert_eq!((listed_orders(&index), shard.state_hash()), (orders_before, loaded.state_hash()));
 }
 
 #[test]
-fn order_with_too_many_refunds_for_one_command_stays_in_memory() {
+fn order_with_too_many_refunds_is_not_archived() {
     let mut shard = shard_with_orders(2);
     let refund = |order: u64, number: usize| {
         let id = refund_id(1_000 * order + number as u64);
@@ -139,7 +143,7 @@ fn malformed_files_are_refused() {
     let repeated = [orders[0].clone(), orders[0].clone()];
     for orders in [&[][..], &repeated, &orders[..=ARCHIVE_FILE_ORDERS_MAX]] {
         assert_eq!(
-            send(&mut shard, FakeArchiveFiles::default().write(0, orders)),
+            apply_two_days_later(&mut shard, FakeArchiveFiles::default().write(0, orders)),
             STALE_ARCHIVE_REFUSAL,
             "{} orders",
             orders.len()
@@ -149,7 +153,10 @@ fn malformed_files_are_refused() {
         unreachable!()
     };
     let wrong_digest = ArchiveOrders { digest: valid.digest ^ 1, ..*valid };
-    assert_eq!(send(&mut shard, Command::ArchiveOrders(Box::new(wrong_digest))), STALE_ARCHIVE_REFUSAL);
+    assert_eq!(
+        apply_two_days_later(&mut shard, Command::ArchiveOrders(Box::new(wrong_digest))),
+        STALE_ARCHIVE_REFUSAL
+    );
     assert_eq!(shard.state_hash(), hash);
 }
 
@@ -157,24 +164,29 @@ fn malformed_files_are_refused() {
 fn restore_that_does_not_match_archive_file_is_refused() {
     let sample_shards::ArchivedSample { mut shard, archived_orders, commands } =
         sample_shards::archived_sample();
-    let location = archived_orders
+    let valid_restore = archived_orders
         .iter()
         .find(|entry| entry.order.provider_payment_ids().is_some())
         .expect("one such order is archived");
-    let other_product =
-        archived_orders.iter().find(|entry| entry.file != location.file).expect("there are several files");
+    let other_file_restore = archived_orders
+        .iter()
+        .find(|entry| entry.file != valid_restore.file)
+        .expect("there are several files");
     let already_restored = commands.iter().find_map(|command| match command {
         Command::RestoreOrder(restore) => Some(restore.order.clone()),
         _ => None,
     });
-    let attempts = [
-        RestoreOrder { position: 3, ..location.clone() },
-        RestoreOrder { order: other_product.order.clone(), ..*location },
-        RestoreOrder { order: already_restored.expect("an order was restored"), ..*location },
+    let invalid_restores = [
+        RestoreOrder { position: 3, ..valid_restore.clone() },
+        RestoreOrder { order: other_file_restore.order.clone(), ..*valid_restore },
+        RestoreOrder { order: already_restored.expect("an order was restored"), ..*valid_restore },
     ];
     let hash = shard.state_hash();
-    for attempt in attempts {
-        assert_eq!(send(&mut shard, Command::RestoreOrder(Box::new(attempt))), STALE_ARCHIVE_REFUSAL);
+    for invalid_restore in invalid_restores {
+        assert_eq!(
+            apply_two_days_later(&mut shard, Command::RestoreOrder(Box::new(invalid_restore))),
+            STALE_ARCHIVE_REFUSAL
+        );
     }
     assert_eq!(shard.state_hash(), hash);
 }

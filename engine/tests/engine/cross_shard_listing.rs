@@ -53,12 +53,21 @@ fn reserve_command(shard: ShardId, number: u64) -> Command {
     })
 }
 
-fn list_all(shards: &[Shard], filter: &ListFilter<ReservationStatus>, limit: usize) -> Vec<ReservationView> {
-    let lists: Vec<ShardLists> = shards.iter().map(|shard| ShardLists::new(shard.snapshot())).collect();
+fn list_all(
+    shards: &[Shard],
+    filter: &ListFilter<ReservationStatus>,
+    page_size: usize,
+) -> Vec<ReservationView> {
+    let shard_lists: Vec<ShardLists> = shards.iter().map(|shard| ShardLists::new(shard.snapshot())).collect();
     let cursor = |id: ReservationId| shards[usize::from(id.shard().0)].reservation_cursor(id);
     let mut items = Vec::<ReservationView>::new();
     loop {
-        let page = lists::list_reservations(&lists, filter, items.last().map(|last| cursor(last.id)), limit);
+        let page = lists::list_reservations(
+            &shard_lists,
+            filter,
+            items.last().map(|last| cursor(last.id)),
+            page_size,
+        );
         items.extend(page.items);
         if !page.has_more {
             return items;
@@ -69,10 +78,10 @@ fn list_all(shards: &[Shard], filter: &ListFilter<ReservationStatus>, limit: usi
 #[test]
 fn list_merges_all_shards_newest_first_at_any_page_size() {
     let shards = shards_with_holds();
-    for limit in [1, 7, 60, 100] {
-        let listed = list_all(&shards, &ListFilter::default(), limit);
-        assert!(listed.is_sorted_by_key(|view| Reverse(view.created_at)), "pages of {limit}");
-        assert_eq!(listed.len(), 60, "pages of {limit}");
+    for page_size in [1, 7, 60, 100] {
+        let listed = list_all(&shards, &ListFilter::default(), page_size);
+        assert!(listed.is_sorted_by_key(|view| Reverse(view.created_at)), "pages of {page_size}");
+        assert_eq!(listed.len(), 60, "pages of {page_size}");
     }
     let buyer = Some(parse_valid("buyer-2"));
     let by_buyer = list_all(&shards, &ListFilter { buyer, ..ListFilter::default() }, 4);
@@ -85,30 +94,30 @@ fn list_merges_all_shards_newest_first_at_any_page_size() {
 #[test]
 fn cursor_of_purged_record_is_approximated() {
     let shards = shards_with_holds();
-    let lists: Vec<ShardLists> = shards.iter().map(|shard| ShardLists::new(shard.snapshot())).collect();
+    let shard_lists: Vec<ShardLists> = shards.iter().map(|shard| ShardLists::new(shard.snapshot())).collect();
     let count_after = |cursor: ListCursor| {
-        lists::list_reservations(&lists, &ListFilter::default(), Some(cursor), 100).items.len()
+        lists::list_reservations(&shard_lists, &ListFilter::default(), Some(cursor), 100).items.len()
     };
     let existing_cursor = shards[0].reservation_cursor(skewed_reservation_id(ShardId(0), 30));
     assert_eq!(count_after(existing_cursor), 30, "the cursor of an existing record uses log time");
-    let purged = ReservationId::new(ShardId(0), START_TIME.0 + 30_000, 1);
-    assert!((30..=31).contains(&count_after(shards[0].reservation_cursor(purged))));
+    let purged_id = ReservationId::new(ShardId(0), START_TIME.0 + 30_000, 1);
+    assert!((30..=31).contains(&count_after(shards[0].reservation_cursor(purged_id))));
     assert_eq!(count_after(shards[0].reservation_cursor(ReservationId::default())), 0);
 }
 
 #[test]
 fn status_change_is_listed_after_update() {
     let mut shards = shards_with_holds();
-    let mut lists = ShardLists::new(shards[1].snapshot());
+    let mut shard_lists = ShardLists::new(shards[1].snapshot());
     let held_count = |lists: &ShardLists| {
         let filter = ListFilter { status: Some(ReservationStatus::Held), ..ListFilter::default() };
         lists::list_reservations([lists], &filter, None, 100).items.len()
     };
     let cancel = Cancel { reservation: skewed_reservation_id(ShardId(1), 1), buyer: None };
     apply(&mut shards[1], 61, Command::Cancel(cancel));
-    assert_eq!(held_count(&lists), 20, "the lists should not change until they are updated");
-    lists.update(shards[1].snapshot());
-    assert_eq!(held_count(&lists), 19);
+    assert_eq!(held_count(&shard_lists), 20, "the lists should not change until they are updated");
+    shard_lists.update(shards[1].snapshot());
+    assert_eq!(held_count(&shard_lists), 19);
 }
 
 #[test]
@@ -130,8 +139,8 @@ fn lists_filter_by_reference_and_group() {
     ] {
         assert_eq!(list_all(&shards, &filter, 4).len(), count, "{filter:?}");
     }
-    let mut lists = ShardLists::new(shards[1].snapshot());
+    let mut shard_lists = ShardLists::new(shards[1].snapshot());
     apply(&mut shards[1], 64, reserve_command(ShardId(1), 64));
-    lists.update(shards[1].snapshot());
-    assert_eq!(lists::list_reservations([&lists], &filter("cart-4", "", ""), None, 100).items.len(), 3);
+    shard_lists.update(shards[1].snapshot());
+    assert_eq!(lists::list_reservations([&shard_lists], &filter("cart-4", "", ""), None, 100).items.len(), 3);
 }

@@ -6,8 +6,9 @@ use engine::limits::IDEMPOTENCY_KEYS_PER_BUYER;
 use engine::{Command, Outcome, PaymentMode, Proposal, SaleTerms, Shard, ShardId, codec};
 
 use crate::fixtures::{
-    INIT_SHARD, START_TIME, UPGRADE_STATE_MACHINE_TO_V2, apply, cancel, order_id, parse_valid, proposal,
-    put_product, refund_id, reload_from_snapshot, reserve_one_unit, sale_terms, take_decoded_events,
+    INIT_SHARD, START_TIME, UPGRADE_STATE_MACHINE_TO_V2, apply, cancel_reservation_command, order_id,
+    parse_valid, proposal, put_product, refund_id, reload_from_snapshot, reserve_one_unit, sale_terms,
+    take_decoded_events,
 };
 use crate::sample_shards;
 
@@ -17,36 +18,37 @@ fn every_kind_of_event_is_redacted_for_the_erased_buyer_only() {
     let events = take_decoded_events(&mut shard);
     apply(&mut shard, START_TIME, [Proposal::new(Command::EraseBuyer(parse_valid("buyer-31")))])
         .assert_all_succeeded();
-    let erasures = reload_from_snapshot(&shard).erased_buyers();
+    let erased_buyers = reload_from_snapshot(&shard).erased_buyers();
     assert_eq!(
-        [parse_valid("buyer-31"), parse_valid("buyer-32")].map(|buyer| erasures.erasure_sequence(&buyer)),
+        [parse_valid("buyer-31"), parse_valid("buyer-32")]
+            .map(|buyer| erased_buyers.erasure_sequence(&buyer)),
         [Some(shard.event_sequence()), None]
     );
     let contains = |bytes: &[u8], text: &[u8]| bytes.windows(text.len()).any(|window| window == text);
-    let mut kinds = Vec::new();
+    let mut redacted_event_kinds = Vec::new();
     for event in events {
         let mut redacted = event.clone();
-        erasures.redact_event(&mut redacted);
+        erased_buyers.redact_event(&mut redacted);
         if contains(&codec::encode(&event), b"buyer-31") {
             let bytes = codec::encode(&redacted);
             assert!(!contains(&bytes, b"buyer-31") && !contains(&bytes, b"12A"), "{redacted:?}");
             let kind = std::mem::discriminant(&event.payload);
-            if !kinds.contains(&kind) {
-                kinds.push(kind);
+            if !redacted_event_kinds.contains(&kind) {
+                redacted_event_kinds.push(kind);
             }
         } else {
             assert_eq!(redacted, event);
         }
     }
     // The buyer appears in four kinds of event: reservation, order, dispute and return.
-    assert_eq!(kinds.len(), 4);
+    assert_eq!(redacted_event_kinds.len(), 4);
 }
 
 /// An erased buyer's orders must stay refundable. Erasure moves a buyer's orders and idempotency keys to one
 /// shared placeholder buyer. This test erases a buyer who is at the per-buyer limit of keys, so the
 /// placeholder is at the limit too.
 #[test]
-fn keys_of_erased_buyers_do_not_block_refunds() {
+fn idempotency_keys_of_erased_buyers_do_not_block_refunds() {
     let mut shard = Shard::new(ShardId(0));
     let terms = SaleTerms { payment_mode: PaymentMode::None, ..sale_terms(5, 5) };
     let setup = [
@@ -59,8 +61,12 @@ fn keys_of_erased_buyers_do_not_block_refunds() {
         [reserve_one_unit(1, "held", "alice"), reserve_one_unit(2, "free", "alice")].map(Command::Reserve);
     apply(&mut shard, START_TIME, setup.into_iter().chain(reserve_commands).map(Proposal::new))
         .assert_all_succeeded();
-    apply(&mut shard, START_TIME, (0..IDEMPOTENCY_KEYS_PER_BUYER).map(|key| proposal(Some(key), cancel(1))))
-        .assert_all_succeeded();
+    apply(
+        &mut shard,
+        START_TIME,
+        (0..IDEMPOTENCY_KEYS_PER_BUYER).map(|key| proposal(Some(key), cancel_reservation_command(1))),
+    )
+    .assert_all_succeeded();
     let erase_commands =
         [Command::ArchiveProduct(parse_valid("free")), Command::EraseBuyer(parse_valid("alice"))];
     apply(&mut shard, START_TIME, erase_commands.map(Proposal::new)).assert_all_succeeded();

@@ -86,7 +86,7 @@ pub(crate) fn waiting_list_command(command: WaitingListCommand) -> Command {
     Command::WaitingList(Box::new(command))
 }
 
-pub(crate) fn set_mode(group: &str, mode: SaleMode) -> Command {
+pub(crate) fn set_sale_mode(group: &str, mode: SaleMode) -> Command {
     waiting_list_command(WaitingListCommand::SetMode { group: parse_valid(group), mode, force: false })
 }
 
@@ -109,12 +109,18 @@ pub(crate) fn queue_settings(max_active: u32) -> QueueSettings {
 ///
 /// Do not change the values: the files in `engine/tests/samples/` encode them.
 pub(crate) fn draw_mode(closes_at: UnixMillis) -> SaleMode {
-    let beacon = BeaconRound {
+    let beacon_round = BeaconRound {
         chain_hash: [4; 32],
         round: 123,
         due_at: closes_at.after(DurationMillis::from_secs(300)),
     };
-    SaleMode::Draw(DrawSettings { opens_at: None, closes_at, beacon, offer_duration: None, message: None })
+    SaleMode::Draw(DrawSettings {
+        opens_at: None,
+        closes_at,
+        beacon_round,
+        offer_duration: None,
+        message: None,
+    })
 }
 
 /// A request to reserve one unit. Its reservation and order ids derive from `number`.
@@ -140,7 +146,7 @@ pub(crate) fn payment_params(account: &str, method: &str) -> PaymentParams {
     }
 }
 
-pub(crate) fn cancel(number: u64) -> Command {
+pub(crate) fn cancel_reservation_command(number: u64) -> Command {
     Command::Cancel(Cancel { reservation: reservation_id(number), buyer: None })
 }
 

@@ -92,7 +92,8 @@ fn reads_format_1_event_blocks() {
 
 #[test]
 fn reads_format_1_batch_with_waiting_list_commands() {
-    let proposals = sample_waiting_lists::commands().into_iter().flatten().map(Proposal::new).collect();
+    let proposals =
+        sample_waiting_lists::sample_commands().into_iter().flatten().map(Proposal::new).collect();
     let batch = Batch { now: START_TIME, state_machine_version: 2, proposals };
     let stored = read_sample("batch-1-access.hex", || vec![codec::encode(&batch)]);
     assert_eq!(codec::decode(&stored[0]), Ok(batch));
@@ -102,7 +103,7 @@ fn reads_format_1_batch_with_waiting_list_commands() {
 /// creates for its buyers. This sample therefore also pins how both are computed.
 #[test]
 fn reads_format_1_snapshot_with_waiting_lists() {
-    let shard = sample_waiting_lists::shard();
+    let shard = sample_waiting_lists::build_sample_shard();
     let loaded = load_shard(&read_sample("snapshot-1-access.hex", || snapshot_chunks(&shard)));
     assert_eq!(
         (loaded.state_hash(), loaded.waiting_list_tasks()),
@@ -112,16 +113,20 @@ fn reads_format_1_snapshot_with_waiting_lists() {
 
 #[test]
 fn reads_format_1_waiting_list_events() {
-    let blocks = sample_waiting_lists::shard().take_event_blocks();
+    let blocks = sample_waiting_lists::build_sample_shard().take_event_blocks();
     let stored = read_sample("event-blocks-1-access.hex", || blocks.iter().map(codec::encode).collect());
     assert_eq!(stored.iter().map(|bytes| codec::decode(bytes)).collect::<Result<Vec<_>, _>>(), Ok(blocks));
 }
 
 #[test]
 fn reads_format_1_waiting_list_views() {
-    let reads = sample_waiting_lists::queries_with_responses();
-    let stored = read_sample("views-1-access.hex", || reads.iter().map(codec::encode).collect());
-    assert_eq!(stored.iter().map(|bytes| codec::decode(bytes)).collect::<Result<Vec<_>, _>>(), Ok(reads));
+    let queries_with_responses = sample_waiting_lists::queries_with_responses();
+    let stored =
+        read_sample("views-1-access.hex", || queries_with_responses.iter().map(codec::encode).collect());
+    assert_eq!(
+        stored.iter().map(|bytes| codec::decode(bytes)).collect::<Result<Vec<_>, _>>(),
+        Ok(queries_with_responses)
+    );
 }
 
 #[test]
@@ -148,18 +153,19 @@ fn reads_format_1_lanes() {
     let run = |shard: &mut Shard, command: Command| {
         fixtures::apply(shard, START_TIME, [Proposal::new(command)]).assert_all_succeeded();
     };
-    let mut lanes = [Shard::new(SHARD), Shard::new(SHARD)];
-    for shard in &mut lanes {
+    let mut lane_shards = [Shard::new(SHARD), Shard::new(SHARD)];
+    for shard in &mut lane_shards {
         run(shard, fixtures::INIT_SHARD);
         run(shard, fixtures::UPGRADE_STATE_MACHINE_TO_V2);
     }
-    let put = fixtures::put_product("shoe", SaleTerms { lane_count: 3, ..fixtures::sale_terms(1_000, 2) });
-    run(&mut lanes[0], put);
-    let source_terms = lanes[0].lane_terms(&product).expect("lane 0 exists");
+    let put_product =
+        fixtures::put_product("shoe", SaleTerms { lane_count: 3, ..fixtures::sale_terms(1_000, 2) });
+    run(&mut lane_shards[0], put_product);
+    let shared_state = lane_shards[0].lane_terms(&product).expect("lane 0 exists");
     let transfer = |to, units| LaneTransfer { product: product.clone(), from: 0, to, number: 1, units };
-    let usage = LaneUsage { lane: 1, held: 2, sold: 3, version: 4 };
+    let usage = LaneUsage { lane: 1, held: 2, sold: 3, stock_version: 4 };
     let steps = [
-        (1, Command::SyncLane(Box::new(SyncLane { lane: 1, source_terms }))),
+        (1, Command::SyncLane(Box::new(SyncLane { lane: 1, shared_state }))),
         (0, Command::SendUnits(transfer(1, 300))),
         (1, Command::ReceiveUnits(transfer(1, 300))),
         (0, Command::SettleUnits(transfer(1, 300))),
@@ -172,9 +178,9 @@ fn reads_format_1_lanes() {
     assert_eq!(codec::decode(&stored[0]), Ok(batch));
 
     for (lane, command) in steps {
-        run(&mut lanes[lane], command);
+        run(&mut lane_shards[lane], command);
     }
-    for (lane, shard) in lanes.iter().enumerate() {
+    for (lane, shard) in lane_shards.iter().enumerate() {
         let loaded =
             load_shard(&read_sample(&format!("snapshot-1-lane-{lane}.hex"), || snapshot_chunks(shard)));
         assert_eq!(

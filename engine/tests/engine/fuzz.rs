@@ -15,7 +15,7 @@ use engine::command::{
     SaveProduct, StatusChange, StockChange, UpgradeStateMachine,
 };
 use engine::{
-    Batch, Command, DurationMillis, Extension, MAX_STATE_MACHINE_VERSION, Metadata, Outcome, ProductDetails,
+    AddedField, Batch, Command, DurationMillis, MAX_STATE_MACHINE_VERSION, Metadata, Outcome, ProductDetails,
     Proposal, Shard, UnixMillis, codec,
 };
 
@@ -31,7 +31,7 @@ const ALLOCATION_PER_INPUT_BYTE_MAX: usize = 128;
 const BASE_ALLOCATION_BYTES: usize = 32 * 1_024;
 /// Extra memory that the snapshot loader may use, because even a small shard allocates its indexes and the
 /// first chunk of each array.
-const LOADER_ALLOCATION_BYTES: usize = 512 * 1_024;
+const SNAPSHOT_LOADER_ALLOCATION_BYTES: usize = 512 * 1_024;
 
 #[test]
 fn command_and_batch_decoders_never_panic() {
@@ -60,13 +60,14 @@ fn checkout_commands_with_arbitrary_values_never_panic() {
 /// and long afterwards, so that unusual values reach every phase of a sale.
 #[test]
 fn waiting_list_commands_with_arbitrary_values_never_panic() {
-    let proposals = sample_waiting_lists::commands().into_iter().flatten().map(Proposal::new).collect();
+    let proposals =
+        sample_waiting_lists::sample_commands().into_iter().flatten().map(Proposal::new).collect();
     let batch = Batch { now: START_TIME, state_machine_version: MAX_STATE_MACHINE_VERSION, proposals };
     fuzz_decoder(&[codec::encode(&batch)], |bytes| {
         let Some(Batch { now, proposals, .. }) = entry::decode_batch(bytes) else { return false };
         let mut shard = Shard::new(sample_shards::SHARD);
         apply(&mut shard, START_TIME, [INIT_SHARD, UPGRADE_STATE_MACHINE_TO_V2].map(Proposal::new));
-        for now in [now, sample_waiting_lists::OPENS_AT, UnixMillis::NEVER] {
+        for now in [now, sample_waiting_lists::QUEUE_OPENS_AT, UnixMillis::NEVER] {
             apply(&mut shard, now, proposals.clone());
             entry::check_state_hash(&shard);
         }
@@ -80,14 +81,15 @@ fn snapshot_loader_never_panics() {
         sample_shards::base_shard(),
         sample_shards::shard_with_payments(),
         sample_shards::shard_with_checkout(),
-        catalog_shard(),
+        shard_with_catalog_fields(),
         sample_shards::shard_with_outbox(),
         sample_shards::archived_sample().shard,
-        sample_waiting_lists::shard(),
+        sample_waiting_lists::build_sample_shard(),
     ]
-    .map(|shard| entry::frame_chunks(&sample_shards::snapshot_chunks(&shard)));
+    .map(|shard| entry::encode_snapshot_chunks(&sample_shards::snapshot_chunks(&shard)));
     fuzz_decoder(&samples, |bytes| {
-        let loaded = decode_within_memory_limit(bytes, LOADER_ALLOCATION_BYTES, entry::load_snapshot);
+        let loaded =
+            decode_within_memory_limit(bytes, SNAPSHOT_LOADER_ALLOCATION_BYTES, entry::load_snapshot);
         loaded.iter().for_each(entry::check_state_hash);
         loaded.is_some()
     });
@@ -95,7 +97,7 @@ fn snapshot_loader_never_panics() {
 
 #[test]
 fn event_block_decoder_never_panics() {
-    let blocks = [sample_shards::archived_sample().shard, sample_waiting_lists::shard()]
+    let blocks = [sample_shards::archived_sample().shard, sample_waiting_lists::build_sample_shard()]
         .map(|mut shard| shard.take_event_blocks().remove(0));
     let samples = blocks.iter().flat_map(|block| {
         let starts = (block.first_sequence..block.last_sequence()).step_by(2);
@@ -118,12 +120,12 @@ fn restoring_an_arbitrary_order_never_panics() {
             return false;
         };
         let view = order.view();
-        let location = archived_orders
+        let template_command = archived_orders
             .iter()
             .find(|restore| restore.order.view().product == view.product)
             .unwrap_or(&archived_orders[0]);
         let commands = [
-            Command::RestoreOrder(Box::new(RestoreOrder { order, ..*location })),
+            Command::RestoreOrder(Box::new(RestoreOrder { order, ..*template_command })),
             Command::ReturnUnits(ReturnUnits { id: return_id(1), order: view.id, quantity: 1 }),
             Command::EraseBuyer(view.buyer),
             Command::Refund(Refund { id: refund_id(1), order: view.id, amount: None, restock: true }),
@@ -200,7 +202,7 @@ fn encoded_command_samples() -> Vec<Vec<u8>> {
         .chain(catalog_commands())
         .chain(sample_shards::checkout_commands())
         .chain(sample_shards::archived_sample().commands)
-        .chain(sample_waiting_lists::commands().concat())
+        .chain(sample_waiting_lists::sample_commands().concat())
         .map(Proposal::new)
         .collect::<Vec<_>>();
     let singles = all_proposals
@@ -229,7 +231,7 @@ fn catalog_commands() -> Vec<Command> {
             Command::SaveProduct(Box::new(SaveProduct { put: *put, details: details.clone(), paused: None }))
         }
         Command::Reserve(reserve) => {
-            Command::Reserve(Reserve { metadata: Extension(metadata.clone()), ..reserve })
+            Command::Reserve(Reserve { metadata: AddedField(metadata.clone()), ..reserve })
         }
         Command::PauseProduct(product) => {
             Command::ChangeStatus(ChangeStatus { product, change: StatusChange::Pause, if_revision: 1 })
@@ -248,11 +250,11 @@ fn catalog_commands() -> Vec<Command> {
         other => other,
     };
     let change = GroupChange { paused: Some(true), opens_at: Some(UnixMillis(1)), closes_at: Some(None) };
-    let group = Command::ChangeGroup(ChangeGroup { group: parse_valid("shoe"), change });
-    sample_shards::base_commands().into_iter().map(to_version_2).chain([group]).collect()
+    let group_command = Command::ChangeGroup(ChangeGroup { group: parse_valid("shoe"), change });
+    sample_shards::base_commands().into_iter().map(to_version_2).chain([group_command]).collect()
 }
 
-fn catalog_shard() -> Shard {
+fn shard_with_catalog_fields() -> Shard {
     let mut commands = catalog_commands();
     commands
         .insert(1, Command::UpgradeStateMachine(UpgradeStateMachine { version: MAX_STATE_MACHINE_VERSION }));

@@ -3,7 +3,7 @@
 //! and the model must look the same and give buyers the same results, even while stock moves between lanes.
 
 use engine::command::{ChangeStock, Confirm, Reserve, StockChange};
-use engine::lane::{LaneTerms, LaneTransfer, LaneUsage, LaneView, SyncLane};
+use engine::lane::{LaneTransfer, LaneUsage, LaneView, SharedProductState, SyncLane};
 use engine::lanes::{home_lane, merge_lane_views, total_units};
 use engine::view::ProductView;
 use engine::{
@@ -13,8 +13,9 @@ use proptest::prelude::*;
 use proptest::sample::Index;
 
 use crate::fixtures::{
-    INIT_SHARD, START_TIME, UPGRADE_STATE_MACHINE_TO_V2, adjustment_id, apply, cancel, order_id, parse_valid,
-    put_product, reload_from_snapshot, reservation_id, reserve_one_unit, sale_terms, usd,
+    INIT_SHARD, START_TIME, UPGRADE_STATE_MACHINE_TO_V2, adjustment_id, apply, cancel_reservation_command,
+    order_id, parse_valid, put_product, reload_from_snapshot, reservation_id, reserve_one_unit, sale_terms,
+    usd,
 };
 
 const LANE_COUNT: u16 = 3;
@@ -46,7 +47,7 @@ enum Action {
 }
 
 fn any_action() -> impl Strategy<Value = Action> {
-    let change = prop_oneof![
+    let stock_change = prop_oneof![
         (-4..=4_i64).prop_map(StockChange::Delta),
         (0..20_u64).prop_map(StockChange::Total),
         (0..20_u64).prop_map(StockChange::OnHand),
@@ -56,8 +57,8 @@ fn any_action() -> impl Strategy<Value = Action> {
         2 => any::<Index>().prop_map(Action::Cancel),
         2 => any::<Index>().prop_map(Action::Confirm),
         5 => (0..LANE_COUNT, 1..LANE_COUNT, 1..5_u64).prop_map(|(from, distance, units)| Action::SendUnits { from, distance, units }),
-        6 => any::<(Index, bool)>().prop_map(|(index, settles)| Action::ReceiveUnits(index, settles)),
-        2 => change.prop_map(Action::AdjustStock),
+        6 => any::<(Index, bool)>().prop_map(|(index, completes_transfer)| Action::ReceiveUnits(index, completes_transfer)),
+        2 => stock_change.prop_map(Action::AdjustStock),
         1 => prop::bool::weighted(0.3).prop_map(Action::Pause),
         1 => (1..4_u32).prop_map(Action::SetBuyerLimit),
         1 => any::<Index>().prop_map(Action::ResyncTerms),
@@ -73,10 +74,10 @@ struct LanesAndModel {
     holds: Vec<(u16, u32)>,
     transfers: Vec<LaneTransfer>,
     /// The sale terms after each edit, oldest first. Lane 0 holds the authoritative copy of the terms.
-    terms_history: Vec<LaneTerms>,
+    terms_history: Vec<SharedProductState>,
 }
 
-fn apply_checked(shard: &mut Shard, command: Command) -> Outcome {
+fn apply_and_check_invariants(shard: &mut Shard, command: Command) -> Outcome {
     let mut applied = apply(shard, START_TIME, [Proposal::new(command)]);
     let is_lane_0 = shard.lane_view(&parse_valid(PRODUCT_ID)).is_none_or(|view| view.lane == 0);
     for event in &applied.events {
@@ -123,12 +124,12 @@ impl LanesAndModel {
             transfers,
             terms_history,
         };
-        system.put_product_with_limit(2);
+        system.put_product_with_buyer_limit(2);
         system
     }
 
     fn apply_to_lane(&mut self, lane: u16, command: Command) -> Outcome {
-        apply_checked(&mut self.lanes[usize::from(lane)], command)
+        apply_and_check_invariants(&mut self.lanes[usize::from(lane)], command)
     }
 
     /// Runs a command in a lane and in the model, and compares the outcomes. Returns whether the command
@@ -137,31 +138,34 @@ impl LanesAndModel {
     fn apply_and_compare(&mut self, lane: u16, command: Command, model_command: Command) -> bool {
         let outcome = comparable_outcome(self.apply_to_lane(lane, command));
         if !matches!(outcome, Outcome::Refused(Refusal::SoldOut { .. } | Refusal::StockCommitted { .. })) {
-            assert_eq!(outcome, comparable_outcome(apply_checked(&mut self.model, model_command)));
+            assert_eq!(
+                outcome,
+                comparable_outcome(apply_and_check_invariants(&mut self.model, model_command))
+            );
         }
         matches!(outcome, Outcome::Done(_))
     }
 
-    fn put_product_with_limit(&mut self, limit: u32) {
+    fn put_product_with_buyer_limit(&mut self, limit: u32) {
         let put = |lane_count| put_product(PRODUCT_ID, SaleTerms { lane_count, ..sale_terms(12, limit) });
-        self.edit(put(LANE_COUNT), put(1));
+        self.edit_product(put(LANE_COUNT), put(1));
     }
 
     /// Edits the product as the server does. Lane 0 owns the terms, so it first receives every lane's stock
     /// counts and then applies the edit. Finally its terms are copied to the other lanes.
-    fn edit(&mut self, command: Command, model_command: Command) {
-        let reports = self.lane_views().iter().map(LaneUsage::from).collect();
-        self.apply_to_lane(0, Command::ReportLanes(self.product_id.clone(), reports));
+    fn edit_product(&mut self, command: Command, model_command: Command) {
+        let usage_reports = self.lane_views().iter().map(LaneUsage::from).collect();
+        self.apply_to_lane(0, Command::ReportLanes(self.product_id.clone(), usage_reports));
         self.apply_and_compare(0, command, model_command);
         self.terms_history.push(self.lanes[0].lane_terms(&self.product_id).expect("lane 0 exists"));
         self.sync_lanes(self.terms_history.len() - 1);
     }
 
-    fn sync_lanes(&mut self, index: usize) {
+    fn sync_lanes(&mut self, terms_index: usize) {
         for lane in 1..LANE_COUNT {
             let command = Command::SyncLane(Box::new(SyncLane {
                 lane,
-                source_terms: self.terms_history[index].clone(),
+                shared_state: self.terms_history[terms_index].clone(),
             }));
             assert_eq!(self.apply_to_lane(lane, command), Outcome::Done(CommandSuccess::Internal));
         }
@@ -179,9 +183,11 @@ impl LanesAndModel {
     fn perform(&mut self, action: Action) {
         match action {
             Action::Reserve { buyer, quantity } => {
-                let number = self.holds.len() as u64;
-                let reserve =
-                    Reserve { quantity, ..reserve_one_unit(number, PRODUCT_ID, &format!("buyer-{buyer}")) };
+                let reservation_number = self.holds.len() as u64;
+                let reserve = Reserve {
+                    quantity,
+                    ..reserve_one_unit(reservation_number, PRODUCT_ID, &format!("buyer-{buyer}"))
+                };
                 let (lane, command) =
                     (home_lane(&self.product_id, &reserve.buyer, LANE_COUNT), Command::Reserve(reserve));
                 let wrong_lane_outcome = self.apply_to_lane((lane + 1) % LANE_COUNT, command.clone());
@@ -203,25 +209,37 @@ impl LanesAndModel {
                     payment: parse_valid("paid"),
                     paid: usd(100 * u64::from(quantity)),
                 });
-                let command = if matches!(action, Action::Cancel(_)) { cancel(number) } else { confirm };
+                let command = if matches!(action, Action::Cancel(_)) {
+                    cancel_reservation_command(number)
+                } else {
+                    confirm
+                };
                 self.apply_and_compare(lane, command.clone(), command);
             }
             Action::SendUnits { from, distance, units } => {
                 let to = (from + distance) % LANE_COUNT;
-                let number = self.lane_views()[usize::from(from)].links[usize::from(to)].last_sent_number + 1;
-                let transfer = LaneTransfer { product: self.product_id.clone(), from, to, number, units };
+                let transfer_number = self.lane_views()[usize::from(from)].transfer_states[usize::from(to)]
+                    .last_sent_number
+                    + 1;
+                let transfer = LaneTransfer {
+                    product: self.product_id.clone(),
+                    from,
+                    to,
+                    number: transfer_number,
+                    units,
+                };
                 if matches!(self.apply_to_lane(from, Command::SendUnits(transfer.clone())), Outcome::Done(_))
                 {
                     self.transfers.push(transfer);
                 }
             }
-            Action::ReceiveUnits(index, settles) if !self.transfers.is_empty() => {
+            Action::ReceiveUnits(index, completes_transfer) if !self.transfers.is_empty() => {
                 let transfer = index.get(&self.transfers).clone();
                 assert_eq!(
                     self.apply_to_lane(transfer.to, Command::ReceiveUnits(transfer.clone())),
                     Outcome::Done(CommandSuccess::Internal)
                 );
-                if settles {
+                if completes_transfer {
                     self.apply_to_lane(transfer.from, Command::SettleUnits(transfer));
                 }
             }
@@ -234,14 +252,14 @@ impl LanesAndModel {
                     expected_sold: Some(self.merged_product().stock.sold),
                     if_revision: None,
                 }));
-                self.edit(command.clone(), command);
+                self.edit_product(command.clone(), command);
             }
             Action::Pause(paused) => {
                 let id = self.product_id.clone();
                 let command = if paused { Command::PauseProduct(id) } else { Command::ResumeProduct(id) };
-                self.edit(command.clone(), command);
+                self.edit_product(command.clone(), command);
             }
-            Action::SetBuyerLimit(limit) => self.put_product_with_limit(limit),
+            Action::SetBuyerLimit(limit) => self.put_product_with_buyer_limit(limit),
             Action::ResyncTerms(index) => self.sync_lanes(index.index(self.terms_history.len())),
             Action::ReloadFromSnapshot(lane) => {
                 self.lanes[usize::from(lane)] = reload_from_snapshot(&self.lanes[usize::from(lane)])
@@ -255,11 +273,11 @@ proptest! {
     #[test]
     fn lanes_behave_like_one_product(actions in prop::collection::vec(any_action(), 1..60)) {
         let mut system = LanesAndModel::new();
-        for step in actions {
-            let version = system.merged_product().stock.version;
-            system.perform(step);
+        for action in actions {
+            let stock_version_before = system.merged_product().stock.version;
+            system.perform(action);
             let (product, expected) = (system.merged_product(), system.model.product(&system.product_id).expect("the product exists"));
-            prop_assert!(product.stock.version >= version);
+            prop_assert!(product.stock.version >= stock_version_before);
             prop_assert_eq!(total_units(&system.lane_views()), expected.stock.total);
             prop_assert_eq!(without_lane_details(product), without_lane_details(expected));
         }

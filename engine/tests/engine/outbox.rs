@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use engine::command::{AcknowledgeEvents, AdjustStock, ReplayEvents};
 use engine::limits::OUTBOX_BYTES_MAX;
 use engine::{
-    AdjustmentId, Command, ConsumerName, Event, EventBlock, EventId, Extension, InvalidField, Outcome,
+    AddedField, AdjustmentId, Command, ConsumerName, Event, EventBlock, EventId, InvalidField, Outcome,
     Proposal, Refusal, Shard, ShardId, UnixMillis,
 };
 use proptest::prelude::*;
@@ -26,10 +26,10 @@ struct ShardAndModel {
     shard: Shard,
     journal: BTreeMap<u64, Event>,
     events: Vec<Event>,
-    consumers: BTreeMap<ConsumerName, Consumer>,
+    consumers: BTreeMap<ConsumerName, ModelConsumer>,
 }
 
-struct Consumer {
+struct ModelConsumer {
     cursor: u64,
     replay_count: u32,
     /// The journal must contain the events after this sequence number. It is separate from `cursor`, because
@@ -40,7 +40,7 @@ struct Consumer {
 #[derive(Clone, Debug)]
 enum Action {
     /// Adjusts the stock this many times. Each adjustment produces one event.
-    Adjust(u8),
+    AdjustStock(u8),
     Subscribe(u8),
     /// Acknowledges a percentage of a consumer's pending events. The fields are the consumer and the
     /// percentage.
@@ -56,7 +56,7 @@ enum Action {
     UpgradeStateMachineToV2,
     /// Restarts from a snapshot. Under state machine version 1 it also clears the journal, to imitate an
     /// upgrade from the previous release, which had no journal.
-    Reload,
+    ReloadFromSnapshot,
 }
 
 impl ShardAndModel {
@@ -71,8 +71,8 @@ impl ShardAndModel {
     fn apply(&mut self, commands: Vec<Command>) -> Vec<Outcome> {
         let has_consumers = self.shard.consumers().next().is_some();
         let applied = apply(&mut self.shard, START_TIME, commands.into_iter().map(Proposal::new));
-        let journaled = self.write_journal();
-        assert_eq!(journaled, if has_consumers { applied.events.len() } else { 0 });
+        let journaled_count = self.write_journal();
+        assert_eq!(journaled_count, if has_consumers { applied.events.len() } else { 0 });
         self.events.extend(applied.events);
         applied.outcomes
     }
@@ -87,11 +87,11 @@ impl ShardAndModel {
     fn perform(&mut self, action: &Action) {
         let newest_sequence = self.shard.event_sequence();
         match *action {
-            Action::Adjust(count) => {
-                self.apply((0..count).map(|_| adjust_stock()).collect());
+            Action::AdjustStock(count) => {
+                self.apply((0..count).map(|_| adjust_stock_command()).collect());
             }
             Action::Subscribe(number) => {
-                let new_consumer = Consumer {
+                let new_consumer = ModelConsumer {
                     cursor: newest_sequence,
                     replay_count: 0,
                     journal_required_after: newest_sequence,
@@ -102,7 +102,7 @@ impl ShardAndModel {
             Action::Acknowledge(number, percent) => {
                 let Some(state) = self.consumers.get_mut(&consumer_name(number)) else {
                     return assert_eq!(
-                        self.apply(vec![acknowledge(number, 0, 0)]),
+                        self.apply(vec![acknowledge_command(number, 0, 0)]),
                         [Outcome::Refused(Refusal::NotFound)]
                     );
                 };
@@ -110,12 +110,12 @@ impl ShardAndModel {
                 if self.shard.state_machine_version() == 1 {
                     state.journal_required_after = state.cursor;
                 }
-                let command = acknowledge(number, state.cursor, state.replay_count);
+                let command = acknowledge_command(number, state.cursor, state.replay_count);
                 self.apply(vec![command]);
             }
             Action::AcknowledgeLate(number) => {
                 if let Some(count) = self.shard.replay_count(&consumer_name(number)).checked_sub(1) {
-                    self.apply(vec![acknowledge(number, newest_sequence, count)]);
+                    self.apply(vec![acknowledge_command(number, newest_sequence, count)]);
                 }
             }
             Action::Replay(number, percent) => {
@@ -126,9 +126,9 @@ impl ShardAndModel {
                 self.apply(vec![Command::Unsubscribe(consumer_name(number))]);
             }
             Action::UpgradeStateMachineToV2 => {
-                self.apply(vec![adjust_stock(), UPGRADE_STATE_MACHINE_TO_V2, adjust_stock()]);
+                self.apply(vec![adjust_stock_command(), UPGRADE_STATE_MACHINE_TO_V2, adjust_stock_command()]);
             }
-            Action::Reload => {
+            Action::ReloadFromSnapshot => {
                 if self.shard.state_machine_version() == 1 {
                     self.journal.clear();
                 }
@@ -171,19 +171,19 @@ impl ShardAndModel {
     }
 }
 
-fn consumer_name(number: u8) -> ConsumerName {
-    parse_valid(&format!("consumer-{number}"))
+fn consumer_name(consumer_number: u8) -> ConsumerName {
+    parse_valid(&format!("consumer-{consumer_number}"))
 }
 
-fn acknowledge(number: u8, sequence: u64, replay_count: u32) -> Command {
+fn acknowledge_command(consumer_number: u8, sequence: u64, replay_count: u32) -> Command {
     Command::AcknowledgeEvents(AcknowledgeEvents {
-        consumer: consumer_name(number),
-        replay_count: Extension(replay_count),
+        consumer: consumer_name(consumer_number),
+        replay_count: AddedField(replay_count),
         sequence,
     })
 }
 
-fn adjust_stock() -> Command {
+fn adjust_stock_command() -> Command {
     Command::AdjustStock(AdjustStock {
         id: AdjustmentId([1; 16]),
         product: parse_valid("shoe"),
@@ -194,35 +194,35 @@ fn adjust_stock() -> Command {
 
 fn action_strategy() -> impl Strategy<Value = Action> {
     prop_oneof![
-        4 => any::<u8>().prop_map(Action::Adjust),
+        4 => any::<u8>().prop_map(Action::AdjustStock),
         1 => (0..4_u8).prop_map(Action::Subscribe),
         3 => (0..4_u8, 0..=100_u64).prop_map(|(number, percent)| Action::Acknowledge(number, percent)),
         1 => (0..4_u8).prop_map(Action::Unsubscribe),
         1 => (0..4_u8).prop_map(Action::AcknowledgeLate),
         1 => (0..4_u8, 0..=110_u64).prop_map(|(number, percent)| Action::Replay(number, percent)),
-        1 => prop_oneof![1 => Just(Action::UpgradeStateMachineToV2), 2 => Just(Action::Reload)],
+        1 => prop_oneof![1 => Just(Action::UpgradeStateMachineToV2), 2 => Just(Action::ReloadFromSnapshot)],
     ]
 }
 
 #[test]
 fn journaled_events_are_skipped_without_changing_the_state() {
     for actions in [&[Action::Subscribe(0)][..], &[Action::Subscribe(0), Action::UpgradeStateMachineToV2]] {
-        let [mut unskipping, mut skipping] = [(); 2].map(|()| ShardAndModel::new());
-        for system in [&mut unskipping, &mut skipping] {
+        let [mut baseline, mut skipping] = [(); 2].map(|()| ShardAndModel::new());
+        for system in [&mut baseline, &mut skipping] {
             actions.iter().for_each(|action| system.perform(action));
         }
         skipping.shard.set_journaled_through(skipping.shard.event_sequence() + 2);
-        let [all, remaining] = [&mut unskipping.shard, &mut skipping.shard].map(|shard| {
+        let [all, remaining] = [&mut baseline.shard, &mut skipping.shard].map(|shard| {
             assert_eq!(
-                apply(shard, START_TIME, (0..5).map(|_| Proposal::new(adjust_stock()))).events.len(),
+                apply(shard, START_TIME, (0..5).map(|_| Proposal::new(adjust_stock_command()))).events.len(),
                 5
             );
             take_decoded_events(shard)
         });
-        let skipped = if unskipping.shard.state_machine_version() == 1 { 0 } else { 2 };
+        let skipped_count = if baseline.shard.state_machine_version() == 1 { 0 } else { 2 };
         assert_eq!(
             (remaining.as_slice(), skipping.shard.state_hash()),
-            (&all[skipped..], unskipping.shard.state_hash())
+            (&all[skipped_count..], baseline.shard.state_hash())
         );
     }
 }
@@ -248,16 +248,16 @@ fn full_outbox_drops_events_from_the_state_but_not_from_the_journal() {
     system.perform(&Action::Subscribe(0));
     let cursor = system.shard.event_sequence();
     while system.shard.journal_start_cursor() <= cursor {
-        system.apply((0..4_000).map(|_| adjust_stock()).collect());
+        system.apply((0..4_000).map(|_| adjust_stock_command()).collect());
     }
     // The outbox filled up to its byte limit, at about 100 bytes per event.
     let event_count = system.events.len();
     assert!((OUTBOX_BYTES_MAX / 200..OUTBOX_BYTES_MAX / 50).contains(&event_count), "{event_count}");
     assert!(system.journal.keys().copied().eq(cursor + 1..=system.shard.event_sequence()));
     let oldest = system.shard.journal_start_cursor();
-    system.perform(&Action::Reload);
+    system.perform(&Action::ReloadFromSnapshot);
     system.apply(vec![UPGRADE_STATE_MACHINE_TO_V2]);
-    system.perform(&Action::Reload);
+    system.perform(&Action::ReloadFromSnapshot);
     assert_eq!(
         (system.shard.journal_start_cursor(), system.shard.consumer_cursor(&consumer_name(0))),
         (oldest, Some(cursor))
@@ -269,7 +269,7 @@ fn full_outbox_drops_events_from_the_state_but_not_from_the_journal() {
 #[test]
 fn event_blocks_are_size_limited_and_readable_from_any_cursor() {
     let mut system = ShardAndModel::new();
-    system.apply((0..2_000).map(|_| adjust_stock()).collect());
+    system.apply((0..2_000).map(|_| adjust_stock_command()).collect());
     let mut blocks = Vec::new();
     let events: Vec<_> = system.events.iter().filter(|event| event.sequence != 11).collect();
     events.iter().for_each(|event| EventBlock::append(&mut blocks, event));
@@ -293,17 +293,17 @@ fn event_blocks_are_size_limited_and_readable_from_any_cursor() {
 #[test]
 fn event_ids_are_unique() {
     let mut system = ShardAndModel::new();
-    system.apply(vec![adjust_stock(), adjust_stock()]);
+    system.apply(vec![adjust_stock_command(), adjust_stock_command()]);
     let ids = |shard, offset| -> Vec<EventId> {
         let shifted =
             |event: &Event| Event { occurred_at: UnixMillis(event.occurred_at.0 + offset), ..event.clone() };
         system.events.iter().map(|event| shifted(event).id(shard)).collect()
     };
-    let histories = [ids(SHARD, 0), ids(SHARD, 1), ids(ShardId(4), 0)];
-    let unique: BTreeSet<EventId> = histories.iter().flatten().copied().collect();
+    let id_lists = [ids(SHARD, 0), ids(SHARD, 1), ids(ShardId(4), 0)];
+    let unique: BTreeSet<EventId> = id_lists.iter().flatten().copied().collect();
     assert_eq!(unique.len(), 3 * system.events.len());
-    assert_eq!(histories[0], ids(SHARD, 0));
-    assert!(histories[0].is_sorted());
+    assert_eq!(id_lists[0], ids(SHARD, 0));
+    assert!(id_lists[0].is_sorted());
 }
 
 #[test]
@@ -314,6 +314,6 @@ fn consumers_per_shard_are_limited() {
     assert!(accepted.iter().all(|outcome| matches!(outcome, Outcome::Done(_))));
     assert_eq!(last, [Outcome::Refused(Refusal::Invalid(InvalidField::Consumers))]);
     let future_sequence = system.shard.event_sequence() + 1;
-    let outcomes = system.apply(vec![acknowledge(0, future_sequence, 0)]);
+    let outcomes = system.apply(vec![acknowledge_command(0, future_sequence, 0)]);
     assert_eq!(outcomes, [Outcome::Refused(Refusal::Invalid(InvalidField::Sequence))]);
 }

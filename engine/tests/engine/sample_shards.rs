@@ -10,9 +10,9 @@ use engine::saga::{
 };
 use engine::view::{Dispute, RefundStatus};
 use engine::{
-    AdjustmentId, AmountLimits, ChargeKind, ChargeLine, Command, DurationMillis, EditReservation, Extension,
-    Metadata, MetadataPatch, OrderId, PaymentMode, ProductDetails, RefundId, ReservationId, ReturnId,
-    SaleTerms, Shard, ShardId, UnixMillis,
+    AddedField, AdjustmentId, AmountLimits, Command, DurationMillis, EditReservation, ExtraChargeKind,
+    ExtraChargeLine, Metadata, MetadataPatch, OrderId, PaymentMode, ProductDetails, RefundId, ReservationId,
+    ReturnId, SaleTerms, Shard, ShardId, UnixMillis,
 };
 
 use crate::archive_files::FakeArchiveFiles;
@@ -103,7 +103,7 @@ pub(crate) fn shard_with_checkout() -> Shard {
 /// Returns the commands that [`shard_with_checkout`] applies after it activates state machine version 2.
 pub(crate) fn checkout_commands() -> Vec<Command> {
     let order = OrderId::new(SHARD, START_TIME.0, 20);
-    let options = Extension(PaymentOptions {
+    let options = AddedField(PaymentOptions {
         is_confirmation_token: true,
         customer: Some(parse_valid("cus-1")),
         receipt_email: Some(parse_valid("a@b.example")),
@@ -116,7 +116,7 @@ pub(crate) fn checkout_commands() -> Vec<Command> {
         );
         Command::Pay(Box::new(Pay { reservation: reservation_id(number), buyer: None, order, params }))
     };
-    let changed = PaymentChanged {
+    let payment_changed = PaymentChanged {
         event: parse_valid("evt-1"),
         reservation: reservation_id(20),
         intent: parse_valid("pi-20"),
@@ -139,7 +139,7 @@ pub(crate) fn checkout_commands() -> Vec<Command> {
             ProviderResult::RefundReduced(RefundId::new(SHARD, START_TIME.0, 20), 250),
         ),
         report_provider_result(20, ProviderResult::Synced(Box::new(observed_payment(order)))),
-        Command::PaymentChanged(Box::new(changed)),
+        Command::PaymentChanged(Box::new(payment_changed)),
         Command::SyncOrder(order),
         Command::ReturnUnits(ReturnUnits { id: ReturnId::new(SHARD, START_TIME.0, 1), order, quantity: 1 }),
         report_provider_result(21, ProviderResult::ActionRequired(parse_valid("{}"))),
@@ -176,41 +176,43 @@ pub(crate) struct ArchivedSample {
 }
 
 pub(crate) fn archived_sample() -> ArchivedSample {
-    let (mut shard, mut files, mut commands) = (base_shard(), FakeArchiveFiles::default(), Vec::new());
-    let mut send = |shard: &mut Shard, now: u64, command: Command| {
-        apply(shard, UnixMillis(START_TIME.0 + now), [proposal(None, command.clone())])
+    let (mut shard, mut archive_files, mut commands) =
+        (base_shard(), FakeArchiveFiles::default(), Vec::new());
+    let mut apply_and_record = |shard: &mut Shard, elapsed_ms: u64, command: Command| {
+        apply(shard, UnixMillis(START_TIME.0 + elapsed_ms), [proposal(None, command.clone())])
             .assert_all_succeeded();
         commands.push(command);
     };
-    sales_to_archive().into_iter().for_each(|command| send(&mut shard, 60_000, command));
-    let later = 40 * 86_400_000;
-    send(&mut shard, later, Command::EraseBuyer(parse_valid("dora")));
+    sales_to_archive().into_iter().for_each(|command| apply_and_record(&mut shard, 60_000, command));
+    let later_elapsed_ms = 40 * 86_400_000;
+    apply_and_record(&mut shard, later_elapsed_ms, Command::EraseBuyer(parse_valid("dora")));
     for orders in shard.snapshot().into_archive_files(shard.now()) {
-        let command = files.write(shard.archive_manifest().generation(), &orders);
-        send(&mut shard, later, command);
+        let command = archive_files.write(shard.archive_manifest().generation(), &orders);
+        apply_and_record(&mut shard, later_elapsed_ms, command);
     }
-    for is_rewritten in [true, false] {
-        let restore = files
+    for should_rewrite_file in [true, false] {
+        let restore = archive_files
             .restore_commands(&shard)
             .into_iter()
             .find(|entry| entry.order.reference().is_none() && entry.order.provider_payment_ids().is_some());
         let restore = restore.expect("two such orders are archived");
-        send(&mut shard, later, Command::RestoreOrder(Box::new(restore.clone())));
-        if let Some(file) = shard.archive_manifest().file(restore.file.number).filter(|_| is_rewritten) {
-            let command = files.rewrite(file, shard.archive_manifest().generation());
-            send(&mut shard, later, command);
+        apply_and_record(&mut shard, later_elapsed_ms, Command::RestoreOrder(Box::new(restore.clone())));
+        if let Some(file) = shard.archive_manifest().file(restore.file.number).filter(|_| should_rewrite_file)
+        {
+            let command = archive_files.rewrite(file, shard.archive_manifest().generation());
+            apply_and_record(&mut shard, later_elapsed_ms, command);
         }
     }
-    send(
+    apply_and_record(
         &mut shard,
-        later,
+        later_elapsed_ms,
         Command::ReplayEvents(ReplayEvents { consumer: parse_valid("shop"), sequence: 1 }),
     );
     let acknowledge =
-        AcknowledgeEvents { consumer: parse_valid("shop"), replay_count: Extension(1), sequence: 2 };
-    send(&mut shard, later, Command::AcknowledgeEvents(acknowledge));
+        AcknowledgeEvents { consumer: parse_valid("shop"), replay_count: AddedField(1), sequence: 2 };
+    apply_and_record(&mut shard, later_elapsed_ms, Command::AcknowledgeEvents(acknowledge));
     commands.drain(..sales_to_archive().len());
-    ArchivedSample { archived_orders: files.restore_commands(&shard), shard, commands }
+    ArchivedSample { archived_orders: archive_files.restore_commands(&shard), shard, commands }
 }
 
 /// Returns commands that sell a product by card and then archive three products. Order 31 gets metadata, a
@@ -229,10 +231,10 @@ fn sales_to_archive() -> Vec<Command> {
     ];
     for number in 30..33 {
         let reserve = reserve("card", &format!("buyer-{number}"), number);
-        commands.push(Command::Reserve(Reserve { metadata: Extension(metadata.clone()), ..reserve }));
+        commands.push(Command::Reserve(Reserve { metadata: AddedField(metadata.clone()), ..reserve }));
         commands.push(Command::EditReservation(Box::new(EditReservation {
             reservation: reservation_id(number),
-            charges: Some(Some(vec![ChargeLine { kind: ChargeKind::Shipping, amount: 100 }])),
+            charges: Some(Some(vec![ExtraChargeLine { kind: ExtraChargeKind::Shipping, amount: 100 }])),
             ..EditReservation::default()
         })));
         let intent = parse_valid(&format!("pi-{number}"));
@@ -266,7 +268,7 @@ fn edit_reservation(number: u64) -> Command {
         quantity: Some(3),
         metadata: Some(MetadataPatch::Clear),
         expires_at: Some(UnixMillis(START_TIME.0 + 900_000)),
-        charges: Some(Some(vec![ChargeLine { kind: ChargeKind::Shipping, amount: 95 }])),
+        charges: Some(Some(vec![ExtraChargeLine { kind: ExtraChargeKind::Shipping, amount: 95 }])),
         provider_limits: Some(AmountLimits { min: 50, max: 99_999_999, step: 1 }),
         ..EditReservation::default()
     }))
@@ -351,9 +353,9 @@ fn pay(number: u64) -> Command {
     Command::Pay(Box::new(Pay { reservation, buyer: None, order, params: payment_params() }))
 }
 
-fn report_provider_result(number: u64, result: ProviderResult) -> Command {
+fn report_provider_result(reservation_number: u64, result: ProviderResult) -> Command {
     Command::ReportTask(PaymentTaskReport {
-        reservation: reservation_id(number),
+        reservation: reservation_id(reservation_number),
         attempt: 1,
         last_seen_event: 1,
         result,
@@ -375,9 +377,9 @@ fn confirm(number: u64) -> Command {
     })
 }
 
-fn refund(order: u64, number: u64, amount: Option<u64>, restock: bool) -> Command {
-    let id = RefundId::new(SHARD, START_TIME.0, number);
-    Command::Refund(Refund { id, order: OrderId::new(SHARD, START_TIME.0, order), amount, restock })
+fn refund(order_number: u64, refund_number: u64, amount: Option<u64>, restock: bool) -> Command {
+    let id = RefundId::new(SHARD, START_TIME.0, refund_number);
+    Command::Refund(Refund { id, order: OrderId::new(SHARD, START_TIME.0, order_number), amount, restock })
 }
 
 fn adjust_stock() -> Command {

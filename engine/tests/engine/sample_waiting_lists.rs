@@ -7,16 +7,17 @@ use engine::{Command, DurationMillis, Proposal, Query, SaleTerms, Shard, ShardRe
 
 use crate::fixtures::{
     INIT_SHARD, START_TIME, UPGRADE_STATE_MACHINE_TO_V2, apply, draw_mode, parse_valid, put_product,
-    put_product_with_waitlist, queue_settings, reserve_one_unit, sale_terms, set_mode, waiting_list_command,
+    put_product_with_waitlist, queue_settings, reserve_one_unit, sale_terms, set_sale_mode,
+    waiting_list_command,
 };
 use crate::sample_shards::SHARD;
 
 /// When the queue opens and the draw closes.
-pub(crate) const OPENS_AT: UnixMillis = UnixMillis(START_TIME.0 + 60_000);
+pub(crate) const QUEUE_OPENS_AT: UnixMillis = UnixMillis(START_TIME.0 + 60_000);
 
-/// Returns the commands to apply at [`START_TIME`], and those to apply at [`OPENS_AT`]. They use every
+/// Returns the commands to apply at [`START_TIME`], and those to apply at [`QUEUE_OPENS_AT`]. They use every
 /// variant of [`WaitingListCommand`].
-pub(crate) fn commands() -> [Vec<Command>; 2] {
+pub(crate) fn sample_commands() -> [Vec<Command>; 2] {
     let join = |buyer, request| waiting_list_command(WaitingListCommand::Join(parse_valid(buyer), request));
     let join_queue = |buyer| join(buyer, JoinRequest::Queue(parse_valid("queue")));
     let join_waitlist = |buyer, product, quantity| {
@@ -26,8 +27,11 @@ pub(crate) fn commands() -> [Vec<Command>; 2] {
         join(buyer, JoinRequest::Draw { product: parse_valid("draw"), quantity: 1, ticket: [ticket; 32] })
     };
     let leave = |buyer, list| waiting_list_command(WaitingListCommand::Leave(parse_valid(buyer), list));
-    let settings =
-        QueueSettings { opens_at: Some(OPENS_AT), message: Some(parse_valid("Soon")), ..queue_settings(1) };
+    let settings = QueueSettings {
+        opens_at: Some(QUEUE_OPENS_AT),
+        message: Some(parse_valid("Soon")),
+        ..queue_settings(1)
+    };
     let patch = QueuePatch {
         max_active: Some(2),
         admit_per_minute: Some(Some(6_000)),
@@ -36,16 +40,16 @@ pub(crate) fn commands() -> [Vec<Command>; 2] {
         paused: Some(false),
         message: Some(Some(parse_valid("Now"))),
     };
-    let expires_at = Some(OPENS_AT);
+    let expires_at = Some(QUEUE_OPENS_AT);
     let commands_before_opening = vec![
         Command::Subscribe(parse_valid("shop")),
         put_product("queue", sale_terms(5, 1)),
         put_product("draw", sale_terms(1, 1)),
-        put_product_with_waitlist("waitlist", SaleTerms { opens_at: OPENS_AT, ..sale_terms(1, 2) }),
+        put_product_with_waitlist("waitlist", SaleTerms { opens_at: QUEUE_OPENS_AT, ..sale_terms(1, 2) }),
         put_product_with_waitlist("cleared", sale_terms(0, 1)),
-        set_mode("queue", SaleMode::Queue(settings)),
-        set_mode("draw", draw_mode(OPENS_AT)),
-        set_mode("waitlist", SaleMode::Open),
+        set_sale_mode("queue", SaleMode::Queue(settings)),
+        set_sale_mode("draw", draw_mode(QUEUE_OPENS_AT)),
+        set_sale_mode("waitlist", SaleMode::Open),
         join_queue("alice"),
         join_queue("bob"),
         join_queue("carol"),
@@ -85,13 +89,13 @@ pub(crate) fn commands() -> [Vec<Command>; 2] {
 }
 
 /// Returns a shard in the middle of a sale. The shard still holds all the events that it has emitted.
-pub(crate) fn shard() -> Shard {
-    let [commands_before_opening, commands_at_opening] = commands();
+pub(crate) fn build_sample_shard() -> Shard {
+    let [commands_before_opening, commands_at_opening] = sample_commands();
     let mut shard = Shard::new(SHARD);
     for (now, commands) in [
         (START_TIME, vec![INIT_SHARD, UPGRADE_STATE_MACHINE_TO_V2]),
         (START_TIME, commands_before_opening),
-        (OPENS_AT, commands_at_opening),
+        (QUEUE_OPENS_AT, commands_at_opening),
     ] {
         apply(&mut shard, now, commands.into_iter().map(Proposal::new)).assert_all_succeeded();
     }
@@ -107,6 +111,6 @@ pub(crate) fn queries_with_responses() -> Vec<(Query, ShardResponse)> {
         Query::Entry(WaitingListName::Waitlist(parse_valid("waitlist")), parse_valid("alice")),
         Query::Entry(WaitingListName::Draw(parse_valid("draw")), parse_valid("carol")),
     ];
-    let shard = shard();
+    let shard = build_sample_shard();
     queries.map(|query| (query.clone(), shard.query(&query).expect("the sample has this list"))).into()
 }

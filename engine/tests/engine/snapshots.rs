@@ -42,16 +42,16 @@ fn snapshot_round_trips() {
 }
 
 #[test]
-fn loaded_shard_reports_open_sagas_once() {
+fn loaded_shard_reports_pending_payment_tasks_as_changed_once() {
     let mut loaded = reload_from_snapshot(&shard());
     let changed = loaded.take_changed_tasks();
-    let open = changed.into_iter().filter(|saga| !saga.tasks.is_empty()).collect::<Vec<_>>();
-    assert_eq!(open, loaded.payment_tasks(None).collect::<Vec<_>>());
+    let pending_tasks = changed.into_iter().filter(|saga| !saga.tasks.is_empty()).collect::<Vec<_>>();
+    assert_eq!(pending_tasks, loaded.payment_tasks(None).collect::<Vec<_>>());
     assert!(loaded.take_changed_tasks().is_empty());
 }
 
 #[test]
-fn listed_views_match_queries() {
+fn listed_reservations_and_orders_match_queries_by_id() {
     let shard = shard();
     let lists = ShardLists::new(shard.snapshot());
     for view in lists::list_reservations([&lists], &ListFilter::default(), None, usize::MAX).items {
@@ -77,7 +77,7 @@ fn loaded_shard_reports_products_as_changed_once() {
 fn every_bit_flip_is_detected() {
     let shard = shard();
     let chunks = snapshot_chunks(&shard);
-    let mut undetected = 0;
+    let mut undetected_count = 0;
     for (index, chunk) in chunks.iter().enumerate() {
         for offset in 0..chunk.len() {
             for bit in 0..8 {
@@ -89,16 +89,16 @@ fn every_bit_flip_is_detected() {
                         shard.state_hash(),
                         "chunk {index}, byte {offset}, bit {bit}"
                     );
-                    undetected += 1;
+                    undetected_count += 1;
                 }
             }
         }
     }
-    assert_eq!(undetected, 0, "every bit flip in this sample should be detected");
+    assert_eq!(undetected_count, 0, "every bit flip in this sample should be detected");
 }
 
 #[test]
-fn feeding_after_an_error_does_not_panic() {
+fn loader_does_not_panic_on_chunks_after_an_error() {
     let chunks = snapshot_chunks(&shard());
     for index in 0..chunks.len() {
         for offset in 0..chunks[index].len() {
@@ -188,25 +188,25 @@ fn shard_with_orders(count: u32) -> Shard {
 #[test]
 fn indexes_built_in_bulk_answer_like_those_built_by_commands() {
     const ORDER_COUNT: u32 = 7_000;
-    let built = shard_with_orders(ORDER_COUNT);
-    let [loaded, built] = [reload_from_snapshot(&built), built].map(|mut shard| {
+    let original = shard_with_orders(ORDER_COUNT);
+    let [loaded, original] = [reload_from_snapshot(&original), original].map(|mut shard| {
         let queries = (0..u64::from(ORDER_COUNT) + 10).flat_map(|number| {
             [Query::Reservation(reservation_id(number), None), Query::Order(order_id(number), None)]
         });
         let responses = Vec::from_iter(queries.map(|query| shard.query(&query)));
         // For each order, send a retry, a new request by the same buyer, and a request by a new buyer.
-        let attempts = (0..ORDER_COUNT).flat_map(|n| {
+        let proposals = (0..ORDER_COUNT).flat_map(|n| {
             [
                 order_proposal(n, n),
                 order_proposal(ORDER_COUNT + n, n),
                 order_proposal(2 * ORDER_COUNT + n, ORDER_COUNT + n),
             ]
         });
-        let applied = apply(&mut shard, START_TIME, attempts);
+        let applied = apply(&mut shard, START_TIME, proposals);
         assert_eq!(shard.order_count(), 2 * ORDER_COUNT as usize);
         (responses, applied, shard.state_hash())
     });
-    assert!(loaded == built);
+    assert!(loaded == original);
 }
 
 #[test]
@@ -214,10 +214,10 @@ fn wrong_shard_and_unknown_format_have_distinct_errors() {
     let chunks = snapshot_chunks(&shard());
     let mut loader = SnapshotLoader::new(ShardId(4));
     assert_eq!(loader.feed(&chunks[0]), Err(Error::WrongShard { found: SHARD, expected: ShardId(4) }));
-    let mut newer = chunks[0].clone();
-    newer[0] = 2;
+    let mut newer_format_chunk = chunks[0].clone();
+    newer_format_chunk[0] = 2;
     let unknown_format = Error::Codec(codec::Error::UnknownFormat { found: 2 });
-    assert_eq!(SnapshotLoader::new(SHARD).feed(&newer), Err(unknown_format));
+    assert_eq!(SnapshotLoader::new(SHARD).feed(&newer_format_chunk), Err(unknown_format));
 }
 
 #[test]
@@ -245,12 +245,12 @@ fn snapshot_ignores_later_changes() {
     let mut shard = shard();
     let snapshot = shard.snapshot();
     let (hash_before, sequence) = (shard.state_hash(), shard.event_sequence());
-    let later = Batch {
+    let later_batch = Batch {
         now: UnixMillis(shard.now().0 + 10_000_000_000),
         state_machine_version: INITIAL_STATE_MACHINE_VERSION,
         proposals: Vec::new(),
     };
-    shard.apply(&later, &mut Vec::new(), &mut Vec::new());
+    shard.apply(&later_batch, &mut Vec::new(), &mut Vec::new());
     assert_ne!(shard.state_hash(), hash_before);
     assert_eq!((snapshot.state_hash(), snapshot.recompute_state_hash()), (hash_before, hash_before));
     let loaded = load_chunks(&snapshot.chunks().collect::<Vec<_>>()).expect("a fresh snapshot should load");

@@ -21,12 +21,12 @@ use engine::{
 use crate::fixtures::{
     ApplyOutput, INIT_SHARD, START_TIME, UPGRADE_STATE_MACHINE_TO_V2, adjustment_id, apply, draw_mode,
     parse_valid, put_product, put_product_with_waitlist, queue_settings, reload_from_snapshot,
-    reserve_one_unit, sale_terms, set_mode, snapshot_contains, waiting_list_command,
+    reserve_one_unit, sale_terms, set_sale_mode, snapshot_contains, waiting_list_command,
 };
 
 /// Enough buyers that any work for all of them takes several batches.
 #[expect(clippy::cast_possible_truncation, reason = "the budget is a few thousand")]
-const MANY_BUYERS: u32 = 3 * WAITING_LIST_STEPS_PER_BATCH as u32;
+const LARGE_BUYER_COUNT: u32 = 3 * WAITING_LIST_STEPS_PER_BATCH as u32;
 const OPENS_AT: UnixMillis = UnixMillis(START_TIME.0 + 60_000);
 
 struct TestShard {
@@ -137,9 +137,10 @@ fn shuffle_command(seed: u128) -> Command {
 /// Returns a shard whose queue is paused and has just reached its opening time. `buyer_count` buyers joined
 /// the queue before that time.
 fn shard_at_queue_opening(buyer_count: u32) -> TestShard {
-    let settings = QueueSettings { opens_at: Some(OPENS_AT), paused: true, ..queue_settings(MANY_BUYERS) };
+    let settings =
+        QueueSettings { opens_at: Some(OPENS_AT), paused: true, ..queue_settings(LARGE_BUYER_COUNT) };
     let mut test_shard =
-        TestShard::new([put_product("x", sale_terms(10, 1)), set_mode("x", SaleMode::Queue(settings))]);
+        TestShard::new([put_product("x", sale_terms(10, 1)), set_sale_mode("x", SaleMode::Queue(settings))]);
     test_shard.execute(join_commands(0..buyer_count, queue_request("x")));
     test_shard.now = OPENS_AT;
     test_shard
@@ -155,13 +156,13 @@ fn buyers_with_status(status: EntryStatus, events: &[Event]) -> Vec<BuyerId> {
 
 #[test]
 fn large_queue_is_shuffled_admitted_and_purged_over_several_batches() {
-    let mut test_shard = shard_at_queue_opening(MANY_BUYERS);
+    let mut test_shard = shard_at_queue_opening(LARGE_BUYER_COUNT);
     test_shard.apply_and_compare_with_reloaded([]);
     test_shard
         .apply_and_compare_with_reloaded(
             [shuffle_command(1)]
                 .into_iter()
-                .chain(join_commands(MANY_BUYERS..MANY_BUYERS + 1, queue_request("x"))),
+                .chain(join_commands(LARGE_BUYER_COUNT..LARGE_BUYER_COUNT + 1, queue_request("x"))),
         )
         .assert_all_succeeded();
     assert_eq!(
@@ -169,34 +170,40 @@ fn large_queue_is_shuffled_admitted_and_purged_over_several_batches() {
         (QueueState::Shuffling, None)
     );
     test_shard.apply_until_idle();
-    let order: BTreeMap<_, _> = (0..=MANY_BUYERS)
+    let buyers_by_position: BTreeMap<_, _> = (0..=LARGE_BUYER_COUNT)
         .map(|number| (test_shard.queue_entry(number).entries_ahead, buyer(number)))
         .collect();
-    assert!(order.keys().copied().eq((0..=MANY_BUYERS).map(Some)), "each position is taken once");
+    assert!(
+        buyers_by_position.keys().copied().eq((0..=LARGE_BUYER_COUNT).map(Some)),
+        "each position is taken once"
+    );
     assert_eq!(
-        test_shard.queue_entry(MANY_BUYERS).entries_ahead,
-        Some(MANY_BUYERS),
+        test_shard.queue_entry(LARGE_BUYER_COUNT).entries_ahead,
+        Some(LARGE_BUYER_COUNT),
         "a buyer who joins during the shuffle is last"
     );
 
     let mut events = test_shard
-        .apply_and_compare_with_reloaded([set_mode("x", SaleMode::Queue(queue_settings(MANY_BUYERS + 1)))])
+        .apply_and_compare_with_reloaded([set_sale_mode(
+            "x",
+            SaleMode::Queue(queue_settings(LARGE_BUYER_COUNT + 1)),
+        )])
         .events;
     events.extend(test_shard.apply_until_idle());
-    assert!(buyers_with_status(EntryStatus::Admitted, &events).iter().eq(order.values()));
+    assert!(buyers_with_status(EntryStatus::Admitted, &events).iter().eq(buyers_by_position.values()));
 
     // An admitted buyer cannot reserve after the admission's deadline, even if the shard has not yet
     // processed the expiry.
     test_shard.now = test_shard.now.after(test_shard.queue_view().settings.admission_duration);
-    let last = Command::Reserve(reserve_one_unit(1, "x", &buyer(MANY_BUYERS)));
+    let last_buyer_reserve = Command::Reserve(reserve_one_unit(1, "x", &buyer(LARGE_BUYER_COUNT)));
     assert!(matches!(
-        test_shard.apply_and_compare_with_reloaded([last]).outcomes[0],
+        test_shard.apply_and_compare_with_reloaded([last_buyer_reserve]).outcomes[0],
         Outcome::Refused(Refusal::NotAdmitted(_))
     ));
     test_shard.apply_until_idle();
     assert_eq!(
         (test_shard.queue_view().active_count, test_shard.queue_view().no_show_total),
-        (0, u64::from(MANY_BUYERS) + 1)
+        (0, u64::from(LARGE_BUYER_COUNT) + 1)
     );
 
     assert!(test_shard.snapshot_has_buyer_ids());
@@ -207,15 +214,15 @@ fn large_queue_is_shuffled_admitted_and_purged_over_several_batches() {
 
 #[test]
 fn nobody_is_admitted_before_the_shuffle_is_complete() {
-    let mut test_shard = shard_at_queue_opening(MANY_BUYERS);
-    test_shard.execute([set_mode("x", SaleMode::Queue(queue_settings(1))), shuffle_command(1)]);
+    let mut test_shard = shard_at_queue_opening(LARGE_BUYER_COUNT);
+    test_shard.execute([set_sale_mode("x", SaleMode::Queue(queue_settings(1))), shuffle_command(1)]);
     assert_eq!(test_shard.queue_view().admitted_total, 0);
     let admitted = buyers_with_status(EntryStatus::Admitted, &test_shard.apply_until_idle());
 
-    let mut paused = shard_at_queue_opening(MANY_BUYERS);
+    let mut paused = shard_at_queue_opening(LARGE_BUYER_COUNT);
     paused.execute([shuffle_command(1)]);
     paused.apply_until_idle();
-    let first = (0..MANY_BUYERS).filter(|&number| paused.queue_entry(number).entries_ahead == Some(0));
+    let first = (0..LARGE_BUYER_COUNT).filter(|&number| paused.queue_entry(number).entries_ahead == Some(0));
     assert_eq!(admitted, first.map(buyer).collect::<Vec<_>>());
 }
 
@@ -223,9 +230,9 @@ fn nobody_is_admitted_before_the_shuffle_is_complete() {
 fn reservations_get_only_units_beyond_waitlist_demand() {
     const SPARE_UNITS: u32 = 2;
     let mut test_shard = TestShard::new([put_product_with_waitlist("x", sale_terms(0, 1))]);
-    test_shard.execute(join_commands(0..MANY_BUYERS / 3, waitlist_request("x")));
+    test_shard.execute(join_commands(0..LARGE_BUYER_COUNT / 3, waitlist_request("x")));
     let (mut commands, mut events, mut reserved) =
-        (vec![restock_command("x", MANY_BUYERS / 3 + SPARE_UNITS)], Vec::new(), Vec::new());
+        (vec![restock_command("x", LARGE_BUYER_COUNT / 3 + SPARE_UNITS)], Vec::new(), Vec::new());
     for number in 0..20 {
         commands.push(Command::Reserve(reserve_one_unit(number, "x", &format!("bot-{number}"))));
         let applied = test_shard.apply_and_compare_with_reloaded(std::mem::take(&mut commands));
@@ -236,14 +243,14 @@ fn reservations_get_only_units_beyond_waitlist_demand() {
     assert_eq!(reserved, (0..20).map(|number| number < SPARE_UNITS).collect::<Vec<_>>());
     assert_eq!(
         buyers_with_status(EntryStatus::Offered, &events),
-        (0..MANY_BUYERS / 3).map(buyer).collect::<Vec<_>>()
+        (0..LARGE_BUYER_COUNT / 3).map(buyer).collect::<Vec<_>>()
     );
 }
 
 #[test]
 fn queue_admits_buyers_while_waitlists_use_up_the_batch_work_limit() {
     let mut test_shard = TestShard::new([put_product("q", sale_terms(1, 1))]);
-    test_shard.execute([set_mode(
+    test_shard.execute([set_sale_mode(
         "q",
         SaleMode::Queue(QueueSettings { opens_at: Some(OPENS_AT), ..queue_settings(1) }),
     )]);
@@ -264,31 +271,38 @@ fn queue_admits_buyers_while_waitlists_use_up_the_batch_work_limit() {
 }
 
 #[test]
-fn frequent_batches_each_do_less_work() {
+fn batch_makes_fewer_waitlist_offers_after_a_shorter_delay() {
     let mut test_shard = TestShard::new([put_product_with_waitlist("x", sale_terms(0, 1))]);
     test_shard.execute(
-        join_commands(0..MANY_BUYERS, waitlist_request("x")).chain([restock_command("x", MANY_BUYERS)]),
+        join_commands(0..LARGE_BUYER_COUNT, waitlist_request("x"))
+            .chain([restock_command("x", LARGE_BUYER_COUNT)]),
     );
-    let offers = [1, 10].map(|elapsed| {
+    let offer_counts = [1, 10].map(|elapsed| {
         test_shard.now = test_shard.now.after(DurationMillis(elapsed));
         buyers_with_status(EntryStatus::Offered, &apply(&mut test_shard.shard, test_shard.now, []).events)
             .len()
     });
-    assert!(offers[0] > 0 && offers[0] * 5 < offers[1], "{offers:?}");
+    assert!(offer_counts[0] > 0 && offer_counts[0] * 5 < offer_counts[1], "{offer_counts:?}");
 }
 
 #[test]
 fn other_products_keep_selling_during_a_large_queue_shuffle() {
-    let mut test_shard = shard_at_queue_opening(MANY_BUYERS);
-    test_shard
-        .execute([put_product("y", sale_terms(1, 1)), set_mode("y", SaleMode::Queue(queue_settings(1)))]);
+    let mut test_shard = shard_at_queue_opening(LARGE_BUYER_COUNT);
+    test_shard.execute([
+        put_product("y", sale_terms(1, 1)),
+        set_sale_mode("y", SaleMode::Queue(queue_settings(1))),
+    ]);
     test_shard
         .execute([put_product_with_waitlist("z", sale_terms(0, 1)), put_product("plain", sale_terms(1, 1))]);
     test_shard.execute(join_commands(0..1, waitlist_request("z")));
-    let others = [restock_command("z", 1), Command::Reserve(reserve_one_unit(1, "plain", "alice"))];
+    let other_product_commands =
+        [restock_command("z", 1), Command::Reserve(reserve_one_unit(1, "plain", "alice"))];
     test_shard
         .apply_and_compare_with_reloaded(
-            [shuffle_command(1)].into_iter().chain(others).chain(join_commands(1..2, queue_request("y"))),
+            [shuffle_command(1)]
+                .into_iter()
+                .chain(other_product_commands)
+                .chain(join_commands(1..2, queue_request("y"))),
         )
         .assert_all_succeeded();
     let events = test_shard.apply_and_compare_with_reloaded([]).events;
@@ -298,20 +312,27 @@ fn other_products_keep_selling_during_a_large_queue_shuffle() {
 }
 
 #[test]
-fn dropped_lists_disappear_at_once_and_are_deleted_over_several_batches() {
-    let mut test_shard = shard_at_queue_opening(MANY_BUYERS);
+fn removed_queue_and_waitlist_are_hidden_at_once_and_deleted_over_several_batches() {
+    let mut test_shard = shard_at_queue_opening(LARGE_BUYER_COUNT);
     test_shard.execute([put_product_with_waitlist("y", sale_terms(0, 1))]);
-    test_shard.execute(join_commands(0..MANY_BUYERS, waitlist_request("y")));
-    let open = waiting_list_command(WaitingListCommand::SetMode {
+    test_shard.execute(join_commands(0..LARGE_BUYER_COUNT, waitlist_request("y")));
+    let remove_queue = waiting_list_command(WaitingListCommand::SetMode {
         group: parse_valid("x"),
         mode: SaleMode::Open,
         force: true,
     });
-    let clear = waiting_list_command(WaitingListCommand::ClearWaitlist(parse_valid("y")));
-    let commands = [open, clear, set_mode("x", SaleMode::Queue(queue_settings(1))), restock_command("y", 1)];
+    let clear_waitlist = waiting_list_command(WaitingListCommand::ClearWaitlist(parse_valid("y")));
+    let commands = [
+        remove_queue,
+        clear_waitlist,
+        set_sale_mode("x", SaleMode::Queue(queue_settings(1))),
+        restock_command("y", 1),
+    ];
     test_shard.apply_and_compare_with_reloaded(commands).assert_all_succeeded();
     assert_eq!(
-        test_shard.shard.buyer_entry(&WaitingListName::Queue(parse_valid("x")), &buyer(MANY_BUYERS - 1)),
+        test_shard
+            .shard
+            .buyer_entry(&WaitingListName::Queue(parse_valid("x")), &buyer(LARGE_BUYER_COUNT - 1)),
         Err(Refusal::NotFound)
     );
     test_shard
@@ -325,9 +346,9 @@ fn dropped_lists_disappear_at_once_and_are_deleted_over_several_batches() {
 #[test]
 fn large_lottery_is_decided_over_several_commands_and_purged() {
     let terms = SaleTerms { closes_at: Some(OPENS_AT.after(RECORD_RETENTION)), ..sale_terms(1_500, 1) };
-    let mut test_shard = TestShard::new([put_product("x", terms), set_mode("x", draw_mode(OPENS_AT))]);
+    let mut test_shard = TestShard::new([put_product("x", terms), set_sale_mode("x", draw_mode(OPENS_AT))]);
     test_shard.execute(join_commands(
-        0..MANY_BUYERS / 2,
+        0..LARGE_BUYER_COUNT / 2,
         JoinRequest::Draw { product: parse_valid("x"), quantity: 1, ticket: [0; 32] },
     ));
     test_shard.now = OPENS_AT;
@@ -343,7 +364,7 @@ fn large_lottery_is_decided_over_several_commands_and_purged() {
             signature: [2; 48],
         })])
         .assert_all_succeeded();
-    let ranking: Vec<u32> = (0..MANY_BUYERS / 2).rev().collect();
+    let ranking: Vec<u32> = (0..LARGE_BUYER_COUNT / 2).rev().collect();
     let progress = |test_shard: &TestShard| {
         test_shard.shard.draw_snapshot(&parse_valid("x")).expect("the draw exists").view.progress
     };
@@ -383,7 +404,7 @@ fn large_lottery_is_decided_over_several_commands_and_purged() {
 }
 
 #[test]
-fn every_order_of_four_buyers_is_equally_likely() {
+fn every_permutation_of_four_buyers_is_equally_likely() {
     let mut counts = BTreeMap::<_, u32>::new();
     for seed in 0..24 * 200 {
         let mut test_shard = shard_at_queue_opening(4);
@@ -398,18 +419,18 @@ fn every_order_of_four_buyers_is_equally_likely() {
 }
 
 #[test]
-fn position_does_not_depend_on_the_time_of_arrival() {
-    let mut test_shard = shard_at_queue_opening(MANY_BUYERS);
+fn shuffled_position_does_not_depend_on_join_order() {
+    let mut test_shard = shard_at_queue_opening(LARGE_BUYER_COUNT);
     test_shard.execute([shuffle_command(7)]);
     test_shard.apply_until_idle();
-    let decile = |position: u32| (position * 10 / MANY_BUYERS) as usize;
+    let decile = |position: u32| (position * 10 / LARGE_BUYER_COUNT) as usize;
     let mut counts = [[0; 10]; 10];
-    for number in 0..MANY_BUYERS {
+    for number in 0..LARGE_BUYER_COUNT {
         counts[decile(number)]
             [decile(test_shard.queue_entry(number).entries_ahead.expect("the order is known"))] += 1;
     }
     // A fair shuffle exceeds 126.1 (81 degrees of freedom) with a probability of 0.001.
-    assert!(chi_square(counts.as_flattened(), f64::from(MANY_BUYERS) / 100.0) < 126.1, "{counts:?}");
+    assert!(chi_square(counts.as_flattened(), f64::from(LARGE_BUYER_COUNT) / 100.0) < 126.1, "{counts:?}");
 }
 
 fn chi_square<'a>(counts: impl IntoIterator<Item = &'a u32>, expected: f64) -> f64 {
@@ -417,10 +438,10 @@ fn chi_square<'a>(counts: impl IntoIterator<Item = &'a u32>, expected: f64) -> f
 }
 
 #[test]
-fn full_list_refuses_only_new_buyers() {
+fn full_queue_refuses_only_new_buyers() {
     let mut test_shard = TestShard::new([
         put_product("x", sale_terms(1, 1)),
-        set_mode("x", SaleMode::Queue(queue_settings(1))),
+        set_sale_mode("x", SaleMode::Queue(queue_settings(1))),
     ]);
     let admit = |buyers| {
         waiting_list_command(WaitingListCommand::Admit { group: parse_valid("x"), buyers, expires_at: None })

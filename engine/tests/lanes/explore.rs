@@ -10,9 +10,9 @@ pub(crate) struct ExplorationStats {
     /// The largest number of stock transfers between shards in any final state.
     pub(crate) max_transfers: u64,
     /// The largest number of buyers who got their units in any final state.
-    pub(crate) max_granted: usize,
+    pub(crate) max_granted_buyers: usize,
     /// The largest number of refused buyers in any final state.
-    pub(crate) max_refused: usize,
+    pub(crate) max_refused_buyers: usize,
 }
 
 impl ExplorationStats {
@@ -21,16 +21,20 @@ impl ExplorationStats {
         if state.is_final() {
             let (granted, refused) = state.granted_and_refused_counts();
             self.max_transfers = self.max_transfers.max(state.transfer_count());
-            self.max_granted = self.max_granted.max(granted);
-            self.max_refused = self.max_refused.max(refused);
+            self.max_granted_buyers = self.max_granted_buyers.max(granted);
+            self.max_refused_buyers = self.max_refused_buyers.max(refused);
         }
     }
 
     /// Asserts the maximum numbers of granted and refused buyers. Also asserts that the search was not
     /// trivial: it must have seen a stock transfer and more than 100 states.
     #[track_caller]
-    pub(crate) fn assert_outcomes(&self, max_granted: usize, max_refused: usize) {
-        assert_eq!((self.max_granted, self.max_refused), (max_granted, max_refused), "{self:?}");
+    pub(crate) fn assert_max_granted_and_refused(&self, max_granted: usize, max_refused: usize) {
+        assert_eq!(
+            (self.max_granted_buyers, self.max_refused_buyers),
+            (max_granted, max_refused),
+            "{self:?}"
+        );
         assert!(self.max_transfers > 0 && self.state_count > 100, "{self:?}");
     }
 }
@@ -52,14 +56,14 @@ pub(crate) fn explore(scenario: &Scenario) -> ExplorationStats {
             graph.final_states.push(index);
         }
         for transition in state.enabled_transitions() {
-            let mut next = state.clone();
-            let violation = next.apply_transition(transition).err();
-            let (to, is_new) = graph.add(next.state_key(), Some((index, transition)));
+            let mut next_state = state.clone();
+            let violation = next_state.apply_transition(transition).err();
+            let (next_index, is_new) = graph.add(next_state.state_key(), Some((index, transition)));
             if let Some(violation) = violation {
-                panic!("{violation}\nin {scenario:?}\nafter {:?}", graph.path(to));
+                panic!("{violation}\nin {scenario:?}\nafter {:?}", graph.path(next_index));
             }
             if is_new {
-                stack.push((to, next));
+                stack.push((next_index, next_state));
             }
         }
     }
@@ -72,7 +76,7 @@ pub(crate) fn explore(scenario: &Scenario) -> ExplorationStats {
 /// The state graph, with states numbered in order of discovery.
 #[derive(Default)]
 struct StateGraph {
-    indexes: BTreeMap<String, usize>,
+    index_by_state_key: BTreeMap<String, usize>,
     /// For each state, the previous state and the transition by which it was first reached.
     parents: Vec<Option<(usize, Transition)>>,
     predecessors: Vec<Vec<usize>>,
@@ -82,14 +86,14 @@ struct StateGraph {
 impl StateGraph {
     /// Records a state and the edge to it. Returns the state's index and whether it is new.
     fn add(&mut self, key: String, from: Option<(usize, Transition)>) -> (usize, bool) {
-        let next = self.parents.len();
-        let index = *self.indexes.entry(key).or_insert(next);
-        if index == next {
+        let next_index = self.parents.len();
+        let index = *self.index_by_state_key.entry(key).or_insert(next_index);
+        if index == next_index {
             self.parents.push(from);
             self.predecessors.push(Vec::new());
         }
         self.predecessors[index].extend(from.map(|(previous, _)| previous));
-        (index, index == next)
+        (index, index == next_index)
     }
 
     /// Returns the transitions that lead from the initial state to the state `index`.

@@ -30,26 +30,26 @@ fn cancelling_buyer(home_lane: u16, quantity: u32) -> BuyerPlan {
 fn product_is_not_reported_sold_out_when_stock_changes_between_lane_reads() {
     let buyers = vec![cancelling_buyer(1, 1), reserving_buyer(0, 1), reserving_buyer(1, 1)];
     explore(&Scenario { stock: 2, lane_count: 2, buyers, lost_responses_max: 0, failovers_max: 0 })
-        .assert_outcomes(3, 1);
+        .assert_max_granted_and_refused(3, 1);
 }
 
 #[test]
 fn last_unit_is_sold_once() {
     let buyers = vec![reserving_buyer(0, 1), reserving_buyer(1, 1), reserving_buyer(0, 1)];
     explore(&Scenario { stock: 2, lane_count: 2, buyers, lost_responses_max: 1, failovers_max: 1 })
-        .assert_outcomes(2, 1);
+        .assert_max_granted_and_refused(2, 1);
 }
 
 #[test]
 fn competing_lanes_do_not_lose_units() {
     let buyers = vec![reserving_buyer(0, 2), reserving_buyer(1, 2)];
     explore(&Scenario { stock: 2, lane_count: 2, buyers, lost_responses_max: 1, failovers_max: 1 })
-        .assert_outcomes(1, 1);
+        .assert_max_granted_and_refused(1, 1);
 }
 
 #[test]
 fn units_are_gathered_from_several_lanes() {
     let buyers = vec![reserving_buyer(0, 3), cancelling_buyer(1, 1)];
     explore(&Scenario { stock: 3, lane_count: 3, buyers, lost_responses_max: 0, failovers_max: 0 })
-        .assert_outcomes(2, 1);
+        .assert_max_granted_and_refused(2, 1);
 }

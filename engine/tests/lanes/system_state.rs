@@ -12,8 +12,8 @@ use engine::lanes::{LaneDemand, Rebalancer, available_units, home_lane, total_un
 use engine::{Command, Outcome, ProductId, Proposal, Refusal, SaleTerms, Shard, ShardId};
 
 use crate::fixtures::{
-    self, INIT_SHARD, START_TIME, UPGRADE_STATE_MACHINE_TO_V2, cancel, parse_valid, put_product,
-    reserve_one_unit, sale_terms,
+    self, INIT_SHARD, START_TIME, UPGRADE_STATE_MACHINE_TO_V2, cancel_reservation_command, parse_valid,
+    put_product, reserve_one_unit, sale_terms,
 };
 
 const PRODUCT_ID: &str = "shoe";
@@ -93,12 +93,12 @@ struct PendingTransfer {
 pub(crate) struct SystemState {
     scenario: Rc<Scenario>,
     /// The commands applied at each lane.
-    logs: Vec<Rc<Vec<Command>>>,
+    lane_logs: Vec<Rc<Vec<Command>>>,
     /// The current view of each lane, derived from `logs`.
-    views: Vec<LaneView>,
+    lane_views: Vec<LaneView>,
     buyers: Vec<BuyerState>,
     rebalancer: Rebalancer,
-    round: Option<ReadRound>,
+    read_round: Option<ReadRound>,
     pending_transfers: Vec<PendingTransfer>,
     lost_responses_left: u8,
     failovers_left: u8,
@@ -109,20 +109,20 @@ impl SystemState {
     pub(crate) fn new(scenario: Scenario) -> SystemState {
         let terms = SaleTerms { lane_count: scenario.lane_count, ..sale_terms(scenario.stock, 100) };
         let mut logs = vec![vec![INIT_SHARD, UPGRADE_STATE_MACHINE_TO_V2, put_product(PRODUCT_ID, terms)]];
-        let source = replay_log(0, &logs[0]).0.lane_terms(&product_id()).expect("lane 0 exists");
+        let lane_zero_terms = replay_log(0, &logs[0]).0.lane_terms(&product_id()).expect("lane 0 exists");
         logs.extend((1..scenario.lane_count).map(|lane| {
             vec![
                 INIT_SHARD,
                 UPGRADE_STATE_MACHINE_TO_V2,
-                Command::SyncLane(Box::new(SyncLane { lane, source_terms: source.clone() })),
+                Command::SyncLane(Box::new(SyncLane { lane, shared_state: lane_zero_terms.clone() })),
             ]
         }));
         let mut state = SystemState {
-            views: (0..).zip(&logs).map(|(lane, log)| lane_view(&replay_log(lane, log).0)).collect(),
-            logs: logs.into_iter().map(Rc::new).collect(),
+            lane_views: (0..).zip(&logs).map(|(lane, log)| lane_view(&replay_log(lane, log).0)).collect(),
+            lane_logs: logs.into_iter().map(Rc::new).collect(),
             buyers: vec![BuyerState::New; scenario.buyers.len()],
             rebalancer: Rebalancer::new(product_id()),
-            round: None,
+            read_round: None,
             pending_transfers: Vec::new(),
             lost_responses_left: scenario.lost_responses_max,
             failovers_left: scenario.failovers_max,
@@ -137,10 +137,18 @@ impl SystemState {
 
     /// Returns a key that identifies this state.
     pub(crate) fn state_key(&self) -> String {
-        let SystemState { views, buyers, rebalancer, round, lost_responses_left, failovers_left, .. } = self;
+        let SystemState {
+            lane_views,
+            buyers,
+            rebalancer,
+            read_round,
+            lost_responses_left,
+            failovers_left,
+            ..
+        } = self;
         let pending = &self.pending_transfers;
         format!(
-            "{views:?} {buyers:?} {rebalancer:?} {round:?} {pending:?} {lost_responses_left} {failovers_left}"
+            "{lane_views:?} {buyers:?} {rebalancer:?} {read_round:?} {pending:?} {lost_responses_left} {failovers_left}"
         )
     }
 
@@ -150,7 +158,7 @@ impl SystemState {
             match self.buyers[index] {
                 BuyerState::New => true,
                 BuyerState::Waiting { .. } => {
-                    self.views[usize::from(plan.home_lane)].stock.available >= u64::from(plan.quantity)
+                    self.lane_views[usize::from(plan.home_lane)].stock.available >= u64::from(plan.quantity)
                 }
                 BuyerState::Holding => plan.cancels,
                 BuyerState::Cancelled | BuyerState::Refused => false,
@@ -159,9 +167,9 @@ impl SystemState {
         let mut transitions: Vec<Transition> =
             (0..self.buyers.len()).filter(can_step).map(Transition::Buyer).collect();
         let has_work = !self.waiting_buyers().is_empty() || self.has_unsettled_transfer();
-        let can_start = has_work && self.pending_transfers.iter().all(|transfer| transfer.is_orphan);
+        let can_start_round = has_work && self.pending_transfers.iter().all(|transfer| transfer.is_orphan);
         let is_unread = |&lane: &u16| {
-            self.round.as_ref().map_or(can_start, |round| round.views[usize::from(lane)].is_none())
+            self.read_round.as_ref().map_or(can_start_round, |round| round.views[usize::from(lane)].is_none())
         };
         transitions.extend((0..self.scenario.lane_count).filter(is_unread).map(Transition::Read));
         transitions.extend((0..self.pending_transfers.len()).map(Transition::Transfer));
@@ -193,11 +201,11 @@ impl SystemState {
             }
             Transition::Failover => {
                 self.failovers_left -= 1;
-                (self.rebalancer, self.round) = (Rebalancer::new(product_id()), None);
+                (self.rebalancer, self.read_round) = (Rebalancer::new(product_id()), None);
                 self.pending_transfers.iter_mut().for_each(|transfer| transfer.is_orphan = true);
             }
         }
-        let available = available_units(&self.views);
+        let available = available_units(&self.lane_views);
         for (buyer, plan) in self.buyers.iter_mut().zip(&self.scenario.buyers) {
             if let BuyerState::Waiting { was_sold_out } = buyer {
                 *was_sold_out |= available < u64::from(plan.quantity);
@@ -219,12 +227,12 @@ impl SystemState {
 
     /// Returns the number of transfers, excluding those that first shared out the stock.
     pub(crate) fn transfer_count(&self) -> u64 {
-        let links = self.views.iter().flat_map(|view| &view.links);
+        let links = self.lane_views.iter().flat_map(|view| &view.transfer_states);
         links.map(|link| link.last_sent_number).sum::<u64>() - u64::from(self.scenario.lane_count - 1)
     }
 
     fn has_unsettled_transfer(&self) -> bool {
-        self.views.iter().flat_map(|view| &view.links).any(|link| link.units_in_transit > 0)
+        self.lane_views.iter().flat_map(|view| &view.transfer_states).any(|link| link.units_in_transit > 0)
     }
 
     fn waiting_buyers(&self) -> Vec<usize> {
@@ -234,9 +242,9 @@ impl SystemState {
     }
 
     fn buy_or_cancel(&mut self, index: usize) {
-        let (plan, number) = (self.scenario.buyers[index], index as u64 + 1);
+        let (plan, reservation_number) = (self.scenario.buyers[index], index as u64 + 1);
         if self.buyers[index] == BuyerState::Holding {
-            self.apply_to_lane(plan.home_lane, cancel(number));
+            self.apply_to_lane(plan.home_lane, cancel_reservation_command(reservation_number));
             self.buyers[index] = BuyerState::Cancelled;
             return;
         }
@@ -245,7 +253,8 @@ impl SystemState {
         };
         let name =
             (0..).map(|suffix: u32| format!("buyer-{index}-{suffix}")).find(is_at_home).expect("a name");
-        let reserve = Reserve { quantity: plan.quantity, ..reserve_one_unit(number, PRODUCT_ID, &name) };
+        let reserve =
+            Reserve { quantity: plan.quantity, ..reserve_one_unit(reservation_number, PRODUCT_ID, &name) };
         self.buyers[index] = match self.apply_to_lane(plan.home_lane, Command::Reserve(reserve)) {
             Outcome::Done(_) => BuyerState::Holding,
             Outcome::Refused(Refusal::SoldOut { .. }) => BuyerState::Waiting { was_sold_out: false },
@@ -256,14 +265,14 @@ impl SystemState {
     /// Reads a lane. After the last read of a round, carries out the rebalancer's plan: refuses buyers if the
     /// product is sold out, and starts transfers.
     fn read_lane(&mut self, lane: u16) -> Result<(), String> {
-        let (started, lane) = (self.round.take(), usize::from(lane));
-        let mut round = started.unwrap_or_else(|| ReadRound {
+        let (current_round, lane) = (self.read_round.take(), usize::from(lane));
+        let mut round = current_round.unwrap_or_else(|| ReadRound {
             buyers: self.waiting_buyers(),
-            views: vec![None; self.views.len()],
+            views: vec![None; self.lane_views.len()],
         });
-        round.views[lane] = Some(self.views[lane].clone());
+        round.views[lane] = Some(self.lane_views[lane].clone());
         if round.views.contains(&None) {
-            self.round = Some(round);
+            self.read_round = Some(round);
             return Ok(());
         }
         let demand = |&index: &usize| {
@@ -308,12 +317,12 @@ impl SystemState {
 
     fn apply_to_lane(&mut self, lane: u16, command: Command) -> Outcome {
         let index = usize::from(lane);
-        Rc::make_mut(&mut self.logs[index]).push(command);
-        let (shard, outcomes) = replay_log(lane, &self.logs[index]);
-        let before = std::mem::replace(&mut self.views[index], lane_view(&shard));
-        if before == self.views[index] {
+        Rc::make_mut(&mut self.lane_logs[index]).push(command);
+        let (shard, outcomes) = replay_log(lane, &self.lane_logs[index]);
+        let before = std::mem::replace(&mut self.lane_views[index], lane_view(&shard));
+        if before == self.lane_views[index] {
             // The command had no effect, so it need not be replayed.
-            Rc::make_mut(&mut self.logs[index]).pop();
+            Rc::make_mut(&mut self.lane_logs[index]).pop();
         }
         outcomes.into_iter().next_back().expect("one outcome per command")
     }
@@ -321,16 +330,16 @@ impl SystemState {
     /// Checks that units are conserved across the lanes, are not oversold, and do not keep moving between
     /// lanes.
     fn check_invariants(&self) -> Result<(), String> {
-        let (total, stock) = (total_units(&self.views), self.scenario.stock);
+        let (total, stock) = (total_units(&self.lane_views), self.scenario.stock);
         if total != stock {
-            return Err(format!("lanes have {total} units, expected {stock}: {:#?}", self.views));
+            return Err(format!("lanes have {total} units, expected {stock}: {:#?}", self.lane_views));
         }
-        let holding = self.buyers.iter().zip(&self.scenario.buyers);
-        let held: u64 = holding
+        let states_and_plans = self.buyers.iter().zip(&self.scenario.buyers);
+        let held: u64 = states_and_plans
             .filter(|(buyer, _)| **buyer == BuyerState::Holding)
             .map(|(_, plan)| u64::from(plan.quantity))
             .sum();
-        let held_in_lanes: u64 = self.views.iter().map(|view| view.stock.held).sum();
+        let held_in_lanes: u64 = self.lane_views.iter().map(|view| view.stock.held).sum();
         if held != held_in_lanes || held > stock {
             return Err(format!(
                 "buyers hold {held} of {stock} units, but the lanes count {held_in_lanes} as held"

@@ -3,7 +3,7 @@
 //! transfers.
 
 use engine::Stock;
-use engine::lane::{LaneLink, LaneView};
+use engine::lane::{LaneTransferState, LaneView};
 use engine::lanes::{LaneDemand, RebalancePlan, Rebalancer};
 
 use crate::fixtures::parse_valid;
@@ -11,14 +11,14 @@ use crate::fixtures::parse_valid;
 fn lane_views(available: &[u64]) -> Vec<Option<LaneView>> {
     let view = |(lane, &units): (u16, &u64)| {
         let stock = Stock { total: units, available: units, ..Stock::default() };
-        let links = vec![LaneLink::default(); available.len()];
+        let transfer_states = vec![LaneTransferState::default(); available.len()];
         Some(LaneView {
             lane,
             stock,
             net_exported_units: 0,
-            terms_version: 1,
+            sync_version: 1,
             stock_increase_count: 0,
-            links,
+            transfer_states,
         })
     };
     (0..).zip(available).map(view).collect()
@@ -30,18 +30,18 @@ fn available_after_round(available: &[u64], demands: &[(u16, u64, u64)]) -> Vec<
     let demands = Vec::from_iter(demands.iter().map(|&(lane, first_request_units, other_request_units)| {
         LaneDemand { lane, first_request_units, other_request_units }
     }));
-    let mut after = available.to_vec();
+    let mut available_after = available.to_vec();
     for transfer in
         Rebalancer::new(parse_valid("shoe")).plan_from_reads(&lane_views(available), &demands).new_transfers
     {
-        after[usize::from(transfer.from)] -= transfer.units;
-        after[usize::from(transfer.to)] += transfer.units;
+        available_after[usize::from(transfer.from)] -= transfer.units;
+        available_after[usize::from(transfer.to)] += transfer.units;
     }
-    after
+    available_after
 }
 
 #[test]
-fn low_lanes_are_refilled_to_an_even_share_without_demand() {
+fn low_stock_lanes_are_refilled_evenly_even_if_no_request_waits() {
     assert_eq!(available_after_round(&[101, 0, 0, 0], &[]), [26, 25, 25, 25]);
     assert_eq!(available_after_round(&[60, 15, 15], &[]), [60, 15, 15], "half a share is enough");
     assert_eq!(available_after_round(&[60, 16, 14], &[]), [44, 16, 30]);
@@ -49,7 +49,7 @@ fn low_lanes_are_refilled_to_an_even_share_without_demand() {
 }
 
 #[test]
-fn first_requests_are_served_in_order_then_leftover_units_are_shared() {
+fn each_lane_gets_units_for_its_first_request_before_the_rest_are_shared() {
     assert_eq!(available_after_round(&[1; 64], &[(7, 64, 0)])[7], 64, "one round gathers from all lanes");
     assert_eq!(available_after_round(&[2, 1, 0], &[(1, 3, 0), (0, 3, 0)]), [0, 3, 0]);
     assert_eq!(

@@ -11,40 +11,48 @@ use super::{id_names, print};
 use crate::archive_files::FakeArchiveFiles;
 
 #[derive(Default)]
-pub(crate) struct Archiver {
+pub(crate) struct ArchiveStepRunner {
     files: FakeArchiveFiles,
     /// The orders of each file that the last `plan` step proposed to write.
-    plan: Vec<Vec<ArchivedOrder>>,
+    planned_files: Vec<Vec<ArchivedOrder>>,
     /// The latest location of each order that was ever archived.
-    locations: BTreeMap<OrderId, RestoreOrder>,
+    restore_commands_by_order: BTreeMap<OrderId, RestoreOrder>,
 }
 
-impl Archiver {
+impl ArchiveStepRunner {
     /// Groups the orders of finished sales into files, without writing them. A sale counts as finished if its
     /// product got the status "archived" at or before `archived_by`. Returns one line of output per file.
-    pub(crate) fn plan(&mut self, shard: &Shard, archived_by: UnixMillis) -> Vec<String> {
-        self.plan = shard.snapshot().into_archive_files(archived_by).collect();
-        assert!(self.plan.is_empty() || shard.has_finished_sales(archived_by), "the node would not plan");
-        let describe = |(number, orders): (u8, &Vec<ArchivedOrder>)| {
+    pub(crate) fn plan_files(&mut self, shard: &Shard, archived_by: UnixMillis) -> Vec<String> {
+        self.planned_files = shard.snapshot().into_archive_files(archived_by).collect();
+        assert!(
+            self.planned_files.is_empty() || shard.has_orders_of_finished_sales(archived_by),
+            "the node would not plan"
+        );
+        let describe_file = |(number, orders): (u8, &Vec<ArchivedOrder>)| {
             let names: Vec<_> = orders.iter().map(|order| id_names::order_name(order.id())).collect();
             format!("part {number}: {}", names.join(" "))
         };
-        lines_or_fallback((1..).zip(&self.plan).map(describe).collect(), "nothing to archive")
+        lines_or_fallback((1..).zip(&self.planned_files).map(describe_file).collect(), "nothing to archive")
     }
 
     /// Parses an `archive-orders`, `restore` or `rewrite` step.
-    pub(crate) fn parse_command(&mut self, verb: &str, words: &mut Tokenizer<'_>, shard: &Shard) -> Command {
+    pub(crate) fn parse_command(
+        &mut self,
+        step_name: &str,
+        words: &mut Tokenizer<'_>,
+        shard: &Shard,
+    ) -> Command {
         let generation = shard.archive_manifest().generation();
-        match verb {
+        match step_name {
             "archive-orders" => {
-                let orders = &self.plan[words.parse::<usize>("a part of the plan") - 1];
+                let orders = &self.planned_files[words.parse::<usize>("a part of the plan") - 1];
                 self.files.write(parse_version(words).unwrap_or(generation), orders)
             }
             "restore" => {
-                self.locations.extend(
+                self.restore_commands_by_order.extend(
                     self.files.restore_commands(shard).into_iter().map(|entry| (entry.order.id(), entry)),
                 );
-                let mut command = self.locations[&words.parse_order_id()].clone();
+                let mut command = self.restore_commands_by_order[&words.parse_order_id()].clone();
                 command.file.version = parse_version(words).unwrap_or(command.file.version);
                 Command::RestoreOrder(Box::new(command))
             }
@@ -57,7 +65,7 @@ impl Archiver {
     }
 
     /// Formats the shard's list of archive files, then the archived orders with their refunds.
-    pub(crate) fn describe(&self, shard: &Shard) -> Vec<String> {
+    pub(crate) fn describe_archive(&self, shard: &Shard) -> Vec<String> {
         let mut lines = vec![format!("generation {}", shard.archive_manifest().generation())];
         lines.extend(shard.archive_manifest().files().map(|file| {
             let (id, count) = (file.id, file.totals.order_count(None));

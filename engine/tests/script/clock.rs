@@ -7,11 +7,11 @@ const DAY_ZERO_MS: u64 = 1_795_737_600_000;
 const DAY_MS: u64 = 86_400_000;
 
 pub(crate) fn parse_time(text: &str) -> Option<UnixMillis> {
-    let (clock, days) = match text.split_once('+') {
+    let (time_of_day, days) = match text.split_once('+') {
         Some((clock, days)) => (clock, days.strip_suffix('d')?.parse::<u64>().ok()?),
         None => (text, 0),
     };
-    let mut parts = clock.split(':');
+    let mut parts = time_of_day.split(':');
     let (hours, minutes) = (parts.next()?.parse::<u64>().ok()?, parts.next()?.parse::<u64>().ok()?);
     let (seconds, millis) = match parts.next() {
         Some(seconds) => parse_seconds_and_millis(seconds)?,
@@ -29,10 +29,10 @@ fn parse_seconds_and_millis(text: &str) -> Option<(u64, u64)> {
 
 pub(crate) fn format_time(UnixMillis(at): UnixMillis) -> String {
     let (days, millis) = (at.saturating_sub(DAY_ZERO_MS) / DAY_MS, at.saturating_sub(DAY_ZERO_MS) % DAY_MS);
-    let (seconds, rest) = (millis / 1_000, millis % 1_000);
+    let (seconds, subsecond_millis) = (millis / 1_000, millis % 1_000);
     let mut text = format!("{:02}:{:02}:{:02}", seconds / 3_600, seconds / 60 % 60, seconds % 60);
-    if rest > 0 {
-        text.push_str(&format!(".{rest:03}"));
+    if subsecond_millis > 0 {
+        text.push_str(&format!(".{subsecond_millis:03}"));
     }
     if days > 0 {
         text.push_str(&format!("+{days}d"));

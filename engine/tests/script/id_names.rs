@@ -27,7 +27,7 @@ fn generated_id(number: u64) -> Option<[u8; 16]> {
     GENERATED_IDS.with_borrow(|ids| ids.get(index).copied())
 }
 
-fn generated_number(id: [u8; 16]) -> usize {
+fn number_for_generated_id(id: [u8; 16]) -> usize {
     GENERATED_IDS.with_borrow_mut(|ids| {
         if !ids.contains(&id) {
             ids.push(id);
@@ -46,7 +46,7 @@ macro_rules! define_id_name {
 
         pub(crate) fn $write(id: $kind) -> String {
             if id.timestamp_ms() != ID_TIMESTAMP_MS {
-                return format!("{}{}", $letter, generated_number(id.0));
+                return format!("{}{}", $letter, number_for_generated_id(id.0));
             }
             format!("{}{}", $letter, id.random_bits() & 0x3fff_ffff_ffff_ffff)
         }

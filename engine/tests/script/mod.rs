@@ -3,11 +3,11 @@
 
 mod archive;
 mod clock;
-mod edit;
 mod id_names;
 mod parse;
+mod payment_provider;
 mod print;
-mod provider;
+mod reservation_edit;
 mod runner;
 mod session;
 mod tokenizer;

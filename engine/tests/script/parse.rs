@@ -5,16 +5,16 @@ use engine::command::{
     ChangeStatus, ChangeStock, Checkout, Confirm, GroupChange, InitShard, Pay, Purchase, PutProduct, Refund,
     ReplayEvents, Reserve, ReturnUnits, SaveProduct, StatusChange, StockChange, UpgradeStateMachine,
 };
-use engine::lane::{LaneTerms, LaneTransfer, LaneUsage, SyncLane};
+use engine::lane::{LaneTransfer, LaneUsage, SharedProductState, SyncLane};
 use engine::saga::{PaymentOptions, PaymentParams};
 use engine::{
     BuyerId, Command, IdempotencyScope, Metadata, OrderId, PaymentMode, ProductDetails, ProductId, Proposal,
     Query, ReservationId, SaleTerms, Shard, UnixMillis,
 };
 
-use super::archive::Archiver;
+use super::archive::ArchiveStepRunner;
 use super::tokenizer::Tokenizer;
-use super::{edit, id_names, provider, waiting_lists};
+use super::{id_names, payment_provider, reservation_edit, waiting_lists};
 use crate::fixtures::{parse_valid, reserve_one_unit, sale_terms, usd};
 
 /// A parsed command and its options.
@@ -34,7 +34,7 @@ pub(crate) fn parse_command_line(
     line: &str,
     shard: &Shard,
     now: UnixMillis,
-    archiver: &mut Archiver,
+    archiver: &mut ArchiveStepRunner,
 ) -> ParsedCommand {
     let mut words = Tokenizer::new(line);
     let verb = words.next_word().unwrap_or_default();
@@ -48,12 +48,9 @@ pub(crate) fn parse_command_line(
     let options = words.options;
     let route = format!("{verb} {}", line.split(' ').nth(1).unwrap_or_default());
     let principal = options.principal.unwrap_or_else(|| "operator".into());
-    let proposal = Proposal {
-        command,
-        key_fingerprint: None,
-        not_after: options.not_after.unwrap_or(UnixMillis::NEVER),
-    };
-    let idempotency_scope = options.key.map(|key| IdempotencyScope { principal, route, key });
+    let proposal =
+        Proposal { command, key_fingerprint: None, not_after: options.deadline.unwrap_or(UnixMillis::NEVER) };
+    let idempotency_scope = options.idempotency_key.map(|key| IdempotencyScope { principal, route, key });
     ParsedCommand {
         proposal,
         idempotency_scope,
@@ -68,35 +65,35 @@ fn parse_command(verb: &str, words: &mut Tokenizer<'_>, shard: &Shard, now: Unix
         "put" => parse_put_product(words, shard, now),
         "subscribe" => Command::Subscribe(words.parse("a consumer")),
         "unsubscribe" => Command::Unsubscribe(words.parse("a consumer")),
-        "acknowledge" => Command::AcknowledgeEvents(parse_acknowledge(words)),
+        "acknowledge" => Command::AcknowledgeEvents(parse_acknowledge_events(words)),
         "replay" => Command::ReplayEvents(ReplayEvents {
             consumer: words.parse("a consumer"),
             sequence: words.parse("a number"),
         }),
         "erase" => Command::EraseBuyer(words.parse("a buyer")),
-        "send" | "receive" | "settle" => parse_transfer(verb, words),
+        "send" | "receive" | "settle" => parse_lane_transfer(verb, words),
         "report-lane" => {
             let (product, lane) = (words.parse("a product"), words.parse("a lane"));
-            let [held, sold, version] = ["held", "sold", "version"].map(|name| {
+            let [held, sold, stock_version] = ["held", "sold", "version"].map(|name| {
                 words.parse_with(name, |word| (word == name).then_some(()));
                 words.parse::<u64>("a number")
             });
-            Command::ReportLanes(product, vec![LaneUsage { lane, held, sold, version }])
+            Command::ReportLanes(product, vec![LaneUsage { lane, held, sold, stock_version }])
         }
         "pause" => Command::PauseProduct(words.parse("a product")),
         "resume" => Command::ResumeProduct(words.parse("a product")),
         "archive" => Command::ArchiveProduct(words.parse("a product")),
         "adjust" => Command::AdjustStock(parse_adjust_stock(words)),
         "status" => parse_change_status(words),
-        "group" => parse_change_group(words),
+        "group" => parse_change_product_group(words),
         "stock" => parse_change_stock(words),
         "reserve" => match parse_reserve(words) {
             (reserve, None) => Command::Reserve(reserve),
             (reserve, Some(params)) => Command::Purchase(Box::new(Purchase { reserve, params })),
         },
         "pay" => Command::Pay(Box::new(parse_pay(words))),
-        "report" => Command::ReportTask(provider::parse_task_report(words)),
-        "webhook" => Command::ProviderEvent(provider::parse_provider_event(words)),
+        "report" => Command::ReportTask(payment_provider::parse_task_report(words)),
+        "webhook" => Command::ProviderEvent(payment_provider::parse_provider_event(words)),
         "cancel" => {
             let (reservation, buyer) = parse_reservation_and_buyer(words);
             Command::Cancel(Cancel { reservation, buyer })
@@ -113,10 +110,10 @@ fn parse_command(verb: &str, words: &mut Tokenizer<'_>, shard: &Shard, now: Unix
             let (reservation, buyer) = parse_reservation_and_buyer(words);
             Command::AbandonPayment(AbandonPayment { reservation, buyer })
         }
-        "edit" => Command::EditReservation(Box::new(edit::parse_edit(words))),
+        "edit" => Command::EditReservation(Box::new(reservation_edit::parse_reservation_edit(words))),
         "return" => Command::ReturnUnits(parse_return_units(words)),
         "sync" => Command::SyncOrder(words.parse_order_id()),
-        "changed" => Command::PaymentChanged(Box::new(provider::parse_payment_changed(words))),
+        "changed" => Command::PaymentChanged(Box::new(payment_provider::parse_payment_changed(words))),
         "set-register" => {
             let (version, text) = (words.parse("a version"), words.parse::<String>("a text"));
             let value = text.repeat(words.parse("a number of repetitions")).into_bytes();
@@ -135,7 +132,7 @@ fn parse_put_product(words: &mut Tokenizer<'_>, shard: &Shard, now: UnixMillis) 
     let product = words.parse::<ProductId>("a product");
     let defaults = SaleTerms { price: usd(10_000), opens_at: now, ..sale_terms(10, 1) };
     let mut terms = shard.product(&product).map_or(defaults, |view| view.terms);
-    let (mut if_revision, mut lane, mut version, mut archived) = (None, None, 1, false);
+    let (mut if_revision, mut lane, mut sync_version, mut archived) = (None, None, 1, false);
     let (mut details, mut paused) = (None::<ProductDetails>, None);
     while let Some(word) = words.next_word() {
         match word {
@@ -152,7 +149,7 @@ fn parse_put_product(words: &mut Tokenizer<'_>, shard: &Shard, now: UnixMillis) 
             "outside" => terms.payment_mode = PaymentMode::External,
             "lanes" => terms.lane_count = words.parse("a number"),
             "lane" => lane = Some(words.parse("a number")),
-            "version" => version = words.parse("a number"),
+            "version" => sync_version = words.parse("a number"),
             "archived" => archived = true,
             "sku" => details.get_or_insert_default().sku = Some(words.parse("a SKU")),
             "metadata" => details.get_or_insert_default().metadata = parse_metadata(words),
@@ -167,10 +164,18 @@ fn parse_put_product(words: &mut Tokenizer<'_>, shard: &Shard, now: UnixMillis) 
         }
     }
     if let Some(lane) = lane {
-        let (details, paused, revision) = (details.unwrap_or_default(), paused == Some(true), version);
-        let source_terms =
-            LaneTerms { product, version, terms, details, revision, paused, archived, created_at: now };
-        return Command::SyncLane(Box::new(SyncLane { lane, source_terms }));
+        let (details, paused, revision) = (details.unwrap_or_default(), paused == Some(true), sync_version);
+        let shared_state = SharedProductState {
+            product,
+            sync_version,
+            terms,
+            details,
+            revision,
+            paused,
+            archived,
+            created_at: now,
+        };
+        return Command::SyncLane(Box::new(SyncLane { lane, shared_state }));
     }
     let put = PutProduct { product, terms, if_revision };
     if details.is_some() || paused.is_some() {
@@ -180,7 +185,7 @@ fn parse_put_product(words: &mut Tokenizer<'_>, shard: &Shard, now: UnixMillis) 
     Command::PutProduct(Box::new(put))
 }
 
-fn parse_acknowledge(words: &mut Tokenizer<'_>) -> AcknowledgeEvents {
+fn parse_acknowledge_events(words: &mut Tokenizer<'_>) -> AcknowledgeEvents {
     let (consumer, sequence) = (words.parse("a consumer"), words.parse("a number"));
     let mut command = AcknowledgeEvents { consumer, sequence, replay_count: Default::default() };
     while let Some(word) = words.next_word() {
@@ -357,7 +362,7 @@ pub(crate) fn parse_query(words: &mut Tokenizer<'_>) -> Query {
 
 /// Parses a `send`, `receive` or `settle` step of a stock transfer between lanes (the shares of a product's
 /// stock on different shards).
-fn parse_transfer(verb: &str, words: &mut Tokenizer<'_>) -> Command {
+fn parse_lane_transfer(verb: &str, words: &mut Tokenizer<'_>) -> Command {
     let product = words.parse("a product");
     let mut transfer = LaneTransfer { product, from: 0, to: 0, number: 1, units: 1 };
     while let Some(word) = words.next_word() {
@@ -401,7 +406,7 @@ fn parse_change_status(words: &mut Tokenizer<'_>) -> Command {
     Command::ChangeStatus(ChangeStatus { product, change, if_revision: words.parse("a number") })
 }
 
-fn parse_change_group(words: &mut Tokenizer<'_>) -> Command {
+fn parse_change_product_group(words: &mut Tokenizer<'_>) -> Command {
     let (group, mut change) = (words.parse("a group"), GroupChange::default());
     while let Some(word) = words.next_word() {
         match word {

@@ -2,7 +2,7 @@
 
 use std::fmt::{Debug, Display};
 
-use engine::lane::{LaneLink, LaneTransfer, LaneView};
+use engine::lane::{LaneTransfer, LaneTransferState, LaneView};
 use engine::saga::{IntentOptions, PaymentTask, PaymentTaskStep};
 use engine::snapshot::{CappedList, OpenAlarm, OpenAlarms, PaymentStats};
 use engine::view::{
@@ -10,7 +10,7 @@ use engine::view::{
     RefundView, ReservationStatus, ReservationView, ReturnView,
 };
 use engine::{
-    Availability, ChargeLine, ConflictState, Event, EventPayload, InvalidField, Money, PaymentMode,
+    Availability, ConflictState, Event, EventPayload, ExtraChargeLine, InvalidField, Money, PaymentMode,
     PaymentTotals, ProductAudit, Refusal, SalesStats, ShardResponse, Stock, UnixMillis, limits,
 };
 
@@ -22,7 +22,7 @@ pub(crate) fn format_response(response: &ShardResponse) -> String {
         ShardResponse::Product(view, created) => {
             format!("{}{}", format_product(view), if *created { ", created" } else { "" })
         }
-        ShardResponse::Adjustment(view) => format_adjustment(view),
+        ShardResponse::Adjustment(view) => format_stock_adjustment(view),
         ShardResponse::Reservation(view) => format_reservation(view),
         ShardResponse::Order(view) => format_order(view),
         ShardResponse::Refund(view) => format_refund(view),
@@ -42,9 +42,9 @@ pub(crate) fn format_response(response: &ShardResponse) -> String {
             let start = String::from_utf8_lossy(&register.value[..register.value.len().min(8)]);
             format!("version {}, {} bytes, starts with '{start}'", register.version, register.value.len())
         }
-        ShardResponse::Lane(view) => format_lane(view).join("; "),
-        ShardResponse::LaneTerms(terms) => format!("version {} of {}", terms.version, terms.product),
-        ShardResponse::WaitingLists(view) => waiting_lists::format_view(view),
+        ShardResponse::Lane(view) => format_stock_lane(view).join("; "),
+        ShardResponse::LaneTerms(terms) => format!("version {} of {}", terms.sync_version, terms.product),
+        ShardResponse::WaitingLists(view) => waiting_lists::format_waiting_lists(view),
         ShardResponse::Entry(view) => waiting_lists::format_entry(view),
     }
 }
@@ -52,7 +52,7 @@ pub(crate) fn format_response(response: &ShardResponse) -> String {
 pub(crate) fn format_event(event: &Event) -> String {
     let payload = match &event.payload {
         EventPayload::Product(view) => format_product(view),
-        EventPayload::Adjustment(view) => format_adjustment(view),
+        EventPayload::Adjustment(view) => format_stock_adjustment(view),
         EventPayload::Reservation(view) => format_reservation(view),
         EventPayload::Order(view) => format_order(view),
         EventPayload::Refund(view) => format_refund(view),
@@ -91,7 +91,7 @@ pub(crate) fn format_product(view: &ProductView) -> String {
         (lanes, Some(lane)) => text.push_str(&format!(", lane {} of {lanes}", lane.index)),
         (lanes, None) => text.push_str(&format!(", {lanes} lanes ({})", format_stock(&view.stock))),
     }
-    text + &format_catalog_data(view.details.sku.as_deref(), &view.details.metadata)
+    text + &format_sku_and_metadata(view.details.sku.as_deref(), &view.details.metadata)
 }
 
 pub(crate) fn format_reservation(view: &ReservationView) -> String {
@@ -116,11 +116,11 @@ pub(crate) fn format_reservation(view: &ReservationView) -> String {
             payment.amount.filter(|&total| total != view.price.amount).map(format_amount),
         );
     }
-    text + &format_catalog_data(None, &view.metadata)
+    text + &format_sku_and_metadata(None, &view.metadata)
 }
 
-fn format_charges(charges: Option<&[ChargeLine]>) -> String {
-    let line = |charge: &ChargeLine| {
+fn format_charges(charges: Option<&[ExtraChargeLine]>) -> String {
+    let line = |charge: &ExtraChargeLine| {
         format!("{} {}", variant_to_words(charge.kind), format_signed_amount(charge.amount))
     };
     charges.map_or(String::new(), |charges| {
@@ -146,7 +146,7 @@ fn format_payment(view: &PaymentView) -> String {
 }
 
 /// Formats a pending call to the payment provider.
-pub(crate) fn format_task(task: &PaymentTask) -> String {
+pub(crate) fn format_payment_task(task: &PaymentTask) -> String {
     let step = match &task.step {
         PaymentTaskStep::Start => "begin".into(),
         PaymentTaskStep::Create { method } => {
@@ -201,7 +201,7 @@ fn format_intent_options(price: Money, options: &IntentOptions) -> String {
         + &format_optional(", reference ", options.reference.as_ref())
 }
 
-pub(crate) fn format_alarms(alarms: &AlarmCounts) -> String {
+pub(crate) fn format_alarm_counts(alarms: &AlarmCounts) -> String {
     let AlarmCounts { disputed, unsettled, compensating, capture_failed, refund_returned } = alarms;
     let returned = match refund_returned {
         0 => String::new(),
@@ -211,14 +211,14 @@ pub(crate) fn format_alarms(alarms: &AlarmCounts) -> String {
         + &format_optional(", disputed orders: ", Some(**disputed).filter(|&count| count > 0))
 }
 
-pub(crate) fn format_totals(totals: &PaymentTotals) -> String {
+pub(crate) fn format_payment_totals(totals: &PaymentTotals) -> String {
     let PaymentTotals { currency, pending, captured, refunded, refunding } = totals;
     let [pending, captured, refunded, refunding] =
         [pending, captured, refunded, refunding].map(|&sum| format_amount(sum));
     format!("{currency}: {pending} pending, {captured} captured, {refunded} refunded, {refunding} refunding")
 }
 
-pub(crate) fn format_payments(payments: &PaymentStats) -> String {
+pub(crate) fn format_payment_stats(payments: &PaymentStats) -> String {
     let PaymentStats {
         pending_captures,
         captured_orders,
@@ -231,7 +231,7 @@ pub(crate) fn format_payments(payments: &PaymentStats) -> String {
     format!(
         "{paying_reservations} paying; orders: {pending_captures} pending, {captured_orders} captured, {failed_captures} failed; \
          refunds: {refunds_pending} pending, {refunds_failed} failed; alarms: {}",
-        format_alarms(&payments.alarms)
+        format_alarm_counts(&payments.alarms)
     )
 }
 
@@ -278,7 +278,7 @@ pub(crate) fn format_order(view: &OrderView) -> String {
         text.push_str(&format!(", {} refunded", format_amount(view.refunded_amount)));
     }
     text += &format_optional(", reference ", view.reference.as_ref());
-    text + &format_catalog_data(view.sku.as_deref(), &view.metadata)
+    text + &format_sku_and_metadata(view.sku.as_deref(), &view.metadata)
 }
 
 fn format_dispute(dispute: &Dispute) -> String {
@@ -294,7 +294,7 @@ fn format_unit_return(view: &ReturnView) -> String {
     )
 }
 
-fn format_catalog_data(sku: Option<&str>, metadata: &engine::Metadata) -> String {
+fn format_sku_and_metadata(sku: Option<&str>, metadata: &engine::Metadata) -> String {
     let entries = metadata.iter().map(|(key, value)| format!(", {key}={value}"));
     sku.map(|sku| format!(", sku {sku}")).into_iter().chain(entries).collect()
 }
@@ -310,13 +310,13 @@ pub(crate) fn format_refund(view: &RefundView) -> String {
     format!("{id} {status}: {} of {order}{restock}{error}", format_money(view.price))
 }
 
-fn format_adjustment(view: &engine::view::Adjustment) -> String {
+fn format_stock_adjustment(view: &engine::view::Adjustment) -> String {
     format!("{}: {:+} x {} ({})", id_names::adjustment_name(view.id), view.delta, view.product, view.reason)
 }
 
 pub(crate) fn format_refusal(refusal: &Refusal) -> String {
     match refusal {
-        Refusal::Invalid(field) => format!("invalid, {}", self::format_field(field)),
+        Refusal::Invalid(field) => format!("invalid, {}", self::format_invalid_field(field)),
         Refusal::RevisionMismatch { revision } => format!("revision mismatch, it is {revision}"),
         Refusal::SoldMismatch { sold } => format!("sold mismatch, it is {sold}"),
         Refusal::AmountMismatch { amount: total } => {
@@ -385,7 +385,7 @@ fn format_conflict(conflict_state: &ConflictState) -> String {
     }
 }
 
-fn format_field(field: &InvalidField) -> String {
+fn format_invalid_field(field: &InvalidField) -> String {
     match field {
         InvalidField::Amount { expected } => format!("the amount takes {}", format_amount(*expected)),
         InvalidField::Quantity => format!("the quantity takes 1 to {}", limits::QUANTITY_MAX),
@@ -422,7 +422,7 @@ pub(crate) fn format_audit(audit: &ProductAudit) -> String {
     format!("{verdict}: counted {counted_held} held and {counted_sold} sold in {order_count} orders")
 }
 
-pub(crate) fn format_stats(stats: &SalesStats) -> Vec<String> {
+pub(crate) fn format_sales_stats(stats: &SalesStats) -> Vec<String> {
     use OrderStatus::{Cancelled, Confirmed, PartiallyRefunded, Refunded};
     let counts = [Confirmed, PartiallyRefunded, Refunded, Cancelled]
         .map(|status| format!("{} {}", stats.order_count(status), variant_to_words(status)));
@@ -466,21 +466,22 @@ pub(crate) fn variant_to_words(variant: impl Debug) -> String {
     text
 }
 
-pub(crate) fn format_lane(view: &LaneView) -> Vec<String> {
+pub(crate) fn format_stock_lane(view: &LaneView) -> Vec<String> {
     let (lane, stock) = (view.lane, view.stock);
     let mut lines = vec![format!(
         "lane {lane}: {} = {} available + {} held + {} sold, gained {}",
         stock.total, stock.available, stock.held, stock.sold, view.stock_increase_count
     )];
-    let neighbours = (0_u16..).zip(&view.links);
+    let neighbours = (0_u16..).zip(&view.transfer_states);
     lines.extend(neighbours.filter(|(peer, _)| *peer != lane).map(|(peer, neighbour)| {
-        let LaneLink { last_sent_number: sent, units_in_transit, last_received_number: received } = neighbour;
+        let LaneTransferState { last_sent_number: sent, units_in_transit, last_received_number: received } =
+            neighbour;
         format!("of lane {peer}: {sent} sent, {units_in_transit} units in transit, {received} received")
     }));
     lines
 }
 
-pub(crate) fn format_transfer(transfer: &LaneTransfer) -> String {
+pub(crate) fn format_lane_transfer(transfer: &LaneTransfer) -> String {
     let LaneTransfer { product, from, to, number, units } = transfer;
     format!("transfer {number} of {units} {product} from lane {from} to {to}")
 }

@@ -6,12 +6,12 @@ use super::session::ScriptSession;
 
 /// Runs the commands in `text`, and returns the script with the recorded output replaced by the new output.
 pub(crate) fn run(path: &Path, text: &str, mut session: ScriptSession) -> String {
-    let mut result = String::new();
+    let mut updated_script = String::new();
     let mut batch = Vec::new();
     let lines = text.lines().filter(|line| !line.starts_with(' ')).collect::<Vec<_>>();
     for (index, line) in lines.iter().enumerate() {
-        result.push_str(line);
-        result.push('\n');
+        updated_script.push_str(line);
+        updated_script.push('\n');
         if line.is_empty() || line.starts_with('#') {
             continue;
         }
@@ -19,10 +19,10 @@ pub(crate) fn run(path: &Path, text: &str, mut session: ScriptSession) -> String
             run_line(line, &mut session, &mut batch, lines.get(index + 1).copied().unwrap_or_default());
         output.iter().for_each(|line| {
             assert!(!line.contains('\n'), "{}: output lines must not contain newlines", path.display());
-            result.push_str(&format!("    {line}\n"));
+            updated_script.push_str(&format!("    {line}\n"));
         });
     }
-    result
+    updated_script
 }
 
 /// Runs one line. Consecutive commands that start with a dash are collected and sent as one batch.
@@ -65,22 +65,22 @@ fn run_repeated(times: u32, command: &str, session: &mut ScriptSession) -> Vec<S
 /// Returns a diff of the steps whose output differs.
 pub(crate) fn diff(expected: &str, actual: &str) -> String {
     let (expected, actual) = (split_into_steps(expected), split_into_steps(actual));
-    let mut text = String::new();
+    let mut diff_text = String::new();
     for (old, new) in expected.iter().zip(&actual).filter(|(old, new)| old != new) {
-        text.push_str(&format!("  {}\n", new[0]));
+        diff_text.push_str(&format!("  {}\n", new[0]));
         old[1..]
             .iter()
             .filter(|line| !new.contains(line))
-            .for_each(|line| text.push_str(&format!("  - {line}\n")));
+            .for_each(|line| diff_text.push_str(&format!("  - {line}\n")));
         new[1..]
             .iter()
             .filter(|line| !old.contains(line))
-            .for_each(|line| text.push_str(&format!("  + {line}\n")));
+            .for_each(|line| diff_text.push_str(&format!("  + {line}\n")));
     }
     if expected.len() != actual.len() {
-        text.push_str(&format!("  expected {} steps, got {}\n", expected.len(), actual.len()));
+        diff_text.push_str(&format!("  expected {} steps, got {}\n", expected.len(), actual.len()));
     }
-    text
+    diff_text
 }
 
 /// Splits a script into blocks of one unindented line and its indented output.

@@ -8,7 +8,7 @@ use engine::{
     ProductId, Proposal, Query, Refusal, ReservationId, SalesStats, Shard, ShardResponse, Stock, UnixMillis,
 };
 
-use super::archive::{Archiver, lines_or_fallback};
+use super::archive::{ArchiveStepRunner, lines_or_fallback};
 use super::id_names::SHARD;
 use super::parse::{self, ParsedCommand};
 use super::tokenizer::Tokenizer;
@@ -23,12 +23,12 @@ pub(crate) struct ScriptSession {
     shard: Shard,
     now: UnixMillis,
     printed_stock: BTreeMap<ProductId, Stock>,
-    printed_tasks: BTreeMap<ReservationId, Vec<String>>,
+    printed_payment_tasks: BTreeMap<ReservationId, Vec<String>>,
     /// The shard's events by sequence number. This field and the next two store data that the shard hands
     /// over to its node in production: events, archived orders and sales statistics.
     events_by_sequence: BTreeMap<u64, Event>,
-    archiver: Archiver,
-    stats: BTreeMap<ProductId, SalesStats>,
+    archiver: ArchiveStepRunner,
+    sales_stats: BTreeMap<ProductId, SalesStats>,
     /// Whether the shard is reloaded from its snapshot before every step.
     reloads_before_each_step: bool,
 }
@@ -42,10 +42,10 @@ impl ScriptSession {
             shard: Shard::new(SHARD),
             now,
             printed_stock: BTreeMap::new(),
-            printed_tasks: BTreeMap::new(),
+            printed_payment_tasks: BTreeMap::new(),
             events_by_sequence: BTreeMap::new(),
-            archiver: Archiver::default(),
-            stats: BTreeMap::new(),
+            archiver: ArchiveStepRunner::default(),
+            sales_stats: BTreeMap::new(),
             reloads_before_each_step: false,
         };
         session.apply(vec![Proposal::new(INIT_SHARD)], INITIAL_STATE_MACHINE_VERSION);
@@ -70,7 +70,7 @@ impl ScriptSession {
             "together" => {}
             "plan" => {
                 let archived_by = words.next_word().map_or(self.now, |_| words.parse_time());
-                return self.archiver.plan(&self.shard, archived_by);
+                return self.archiver.plan_files(&self.shard, archived_by);
             }
             "tick" => return self.apply(Vec::new(), INITIAL_STATE_MACHINE_VERSION),
             "snapshot" => {
@@ -84,7 +84,7 @@ impl ScriptSession {
 
     fn reload(&mut self) {
         self.shard = reload_from_snapshot(&self.shard);
-        self.stats = self.shard.take_changed_stats().into_iter().collect();
+        self.sales_stats = self.shard.take_changed_stats().into_iter().collect();
         for event in take_decoded_events(&mut self.shard) {
             assert_eq!(
                 self.events_by_sequence.get(&event.sequence),
@@ -97,7 +97,7 @@ impl ScriptSession {
     /// Runs a step that changes nothing. Returns `None` if `verb` is not such a step.
     fn run_read_only_step(&self, verb: &str, words: &mut Tokenizer<'_>) -> Option<Vec<String>> {
         let shard = &self.shard;
-        let audits =
+        let audit_product =
             |words: &mut Tokenizer<'_>| shard.snapshot().audit_stock(Some(&words.parse("a product")));
         Some(match verb {
             "show" => vec![self.format_query_result(&parse::parse_query(words))],
@@ -126,23 +126,23 @@ impl ScriptSession {
             "cursor" => {
                 vec![
                     shard
-                        .provider_cursor(&words.parse("an account"))
+                        .payment_event_cursor(&words.parse("an account"))
                         .map_or("none".into(), clock::format_time),
                 ]
             }
             "cap" => vec![clock::format_time(shard.capped_batch_time(self.now, words.parse("a number")))],
-            "audit" => audits(words).iter().map(print::format_audit).collect(),
-            "totals" => audits(words)
+            "audit" => audit_product(words).iter().map(print::format_audit).collect(),
+            "totals" => audit_product(words)
                 .iter()
                 .flat_map(|audit| &audit.payments.totals)
-                .map(print::format_totals)
+                .map(print::format_payment_totals)
                 .collect(),
             "payments" => self.format_payments(&words.parse("a product")),
-            "tasks" => self.format_tasks(),
-            "alarms" => vec![print::format_alarms(&shard.alarms())],
+            "tasks" => self.format_payment_tasks(),
+            "alarms" => vec![print::format_alarm_counts(&shard.alarms())],
             "outbox" => self.format_unacknowledged_events(&words.parse("a consumer")),
-            "files" => self.archiver.describe(shard),
-            "stats" => print::format_stats(&self.stats[&words.parse::<ProductId>("a product")]),
+            "files" => self.archiver.describe_archive(shard),
+            "stats" => print::format_sales_stats(&self.sales_stats[&words.parse::<ProductId>("a product")]),
             "purge-time" => vec![shard.next_purge_time().map_or("none".into(), clock::format_time)],
             "register" => vec![self.format_query_result(&Query::CasRegister)],
             "can-erase" => vec![self.format_query_result(&Query::CanErase(words.parse("a buyer")))],
@@ -153,7 +153,7 @@ impl ScriptSession {
             "lane" => shard
                 .lane_view(&words.parse("a product"))
                 .as_ref()
-                .map_or(vec!["no lane".into()], print::format_lane),
+                .map_or(vec!["no lane".into()], print::format_stock_lane),
             "access" => vec![self.format_query_result(&Query::WaitingLists(words.parse("a group")))],
             "entry" => vec![self.format_query_result(&waiting_lists::parse_entry_query(words))],
             "leader-tasks" => lines_or_fallback(waiting_lists::format_leader_tasks(shard), "none"),
@@ -163,7 +163,7 @@ impl ScriptSession {
                     waiting_lists::format_draw_contents(snapshot.into_contents())
                 })
             }
-            "transfers" => shard.unsettled_transfers().iter().map(print::format_transfer).collect(),
+            "transfers" => shard.unsettled_transfers().iter().map(print::format_lane_transfer).collect(),
             _ => return None,
         })
     }
@@ -189,11 +189,11 @@ impl ScriptSession {
             .map(|request| request.state_machine_version)
             .max()
             .unwrap_or(INITIAL_STATE_MACHINE_VERSION);
-        let secret = self.shard.secret().copied().unwrap_or_default();
+        let fingerprint_key = self.shard.hash_key().copied().unwrap_or_default();
         let proposals =
             requests.into_iter().map(|ParsedCommand { mut proposal, idempotency_scope, .. }| {
                 proposal.key_fingerprint = idempotency_scope
-                    .map(|scope| IdempotencyFingerprint::new(&secret, &scope, &proposal.command));
+                    .map(|scope| IdempotencyFingerprint::new(&fingerprint_key, &scope, &proposal.command));
                 proposal
             });
         let proposals = proposals.collect();
@@ -202,9 +202,9 @@ impl ScriptSession {
 
     fn apply(&mut self, proposals: Vec<Proposal>, state_machine_version: u16) -> Vec<String> {
         let batch = Batch { now: self.now, state_machine_version, proposals };
-        let answer = self.unlogged_response(&batch);
+        let unlogged_response = self.unlogged_response(&batch);
         let ApplyOutput { outcomes, events } = apply_batch(&mut self.shard, &batch);
-        if let Some(answer) = answer {
+        if let Some(answer) = unlogged_response {
             let applied = match &outcomes[0] {
                 Outcome::Done(done) | Outcome::Replayed(done) => Ok(self.shard.response(done)),
                 Outcome::Refused(refusal) => Err(refusal.clone()),
@@ -216,15 +216,15 @@ impl ScriptSession {
             self.shard.recompute_state_hash(),
             "the incremental hash should match the recomputed one"
         );
-        self.check_payments();
+        self.assert_payments_consistent();
         self.events_by_sequence
             .extend(take_decoded_events(&mut self.shard).into_iter().map(|event| (event.sequence, event)));
-        self.stats.extend(self.shard.take_changed_stats());
+        self.sales_stats.extend(self.shard.take_changed_stats());
         let outcomes = outcomes.iter().map(|outcome| self.format_outcome(outcome));
         let mut lines = outcomes.collect::<Vec<_>>();
         lines.extend(events.iter().map(print::format_event));
         lines.extend(self.format_changed_stocks());
-        lines.extend(self.format_changed_tasks());
+        lines.extend(self.format_changed_payment_tasks());
         lines
     }
 
@@ -241,7 +241,7 @@ impl ScriptSession {
         self.shard.answer_without_log_entry(command).filter(|_| is_current)
     }
 
-    fn check_payments(&self) {
+    fn assert_payments_consistent(&self) {
         let payments = self.shard.snapshot().audit_payments(None);
         assert!(payments.is_consistent(), "orders and charges disagree: {:?}", payments.mismatches);
         assert_eq!(payments.alarms.counts(), self.shard.alarms(), "every alarm is listed");
@@ -253,14 +253,14 @@ impl ScriptSession {
         let mut lines: Vec<String> = snapshot
             .audit_stock(Some(product))
             .iter()
-            .map(|audit| print::format_payments(&audit.payments))
+            .map(|audit| print::format_payment_stats(&audit.payments))
             .collect();
         lines.extend(print::format_open_alarms(&snapshot.audit_payments(Some(product)).alarms));
         lines
     }
 
     /// Formats all pending payment tasks, reading one reservation's tasks per page.
-    fn format_tasks(&self) -> Vec<String> {
+    fn format_payment_tasks(&self) -> Vec<String> {
         let mut lines = Vec::new();
         let mut after = None;
         while let Some(page) = self.shard.payment_tasks(after).next() {
@@ -270,7 +270,7 @@ impl ScriptSession {
                 "paged tasks should match a direct lookup"
             );
             after = Some(page.reservation);
-            lines.extend(page.tasks.iter().map(print::format_task));
+            lines.extend(page.tasks.iter().map(print::format_payment_task));
         }
         if lines.is_empty() {
             lines.push("nothing to do".into());
@@ -279,11 +279,12 @@ impl ScriptSession {
     }
 
     /// Formats the changes to payment tasks that the shard reports, and asserts that it omitted no change.
-    fn format_changed_tasks(&mut self) -> Vec<String> {
+    fn format_changed_payment_tasks(&mut self) -> Vec<String> {
         let mut lines = Vec::new();
         for saga in self.shard.take_changed_tasks() {
-            let tasks = saga.tasks.iter().map(print::format_task).collect::<Vec<_>>();
-            let previous = self.printed_tasks.insert(saga.reservation, tasks.clone()).unwrap_or_default();
+            let tasks = saga.tasks.iter().map(print::format_payment_task).collect::<Vec<_>>();
+            let previous =
+                self.printed_payment_tasks.insert(saga.reservation, tasks.clone()).unwrap_or_default();
             lines.extend(
                 tasks.iter().filter(|task| !previous.contains(task)).map(|task| format!("to do: {task}")),
             );
@@ -292,13 +293,12 @@ impl ScriptSession {
                     .push(format!("nothing more to do for {}", id_names::reservation_name(saga.reservation)));
             }
         }
-        self.printed_tasks.retain(|_, tasks| !tasks.is_empty());
-        let pending = self
-            .shard
-            .payment_tasks(None)
-            .map(|saga| (saga.reservation, saga.tasks.iter().map(print::format_task).collect::<Vec<_>>()));
+        self.printed_payment_tasks.retain(|_, tasks| !tasks.is_empty());
+        let pending = self.shard.payment_tasks(None).map(|saga| {
+            (saga.reservation, saga.tasks.iter().map(print::format_payment_task).collect::<Vec<_>>())
+        });
         let pending = pending.filter(|(_, tasks)| !tasks.is_empty()).collect::<BTreeMap<_, _>>();
-        assert_eq!(pending, self.printed_tasks, "every task change should be reported");
+        assert_eq!(pending, self.printed_payment_tasks, "every task change should be reported");
         lines
     }
 

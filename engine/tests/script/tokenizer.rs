@@ -10,21 +10,21 @@ use super::{clock, id_names};
 #[derive(Default)]
 pub(crate) struct CommandOptions {
     pub(crate) principal: Option<String>,
-    pub(crate) key: Option<String>,
-    pub(crate) not_after: Option<UnixMillis>,
+    pub(crate) idempotency_key: Option<String>,
+    pub(crate) deadline: Option<UnixMillis>,
     pub(crate) state_machine_version: Option<u16>,
 }
 
 /// A cursor over the words of one script line. A quoted word may contain spaces.
 pub(crate) struct Tokenizer<'a> {
-    step: &'a str,
+    script_line: &'a str,
     rest: &'a str,
     pub(crate) options: CommandOptions,
 }
 
 impl<'a> Tokenizer<'a> {
-    pub(crate) fn new(step: &'a str) -> Tokenizer<'a> {
-        Tokenizer { step, rest: step.trim(), options: CommandOptions::default() }
+    pub(crate) fn new(script_line: &'a str) -> Tokenizer<'a> {
+        Tokenizer { script_line, rest: script_line.trim(), options: CommandOptions::default() }
     }
 
     pub(crate) fn next_word(&mut self) -> Option<&'a str> {
@@ -87,8 +87,8 @@ impl<'a> Tokenizer<'a> {
     /// Parses the option that starts with `word` into [`Tokenizer::options`].
     pub(crate) fn parse_option(&mut self, word: &str) {
         match word {
-            "key" => self.options.key = Some(self.parse("a key")),
-            "until" => self.options.not_after = Some(self.parse_time()),
+            "key" => self.options.idempotency_key = Some(self.parse("a key")),
+            "until" => self.options.deadline = Some(self.parse_time()),
             "rules" => self.options.state_machine_version = Some(self.parse("a version")),
             _ => self.panic_expected(&format!("a known option instead of '{word}'")),
         }
@@ -96,6 +96,6 @@ impl<'a> Tokenizer<'a> {
 
     /// Panics with a syntax error.
     pub(crate) fn panic_expected(&self, expected: &str) -> ! {
-        panic!("invalid step '{}': expected {expected} at '{}'", self.step, self.rest)
+        panic!("invalid step '{}': expected {expected} at '{}'", self.script_line, self.rest)
     }
 }

@@ -15,7 +15,7 @@ use super::{clock, id_names};
 /// Parses a queue, waitlist or draw command. Returns `None` if `verb` starts another kind of command.
 pub(crate) fn parse_command(verb: &str, words: &mut Tokenizer<'_>) -> Option<WaitingListCommand> {
     Some(match verb {
-        "mode" => parse_set_mode(words),
+        "mode" => parse_set_sale_mode(words),
         "change-queue" => {
             let (group, mut patch) = (words.parse("a group"), QueuePatch::default());
             while let Some(word) = words.next_word() {
@@ -45,22 +45,23 @@ pub(crate) fn parse_command(verb: &str, words: &mut Tokenizer<'_>) -> Option<Wai
     })
 }
 
-fn parse_set_mode(words: &mut Tokenizer<'_>) -> WaitingListCommand {
-    let (group, kind) = (words.parse("a group"), words.next_word());
+fn parse_set_sale_mode(words: &mut Tokenizer<'_>) -> WaitingListCommand {
+    let (group, mode_name) = (words.parse("a group"), words.next_word());
     let (mut patch, mut force) = (QueuePatch::default(), false);
-    let (mut opens_at, mut closes_at, mut due_at, mut offer_duration) = (None, UnixMillis(0), None, None);
+    let (mut opens_at, mut closes_at, mut beacon_due_at, mut offer_duration) =
+        (None, UnixMillis(0), None, None);
     while let Some(word) = words.next_word() {
         match word {
             "force" => force = true,
             "opens" => opens_at = Some(words.parse_time()),
             "closes" => closes_at = words.parse_time(),
-            "due" => due_at = Some(words.parse_time()),
+            "due" => beacon_due_at = Some(words.parse_time()),
             "offer" => offer_duration = Some(words.parse_duration()),
             _ => parse_queue_setting(word, words, &mut patch),
         }
     }
     let (message, five_minutes) = (patch.message.flatten(), DurationMillis::from_secs(300));
-    let mode = match kind {
+    let mode = match mode_name {
         Some("open") => SaleMode::Open,
         Some("queue") => SaleMode::Queue(QueueSettings {
             max_active: patch.max_active.unwrap_or(1),
@@ -72,9 +73,9 @@ fn parse_set_mode(words: &mut Tokenizer<'_>) -> WaitingListCommand {
             message,
         }),
         Some("draw") => {
-            let due_at = due_at.unwrap_or(closes_at.after(five_minutes));
-            let beacon = BeaconRound { chain_hash: [4; 32], round: due_at.0 / 1_000, due_at };
-            SaleMode::Draw(DrawSettings { opens_at, closes_at, beacon, offer_duration, message })
+            let due_at = beacon_due_at.unwrap_or(closes_at.after(five_minutes));
+            let beacon_round = BeaconRound { chain_hash: [4; 32], round: due_at.0 / 1_000, due_at };
+            SaleMode::Draw(DrawSettings { opens_at, closes_at, beacon_round, offer_duration, message })
         }
         _ => words.panic_expected("open, queue or draw"),
     };
@@ -106,7 +107,7 @@ fn parse_buyers(word: &str) -> Option<Vec<BuyerId>> {
 }
 
 fn parse_join_request(words: &mut Tokenizer<'_>) -> JoinRequest {
-    let (kind, name) = (words.next_word(), words.parse::<String>("a group or product"));
+    let (list_kind, name) = (words.next_word(), words.parse::<String>("a group or product"));
     let (mut quantity, mut ticket) = (1, [0; 32]);
     while let Some(word) = words.next_word() {
         match word {
@@ -116,7 +117,7 @@ fn parse_join_request(words: &mut Tokenizer<'_>) -> JoinRequest {
         }
     }
     let name = &mut Tokenizer::new(&name);
-    match kind {
+    match list_kind {
         Some("queue") => JoinRequest::Queue(name.parse("a group")),
         Some("waitlist") => JoinRequest::Waitlist { product: name.parse("a product"), quantity },
         Some("draw") => JoinRequest::Draw { product: name.parse("a product"), quantity, ticket },
@@ -138,7 +139,7 @@ pub(crate) fn parse_entry_query(words: &mut Tokenizer<'_>) -> Query {
     Query::Entry(parse_list_name(words), buyer)
 }
 
-pub(crate) fn format_view(view: &WaitingListsView) -> String {
+pub(crate) fn format_waiting_lists(view: &WaitingListsView) -> String {
     format!("{} in {} mode", view.group, variant_to_words(view.mode))
         + &format_optional("; ", view.queue.as_ref().map(format_queue))
         + &format_optional("; ", view.draw.as_ref().map(format_draw))
@@ -200,11 +201,11 @@ pub(crate) fn format_conflict(conflict: WaitingListConflict) -> String {
 }
 
 pub(crate) fn format_leader_tasks(shard: &Shard) -> Vec<String> {
-    let task = |task| match task {
+    let format_task = |task| match task {
         WaitingListTask::Shuffle { queue, group } => format!("shuffle queue {queue} of {group}"),
         WaitingListTask::Draw(view) => format!("advance {}", format_draw(&view)),
     };
-    shard.waiting_list_tasks().into_iter().map(task).collect()
+    shard.waiting_list_tasks().into_iter().map(format_task).collect()
 }
 
 pub(crate) fn format_draw_contents(contents: DrawContents) -> Vec<String> {

@@ -12,21 +12,21 @@ use tokio::task::LocalSet;
 
 const CONNECT_CONCURRENCY: usize = 256;
 /// Connections per source address. One address has only about 28,000 ephemeral ports per destination.
-const CONNECTIONS_PER_ADDRESS: u64 = 10_000;
+const CONNECTIONS_PER_SOURCE_ADDRESS: u64 = 10_000;
 
-/// Opens `count` streams to `address`. Prints a line when all are open. Then, for each stock change caused by
+/// Opens `stream_count` streams to `address`. Prints a line when all are open. Then, for each stock change caused by
 /// a new reservation, prints the time at which the last stream received the change.
-pub(super) fn run(address: &str, count: u64) {
+pub(super) fn run(address: &str, stream_count: u64) {
     let address: SocketAddr = address.parse().unwrap();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     LocalSet::new().block_on(&runtime, async {
-        let fan_out = Rc::new(FanOutProgress { stream_count: count, ..FanOutProgress::default() });
+        let progress = Rc::new(FanOutProgress { stream_count, ..FanOutProgress::default() });
         let mut tasks = Vec::new();
-        for first in (0..count).step_by(CONNECT_CONCURRENCY) {
-            let connects = (first..count.min(first + CONNECT_CONCURRENCY as u64))
+        for first in (0..stream_count).step_by(CONNECT_CONCURRENCY) {
+            let connects = (first..stream_count.min(first + CONNECT_CONCURRENCY as u64))
                 .map(|number| open_stream(address, number));
             for stream in futures_util::future::join_all(connects).await {
-                tasks.push(tokio::task::spawn_local(watch_stream(stream, Rc::clone(&fan_out))));
+                tasks.push(tokio::task::spawn_local(watch_stream(stream, Rc::clone(&progress))));
             }
         }
         println!("all subscribed");
@@ -59,8 +59,8 @@ impl FanOutProgress {
 
 async fn open_stream(address: SocketAddr, stream_index: u64) -> TcpStream {
     let socket = TcpSocket::new_v4().unwrap();
-    let source = 1 + u8::try_from(stream_index / CONNECTIONS_PER_ADDRESS).unwrap();
-    socket.bind(SocketAddr::from(([127, 0, 0, source], 0))).unwrap();
+    let source_octet = 1 + u8::try_from(stream_index / CONNECTIONS_PER_SOURCE_ADDRESS).unwrap();
+    socket.bind(SocketAddr::from(([127, 0, 0, source_octet], 0))).unwrap();
     let mut stream = socket.connect(address).await.unwrap();
     let request =
         "GET /v1/products/phone/stock/stream HTTP/1.1\r\nHost: shop\r\nAccept: text/event-stream\r\n\r\n";
@@ -70,10 +70,10 @@ async fn open_stream(address: SocketAddr, stream_index: u64) -> TcpStream {
     stream
 }
 
-async fn watch_stream(mut stream: TcpStream, fan_out: Rc<FanOutProgress>) {
+async fn watch_stream(mut stream: TcpStream, progress: Rc<FanOutProgress>) {
     while let Some(text) = read_chunk(&mut stream).await {
         if let Some((_, rest)) = text.rsplit_once("\"held\":") {
-            fan_out.record(rest.split(',').next().unwrap().parse().unwrap());
+            progress.record(rest.split(',').next().unwrap().parse().unwrap());
         }
     }
 }

@@ -11,7 +11,7 @@ use utoipa::ToSchema;
 
 use super::audit::AuditReport;
 use super::cluster_change::{ClusterChange, ClusterChangeError, ClusterChangeStatus};
-use super::replacement::{NodeReplacement, ReplacementError, ReplacementStatus};
+use super::node_replacement::{NodeReplacement, ReplacementError, ReplacementStatus};
 
 /// The operations that the cluster provides to the administration routes and the readiness probe.
 pub trait ClusterAdmin: Send + Sync + 'static {

@@ -6,9 +6,9 @@ use utoipa::ToSchema;
 /// A change to the nodes of the cluster or to the placement of its replicas.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClusterChange {
-    AddNodes { nodes: Vec<NewNode>, replicas: Option<u16> },
+    AddNodes { nodes: Vec<NewNode>, replicas_per_shard: Option<u16> },
     RemoveNode { node: u64 },
-    Rebalance { replicas: Option<u16> },
+    Rebalance { replicas_per_shard: Option<u16> },
 }
 
 /// A node that a change adds.
@@ -50,19 +50,24 @@ pub struct ClusterChangeStatus {
 }
 
 impl ClusterChangeStatus {
-    pub fn new(change: ClusterChange, done: bool, moves: Vec<ShardMove>, waiting: Option<String>) -> Self {
+    pub fn new(
+        change: ClusterChange,
+        done: bool,
+        moves: Vec<ShardMove>,
+        waiting_reason: Option<String>,
+    ) -> Self {
         let (kind, nodes, node, replicas) = match change {
-            ClusterChange::AddNodes { nodes, replicas } => {
-                (ClusterChangeType::AddNodes, nodes, None, replicas)
+            ClusterChange::AddNodes { nodes, replicas_per_shard } => {
+                (ClusterChangeType::AddNodes, nodes, None, replicas_per_shard)
             }
             ClusterChange::RemoveNode { node } => {
                 (ClusterChangeType::RemoveNode, Vec::new(), Some(node), None)
             }
-            ClusterChange::Rebalance { replicas } => {
-                (ClusterChangeType::Rebalance, Vec::new(), None, replicas)
+            ClusterChange::Rebalance { replicas_per_shard } => {
+                (ClusterChangeType::Rebalance, Vec::new(), None, replicas_per_shard)
             }
         };
-        ClusterChangeStatus { kind, nodes, node, replicas, done, moves, waiting }
+        ClusterChangeStatus { kind, nodes, node, replicas, done, moves, waiting: waiting_reason }
     }
 }
 

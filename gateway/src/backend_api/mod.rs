@@ -5,18 +5,18 @@ mod audit;
 mod captcha_verifier;
 mod cluster_admin;
 mod cluster_change;
-mod imports;
-mod inventory;
-mod lists;
+mod event_sinks;
+mod node_replacement;
 mod payment_audit;
 mod payments;
-mod replacement;
-mod sinks;
+mod product_imports;
+mod reservation_and_order_lists;
+mod shard_client;
 mod stats;
 mod waiting_lists;
 
 pub use audit::{AuditReport, ProductAudit, ReplicaHash, ShardAudit};
-pub use captcha_verifier::{CaptchaVerifier, VerifyFuture};
+pub use captcha_verifier::{CaptchaVerdictFuture, CaptchaVerifier};
 pub use cluster_admin::{
     ClusterAdmin, ClusterStatus, ConsistentCut, CutShardSnapshot, MemberRole, MemberStatus, NodeRole,
     NodeStatus, ReplicaStatus, ShardSnapshot, ShardStatus, SnapshotExportError,
@@ -25,24 +25,26 @@ pub use cluster_change::{
     ClusterChange, ClusterChangeError, ClusterChangeStatus, ClusterChangeType, MoveStage, NewNode, ShardMove,
 };
 pub use engine::{CommandResult, SubmitError};
-pub use imports::{
-    ImportOptions, ImportPlanner, ImportPreview, ImportRow, ImportTarget, ImportWarning, InvalidImportRow,
+pub use event_sinks::{ReplayError, ReplayFrom, SinkAdmin, SinkShardStatus, SinkStatus, SinkType};
+pub use node_replacement::{
+    NodeReplacement, ReplacementError, ReplacementStage, ReplacementStatus, ShardReplacementStatus,
 };
-pub use inventory::{
-    BatchSubmission, CommandSubmission, EventPage, EventPosition, Inventory, ReadEventsError, StateChanges,
-};
-pub use lists::{ListFilter, ListPage, ListReader, ListsUnavailable};
 pub use payment_audit::{
     AlarmCounts, AlarmKind, CaptureStatusCounts, CurrencyTotals, OpenAlarm, OpenRefunds, PaymentAudit,
     PaymentCounts,
 };
 pub use payments::{PaymentAccount, PaymentProvider, ProviderWebhookError, ProviderWebhookOutcome};
-pub use replacement::{
-    NodeReplacement, ReplacementError, ReplacementStage, ReplacementStatus, ShardReplacementStatus,
+pub use product_imports::{
+    ImportOptions, ImportPlanner, ImportPreview, ImportRow, ImportTarget, ImportWarning, InvalidImportRow,
 };
-pub use sinks::{ReplayError, ReplayFrom, SinkAdmin, SinkShardStatus, SinkStatus, SinkType};
+pub use reservation_and_order_lists::{
+    ListFilter, ListPage, ListQueryUnavailable, ReservationAndOrderLister,
+};
+pub use shard_client::{
+    BatchSubmission, CommandSubmission, EventPage, EventPosition, ReadEventsError, ShardClient, StateChanges,
+};
 pub use stats::{
-    AttemptCounts, ClusterAttemptCounts, DrawTotals, GroupTotals, LiveStats, QueueTotals, SaleTotals,
+    AttemptCounts, ClusterAttemptCounts, DrawTotals, LiveStats, ProductGroupTotals, QueueTotals, SaleTotals,
     StatsSource,
 };
 pub use waiting_lists::{BeaconError, WaitingListBackend};

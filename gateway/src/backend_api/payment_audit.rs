@@ -118,8 +118,8 @@ pub struct OpenAlarm {
 
 impl PaymentAudit {
     /// Builds the report section from the engine's totals and open alarms.
-    pub fn new(stats: &PaymentStats, open: OpenAlarms) -> PaymentAudit {
-        let OpenAlarms { unsettled, compensating, capture_failed, refund_returned, disputed } = open;
+    pub fn new(stats: &PaymentStats, engine_alarms: OpenAlarms) -> PaymentAudit {
+        let OpenAlarms { unsettled, compensating, capture_failed, refund_returned, disputed } = engine_alarms;
         let alarms_by_kind = [
             (AlarmKind::Unsettled, unsettled),
             (AlarmKind::Compensating, compensating),
@@ -173,8 +173,11 @@ impl From<&engine::PaymentTotals> for CurrencyTotals {
 }
 
 impl OpenAlarm {
-    fn from_list(alarm: AlarmKind, open: CappedList<snapshot::OpenAlarm>) -> impl Iterator<Item = OpenAlarm> {
-        open.items.into_iter().map(move |open| OpenAlarm {
+    fn from_list(
+        alarm: AlarmKind,
+        alarms: CappedList<snapshot::OpenAlarm>,
+    ) -> impl Iterator<Item = OpenAlarm> {
+        alarms.items.into_iter().map(move |open| OpenAlarm {
             alarm,
             reservation_id: open.reservation.to_string(),
             product_id: open.product.to_string(),

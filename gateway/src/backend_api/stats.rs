@@ -21,11 +21,11 @@ pub trait StatsSource: Send + Sync + 'static {
 #[derive(Clone, Debug)]
 pub struct LiveStats {
     pub responding_node: u64,
-    pub attempts: Arc<ClusterAttemptCounts>,
+    pub attempt_counts: Arc<ClusterAttemptCounts>,
     pub sale: SaleTotals,
     /// The most active product groups, regardless of which group `sale` covers.
-    pub groups: Arc<[GroupTotals]>,
-    pub alarms: AlarmCounts,
+    pub most_active_groups: Arc<[ProductGroupTotals]>,
+    pub payment_alarm_counts: AlarmCounts,
 }
 
 /// The counts of attempts (reservation and purchase requests) on all nodes.
@@ -55,7 +55,7 @@ pub struct SaleTotals {
     pub sales: SalesStats,
     /// `None` unless one of the product groups has a waiting-room queue.
     pub queue: Option<QueueTotals>,
-    pub waitlisted: u64,
+    pub waitlisted_count: u64,
     /// `None` unless one of the product groups has a lottery draw.
     pub draw: Option<DrawTotals>,
 }
@@ -83,11 +83,11 @@ pub struct DrawTotals {
 }
 
 #[derive(Clone, Debug)]
-pub struct GroupTotals {
+pub struct ProductGroupTotals {
     pub group: GroupId,
     /// The name of the group's first product.
-    pub name: ProductName,
-    pub mode: SaleModeKind,
+    pub first_product_name: ProductName,
+    pub sale_mode: SaleModeKind,
     pub status: ProductStatus,
     pub product_count: u64,
     pub stock: Stock,
@@ -96,7 +96,7 @@ pub struct GroupTotals {
 impl SaleTotals {
     /// Adds the counts of a product group's queue, draw and waitlists to these totals.
     pub fn add_waiting_lists(&mut self, waiting_lists: &WaitingListsView) {
-        self.waitlisted += waiting_lists.waitlisted_count;
+        self.waitlisted_count += waiting_lists.waitlisted_count;
         if let Some(queue) = &waiting_lists.queue {
             let sum = self.queue.get_or_insert_default();
             sum.waiting += u64::from(queue.waiting_count);

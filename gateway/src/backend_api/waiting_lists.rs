@@ -19,13 +19,13 @@ pub trait WaitingListBackend: Send + Sync + 'static {
     ) -> BoxFuture<'_, Option<Result<ShardResponse, Refusal>>>;
 
     /// Returns the configured beacon's first round that is due at or after `time`.
-    fn beacon_round(&self, time: UnixMillis) -> BeaconRound;
+    fn next_beacon_round(&self, time: UnixMillis) -> BeaconRound;
 
     /// Returns whether the configured beacon is the default one, the drand network's `quicknet` chain.
-    fn is_default_beacon(&self) -> bool;
+    fn uses_default_beacon(&self) -> bool;
 
     /// Verifies the beacon's signature of `round`.
-    fn verify_beacon(
+    fn verify_beacon_signature(
         &self,
         round: BeaconRound,
         signature: [u8; 48],

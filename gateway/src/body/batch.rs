@@ -15,7 +15,7 @@ use utoipa::ToSchema;
 
 use super::json_body::{FieldSpec, JsonBody, parse_str};
 use super::reader::payload_too_large;
-use super::reservation::{REFERENCE, ReservationBody, ReservationFields};
+use super::reservation::{REFERENCE_FIELD, ReservationBody, ReservationFields};
 use super::shared_fields::{METADATA_FIELD, MetadataInput, QUANTITY_FIELD, deserialize_integer};
 use crate::idempotency::IdempotencyKey;
 use crate::identity::parse_buyer_id_field;
@@ -158,7 +158,7 @@ impl JsonBody for AttemptBody<'_> {
         ("buyer_id", BuyerId::EXPECTED),
         ("idempotency_key", IdempotencyKey::EXPECTED_FORMAT),
         QUANTITY_FIELD,
-        REFERENCE,
+        REFERENCE_FIELD,
         METADATA_FIELD,
         ("challenge_solution", "a solved challenge, or null"),
     ];
@@ -169,7 +169,7 @@ impl JsonBody for AttemptBody<'_> {
 pub(crate) struct BatchAttempt<'a> {
     pub(crate) product: ProductId,
     pub(crate) buyer: Result<BuyerId, Problem>,
-    pub(crate) key: Result<IdempotencyKey, Problem>,
+    pub(crate) idempotency_key: Result<IdempotencyKey, Problem>,
     pub(crate) fields: Result<ReservationFields, Problem>,
     pub(crate) challenge_solution: Option<Cow<'a, str>>,
 }
@@ -192,7 +192,9 @@ impl<'a> BatchAttempt<'a> {
         Ok(BatchAttempt {
             product: AttemptBody::parse_field("product_id", &body.product_id.0)?,
             buyer: parse_buyer_id_field(body.buyer_id.as_ref().map(|buyer| &*buyer.0)),
-            key: IdempotencyKey::from_batch_field(body.idempotency_key.as_ref().map(|key| &*key.0)),
+            idempotency_key: IdempotencyKey::from_batch_field(
+                body.idempotency_key.as_ref().map(|key| &*key.0),
+            ),
             fields: ReservationBody { quantity, reference, metadata }.validate(),
             challenge_solution,
         })

@@ -66,17 +66,17 @@ impl JsonBody for ClusterChangeBody {
 impl ClusterChangeBody {
     /// Validates the fields, and returns the change and whether it is a dry run.
     pub(crate) fn validate(self) -> Result<(ClusterChange, bool), Problem> {
-        let ClusterChangeBody { kind, nodes, node, replicas, dry_run } = self;
+        let ClusterChangeBody { kind, nodes, node, replicas: replicas_per_shard, dry_run } = self;
         let nodes = nodes.unwrap_or_default();
         Self::check_field("nodes", nodes.is_empty() != (kind == ClusterChangeType::AddNodes))?;
-        Self::check_field("replicas", replicas.is_none_or(|count| matches!(count, 1 | 3 | 5 | 7)))?;
+        Self::check_field("replicas", replicas_per_shard.is_none_or(|count| matches!(count, 1 | 3 | 5 | 7)))?;
         let change = match (kind, node) {
             (ClusterChangeType::AddNodes, None) => {
-                ClusterChange::AddNodes { nodes: Self::validate_nodes(nodes)?, replicas }
+                ClusterChange::AddNodes { nodes: Self::validate_nodes(nodes)?, replicas_per_shard }
             }
-            (ClusterChangeType::Rebalance, None) => ClusterChange::Rebalance { replicas },
+            (ClusterChangeType::Rebalance, None) => ClusterChange::Rebalance { replicas_per_shard },
             (ClusterChangeType::RemoveNode, Some(node @ 1..)) => {
-                Self::check_field("replicas", replicas.is_none())?;
+                Self::check_field("replicas", replicas_per_shard.is_none())?;
                 ClusterChange::RemoveNode { node: node.into() }
             }
             _ => return Err(Self::invalid_field("node")),

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use hyper::body::{Body as HttpBody, Frame, SizeHint};
 
 use super::reader::{BodyLimits, read};
-use crate::wake_filter;
+use crate::self_wake_filter;
 
 /// Maximum number of bytes to drain.
 const DRAIN_BYTES_MAX: usize = 16 * 1024;
@@ -71,8 +71,8 @@ impl<B: RequestBody> HttpBody for SharedBody<B> {
     ) -> Poll<Option<Result<Frame<Bytes>, B::Error>>> {
         let mut body = lock(&self.0);
         let (frame, suppressed_waker) =
-            wake_filter::read_frame_suppressing_wakeups(|| Pin::new(&mut *body).poll_frame(context));
-        // hyper wakes the connection task after each frame, and `wake_filter` held that wakeup back. Deliver
+            self_wake_filter::read_frame_suppressing_wakeups(|| Pin::new(&mut *body).poll_frame(context));
+        // hyper wakes the connection task after each frame, and `self_wake_filter` held that wakeup back. Deliver
         // it only if the connection has more of the body to read.
         if let Some(waker) = suppressed_waker.filter(|_| !body.is_end_stream()) {
             waker.wake();
@@ -108,32 +108,32 @@ mod tests {
     use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
 
     use super::*;
-    use crate::wake_filter::tests::WakeCounter;
+    use crate::self_wake_filter::tests::WakeCounter;
 
     /// Writes `parts` one at a time and polls the connection once after each. Returns how often the
     /// connection woke its own task during each poll, and the response.
     async fn send_in_parts(parts: &[&str]) -> (Vec<u32>, String) {
         let (mut client, server) = duplex(4_096);
         let service = service_fn(async |request: Request<hyper::body::Incoming>| {
-            let (request, _unread) = BodyDrainer::wrap(request);
+            let (request, _drainer) = BodyDrainer::wrap(request);
             let limits = BodyLimits { bytes_max: 100, deadline: Instant::now() + DRAIN_WAIT_MAX };
             let body = read(request.into_body(), limits).await;
             Ok::<_, Infallible>(Response::new(Body::from(body.unwrap_or_default())))
         });
         let mut connection = http1::Builder::new();
         let connection = connection.header_read_timeout(None).serve_connection(TokioIo::new(server), service);
-        let mut future = pin!(wake_filter::wrap_connection(connection));
-        let (wake_counter, mut wakeups) = (Arc::new(WakeCounter::default()), Vec::new());
+        let mut future = pin!(self_wake_filter::wrap_connection(connection));
+        let (wake_counter, mut wakeup_counts) = (Arc::new(WakeCounter::default()), Vec::new());
         let waker = Waker::from(Arc::clone(&wake_counter));
         for part in parts {
             client.write_all(part.as_bytes()).await.expect("the buffer has space");
             let before = wake_counter.get();
             assert!(future.as_mut().poll(&mut Context::from_waker(&waker)).is_pending());
-            wakeups.push(wake_counter.get() - before);
+            wakeup_counts.push(wake_counter.get() - before);
         }
         let mut response = vec![0; 4_096];
         let length = client.read(&mut response).await.expect("the server responds");
-        (wakeups, String::from_utf8_lossy(&response[..length]).into_owned())
+        (wakeup_counts, String::from_utf8_lossy(&response[..length]).into_owned())
     }
 
     #[tokio::test]

@@ -106,27 +106,27 @@ fn to_problem<'a, T: JsonBody + Deserialize<'a>>(bytes: &'a [u8], error: &serde_
 fn describe_data_error<T: JsonBody>(path: &str, message: &str) -> String {
     if message.starts_with("unknown field") {
         let name: String = path.chars().take(QUOTED_INPUT_CHARACTERS_MAX).collect();
-        return format!("unknown field `{name}`; this endpoint accepts {}", field_list::<T>());
+        return format!("unknown field `{name}`; this endpoint accepts {}", format_field_names::<T>());
     }
     let full_path = |field: &str| if path == "." { field.to_owned() } else { format!("{path}.{field}") };
-    if let Some(name) = quoted_name(message, "missing field `").map(full_path) {
+    if let Some(name) = extract_quoted_name(message, "missing field `").map(full_path) {
         return format!("`{name}` is missing; it must be {}", T::describe_valid_values(&name));
     }
-    if let Some(name) = quoted_name(message, "duplicate field `").map(full_path) {
+    if let Some(name) = extract_quoted_name(message, "duplicate field `").map(full_path) {
         return format!("`{name}` was sent twice; send it once, as {}", T::describe_valid_values(&name));
     }
     match path {
-        "." => format!("{} must be a JSON object with {}", T::ERROR_SUBJECT, field_list::<T>()),
+        "." => format!("{} must be a JSON object with {}", T::ERROR_SUBJECT, format_field_names::<T>()),
         _ => format!("`{path}` must be {}", T::describe_valid_values(path)),
     }
 }
 
-fn quoted_name<'a>(message: &'a str, prefix: &str) -> Option<&'a str> {
+fn extract_quoted_name<'a>(message: &'a str, prefix: &str) -> Option<&'a str> {
     let rest = message.strip_prefix(prefix)?;
     rest.find('`').map(|end| &rest[..end])
 }
 
-fn field_list<T: JsonBody>() -> String {
+fn format_field_names<T: JsonBody>() -> String {
     let names = T::FIELDS.iter().map(|(name, _)| format!("`{name}`")).collect::<Vec<_>>();
     if names.is_empty() { "no fields".to_owned() } else { names.join(", ") }
 }

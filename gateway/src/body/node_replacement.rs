@@ -12,7 +12,7 @@ use crate::schemas;
 #[derive(Deserialize, ToSchema)]
 #[schema(as = Replacement)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct ReplacementBody {
+pub(crate) struct NodeReplacementBody {
     #[schema(minimum = 1, maximum = 4_294_967_295_u64)]
     #[serde(deserialize_with = "deserialize_integer")]
     new: u64,
@@ -23,14 +23,14 @@ pub(crate) struct ReplacementBody {
 /// Maximum length of `host:port`. Every valid DNS name fits.
 const PEER_ADDRESS_BYTES_MAX: usize = 300;
 
-impl JsonBody for ReplacementBody {
+impl JsonBody for NodeReplacementBody {
     const FIELDS: &'static [FieldSpec] = &[
         ("new", "the ID of the new node, from 1 to 4294967295"),
         ("peer", "the new node's peer address as host:port, with a port from 1 to 65535"),
     ];
 }
 
-impl ReplacementBody {
+impl NodeReplacementBody {
     /// Validates the fields and returns the new node's id and peer address.
     pub(crate) fn validate(self) -> Result<(u64, String), Problem> {
         Self::check_field("new", (1..=u64::from(u32::MAX)).contains(&self.new))?;

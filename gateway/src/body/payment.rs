@@ -15,7 +15,7 @@ use crate::schemas;
 #[derive(Deserialize, ToSchema)]
 #[schema(as = Confirmation)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct ConfirmationBody {
+pub(crate) struct PaymentConfirmationBody {
     #[schema(schema_with = schemas::payment_reference)]
     payment_reference: String,
     #[serde(deserialize_with = "deserialize_integer")]
@@ -24,7 +24,7 @@ pub(crate) struct ConfirmationBody {
     currency: String,
 }
 
-impl JsonBody for ConfirmationBody {
+impl JsonBody for PaymentConfirmationBody {
     const FIELDS: &'static [FieldSpec] = &[
         ("payment_reference", PaymentReference::EXPECTED),
         ("amount", "an integer in the smallest currency unit, equal to the reservation's `amount`"),
@@ -32,7 +32,7 @@ impl JsonBody for ConfirmationBody {
     ];
 }
 
-impl ConfirmationBody {
+impl PaymentConfirmationBody {
     /// Validates the fields and returns the payment reference and the amount paid.
     pub(crate) fn validate(self) -> Result<(PaymentReference, Money), Problem> {
         let reference = Self::parse_field("payment_reference", &self.payment_reference)?;

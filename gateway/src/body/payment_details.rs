@@ -56,7 +56,7 @@ pub(crate) struct PaymentDetails {
 pub(crate) struct PaymentDetailsBody {
     #[schema(schema_with = schemas::payment_method_or_null)]
     pub(super) payment_method: Option<String>,
-    #[schema(schema_with = schemas::provider_id_or_null)]
+    #[schema(schema_with = schemas::provider_object_id_or_null)]
     pub(super) confirmation_token: Option<String>,
     #[schema(schema_with = schemas::return_url_or_null)]
     pub(super) return_url: Option<String>,
@@ -64,7 +64,7 @@ pub(crate) struct PaymentDetailsBody {
     pub(super) receipt_email: Option<String>,
     #[serde(default, deserialize_with = "deserialize_integer_or_null")]
     pub(super) expected_amount: Option<u64>,
-    #[schema(schema_with = schemas::provider_id_or_null)]
+    #[schema(schema_with = schemas::provider_object_id_or_null)]
     pub(super) customer: Option<String>,
     pub(super) account: Option<String>,
 }

@@ -109,7 +109,7 @@ pub(crate) struct ValidatedProduct {
     metadata: Option<Metadata>,
     buyer_can_edit: Option<bool>,
     require_charges: Option<bool>,
-    waitlist: Option<bool>,
+    has_waitlist: Option<bool>,
     offer_duration: Option<Option<DurationMillis>>,
 }
 
@@ -128,7 +128,7 @@ impl ValidatedProduct {
                 metadata: None,
                 buyer_can_edit: None,
                 require_charges: None,
-                waitlist: None,
+                has_waitlist: None,
                 offer_duration: None,
             }
         )
@@ -143,7 +143,7 @@ impl ValidatedProduct {
             metadata: self.metadata.clone().unwrap_or(stored.metadata),
             buyer_can_edit: self.buyer_can_edit.unwrap_or(stored.buyer_can_edit),
             require_charges: self.require_charges.unwrap_or(stored.require_charges),
-            has_waitlist: self.waitlist.unwrap_or(stored.has_waitlist),
+            has_waitlist: self.has_waitlist.unwrap_or(stored.has_waitlist),
             offer_duration: self.offer_duration.unwrap_or(stored.offer_duration),
         }
     }
@@ -213,10 +213,10 @@ impl ProductBody {
         let image_url = parse_clearable::<ImageUrl>("image_url", &self.image_url)?;
         Self::check_field("image_url", image_url.iter().flatten().all(is_image_url))?;
         let terms = self.validate_terms()?;
-        let offer_range = 1..=terms.payment_mode.hold_duration_max().0 / 1_000;
+        let offer_seconds_range = 1..=terms.payment_mode.hold_duration_max().0 / 1_000;
         Self::check_field(
             "offer_seconds",
-            self.offer_seconds.flatten().is_none_or(|secs| offer_range.contains(&secs)),
+            self.offer_seconds.flatten().is_none_or(|secs| offer_seconds_range.contains(&secs)),
         )?;
         Ok(ValidatedProduct {
             terms,
@@ -227,7 +227,7 @@ impl ProductBody {
             metadata: self.metadata.map(validate_metadata).transpose()?,
             buyer_can_edit: self.buyer_can_edit.map(Option::unwrap_or_default),
             require_charges: self.require_charges.map(Option::unwrap_or_default),
-            waitlist: self.waitlist.map(Option::unwrap_or_default),
+            has_waitlist: self.waitlist.map(Option::unwrap_or_default),
             offer_duration: self.offer_seconds.map(|seconds| seconds.map(DurationMillis::from_secs)),
         })
     }
@@ -310,9 +310,12 @@ fn parse_price(price: &PriceInput) -> Result<Money, Problem> {
     Ok(Money { amount: price.amount, currency })
 }
 
-fn parse_hold_duration(seconds: Option<u64>, payment: PaymentMode) -> Result<DurationMillis, Problem> {
+fn parse_hold_duration(seconds: Option<u64>, payment_mode: PaymentMode) -> Result<DurationMillis, Problem> {
     let seconds = seconds.unwrap_or(HOLD_SECONDS_DEFAULT);
-    ProductBody::check_field("hold_seconds", (1..=payment.hold_duration_max().0 / 1_000).contains(&seconds))?;
+    ProductBody::check_field(
+        "hold_seconds",
+        (1..=payment_mode.hold_duration_max().0 / 1_000).contains(&seconds),
+    )?;
     Ok(DurationMillis::from_secs(seconds))
 }
 

@@ -21,19 +21,19 @@ impl JsonBody for ProductPatch {
 
 impl ProductPatch {
     /// Returns the product that results from applying this patch to `stored`.
-    pub(crate) fn apply(&self, stored: &ProductJson<'_>) -> Result<ValidatedProduct, Problem> {
-        let mut product = serde_json::to_value(stored).map_err(|_| Problem::internal())?;
+    pub(crate) fn apply(&self, stored_product: &ProductJson<'_>) -> Result<ValidatedProduct, Problem> {
+        let mut product = serde_json::to_value(stored_product).map_err(|_| Problem::internal())?;
         for (name, value) in &self.0 {
             if let Some(problem) = read_only_error(name) {
                 return Err(problem);
             }
             match (&mut product[name], value.clone()) {
-                (Value::Object(stored), Value::Object(changes)) => {
+                (Value::Object(stored_fields), Value::Object(changes)) => {
                     // As in Stripe, an empty string deletes a metadata key.
                     let empty_to_null = |(key, value)| (key, if value == "" { Value::Null } else { value });
-                    stored.extend(changes.into_iter().map(empty_to_null));
+                    stored_fields.extend(changes.into_iter().map(empty_to_null));
                 }
-                (stored, value) => *stored = value,
+                (stored_value, value) => *stored_value = value,
             }
         }
         parse::<ProductBody>(product.to_string().as_bytes())?.validate()

@@ -16,17 +16,17 @@ const CLOCK_SKEW_MS: u64 = 60_000;
 #[derive(Deserialize, ToSchema)]
 #[schema(as = ReplayRequest)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct ReplayBody {
+pub(crate) struct EventReplayBody {
     #[schema(example = "oldest")]
     from: String,
 }
 
-impl JsonBody for ReplayBody {
+impl JsonBody for EventReplayBody {
     const FIELDS: &'static [FieldSpec] =
         &[("from", "`oldest`, `now`, or an RFC 3339 time in the past, like 2026-11-27T18:00:00Z")];
 }
 
-impl ReplayBody {
+impl EventReplayBody {
     /// Parses `from`. Rejects a future time, which most likely comes from a wrong time zone and would skip
     /// all undelivered events.
     pub(crate) fn validate(self, now: UnixMillis) -> Result<ReplayFrom, Problem> {

@@ -1,6 +1,6 @@
 //! The request bodies of `POST /v1/products/{id}/reservations` and `POST /v1/products/{id}/purchases`.
 
-use engine::{Metadata, ShopReference, limits};
+use engine::{MerchantReference, Metadata, limits};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
@@ -13,13 +13,13 @@ use super::shared_fields::{
 use crate::problem::Problem;
 use crate::schemas;
 
-pub(super) const REFERENCE: FieldSpec =
+pub(super) const REFERENCE_FIELD: FieldSpec =
     ("reference", "1 to 255 characters of text without control characters, or null");
 
 /// The validated fields that reservations and purchases share.
 pub(crate) struct ReservationFields {
     pub(crate) quantity: u32,
-    pub(crate) reference: Option<ShopReference>,
+    pub(crate) reference: Option<MerchantReference>,
     pub(crate) metadata: Metadata,
 }
 
@@ -38,7 +38,7 @@ pub(crate) struct ReservationBody {
 }
 
 impl JsonBody for ReservationBody {
-    const FIELDS: &'static [FieldSpec] = &[QUANTITY_FIELD, REFERENCE, METADATA_FIELD];
+    const FIELDS: &'static [FieldSpec] = &[QUANTITY_FIELD, REFERENCE_FIELD, METADATA_FIELD];
 }
 
 impl ReservationBody {
@@ -67,7 +67,7 @@ pub(crate) struct PurchaseBody {
     metadata: Option<MetadataInput>,
     #[schema(schema_with = schemas::payment_method_or_null)]
     payment_method: Option<String>,
-    #[schema(schema_with = schemas::provider_id_or_null)]
+    #[schema(schema_with = schemas::provider_object_id_or_null)]
     confirmation_token: Option<String>,
     #[schema(schema_with = schemas::return_url_or_null)]
     return_url: Option<String>,
@@ -75,7 +75,7 @@ pub(crate) struct PurchaseBody {
     receipt_email: Option<String>,
     #[serde(default, deserialize_with = "deserialize_integer_or_null")]
     expected_amount: Option<u64>,
-    #[schema(schema_with = schemas::provider_id_or_null)]
+    #[schema(schema_with = schemas::provider_object_id_or_null)]
     customer: Option<String>,
     account: Option<String>,
 }
@@ -83,7 +83,7 @@ pub(crate) struct PurchaseBody {
 impl JsonBody for PurchaseBody {
     const FIELDS: &'static [FieldSpec] = &[
         QUANTITY_FIELD,
-        REFERENCE,
+        REFERENCE_FIELD,
         METADATA_FIELD,
         payment_details::PAYMENT_METHOD_FIELD,
         payment_details::CONFIRMATION_TOKEN_FIELD,

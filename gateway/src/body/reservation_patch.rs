@@ -1,6 +1,6 @@
 //! The body of `PATCH /v1/reservations/{id}`.
 
-use engine::{ChargeKind, ChargeLine, EditReservation, MetadataPatch, limits};
+use engine::{EditReservation, ExtraChargeKind, ExtraChargeLine, MetadataPatch, limits};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
@@ -38,7 +38,7 @@ pub(crate) struct ReservationPatch {
 #[schema(as = ChargeRequest)]
 #[serde(deny_unknown_fields)]
 struct ChargeInput {
-    #[schema(schema_with = schemas::enum_of::<ChargeKind>)]
+    #[schema(schema_with = schemas::enum_of::<ExtraChargeKind>)]
     #[serde(rename = "type")]
     kind: String,
     /// The amount in the smallest currency unit. Negative for a discount.
@@ -95,13 +95,13 @@ fn validate_metadata_patch(input: Option<MetadataInput>) -> Result<MetadataPatch
     validate_metadata(Some(changes.collect())).map(MetadataPatch::Merge)
 }
 
-fn validate_charges(inputs: &[JsonObject<ChargeInput>]) -> Result<Vec<ChargeLine>, Problem> {
+fn validate_charges(inputs: &[JsonObject<ChargeInput>]) -> Result<Vec<ExtraChargeLine>, Problem> {
     ReservationPatch::check_field("charges", inputs.len() <= limits::EXTRA_CHARGES_MAX)?;
     let validate = |(index, JsonObject(charge)): (usize, &JsonObject<ChargeInput>)| {
         let invalid = |field| ReservationPatch::invalid_field(&format!("charges[{index}].{field}"));
-        let kind = ChargeKind::from_api_name(&charge.kind).ok_or_else(|| invalid("type"))?;
-        Some(ChargeLine { kind, amount: charge.amount })
-            .filter(ChargeLine::is_valid)
+        let kind = ExtraChargeKind::from_api_name(&charge.kind).ok_or_else(|| invalid("type"))?;
+        Some(ExtraChargeLine { kind, amount: charge.amount })
+            .filter(ExtraChargeLine::is_valid)
             .ok_or_else(|| invalid("amount"))
     };
     inputs.iter().enumerate().map(validate).collect()

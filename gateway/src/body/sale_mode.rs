@@ -42,7 +42,7 @@ const MESSAGE_FIELD: FieldSpec = (
 #[derive(Deserialize, ToSchema)]
 #[schema(as = AccessDescription)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct SaleModeBody {
+pub(crate) struct AccessModeBody {
     #[schema(schema_with = schemas::enum_of::<SaleModeKind>)]
     mode: String,
     force: Option<bool>,
@@ -73,7 +73,7 @@ pub(crate) struct SaleModeBody {
     offer_seconds: Option<u64>,
 }
 
-impl JsonBody for SaleModeBody {
+impl JsonBody for AccessModeBody {
     const FIELDS: &'static [FieldSpec] = &[
         ("mode", "one of \"open\", \"queue\", \"draw\""),
         ("force", "true to discard waiting buyers if the change requires it, or false"),
@@ -93,11 +93,11 @@ impl JsonBody for SaleModeBody {
     ];
 }
 
-impl SaleModeBody {
+impl AccessModeBody {
     /// Returns the mode and the `force` flag, which allows the change to discard waiting buyers.
     pub(crate) fn validate(
         self,
-        waiting_lists: &dyn WaitingListBackend,
+        waiting_list_backend: &dyn WaitingListBackend,
     ) -> Result<(SaleMode, bool), Problem> {
         let kind = SaleModeKind::from_api_name(&self.mode).ok_or_else(|| Self::invalid_field("mode"))?;
         self.check_fields_apply_to(kind)?;
@@ -121,11 +121,11 @@ impl SaleModeBody {
                 let offer_duration = self
                     .offer_seconds
                     .map(|secs| validate_duration("offer_seconds", secs, EXTERNAL_HOLD_DURATION_MAX));
-                let beacon = self.beacon_round(waiting_lists, closes_at)?;
+                let beacon_round = self.beacon_round(waiting_list_backend, closes_at)?;
                 SaleMode::Draw(DrawSettings {
                     opens_at,
                     closes_at,
-                    beacon,
+                    beacon_round,
                     offer_duration: offer_duration.transpose()?,
                     message,
                 })
@@ -136,18 +136,18 @@ impl SaleModeBody {
 
     /// Rejects a setting that `mode` would ignore.
     fn check_fields_apply_to(&self, mode: SaleModeKind) -> Result<(), Problem> {
-        let (queue, draw) = (mode == SaleModeKind::Queue, mode == SaleModeKind::Draw);
+        let (is_queue, is_draw) = (mode == SaleModeKind::Queue, mode == SaleModeKind::Draw);
         let fields = [
-            ("max_active", self.max_active.is_some(), queue),
-            ("admit_per_minute", self.admit_per_minute.is_some(), queue),
-            ("admission_seconds", self.admission_seconds.is_some(), queue),
-            ("max_waiting", self.max_waiting.is_some(), queue),
-            ("paused", self.paused.is_some(), queue),
-            ("opens_at", self.opens_at.is_some(), queue || draw),
-            ("message", self.message.is_some(), queue || draw),
-            ("closes_at", self.closes_at.is_some(), draw),
-            ("draw_delay_seconds", self.draw_delay_seconds.is_some(), draw),
-            ("offer_seconds", self.offer_seconds.is_some(), draw),
+            ("max_active", self.max_active.is_some(), is_queue),
+            ("admit_per_minute", self.admit_per_minute.is_some(), is_queue),
+            ("admission_seconds", self.admission_seconds.is_some(), is_queue),
+            ("max_waiting", self.max_waiting.is_some(), is_queue),
+            ("paused", self.paused.is_some(), is_queue),
+            ("opens_at", self.opens_at.is_some(), is_queue || is_draw),
+            ("message", self.message.is_some(), is_queue || is_draw),
+            ("closes_at", self.closes_at.is_some(), is_draw),
+            ("draw_delay_seconds", self.draw_delay_seconds.is_some(), is_draw),
+            ("offer_seconds", self.offer_seconds.is_some(), is_draw),
         ];
         match fields.into_iter().find(|&(_, is_present, applies)| is_present && !applies) {
             None => Ok(()),
@@ -160,13 +160,14 @@ impl SaleModeBody {
 
     fn beacon_round(
         &self,
-        waiting_lists: &dyn WaitingListBackend,
+        waiting_list_backend: &dyn WaitingListBackend,
         closes_at: UnixMillis,
     ) -> Result<BeaconRound, Problem> {
         let seconds = self.draw_delay_seconds.unwrap_or(DRAW_DELAY_SECONDS_DEFAULT);
-        let seconds_min = if waiting_lists.is_default_beacon() { PUBLIC_DRAW_DELAY_SECONDS_MIN } else { 1 };
+        let seconds_min =
+            if waiting_list_backend.uses_default_beacon() { PUBLIC_DRAW_DELAY_SECONDS_MIN } else { 1 };
         Self::check_field("draw_delay_seconds", (seconds_min..=DRAW_DELAY_SECONDS_MAX).contains(&seconds))?;
-        Ok(waiting_lists.beacon_round(closes_at.after(DurationMillis::from_secs(seconds))))
+        Ok(waiting_list_backend.next_beacon_round(closes_at.after(DurationMillis::from_secs(seconds))))
     }
 }
 
@@ -261,11 +262,11 @@ fn validate_max_waiting(count: Option<u32>) -> Result<u32, Problem> {
 }
 
 fn validate_entry_count(name: &str, count: u32) -> Result<u32, Problem> {
-    SaleModeBody::check_field(name, (1..=WAITING_LIST_ENTRIES_MAX).contains(&count)).map(|()| count)
+    AccessModeBody::check_field(name, (1..=WAITING_LIST_ENTRIES_MAX).contains(&count)).map(|()| count)
 }
 
 fn validate_admit_per_minute(rate: Option<u32>) -> Result<Option<u32>, Problem> {
-    SaleModeBody::check_field("admit_per_minute", rate != Some(0)).map(|()| rate)
+    AccessModeBody::check_field("admit_per_minute", rate != Some(0)).map(|()| rate)
 }
 
 fn validate_admission_duration(seconds: Option<u64>) -> Result<DurationMillis, Problem> {
@@ -273,13 +274,13 @@ fn validate_admission_duration(seconds: Option<u64>) -> Result<DurationMillis, P
 }
 
 fn validate_duration(name: &str, seconds: u64, max: DurationMillis) -> Result<DurationMillis, Problem> {
-    SaleModeBody::check_field(name, (1..=max.0 / 1_000).contains(&seconds))
+    AccessModeBody::check_field(name, (1..=max.0 / 1_000).contains(&seconds))
         .map(|()| DurationMillis::from_secs(seconds))
 }
 
 /// An empty string clears the message, like `null`.
 fn parse_message(text: Option<&str>) -> Result<Option<OperatorMessage>, Problem> {
-    SaleModeBody::parse_optional_field("message", text.filter(|text| !text.is_empty()))
+    AccessModeBody::parse_optional_field("message", text.filter(|text| !text.is_empty()))
 }
 
 fn parse_time<F: JsonBody>(name: &str, text: Option<&str>) -> Result<Option<UnixMillis>, Problem> {

@@ -46,15 +46,15 @@ const F64_EXACT_INTEGER_MAX: f64 = 9_007_199_254_740_992.0;
 pub(super) fn deserialize_integer<'de, D: Deserializer<'de>, T: TryFrom<i128>>(
     deserializer: D,
 ) -> Result<T, D::Error> {
-    Integer::deserialize(deserializer).map(|Integer(number)| number)
+    LenientInteger::deserialize(deserializer).map(|LenientInteger(number)| number)
 }
 
 /// Like [`deserialize_integer`], but also accepts `null`. Use it together with `#[serde(default)]`.
 pub(super) fn deserialize_integer_or_null<'de, D: Deserializer<'de>, T: TryFrom<i128>>(
     deserializer: D,
 ) -> Result<Option<T>, D::Error> {
-    let number: Option<Integer<T>> = Option::deserialize(deserializer)?;
-    Ok(number.map(|Integer(number)| number))
+    let number: Option<LenientInteger<T>> = Option::deserialize(deserializer)?;
+    Ok(number.map(|LenientInteger(number)| number))
 }
 
 /// Like [`deserialize_integer_or_null`], but distinguishes `null` from an omitted field, as
@@ -67,10 +67,10 @@ where
     deserialize_integer_or_null(deserializer).map(Some)
 }
 
-struct Integer<T>(T);
+struct LenientInteger<T>(T);
 
-impl<'de, T: TryFrom<i128>> Deserialize<'de> for Integer<T> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Integer<T>, D::Error> {
+impl<'de, T: TryFrom<i128>> Deserialize<'de> for LenientInteger<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<LenientInteger<T>, D::Error> {
         deserializer.deserialize_i64(IntegerVisitor(PhantomData))
     }
 }
@@ -78,23 +78,23 @@ impl<'de, T: TryFrom<i128>> Deserialize<'de> for Integer<T> {
 struct IntegerVisitor<T>(PhantomData<T>);
 
 impl<T: TryFrom<i128>> Visitor<'_> for IntegerVisitor<T> {
-    type Value = Integer<T>;
+    type Value = LenientInteger<T>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("an integer")
     }
 
-    fn visit_u64<E: Error>(self, number: u64) -> Result<Integer<T>, E> {
+    fn visit_u64<E: Error>(self, number: u64) -> Result<LenientInteger<T>, E> {
         let invalid = || E::invalid_value(Unexpected::Unsigned(number), &self);
-        T::try_from(number.into()).map(Integer).map_err(|_| invalid())
+        T::try_from(number.into()).map(LenientInteger).map_err(|_| invalid())
     }
 
-    fn visit_i64<E: Error>(self, number: i64) -> Result<Integer<T>, E> {
+    fn visit_i64<E: Error>(self, number: i64) -> Result<LenientInteger<T>, E> {
         let invalid = || E::invalid_value(Unexpected::Signed(number), &self);
-        T::try_from(number.into()).map(Integer).map_err(|_| invalid())
+        T::try_from(number.into()).map(LenientInteger).map_err(|_| invalid())
     }
 
-    fn visit_f64<E: Error>(self, number: f64) -> Result<Integer<T>, E> {
+    fn visit_f64<E: Error>(self, number: f64) -> Result<LenientInteger<T>, E> {
         if number.fract() != 0.0 || number.abs() > F64_EXACT_INTEGER_MAX {
             return Err(E::invalid_value(Unexpected::Float(number), &self));
         }

@@ -14,7 +14,7 @@ use crate::schemas;
 #[derive(Deserialize, ToSchema)]
 #[schema(as = StockAdjustment)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct AdjustmentBody {
+pub(crate) struct StockAdjustmentBody {
     #[schema(schema_with = schemas::stock_delta)]
     #[serde(default, deserialize_with = "deserialize_integer_or_null")]
     delta: Option<i64>,
@@ -30,7 +30,7 @@ pub(crate) struct AdjustmentBody {
     reason: String,
 }
 
-impl JsonBody for AdjustmentBody {
+impl JsonBody for StockAdjustmentBody {
     const FIELDS: &'static [FieldSpec] = &[
         ("delta", "an integer other than 0, from -1000000000 to 1000000000"),
         ("total", "an integer from 0 to 1000000000 (available + held + sold)"),
@@ -40,7 +40,7 @@ impl JsonBody for AdjustmentBody {
     ];
 }
 
-impl AdjustmentBody {
+impl StockAdjustmentBody {
     /// Validates the fields and returns the change, the expected number of sold units and the reason.
     pub(crate) fn validate(self) -> Result<(StockChange, Option<u64>, AdjustmentReason), Problem> {
         let change = match (self.delta, self.total, self.on_hand) {

@@ -10,7 +10,7 @@ use tokio::sync::OnceCell;
 use super::proof_of_work::ProofOfWork;
 use super::scope::ChallengeScope;
 use super::verified_tokens::VerifiedTokens;
-use crate::backend_api::{CaptchaVerifier, Inventory, SubmitError};
+use crate::backend_api::{CaptchaVerifier, ShardClient, SubmitError};
 use crate::header::single_header_value;
 use crate::limits::Rate;
 use crate::metrics::Metrics;
@@ -66,29 +66,29 @@ impl ChallengeEnforcer {
     ///
     /// `suspicion_level` is 0 while the caller stays within [`ChallengeConfig::suspicious_rate`], and rises
     /// as the caller exceeds that rate. The proof of work doubles in cost each time the level doubles.
-    pub(crate) fn enforce<S: Inventory>(
+    pub(crate) fn enforce<S: ShardClient>(
         &self,
         inventory: &S,
-        source: &impl SolutionSource,
+        solution_source: &impl SolutionSource,
         scope: ChallengeScope<'_>,
         suspicion_level: u32,
     ) -> impl Future<Output = Result<(), Problem>> {
         // An unknown product needs no challenge: the request fails with `not_found`.
-        self.enforce_if(inventory, source, scope, suspicion_level, |inventory, id| {
+        self.enforce_if(inventory, solution_source, scope, suspicion_level, |inventory, id| {
             inventory.cached_product(id).is_some()
         })
     }
 
     /// Like [`ChallengeEnforcer::enforce`], for a request to join a queue, waitlist or lottery. It does not
     /// check that `scope.product` exists, because for a queue that field holds the id of a product group.
-    pub(crate) fn enforce_on_join<S: Inventory>(
+    pub(crate) fn enforce_on_join<S: ShardClient>(
         &self,
         inventory: &S,
-        source: &impl SolutionSource,
+        solution_source: &impl SolutionSource,
         scope: ChallengeScope<'_>,
         suspicion_level: u32,
     ) -> impl Future<Output = Result<(), Problem>> {
-        self.enforce_if(inventory, source, scope, suspicion_level, |_, _| true)
+        self.enforce_if(inventory, solution_source, scope, suspicion_level, |_, _| true)
     }
 
     pub(crate) fn is_required(&self, product: &ProductId, suspicion_level: u32) -> bool {
@@ -99,18 +99,20 @@ impl ChallengeEnforcer {
         headers.contains_key(CHALLENGE_SOLUTION_HEADER)
     }
 
-    async fn enforce_if<S: Inventory>(
+    async fn enforce_if<S: ShardClient>(
         &self,
         inventory: &S,
-        source: &impl SolutionSource,
+        solution_source: &impl SolutionSource,
         scope: ChallengeScope<'_>,
         suspicion_level: u32,
         applies_to: impl FnOnce(&S, &ProductId) -> bool,
     ) -> Result<(), Problem> {
-        if !self.is_required(scope.product, suspicion_level) || !applies_to(inventory, scope.product) {
+        if !self.is_required(scope.product_or_group, suspicion_level)
+            || !applies_to(inventory, scope.product_or_group)
+        {
             return Ok(());
         }
-        let solution = source.solution()?;
+        let solution = solution_source.solution()?;
         if let Some(verifier) = &self.config.captcha_verifier {
             return self.enforce_captcha(verifier, solution, scope).await;
         }
@@ -144,19 +146,19 @@ impl ChallengeEnforcer {
     ) -> Result<(), Problem> {
         let token = token.and_then(|token| str::from_utf8(token).ok());
         let token = token.filter(|token| (1..=CAPTCHA_TOKEN_BYTES_MAX).contains(&token.len()));
-        let token_required = || {
+        let token_required_problem = || {
             self.challenge_required(CAPTCHA_HINT.to_owned(), ClientChallenge::Captcha(Arc::clone(verifier)))
         };
-        let token = token.ok_or_else(token_required)?;
-        let id = scope.id_with_token(token.as_bytes());
-        if self.verified_tokens.contains(id) {
+        let token = token.ok_or_else(token_required_problem)?;
+        let verification_id = scope.id_with_captcha_token(token.as_bytes());
+        if self.verified_tokens.contains(verification_id) {
             self.metrics.record_challenge("solved");
             return Ok(());
         }
-        match verifier.verify(token, id).await {
+        match verifier.verify(token, verification_id).await {
             Some(true) => {
                 self.metrics.record_challenge("solved");
-                self.verified_tokens.insert(id);
+                self.verified_tokens.insert(verification_id);
                 Ok(())
             }
             Some(false) => {

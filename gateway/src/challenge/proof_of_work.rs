@@ -123,7 +123,7 @@ mod tests {
             ChallengeScope {
                 route: "reservations",
                 buyer: &self.0,
-                product: &self.1,
+                product_or_group: &self.1,
                 idempotency_key: &self.2,
             }
         }
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn solution_is_bound_to_its_scope() {
+    fn solution_is_valid_only_for_its_request_and_cluster() {
         let pow = ProofOfWork("secret".to_owned());
         let request = Request::new("b-1", "phone", "k-1");
         let solution = solve(pow.new_challenge(request.scope(), 1));

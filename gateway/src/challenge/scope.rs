@@ -14,19 +14,19 @@ pub(crate) struct ChallengeScope<'a> {
     pub(crate) route: &'static str,
     pub(crate) buyer: &'a BuyerId,
     /// A queue covers a whole product group, so a request to join a queue uses the group's id.
-    pub(crate) product: &'a ProductId,
+    pub(crate) product_or_group: &'a ProductId,
     pub(crate) idempotency_key: &'a IdempotencyKey,
 }
 
 impl ChallengeScope<'_> {
     /// Returns an id for this scope that is the same on every node.
     pub(super) fn id(self) -> Uuid {
-        self.id_with_token(b"")
+        self.id_with_captcha_token(b"")
     }
 
     /// Returns an id for the combination of this scope and a CAPTCHA token.
-    pub(super) fn id_with_token(self, token: &[u8]) -> Uuid {
-        let parts: [&str; 4] = [self.route, self.buyer, self.product, self.idempotency_key.as_str()];
+    pub(super) fn id_with_captcha_token(self, token: &[u8]) -> Uuid {
+        let parts: [&str; 4] = [self.route, self.buyer, self.product_or_group, self.idempotency_key.as_str()];
         // No part can contain a newline, so the encoding is unambiguous.
         let digest =
             parts.iter().fold(Sha256::new(), |digest, part| digest.chain_update(part).chain_update("\n"));

@@ -32,21 +32,23 @@ impl Default for VerifiedTokens {
 }
 
 impl VerifiedTokens {
-    /// Returns whether the request and token that `id` identifies were verified recently.
-    pub(super) fn contains(&self, id: Uuid) -> bool {
-        self.contains_at(self.started_at.elapsed(), id)
+    /// Returns whether the request and token that `verification_id` identifies were verified recently.
+    pub(super) fn contains(&self, verification_id: Uuid) -> bool {
+        self.contains_at(self.started_at.elapsed(), verification_id)
     }
 
-    pub(super) fn insert(&self, id: Uuid) {
-        self.insert_at(self.started_at.elapsed(), id);
+    pub(super) fn insert(&self, verification_id: Uuid) {
+        self.insert_at(self.started_at.elapsed(), verification_id);
     }
 
-    fn contains_at(&self, now: Duration, id: Uuid) -> bool {
-        self.expiries.get(self.hasher.hash_key(&id)).is_some_and(|expiry| expiry > Nanos::from(now))
+    fn contains_at(&self, now: Duration, verification_id: Uuid) -> bool {
+        self.expiries
+            .get(self.hasher.hash_key(&verification_id))
+            .is_some_and(|expiry| expiry > Nanos::from(now))
     }
 
-    fn insert_at(&self, now: Duration, id: Uuid) {
-        self.expiries.update(self.hasher.hash_key(&id), |_| ((), Nanos::from(now + TTL)));
+    fn insert_at(&self, now: Duration, verification_id: Uuid) {
+        self.expiries.update(self.hasher.hash_key(&verification_id), |_| ((), Nanos::from(now + TTL)));
     }
 }
 
@@ -55,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn entry_matches_one_id_and_expires() {
+    fn only_inserted_id_is_found_until_it_expires() {
         let (tokens, now) = (VerifiedTokens::default(), Duration::from_secs(5));
         let [verified, unverified] = [1, 2].map(Uuid::from_u128);
         tokens.insert_at(now, verified);

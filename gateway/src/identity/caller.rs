@@ -18,7 +18,7 @@ const BUYER_ID_HEADER: HeaderName = HeaderName::from_static("buyer-id");
 #[derive(Clone, Debug)]
 pub(crate) struct Authenticator {
     buyer_auth: BuyerAuth,
-    tokens: ApiTokens,
+    api_tokens: ApiTokens,
 }
 
 /// Caller authenticated by an API token of any role.
@@ -31,8 +31,8 @@ pub(crate) struct ApiTokenCaller {
 
 impl ApiTokenCaller {
     /// Returns the namespace of this caller's idempotency keys: the buyer's id, or else a name for the role.
-    pub(crate) fn principal(&self) -> &str {
-        self.buyer.as_deref().unwrap_or(self.role.principal())
+    pub(crate) fn idempotency_namespace(&self) -> &str {
+        self.buyer.as_deref().unwrap_or(self.role.idempotency_namespace())
     }
 }
 
@@ -52,22 +52,22 @@ struct Caller {
 }
 
 impl Authenticator {
-    pub(crate) fn new(buyer_auth: BuyerAuth, tokens: ApiTokens) -> Authenticator {
-        Authenticator { buyer_auth, tokens }
+    pub(crate) fn new(buyer_auth: BuyerAuth, api_tokens: ApiTokens) -> Authenticator {
+        Authenticator { buyer_auth, api_tokens }
     }
 
     pub(crate) fn buyer_auth(&self) -> &BuyerAuth {
         &self.buyer_auth
     }
 
-    pub(crate) fn tokens(&self) -> &ApiTokens {
-        &self.tokens
+    pub(crate) fn api_tokens(&self) -> &ApiTokens {
+        &self.api_tokens
     }
 
     /// Returns the buyer that a request is for: the caller, or the buyer named in `Buyer-Id` by a caller with
     /// a service token.
     pub(crate) fn authorize_buyer(&self, headers: &HeaderMap) -> Result<BuyerId, Problem> {
-        let caller = self.authenticate_rejecting_erased(headers)?;
+        let caller = self.authenticate_rejecting_erased_buyer(headers)?;
         match (caller.role, caller.buyer) {
             (None, None) => Err(self.missing_credentials_problem()),
             (Some(role), _) if !self.can_act_as_buyer(role) => Err(role_required_problem(Role::Service)),
@@ -80,7 +80,7 @@ impl Authenticator {
     /// any.
     pub(crate) fn authorize_batch(&self, headers: &HeaderMap) -> Result<Option<Role>, Problem> {
         match self.buyer_auth {
-            BuyerAuth::Open => Ok(self.authenticate_rejecting_erased(headers)?.role),
+            BuyerAuth::Open => Ok(self.authenticate_rejecting_erased_buyer(headers)?.role),
             BuyerAuth::Service | BuyerAuth::Jwt(_) => {
                 Ok(Some(self.authorize_role(headers, Role::Service)?.role))
             }
@@ -111,7 +111,7 @@ impl Authenticator {
     /// Authorizes a change to a reservation. Returns the buyer that must own it, or `None` if the caller is a
     /// service that may change any reservation.
     pub(crate) fn authorize_buyer_or_service(&self, headers: &HeaderMap) -> Result<Option<BuyerId>, Problem> {
-        let Caller { role, buyer } = self.authenticate_rejecting_erased(headers)?;
+        let Caller { role, buyer } = self.authenticate_rejecting_erased_buyer(headers)?;
         match (role, buyer) {
             (None, None) => Err(self.missing_credentials_problem()),
             (Some(Role::Viewer), None) => Err(role_required_problem(Role::Service)),
@@ -132,22 +132,22 @@ impl Authenticator {
         }
     }
 
-    /// Authorizes a caller whose role is at least `required`.
+    /// Authorizes a caller whose role is at least `required_role`.
     pub(crate) fn authorize_role(
         &self,
         headers: &HeaderMap,
-        required: Role,
+        required_role: Role,
     ) -> Result<ApiTokenCaller, Problem> {
         // Erased buyers share one placeholder id. Viewer endpoints only read, so they may filter by that id.
-        let Caller { role, buyer } = if required == Role::Viewer {
+        let Caller { role, buyer } = if required_role == Role::Viewer {
             self.authenticate(headers)
         } else {
-            self.authenticate_rejecting_erased(headers)
+            self.authenticate_rejecting_erased_buyer(headers)
         }?;
         match (role, &self.buyer_auth) {
-            (Some(role), _) if role >= required => Ok(ApiTokenCaller { role, buyer }),
-            (Some(_), _) => Err(role_required_problem(required)),
-            (None, BuyerAuth::Jwt(_)) if buyer.is_some() => Err(role_required_problem(required)),
+            (Some(role), _) if role >= required_role => Ok(ApiTokenCaller { role, buyer }),
+            (Some(_), _) => Err(role_required_problem(required_role)),
+            (None, BuyerAuth::Jwt(_)) if buyer.is_some() => Err(role_required_problem(required_role)),
             (None, _) => Err(unauthenticated_problem("a token is required")),
         }
     }
@@ -155,7 +155,7 @@ impl Authenticator {
     /// Requires any API token of this cluster. Ignores JWTs, because checking a signature is expensive and
     /// the endpoints that call this have no rate limit.
     pub(crate) fn require_api_token(&self, headers: &HeaderMap) -> Result<(), Problem> {
-        let role = self.tokens.role_from_headers(headers);
+        let role = self.api_tokens.role_from_headers(headers);
         role.map(|_| ()).ok_or_else(|| unauthenticated_problem("a token with the viewer role is required"))
     }
 
@@ -178,7 +178,7 @@ impl Authenticator {
 
     /// Authenticates the caller, and refuses the buyer id `[erased]`. That placeholder owns the records of
     /// all buyers whose data was erased.
-    fn authenticate_rejecting_erased(&self, headers: &HeaderMap) -> Result<Caller, Problem> {
+    fn authenticate_rejecting_erased_buyer(&self, headers: &HeaderMap) -> Result<Caller, Problem> {
         let caller = self.authenticate(headers)?;
         if caller.buyer.as_ref().is_some_and(BuyerId::is_erased) {
             Err(erased_buyer_problem())
@@ -192,7 +192,7 @@ impl Authenticator {
         let claimed_buyer = parse_buyer_id_header(headers)?;
         let Some(value) = single_header_value(headers, &header::AUTHORIZATION, "Bearer and one token")?
         else {
-            if let Some(session) = self.tokens.session_signer().verify(headers) {
+            if let Some(session) = self.api_tokens.session_signer().verify(headers) {
                 return Ok(Caller { role: Some(session.role), buyer: claimed_buyer });
             }
             // Only `BuyerAuth::Open` trusts a `Buyer-Id` without a token.
@@ -202,7 +202,7 @@ impl Authenticator {
         let token = bearer_token(value.as_bytes()).ok_or_else(|| {
             unauthenticated_problem("the Authorization header must be Bearer followed by a token")
         })?;
-        match (self.tokens.role_of(token), &self.buyer_auth) {
+        match (self.api_tokens.role_of(token), &self.buyer_auth) {
             (role @ Some(_), _) => Ok(Caller { role, buyer: claimed_buyer }),
             (None, BuyerAuth::Jwt(jwt)) => authenticate_jwt(jwt, token, claimed_buyer),
             (None, _) => Err(unauthenticated_problem("unknown token")),
@@ -224,11 +224,11 @@ impl Authenticator {
 
 /// Authenticates a buyer by JWT. A `Buyer-Id` header, if present, must match the subject.
 fn authenticate_jwt(
-    jwt: &JwtVerifier,
+    verifier: &JwtVerifier,
     token: &[u8],
     claimed_buyer: Option<BuyerId>,
 ) -> Result<Caller, Problem> {
-    let buyer = jwt.verify(token, time::now()).map_err(|error| match error {
+    let buyer = verifier.verify(token, time::now()).map_err(|error| match error {
         JwtError::KeysUnavailable => {
             Problem::from(SubmitError::Unavailable).with_detail(JwtError::KEYS_UNAVAILABLE_MESSAGE)
         }
@@ -273,8 +273,11 @@ fn erased_buyer_problem() -> Problem {
     )
 }
 
-fn role_required_problem(required: Role) -> Problem {
-    Problem::new(ErrorCode::Forbidden, format!("a token with the {} role is required", required.as_str()))
+fn role_required_problem(required_role: Role) -> Problem {
+    Problem::new(
+        ErrorCode::Forbidden,
+        format!("a token with the {} role is required", required_role.as_str()),
+    )
 }
 
 #[derive(Clone, Debug)]

@@ -23,7 +23,7 @@ const LIFETIME_SECS: u64 = 12 * 60 * 60;
 #[derive(Clone, Default)]
 pub(crate) struct SessionSigner {
     cluster_name: String,
-    keys: Vec<(Role, hmac::Key)>,
+    token_keys: Vec<(Role, hmac::Key)>,
 }
 
 #[derive(Clone, Copy)]
@@ -49,7 +49,7 @@ impl SetCookie {
 
 impl SessionSigner {
     pub(super) fn add_token(&mut self, role: Role, token: &str) {
-        self.keys.push((role, hmac_key_for_token(token)));
+        self.token_keys.push((role, hmac_key_for_token(token)));
     }
 
     pub(super) fn set_cluster_name(&mut self, name: &str) {
@@ -70,7 +70,7 @@ impl SessionSigner {
 
     /// Returns one deleting `SetCookie` for each session cookie of this cluster that the request carries.
     pub(crate) fn deletion_cookies(&self, headers: &HeaderMap) -> Vec<SetCookie> {
-        let names = self.keys.iter().map(|(_, key)| self.cookie_name(key));
+        let names = self.token_keys.iter().map(|(_, key)| self.cookie_name(key));
         let present = names.filter(|name| find_cookie(headers, name).is_some());
         present.map(|name| SetCookie { name, value: String::new(), max_age_secs: 0 }).collect()
     }
@@ -84,7 +84,7 @@ impl SessionSigner {
         {
             return None;
         }
-        self.keys.iter().find_map(|(role, key)| {
+        self.token_keys.iter().find_map(|(role, key)| {
             let value = find_cookie(headers, &self.cookie_name(key))?;
             let expires_at = UnixMillis(value.split_once('.')?.0.parse().ok()?);
             let is_authentic = self.cookie_value(key, expires_at).as_bytes().ct_eq(value.as_bytes());

@@ -35,7 +35,7 @@ impl Role {
     /// Returns the caller name under which this role's idempotency keys are stored. A buyer's keys are stored
     /// under the buyer's id instead. The two cannot collide, because this name contains a space and a buyer
     /// id never does.
-    pub(crate) fn principal(self) -> &'static str {
+    pub(crate) fn idempotency_namespace(self) -> &'static str {
         match self {
             Role::Viewer => "role viewer",
             Role::Service => "role service",
@@ -47,7 +47,7 @@ impl Role {
 /// Configured API tokens and their roles. A role can have several tokens, to allow rotation.
 #[derive(Clone)]
 pub struct ApiTokens {
-    entries: Vec<(Role, [u8; 16])>,
+    roles_and_token_hashes: Vec<(Role, [u8; 16])>,
     hash_key: [u8; 16],
     session_signer: SessionSigner,
 }
@@ -75,14 +75,14 @@ impl ApiTokens {
         if self.role_of(token.as_bytes()).is_some() {
             return Err(TokenError::Duplicate);
         }
-        self.entries.push((role, self.hash(token.as_bytes())));
+        self.roles_and_token_hashes.push((role, self.hash(token.as_bytes())));
         self.session_signer.add_token(role, token);
         Ok(())
     }
 
-    /// Limits session cookies to the cluster `name`, in case another cluster has the same tokens.
-    pub(crate) fn for_cluster(mut self, name: &str) -> ApiTokens {
-        self.session_signer.set_cluster_name(name);
+    /// Limits session cookies to the cluster `cluster_name`, in case another cluster has the same tokens.
+    pub(crate) fn for_cluster(mut self, cluster_name: &str) -> ApiTokens {
+        self.session_signer.set_cluster_name(cluster_name);
         self
     }
 
@@ -109,14 +109,14 @@ impl ApiTokens {
 
     /// Returns the role of `presented`. Always compares against every token, unless `presented` is too long
     /// to be valid.
-    pub(crate) fn role_of(&self, presented: &[u8]) -> Option<Role> {
-        if self.entries.is_empty() || presented.len() > TOKEN_BYTES_MAX {
+    pub(crate) fn role_of(&self, presented_token: &[u8]) -> Option<Role> {
+        if self.roles_and_token_hashes.is_empty() || presented_token.len() > TOKEN_BYTES_MAX {
             return None;
         }
-        let presented = self.hash(presented);
+        let presented_hash = self.hash(presented_token);
         let mut matched_role = None;
-        for (role, stored) in &self.entries {
-            if bool::from(stored.ct_eq(&presented)) {
+        for (role, stored_hash) in &self.roles_and_token_hashes {
+            if bool::from(stored_hash.ct_eq(&presented_hash)) {
                 matched_role = Some(*role);
             }
         }
@@ -133,14 +133,18 @@ impl ApiTokens {
 
 impl Default for ApiTokens {
     fn default() -> ApiTokens {
-        ApiTokens { entries: Vec::new(), hash_key: rand::random(), session_signer: SessionSigner::default() }
+        ApiTokens {
+            roles_and_token_hashes: Vec::new(),
+            hash_key: rand::random(),
+            session_signer: SessionSigner::default(),
+        }
     }
 }
 
 /// Shows only the roles.
 impl fmt::Debug for ApiTokens {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_list().entries(self.entries.iter().map(|(role, _)| role)).finish()
+        f.debug_list().entries(self.roles_and_token_hashes.iter().map(|(role, _)| role)).finish()
     }
 }
 

@@ -20,30 +20,30 @@ pub(crate) struct AdaptiveBackoff {
     delay_secs: AtomicUsize,
     served_count: AtomicUsize,
     rejected_count: AtomicUsize,
-    timer: PeriodicTimer,
+    adjust_timer: PeriodicTimer,
 }
 
 impl AdaptiveBackoff {
     /// Creates a backoff for a limit where rejecting a request uses none of the limited resource. Examples
     /// are the limits on open streams, connections, request rates and a shard's processing time.
     pub(crate) fn new() -> AdaptiveBackoff {
-        AdaptiveBackoff::with_ratio(4)
+        AdaptiveBackoff::with_served_per_rejection(4)
     }
 
     /// Creates a backoff for a node that is short of CPU. It aims for fewer rejections than
     /// [`AdaptiveBackoff::new`], because each rejection also costs CPU time for connection handling. See
     /// docs/performance.md for the effect under overload.
-    pub(crate) fn strict() -> AdaptiveBackoff {
-        AdaptiveBackoff::with_ratio(16)
+    pub(crate) fn for_cpu_overload() -> AdaptiveBackoff {
+        AdaptiveBackoff::with_served_per_rejection(16)
     }
 
-    fn with_ratio(served_per_rejection: usize) -> AdaptiveBackoff {
+    fn with_served_per_rejection(served_per_rejection: usize) -> AdaptiveBackoff {
         AdaptiveBackoff {
             served_per_rejection,
             delay_secs: AtomicUsize::new(1),
             served_count: AtomicUsize::new(0),
             rejected_count: AtomicUsize::new(0),
-            timer: PeriodicTimer::new(),
+            adjust_timer: PeriodicTimer::new(),
         }
     }
 
@@ -53,20 +53,20 @@ impl AdaptiveBackoff {
 
     /// Records a rejection and returns the `Retry-After` delay in seconds.
     pub(crate) fn record_rejection(&self) -> u64 {
-        self.record_rejection_at(self.timer.now())
+        self.record_rejection_at(self.adjust_timer.now())
     }
 
     fn record_rejection_at(&self, now: Duration) -> u64 {
         let rejection_index = self.rejected_count.fetch_add(1, Relaxed);
-        if let Some(overdue) = self.timer.try_fire(now, ADJUST_INTERVAL) {
-            self.adjust(overdue > ADJUST_INTERVAL);
+        if let Some(overdue) = self.adjust_timer.try_fire(now, ADJUST_INTERVAL) {
+            self.adjust_delay(overdue > ADJUST_INTERVAL);
         }
         let mean_secs = self.delay_secs.load(Relaxed);
         // Add jitter, so that clients that were rejected together do not retry together.
         (mean_secs - mean_secs / 2 + rejection_index % (mean_secs / 2 * 2 + 1)) as u64
     }
 
-    fn adjust(&self, was_idle: bool) {
+    fn adjust_delay(&self, was_idle: bool) {
         let (served, rejected) = (self.served_count.swap(0, Relaxed), self.rejected_count.swap(0, Relaxed));
         let secs = self.delay_secs.load(Relaxed);
         let next_secs = match rejected {
@@ -160,7 +160,7 @@ mod tests {
 
     #[test]
     fn retry_storm_is_fully_served() {
-        for backoff in [AdaptiveBackoff::new(), AdaptiveBackoff::strict()] {
+        for backoff in [AdaptiveBackoff::new(), AdaptiveBackoff::for_cpu_overload()] {
             let stats = simulate(&backoff, 150_000, false, 25);
             assert_eq!(stats.served_count, 150_000, "{stats:?}");
             assert!(stats.rejected_count < 4 * stats.served_count, "{stats:?}");
@@ -172,14 +172,14 @@ mod tests {
         let stats = simulate(&AdaptiveBackoff::new(), 10_000, true, 60);
         assert!(stats.served_count > SERVED_PER_MS * 60_000 * 9 / 10, "{stats:?}");
         assert!(stats.rejected_count < stats.served_count / 3, "{stats:?}");
-        let stats = simulate(&AdaptiveBackoff::strict(), 10_000, true, 60);
+        let stats = simulate(&AdaptiveBackoff::for_cpu_overload(), 10_000, true, 60);
         assert!(stats.served_count > SERVED_PER_MS * 60_000 * 97 / 100, "{stats:?}");
         assert!(stats.rejected_count < stats.served_count / 12, "{stats:?}");
     }
 
     #[test]
     fn delay_halves_each_second_with_spare_capacity() {
-        let backoff = AdaptiveBackoff::strict();
+        let backoff = AdaptiveBackoff::for_cpu_overload();
         let delay_after = |secs, served| {
             (0..served).for_each(|_| backoff.record_served());
             backoff.record_rejection_at(Duration::from_secs(secs));

@@ -40,7 +40,7 @@ impl BatchCapacity {
     }
 
     /// Waits until there is room to read a body of this size. Fails with `overloaded` at `deadline`.
-    pub(crate) async fn acquire_body(
+    pub(crate) async fn acquire_body_bytes(
         &self,
         body_bytes: usize,
         deadline: Instant,

@@ -28,9 +28,9 @@ type PermitCounts = Arc<Mutex<HashMap<IpAddr, usize>>>;
 /// Permit that is released on drop. The default permit is for exempt clients and is not counted.
 #[derive(Debug, Default)]
 pub(crate) struct ClientPermit {
-    counted_in: Option<(PermitCounts, IpAddr)>,
+    counts_and_client: Option<(PermitCounts, IpAddr)>,
     /// Whether the client already held more than half of its limit.
-    pub(crate) is_near_limit: bool,
+    pub(crate) is_over_half_limit: bool,
 }
 
 impl PerClientLimit {
@@ -48,15 +48,15 @@ impl PerClientLimit {
         }
         counts.insert(client, count + 1);
         Some(ClientPermit {
-            counted_in: Some((Arc::clone(&self.counts), client)),
-            is_near_limit: count > self.permits_max / 2,
+            counts_and_client: Some((Arc::clone(&self.counts), client)),
+            is_over_half_limit: count > self.permits_max / 2,
         })
     }
 }
 
 impl Drop for ClientPermit {
     fn drop(&mut self) {
-        let Some((counts, client)) = &self.counted_in else { return };
+        let Some((counts, client)) = &self.counts_and_client else { return };
         let mut counts = lock(counts);
         match counts.get_mut(client) {
             Some(count) if *count > 1 => *count -= 1,

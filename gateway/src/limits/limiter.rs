@@ -10,14 +10,14 @@ use prometheus_client::metrics::counter::Counter;
 
 use super::backoff::AdaptiveBackoff;
 use super::client_concurrency::{ClientPermit, PerClientLimit, client_network};
-use super::headers::ceil_secs;
 use super::load_shedder::{LoadShedder, ShardPermit};
 use super::payment_priority::{PaymentPriority, PaymentRequestKind};
 use super::poll_limits::PollLimits;
-use super::proxies::{TrustedProxies, any_network_contains};
 use super::rate::Rate;
+use super::rate_limit_headers::ceil_secs;
 use super::suspicion_levels::SuspicionTracker;
 use super::token_buckets::{RemainingQuota, TokenBuckets};
+use super::trusted_proxies::{TrustedProxies, any_network_contains};
 use crate::backend_api::SubmitError;
 use crate::identity::{ApiTokens, Role};
 use crate::metrics::Metrics;
@@ -67,18 +67,18 @@ impl Default for LimiterConfig {
 
 /// Rate limiters, concurrency limits and load shedder of a node.
 pub(crate) struct Limiter {
-    limits: LimiterConfig,
+    config: LimiterConfig,
     api_tokens: ApiTokens,
     per_ip: Option<TokenBuckets>,
     per_buyer: Option<TokenBuckets>,
-    global: Option<TokenBuckets>,
+    global_bucket: Option<TokenBuckets>,
     global_backoff: AdaptiveBackoff,
-    connections: PerClientLimit,
+    connection_limit: PerClientLimit,
     /// Tracks how often each client closes a connection without sending a request.
-    unused_connections: Option<SuspicionTracker>,
+    unused_connection_tracker: Option<SuspicionTracker>,
     connections_refused: Counter,
-    streams: PerClientLimit,
-    webhooks: PerClientLimit,
+    stream_limit: PerClientLimit,
+    webhook_limit: PerClientLimit,
     shedder: LoadShedder,
     shed_count: Counter,
     suspicion_tracker: Option<SuspicionTracker>,
@@ -106,7 +106,7 @@ impl Limiter {
     /// Creates the limiter. Reservation requests above `suspicious_rate` raise the caller's suspicion level,
     /// which triggers anti-bot challenges.
     pub(crate) fn new(
-        limits: LimiterConfig,
+        config: LimiterConfig,
         suspicious_rate: Option<Rate>,
         api_tokens: ApiTokens,
         shard_count: u16,
@@ -116,23 +116,23 @@ impl Limiter {
             rate.map(|rate| TokenBuckets::new(name, rate, detail, metrics.refusal_counter(name)))
         };
         Limiter {
-            per_ip: buckets("ip", limits.per_ip, "too many requests from this address"),
-            per_buyer: buckets("buyer", limits.per_buyer, "too many attempts by this buyer"),
-            global: buckets("global", limits.global, "too many requests to this node"),
+            per_ip: buckets("ip", config.per_ip, "too many requests from this address"),
+            per_buyer: buckets("buyer", config.per_buyer, "too many attempts by this buyer"),
+            global_bucket: buckets("global", config.global, "too many requests to this node"),
             global_backoff: AdaptiveBackoff::new(),
-            connections: PerClientLimit::new(limits.connections_per_ip),
-            unused_connections: limits.per_ip.map(SuspicionTracker::short_lived),
+            connection_limit: PerClientLimit::new(config.connections_per_ip),
+            unused_connection_tracker: config.per_ip.map(SuspicionTracker::with_quick_recovery),
             connections_refused: metrics.refusal_counter(CONNECTION_LIMIT_NAME),
             // A client must not get more streams by multiplexing than by opening separate connections.
-            streams: PerClientLimit::new(limits.connections_per_ip),
-            webhooks: PerClientLimit::new(WEBHOOKS_PER_CLIENT_MAX),
-            shedder: LoadShedder::new(shard_count, limits.queue_delay_target),
+            stream_limit: PerClientLimit::new(config.connections_per_ip),
+            webhook_limit: PerClientLimit::new(WEBHOOKS_PER_CLIENT_MAX),
+            shedder: LoadShedder::new(shard_count, config.queue_delay_target),
             shed_count: metrics.refusal_counter("queue"),
             suspicion_tracker: suspicious_rate.map(SuspicionTracker::new),
-            payment_priority: PaymentPriority::new(limits.global, api_tokens.clone()),
-            poll_limits: PollLimits::new(&limits, shard_count, metrics),
+            payment_priority: PaymentPriority::new(config.global, api_tokens.clone()),
+            poll_limits: PollLimits::new(&config, shard_count, metrics),
             api_tokens,
-            limits,
+            config,
         }
     }
 
@@ -142,21 +142,24 @@ impl Limiter {
         if self.is_exempt_peer(peer) {
             return Ok(ClientPermit::default());
         }
-        if let Some(wait) =
-            self.unused_connections.as_ref().and_then(|tracker| tracker.wait_time(&client_network(peer)))
+        if let Some(wait) = self
+            .unused_connection_tracker
+            .as_ref()
+            .and_then(|tracker| tracker.wait_time(&client_network(peer)))
         {
             let detail = "too many connections from this address sent no request";
             return Err(self.refuse_connection(detail).with_retry_after(ceil_secs(wait)));
         }
         let detail = "too many open connections from this address; the request was not processed";
-        self.connections.try_acquire(peer).ok_or_else(|| self.refuse_connection(detail))
+        self.connection_limit.try_acquire(peer).ok_or_else(|| self.refuse_connection(detail))
     }
 
     /// Records a connection that closed without a parseable request. Such connections still cost CPU, so
     /// [`Limiter::admit_connection`] refuses a client that opens too many.
     pub(crate) fn record_unused_connection(&self, peer: IpAddr) {
-        if let Some(tracker) = self.unused_connections.as_ref().filter(|_| !self.is_exempt_peer(peer)) {
-            tracker.record(&client_network(peer));
+        if let Some(tracker) = self.unused_connection_tracker.as_ref().filter(|_| !self.is_exempt_peer(peer))
+        {
+            tracker.record_request(&client_network(peer));
         }
     }
 
@@ -169,7 +172,7 @@ impl Limiter {
 
     /// Returns whether `peer` is a trusted proxy or is in one of the exempt networks.
     fn is_exempt_peer(&self, peer: IpAddr) -> bool {
-        self.is_exempt_address(peer) || self.limits.proxies.is_trusted(peer)
+        self.is_exempt_address(peer) || self.config.proxies.is_trusted(peer)
     }
 
     /// Applies the per-address and global rate limits, before the request body is read.
@@ -201,7 +204,7 @@ impl Limiter {
     }
 
     fn take_global_token(&self, role: Option<Role>) -> Result<(), Problem> {
-        if let Some(global) = self.global.as_ref().filter(|_| role != Some(Role::Admin)) {
+        if let Some(global) = self.global_bucket.as_ref().filter(|_| role != Some(Role::Admin)) {
             // Add a jittered backoff to `Retry-After`. If clients waited only until the token bucket refills,
             // they would all retry at the same moment.
             global.take_token(&()).map_err(|problem| {
@@ -261,18 +264,18 @@ impl Limiter {
 
     /// Acquires a permit for a server-sent event stream. A client may have as many streams as connections.
     pub(crate) fn acquire_stream_permit(&self, client: Option<IpAddr>) -> Option<ClientPermit> {
-        client.map_or_else(|| Some(ClientPermit::default()), |client| self.streams.try_acquire(client))
+        client.map_or_else(|| Some(ClientPermit::default()), |client| self.stream_limit.try_acquire(client))
     }
 
     /// Acquires a permit for an inbound webhook. Concurrency is limited because anyone can keep such a
     /// request open: its signature can only be checked after the whole body has arrived.
     pub(crate) fn acquire_webhook_permit(&self, client: Option<IpAddr>) -> Option<ClientPermit> {
-        client.map_or_else(|| Some(ClientPermit::default()), |client| self.webhooks.try_acquire(client))
+        client.map_or_else(|| Some(ClientPermit::default()), |client| self.webhook_limit.try_acquire(client))
     }
 
     /// Returns the client address, or `None` if it is exempt from limits.
     fn client_address(&self, peer: IpAddr, headers: &HeaderMap) -> Option<IpAddr> {
-        let client = self.limits.proxies.client_address(peer, headers);
+        let client = self.config.proxies.client_address(peer, headers);
         (!self.is_exempt_address(client)).then(|| client_network(client))
     }
 
@@ -285,8 +288,8 @@ impl Limiter {
     /// levels. A level measures how far the caller exceeds the `suspicious_rate` given to [`Limiter::new`].
     pub(crate) fn track_suspicion(&self, buyer: Option<&BuyerId>, client: Option<IpAddr>) -> u32 {
         let Some(suspicion) = &self.suspicion_tracker else { return 0 };
-        let buyer_level = buyer.map_or(0, |buyer| suspicion.record(buyer));
-        buyer_level.max(client.map_or(0, |client| suspicion.record(&client)))
+        let buyer_level = buyer.map_or(0, |buyer| suspicion.record_request(buyer));
+        buyer_level.max(client.map_or(0, |client| suspicion.record_request(&client)))
     }
 
     /// Checks that `shard` has capacity now, so that a reservation request can be shed before its body is
@@ -331,6 +334,6 @@ impl Limiter {
     }
 
     fn is_exempt_address(&self, address: IpAddr) -> bool {
-        any_network_contains(&self.limits.exempt_networks, address)
+        any_network_contains(&self.config.exempt_networks, address)
     }
 }

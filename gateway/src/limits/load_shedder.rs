@@ -10,7 +10,7 @@ use super::backoff::{AdaptiveBackoff, PeriodicTimer};
 
 /// Minimum concurrency limit, which admits enough requests to detect recovery.
 const CONCURRENCY_LIMIT_MIN: usize = 64;
-const UNLIMITED: usize = usize::MAX;
+const NO_CONCURRENCY_LIMIT: usize = usize::MAX;
 
 /// Adaptive concurrency limit per shard.
 ///
@@ -23,26 +23,26 @@ const UNLIMITED: usize = usize::MAX;
 /// request's delay is known only afterwards.
 pub(crate) struct LoadShedder {
     delay_target: Duration,
-    shards: Box<[ShardLimit]>,
+    shard_limits: Box<[ShardConcurrencyLimit]>,
 }
 
-struct ShardLimit {
-    in_flight: AtomicUsize,
-    limit: AtomicUsize,
+struct ShardConcurrencyLimit {
+    in_flight_count: AtomicUsize,
+    in_flight_max: AtomicUsize,
     /// Requests completed since the last adjustment.
     served_count: AtomicUsize,
-    timer: PeriodicTimer,
-    backoff: AdaptiveBackoff,
+    adjustment_timer: PeriodicTimer,
+    retry_backoff: AdaptiveBackoff,
 }
 
 /// Permit for one in-flight request, released on drop.
-pub(crate) struct ShardPermit<'v>(&'v ShardLimit);
+pub(crate) struct ShardPermit<'v>(&'v ShardConcurrencyLimit);
 
 impl Drop for ShardPermit<'_> {
     fn drop(&mut self) {
         self.0.served_count.fetch_add(1, Relaxed);
-        self.0.backoff.record_served();
-        self.0.in_flight.fetch_sub(1, Relaxed);
+        self.0.retry_backoff.record_served();
+        self.0.in_flight_count.fetch_sub(1, Relaxed);
     }
 }
 
@@ -50,7 +50,10 @@ impl LoadShedder {
     /// Creates a shedder. `delay_target` must be well above the Raft commit latency, which requests incur at
     /// any load.
     pub(super) fn new(shard_count: u16, delay_target: Duration) -> LoadShedder {
-        LoadShedder { delay_target, shards: (0..shard_count.max(1)).map(|_| ShardLimit::new()).collect() }
+        LoadShedder {
+            delay_target,
+            shard_limits: (0..shard_count.max(1)).map(|_| ShardConcurrencyLimit::new()).collect(),
+        }
     }
 
     /// Admits a request to `shard`, or returns the retry delay in seconds. `queue_delay` returns the shard's
@@ -60,10 +63,10 @@ impl LoadShedder {
         shard: ShardId,
         queue_delay: impl FnOnce() -> Duration,
     ) -> Result<ShardPermit<'_>, u64> {
-        let state = self.shard_limit(shard);
-        state
-            .try_acquire_at(state.timer.now(), self.delay_target, queue_delay)
-            .ok_or_else(|| state.backoff.record_rejection())
+        let shard_limit = self.shard_limit(shard);
+        shard_limit
+            .try_acquire_at(shard_limit.adjustment_timer.now(), self.delay_target, queue_delay)
+            .ok_or_else(|| shard_limit.retry_backoff.record_rejection())
     }
 
     /// Checks for capacity like [`LoadShedder::try_acquire`], without acquiring a permit.
@@ -72,30 +75,31 @@ impl LoadShedder {
         shard: ShardId,
         queue_delay: impl FnOnce() -> Duration,
     ) -> Result<(), u64> {
-        let state = self.shard_limit(shard);
-        let is_full = state.is_full_at(state.timer.now(), self.delay_target, queue_delay);
-        if is_full { Err(state.backoff.record_rejection()) } else { Ok(()) }
+        let shard_limit = self.shard_limit(shard);
+        let is_full =
+            shard_limit.is_full_at(shard_limit.adjustment_timer.now(), self.delay_target, queue_delay);
+        if is_full { Err(shard_limit.retry_backoff.record_rejection()) } else { Ok(()) }
     }
 
     /// Records that `shard` rejected an admitted request as overloaded, and returns the retry delay in
     /// seconds.
     pub(super) fn record_rejection(&self, shard: ShardId) -> u64 {
-        self.shard_limit(shard).backoff.record_rejection()
+        self.shard_limit(shard).retry_backoff.record_rejection()
     }
 
-    fn shard_limit(&self, shard: ShardId) -> &ShardLimit {
-        &self.shards[usize::from(shard.0) % self.shards.len()]
+    fn shard_limit(&self, shard: ShardId) -> &ShardConcurrencyLimit {
+        &self.shard_limits[usize::from(shard.0) % self.shard_limits.len()]
     }
 }
 
-impl ShardLimit {
-    fn new() -> ShardLimit {
-        ShardLimit {
-            in_flight: AtomicUsize::new(0),
-            limit: AtomicUsize::new(UNLIMITED),
+impl ShardConcurrencyLimit {
+    fn new() -> ShardConcurrencyLimit {
+        ShardConcurrencyLimit {
+            in_flight_count: AtomicUsize::new(0),
+            in_flight_max: AtomicUsize::new(NO_CONCURRENCY_LIMIT),
             served_count: AtomicUsize::new(0),
-            timer: PeriodicTimer::new(),
-            backoff: AdaptiveBackoff::new(),
+            adjustment_timer: PeriodicTimer::new(),
+            retry_backoff: AdaptiveBackoff::new(),
         }
     }
 
@@ -108,11 +112,11 @@ impl ShardLimit {
         if self.is_full_at(now, delay_target, queue_delay) {
             return None;
         }
-        if self.in_flight.fetch_add(1, Relaxed) < self.limit.load(Relaxed) {
+        if self.in_flight_count.fetch_add(1, Relaxed) < self.in_flight_max.load(Relaxed) {
             return Some(ShardPermit(self));
         }
         // Other threads took the remaining permits since the check.
-        self.in_flight.fetch_sub(1, Relaxed);
+        self.in_flight_count.fetch_sub(1, Relaxed);
         None
     }
 
@@ -124,22 +128,22 @@ impl ShardLimit {
     ) -> bool {
         // Adjust at intervals of twice the target delay, so that an interval spans several Raft proposals and
         // the last adjustment has time to take effect.
-        if self.timer.try_fire(now, delay_target * 2).is_some() {
-            self.adjust(queue_delay() > delay_target);
+        if self.adjustment_timer.try_fire(now, delay_target * 2).is_some() {
+            self.adjust_limit(queue_delay() > delay_target);
         }
-        self.in_flight.load(Relaxed) >= self.limit.load(Relaxed)
+        self.in_flight_count.load(Relaxed) >= self.in_flight_max.load(Relaxed)
     }
 
-    fn adjust(&self, is_over_target: bool) {
+    fn adjust_limit(&self, is_over_target: bool) {
         let served_in_target_time = self.served_count.swap(0, Relaxed) / 2;
-        let limit = self.limit.load(Relaxed);
-        let is_busy = limit != UNLIMITED && self.in_flight.load(Relaxed) >= limit / 2;
+        let limit = self.in_flight_max.load(Relaxed);
+        let is_busy = limit != NO_CONCURRENCY_LIMIT && self.in_flight_count.load(Relaxed) >= limit / 2;
         let new_limit = if is_over_target || is_busy {
             served_in_target_time.max(CONCURRENCY_LIMIT_MIN)
         } else {
-            UNLIMITED
+            NO_CONCURRENCY_LIMIT
         };
-        self.limit.store(new_limit, Relaxed);
+        self.in_flight_max.store(new_limit, Relaxed);
     }
 }
 
@@ -161,16 +165,16 @@ mod tests {
         longest_wait: Duration,
     }
 
-    /// Simulates a shard that serves 20 requests per millisecond, for `secs` seconds from `start_secs`.
+    /// Simulates a shard that serves 20 requests per millisecond, for `duration_secs` seconds from `start_secs`.
     fn simulate(
         shedder: &LoadShedder,
         start_secs: u64,
-        secs: u64,
+        duration_secs: u64,
         arrivals_per_ms: usize,
     ) -> SimulationStats {
         let (mut stats, mut queue, mut queue_delay) =
             (SimulationStats::default(), VecDeque::new(), Duration::ZERO);
-        for millis in 0..secs * 1_000 {
+        for millis in 0..duration_secs * 1_000 {
             let now = Duration::from_millis(start_secs * 1_000 + millis);
             for _ in 0..arrivals_per_ms {
                 let try_acquire =

@@ -3,7 +3,7 @@
 //! The checks run cheapest first, so that a request is rejected after reading as little of it as possible:
 //!
 //! 1. Open connections per client ([`client_concurrency`]).
-//! 2. Request rate per client ([`token_buckets`]; [`proxies`] resolves the client address).
+//! 2. Request rate per client ([`token_buckets`]; [`trusted_proxies`] resolves the client address).
 //! 3. Global request rate.
 //! 4. Rate of reservation requests per buyer.
 //! 5. Queue delay at the target shard ([`load_shedder`]).
@@ -19,31 +19,31 @@
 mod backoff;
 mod batch_capacity;
 mod client_concurrency;
-#[cfg(test)]
-mod cost;
-mod forwarded;
-mod headers;
+mod forwarded_header;
 mod limiter;
 mod load_shedder;
 mod payment_priority;
 mod poll_limits;
-mod proxies;
 mod rate;
+mod rate_limit_headers;
 mod rate_table;
+#[cfg(test)]
+mod resource_usage;
 mod suspicion_levels;
 mod token_buckets;
+mod trusted_proxies;
 
 pub(crate) use backoff::AdaptiveBackoff;
 pub(crate) use batch_capacity::BatchCapacity;
 pub(crate) use client_concurrency::ClientPermit;
-pub use forwarded::ForwardedHeader;
-pub(crate) use headers::RateLimitPolicy;
+pub use forwarded_header::ForwardedHeader;
 pub use limiter::LimiterConfig;
 pub(crate) use limiter::{AdmittedRequest, ClientAddr, Limiter};
 pub(crate) use load_shedder::ShardPermit;
 pub(crate) use payment_priority::classify_payment_request;
 pub(crate) use poll_limits::PollFailure;
-pub use proxies::TrustedProxies;
 pub use rate::{ParseRateError, Rate};
+pub(crate) use rate_limit_headers::RateLimitPolicy;
 pub(crate) use rate_table::{KeyHasher, RateTable};
 pub(crate) use token_buckets::RemainingQuota;
+pub use trusted_proxies::TrustedProxies;

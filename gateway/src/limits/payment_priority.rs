@@ -45,7 +45,7 @@ pub(crate) fn classify_payment_request<B>(request: &Request<B>) -> Option<Paymen
     let Some(rest) = path.strip_prefix("/v1/reservations/") else {
         return (path == "/v1/payment-config").then_some(PaymentRequestKind::ReadConfig);
     };
-    let (id, is_step) = match rest.split_once('/') {
+    let (id, is_payment_step) = match rest.split_once('/') {
         Some((id, step)) => {
             (id, matches!(step, "contact" | "payment" | "checkout" | "confirm" | "release" | "stream"))
         }
@@ -54,7 +54,7 @@ pub(crate) fn classify_payment_request<B>(request: &Request<B>) -> Option<Paymen
         None => (rest, matches!(*request.method(), Method::GET | Method::PATCH)),
     };
     let kind = if request.method().is_safe() { PaymentRequestKind::Read } else { PaymentRequestKind::Write };
-    (is_step && id.parse::<ReservationId>().is_ok()).then_some(kind)
+    (is_payment_step && id.parse::<ReservationId>().is_ok()).then_some(kind)
 }
 
 /// The token buckets that give payment requests priority. There is one bucket per client IP address. Callers
@@ -62,7 +62,7 @@ pub(crate) fn classify_payment_request<B>(request: &Request<B>) -> Option<Paymen
 pub(crate) struct PaymentPriority {
     /// The time at which each client's bucket is full again, measured from `started_at`.
     full_at_by_client: RateTable,
-    per_kind: Option<TokenBuckets>,
+    node_buckets_by_kind: Option<TokenBuckets>,
     api_tokens: ApiTokens,
     hasher: KeyHasher,
     started_at: Instant,
@@ -72,12 +72,13 @@ pub(crate) struct PaymentPriority {
 pub(crate) struct PriorityToken(HashedKey);
 
 impl PaymentPriority {
-    pub(super) fn new(global: Option<Rate>, api_tokens: ApiTokens) -> PaymentPriority {
+    pub(super) fn new(global_rate: Option<Rate>, api_tokens: ApiTokens) -> PaymentPriority {
         PaymentPriority {
             full_at_by_client: RateTable::default(),
             // These buckets need no error message or refusal counter. A request above their rate is not
             // refused; it is only subject to the normal global limit.
-            per_kind: global.map(|rate| TokenBuckets::new("global", rate, "", Counter::default())),
+            node_buckets_by_kind: global_rate
+                .map(|rate| TokenBuckets::new("global", rate, "", Counter::default())),
             api_tokens,
             hasher: KeyHasher::default(),
             started_at: Instant::now(),
@@ -85,23 +86,23 @@ impl PaymentPriority {
     }
 
     /// Returns whether a payment request from this client may exceed the limits.
-    pub(crate) fn applies_to(&self, client: Option<IpAddr>, headers: &HeaderMap) -> bool {
-        let full_at = self.bucket_key(client, headers).and_then(|key| self.full_at_by_client.get(key));
+    pub(crate) fn applies_to(&self, client_ip: Option<IpAddr>, headers: &HeaderMap) -> bool {
+        let full_at = self.bucket_key(client_ip, headers).and_then(|key| self.full_at_by_client.get(key));
         full_at_after_taking(full_at, self.started_at.elapsed()).is_some()
     }
 
     /// Counts a request against the node's rate for `kind`, and returns whether it is within that rate.
     pub(super) fn take_node_token(&self, kind: PaymentRequestKind) -> bool {
-        self.per_kind.as_ref().is_none_or(|buckets| buckets.take_token(&kind).is_ok())
+        self.node_buckets_by_kind.as_ref().is_none_or(|buckets| buckets.take_token(&kind).is_ok())
     }
 
     /// Takes a token for a payment request, if the client has a bucket that is not empty.
     pub(crate) fn take_client_token(
         &self,
-        client: Option<IpAddr>,
+        client_ip: Option<IpAddr>,
         headers: &HeaderMap,
     ) -> Option<PriorityToken> {
-        let (key, now) = (self.bucket_key(client, headers)?, self.started_at.elapsed());
+        let (key, now) = (self.bucket_key(client_ip, headers)?, self.started_at.elapsed());
         self.full_at_by_client.update(key, |full_at| match full_at_after_taking(full_at, now) {
             Some(full_at) => (Some(PriorityToken(key)), full_at.into()),
             None => (None, full_at.unwrap_or_default()),
@@ -111,17 +112,17 @@ impl PaymentPriority {
     /// Puts the token back in its bucket, unless `status` is a 4xx error.
     pub(crate) fn return_client_token(&self, token: &PriorityToken, status: StatusCode) {
         if !status.is_client_error() {
-            let refund =
+            let put_token_back =
                 |full_at: Option<Nanos>| full_at.unwrap_or_default().saturating_sub(REFILL_PERIOD.into());
-            self.full_at_by_client.update(token.0, |full_at| ((), refund(full_at)));
+            self.full_at_by_client.update(token.0, |full_at| ((), put_token_back(full_at)));
         }
     }
 
     /// Returns the key of the caller's bucket, or `None` for a merchant's backend (a service token) that
     /// names no buyer. If all of that backend's requests shared a bucket, a few failures would take the
     /// priority from every buyer.
-    fn bucket_key(&self, client: Option<IpAddr>, headers: &HeaderMap) -> Option<HashedKey> {
-        match (client, headers.get("buyer-id")) {
+    fn bucket_key(&self, client_ip: Option<IpAddr>, headers: &HeaderMap) -> Option<HashedKey> {
+        match (client_ip, headers.get("buyer-id")) {
             (Some(client), _) => Some(self.hasher.hash_key(&client)),
             (None, Some(buyer)) => Some(self.hasher.hash_key(buyer)),
             (None, None) if self.api_tokens.role_from_headers(headers) >= Some(Role::Service) => None,

@@ -11,8 +11,8 @@ use engine::{BuyerId, ShardId};
 use prometheus_client::metrics::counter::Counter;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-use super::headers::ceil_secs;
 use super::limiter::LimiterConfig;
+use super::rate_limit_headers::ceil_secs;
 use super::suspicion_levels::SuspicionTracker;
 use super::token_buckets::TokenBuckets;
 use crate::backend_api::SubmitError;
@@ -26,10 +26,10 @@ const BUYER_POLL_RATE: &str = "50/s burst 100";
 /// The rate of polls with invalid credentials that an address may send, as a multiple of the `per_ip` rate
 /// limit. Above this rate, the node stops verifying new JWTs from the address. That also locks out honest
 /// buyers who share the address, so the factor is large.
-const CREDENTIAL_FAILURES_FACTOR: u32 = 50;
+const INVALID_CREDENTIALS_RATE_FACTOR: u32 = 50;
 /// Maximum concurrent polls that wait for one shard's leader. Without it, polls of a leaderless shard could
 /// use up the node's limit on concurrent requests (`limits.in_flight`).
-const LEADER_QUERIES_PER_SHARD: usize = 128;
+const LEADER_QUERIES_PER_SHARD_MAX: usize = 128;
 const FAILED_POLL_LIMIT_NAME: &str = "poll_miss";
 
 /// Why a poll failed. Each kind of failure has its own rate limit.
@@ -41,41 +41,41 @@ pub(crate) enum PollFailure {
 }
 
 pub(crate) struct PollLimits {
-    per_buyer: Option<TokenBuckets>,
+    per_buyer_buckets: Option<TokenBuckets>,
     invalid_credentials_tracker: Option<SuspicionTracker>,
     not_found_tracker: Option<SuspicionTracker>,
-    failures_refused: Counter,
+    failure_limit_refusals: Counter,
     leader_query_permits: Box<[Semaphore]>,
 }
 
 impl PollLimits {
     pub(super) fn new(limits: &LimiterConfig, shard_count: u16, metrics: &Metrics) -> PollLimits {
         let is_limited = limits.per_ip.or(limits.per_buyer).or(limits.global).is_some();
-        let per_buyer = is_limited.then(|| {
+        let per_buyer_buckets = is_limited.then(|| {
             let rate = BUYER_POLL_RATE.parse().expect("the rate is well-formed");
             let detail = "too many polls by this buyer; poll each list at most once per second";
             TokenBuckets::new("poll", rate, detail, metrics.refusal_counter("poll"))
         });
         PollLimits {
-            per_buyer,
+            per_buyer_buckets,
             invalid_credentials_tracker: limits
                 .per_ip
-                .map(|rate| SuspicionTracker::new(rate.scaled_by(CREDENTIAL_FAILURES_FACTOR))),
+                .map(|rate| SuspicionTracker::new(rate.scaled_by(INVALID_CREDENTIALS_RATE_FACTOR))),
             not_found_tracker: limits.per_ip.map(SuspicionTracker::new),
-            failures_refused: metrics.refusal_counter(FAILED_POLL_LIMIT_NAME),
+            failure_limit_refusals: metrics.refusal_counter(FAILED_POLL_LIMIT_NAME),
             leader_query_permits: (0..shard_count.max(1))
-                .map(|_| Semaphore::new(LEADER_QUERIES_PER_SHARD))
+                .map(|_| Semaphore::new(LEADER_QUERIES_PER_SHARD_MAX))
                 .collect(),
         }
     }
 
     /// Applies the limit on one buyer's polls of all lists. `buyer` must be authenticated.
     pub(crate) fn admit(&self, buyer: &BuyerId) -> Result<(), Problem> {
-        self.per_buyer.as_ref().map_or(Ok(()), |buckets| buckets.take_token(buyer).map(drop))
+        self.per_buyer_buckets.as_ref().map_or(Ok(()), |buckets| buckets.take_token(buyer).map(drop))
     }
 
     /// Acquires a permit for a poll that the leader of `shard` must answer.
-    pub(crate) fn acquire_leader_query(&self, shard: ShardId) -> Result<SemaphorePermit<'_>, Problem> {
+    pub(crate) fn acquire_leader_query_permit(&self, shard: ShardId) -> Result<SemaphorePermit<'_>, Problem> {
         let permits = &self.leader_query_permits[usize::from(shard.0) % self.leader_query_permits.len()];
         permits.try_acquire().map_err(|_| SubmitError::Unavailable.into())
     }
@@ -87,21 +87,21 @@ impl PollLimits {
         }
     }
 
-    pub(crate) fn record_failure(&self, client: Option<IpAddr>, failure: PollFailure) {
-        if let Some((tracker, client)) = self.tracker(failure).zip(client) {
-            tracker.record(&client);
+    pub(crate) fn record_failure(&self, client_ip: Option<IpAddr>, failure: PollFailure) {
+        if let Some((tracker, client_ip)) = self.tracker(failure).zip(client_ip) {
+            tracker.record_request(&client_ip);
         }
     }
 
-    /// If `client` has exceeded its rate of failed polls, returns the seconds until it is within that rate
+    /// If `client_ip` has exceeded its rate of failed polls, returns the seconds until it is within that rate
     /// again.
-    pub(crate) fn wait_secs(&self, client: Option<IpAddr>, failure: PollFailure) -> Option<u64> {
-        self.tracker(failure)?.wait_time(&client?).map(ceil_secs)
+    pub(crate) fn wait_secs(&self, client_ip: Option<IpAddr>, failure: PollFailure) -> Option<u64> {
+        self.tracker(failure)?.wait_time(&client_ip?).map(ceil_secs)
     }
 
     /// Counts a refused poll in the metrics, and returns an error that tells the client to wait `wait_secs`.
     pub(crate) fn refusal_problem(&self, wait_secs: u64) -> Problem {
-        self.failures_refused.inc();
+        self.failure_limit_refusals.inc();
         let detail = "too many polls from this address had invalid credentials or found nothing; join before \
              polling, and stop after an error";
         Problem::new(ErrorCode::RateLimited, detail)

@@ -11,7 +11,7 @@ use governor::Quota;
 /// defaults to the count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rate {
-    count: NonZeroU32,
+    tokens_per_unit: NonZeroU32,
     unit: TimeUnit,
     burst: NonZeroU32,
 }
@@ -42,12 +42,12 @@ impl Rate {
         let scale = |number: NonZeroU32| {
             NonZeroU32::new(number.get().saturating_mul(factor).min(Rate::COUNT_MAX)).unwrap_or(number)
         };
-        Rate { count: scale(self.count), unit: self.unit, burst: scale(self.burst) }
+        Rate { tokens_per_unit: scale(self.tokens_per_unit), unit: self.unit, burst: scale(self.burst) }
     }
 
     /// Returns the time to refill one token.
     pub(super) fn token_refill_period(self) -> Duration {
-        self.unit.duration() / self.count.get()
+        self.unit.duration() / self.tokens_per_unit.get()
     }
 
     pub(super) fn quota(self) -> Quota {
@@ -79,24 +79,28 @@ impl FromStr for Rate {
     type Err = ParseRateError;
 
     fn from_str(text: &str) -> Result<Rate, ParseRateError> {
-        let number =
+        let parse_number =
             |text: &str| text.parse().ok().filter(|number: &NonZeroU32| number.get() <= Rate::COUNT_MAX);
         let (rate, burst) = match text.split_once(" burst ") {
-            Some((rate, burst)) => (rate, Some(number(burst).ok_or(ParseRateError)?)),
+            Some((rate, burst)) => (rate, Some(parse_number(burst).ok_or(ParseRateError)?)),
             None => (text, None),
         };
         let (count, unit) = rate.split_once('/').ok_or(ParseRateError)?;
-        let count = number(count).ok_or(ParseRateError)?;
+        let tokens_per_unit = parse_number(count).ok_or(ParseRateError)?;
         let unit = [TimeUnit::Second, TimeUnit::Minute, TimeUnit::Hour]
             .into_iter()
             .find(|candidate| candidate.suffix() == unit);
-        Ok(Rate { count, unit: unit.ok_or(ParseRateError)?, burst: burst.unwrap_or(count) })
+        Ok(Rate {
+            tokens_per_unit,
+            unit: unit.ok_or(ParseRateError)?,
+            burst: burst.unwrap_or(tokens_per_unit),
+        })
     }
 }
 
 impl fmt::Display for Rate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{} burst {}", self.count, self.unit.suffix(), self.burst)
+        write!(f, "{}/{} burst {}", self.tokens_per_unit, self.unit.suffix(), self.burst)
     }
 }
 

@@ -45,9 +45,9 @@ struct Row(Mutex<RowSlots>);
 #[derive(Clone, Copy, Default)]
 struct RowSlots {
     /// Low 32 bits of each key's hash.
-    tags: [u32; SLOTS_PER_ROW],
+    hash_tags: [u32; SLOTS_PER_ROW],
     /// When each key's token bucket is full again, in nanoseconds on the caller's clock. 0 if unused.
-    times: [u64; SLOTS_PER_ROW],
+    refilled_at_nanos: [u64; SLOTS_PER_ROW],
 }
 
 impl Default for RateTable {
@@ -89,9 +89,9 @@ impl StateStore for RateTable {
         // Poisoning is ignored: no code panics while holding the lock.
         let mut slots = row.0.lock().unwrap_or_else(PoisonError::into_inner);
         let (index, is_present) = slots.find(tag);
-        let (outcome, time) = measure(is_present.then(|| slots.times[index].into()))?;
-        slots.tags[index] = tag;
-        slots.times[index] = time.into();
+        let (outcome, time) = measure(is_present.then(|| slots.refilled_at_nanos[index].into()))?;
+        slots.hash_tags[index] = tag;
+        slots.refilled_at_nanos[index] = time.into();
         Ok(outcome)
     }
 }
@@ -99,10 +99,10 @@ impl StateStore for RateTable {
 impl RowSlots {
     /// Returns the slot that holds `tag` and `true`, or the slot to evict and `false`.
     fn find(&self, tag: u32) -> (usize, bool) {
-        if let Some(index) = self.tags.iter().position(|stored| *stored == tag) {
+        if let Some(index) = self.hash_tags.iter().position(|stored| *stored == tag) {
             return (index, true);
         }
-        let earliest = (0..SLOTS_PER_ROW).min_by_key(|&index| self.times[index]);
+        let earliest = (0..SLOTS_PER_ROW).min_by_key(|&index| self.refilled_at_nanos[index]);
         (earliest.unwrap_or_default(), false)
     }
 }

@@ -10,7 +10,7 @@ use super::rate::Rate;
 use super::rate_table::{KeyHasher, RateTable};
 
 /// Default cap on a bucket's content, as a multiple of the burst size.
-const BURSTS_MAX: u64 = 16;
+const DEFAULT_BUCKET_CAP_BURSTS: u64 = 16;
 
 /// One leaky bucket per buyer or client address, which drains at the normal rate. Unlike a token bucket, it
 /// also counts rejected requests, so the suspicion level keeps rising while the caller persists.
@@ -24,7 +24,7 @@ pub(super) struct SuspicionTracker {
     /// Time that one full burst of requests takes to drain from a bucket.
     burst_drain_nanos: u64,
     /// Cap on a bucket's content, as a multiple of the burst size.
-    bursts_max: u64,
+    bucket_cap_bursts: u64,
 }
 
 impl SuspicionTracker {
@@ -38,20 +38,20 @@ impl SuspicionTracker {
             started_at: Instant::now(),
             request_drain_nanos,
             burst_drain_nanos: request_drain_nanos * u64::from(normal_rate.burst()),
-            bursts_max: BURSTS_MAX,
+            bucket_cap_bursts: DEFAULT_BUCKET_CAP_BURSTS,
         }
     }
 
     /// Creates a tracker that forgets quickly: once a caller stops, its level returns to 0 within the time
     /// that one burst takes to drain.
-    pub(super) fn short_lived(normal_rate: Rate) -> SuspicionTracker {
-        SuspicionTracker { bursts_max: 2, ..SuspicionTracker::new(normal_rate) }
+    pub(super) fn with_quick_recovery(normal_rate: Rate) -> SuspicionTracker {
+        SuspicionTracker { bucket_cap_bursts: 2, ..SuspicionTracker::new(normal_rate) }
     }
 
     /// Records a request and returns the suspicion level: the number of requests beyond the normal rate,
     /// divided by the burst size and rounded up.
-    pub(super) fn record(&self, key: &impl Hash) -> u32 {
-        self.record_at(self.now_nanos(), key)
+    pub(super) fn record_request(&self, key: &impl Hash) -> u32 {
+        self.record_request_at(self.now_nanos(), key)
     }
 
     /// Returns the time until `key` is back within the normal rate, or `None` if it already is.
@@ -69,12 +69,12 @@ impl SuspicionTracker {
         (wait > 0).then(|| Duration::from_nanos(wait))
     }
 
-    fn record_at(&self, now_nanos: u64, key: &impl Hash) -> u32 {
-        let cap = now_nanos + self.bursts_max * self.burst_drain_nanos;
+    fn record_request_at(&self, now_nanos: u64, key: &impl Hash) -> u32 {
+        let drained_at_max = now_nanos + self.bucket_cap_bursts * self.burst_drain_nanos;
         let level = self.drained_at_by_key.update(self.hasher.hash_key(key), |drained_at| {
             let drained_at =
                 drained_at.map_or(now_nanos, u64::from).max(now_nanos) + self.request_drain_nanos;
-            let drained_at = drained_at.min(cap);
+            let drained_at = drained_at.min(drained_at_max);
             ((drained_at - now_nanos - 1) / self.burst_drain_nanos, Nanos::from(drained_at))
         });
         u32::try_from(level).unwrap_or(u32::MAX)
@@ -90,13 +90,13 @@ mod tests {
     #[test]
     fn exceeding_rate_raises_level() {
         let suspicion = SuspicionTracker::new("100/m".parse().expect("a rate"));
-        assert!((0..100).all(|_| suspicion.record_at(NANOS_PER_SEC, &1) == 0));
+        assert!((0..100).all(|_| suspicion.record_request_at(NANOS_PER_SEC, &1) == 0));
         assert_eq!(suspicion.wait_time_at(NANOS_PER_SEC, &1), None);
-        assert_eq!(suspicion.record_at(NANOS_PER_SEC, &1), 1);
+        assert_eq!(suspicion.record_request_at(NANOS_PER_SEC, &1), 1);
         assert_eq!(suspicion.wait_time_at(NANOS_PER_SEC, &1), Some(Duration::from_millis(600)));
         assert_eq!(suspicion.wait_time_at(2 * NANOS_PER_SEC, &1), None);
-        assert_eq!(suspicion.record_at(NANOS_PER_SEC, &2), 0, "keys are independent");
-        assert_eq!(suspicion.record_at(90 * NANOS_PER_SEC, &1), 0, "the level decays");
+        assert_eq!(suspicion.record_request_at(NANOS_PER_SEC, &2), 0, "keys are independent");
+        assert_eq!(suspicion.record_request_at(90 * NANOS_PER_SEC, &1), 0, "the level decays");
     }
 
     #[test]
@@ -106,19 +106,19 @@ mod tests {
             // 1,000 requests per minute.
             let request_count = secs * 1_000 / 60;
             (0..request_count).fold(None, |_, n| {
-                Some(suspicion.record_at(start_nanos + n * NANOS_PER_SEC * 60 / 1_000, &1))
+                Some(suspicion.record_request_at(start_nanos + n * NANOS_PER_SEC * 60 / 1_000, &1))
             })
         };
         assert_eq!(level_after(0, 5), Some(0));
         assert_eq!(level_after(5 * NANOS_PER_SEC, 25), Some(4));
         assert_eq!(level_after(30 * NANOS_PER_SEC, 600), Some(15));
-        assert_eq!(suspicion.record_at(630 * NANOS_PER_SEC + 16 * 60 * NANOS_PER_SEC, &1), 0);
+        assert_eq!(suspicion.record_request_at(630 * NANOS_PER_SEC + 16 * 60 * NANOS_PER_SEC, &1), 0);
     }
 
     #[test]
-    fn short_lived_tracker_recovers_once_one_burst_drains() {
-        let suspicion = SuspicionTracker::short_lived("10/s burst 20".parse().expect("a rate"));
-        assert!((0..1_000).map(|_| suspicion.record_at(NANOS_PER_SEC, &1)).all(|level| level < 2));
+    fn quick_recovery_tracker_recovers_once_one_burst_drains() {
+        let suspicion = SuspicionTracker::with_quick_recovery("10/s burst 20".parse().expect("a rate"));
+        assert!((0..1_000).map(|_| suspicion.record_request_at(NANOS_PER_SEC, &1)).all(|level| level < 2));
         assert_eq!(suspicion.wait_time_at(NANOS_PER_SEC, &1), Some(Duration::from_secs(2)));
         assert_eq!(suspicion.wait_time_at(3 * NANOS_PER_SEC, &1), None);
     }

@@ -11,8 +11,8 @@ use governor::middleware::StateInformationMiddleware;
 use governor::nanos::Nanos;
 use prometheus_client::metrics::counter::Counter;
 
-use super::headers::{RateLimitPolicy, ceil_secs};
 use super::rate::Rate;
+use super::rate_limit_headers::{RateLimitPolicy, ceil_secs};
 use super::rate_table::{HashedKey, KeyHasher, RateTable};
 use crate::problem::{ErrorCode, Problem, ProblemExtension};
 
@@ -30,7 +30,7 @@ pub(super) struct TokenBuckets<C: Clock<Instant = Nanos> = UptimeClock> {
 #[derive(Debug)]
 pub(crate) struct RemainingQuota<'b> {
     policy: &'b RateLimitPolicy,
-    remaining: u32,
+    remaining_tokens: u32,
 }
 
 /// Clock that measures the time since the buckets were created.
@@ -65,9 +65,10 @@ impl<C: Clock<Instant = Nanos>> TokenBuckets<C> {
 
     pub(super) fn take_token(&self, key: &impl Hash) -> Result<RemainingQuota<'_>, Problem> {
         match self.limiter.check_key(&self.hasher.hash_key(key)) {
-            Ok(state) => {
-                Ok(RemainingQuota { policy: &self.policy, remaining: state.remaining_burst_capacity() })
-            }
+            Ok(state) => Ok(RemainingQuota {
+                policy: &self.policy,
+                remaining_tokens: state.remaining_burst_capacity(),
+            }),
             Err(not_until) => Err(self.refusal_problem(not_until.wait_time_from(self.limiter.clock().now()))),
         }
     }
@@ -82,7 +83,7 @@ impl<C: Clock<Instant = Nanos>> TokenBuckets<C> {
 
 impl RemainingQuota<'_> {
     pub(crate) fn append_headers(&self, headers: &mut HeaderMap) {
-        self.policy.append_remaining(headers, self.remaining);
+        self.policy.append_remaining(headers, self.remaining_tokens);
     }
 }
 
@@ -112,17 +113,17 @@ mod tests {
     fn allows_burst_then_sustained_rate() {
         let (buckets, clock) = buckets_with_fake_clock("10/s burst 20");
         for remaining in (0..20).rev() {
-            assert_eq!(buckets.take_token(&1).expect("a token").remaining, remaining);
+            assert_eq!(buckets.take_token(&1).expect("a token").remaining_tokens, remaining);
         }
         for _ in 0..3 {
             assert!(buckets.take_token(&1).is_err());
             assert!(buckets.take_token(&1).is_err(), "a rejection consumes no token");
             clock.advance(Duration::from_millis(100));
-            assert_eq!(buckets.take_token(&1).expect("a token").remaining, 0);
+            assert_eq!(buckets.take_token(&1).expect("a token").remaining_tokens, 0);
         }
-        assert_eq!(buckets.take_token(&2).expect("another key has its own bucket").remaining, 19);
+        assert_eq!(buckets.take_token(&2).expect("another key has its own bucket").remaining_tokens, 19);
         clock.advance(Duration::from_secs(2));
-        assert_eq!(buckets.take_token(&1).expect("a full bucket").remaining, 19);
+        assert_eq!(buckets.take_token(&1).expect("a full bucket").remaining_tokens, 19);
     }
 
     #[test]

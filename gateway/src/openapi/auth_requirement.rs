@@ -80,7 +80,7 @@ impl AuthRequirement {
     }
 
     /// Returns the `Buyer-Id` parameter, if the route uses it.
-    pub(super) fn buyer_header(self) -> Option<Parameter> {
+    pub(super) fn buyer_id_parameter(self) -> Option<Parameter> {
         match self {
             AuthRequirement::Buyer => Some(parameters::buyer_id_header(true)),
             AuthRequirement::BuyerOrApiToken | AuthRequirement::BuyerOrService => {

@@ -5,7 +5,7 @@ use utoipa::openapi::{ComponentsBuilder, InfoBuilder, LicenseBuilder, OpenApi, O
 
 use super::auth_requirement::{SESSION_SCHEME, TOKEN_SCHEME};
 use super::operation::ApiOperation;
-use super::{codegen, examples, responses};
+use super::{client_schemas, examples, responses};
 use crate::identity::BuyerAuth;
 
 const INTRODUCTION: &str = include_str!("introduction.md");
@@ -22,12 +22,13 @@ const SESSION_DESCRIPTION: &str = "The operator console's session. `POST /v1/ses
 pub(crate) fn base_document(operations: &[&ApiOperation], tags: Vec<Tag>, buyer_auth: &BuyerAuth) -> OpenApi {
     let token = HttpBuilder::new().scheme(HttpAuthScheme::Bearer);
     let token = token.description(Some(token_description(buyer_auth)));
-    let session = ApiKey::Header(ApiKeyValue::with_description("Flashsale-Session", SESSION_DESCRIPTION));
+    let session_header =
+        ApiKey::Header(ApiKeyValue::with_description("Flashsale-Session", SESSION_DESCRIPTION));
     let mut components = ComponentsBuilder::new()
         .security_scheme(TOKEN_SCHEME, SecurityScheme::Http(token.build()))
-        .security_scheme(SESSION_SCHEME, SecurityScheme::ApiKey(session))
+        .security_scheme(SESSION_SCHEME, SecurityScheme::ApiKey(session_header))
         .schema(responses::PROBLEM_SCHEMA_NAME, responses::problem_schema());
-    for codes in operations.iter().flat_map(|operation| operation.codes_by_status().into_values()) {
+    for codes in operations.iter().flat_map(|operation| operation.error_codes_by_status().into_values()) {
         components = components
             .response(responses::problem_component_name(&codes), responses::problem_response(&codes));
     }
@@ -43,7 +44,7 @@ pub(crate) fn base_document(operations: &[&ApiOperation], tags: Vec<Tag>, buyer_
 /// Adjusts the complete document for client code generators, adds examples, and serializes the result.
 pub(crate) fn to_json(document: &OpenApi) -> Vec<u8> {
     let mut document = serde_json::to_value(document).expect("the document has only string keys");
-    codegen::adjust_for_generators(&mut document);
+    client_schemas::adjust_for_generators(&mut document);
     examples::add_to_document(&mut document);
     document.to_string().into_bytes()
 }

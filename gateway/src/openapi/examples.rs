@@ -3,7 +3,7 @@
 
 use serde_json::{Map, Value, json};
 
-use super::codegen::referenced_name;
+use super::client_schemas::referenced_name;
 use super::responses::JSON_MEDIA_TYPE;
 
 const PRODUCT_ID: &str = "sneaker.42";
@@ -31,11 +31,13 @@ pub(super) fn add_to_document(document: &mut Value) {
         }
     }
     for operation in object_values_mut(&mut document["paths"]).flat_map(object_values_mut) {
-        let Some(changes) = operation["operationId"].as_str().and_then(response_overrides) else { continue };
+        let Some(overrides) = operation["operationId"].as_str().and_then(response_overrides) else {
+            continue;
+        };
         let bodies = object_values_mut(&mut operation["responses"]);
         for body in bodies.filter_map(|response| response.get_mut("content")?.get_mut(JSON_MEDIA_TYPE)) {
             if let Some(example) = referenced_name(&body["schema"]).and_then(|name| examples.get(name)) {
-                body["example"] = with_overrides(example.clone(), &changes);
+                body["example"] = with_overrides(example.clone(), &overrides);
             }
         }
     }
@@ -45,8 +47,8 @@ fn object_values_mut(object: &mut Value) -> impl Iterator<Item = &mut Value> {
     object.as_object_mut().into_iter().flat_map(Map::values_mut)
 }
 
-fn with_overrides(mut object: Value, changes: &Value) -> Value {
-    for (name, value) in changes.as_object().into_iter().flatten() {
+fn with_overrides(mut object: Value, overrides: &Value) -> Value {
+    for (name, value) in overrides.as_object().into_iter().flatten() {
         object[name] = value.clone();
     }
     object
@@ -57,7 +59,7 @@ fn request_examples() -> Vec<(&'static str, Value)> {
         "name": "Sneaker, size 42", "sku": "SNK-42", "price": {"amount": 12900, "currency": "usd"},
         "stock": 500, "max_per_buyer": 2, "hold_seconds": 600, "waitlist": true,
     });
-    let attempt = |buyer: &str, key: &str| json!({"product_id": PRODUCT_ID, "buyer_id": buyer, "idempotency_key": key, "quantity": 1});
+    let batch_item = |buyer: &str, key: &str| json!({"product_id": PRODUCT_ID, "buyer_id": buyer, "idempotency_key": key, "quantity": 1});
     vec![
         ("ProductDescription", product),
         ("ProductPatch", json!({"max_per_buyer": 1})),
@@ -68,7 +70,7 @@ fn request_examples() -> Vec<(&'static str, Value)> {
         ("StockAdjustment", json!({"delta": 100, "reason": "Second delivery"})),
         ("Schedule", json!({"opens_at": "2026-11-27T18:00:00Z", "closes_at": "2026-11-29T18:00:00Z"})),
         ("Attempt", json!({"quantity": 1, "reference": "cart-77"})),
-        ("Batch", json!({"attempts": [attempt("alice", "cart-77"), attempt("bob", "cart-78")]})),
+        ("Batch", json!({"attempts": [batch_item("alice", "cart-77"), batch_item("bob", "cart-78")]})),
         ("Purchase", json!({"quantity": 1, "reference": "cart-77", "payment_method": "pm_card_visa"})),
         ("ReservationPatch", json!({"charges": [{"type": "shipping", "amount": 500}]})),
         ("ContactRequest", json!({"name": "Alice", "email": "alice@shop.example", "country": "US"})),
@@ -126,7 +128,7 @@ fn response_examples() -> Vec<(&'static str, Value)> {
         "id": "01a2b246-f67c-7001-bc50-929cfa9fada1", "order_id": ORDER_ID, "product_id": PRODUCT_ID, "quantity": 1,
         "returned_quantity": 1, "created_at": "2026-12-04T10:15:09.796Z",
     });
-    let results = json!([
+    let batch_results = json!([
         {"status": 201, "reservation": reservation},
         {"status": 409, "code": "sold_out", "available": 0, "may_return": true},
     ]);
@@ -136,7 +138,7 @@ fn response_examples() -> Vec<(&'static str, Value)> {
         ("Adjustment", adjustment),
         ("GroupChange", json!({"group": "sneaker", "products": 8, "changed": 8, "skipped": 0})),
         ("Reservation", reservation),
-        ("BatchResults", json!({"results": results})),
+        ("BatchResults", json!({"results": batch_results})),
         ("Order", order),
         ("Refund", refund),
         ("Return", unit_return),

@@ -4,8 +4,9 @@ use utoipa::ToSchema;
 
 use crate::backend_api::{AuditReport, ClusterChangeStatus, ClusterStatus, ConsistentCut, ReplacementStatus};
 use crate::view::{
-    AdjustmentJson, BatchResultsJson, DrawEntryJson, EventJson, GroupChangeJson, OrderJson, ProductJson,
-    QueuePlaceJson, RefundJson, ReservationJson, ReturnJson, SaleModeJson, StockJson, WaitlistEntryJson,
+    AccessModeJson, AdjustmentJson, BatchResultsJson, DrawEntryJson, EventJson, OrderJson,
+    ProductGroupChangeJson, ProductJson, QueuePlaceJson, RefundJson, ReservationJson, ReturnJson, StockJson,
+    WaitlistEntryJson,
 };
 
 /// An operation id and the operation's parameters. Each parameter is a pair: its name, and the response field
@@ -18,7 +19,7 @@ pub(crate) trait ResponseObject: ToSchema {
 }
 
 const PRODUCT_PARAMS: &[(&str, &str)] = &[("id", "id")];
-const GROUP_PARAMS: &[(&str, &str)] = &[("group", "group")];
+const PRODUCT_GROUP_PARAMS: &[(&str, &str)] = &[("group", "group")];
 const RESERVATION_PARAMS: &[(&str, &str)] = &[("id", "id"), ("Buyer-Id", "buyer_id")];
 
 impl ResponseObject for ProductJson<'_> {
@@ -71,13 +72,13 @@ impl ResponseObject for ReturnJson<'_> {
     const LINKS: &'static [LinkTarget] = &[("get_order", &[("id", "order_id")])];
 }
 
-impl ResponseObject for SaleModeJson<'_> {
+impl ResponseObject for AccessModeJson<'_> {
     const LINKS: &'static [LinkTarget] = &[
-        ("get_access", GROUP_PARAMS),
-        ("update_queue", GROUP_PARAMS),
-        ("admit_buyers", GROUP_PARAMS),
-        ("join_queue", GROUP_PARAMS),
-        ("enter_draw", GROUP_PARAMS),
+        ("get_access", PRODUCT_GROUP_PARAMS),
+        ("update_queue", PRODUCT_GROUP_PARAMS),
+        ("admit_buyers", PRODUCT_GROUP_PARAMS),
+        ("join_queue", PRODUCT_GROUP_PARAMS),
+        ("enter_draw", PRODUCT_GROUP_PARAMS),
     ];
 }
 
@@ -85,7 +86,7 @@ impl ResponseObject for BatchResultsJson<'_> {}
 impl ResponseObject for QueuePlaceJson<'_> {}
 impl ResponseObject for WaitlistEntryJson<'_> {}
 impl ResponseObject for DrawEntryJson<'_> {}
-impl ResponseObject for GroupChangeJson<'_> {}
+impl ResponseObject for ProductGroupChangeJson<'_> {}
 impl ResponseObject for StockJson {}
 impl ResponseObject for AdjustmentJson<'_> {}
 impl ResponseObject for EventJson<'_> {}

@@ -4,7 +4,7 @@
 //! and response types, and error codes come from [`ErrorCode`](crate::ErrorCode).
 
 mod auth_requirement;
-mod codegen;
+mod client_schemas;
 mod document;
 mod examples;
 mod links;

@@ -38,7 +38,7 @@ pub(crate) struct ApiOperation {
     description: &'static str,
     auth_requirement: AuthRequirement,
     /// Whether a short-lived signed token in the `ticket` query parameter can replace other credentials.
-    accepts_ticket: bool,
+    accepts_stream_ticket: bool,
     parameters: Vec<Parameter>,
     body: Option<RequestBody>,
     /// Whether the route rejects a body other than an empty object.
@@ -82,7 +82,7 @@ impl ApiOperation {
             summary,
             description: "",
             auth_requirement: AuthRequirement::Public,
-            accepts_ticket: false,
+            accepts_stream_ticket: false,
             parameters: path_parameters,
             body: None,
             requires_empty_body: false,
@@ -95,7 +95,7 @@ impl ApiOperation {
     /// `invalid_request` for malformed credentials, and `unavailable`.
     pub(crate) fn requires_auth(self, auth_requirement: AuthRequirement) -> ApiOperation {
         ApiOperation { auth_requirement, ..self }
-            .parameters(auth_requirement.buyer_header())
+            .parameters(auth_requirement.buyer_id_parameter())
             .error_codes(auth_requirement.error_codes())
             .error_codes(&[ErrorCode::InvalidRequest, ErrorCode::Unavailable])
     }
@@ -111,13 +111,11 @@ impl ApiOperation {
 
     /// Accepts the `ticket` query parameter as a credential. The API puts a ticket in each `stream_url` that
     /// it returns.
-    pub(crate) fn accepts_ticket(self) -> ApiOperation {
+    pub(crate) fn accepts_stream_ticket(self) -> ApiOperation {
         let description = "The ticket from a `stream_url`. Use it instead of other credentials.";
-        ApiOperation { accepts_ticket: true, ..self }.parameters([parameters::optional_query_parameter(
-            "ticket",
-            schemas::stream_ticket(),
-            description,
-        )])
+        ApiOperation { accepts_stream_ticket: true, ..self }.parameters([
+            parameters::optional_query_parameter("ticket", schemas::stream_ticket(), description),
+        ])
     }
 
     pub(crate) fn error_codes(mut self, codes: &[ErrorCode]) -> ApiOperation {
@@ -156,9 +154,10 @@ impl ApiOperation {
     /// Declares that the body is a file.
     pub(crate) fn binary_body(self) -> ApiOperation {
         let format = utoipa::openapi::SchemaFormat::KnownFormat(utoipa::openapi::KnownFormat::Binary);
-        let file = utoipa::openapi::ObjectBuilder::new().schema_type(Type::String).format(Some(format));
+        let file_schema =
+            utoipa::openapi::ObjectBuilder::new().schema_type(Type::String).format(Some(format));
         let body = RequestBodyBuilder::new().required(Some(Required::True));
-        let body = body.content("application/octet-stream", Content::new(Some(file.build())));
+        let body = body.content("application/octet-stream", Content::new(Some(file_schema.build())));
         ApiOperation { body: Some(body.build()), ..self }.error_codes(&[ErrorCode::InvalidRequest])
     }
 
@@ -216,31 +215,31 @@ impl ApiOperation {
     /// Adds headers to the most recently added response.
     pub(crate) fn response_headers(mut self, headers: &[(&str, &str)]) -> ApiOperation {
         let (status, response) = self.responses.pop().expect("a response is added before its headers");
-        let string = || Object::with_type(Type::String);
+        let string_schema = || Object::with_type(Type::String);
         let response =
             headers.iter().fold(ResponseBuilder::from(response), |response, (name, description)| {
-                response.header(*name, responses::response_header(string(), description))
+                response.header(*name, responses::response_header(string_schema(), description))
             });
         self.response(status, response.build())
     }
 
-    pub(super) fn codes_by_status(&self) -> BTreeMap<u16, Vec<ErrorCode>> {
+    pub(super) fn error_codes_by_status(&self) -> BTreeMap<u16, Vec<ErrorCode>> {
         responses::codes_by_status(&self.error_codes, self.body.is_some() || self.requires_empty_body)
     }
 
-    /// Pairs this operation with its handler. Drops OpenAPI links to operations that are not in `served_ids`.
+    /// Pairs this operation with its handler. Drops OpenAPI links to operations that are not in `served_operation_ids`.
     pub(crate) fn into_route<S>(
         self,
         handler: MethodRouter<S>,
         tag: &str,
         buyer_auth: &BuyerAuth,
-        served_ids: &BTreeSet<&str>,
+        served_operation_ids: &BTreeSet<&str>,
     ) -> UtoipaMethodRouter<S> {
-        let codes_by_status = self.codes_by_status();
+        let codes_by_status = self.error_codes_by_status();
         let description =
             [self.description, &self.auth_requirement.description()].join("\n\n").trim().to_owned();
         let mut security_requirements = self.auth_requirement.security_requirements(self.path, buyer_auth);
-        if self.accepts_ticket && !matches!(buyer_auth, BuyerAuth::Open) {
+        if self.accepts_stream_ticket && !matches!(buyer_auth, BuyerAuth::Open) {
             security_requirements.push(SecurityRequirement::default());
         }
         let mut builder = OperationBuilder::new()
@@ -266,7 +265,7 @@ impl ApiOperation {
             builder = builder.response(status.to_string(), reference);
         }
         for (status, mut response) in self.responses {
-            response.links.retain(|operation, _| served_ids.contains(operation.as_str()));
+            response.links.retain(|operation, _| served_operation_ids.contains(operation.as_str()));
             builder = builder.response(status.to_string(), response);
         }
         let mut paths = Paths::new();

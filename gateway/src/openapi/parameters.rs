@@ -8,7 +8,7 @@ use super::examples;
 use crate::api_enum::ApiEnum;
 use crate::schemas;
 
-fn parameter(location: ParameterIn, name: &str, schema: Object, description: &str) -> Parameter {
+fn optional_parameter(location: ParameterIn, name: &str, schema: Object, description: &str) -> Parameter {
     let parameter = ParameterBuilder::new().name(name).schema(Some(schema)).description(Some(description));
     parameter.parameter_in(location).required(Required::False).build()
 }
@@ -18,11 +18,11 @@ pub(crate) fn make_required(parameter: Parameter) -> Parameter {
 }
 
 pub(crate) fn optional_query_parameter(name: &str, schema: Object, description: &str) -> Parameter {
-    parameter(ParameterIn::Query, name, schema, description)
+    optional_parameter(ParameterIn::Query, name, schema, description)
 }
 
 pub(crate) fn optional_header(name: &str, schema: Object, description: &str) -> Parameter {
-    parameter(ParameterIn::Header, name, schema, description)
+    optional_parameter(ParameterIn::Header, name, schema, description)
 }
 
 pub(super) const BUYER_ID_HEADER: &str = "Buyer-Id";
@@ -70,7 +70,7 @@ pub(crate) fn if_match_header() -> Parameter {
     optional_header("If-Match", schemas::etags(), "Apply the change only if the product's `ETag` matches.")
 }
 
-pub(crate) fn group_filter() -> Parameter {
+pub(crate) fn product_group_filter() -> Parameter {
     optional_query_parameter(
         "group",
         schemas::product_group_id(),
@@ -78,7 +78,7 @@ pub(crate) fn group_filter() -> Parameter {
     )
 }
 
-pub(crate) fn reference_filter() -> Parameter {
+pub(crate) fn external_reference_filter() -> Parameter {
     optional_query_parameter(
         "reference",
         schemas::external_id(),
@@ -86,30 +86,30 @@ pub(crate) fn reference_filter() -> Parameter {
     )
 }
 
-pub(crate) fn consistent_flag() -> Parameter {
+pub(crate) fn consistent_read_flag() -> Parameter {
     let description = "Include every change acknowledged before this request. Requires the `viewer` role.";
     optional_query_parameter("consistent", Object::with_type(Type::Boolean), description)
 }
 
 /// Returns one parameter for each placeholder, such as `{id}`, in `path`.
 pub(super) fn path_parameters_of(path: &str) -> Vec<Parameter> {
-    let pairs = path.split('/').zip(path.split('/').skip(1));
-    pairs.filter_map(|(collection, segment)| path_parameter(collection, segment)).collect()
+    let adjacent_segments = path.split('/').zip(path.split('/').skip(1));
+    adjacent_segments.filter_map(|(collection, segment)| path_parameter(collection, segment)).collect()
 }
 
 /// Returns the OpenAPI parameter for `segment` if it is a placeholder such as `{id}`. The preceding path
 /// segment, `collection`, determines the schema and description.
 fn path_parameter(collection: &str, segment: &str) -> Option<Parameter> {
     let name = segment.strip_prefix('{')?.strip_suffix('}')?;
-    let id = |example: &str| ObjectBuilder::from(schemas::id()).examples([example]).build();
+    let id_schema = |example: &str| ObjectBuilder::from(schemas::uuid()).examples([example]).build();
     let (schema, description) = match collection {
         "products" => (schemas::product_id(), "The ID of the product."),
         "groups" => {
             (schemas::product_group_id(), "The product group: the part of a product ID before the first dot.")
         }
-        "reservations" => (id(examples::RESERVATION_ID), "The ID of the reservation."),
-        "orders" => (id(examples::ORDER_ID), "The ID of the order."),
-        "refunds" => (id(examples::REFUND_ID), "The ID of the refund."),
+        "reservations" => (id_schema(examples::RESERVATION_ID), "The ID of the reservation."),
+        "orders" => (id_schema(examples::ORDER_ID), "The ID of the order."),
+        "refunds" => (id_schema(examples::REFUND_ID), "The ID of the refund."),
         "buyers" => (schemas::buyer_id_in_path(), "The ID of the buyer, percent-encoded."),
         "sinks" => (schemas::sink_name(), "The name of the webhook or sink."),
         "assets" => (Object::with_type(Type::String), "The name of the file, such as `console.js`."),
@@ -117,5 +117,5 @@ fn path_parameter(collection: &str, segment: &str) -> Option<Parameter> {
         "shards" => (schemas::integer(0, u64::from(u16::MAX)), "The shard number."),
         _ => (schemas::problem_code(), "The error code."),
     };
-    Some(make_required(parameter(ParameterIn::Path, name, schema, description)))
+    Some(make_required(optional_parameter(ParameterIn::Path, name, schema, description)))
 }

@@ -76,8 +76,9 @@ pub(super) fn problem_schema() -> Object {
     let problem = required
         .into_iter()
         .fold(problem, |problem, (name, member)| problem.property(name, member).required(name));
-    let reservations =
-        ArrayBuilder::new().items(schemas::id()).description(Some("IDs of the buyer's active reservations."));
+    let reservations = ArrayBuilder::new()
+        .items(schemas::uuid())
+        .description(Some("IDs of the buyer's active reservations."));
     let problem = problem.property("reservations", reservations);
     optional.into_iter().fold(problem, |problem, (name, member)| problem.property(name, member)).build()
 }
@@ -85,7 +86,7 @@ pub(super) fn problem_schema() -> Object {
 /// Returns the schema of one result in the response to a batch of reservation or purchase requests. The
 /// result holds either a reservation or the fields of an error.
 pub(crate) fn batch_result_schema(reservation_schema: &str) -> Object {
-    let described = |schema: Object, text: &str| ObjectBuilder::from(schema).description(Some(text));
+    let with_description = |schema: Object, text: &str| ObjectBuilder::from(schema).description(Some(text));
     let description = "The result of one attempt. It has `reservation` if `status` is 201. Otherwise it has \
          `code` and the other members of the error.";
     let status = "The HTTP status that the attempt would have had as a separate request.";
@@ -93,12 +94,12 @@ pub(crate) fn batch_result_schema(reservation_schema: &str) -> Object {
     let retry_after = "The number of seconds to wait before retrying.";
     let mut result = problem_schema();
     result.required.clear();
-    described(result, description)
-        .property("status", described(schemas::integer(201, 599), status))
+    with_description(result, description)
+        .property("status", with_description(schemas::integer(201, 599), status))
         .required("status")
         .property("reservation", Ref::from_schema_name(reservation_schema))
-        .property("replayed", described(Object::with_type(Type::Boolean), replayed))
-        .property("retry_after", described(schemas::integer(0, 1 << 53), retry_after))
+        .property("replayed", with_description(Object::with_type(Type::Boolean), replayed))
+        .property("retry_after", with_description(schemas::integer(0, 1 << 53), retry_after))
         .build()
 }
 
@@ -142,7 +143,7 @@ pub(super) fn response_header(schema: Object, description: &str) -> Header {
 pub(super) fn codes_by_status(codes: &[ErrorCode], has_body: bool) -> BTreeMap<u16, Vec<ErrorCode>> {
     let mut codes_by_status: BTreeMap<u16, Vec<ErrorCode>> = BTreeMap::new();
     for code in ErrorCode::ALL.into_iter().filter(|code| codes.contains(code)) {
-        let other_statuses = code.other_statuses().iter().filter(|_| has_body);
+        let other_statuses = code.non_default_statuses().iter().filter(|_| has_body);
         for status in other_statuses.chain([&code.status()]) {
             codes_by_status.entry(status.as_u16()).or_default().push(code);
         }
@@ -157,7 +158,7 @@ pub(super) fn problem_component_name(codes: &[ErrorCode]) -> String {
 pub(super) fn problem_response(codes: &[ErrorCode]) -> Response {
     let descriptions: Vec<String> = codes
         .iter()
-        .map(|code| format!("[`{}`]({}): {}.", code.as_str(), code.page_path(), code.title()))
+        .map(|code| format!("[`{}`]({}): {}.", code.as_str(), code.docs_page_path(), code.title()))
         .collect();
     let code = ObjectBuilder::new().schema_type(Type::String);
     let code = code.enum_values(Some(codes.iter().map(|code| code.as_str())));
@@ -194,7 +195,7 @@ pub(super) fn problem_response(codes: &[ErrorCode]) -> Response {
 fn problem_example(code: ErrorCode) -> Value {
     let cause = code.explanation().cause;
     json!({
-        "type": code.page_path(),
+        "type": code.docs_page_path(),
         "title": code.title(),
         "status": code.status().as_u16(),
         "detail": cause.split_inclusive(". ").next().map(str::trim_end),

@@ -108,11 +108,11 @@ impl ErrorCode {
     /// Returns the code as it appears in the API.
     pub fn as_str(self) -> &'static str {
         // Derived from the path of the documentation page, so that the code and the path cannot diverge.
-        &self.page_path()["/problems/".len()..]
+        &self.docs_page_path()["/problems/".len()..]
     }
 
     /// Returns the path of the code's documentation page.
-    pub fn page_path(self) -> &'static str {
+    pub fn docs_page_path(self) -> &'static str {
         match self {
             ErrorCode::RateLimited => "/problems/rate_limited",
             ErrorCode::Overloaded => "/problems/overloaded",
@@ -148,7 +148,7 @@ impl ErrorCode {
     }
 
     /// Returns the HTTP statuses that the code can have besides its default.
-    pub fn other_statuses(self) -> &'static [StatusCode] {
+    pub fn non_default_statuses(self) -> &'static [StatusCode] {
         match self {
             ErrorCode::InvalidRequest => &[
                 StatusCode::METHOD_NOT_ALLOWED,

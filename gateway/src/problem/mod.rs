@@ -2,7 +2,7 @@
 
 mod code;
 mod explanation;
-pub(crate) mod page;
+pub(crate) mod help_page;
 mod refusal;
 mod response;
 mod waiting_lists;

@@ -13,7 +13,7 @@ use super::code::ErrorCode;
 use super::response::{Problem, ProblemExtension};
 use super::waiting_lists;
 use crate::api_enum::ApiEnum;
-use crate::backend_api::{ListsUnavailable, SubmitError};
+use crate::backend_api::{ListQueryUnavailable, SubmitError};
 use crate::json::Timestamp;
 use crate::price_limits::describe_amounts;
 use crate::time;
@@ -128,23 +128,27 @@ fn sale_not_started_problem(opens_at: UnixMillis, now: UnixMillis) -> Problem {
         .with_retry_after(retry_after_secs)
 }
 
-fn limit_reached_problem(limit: u32, in_group: bool, reservations: Vec<ReservationId>) -> Problem {
-    let scope = if in_group { "this product group" } else { "this product" };
+fn limit_reached_problem(limit: u32, is_group_limit: bool, reservations: Vec<ReservationId>) -> Problem {
+    let scope = if is_group_limit { "this product group" } else { "this product" };
     Problem::new(
         ErrorCode::LimitReached,
         format!("the request would exceed the limit of {limit} per buyer for {scope}"),
     )
-    .with_extension(ProblemExtension::BuyerLimit { limit, in_group, reservations })
+    .with_extension(ProblemExtension::BuyerLimit {
+        limit,
+        is_product_group_limit: is_group_limit,
+        reservations,
+    })
 }
 
-fn sold_out_problem(available: u64, may_return: bool) -> Problem {
-    let detail = match (available, may_return) {
+fn sold_out_problem(available: u64, may_become_available: bool) -> Problem {
+    let detail = match (available, may_become_available) {
         (0, false) => "no units are available, and none are held",
         (0, true) => "no units are available, but some are held and may be released",
         _ => "fewer units are available than requested",
     };
     Problem::new(ErrorCode::SoldOut, detail)
-        .with_extension(ProblemExtension::SoldOut { available, may_return })
+        .with_extension(ProblemExtension::SoldOut { available, may_become_available })
 }
 
 fn conflict_problem(state: ConflictState) -> Problem {
@@ -262,9 +266,9 @@ fn conflict_with_status(status: impl ApiEnum, detail: impl Into<Cow<'static, str
         .with_extension(ProblemExtension::CurrentStatus(status.api_name()))
 }
 
-fn wrong_payment_mode_problem(status: ProductStatus, payment: PaymentMode) -> Problem {
+fn wrong_payment_mode_problem(status: ProductStatus, payment_mode: PaymentMode) -> Problem {
     let detail =
-        format!("this endpoint does not support products whose `payment` is `{}`", payment.api_name());
+        format!("this endpoint does not support products whose `payment` is `{}`", payment_mode.api_name());
     conflict_with_status(status, detail)
 }
 
@@ -377,7 +381,7 @@ fn invalid_total_problem(total: i64, limits: Option<AmountLimits>) -> Problem {
     ))
 }
 
-const RETRY_AFTER_SECS: u64 = 1;
+const DEFAULT_RETRY_AFTER_SECS: u64 = 1;
 
 impl From<SubmitError> for Problem {
     fn from(error: SubmitError) -> Problem {
@@ -393,18 +397,18 @@ impl From<SubmitError> for Problem {
                 "the request timed out and may have succeeded; retry with the same idempotency key",
             ),
         };
-        Problem::new(code, detail).with_retry_after(RETRY_AFTER_SECS)
+        Problem::new(code, detail).with_retry_after(DEFAULT_RETRY_AFTER_SECS)
     }
 }
 
-impl From<ListsUnavailable> for Problem {
-    fn from(unavailable: ListsUnavailable) -> Problem {
+impl From<ListQueryUnavailable> for Problem {
+    fn from(unavailable: ListQueryUnavailable) -> Problem {
         tracing::warn!(%unavailable, "failed to read a list");
         Problem::new(
             ErrorCode::Unavailable,
             "lists are temporarily unavailable on this node; retry, or use another node",
         )
-        .with_retry_after(RETRY_AFTER_SECS)
+        .with_retry_after(DEFAULT_RETRY_AFTER_SECS)
     }
 }
 

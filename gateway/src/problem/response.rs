@@ -41,7 +41,7 @@ struct SoldOutKey {
     status: StatusCode,
     detail: &'static str,
     available: u64,
-    may_return: bool,
+    may_become_available: bool,
 }
 
 thread_local! {
@@ -57,13 +57,13 @@ pub(crate) enum ProblemExtension {
     /// The per-buyer limit and the active reservations that count towards it.
     BuyerLimit {
         limit: u32,
-        in_group: bool,
+        is_product_group_limit: bool,
         reservations: Vec<ReservationId>,
     },
     /// The number of available units, and whether reserved units may become available again.
     SoldOut {
         available: u64,
-        may_return: bool,
+        may_become_available: bool,
     },
     /// The object's status. Serialized as `current_status`, because RFC 9457 uses `status` for the HTTP
     /// status.
@@ -182,8 +182,8 @@ impl Problem {
         // `retry_after_secs` is sent as a header and does not affect the body.
         let &Problem { code, status, ref detail, ref extension, retry_after_secs: _ } = self;
         match (detail, extension) {
-            (&Cow::Borrowed(detail), &ProblemExtension::SoldOut { available, may_return }) => {
-                Some(SoldOutKey { code, status, detail, available, may_return })
+            (&Cow::Borrowed(detail), &ProblemExtension::SoldOut { available, may_become_available }) => {
+                Some(SoldOutKey { code, status, detail, available, may_become_available })
             }
             _ => None,
         }
@@ -199,7 +199,7 @@ impl Problem {
         map.serialize_entry("status", &self.status.as_u16())?;
         map.serialize_entry("code", self.code.as_str())?;
         if style == ProblemStyle::Full {
-            map.serialize_entry("type", self.code.page_path())?;
+            map.serialize_entry("type", self.code.docs_page_path())?;
             map.serialize_entry("title", self.code.title())?;
         }
         // With these codes, `detail` says nothing that `code` and the extension members do not already say.
@@ -239,7 +239,7 @@ impl Problem {
 impl Serialize for Problem {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut map = serializer.serialize_map(None)?;
-        map.serialize_entry("type", self.code.page_path())?;
+        map.serialize_entry("type", self.code.docs_page_path())?;
         map.serialize_entry("title", self.code.title())?;
         map.serialize_entry("status", &self.status.as_u16())?;
         map.serialize_entry("detail", &self.detail)?;
@@ -254,17 +254,17 @@ impl ProblemExtension {
         match self {
             ProblemExtension::None => {}
             ProblemExtension::OpensAt(time) => map.serialize_entry("opens_at", &Timestamp(*time))?,
-            ProblemExtension::BuyerLimit { limit, in_group, reservations } => {
+            ProblemExtension::BuyerLimit { limit, is_product_group_limit, reservations } => {
                 map.serialize_entry("limit", limit)?;
-                map.serialize_entry("in_group", in_group)?;
+                map.serialize_entry("in_group", is_product_group_limit)?;
                 map.serialize_entry(
                     "reservations",
                     &reservations.iter().map(SerializeAsString).collect::<Vec<_>>(),
                 )?;
             }
-            ProblemExtension::SoldOut { available, may_return } => {
+            ProblemExtension::SoldOut { available, may_become_available } => {
                 map.serialize_entry("available", available)?;
-                map.serialize_entry("may_return", may_return)?;
+                map.serialize_entry("may_return", may_become_available)?;
             }
             ProblemExtension::CurrentStatus(status) => map.serialize_entry("current_status", status)?,
             ProblemExtension::StockCommitted { held, sold } => {

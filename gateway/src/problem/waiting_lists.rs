@@ -82,7 +82,7 @@ fn wrong_mode_problem(mode: SaleModeKind) -> Problem {
 }
 
 fn wrong_phase_problem(phase: DrawPhase) -> Problem {
-    let rule = match phase {
+    let explanation = match phase {
         DrawPhase::Scheduled | DrawPhase::Open => {
             "its entries are not final; retry when GET /v1/groups/{group}/draw shows a later status"
         }
@@ -95,7 +95,7 @@ fn wrong_phase_problem(phase: DrawPhase) -> Problem {
         }
     };
     let status = phase.api_name();
-    let detail = format!("this operation is not allowed while the group's draw is `{status}`: {rule}");
+    let detail = format!("this operation is not allowed while the group's draw is `{status}`: {explanation}");
     Problem::new(ErrorCode::Conflict, detail).with_extension(ProblemExtension::CurrentStatus(status))
 }
 

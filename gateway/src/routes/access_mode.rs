@@ -8,19 +8,19 @@ use engine::waiting_lists::{WaitingListCommand, WaitingListName};
 use engine::{BuyerId, Command, GroupId, ProductId, Query, ShardResponse};
 use utoipa::openapi::Response as OpenApiResponse;
 
-use super::groups::{explain_group_not_found, reject_preconditions};
+use super::product_groups::{explain_group_not_found, reject_preconditions};
 use super::route_table::{RouteCategory, RouteTable};
 use super::waiting_list_entries;
 use crate::api_request::ApiRequest;
 use crate::backend::BackendServices;
-use crate::body::{AdmissionBody, QueuePatchBody, SaleModeBody};
+use crate::body::{AccessModeBody, AdmissionBody, QueuePatchBody};
 use crate::context::HandlerContext;
 use crate::identity::Role;
 use crate::openapi::{AuthRequirement, delete, get, patch, post, put};
 use crate::path_id::{PathId, PathIds};
 use crate::problem::{ErrorCode, Problem};
 use crate::responses::{self, json_response};
-use crate::view::SaleModeJson;
+use crate::view::AccessModeJson;
 
 const ACCESS_MODE_PATH: &str = "/v1/groups/{group}/access";
 /// Body size limit for admitting buyers. It fits 1,000 of the longest buyer ids, even if every character is
@@ -30,7 +30,7 @@ const ADMISSIONS_BODY_BYTES_MAX: usize = 512 * 1024;
 pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
     get(ACCESS_MODE_PATH, "get_access", "Retrieve a group's access mode")
         .requires_auth(AuthRequirement::Role(Role::Viewer))
-        .json_response::<SaleModeJson<'_>>(200, "Returns the mode, and the state of the queue or draw.")
+        .json_response::<AccessModeJson<'_>>(200, "Returns the mode, and the state of the queue or draw.")
         .register(table, RouteCategory::Operator, get_access_mode);
     put(ACCESS_MODE_PATH, "put_access", "Set a group's access mode")
         .requires_auth(AuthRequirement::Role(Role::Admin))
@@ -39,14 +39,14 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
              change. A change that would discard waiting buyers requires `force`: another mode, a future \
              `opens_at` for a queue or draw that has opened, or another `closes_at` or round for a draw.",
         )
-        .request_body::<SaleModeBody>()
-        .json_response::<SaleModeJson<'_>>(200, "Returns the new mode and settings.")
+        .request_body::<AccessModeBody>()
+        .json_response::<AccessModeJson<'_>>(200, "Returns the new mode and settings.")
         .error_codes(&[ErrorCode::Conflict, ErrorCode::BuyersWaiting])
         .register(table, RouteCategory::Operator, set_access_mode);
     patch(ACCESS_MODE_PATH, "update_queue", "Change a queue's settings")
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .request_body::<QueuePatchBody>()
-        .json_response::<SaleModeJson<'_>>(200, "Returns the new settings.")
+        .json_response::<AccessModeJson<'_>>(200, "Returns the new settings.")
         .error_codes(&[ErrorCode::Conflict])
         .register(table, RouteCategory::Operator, update_queue);
     post("/v1/groups/{group}/queue/admissions", "admit_buyers", "Admit buyers without waiting")
@@ -56,7 +56,7 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
              admissions do not count against `max_active` or `admit_per_minute`.",
         )
         .request_body::<AdmissionBody>()
-        .json_response::<SaleModeJson<'_>>(200, "The buyers are admitted.")
+        .json_response::<AccessModeJson<'_>>(200, "The buyers are admitted.")
         .error_codes(&[ErrorCode::Conflict, ErrorCode::QueueFull])
         .register(table, RouteCategory::Operator, admit_buyers);
     delete("/v1/groups/{group}/queue/buyers/{buyer_id}", "remove_from_queue", "Remove a buyer from a queue")
@@ -84,7 +84,7 @@ async fn set_access_mode<P: BackendServices>(
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     let (mode, force) =
-        request.parse_body::<SaleModeBody>().await?.validate(context.backend.waiting_lists())?;
+        request.parse_body::<AccessModeBody>().await?.validate(context.backend.waiting_lists())?;
     submit_waiting_list_command(
         &context,
         &group,
@@ -151,5 +151,5 @@ async fn submit_waiting_list_command<P: BackendServices>(
 
 fn access_mode_response(result: Result<ShardResponse, Problem>) -> Result<Response, Problem> {
     let waiting_lists = responses::expect_waiting_lists(result.map_err(explain_group_not_found)?)?;
-    Ok(json_response(StatusCode::OK, &SaleModeJson::from(&*waiting_lists)))
+    Ok(json_response(StatusCode::OK, &AccessModeJson::from(&*waiting_lists)))
 }

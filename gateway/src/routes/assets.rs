@@ -18,22 +18,22 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
         .raw_response("text/html", "Returns an HTML page, which asks for a token.")
         .register(table, RouteCategory::Operator, get_console_page);
 
-    let string = || Object::with_type(Type::String);
-    let file = ["text/javascript", "text/css", "text/plain", "image/svg+xml"]
+    let string_schema = || Object::with_type(Type::String);
+    let file_response = ["text/javascript", "text/css", "text/plain", "image/svg+xml"]
         .into_iter()
         .fold(ResponseBuilder::new().description("Returns the file."), |response, content_type| {
-            response.content(content_type, Content::new(Some(string())))
+            response.content(content_type, Content::new(Some(string_schema())))
         });
     get("/assets/{name}", "get_asset", "Retrieve a script, stylesheet or image of the web pages")
         .parameters([
             parameters::optional_query_parameter(
                 "v",
-                string(),
+                string_schema(),
                 "The file's version. If it is current, caches keep the file.",
             ),
-            parameters::optional_header("If-None-Match", string(), "The `ETag` of a cached copy."),
+            parameters::optional_header("If-None-Match", string_schema(), "The `ETag` of a cached copy."),
         ])
-        .response(200, file.build())
+        .response(200, file_response.build())
         .response(304, openapi::Response::new("The cached copy is current."))
         .register(table, RouteCategory::Probe, get_asset);
 }
@@ -63,10 +63,10 @@ async fn get_asset<P: BackendServices>(
     // During a rolling upgrade, a page can request an asset version that this node does not have. The node
     // then serves its own version, and caches must not keep that file under the requested URL.
     let is_current = form_urlencoded::parse(query.unwrap_or_default().as_bytes())
-        .any(|(name, value)| name == "v" && value == asset.version);
+        .any(|(name, value)| name == "v" && value == asset.content_hash);
     let cache_control = if is_current { "public, max-age=31536000, immutable" } else { "no-cache" };
     // The ETag is weak, because the gzipped and the uncompressed response share it.
-    let etag = format!("W/\"{}\"", asset.version);
+    let etag = format!("W/\"{}\"", asset.content_hash);
     let is_cached = comma_separated_values(&headers, header::IF_NONE_MATCH)
         .any(|tag| tag == "*" || tag == etag || tag == &etag[2..]);
     let cache_headers = [

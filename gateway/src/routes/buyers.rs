@@ -10,7 +10,7 @@ use utoipa::ToSchema;
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
 use crate::backend::BackendServices;
-use crate::backend_api::{Inventory, SubmitError};
+use crate::backend_api::{ShardClient, SubmitError};
 use crate::body::ErasureBody;
 use crate::context::{HandlerContext, with_deadline};
 use crate::identity::Role;
@@ -79,7 +79,7 @@ async fn erase<P: BackendServices>(
 ) -> Result<Response, Problem> {
     context.authenticator.authorize_role(&request.headers, Role::Admin)?;
     let result =
-        with_deadline(request.deadline, context.backend.inventory().erase_buyer(buyer, request.deadline))
+        with_deadline(request.deadline, context.backend.shard_client().erase_buyer(buyer, request.deadline))
             .await;
     let incomplete_erasure_problem = |error| {
         Problem::from(error).with_detail("the erasure has not finished on every shard; repeat the request")

@@ -20,7 +20,7 @@ use crate::backend_api::{
     AuditReport, ClusterAdmin, ClusterChangeError, ClusterChangeStatus, ClusterStatus, ConsistentCut,
     NodeReplacement, ReplacementError, ReplacementStatus, ShardSnapshot, SnapshotExportError, SubmitError,
 };
-use crate::body::{ClusterChangeBody, ReplacementBody};
+use crate::body::{ClusterChangeBody, NodeReplacementBody};
 use crate::context::{HandlerContext, with_deadline};
 use crate::identity::Role;
 use crate::openapi::{AuthRequirement, get, parameters, post, put};
@@ -78,7 +78,7 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
             "Advances the replacement as far as possible without waiting. Repeat the request until \
              `done` is `true`, or use `flashsale cluster replace`, which does this for you.",
         )
-        .request_body::<ReplacementBody>()
+        .request_body::<NodeReplacementBody>()
         .json_response::<ReplacementStatus>(200, "Returns the progress of the replacement.")
         .error_codes(&[ErrorCode::Conflict])
         .register(table, RouteCategory::Operator, replace_node);
@@ -158,13 +158,13 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
 
 async fn run_audit<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
     let product =
-        call.parse_query(&["product_id"])?.parse_param::<ProductId>("product_id", ProductId::EXPECTED)?;
-    context.authenticator.authorize_role(&call.headers, Role::Viewer)?;
+        request.parse_query(&["product_id"])?.parse_param::<ProductId>("product_id", ProductId::EXPECTED)?;
+    context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
     if let Some(product) = &product {
-        products::check_exists(&context, product, call.deadline).await?;
+        products::check_product_exists(&context, product, request.deadline).await?;
     }
     let report =
         with_deadline(Instant::now() + AUDIT_TIMEOUT, context.backend.cluster_admin().audit(product)).await;
@@ -173,24 +173,24 @@ async fn run_audit<P: BackendServices>(
 
 async fn get_cluster_status<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
-    context.authenticator.authorize_role(&call.headers, Role::Viewer)?;
-    let status = with_deadline(call.deadline, context.backend.cluster_admin().cluster_status()).await;
+    context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
+    let status = with_deadline(request.deadline, context.backend.cluster_admin().cluster_status()).await;
     Ok(json_response(StatusCode::OK, &status.ok_or(SubmitError::Unavailable)?))
 }
 
 async fn change_cluster<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
-    mut call: ApiRequest,
+    mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let (change, is_dry_run) = call.parse_body::<ClusterChangeBody>().await?.validate()?;
-    context.authenticator.authorize_role(&call.headers, Role::Admin)?;
+    let (change, is_dry_run) = request.parse_body::<ClusterChangeBody>().await?.validate()?;
+    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
     let unavailable = |reason: String| Problem::new(ErrorCode::Unavailable, reason).with_retry_after(1);
-    let admin = context.backend.cluster_admin();
+    let cluster_admin = context.backend.cluster_admin();
     // Refuse if this node has not joined yet, because its view of the cluster is then incomplete.
-    admin.check_ready().map_err(unavailable)?;
-    let result = with_deadline(call.deadline, admin.change_cluster(change, is_dry_run)).await;
+    cluster_admin.check_ready().map_err(unavailable)?;
+    let result = with_deadline(request.deadline, cluster_admin.change_cluster(change, is_dry_run)).await;
     let status = result.ok_or(SubmitError::OutcomeUnknown)?.map_err(|error| match error {
         ClusterChangeError::Refused(reason) => Problem::new(ErrorCode::Conflict, reason),
         ClusterChangeError::Unavailable(reason) => unavailable(reason),
@@ -201,17 +201,17 @@ async fn change_cluster<P: BackendServices>(
 /// Advances a node replacement. The client repeats the request until it is done.
 async fn replace_node<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
-    PathId(old): PathId<NodeId>,
-    mut call: ApiRequest,
+    PathId(old_node_id): PathId<NodeId>,
+    mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let (new_node, peer_address) = call.parse_body::<ReplacementBody>().await?.validate()?;
-    context.authenticator.authorize_role(&call.headers, Role::Admin)?;
+    let (new_node, peer_address) = request.parse_body::<NodeReplacementBody>().await?.validate()?;
+    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
     if context.backend.cluster_admin().check_ready().is_err() {
         return Err(SubmitError::Unavailable.into());
     }
-    let replacement = NodeReplacement { old_node: u64::from(old.get()), new_node, peer_address };
+    let replacement = NodeReplacement { old_node: u64::from(old_node_id.get()), new_node, peer_address };
     let result =
-        with_deadline(call.deadline, context.backend.cluster_admin().replace_node(replacement)).await;
+        with_deadline(request.deadline, context.backend.cluster_admin().replace_node(replacement)).await;
     let status = result.ok_or(SubmitError::OutcomeUnknown)?;
     let status = status.map_err(|error| match error {
         ReplacementError::Refused(reason) => Problem::new(ErrorCode::Conflict, reason),
@@ -228,9 +228,9 @@ async fn replace_node<P: BackendServices>(
 async fn download_snapshot<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(shard): PathId<ShardNumber>,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
-    context.authenticator.authorize_role(&call.headers, Role::Admin)?;
+    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
     let deadline = Instant::now() + SNAPSHOT_TIMEOUT;
     stream_snapshot(context.backend.cluster_admin().export_snapshot(shard, deadline), deadline).await
 }
@@ -239,9 +239,9 @@ async fn download_snapshot<P: BackendServices>(
 /// split across shards, so those shards are snapshotted while no units move between them.
 async fn create_consistent_cut<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
-    context.authenticator.authorize_role(&call.headers, Role::Admin)?;
+    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
     let cut = with_deadline(
         Instant::now() + EXPORT_READ_TIMEOUT,
         context.backend.cluster_admin().take_consistent_cut(),
@@ -254,21 +254,21 @@ async fn create_consistent_cut<P: BackendServices>(
 async fn download_cut_snapshot<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(shard): PathId<ShardNumber>,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let query = call.parse_query(&["name"])?;
+    let query = request.parse_query(&["name"])?;
     let name = query.get("name").ok_or_else(|| Problem::invalid_field("name", CUT_SNAPSHOT_NAME_EXPECTED))?;
-    context.authenticator.authorize_role(&call.headers, Role::Admin)?;
+    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
     let deadline = Instant::now() + SNAPSHOT_TIMEOUT;
     stream_snapshot(context.backend.cluster_admin().export_cut_snapshot(shard, name, deadline), deadline)
         .await
 }
 
 async fn stream_snapshot(
-    open: impl Future<Output = Result<ShardSnapshot, SnapshotExportError>>,
+    snapshot_export: impl Future<Output = Result<ShardSnapshot, SnapshotExportError>>,
     deadline: Instant,
 ) -> Result<Response, Problem> {
-    let snapshot = with_deadline(deadline, open).await;
+    let snapshot = with_deadline(deadline, snapshot_export).await;
     let snapshot = snapshot.ok_or(SubmitError::Unavailable)?.map_err(export_problem)?;
     let mut response = Response::new(Body::from_stream(snapshot.content));
     let headers = response.headers_mut();
@@ -283,14 +283,14 @@ async fn stream_snapshot(
 async fn download_journal_page<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(shard): PathId<ShardNumber>,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let query = call.parse_query(&["after", "through"])?;
+    let query = request.parse_query(&["after", "through"])?;
     let after: Option<u64> = query.parse_param("after", POSITION_EXPECTED)?;
     let after = after.ok_or_else(|| Problem::invalid_field("after", POSITION_EXPECTED))?;
     let through: Option<u64> = query.parse_param("through", POSITION_EXPECTED)?;
     let through = through.ok_or_else(|| Problem::invalid_field("through", POSITION_EXPECTED))?;
-    context.authenticator.authorize_role(&call.headers, Role::Admin)?;
+    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
     if through <= after {
         return Err(Problem::invalid_field("through", "an integer above `after`"));
     }
@@ -300,20 +300,20 @@ async fn download_journal_page<P: BackendServices>(
 async fn download_archive_file<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(shard): PathId<ShardNumber>,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let query = call.parse_query(&["file", "log_index"])?;
+    let query = request.parse_query(&["file", "log_index"])?;
     let name = query.get("file").ok_or_else(|| Problem::invalid_field("file", FILE_NAME_EXPECTED))?;
     let log_index = query.parse_param("log_index", POSITION_EXPECTED)?;
     let log_index = log_index.ok_or_else(|| Problem::invalid_field("log_index", POSITION_EXPECTED))?;
-    context.authenticator.authorize_role(&call.headers, Role::Admin)?;
+    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
     binary_response(context.backend.cluster_admin().read_archive_file(shard, name, log_index)).await
 }
 
 async fn binary_response(
-    read: impl Future<Output = Result<Bytes, SnapshotExportError>>,
+    content_future: impl Future<Output = Result<Bytes, SnapshotExportError>>,
 ) -> Result<Response, Problem> {
-    let content = with_deadline(Instant::now() + EXPORT_READ_TIMEOUT, read).await;
+    let content = with_deadline(Instant::now() + EXPORT_READ_TIMEOUT, content_future).await;
     let content = content.ok_or(SubmitError::Unavailable)?.map_err(export_problem)?;
     Ok(([(header::CONTENT_TYPE, BINARY_MEDIA_TYPE), (header::CACHE_CONTROL, "no-store")], content)
         .into_response())
@@ -337,16 +337,16 @@ fn export_problem(error: SnapshotExportError) -> Problem {
 /// Returns the metrics to a caller with any API token.
 async fn get_metrics<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
-    context.authenticator.require_api_token(&call.headers)?;
-    render_metrics(&context.registry)
+    context.authenticator.require_api_token(&request.headers)?;
+    render_metrics(&context.metrics_registry)
 }
 
 async fn get_metrics_without_token<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
 ) -> Result<Response, Problem> {
-    render_metrics(&context.registry)
+    render_metrics(&context.metrics_registry)
 }
 
 fn render_metrics(registry: &Mutex<Registry>) -> Result<Response, Problem> {

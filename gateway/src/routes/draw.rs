@@ -16,14 +16,14 @@ use crate::api_enum::ApiEnum;
 use crate::api_request::ApiRequest;
 use crate::backend::BackendServices;
 use crate::backend_api::{BeaconError, SubmitError};
-use crate::body::BeaconBody;
+use crate::body::BeaconSignatureBody;
 use crate::context::{HandlerContext, with_deadline};
 use crate::identity::Role;
 use crate::openapi::{AuthRequirement, ResponseObject, get, post};
 use crate::path_id::PathId;
 use crate::problem::{ErrorCode, Problem, ProblemExtension};
 use crate::responses::{CACHE_FOR_A_SECOND, cacheable_json_response, expect_waiting_lists, json_response};
-use crate::view::{DrawJson, SaleModeJson};
+use crate::view::{AccessModeJson, DrawJson};
 
 /// `Cache-Control` for a finished draw's proof. The proof never changes, but it is cached only briefly,
 /// because the product group's next draw uses the same URL.
@@ -55,8 +55,8 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
             "Use this if the nodes cannot reach a beacon relay. The node verifies the signature. Repeating \
              the request has no further effect.",
         )
-        .request_body::<BeaconBody>()
-        .json_response::<SaleModeJson<'_>>(200, "The signature is recorded, and the draw continues.")
+        .request_body::<BeaconSignatureBody>()
+        .json_response::<AccessModeJson<'_>>(200, "The signature is recorded, and the draw continues.")
         .error_codes(&[ErrorCode::Conflict])
         .register(table, RouteCategory::Operator, submit_beacon_signature);
 }
@@ -69,13 +69,13 @@ async fn get_draw<P: BackendServices>(
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     let mut group_status =
-        context.public_group_status(&group, request.deadline).await.map_err(explain_not_found)?;
-    if group_status.draw.is_none() {
+        context.public_group_status(&group, request.deadline).await.map_err(map_not_found_to_no_draw)?;
+    if group_status.draw_view_and_json.is_none() {
         group_status = Box::pin(context.group_status_from_leader(&group, request.deadline))
             .await
-            .map_err(explain_not_found)?;
+            .map_err(map_not_found_to_no_draw)?;
     }
-    let (_, body) = group_status.draw.as_ref().ok_or_else(no_draw_problem)?;
+    let (_, body) = group_status.draw_view_and_json.as_ref().ok_or_else(no_draw_problem)?;
     Ok(cacheable_json_response(body.clone(), CACHE_FOR_A_SECOND))
 }
 
@@ -85,8 +85,9 @@ async fn get_draw_proof<P: BackendServices>(
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     let mut group_status =
-        context.public_group_status(&group, request.deadline).await.map_err(explain_not_found)?;
-    if group_status.draw.as_ref().is_none_or(|(draw, _)| draw.progress.phase < DrawPhase::Done) {
+        context.public_group_status(&group, request.deadline).await.map_err(map_not_found_to_no_draw)?;
+    if group_status.draw_view_and_json.as_ref().is_none_or(|(draw, _)| draw.progress.phase < DrawPhase::Done)
+    {
         // Ask the leader, because this node's cached state may be behind. A client that saw the status `done`
         // on another node expects a proof that lists the winners.
         match context.group_status_from_leader(&group, request.deadline).await {
@@ -96,8 +97,8 @@ async fn get_draw_proof<P: BackendServices>(
             confirmed => group_status = confirmed?,
         }
     }
-    let draw = group_status.draw.as_ref().ok_or_else(no_draw_problem)?.0.clone();
-    let (version, cache_control) = match draw.progress.phase {
+    let draw = group_status.draw_view_and_json.as_ref().ok_or_else(no_draw_problem)?.0.clone();
+    let (etag_suffix, cache_control) = match draw.progress.phase {
         DrawPhase::Purged => {
             let detail = "the proof was deleted 30 days after the draw; ask the shop for a saved copy";
             return Err(Problem::not_found().with_detail(detail));
@@ -105,7 +106,7 @@ async fn get_draw_proof<P: BackendServices>(
         DrawPhase::Done => ("done", CACHE_FOR_A_MINUTE),
         _ => ("committed", CACHE_FOR_A_SECOND),
     };
-    let etag = format!("\"{}-{version}\"", hex::encode(require_commitment(&draw)?));
+    let etag = format!("\"{}-{etag_suffix}\"", hex::encode(require_commitment(&draw)?));
     let mut response = if matches_etag(&request.headers, &etag) {
         (StatusCode::NOT_MODIFIED, [(header::CACHE_CONTROL, cache_control)]).into_response()
     } else {
@@ -124,8 +125,8 @@ async fn get_draw_proof<P: BackendServices>(
 /// Returns whether `If-None-Match` matches `etag`. The comparison is weak, because a proxy that compresses a
 /// response weakens its ETag.
 fn matches_etag(headers: &HeaderMap, etag: &str) -> bool {
-    let lists = headers.get_all(header::IF_NONE_MATCH).iter().filter_map(|value| value.to_str().ok());
-    let mut tags = lists.flat_map(|list| list.split(',')).map(str::trim);
+    let header_values = headers.get_all(header::IF_NONE_MATCH).iter().filter_map(|value| value.to_str().ok());
+    let mut tags = header_values.flat_map(|list| list.split(',')).map(str::trim);
     tags.any(|tag| tag == "*" || tag.strip_prefix("W/").unwrap_or(tag) == etag)
 }
 
@@ -134,21 +135,28 @@ async fn submit_beacon_signature<P: BackendServices>(
     PathId(group): PathId<GroupId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let (signature, round) = request.parse_body::<BeaconBody>().await?.validate()?;
+    let (signature, round) = request.parse_body::<BeaconSignatureBody>().await?.validate()?;
     context.authenticator.authorize_role(&request.headers, Role::Admin)?;
-    let mut waiting_lists =
-        context.waiting_lists_from_leader(&group, request.deadline).await.map_err(explain_not_found)?;
+    let mut waiting_lists = context
+        .waiting_lists_from_leader(&group, request.deadline)
+        .await
+        .map_err(map_not_found_to_no_draw)?;
     let draw = waiting_lists.draw.as_ref().ok_or_else(no_draw_problem)?;
     require_commitment(draw)?;
-    let beacon = draw.settings.beacon;
-    if round.is_some_and(|round| round != beacon.round) {
-        return Err(Problem::invalid_field("round", &format!("{}, the round of this draw", beacon.round)));
+    let beacon_round = draw.settings.beacon_round;
+    if round.is_some_and(|round| round != beacon_round.round) {
+        return Err(Problem::invalid_field(
+            "round",
+            &format!("{}, the round of this draw", beacon_round.round),
+        ));
     }
     let is_recorded = |draw: &DrawView| draw.progress.signature == Some(signature);
     if !is_recorded(draw) {
-        let verified =
-            with_deadline(request.deadline, context.backend.waiting_lists().verify_beacon(beacon, signature));
-        verified.await.ok_or(SubmitError::Unavailable)?.map_err(|error| beacon_problem(error, draw))?;
+        let verification = with_deadline(
+            request.deadline,
+            context.backend.waiting_lists().verify_beacon_signature(beacon_round, signature),
+        );
+        verification.await.ok_or(SubmitError::Unavailable)?.map_err(|error| beacon_problem(error, draw))?;
         let command =
             Command::WaitingList(Box::new(WaitingListCommand::RevealDraw { draw: draw.id, signature }));
         let shard = context.shard_of(&ProductId::from(&group));
@@ -157,19 +165,21 @@ async fn submit_beacon_signature<P: BackendServices>(
             // The shard's leader also fetches the signature from the beacon, and may have recorded it first.
             // That counts as success.
             Err(problem) if problem.code() == ErrorCode::Conflict => {
-                let latest_lists = context.waiting_lists_from_leader(&group, request.deadline).await?;
-                Some(latest_lists)
+                let latest_waiting_lists =
+                    context.waiting_lists_from_leader(&group, request.deadline).await?;
+                Some(latest_waiting_lists)
                     .filter(|lists| lists.draw.as_ref().is_some_and(is_recorded))
                     .ok_or(problem)?
             }
             Err(problem) => return Err(problem),
         };
     }
-    Ok(json_response(StatusCode::OK, &SaleModeJson::from(&waiting_lists)))
+    Ok(json_response(StatusCode::OK, &AccessModeJson::from(&waiting_lists)))
 }
 
 fn beacon_problem(error: BeaconError, draw: &DrawView) -> Problem {
-    let (chain, round) = (hex::encode(draw.settings.beacon.chain_hash), draw.settings.beacon.round);
+    let (chain, round) =
+        (hex::encode(draw.settings.beacon_round.chain_hash), draw.settings.beacon_round.round);
     match error {
         BeaconError::WrongSignature => Problem::invalid_request(format!(
             "`signature` is not the beacon's signature of round {round}; send a drand relay's answer to GET \
@@ -201,6 +211,6 @@ fn no_draw_problem() -> Problem {
     )
 }
 
-fn explain_not_found(problem: Problem) -> Problem {
+fn map_not_found_to_no_draw(problem: Problem) -> Problem {
     if problem.code() == ErrorCode::NotFound { no_draw_problem() } else { problem }
 }

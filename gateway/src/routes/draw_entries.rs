@@ -8,7 +8,7 @@ use utoipa::openapi::Response as OpenApiResponse;
 
 use super::polls;
 use super::route_table::{RouteCategory, RouteTable};
-use super::waiting_list_entries::{self, AdmittedJoin, entry_response, join_operation};
+use super::waiting_list_entries::{self, AcceptedJoinRequest, entry_response, join_operation};
 use crate::api_request::ApiRequest;
 use crate::backend::BackendServices;
 use crate::body::DrawEntryBody;
@@ -45,32 +45,34 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
 async fn enter_draw<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(group): PathId<GroupId>,
-    mut call: ApiRequest,
+    mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let join = AdmittedJoin::admit(&context, context.shard_of(&ProductId::from(&group)), &call)?;
+    let join = AcceptedJoinRequest::admit(&context, context.shard_of(&ProductId::from(&group)), &request)?;
     let product_and_quantity =
-        call.parse_body::<DrawEntryBody>().await.and_then(|form| form.validate(&group));
-    let request = product_and_quantity.map(|(product, quantity)| JoinRequest::Draw {
+        request.parse_body::<DrawEntryBody>().await.and_then(|body| body.validate(&group));
+    let join_request = product_and_quantity.map(|(product, quantity)| JoinRequest::Draw {
         product,
         quantity,
         ticket: ids::new_draw_ticket(),
     });
-    Ok(join.submit_and_respond(request, &mut call, |entry| entry_response(DrawEntryJson::new(entry))).await)
+    Ok(join
+        .submit_and_respond(join_request, &mut request, |entry| entry_response(DrawEntryJson::new(entry)))
+        .await)
 }
 
 async fn get_draw_entry<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(group): PathId<GroupId>,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let entry = polls::read_entry(&context, WaitingListName::Draw(group), call).await?;
+    let entry = polls::read_waiting_list_entry(&context, WaitingListName::Draw(group), request).await?;
     entry_response(DrawEntryJson::new(&entry))
 }
 
 async fn withdraw_from_draw<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(group): PathId<GroupId>,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
-    waiting_list_entries::remove_own_entry(&context, WaitingListName::Draw(group), call).await
+    waiting_list_entries::remove_own_entry(&context, WaitingListName::Draw(group), request).await
 }

@@ -12,7 +12,7 @@ use futures_util::future::try_join_all;
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
 use crate::backend::BackendServices;
-use crate::backend_api::{EventPage, EventPosition, Inventory, ReadEventsError, SubmitError};
+use crate::backend_api::{EventPage, EventPosition, ReadEventsError, ShardClient, SubmitError};
 use crate::context::{HandlerContext, with_deadline};
 use crate::event_cursor::{EventCursor, HistoryId, StartPosition};
 use crate::identity::Role;
@@ -66,7 +66,7 @@ async fn list_events<P: BackendServices>(
     let history_id =
         context.stream_ticket_keys.history_id(&context.cluster_name).ok_or(SubmitError::Unavailable)?;
     let positions =
-        start_positions(usize::from(context.backend.inventory().shard_count()), history_id, after)?;
+        start_positions(usize::from(context.backend.shard_client().shard_count()), history_id, after)?;
     let mut scans: Vec<ShardScan> = (0..).map(ShardId).zip(positions).map(ShardScan::new).collect();
     scan_shards(&context, &mut scans, &types, limit, request.deadline).await?;
     Ok(merge_into_response(scans, history_id, limit))
@@ -74,7 +74,7 @@ async fn list_events<P: BackendServices>(
 
 /// Parses the comma-separated `types` query parameter. Returns the default types if it is absent.
 fn parse_types(text: Option<&str>) -> Result<Vec<EventType>, Problem> {
-    let Some(text) = text else { return Ok(EventType::DEFAULT.to_vec()) };
+    let Some(text) = text else { return Ok(EventType::DEFAULT_FILTER.to_vec()) };
     let requested: Result<Vec<EventType>, _> = text.split(',').map(|name| name.trim().parse()).collect();
     let requested_types = requested.map_err(|UnknownEventType| {
         let names = EventType::ALL.map(EventType::as_str).join(", ");
@@ -108,10 +108,11 @@ impl ShardScan {
         count: usize,
         deadline: Instant,
     ) -> Result<(), Problem> {
-        let EventPage { after, events } =
+        let EventPage { after_sequence, events } =
             read_events(context, self.shard, self.position, count, deadline).await?;
-        (self.last_sequence, self.last_time) =
-            events.last().map_or((after, self.last_time), |event| (event.sequence, event.occurred_at));
+        (self.last_sequence, self.last_time) = events
+            .last()
+            .map_or((after_sequence, self.last_time), |event| (event.sequence, event.occurred_at));
         self.position = EventPosition::After(self.last_sequence);
         self.has_reached_end = events.len() < count;
         let is_match = |event: &Event| {
@@ -140,17 +141,17 @@ async fn scan_shards<P: BackendServices>(
     let stop_at = tokio::time::Instant::now() + SCAN_TIME_MAX.min(context.request_timeout / 2);
     // Read one event more than the page holds, to learn whether more follow. Further, larger reads are needed
     // only if the `types` filter drops events.
-    let counts = successors(Some(limit + 1), |count| Some((count * 2).min(EVENTS_PER_READ_MAX)));
-    let mut first_beyond_page = None;
-    for count in counts.take(READS_PER_SHARD_MAX) {
+    let read_sizes = successors(Some(limit + 1), |count| Some((count * 2).min(EVENTS_PER_READ_MAX)));
+    let mut first_key_beyond_page = None;
+    for read_size in read_sizes.take(READS_PER_SHARD_MAX) {
         // Skip a shard whose scan is already past the last event that fits this page. Any further events from
         // it would be discarded, and read again for the next page.
         let is_needed = |scan: &&mut ShardScan| {
-            let examined = (scan.last_time, scan.shard, scan.last_sequence);
-            !scan.has_reached_end && first_beyond_page.is_none_or(|first| examined < first)
+            let last_examined_key = (scan.last_time, scan.shard, scan.last_sequence);
+            !scan.has_reached_end && first_key_beyond_page.is_none_or(|first| last_examined_key < first)
         };
         let reads =
-            scans.iter_mut().filter(is_needed).map(|scan| scan.advance(context, types, count, deadline));
+            scans.iter_mut().filter(is_needed).map(|scan| scan.advance(context, types, read_size, deadline));
         let reads: Vec<_> = reads.collect();
         if try_join_all(reads).await?.is_empty() || tokio::time::Instant::now() >= stop_at {
             break;
@@ -159,7 +160,7 @@ async fn scan_shards<P: BackendServices>(
         for scan in &*scans {
             keys.extend(scan.matches.iter().map(|event| feed_sort_key(scan.shard, event)));
         }
-        first_beyond_page = (keys.len() > limit).then(|| *keys.select_nth_unstable(limit).1);
+        first_key_beyond_page = (keys.len() > limit).then(|| *keys.select_nth_unstable(limit).1);
         // A read that is served from memory never yields, so yield here to let other requests use this
         // thread.
         tokio::task::yield_now().await;
@@ -168,8 +169,8 @@ async fn scan_shards<P: BackendServices>(
 }
 
 /// Responds with the `limit` oldest matches of `scans` and the cursor that follows them.
-fn merge_into_response(scans: Vec<ShardScan>, history: HistoryId, limit: usize) -> Response {
-    let mut sequences: Vec<u64> = scans.iter().map(|scan| scan.last_sequence).collect();
+fn merge_into_response(scans: Vec<ShardScan>, history_id: HistoryId, limit: usize) -> Response {
+    let mut cursor_sequences: Vec<u64> = scans.iter().map(|scan| scan.last_sequence).collect();
     let has_unread = scans.iter().any(|scan| !scan.has_reached_end);
     let mut merged: Vec<(ShardId, Event)> = scans
         .into_iter()
@@ -180,23 +181,23 @@ fn merge_into_response(scans: Vec<ShardScan>, history: HistoryId, limit: usize) 
     // The cursor advances past events that the filter skipped, but stops before each shard's first match that
     // does not fit the page.
     for (shard, event) in rest.iter().rev() {
-        sequences[usize::from(shard.0)] = event.sequence - 1;
+        cursor_sequences[usize::from(shard.0)] = event.sequence - 1;
     }
-    let cursor = EventCursor { history, sequences }.to_string();
+    let cursor = EventCursor { history_id, sequences: cursor_sequences }.to_string();
     let data = page.iter().filter_map(|(shard, event)| EventJson::new(*shard, event)).collect();
     json_response(StatusCode::OK, &ListPageJson::with_cursor(data, has_unread || !rest.is_empty(), cursor))
 }
 
 fn start_positions(
     shard_count: usize,
-    history: HistoryId,
+    history_id: HistoryId,
     after: Option<StartPosition>,
 ) -> Result<Vec<EventPosition>, Problem> {
     match after {
         None => Ok(vec![EventPosition::Oldest; shard_count]),
         Some(StartPosition::Now) => Ok(vec![EventPosition::Newest; shard_count]),
         Some(StartPosition::Cursor(cursor))
-            if cursor.history == history && cursor.sequences.len() == shard_count =>
+            if cursor.history_id == history_id && cursor.sequences.len() == shard_count =>
         {
             Ok(cursor.sequences.into_iter().map(EventPosition::After).collect())
         }
@@ -211,7 +212,7 @@ async fn read_events<P: BackendServices>(
     limit: usize,
     deadline: Instant,
 ) -> Result<EventPage, Problem> {
-    match with_deadline(deadline, context.backend.inventory().read_events(shard, position, limit)).await {
+    match with_deadline(deadline, context.backend.shard_client().read_events(shard, position, limit)).await {
         Some(Ok(page)) => Ok(page),
         Some(Err(ReadEventsError::NoLongerRetained)) => Err(events_missed_problem()),
         Some(Err(ReadEventsError::Unavailable)) | None => Err(SubmitError::Unavailable.into()),

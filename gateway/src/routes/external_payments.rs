@@ -10,7 +10,7 @@ use engine::{Command, ReservationId};
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
 use crate::backend::BackendServices;
-use crate::body::ConfirmationBody;
+use crate::body::PaymentConfirmationBody;
 use crate::context::HandlerContext;
 use crate::idempotency::IdempotencyKey;
 use crate::identity::{ApiTokenCaller, Role};
@@ -42,7 +42,7 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
             "If the confirmation arrives too late, the request fails with 410 `reservation_expired`. In \
              that case, refund the payment.",
         )
-        .request_body::<ConfirmationBody>()
+        .request_body::<PaymentConfirmationBody>()
         .json_response::<ReservationJson<'_>>(
             200,
             "Returns the reservation with status `paid` and the ID of its order.",
@@ -70,9 +70,9 @@ async fn start_checkout<P: BackendServices>(
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     request.expect_empty_body().await?;
-    let step = ExternalPaymentRequest::new(&context, request, reservation, "checkout")?;
-    let command = Command::Checkout(Checkout { reservation, buyer: step.caller.buyer.clone() });
-    step.submit(&context, command).await
+    let payment_request = ExternalPaymentRequest::new(&context, request, reservation, "checkout")?;
+    let command = Command::Checkout(Checkout { reservation, buyer: payment_request.caller.buyer.clone() });
+    payment_request.submit(&context, command).await
 }
 
 /// Records a successful external payment and creates the order.
@@ -81,11 +81,18 @@ async fn confirm_payment<P: BackendServices>(
     PathId(reservation): PathId<ReservationId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let (payment, paid) = request.parse_body::<ConfirmationBody>().await?.validate()?;
-    let step = ExternalPaymentRequest::new(&context, request, reservation, "confirm")?;
-    let (buyer, order) = (step.caller.buyer.clone(), ids::new_order_id(reservation.shard()));
-    let command = Command::Confirm(Confirm { reservation, buyer, order, payment, paid });
-    step.submit(&context, command).await
+    let (payment_reference, paid_amount) =
+        request.parse_body::<PaymentConfirmationBody>().await?.validate()?;
+    let payment_request = ExternalPaymentRequest::new(&context, request, reservation, "confirm")?;
+    let (buyer, order) = (payment_request.caller.buyer.clone(), ids::new_order_id(reservation.shard()));
+    let command = Command::Confirm(Confirm {
+        reservation,
+        buyer,
+        order,
+        payment: payment_reference,
+        paid: paid_amount,
+    });
+    payment_request.submit(&context, command).await
 }
 
 /// Records that an external payment failed or was abandoned.
@@ -95,9 +102,12 @@ async fn release_payment<P: BackendServices>(
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     request.expect_empty_body().await?;
-    let step = ExternalPaymentRequest::new(&context, request, reservation, "release")?;
-    let command = Command::AbandonCheckout(AbandonCheckout { reservation, buyer: step.caller.buyer.clone() });
-    step.submit(&context, command).await
+    let payment_request = ExternalPaymentRequest::new(&context, request, reservation, "release")?;
+    let command = Command::AbandonCheckout(AbandonCheckout {
+        reservation,
+        buyer: payment_request.caller.buyer.clone(),
+    });
+    payment_request.submit(&context, command).await
 }
 
 /// An authenticated request for one step of an external payment.
@@ -128,8 +138,9 @@ impl ExternalPaymentRequest {
     ) -> Result<Response, Problem> {
         let shard = context.check_shard_exists(self.reservation.shard())?;
         let route = format!("POST /v1/reservations/{}/{}", self.reservation, self.action);
-        let scope = self.idempotency_key.map(|key| key.into_scope(self.caller.principal(), route));
-        let output = context.submit(shard, command, scope, self.request.deadline).await?;
+        let idempotency_scope =
+            self.idempotency_key.map(|key| key.into_scope(self.caller.idempotency_namespace(), route));
+        let output = context.submit(shard, command, idempotency_scope, self.request.deadline).await?;
         let reservation = responses::expect_reservation(output.response)?;
         let audience = ResponseAudience::for_buyer(self.caller.buyer.as_ref());
         let response = responses::reservation_response(

@@ -36,12 +36,12 @@ pub(crate) type FastPathHandler =
     Arc<dyn Fn(FastRoute, Option<IpAddr>, Request) -> BoxResponseFuture + Send + Sync>;
 
 /// The parts of each route's path before and after its parameter.
-const RESERVE_PATH_PARTS: (&str, &str) = split_at_parameter(reservations::CREATE_PATH);
+const RESERVE_PATH_PARTS: (&str, &str) = split_at_parameter(reservations::CREATE_RESERVATION_PATH);
 const QUEUE_PATH_PARTS: (&str, &str) = split_at_parameter(queue::QUEUE_PATH);
 
 /// Returns a handler that behaves like the router's handlers, and records the same latency metrics.
 pub(crate) fn build_fast_path_handler<P: BackendServices>(context: HandlerContext<P>) -> FastPathHandler {
-    let reserve_metrics = context.metrics.route_metrics("POST", reservations::CREATE_PATH);
+    let reserve_metrics = context.metrics.route_metrics("POST", reservations::CREATE_RESERVATION_PATH);
     let [join_metrics, poll_metrics] =
         ["POST", "GET"].map(|method| context.metrics.route_metrics(method, queue::QUEUE_PATH));
     Arc::new(move |route, client_ip, request| {

@@ -3,8 +3,6 @@
 
 mod access_mode;
 mod assets;
-mod attempts;
-mod batch;
 mod buyers;
 mod cluster;
 mod docs;
@@ -13,20 +11,22 @@ mod draw_entries;
 mod events;
 mod external_payments;
 mod fast_path;
-mod groups;
-mod imports;
-mod lists;
 mod orders;
 mod payments;
 mod polls;
 mod probes_and_error_pages;
 mod product_edits;
+mod product_groups;
+mod product_imports;
 mod products;
 mod purchases;
 mod queue;
 mod queue_status;
 mod requester;
+mod reservation_and_order_lists;
+mod reservation_batch;
 mod reservation_edits;
+mod reservation_steps;
 mod reservations;
 mod route_table;
 mod sale_page;
@@ -50,8 +50,11 @@ use crate::backend::BackendServices;
 use crate::context::HandlerContext;
 
 /// The paths that accept requests to reserve or purchase units.
-pub(crate) const RESERVE_AND_PURCHASE_PATHS: [&str; 3] =
-    [reservations::CREATE_PATH, purchases::CREATE_PURCHASE_PATH, batch::PATH];
+pub(crate) const RESERVE_AND_PURCHASE_PATHS: [&str; 3] = [
+    reservations::CREATE_RESERVATION_PATH,
+    purchases::CREATE_PURCHASE_PATH,
+    reservation_batch::BATCH_RESERVATION_PATH,
+];
 
 /// Builds the router for a set of routes. The sections of the OpenAPI document are declared in the same order
 /// as in `docs/api.md`.
@@ -65,9 +68,9 @@ pub(crate) fn router<P: BackendServices>(context: &HandlerContext<P>, route_set:
     products::declare_routes(&mut table);
     product_edits::declare_routes(&mut table);
     stock::declare_routes(&mut table);
-    lists::declare_routes(&mut table);
-    groups::declare_routes(&mut table);
-    imports::declare_routes(&mut table);
+    reservation_and_order_lists::declare_routes(&mut table);
+    product_groups::declare_routes(&mut table);
+    product_imports::declare_routes(&mut table);
 
     table.start_section(
         "Reservations",
@@ -75,7 +78,7 @@ pub(crate) fn router<P: BackendServices>(context: &HandlerContext<P>, route_set:
          `paying` to `paid`, or ends as `expired` or `cancelled`.",
     );
     reservations::declare_routes(&mut table);
-    batch::declare_routes(&mut table);
+    reservation_batch::declare_routes(&mut table);
     reservation_edits::declare_routes(&mut table);
     purchases::declare_routes(&mut table);
 

@@ -7,7 +7,7 @@ use engine::command::{Refund, ReturnUnits};
 use engine::view::{OrderStatus, OrderView};
 use engine::{Command, OrderId, Query, RefundId, ShardResponse};
 
-use super::lists;
+use super::reservation_and_order_lists;
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
 use crate::backend::BackendServices;
@@ -28,19 +28,23 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
         .requires_auth(AuthRequirement::BuyerOrApiToken)
         .parameters([
             parameters::status_filter::<OrderStatus>("orders"),
-            parameters::reference_filter(),
-            parameters::group_filter(),
-            parameters::consistent_flag(),
+            parameters::external_reference_filter(),
+            parameters::product_group_filter(),
+            parameters::consistent_read_flag(),
         ])
-        .list_response::<OrderJson<'_>>(schemas::id())
-        .register(table, RouteCategory::SharedRead, lists::list_for_buyer::<OrderView, P>);
+        .list_response::<OrderJson<'_>>(schemas::uuid())
+        .register(
+            table,
+            RouteCategory::SharedRead,
+            reservation_and_order_lists::list_for_buyer::<OrderView, P>,
+        );
     get("/v1/orders/{id}", "get_order", "Retrieve an order")
         .requires_auth(AuthRequirement::BuyerOrApiToken)
         .json_response::<OrderJson<'_>>(200, "Returns the order.")
         .register(table, RouteCategory::SharedRead, get_order);
     get("/v1/orders/{id}/refunds", "list_refunds", "List an order's refunds, newest first")
         .requires_auth(AuthRequirement::Role(Role::Viewer))
-        .list_response::<RefundJson<'_>>(schemas::id())
+        .list_response::<RefundJson<'_>>(schemas::uuid())
         .register(table, RouteCategory::Operator, list_refunds);
     post("/v1/orders/{id}/refunds", "refund_order", "Create a refund")
         .requires_auth(AuthRequirement::Role(Role::Admin))
@@ -98,7 +102,7 @@ async fn create_refund<P: BackendServices>(
     let operator = context.authenticator.authorize_role(&request.headers, Role::Admin)?;
     let shard = context.check_shard_exists(order.shard())?;
     let idempotency_scope =
-        key.into_scope(operator.role.principal(), format!("POST /v1/orders/{order}/refunds"));
+        key.into_scope(operator.role.idempotency_namespace(), format!("POST /v1/orders/{order}/refunds"));
     let command = Command::Refund(Refund { id: ids::new_refund_id(shard), order, amount, restock });
     let output = context.submit_for_order(shard, command, Some(idempotency_scope), request.deadline).await?;
     let ShardResponse::Refund(refund) = output.response else {
@@ -154,7 +158,7 @@ async fn create_return<P: BackendServices>(
     let operator = context.authenticator.authorize_role(&request.headers, Role::Admin)?;
     let shard = context.check_shard_exists(order.shard())?;
     let idempotency_scope =
-        key.into_scope(operator.role.principal(), format!("POST /v1/orders/{order}/returns"));
+        key.into_scope(operator.role.idempotency_namespace(), format!("POST /v1/orders/{order}/returns"));
     let command = Command::ReturnUnits(ReturnUnits { id: ids::new_return_id(shard), order, quantity });
     let output = context.submit_for_order(shard, command, Some(idempotency_scope), request.deadline).await?;
     let ShardResponse::Return(returned) = output.response else {

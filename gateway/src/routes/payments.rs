@@ -5,12 +5,12 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
 use engine::command::{AbandonPayment, Pay};
 use engine::saga::PaymentParams;
-use engine::{BuyerId, Command, Extension, ReservationId};
+use engine::{AddedField, BuyerId, Command, ReservationId};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::attempts::add_reservation_id_to_span;
 use super::requester::{BuyerOrShop, shop_role};
+use super::reservation_steps::add_reservation_id_to_span;
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
 use crate::backend::BackendServices;
@@ -91,15 +91,15 @@ async fn pay_reservation<P: BackendServices>(
     PathId(reservation): PathId<ReservationId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let card = request.parse_body::<PaymentDetailsBody>().await?.validate()?;
+    let payment_details = request.parse_body::<PaymentDetailsBody>().await?.validate()?;
     let key = IdempotencyKey::from_required_header(&request.headers)?;
     let buyer = context.authenticator.authorize_buyer(&request.headers)?;
     let shard = context.check_shard_exists(reservation.shard())?;
-    let params = payment_params(&context, &request.headers, &buyer, card)?;
-    let scope = key.into_scope(&buyer, format!("POST /v1/reservations/{reservation}/payment"));
+    let params = payment_params(&context, &request.headers, &buyer, payment_details)?;
+    let idempotency_scope = key.into_scope(&buyer, format!("POST /v1/reservations/{reservation}/payment"));
     let order = ids::new_order_id(shard);
     let command = Command::Pay(Box::new(Pay { reservation, buyer: Some(buyer), order, params }));
-    let output = context.submit(shard, command, Some(scope), request.deadline).await?;
+    let output = context.submit(shard, command, Some(idempotency_scope), request.deadline).await?;
     let reservation = responses::expect_reservation(output.response)?;
     add_reservation_id_to_span(&reservation.id);
     let response = responses::reservation_response(
@@ -121,17 +121,18 @@ async fn abandon_payment<P: BackendServices>(
     let key = IdempotencyKey::from_optional_header(&request.headers)?;
     let requester = BuyerOrShop::authorize(&context, &request.headers)?;
     let shard = context.check_shard_exists(reservation.shard())?;
-    if !context.backend.payments().is_configured() {
+    if !context.backend.payment_provider().is_configured() {
         return Err(no_provider_problem());
     }
-    let scope = requester.idempotency_scope(key, format!("DELETE /v1/reservations/{reservation}/payment"));
+    let idempotency_scope =
+        requester.idempotency_scope(key, format!("DELETE /v1/reservations/{reservation}/payment"));
     let command = Command::AbandonPayment(AbandonPayment { reservation, buyer: requester.buyer.clone() });
-    let output = context.submit(shard, command, scope, request.deadline).await?;
+    let output = context.submit(shard, command, idempotency_scope, request.deadline).await?;
     let reservation = responses::expect_reservation(output.response)?;
     let response = responses::reservation_response(
         StatusCode::ACCEPTED,
         &reservation,
-        requester.audience(),
+        requester.response_audience(),
         &context.stream_url_signer(),
     );
     Ok(responses::with_replayed_header(response, output.replayed))
@@ -153,17 +154,17 @@ pub(super) fn payment_params<P: BackendServices>(
     }
     let account = match account {
         None => account_for(context, buyer)?.name,
-        Some(name) if context.backend.payments().has_account(&name) => name,
+        Some(name) if context.backend.payment_provider().has_account(&name) => name,
         Some(_) => return Err(PaymentDetailsBody::invalid_field("account")),
     };
-    Ok(PaymentParams { account, options: Extension(options), method, return_url })
+    Ok(PaymentParams { account, options: AddedField(options), method, return_url })
 }
 
 fn account_for<P: BackendServices>(
     context: &HandlerContext<P>,
     buyer: &BuyerId,
 ) -> Result<PaymentAccount, Problem> {
-    context.backend.payments().account_for(buyer).ok_or_else(no_provider_problem)
+    context.backend.payment_provider().account_for(buyer).ok_or_else(no_provider_problem)
 }
 
 pub(super) fn no_provider_problem() -> Problem {

@@ -12,7 +12,7 @@ use super::assets::is_sale_page_asset;
 use super::waiting_list_entries::{explain_entry_not_found, shard_of_list};
 use crate::api_request::ApiRequest;
 use crate::backend::BackendServices;
-use crate::backend_api::Inventory;
+use crate::backend_api::ShardClient;
 use crate::context::{HandlerContext, with_deadline};
 use crate::limits::PollFailure;
 use crate::problem::{ErrorCode, Problem};
@@ -36,8 +36,8 @@ pub(crate) fn is_polled_path(path: &str) -> bool {
     if let Some(group) = path.strip_prefix("/shop/").or_else(group_in_stock_path) {
         return group.parse::<GroupId>().is_ok();
     }
-    let split = |prefix| path.strip_prefix(prefix).and_then(|rest| rest.split_once('/'));
-    match (split("/v1/groups/"), split("/v1/products/")) {
+    let split_after_prefix = |prefix| path.strip_prefix(prefix).and_then(|rest| rest.split_once('/'));
+    match (split_after_prefix("/v1/groups/"), split_after_prefix("/v1/products/")) {
         (Some((group, "queue" | "queue/status" | "draw" | "draw/entries")), _) => {
             group.parse::<GroupId>().is_ok()
         }
@@ -46,24 +46,24 @@ pub(crate) fn is_polled_path(path: &str) -> bool {
     }
 }
 
-/// Returns the calling buyer's entry in `list`.
-pub(super) async fn read_entry<P: BackendServices>(
+/// Returns the calling buyer's entry in `waiting_list`.
+pub(super) async fn read_waiting_list_entry<P: BackendServices>(
     context: &HandlerContext<P>,
-    list: WaitingListName,
+    waiting_list: WaitingListName,
     request: ApiRequest,
 ) -> Result<Box<EntryView>, Problem> {
     let buyer = authorize_poll(context, &request)?;
     context.limiter.poll_limits.admit(&buyer)?;
-    let shard = shard_of_list(context, &list);
+    let shard = shard_of_list(context, &waiting_list);
     let response = query_replica_or_leader(
         context,
         shard,
-        Query::Entry(list, buyer),
+        Query::Entry(waiting_list, buyer),
         request.client_ip,
         request.deadline,
     )
     .await;
-    responses::expect_entry(response.map_err(explain_entry_not_found)?)
+    responses::expect_waiting_list_entry(response.map_err(explain_entry_not_found)?)
 }
 
 /// Authenticates the polling buyer. If the client's IP address has sent too many invalid credentials, a
@@ -123,8 +123,8 @@ async fn query_leader<P: BackendServices>(
         let conflict = local_refusal.filter(|refusal| matches!(refusal, Refusal::Conflict(_)));
         return Err(conflict.map_or_else(|| poll_limits.refusal_problem(secs), Problem::from));
     }
-    context.limiter.check_shard_capacity(shard, || context.backend.inventory().queue_delay(shard))?;
-    let _permit = poll_limits.acquire_leader_query(shard)?;
+    context.limiter.check_shard_capacity(shard, || context.backend.shard_client().queue_delay(shard))?;
+    let _permit = poll_limits.acquire_leader_query_permit(shard)?;
     context.query(shard, query, deadline).await.inspect_err(|problem| {
         if matches!(problem.code(), ErrorCode::NotFound | ErrorCode::Conflict) {
             poll_limits.record_failure(client_ip, PollFailure::NotFound);

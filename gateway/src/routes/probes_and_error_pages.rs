@@ -10,7 +10,7 @@ use crate::backend_api::ClusterAdmin;
 use crate::context::HandlerContext;
 use crate::html::HtmlPage;
 use crate::openapi::get;
-use crate::problem::{ErrorCode, Problem, page};
+use crate::problem::{ErrorCode, Problem, help_page};
 
 const RETRY_AFTER_SECS: u64 = 1;
 
@@ -50,7 +50,7 @@ async fn readiness_probe<P: BackendServices>(State(context): State<HandlerContex
 }
 
 async fn get_problem_index<P: BackendServices>(State(context): State<HandlerContext<P>>) -> HtmlPage {
-    page::render_index(&context.assets)
+    help_page::render_index(&context.assets)
 }
 
 async fn get_problem_page<P: BackendServices>(
@@ -58,5 +58,5 @@ async fn get_problem_page<P: BackendServices>(
     code: Result<Path<String>, PathRejection>,
 ) -> Result<HtmlPage, Problem> {
     let code = code.ok().and_then(|Path(code)| code.parse::<ErrorCode>().ok());
-    code.map(|code| page::render_code_page(&context.assets, code)).ok_or_else(Problem::not_found)
+    code.map(|code| help_page::render_code_page(&context.assets, code)).ok_or_else(Problem::not_found)
 }

@@ -17,11 +17,11 @@ use crate::backend::BackendServices;
 use crate::backend_api::SubmitError;
 use crate::body::{ProductBody, ProductPatch, ValidatedProduct};
 use crate::context::{CommandOutput, HandlerContext};
+use crate::etag_precondition::Precondition;
 use crate::idempotency::IdempotencyKey;
 use crate::identity::{Authenticator, Role};
 use crate::openapi::{AuthRequirement, REPLAYED_HEADER_DOC, parameters, patch, post, put};
 use crate::path_id::PathId;
-use crate::precondition::Precondition;
 use crate::problem::{ErrorCode, Problem};
 use crate::stream_ticket::StreamUrlSigner;
 use crate::view::ProductJson;
@@ -65,7 +65,7 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
         .error_codes(&[ErrorCode::PreconditionFailed, ErrorCode::Conflict])
         .register(table, RouteCategory::Operator, update_product);
 
-    let mut declare_change = |path, id, summary, change| {
+    let mut declare_status_route = |path, id, summary, change| {
         post(path, id, summary)
             .requires_auth(AuthRequirement::Role(Role::Admin))
             .requires_idempotency_key()
@@ -74,18 +74,23 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
             .json_response::<ProductJson<'_>>(200, "Returns the updated product.")
             .response_headers(&[ETAG_HEADER_DOC, REPLAYED_HEADER_DOC])
             .error_codes(&[ErrorCode::PreconditionFailed, ErrorCode::Conflict])
-            .register(table, RouteCategory::Operator, move |context, id, call| {
-                change_status::<P>(context, id, call, change)
+            .register(table, RouteCategory::Operator, move |context, id, request| {
+                change_status::<P>(context, id, request, change)
             });
     };
-    declare_change("/v1/products/{id}/pause", "pause_product", "Pause a product's sale", StatusChange::Pause);
-    declare_change(
+    declare_status_route(
+        "/v1/products/{id}/pause",
+        "pause_product",
+        "Pause a product's sale",
+        StatusChange::Pause,
+    );
+    declare_status_route(
         "/v1/products/{id}/resume",
         "resume_product",
         "Resume a product's sale",
         StatusChange::Resume,
     );
-    declare_change(
+    declare_status_route(
         "/v1/products/{id}/archive",
         "archive_product",
         "Archive a product permanently",
@@ -98,34 +103,42 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
 async fn put_product<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(id): PathId<ProductId>,
-    mut call: ApiRequest,
+    mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    raise_body_limit_for_admin(&context.authenticator, &mut call);
+    raise_body_limit_for_admin(&context.authenticator, &mut request);
     check_id_usable_in_url(&id)?;
-    let body = call.parse_body::<ProductBody>().await?.check_id(&id)?;
+    let body = request.parse_body::<ProductBody>().await?.check_id(&id)?;
     let revision = body.revision;
-    let input = body.validate()?;
-    let precondition = match (Precondition::from_headers(&call.headers)?, revision) {
+    let validated_product = body.validate()?;
+    let precondition = match (Precondition::from_headers(&request.headers)?, revision) {
         // A body with a `revision` was copied from an earlier response. Require that revision, so that the
         // request cannot undo later edits.
         (Precondition::None, Some(revision)) => Precondition::RevisionIn(vec![revision]),
         (precondition, _) => precondition,
     };
-    context.authenticator.authorize_role(&call.headers, Role::Admin)?;
-    context.check_lane_count(input.terms.lane_count)?;
-    price_limits::check_chargeable(context.backend.payments(), &input.terms)?;
-    let (stock, lane_count) = (input.terms.stock, input.terms.lane_count);
-    let result = if input.has_only_terms() || precondition == Precondition::MustNotExist {
-        let if_revision = required_revision(&context, &id, call.deadline, &precondition).await?;
+    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
+    context.check_lane_count(validated_product.terms.lane_count)?;
+    price_limits::check_chargeable(context.backend.payment_provider(), &validated_product.terms)?;
+    let (stock, lane_count) = (validated_product.terms.stock, validated_product.terms.lane_count);
+    let result = if validated_product.has_only_terms() || precondition == Precondition::MustNotExist {
+        let if_revision = required_revision(&context, &id, request.deadline, &precondition).await?;
         context
-            .submit_product_edit(&id, build_command(&id, input, None, if_revision), None, call.deadline)
+            .submit_product_edit(
+                &id,
+                build_write_command(&id, validated_product, None, if_revision),
+                None,
+                request.deadline,
+            )
             .await
     } else {
-        compare_and_swap_product(&context, &id, &precondition, call.deadline, |_| Ok(input.clone())).await
+        compare_and_swap_product(&context, &id, &precondition, request.deadline, |_| {
+            Ok(validated_product.clone())
+        })
+        .await
     };
     match result {
         Err(problem) if problem.code() == ErrorCode::Conflict && problem.has_current_status() => {
-            let stored = context.read_lane(&id, 0, call.deadline).await?;
+            let stored = context.read_lane(&id, 0, request.deadline).await?;
             Err(explain_conflict(problem, stored.as_deref(), stock, lane_count))
         }
         result => saved_product_response(result?, &context.stream_url_signer()),
@@ -136,21 +149,21 @@ async fn put_product<P: BackendServices>(
 async fn update_product<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(id): PathId<ProductId>,
-    mut call: ApiRequest,
+    mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    raise_body_limit_for_admin(&context.authenticator, &mut call);
-    let patch = call.parse_body::<ProductPatch>().await?;
-    let precondition = Precondition::from_headers(&call.headers)?;
-    context.authenticator.authorize_role(&call.headers, Role::Admin)?;
+    raise_body_limit_for_admin(&context.authenticator, &mut request);
+    let patch = request.parse_body::<ProductPatch>().await?;
+    let precondition = Precondition::from_headers(&request.headers)?;
+    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
     let edit = |stored: Option<&ProductView>| {
         let stored = stored.ok_or_else(Problem::not_found)?;
-        let input = patch.apply(&ProductJson::new(stored, &context.stream_url_signer()))?;
-        if input.terms != stored.terms {
-            price_limits::check_chargeable(context.backend.payments(), &input.terms)?;
+        let validated_product = patch.apply(&ProductJson::new(stored, &context.stream_url_signer()))?;
+        if validated_product.terms != stored.terms {
+            price_limits::check_chargeable(context.backend.payment_provider(), &validated_product.terms)?;
         }
-        Ok(input)
+        Ok(validated_product)
     };
-    let output = compare_and_swap_product(&context, &id, &precondition, call.deadline, edit).await?;
+    let output = compare_and_swap_product(&context, &id, &precondition, request.deadline, edit).await?;
     saved_product_response(output, &context.stream_url_signer())
 }
 
@@ -158,27 +171,29 @@ async fn update_product<P: BackendServices>(
 async fn change_status<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(product): PathId<ProductId>,
-    mut call: ApiRequest,
+    mut request: ApiRequest,
     change: StatusChange,
 ) -> Result<Response, Problem> {
-    call.expect_empty_body().await?;
-    let key = IdempotencyKey::from_required_header(&call.headers)?;
-    let precondition = Precondition::from_headers(&call.headers)?;
-    let operator = context.authenticator.authorize_role(&call.headers, Role::Admin)?;
+    request.expect_empty_body().await?;
+    let key = IdempotencyKey::from_required_header(&request.headers)?;
+    let precondition = Precondition::from_headers(&request.headers)?;
+    let operator = context.authenticator.authorize_role(&request.headers, Role::Admin)?;
     let action = match change {
         StatusChange::Pause => "pause",
         StatusChange::Resume => "resume",
         StatusChange::Archive => "archive",
     };
-    let scope = key.into_scope(operator.role.principal(), format!("POST /v1/products/{product}/{action}"));
+    let scope = key
+        .into_scope(operator.role.idempotency_namespace(), format!("POST /v1/products/{product}/{action}"));
     let id = product.clone();
-    let command = match (required_revision(&context, &product, call.deadline, &precondition).await?, change) {
-        (Some(if_revision), _) => Command::ChangeStatus(ChangeStatus { product, change, if_revision }),
-        (None, StatusChange::Pause) => Command::PauseProduct(product),
-        (None, StatusChange::Resume) => Command::ResumeProduct(product),
-        (None, StatusChange::Archive) => Command::ArchiveProduct(product),
-    };
-    let output = context.submit_product_edit(&id, command, Some(scope), call.deadline).await?;
+    let command =
+        match (required_revision(&context, &product, request.deadline, &precondition).await?, change) {
+            (Some(if_revision), _) => Command::ChangeStatus(ChangeStatus { product, change, if_revision }),
+            (None, StatusChange::Pause) => Command::PauseProduct(product),
+            (None, StatusChange::Resume) => Command::ResumeProduct(product),
+            (None, StatusChange::Archive) => Command::ArchiveProduct(product),
+        };
+    let output = context.submit_product_edit(&id, command, Some(scope), request.deadline).await?;
     let (product, _) = responses::expect_product(output.response)?;
     Ok(responses::with_replayed_header(
         responses::product_response(StatusCode::OK, &product, &context.stream_url_signer()),
@@ -186,9 +201,9 @@ async fn change_status<P: BackendServices>(
     ))
 }
 
-fn raise_body_limit_for_admin(authenticator: &Authenticator, call: &mut ApiRequest) {
-    if authenticator.authorize_role(&call.headers, Role::Admin).is_ok() {
-        call.raise_body_limit(PRODUCT_BODY_BYTES_MAX);
+fn raise_body_limit_for_admin(authenticator: &Authenticator, request: &mut ApiRequest) {
+    if authenticator.authorize_role(&request.headers, Role::Admin).is_ok() {
+        request.raise_body_limit(PRODUCT_BODY_BYTES_MAX);
     }
 }
 
@@ -206,10 +221,10 @@ async fn compare_and_swap_product<P: BackendServices>(
 ) -> Result<CommandOutput, Problem> {
     while Instant::now() < deadline {
         let stored = context.read_lane(id, 0, deadline).await?;
-        let input = edit(stored.as_deref())?;
+        let validated_product = edit(stored.as_deref())?;
         let revision = stored.as_ref().map_or(0, |stored| stored.revision);
         precondition.check(revision)?;
-        let command = build_command(id, input, stored.as_deref(), Some(revision));
+        let command = build_write_command(id, validated_product, stored.as_deref(), Some(revision));
         match context.submit_product_edit(id, command, None, deadline).await {
             Err(problem) if problem.code() == ErrorCode::PreconditionFailed => {}
             result => return result,
@@ -220,19 +235,19 @@ async fn compare_and_swap_product<P: BackendServices>(
 
 /// Builds the command that writes the product. Nodes that are not upgraded yet support only `PutProduct`, so
 /// `SaveProduct` is used only to change the details (SKU, description and so on) or to set `paused`.
-fn build_command(
+fn build_write_command(
     id: &ProductId,
-    input: ValidatedProduct,
+    validated_product: ValidatedProduct,
     stored: Option<&ProductView>,
     if_revision: Option<u64>,
 ) -> Command {
-    let stored = stored.map(|stored| stored.details.0.clone()).unwrap_or_default();
-    let details = input.merge_details(stored.clone());
-    let put = PutProduct { product: id.clone(), terms: input.terms, if_revision };
-    if details == stored && input.paused.is_none() {
+    let stored_details = stored.map(|stored| stored.details.0.clone()).unwrap_or_default();
+    let details = validated_product.merge_details(stored_details.clone());
+    let put = PutProduct { product: id.clone(), terms: validated_product.terms, if_revision };
+    if details == stored_details && validated_product.paused.is_none() {
         Command::PutProduct(Box::new(put))
     } else {
-        Command::SaveProduct(Box::new(SaveProduct { put, details, paused: input.paused }))
+        Command::SaveProduct(Box::new(SaveProduct { put, details, paused: validated_product.paused }))
     }
 }
 

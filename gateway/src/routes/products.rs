@@ -10,7 +10,7 @@ use engine::{ProductFilter, ProductId, Sku, Stock};
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
 use crate::backend::BackendServices;
-use crate::backend_api::Inventory;
+use crate::backend_api::ShardClient;
 use crate::context::HandlerContext;
 use crate::list_query::ListPageJson;
 use crate::openapi::{AuthRequirement, get, parameters};
@@ -33,8 +33,8 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
                 schemas::external_id(),
                 "Only return products with this exact SKU.",
             ),
-            parameters::group_filter(),
-            parameters::consistent_flag(),
+            parameters::product_group_filter(),
+            parameters::consistent_read_flag(),
         ])
         .list_response::<ProductJson<'_>>(schemas::product_id())
         .register(table, RouteCategory::SharedRead, list_products);
@@ -48,18 +48,24 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
 /// Lists products from this node's cache.
 async fn list_products<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let query = call.parse_query(&["limit", "after", "sku", "group", "consistent"])?;
+    let query = request.parse_query(&["limit", "after", "sku", "group", "consistent"])?;
     let (limit, after) = (query.limit()?, query.after_cursor::<ProductId>()?);
     let filter = ProductFilter { sku: query.parse_param("sku", Sku::EXPECTED)?, group: query.group()? };
     let consistent = query.wants_consistent_read()?;
-    context.authenticator.authorize_catalog_read(&call.headers)?;
+    context.authenticator.authorize_catalog_read(&request.headers)?;
     if consistent {
-        context.catch_up(&call.headers, filter.group.as_ref().map(ProductId::from), call.deadline).await?;
+        context
+            .catch_up_product_group(
+                &request.headers,
+                filter.group.as_ref().map(ProductId::from),
+                request.deadline,
+            )
+            .await?;
     }
     // Fetch one extra product to learn whether there is another page.
-    let mut products = context.backend.inventory().cached_products(&filter, after.as_ref(), limit + 1);
+    let mut products = context.backend.shard_client().cached_products(&filter, after.as_ref(), limit + 1);
     let has_more = products.len() > limit;
     products.truncate(limit);
     for product in &products {
@@ -79,21 +85,21 @@ async fn list_products<P: BackendServices>(
 async fn get_product<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(id): PathId<ProductId>,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
-    context.authenticator.authorize_catalog_read(&call.headers)?;
-    let product = context.read_product(&id, call.deadline).await?;
+    context.authenticator.authorize_catalog_read(&request.headers)?;
+    let product = context.read_product(&id, request.deadline).await?;
     Ok(responses::product_response(StatusCode::OK, &product, &context.stream_url_signer()))
 }
 
 /// Checks that a product exists. The cache can be a second out of date, so a miss is confirmed with a shard's
 /// leader. A product's stock may be split across shards (lanes); the check reads lane 0, which always exists.
-pub(super) async fn check_exists<P: BackendServices>(
+pub(super) async fn check_product_exists<P: BackendServices>(
     context: &HandlerContext<P>,
     id: &ProductId,
     deadline: Instant,
 ) -> Result<(), Problem> {
-    match context.backend.inventory().cached_product(id) {
+    match context.backend.shard_client().cached_product(id) {
         Some(_) => Ok(()),
         None => context.read_lane(id, 0, deadline).await?.map(drop).ok_or_else(Problem::not_found),
     }
@@ -105,7 +111,7 @@ pub(super) async fn read_stock<P: BackendServices>(
     id: &ProductId,
     deadline: Instant,
 ) -> Result<Stock, Problem> {
-    match context.backend.inventory().cached_product(id) {
+    match context.backend.shard_client().cached_product(id) {
         Some(product) => Ok(product.stock),
         None => Ok(context.read_product(id, deadline).await?.stock),
     }

@@ -5,15 +5,15 @@ use axum::http::HeaderMap;
 use axum::response::{IntoResponse, Response};
 use engine::{BuyerId, PaymentMode, ProductId};
 
-use super::attempts::{
-    self, AdmittedAttempt, AttemptKind, ReservationAttempt, SUCCESS_HEADERS, record_and_respond,
+use super::payments::payment_params;
+use super::reservation_steps::{
+    self, AdmittedBuyerRequest, AttemptKind, ReservationAttempt, SUCCESS_HEADER_DOCS, record_and_respond,
     submit_attempt,
 };
-use super::payments::payment_params;
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
 use crate::backend::BackendServices;
-use crate::backend_api::{Inventory, PaymentProvider};
+use crate::backend_api::{PaymentProvider, ShardClient};
 use crate::body::{PaymentDetails, PurchaseBody};
 use crate::challenge::ChallengeScope;
 use crate::context::{CommandOutput, HandlerContext};
@@ -25,7 +25,7 @@ use crate::view::ReservationJson;
 pub(super) const CREATE_PURCHASE_PATH: &str = "/v1/products/{id}/purchases";
 
 pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
-    attempts::attempt_operation(CREATE_PURCHASE_PATH, "purchase", "Reserve and pay in one request")
+    reservation_steps::attempt_operation(CREATE_PURCHASE_PATH, "purchase", "Reserve and pay in one request")
         .description(
             "If the product's `payment` is `provider`, `payment_method` or `confirmation_token` is \
              required and the payment continues after the response. Poll or stream the reservation \
@@ -36,9 +36,9 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
             201,
             "Returns the reservation with the ID of its order. No payment was required.",
         )
-        .response_headers(SUCCESS_HEADERS)
+        .response_headers(SUCCESS_HEADER_DOCS)
         .json_response::<ReservationJson<'_>>(202, "Returns the reservation. The payment is in progress.")
-        .response_headers(SUCCESS_HEADERS)
+        .response_headers(SUCCESS_HEADER_DOCS)
         .error_codes(&[ErrorCode::PreconditionFailed])
         .register(table, RouteCategory::Shop, create_purchase);
 }
@@ -51,7 +51,7 @@ async fn create_purchase<P: BackendServices>(
 ) -> Response {
     let buyer = context.authenticator.authorize_buyer(&request.headers);
     let shard = context.shard_for_reservation(&product, buyer.as_ref().ok());
-    match AdmittedAttempt::admit(&context, shard, buyer.as_ref().ok(), request.client_ip) {
+    match AdmittedBuyerRequest::admit(&context, shard, buyer.as_ref().ok(), request.client_ip) {
         Ok(admission) => {
             let result = submit_purchase(&context, product, buyer, &mut request, &admission).await;
             admission.respond_with_quota_headers(record_and_respond(&context, result))
@@ -65,23 +65,24 @@ async fn submit_purchase<P: BackendServices>(
     product: ProductId,
     buyer: Result<BuyerId, Problem>,
     request: &mut ApiRequest,
-    admission: &AdmittedAttempt<'_>,
+    admission: &AdmittedBuyerRequest<'_>,
 ) -> Result<CommandOutput, Problem> {
-    let (fields, card) = request.parse_body::<PurchaseBody>().await?.validate()?;
+    let (reservation_fields, card) = request.parse_body::<PurchaseBody>().await?.validate()?;
     let key = IdempotencyKey::from_required_header(&request.headers)?;
     let buyer = buyer?;
     let kind = attempt_kind(context, &request.headers, &product, &buyer, card)?;
     let scope = ChallengeScope {
         route: CREATE_PURCHASE_PATH,
         buyer: &buyer,
-        product: &product,
+        product_or_group: &product,
         idempotency_key: &key,
     };
     context
         .challenge_enforcer
-        .enforce(context.backend.inventory(), &request.headers, scope, admission.suspicion_level)
+        .enforce(context.backend.shard_client(), &request.headers, scope, admission.suspicion_level)
         .await?;
-    let attempt = ReservationAttempt { shard: admission.shard, product, buyer, fields, kind };
+    let attempt =
+        ReservationAttempt { shard: admission.shard, product, buyer, fields: reservation_fields, kind };
     submit_attempt(context, attempt, key, request.deadline).await
 }
 
@@ -96,10 +97,10 @@ fn attempt_kind<P: BackendServices>(
     card: Option<PaymentDetails>,
 ) -> Result<AttemptKind, Problem> {
     let needs_no_payment = |payment| payment == PaymentMode::None;
-    let product = context.backend.inventory().cached_product(product);
+    let product = context.backend.shard_client().cached_product(product);
     match card {
         Some(card)
-            if context.backend.payments().is_configured()
+            if context.backend.payment_provider().is_configured()
                 && !product.is_some_and(|product| needs_no_payment(product.terms.payment_mode)) =>
         {
             payment_params(context, headers, buyer, card).map(AttemptKind::Payment)

@@ -8,7 +8,7 @@ use utoipa::openapi::Response as OpenApiResponse;
 
 use super::polls;
 use super::route_table::{RouteCategory, RouteTable};
-use super::waiting_list_entries::{self, AdmittedJoin, entry_response, join_operation};
+use super::waiting_list_entries::{self, AcceptedJoinRequest, entry_response, join_operation};
 use crate::api_request::ApiRequest;
 use crate::backend::BackendServices;
 use crate::context::HandlerContext;
@@ -47,9 +47,10 @@ pub(super) async fn join_queue<P: BackendServices>(
     PathId(group): PathId<GroupId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let join = AdmittedJoin::admit(&context, context.shard_of(&ProductId::from(&group)), &request)?;
+    let admitted_join =
+        AcceptedJoinRequest::admit(&context, context.shard_of(&ProductId::from(&group)), &request)?;
     let join_request = request.expect_empty_body().await.map(|()| JoinRequest::Queue(group.clone()));
-    Ok(join
+    Ok(admitted_join
         .submit_and_respond(join_request, &mut request, |entry| {
             entry_response(QueuePlaceJson::new(&group, entry))
         })
@@ -62,7 +63,8 @@ pub(super) async fn get_place<P: BackendServices>(
     PathId(group): PathId<GroupId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let entry = polls::read_entry(&context, WaitingListName::Queue(group.clone()), request).await?;
+    let entry =
+        polls::read_waiting_list_entry(&context, WaitingListName::Queue(group.clone()), request).await?;
     entry_response(QueuePlaceJson::new(&group, &entry))
 }
 

@@ -5,7 +5,7 @@ use axum::extract::State;
 use axum::response::Response;
 use engine::GroupId;
 
-use super::groups::explain_group_not_found;
+use super::product_groups::explain_group_not_found;
 use super::route_table::{RouteCategory, RouteTable};
 use super::streams::acquire_stream_slot;
 use crate::api_request::ApiRequest;
@@ -54,9 +54,9 @@ async fn stream_queue_status<P: BackendServices>(
     PathId(group): PathId<GroupId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let slot = acquire_stream_slot(&context, &request, StreamKind::Queue)?;
+    let stream_slot = acquire_stream_slot(&context, &request, StreamKind::Queue)?;
     let mut source =
         QueueEventSource::open(&context, group, request.deadline).await.map_err(explain_group_not_found)?;
     let first_event = source.latest_event();
-    Ok(SseSubscriber::new(slot, source, &first_event, None).into_response())
+    Ok(SseSubscriber::new(stream_slot, source, &first_event, None).into_response())
 }

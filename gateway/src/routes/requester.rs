@@ -31,7 +31,7 @@ impl BuyerOrShop {
         self.buyer.as_ref().filter(|_| self.shop_role.is_none())
     }
 
-    pub(super) fn audience(&self) -> ResponseAudience {
+    pub(super) fn response_audience(&self) -> ResponseAudience {
         ResponseAudience::for_buyer(self.buyer.as_ref())
     }
 
@@ -41,7 +41,7 @@ impl BuyerOrShop {
         key: Option<IdempotencyKey>,
         route: String,
     ) -> Option<IdempotencyScope> {
-        let principal = self.buyer.as_deref().or(self.shop_role.map(Role::principal))?;
+        let principal = self.buyer.as_deref().or(self.shop_role.map(Role::idempotency_namespace))?;
         Some(key?.into_scope(principal, route))
     }
 }

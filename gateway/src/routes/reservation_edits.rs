@@ -6,8 +6,8 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use engine::{Command, EditReservation, Query, ReservationId};
 
-use super::attempts::{self, AdmittedAttempt};
 use super::requester::BuyerOrShop;
+use super::reservation_steps::{self, AdmittedBuyerRequest};
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
 use crate::backend::BackendServices;
@@ -28,7 +28,7 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
     patch(PATH, "update_reservation", "Update a reservation")
         .requires_auth(AuthRequirement::BuyerOrService)
         .accepts_idempotency_key()
-        .parameters([attempts::challenge_solution_header()])
+        .parameters([reservation_steps::challenge_solution_header()])
         .description(
             "Changes a `held` reservation atomically. The unit price stays, and an increase of `quantity` \
              must pass the checks of a new reservation. A buyer can change only `quantity` and `metadata`, \
@@ -37,7 +37,7 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
         .request_body::<ReservationPatch>()
         .json_response::<ReservationJson<'_>>(200, "Returns the reservation with its new `amount`.")
         .response_headers(&[REPLAYED_HEADER_DOC])
-        .error_codes(attempts::ATTEMPT_ERRORS)
+        .error_codes(reservation_steps::ATTEMPT_ERROR_CODES)
         .error_codes(&[ErrorCode::ReservationExpired])
         .register(table, RouteCategory::Shop, update_reservation);
 }
@@ -45,50 +45,58 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
 async fn update_reservation<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(reservation): PathId<ReservationId>,
-    mut call: ApiRequest,
+    mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let changes = call.parse_body::<ReservationPatch>().await?.validate()?;
-    let key = IdempotencyKey::from_optional_header(&call.headers)?;
-    let requester = BuyerOrShop::authorize(&context, &call.headers)?;
+    let changes = request.parse_body::<ReservationPatch>().await?.validate()?;
+    let client_idempotency_key = IdempotencyKey::from_optional_header(&request.headers)?;
+    let requester = BuyerOrShop::authorize(&context, &request.headers)?;
     let shard = context.check_shard_exists(reservation.shard())?;
     // Every change that a buyer sends directly is rate limited, because each one is written to the Raft log.
     // A change that the shop's backend sends for a buyer is limited only if it sets the quantity. Such a
     // change can reserve more stock, so it is limited like a new reservation.
-    let limited_buyer =
+    let rate_limited_buyer =
         if changes.quantity.is_some() { requester.buyer.as_ref() } else { requester.direct_buyer() };
-    let admission = limited_buyer
-        .map(|buyer| AdmittedAttempt::admit(&context, shard, Some(buyer), call.client_ip))
+    let admission = rate_limited_buyer
+        .map(|buyer| AdmittedBuyerRequest::admit(&context, shard, Some(buyer), request.client_ip))
         .transpose()?;
-    let (headers, deadline) = (&call.headers, call.deadline);
+    let (headers, deadline) = (&request.headers, request.deadline);
     let result = async {
         // This read cannot go stale: only the reservation's product and currency are used, and they never
         // change.
         let query = Query::Reservation(reservation, requester.buyer.clone());
         let hold = responses::expect_reservation(context.query(shard, query, deadline).await?)?;
-        if let (Some(buyer), Some(quantity), Some(admission)) = (limited_buyer, changes.quantity, &admission)
+        if let (Some(buyer), Some(quantity), Some(admission)) =
+            (rate_limited_buyer, changes.quantity, &admission)
         {
             // A solved anti-bot challenge must cover only this change. A solution is tied to an idempotency
             // key, but the request may have none, so derive a key that includes the reservation and quantity.
-            let idempotency_key =
-                &IdempotencyKey::derive_for_request(&format!("{reservation} {quantity}"), key.as_ref());
-            let scope = ChallengeScope { route: PATH, buyer, product: &hold.product, idempotency_key };
-            let inventory = context.backend.inventory();
-            context.challenge_enforcer.enforce(inventory, headers, scope, admission.suspicion_level).await?;
+            let idempotency_key = &IdempotencyKey::derive_for_request(
+                &format!("{reservation} {quantity}"),
+                client_idempotency_key.as_ref(),
+            );
+            let challenge_scope =
+                ChallengeScope { route: PATH, buyer, product_or_group: &hold.product, idempotency_key };
+            let inventory = context.backend.shard_client();
+            context
+                .challenge_enforcer
+                .enforce(inventory, headers, challenge_scope, admission.suspicion_level)
+                .await?;
         }
         let command = Command::EditReservation(Box::new(EditReservation {
             reservation,
             buyer: requester.buyer.clone(),
             is_from_buyer: requester.direct_buyer().is_some(),
-            provider_limits: context.backend.payments().amount_limits(hold.price.currency),
+            provider_limits: context.backend.payment_provider().amount_limits(hold.price.currency),
             ..changes
         }));
-        let scope = requester.idempotency_scope(key, format!("PATCH /v1/reservations/{reservation}"));
-        let output = context.submit(shard, command, scope, deadline).await?;
+        let idempotency_scope = requester
+            .idempotency_scope(client_idempotency_key, format!("PATCH /v1/reservations/{reservation}"));
+        let output = context.submit(shard, command, idempotency_scope, deadline).await?;
         let hold = responses::expect_reservation(output.response)?;
         let response = responses::reservation_response(
             StatusCode::OK,
             &hold,
-            requester.audience(),
+            requester.response_audience(),
             &context.stream_url_signer(),
         );
         Ok(responses::with_replayed_header(response, output.replayed))

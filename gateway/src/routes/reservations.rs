@@ -8,12 +8,12 @@ use engine::view::{ReservationStatus, ReservationView};
 use engine::{BuyerId, Command, ProductId, Query, ReservationId};
 use utoipa::openapi::Response as OpenApiResponse;
 
-use super::attempts::{
-    self, AdmittedAttempt, AttemptKind, ReservationAttempt, SUCCESS_HEADERS, record_and_respond,
+use super::reservation_steps::{
+    self, AdmittedBuyerRequest, AttemptKind, ReservationAttempt, SUCCESS_HEADER_DOCS, record_and_respond,
     submit_attempt,
 };
 use super::route_table::{RouteCategory, RouteTable};
-use super::{lists, streams};
+use super::{reservation_and_order_lists, streams};
 use crate::api_request::ApiRequest;
 use crate::backend::BackendServices;
 use crate::body::ReservationBody;
@@ -27,10 +27,10 @@ use crate::stream_ticket::ResponseAudience;
 use crate::view::ReservationJson;
 use crate::{responses, schemas};
 
-pub(super) const CREATE_PATH: &str = "/v1/products/{id}/reservations";
+pub(super) const CREATE_RESERVATION_PATH: &str = "/v1/products/{id}/reservations";
 
 pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
-    attempts::attempt_operation(CREATE_PATH, "reserve", "Create a reservation")
+    reservation_steps::attempt_operation(CREATE_RESERVATION_PATH, "reserve", "Create a reservation")
         .description(
             "Holds units for the buyer for the product's `hold_seconds`. If the buyer does not pay in time, \
              the units return to stock.",
@@ -40,18 +40,22 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
             201,
             "Returns the reservation. The units are held until `expires_at`.",
         )
-        .response_headers(SUCCESS_HEADERS)
+        .response_headers(SUCCESS_HEADER_DOCS)
         .register(table, RouteCategory::Shop, create_reservation);
     get("/v1/reservations", "list_reservations", "List reservations, newest first")
         .requires_auth(AuthRequirement::BuyerOrApiToken)
         .parameters([
             parameters::status_filter::<ReservationStatus>("reservations"),
-            parameters::reference_filter(),
-            parameters::group_filter(),
-            parameters::consistent_flag(),
+            parameters::external_reference_filter(),
+            parameters::product_group_filter(),
+            parameters::consistent_read_flag(),
         ])
-        .list_response::<ReservationJson<'_>>(schemas::id())
-        .register(table, RouteCategory::SharedRead, lists::list_for_buyer::<ReservationView, P>);
+        .list_response::<ReservationJson<'_>>(schemas::uuid())
+        .register(
+            table,
+            RouteCategory::SharedRead,
+            reservation_and_order_lists::list_for_buyer::<ReservationView, P>,
+        );
     get("/v1/reservations/{id}", "get_reservation", "Retrieve a reservation")
         .requires_auth(AuthRequirement::BuyerOrApiToken)
         .json_response::<ReservationJson<'_>>(200, "Returns the reservation.")
@@ -63,7 +67,7 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
              The first event is sent immediately, followed by one for each change. The stream ends when \
              the status is final. In a browser, open the reservation's `stream_url`.",
         )
-        .accepts_ticket()
+        .accepts_stream_ticket()
         .raw_response(EVENT_STREAM_MEDIA_TYPE, "Returns an event stream.")
         .response(
             204,
@@ -88,7 +92,7 @@ pub(super) fn create_reservation<P: BackendServices>(
     async move {
         let buyer = context.authenticator.authorize_buyer(&request.headers);
         let shard = context.shard_for_reservation(&product, buyer.as_ref().ok());
-        match AdmittedAttempt::admit(&context, shard, buyer.as_ref().ok(), request.client_ip) {
+        match AdmittedBuyerRequest::admit(&context, shard, buyer.as_ref().ok(), request.client_ip) {
             Ok(admission) => {
                 let result = submit_reservation(&context, product, buyer, &mut request, &admission).await;
                 admission.respond_with_quota_headers(record_and_respond(&context, result))
@@ -103,20 +107,29 @@ async fn submit_reservation<P: BackendServices>(
     product: ProductId,
     buyer: Result<BuyerId, Problem>,
     request: &mut ApiRequest,
-    admission: &AdmittedAttempt<'_>,
+    admission: &AdmittedBuyerRequest<'_>,
 ) -> Result<CommandOutput, Problem> {
-    let fields = request.parse_body::<ReservationBody>().await?.validate()?;
-    let key = IdempotencyKey::from_required_header(&request.headers)?;
+    let reservation_fields = request.parse_body::<ReservationBody>().await?.validate()?;
+    let idempotency_key = IdempotencyKey::from_required_header(&request.headers)?;
     let buyer = buyer?;
-    let scope =
-        ChallengeScope { route: CREATE_PATH, buyer: &buyer, product: &product, idempotency_key: &key };
+    let challenge_scope = ChallengeScope {
+        route: CREATE_RESERVATION_PATH,
+        buyer: &buyer,
+        product_or_group: &product,
+        idempotency_key: &idempotency_key,
+    };
     context
         .challenge_enforcer
-        .enforce(context.backend.inventory(), &request.headers, scope, admission.suspicion_level)
+        .enforce(context.backend.shard_client(), &request.headers, challenge_scope, admission.suspicion_level)
         .await?;
-    let attempt =
-        ReservationAttempt { shard: admission.shard, product, buyer, fields, kind: AttemptKind::Hold };
-    submit_attempt(context, attempt, key, request.deadline).await
+    let attempt = ReservationAttempt {
+        shard: admission.shard,
+        product,
+        buyer,
+        fields: reservation_fields,
+        kind: AttemptKind::Hold,
+    };
+    submit_attempt(context, attempt, idempotency_key, request.deadline).await
 }
 
 /// Returns a reservation, read linearizably.

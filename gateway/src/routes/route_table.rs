@@ -126,23 +126,23 @@ impl<P> RouteTable<P> {
 }
 
 fn build_router(routes: Vec<Route>, route_set: RouteSet, buyer_auth: &BuyerAuth, assets: &Assets) -> Router {
-    let (mut served, mut other_listener_routes) = (Vec::new(), Vec::new());
+    let (mut served_routes, mut other_listener_routes) = (Vec::new(), Vec::new());
     for route in routes {
         match route_set.other_listener_message(route.category) {
-            None => served.push(route),
+            None => served_routes.push(route),
             Some(detail) => other_listener_routes.push((route.operation, detail)),
         }
     }
-    let mut tags: Vec<Tag> = served.iter().map(|route| route.tag.clone()).collect();
+    let mut tags: Vec<Tag> = served_routes.iter().map(|route| route.tag.clone()).collect();
     tags.dedup();
-    let home_rows: Vec<HomePageRoute> = served.iter().map(home_page_route).collect();
-    served.sort_by_key(|route| route.category);
-    let operations: Vec<&ApiOperation> = served.iter().map(|route| &route.operation).collect();
-    let served_ids: BTreeSet<&str> = operations.iter().map(|operation| operation.id).collect();
+    let home_page_routes: Vec<HomePageRoute> = served_routes.iter().map(home_page_route).collect();
+    served_routes.sort_by_key(|route| route.category);
+    let operations: Vec<&ApiOperation> = served_routes.iter().map(|route| &route.operation).collect();
+    let served_operation_ids: BTreeSet<&str> = operations.iter().map(|operation| operation.id).collect();
 
     let mut router = OpenApiRouter::with_openapi(openapi::base_document(&operations, tags, buyer_auth));
-    for Route { operation, tag, handler, .. } in served {
-        router = router.routes(operation.into_route(handler, &tag.name, buyer_auth, &served_ids));
+    for Route { operation, tag, handler, .. } in served_routes {
+        router = router.routes(operation.into_route(handler, &tag.name, buyer_auth, &served_operation_ids));
     }
     for (operation, detail) in other_listener_routes {
         let (filter, _) = method_filter_and_name(&operation.method);
@@ -151,7 +151,7 @@ fn build_router(routes: Vec<Route>, route_set: RouteSet, buyer_auth: &BuyerAuth,
     }
     let (router, document) = router.split_for_parts();
     let router = router.method_not_allowed_fallback(method_not_allowed).fallback(route_not_found);
-    router.with_state(DocsPages::render(assets, &document, &home_rows))
+    router.with_state(DocsPages::render(assets, &document, &home_page_routes))
 }
 
 fn home_page_route(Route { operation, tag, .. }: &Route) -> HomePageRoute {

@@ -10,7 +10,7 @@ use engine::view::{ReservationStatus, ReservationView};
 use engine::{BuyerId, Command, EditReservation, GroupId, MetadataPatch, Query, ReservationId};
 use utoipa::openapi::{Content, Object, ResponseBuilder, Type};
 
-use super::attempts::AdmittedAttempt;
+use super::reservation_steps::AdmittedBuyerRequest;
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
 use crate::backend::BackendServices;
@@ -24,14 +24,14 @@ use crate::stream_ticket::ResponseAudience;
 use crate::view::{ReservationJson, SalePageJson, SalePageStockJson};
 
 pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
-    let not_found = ResponseBuilder::new()
+    let not_found_response = ResponseBuilder::new()
         .description("Returns the same page, which tells the buyer that there is no such sale.")
         .content("text/html", Content::new(Some(Object::with_type(Type::String))));
     get("/shop/{group}", "get_sale_page_html", "Open a group's sale page")
         .description("Link buyers to `/shop/GROUP#token=JWT`.")
         .raw_response("text/html", "Returns an HTML page.")
-        .response(404, not_found.build())
-        .register(table, RouteCategory::Shop, get_sale_page);
+        .response(404, not_found_response.build())
+        .register(table, RouteCategory::Shop, get_sale_page_html);
     get("/v1/shop/{group}", "get_sale_page", "Retrieve a sale page's settings and products")
         .description("The response is the same for every client, and a CDN can cache it for a second.")
         .json_response::<SalePageJson<'_>>(
@@ -39,7 +39,7 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
             "Returns the settings, and up to 500 products that are not archived.",
         )
         .error_codes(&[ErrorCode::Unavailable])
-        .register(table, RouteCategory::Shop, get_catalog);
+        .register(table, RouteCategory::Shop, get_settings_and_products);
     get("/v1/shop/{group}/stock", "get_sale_page_stock", "Retrieve a sale page's stock")
         .description(
             "The response is the same for every client, and a CDN can cache it for a second. Retrieve the \
@@ -69,7 +69,7 @@ impl ResponseObject for SalePageStockJson<'_> {}
 
 /// Returns the sale page's HTML even if the product group cannot be loaded. The page's script then explains
 /// the error to the buyer, and retries if that can help.
-async fn get_sale_page<P: BackendServices>(
+async fn get_sale_page_html<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     group: Result<PathId<GroupId>, Problem>,
     request: ApiRequest,
@@ -85,7 +85,7 @@ async fn get_sale_page<P: BackendServices>(
     (status, context.sale_page.page.clone()).into_response()
 }
 
-async fn get_catalog<P: BackendServices>(
+async fn get_settings_and_products<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     PathId(group): PathId<GroupId>,
     request: ApiRequest,
@@ -109,7 +109,7 @@ async fn get_stock<P: BackendServices>(
 
 async fn put_contact<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
-    PathId(reservation): PathId<ReservationId>,
+    PathId(reservation_id): PathId<ReservationId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     let body = request.parse_body::<ContactBody>().await?;
@@ -117,10 +117,10 @@ async fn put_contact<P: BackendServices>(
         body.validate(context.sale_page.config().map(|config| config.profile.contact).unwrap_or_default())?;
     let buyer = context.authenticator.authorize_buyer(&request.headers)?;
     context.sale_page.config()?;
-    let shard = context.check_shard_exists(reservation.shard())?;
+    let shard = context.check_shard_exists(reservation_id.shard())?;
     let admission =
-        AdmittedAttempt::admit_without_shedding(&context, shard, Some(&buyer), request.client_ip)?;
-    let hold = store_contact(&context, reservation, buyer, contact, request.deadline).await;
+        AdmittedBuyerRequest::admit_without_shedding(&context, shard, Some(&buyer), request.client_ip)?;
+    let hold = store_contact(&context, reservation_id, buyer, contact, request.deadline).await;
     let respond = |hold: Box<_>| {
         responses::reservation_response(
             StatusCode::OK,

@@ -10,16 +10,16 @@ use utoipa::openapi::{self, Object, ObjectBuilder, Type};
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
 use crate::backend::BackendServices;
-use crate::body::SessionBody;
+use crate::body::SignInBody;
 use crate::context::HandlerContext;
 use crate::identity::{Role, Session, SetCookie, is_same_origin_script};
 use crate::json::Timestamp;
 use crate::openapi::{ResponseObject, delete, get, parameters, post};
 use crate::problem::{ErrorCode, Problem};
-use crate::responses::{json_response, no_content};
+use crate::responses::{json_response, no_content_response};
 use crate::schemas;
 
-const PATH: &str = "/v1/session";
+const SESSION_PATH: &str = "/v1/session";
 
 pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
     let session_header = || {
@@ -31,23 +31,23 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
             description,
         ))]
     };
-    post(PATH, "create_session", "Sign in")
+    post(SESSION_PATH, "create_session", "Sign in")
         .description(
             "Exchanges an API token for a cookie that every node accepts for 12 hours. A request with the \
              cookie, the `Flashsale-Session` header and no `Authorization` header has the token's role.",
         )
         .parameters(session_header())
-        .request_body::<SessionBody>()
+        .request_body::<SignInBody>()
         .json_response::<SessionJson<'_>>(200, "Returns the session.")
         .response_headers(&[("Set-Cookie", "The session cookie. Scripts cannot read it.")])
         .error_codes(&[ErrorCode::Unauthenticated, ErrorCode::Forbidden])
         .register(table, RouteCategory::Operator, sign_in);
-    get(PATH, "get_session", "Retrieve the current session")
+    get(SESSION_PATH, "get_session", "Retrieve the current session")
         .parameters(session_header())
         .json_response::<SessionJson<'_>>(200, "Returns the session of the request's cookie.")
         .error_codes(&[ErrorCode::Unauthenticated])
         .register(table, RouteCategory::Operator, get_session);
-    delete(PATH, "delete_session", "Sign out")
+    delete(SESSION_PATH, "delete_session", "Sign out")
         .description(
             "Deletes the cookie from the browser. To revoke a copy of the cookie, remove its token from the \
              configuration.",
@@ -82,23 +82,24 @@ fn role_schema() -> Object {
 
 async fn sign_in<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
-    mut call: ApiRequest,
+    mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    check_origin(&call.headers)?;
-    let body = call.parse_body::<SessionBody>().await?;
-    let Some((session, cookies)) = context.authenticator.tokens().start_session(body.token(), &call.headers)
+    check_origin(&request.headers)?;
+    let body = request.parse_body::<SignInBody>().await?;
+    let Some((session, cookies)) =
+        context.authenticator.api_tokens().start_session(body.token(), &request.headers)
     else {
         let detail = "unknown token; use a viewer, service or admin token from the cluster's configuration";
         return Err(Problem::new(ErrorCode::Unauthenticated, detail));
     };
-    Ok(with_cookies(session_response(&context, session), &cookies, context.is_tls, &call.headers))
+    Ok(with_cookies(session_response(&context, session), &cookies, context.is_tls, &request.headers))
 }
 
 async fn get_session<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let session = context.authenticator.tokens().session_signer().verify(&call.headers);
+    let session = context.authenticator.api_tokens().session_signer().verify(&request.headers);
     session.map(|session| session_response(&context, session)).ok_or_else(|| {
         let detail = "the request has no valid session; sign in, then send the cookie with \
                       `Flashsale-Session: 1` and without an `Authorization` header";
@@ -108,11 +109,11 @@ async fn get_session<P: BackendServices>(
 
 async fn sign_out<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
-    check_origin(&call.headers)?;
-    let cookies = context.authenticator.tokens().session_signer().deletion_cookies(&call.headers);
-    Ok(with_cookies(no_content(), &cookies, context.is_tls, &call.headers))
+    check_origin(&request.headers)?;
+    let cookies = context.authenticator.api_tokens().session_signer().deletion_cookies(&request.headers);
+    Ok(with_cookies(no_content_response(), &cookies, context.is_tls, &request.headers))
 }
 
 fn check_origin(headers: &HeaderMap) -> Result<(), Problem> {
@@ -122,10 +123,10 @@ fn check_origin(headers: &HeaderMap) -> Result<(), Problem> {
 }
 
 fn session_response<P>(context: &HandlerContext<P>, Session { role, expires_at }: Session) -> Response {
-    let cluster = &context.cluster_name;
+    let cluster_name = &context.cluster_name;
     json_response(
         StatusCode::OK,
-        &SessionJson { role: role.as_str(), cluster, expires_at: Timestamp(expires_at) },
+        &SessionJson { role: role.as_str(), cluster: cluster_name, expires_at: Timestamp(expires_at) },
     )
 }
 

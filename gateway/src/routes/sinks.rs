@@ -12,7 +12,7 @@ use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
 use crate::backend::BackendServices;
 use crate::backend_api::{ReplayError, SinkStatus, SubmitError};
-use crate::body::ReplayBody;
+use crate::body::EventReplayBody;
 use crate::context::{HandlerContext, with_deadline};
 use crate::identity::Role;
 use crate::openapi::{AuthRequirement, ResponseObject, get, post};
@@ -32,7 +32,7 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
             "Moves the delivery position on every shard. Only `now` skips undelivered events. After a 503 or \
              504, some shards may have moved, so repeat the request.",
         )
-        .request_body::<ReplayBody>()
+        .request_body::<EventReplayBody>()
         .json_response::<ReplayJson>(202, "Returns the number of events that will be delivered.")
         .register(table, RouteCategory::Operator, replay_events);
 }
@@ -59,24 +59,29 @@ impl ResponseObject for ReplayJson<'_> {}
 
 async fn list_sinks<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
-    call: ApiRequest,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
-    context.authenticator.authorize_role(&call.headers, Role::Viewer)?;
-    let sinks = with_deadline(call.deadline, context.backend.sinks().status()).await;
-    Ok(json_response(StatusCode::OK, &SinkList { sinks: sinks.ok_or(SubmitError::Unavailable)? }))
+    context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
+    let sink_statuses = with_deadline(request.deadline, context.backend.sink_admin().status()).await;
+    Ok(json_response(StatusCode::OK, &SinkList { sinks: sink_statuses.ok_or(SubmitError::Unavailable)? }))
 }
 
 async fn replay_events<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
-    PathId(name): PathId<ConsumerName>,
-    mut call: ApiRequest,
+    PathId(sink_name): PathId<ConsumerName>,
+    mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let from = call.parse_body::<ReplayBody>().await?.validate(time::now())?;
-    context.authenticator.authorize_role(&call.headers, Role::Admin)?;
-    let result =
-        with_deadline(call.deadline, context.backend.sinks().replay(&name, from, call.deadline)).await;
+    let replay_start = request.parse_body::<EventReplayBody>().await?.validate(time::now())?;
+    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
+    let result = with_deadline(
+        request.deadline,
+        context.backend.sink_admin().replay(&sink_name, replay_start, request.deadline),
+    )
+    .await;
     match result.unwrap_or(Err(ReplayError::Submit(SubmitError::OutcomeUnknown))) {
-        Ok(events) => Ok(json_response(StatusCode::ACCEPTED, &ReplayJson { name: &name, events })),
+        Ok(event_count) => {
+            Ok(json_response(StatusCode::ACCEPTED, &ReplayJson { name: &sink_name, events: event_count }))
+        }
         Err(ReplayError::NotFound) => {
             Err(Problem::not_found()
                 .with_detail("no webhook or sink has this name in the node's configuration"))

@@ -4,7 +4,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 
-use super::groups::explain_group_not_found;
+use super::product_groups::explain_group_not_found;
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
 use crate::backend::BackendServices;
@@ -38,9 +38,10 @@ async fn get_stats<P: BackendServices>(
     State(context): State<HandlerContext<P>>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let group = request.parse_query(&["group"])?.group()?;
+    let product_group = request.parse_query(&["group"])?.group()?;
     context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
-    let stats = with_deadline(request.deadline, context.backend.statistics().read(group.as_ref())).await;
+    let stats =
+        with_deadline(request.deadline, context.backend.stats_source().read(product_group.as_ref())).await;
     let stats = stats
         .ok_or(SubmitError::Unavailable)?
         .ok_or_else(|| explain_group_not_found(Problem::not_found()))?;

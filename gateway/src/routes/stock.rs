@@ -11,14 +11,14 @@ use super::route_table::{RouteCategory, RouteTable};
 use super::{products, streams};
 use crate::api_request::ApiRequest;
 use crate::backend::BackendServices;
-use crate::body::AdjustmentBody;
+use crate::body::StockAdjustmentBody;
 use crate::context::HandlerContext;
+use crate::etag_precondition::Precondition;
 use crate::idempotency::IdempotencyKey;
 use crate::identity::Role;
 use crate::ids;
 use crate::openapi::{AuthRequirement, EVENT_STREAM_MEDIA_TYPE, REPLAYED_HEADER_DOC, get, parameters, post};
 use crate::path_id::PathId;
-use crate::precondition::Precondition;
 use crate::problem::{ErrorCode, Problem};
 use crate::responses::{self, json_response};
 use crate::view::{AdjustmentJson, StockJson};
@@ -38,14 +38,14 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
              event is sent immediately. After that, at most ten are sent per second, always with the \
              latest values. In a browser, open the product's `stream_url`.",
         )
-        .accepts_ticket()
+        .accepts_stream_ticket()
         .raw_response(EVENT_STREAM_MEDIA_TYPE, "Returns an event stream.")
         .register(table, RouteCategory::SharedRead, streams::stream_stock);
     post("/v1/products/{id}/stock-adjustments", "adjust_stock", "Adjust a product's stock")
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .requires_idempotency_key()
         .parameters([parameters::if_match_header()])
-        .request_body::<AdjustmentBody>()
+        .request_body::<StockAdjustmentBody>()
         .json_response::<AdjustmentJson<'_>>(201, "Returns the adjustment and the resulting stock.")
         .response_headers(&[REPLAYED_HEADER_DOC])
         .error_codes(&[ErrorCode::PreconditionFailed, ErrorCode::StockCommitted, ErrorCode::Conflict])
@@ -68,12 +68,14 @@ async fn adjust_stock<P: BackendServices>(
     PathId(product): PathId<ProductId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let (change, expected_sold, reason) = request.parse_body::<AdjustmentBody>().await?.validate()?;
-    let key = IdempotencyKey::from_required_header(&request.headers)?;
+    let (change, expected_sold, reason) = request.parse_body::<StockAdjustmentBody>().await?.validate()?;
+    let idempotency_key = IdempotencyKey::from_required_header(&request.headers)?;
     let precondition = Precondition::from_headers(&request.headers)?;
     let operator = context.authenticator.authorize_role(&request.headers, Role::Admin)?;
-    let scope =
-        key.into_scope(operator.role.principal(), format!("POST /v1/products/{product}/stock-adjustments"));
+    let idempotency_scope = idempotency_key.into_scope(
+        operator.role.idempotency_namespace(),
+        format!("POST /v1/products/{product}/stock-adjustments"),
+    );
     let if_revision = required_revision(&context, &product, request.deadline, &precondition).await?;
     let id = ids::new_adjustment_id(context.shard_of(&product));
     let command = match (change, expected_sold, if_revision) {
@@ -92,8 +94,9 @@ async fn adjust_stock<P: BackendServices>(
             if_revision,
         })),
     };
-    let output =
-        context.submit_stock_adjustment(&product, change, (command, scope), request.deadline).await?;
+    let output = context
+        .submit_stock_adjustment(&product, change, (command, idempotency_scope), request.deadline)
+        .await?;
     let ShardResponse::Adjustment(adjustment) = output.response else {
         return Err(Problem::unexpected_response(&output.response));
     };

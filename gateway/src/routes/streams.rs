@@ -9,7 +9,7 @@ use engine::{ProductId, ReservationId, ShardId};
 use super::products;
 use crate::api_request::ApiRequest;
 use crate::backend::BackendServices;
-use crate::backend_api::{Inventory, SubmitError};
+use crate::backend_api::{ShardClient, SubmitError};
 use crate::context::HandlerContext;
 use crate::identity::ReadPermission;
 use crate::path_id::PathId;
@@ -30,15 +30,15 @@ pub(super) async fn stream_stock<P: BackendServices>(
         context.authenticator.authorize_catalog_read(&request.headers)?;
     }
     let stock = products::read_stock(&context, &id, request.deadline).await?;
-    let inventory = context.backend.inventory();
+    let shard_client = context.backend.shard_client();
     // Read the cached stock while subscribing, so that a change since `read_stock` is not lost.
-    let mut source = context.streams.subscribe_stock(id.clone(), || {
-        inventory.cached_product(&id).map_or(stock, |product| product.stock)
+    let mut event_source = context.streams.subscribe_stock(id.clone(), || {
+        shard_client.cached_product(&id).map_or(stock, |product| product.stock)
     })?;
     let resume_ticket = ticket_audience
         .and_then(|audience| context.stream_ticket_keys.issue_resume_ticket(subject, audience));
-    let first_event = source.latest_event();
-    Ok(SseSubscriber::new(slot, source, &first_event, resume_ticket.as_deref()).into_response())
+    let first_event = event_source.latest_event();
+    Ok(SseSubscriber::new(slot, event_source, &first_event, resume_ticket.as_deref()).into_response())
 }
 
 /// Streams a reservation until its status is final.
@@ -59,11 +59,11 @@ pub(super) async fn stream_reservation<P: BackendServices>(
         None => context.authenticator.authorize_read(&request.headers)?,
     };
     context.check_shard_exists(id.shard())?;
-    let source = ReservationEventSource::open(&context, id, read_permission, request.deadline).await?;
+    let event_source = ReservationEventSource::open(&context, id, read_permission, request.deadline).await?;
     let resume_ticket = ticket_audience
         .and_then(|audience| context.stream_ticket_keys.issue_resume_ticket(subject, audience));
-    let first_event = source.latest_event();
-    Ok(SseSubscriber::new(slot, source, &first_event, resume_ticket.as_deref()).into_response())
+    let first_event = event_source.latest_event();
+    Ok(SseSubscriber::new(slot, event_source, &first_event, resume_ticket.as_deref()).into_response())
 }
 
 /// Counts a new stream against the per-client and per-node limits, until the returned slot is dropped.

@@ -9,11 +9,11 @@ use engine::waiting_lists::{EntryStatus, EntryView, JoinRequest, WaitingListComm
 use engine::{BuyerId, Command, ProductId, Query, ShardId, ShardResponse};
 use serde::Serialize;
 
-use super::attempts::{self, AdmittedAttempt};
-use super::groups::explain_group_not_found;
+use super::product_groups::explain_group_not_found;
+use super::reservation_steps::{self, AdmittedBuyerRequest};
 use crate::api_request::ApiRequest;
 use crate::backend::BackendServices;
-use crate::backend_api::Inventory;
+use crate::backend_api::ShardClient;
 use crate::challenge::{ChallengeEnforcer, ChallengeScope};
 use crate::context::{HandlerContext, with_deadline};
 use crate::idempotency::IdempotencyKey;
@@ -22,12 +22,16 @@ use crate::problem::{ErrorCode, Problem};
 use crate::responses::{self, json_response};
 
 /// Starts the OpenAPI description of a route that adds the buyer to a list.
-pub(super) fn join_operation(path: &'static str, id: &'static str, summary: &'static str) -> ApiOperation {
+pub(super) fn join_operation(
+    path: &'static str,
+    operation_id: &'static str,
+    summary: &'static str,
+) -> ApiOperation {
     let errors =
         [ErrorCode::ChallengeRequired, ErrorCode::SaleEnded, ErrorCode::Conflict, ErrorCode::QueueFull];
-    post(path, id, summary)
+    post(path, operation_id, summary)
         .requires_auth(AuthRequirement::Buyer)
-        .parameters([attempts::challenge_solution_header()])
+        .parameters([reservation_steps::challenge_solution_header()])
         .error_codes(&errors)
 }
 
@@ -44,23 +48,24 @@ pub(super) fn shard_of_list<P: BackendServices>(
 }
 
 /// A request to join that has passed the same rate limits and load checks as a reservation request.
-pub(super) struct AdmittedJoin<'c, P> {
+pub(super) struct AcceptedJoinRequest<'c, P> {
     context: &'c HandlerContext<P>,
     /// The authenticated buyer. An authentication error is kept here, and is returned only after the body has
     /// been validated.
     buyer: Result<BuyerId, Problem>,
-    admission: AdmittedAttempt<'c>,
+    admission: AdmittedBuyerRequest<'c>,
 }
 
-impl<'c, P: BackendServices> AdmittedJoin<'c, P> {
+impl<'c, P: BackendServices> AcceptedJoinRequest<'c, P> {
     pub(super) fn admit(
         context: &'c HandlerContext<P>,
         shard: ShardId,
         api_request: &ApiRequest,
-    ) -> Result<AdmittedJoin<'c, P>, Problem> {
+    ) -> Result<AcceptedJoinRequest<'c, P>, Problem> {
         let buyer = context.authenticator.authorize_buyer(&api_request.headers);
-        let admission = AdmittedAttempt::admit(context, shard, buyer.as_ref().ok(), api_request.client_ip)?;
-        Ok(AdmittedJoin { context, buyer, admission })
+        let admission =
+            AdmittedBuyerRequest::admit(context, shard, buyer.as_ref().ok(), api_request.client_ip)?;
+        Ok(AcceptedJoinRequest { context, buyer, admission })
     }
 
     /// Submits the validated `request`, and passes the resulting entry to `render` to build the response.
@@ -70,7 +75,7 @@ impl<'c, P: BackendServices> AdmittedJoin<'c, P> {
         api_request: &mut ApiRequest,
         render: impl FnOnce(&EntryView) -> Result<Response, Problem>,
     ) -> Response {
-        let AdmittedJoin { context, buyer, admission } = self;
+        let AcceptedJoinRequest { context, buyer, admission } = self;
         let entry = match (request, buyer) {
             (Ok(request), Ok(buyer)) => {
                 submit_join(context, &admission, buyer, request, &api_request.headers, api_request.deadline)
@@ -84,19 +89,19 @@ impl<'c, P: BackendServices> AdmittedJoin<'c, P> {
 
 async fn submit_join<P: BackendServices>(
     context: &HandlerContext<P>,
-    admission: &AdmittedAttempt<'_>,
+    admission: &AdmittedBuyerRequest<'_>,
     buyer: BuyerId,
     request: JoinRequest,
     headers: &HeaderMap,
     deadline: Instant,
 ) -> Result<Box<EntryView>, Problem> {
-    let (shard, inventory) = (admission.shard, context.backend.inventory());
-    let (route, challenged_product) = match &request {
+    let (shard, inventory) = (admission.shard, context.backend.shard_client());
+    let (route, challenged_product_or_group) = match &request {
         JoinRequest::Queue(group) => ("queue", ProductId::from(group)),
         JoinRequest::Waitlist { product, .. } => ("waitlist", product.clone()),
         JoinRequest::Draw { product, .. } => ("draw", product.clone()),
     };
-    if context.challenge_enforcer.is_required(&challenged_product, admission.suspicion_level) {
+    if context.challenge_enforcer.is_required(&challenged_product_or_group, admission.suspicion_level) {
         // A buyer who is already in the queue and reloads the page need not solve another anti-bot challenge.
         if let JoinRequest::Queue(group) = &request
             && !ChallengeEnforcer::has_solution(headers)
@@ -110,9 +115,13 @@ async fn submit_join<P: BackendServices>(
                 return Ok(entry);
             }
         }
-        let key = IdempotencyKey::derive_for_request("join", None);
-        let scope =
-            ChallengeScope { route, buyer: &buyer, product: &challenged_product, idempotency_key: &key };
+        let idempotency_key = IdempotencyKey::derive_for_request("join", None);
+        let scope = ChallengeScope {
+            route,
+            buyer: &buyer,
+            product_or_group: &challenged_product_or_group,
+            idempotency_key: &idempotency_key,
+        };
         // Box this future, so that it does not enlarge `submit_join`'s future when no challenge is needed.
         Box::pin(context.challenge_enforcer.enforce_on_join(
             inventory,
@@ -127,7 +136,7 @@ async fn submit_join<P: BackendServices>(
     let command = Command::WaitingList(Box::new(WaitingListCommand::Join(buyer, request)));
     let result = context.submit(shard, command, None, deadline).await;
     let output = if is_queue { result.map_err(explain_group_not_found) } else { result }?;
-    responses::expect_entry(output.response)
+    responses::expect_waiting_list_entry(output.response)
 }
 
 /// Removes the calling buyer's entry from `list`.
@@ -149,7 +158,7 @@ pub(super) async fn remove_entry<P: BackendServices>(
     let shard = shard_of_list(context, &list);
     let command = Command::WaitingList(Box::new(WaitingListCommand::Leave(buyer, list)));
     context.submit(shard, command, None, deadline).await.map_err(explain_entry_not_found)?;
-    Ok(responses::no_content())
+    Ok(responses::no_content_response())
 }
 
 /// Returns 200 with the JSON of `entry`. The caller passes `None` if the entry belongs to the wrong kind of

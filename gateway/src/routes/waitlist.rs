@@ -8,7 +8,7 @@ use utoipa::openapi::Response as OpenApiResponse;
 
 use super::polls;
 use super::route_table::{RouteCategory, RouteTable};
-use super::waiting_list_entries::{self, AdmittedJoin, entry_response, join_operation};
+use super::waiting_list_entries::{self, AcceptedJoinRequest, entry_response, join_operation};
 use crate::api_request::ApiRequest;
 use crate::backend::BackendServices;
 use crate::body::WaitlistBody;
@@ -54,11 +54,13 @@ async fn join_waitlist<P: BackendServices>(
     PathId(product): PathId<ProductId>,
     mut api_request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let join = AdmittedJoin::admit(&context, context.shard_of(&product), &api_request)?;
+    let join = AcceptedJoinRequest::admit(&context, context.shard_of(&product), &api_request)?;
     let quantity = api_request.parse_optional_body().await.and_then(WaitlistBody::validate);
-    let request = quantity.map(|quantity| JoinRequest::Waitlist { product, quantity });
+    let join_request = quantity.map(|quantity| JoinRequest::Waitlist { product, quantity });
     Ok(join
-        .submit_and_respond(request, &mut api_request, |entry| entry_response(WaitlistEntryJson::new(entry)))
+        .submit_and_respond(join_request, &mut api_request, |entry| {
+            entry_response(WaitlistEntryJson::new(entry))
+        })
         .await)
 }
 
@@ -67,7 +69,7 @@ async fn get_waitlist_entry<P: BackendServices>(
     PathId(product): PathId<ProductId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let entry = polls::read_entry(&context, WaitingListName::Waitlist(product), request).await?;
+    let entry = polls::read_waiting_list_entry(&context, WaitingListName::Waitlist(product), request).await?;
     entry_response(WaitlistEntryJson::new(&entry))
 }
 
@@ -88,5 +90,5 @@ async fn clear_waitlist<P: BackendServices>(
     let shard = context.shard_of(&product);
     let command = Command::WaitingList(Box::new(WaitingListCommand::ClearWaitlist(product)));
     context.submit(shard, command, None, request.deadline).await?;
-    Ok(responses::no_content())
+    Ok(responses::no_content_response())
 }

@@ -78,7 +78,7 @@ async fn receive_event<P: BackendServices>(
     let Some(_permits) = permits else { return Err(SubmitError::Overloaded.into()) };
     let read_result = tokio::time::timeout(BODY_TIMEOUT, request.read_raw_body(EVENT_BYTES_MAX)).await;
     let body = read_result.map_err(|_| SubmitError::Overloaded)??;
-    let future = context.backend.payments().receive_webhook(&signature, body, request.deadline);
+    let future = context.backend.payment_provider().receive_webhook(&signature, body, request.deadline);
     match with_deadline(request.deadline, future).await {
         Some(Ok(outcome)) => Ok(outcome),
         Some(Err(ProviderWebhookError::NotConfigured)) => Err(payments::no_provider_problem()),

@@ -12,7 +12,7 @@ use crate::html::ContentSecurityPolicy;
 #[derive(Clone, Debug, Default)]
 pub struct SalePageConfig {
     /// The product groups that have a sale page, or `None` if all do.
-    pub groups: Option<BTreeSet<GroupId>>,
+    pub product_groups: Option<BTreeSet<GroupId>>,
     pub profile: ShopProfile,
     /// `None` if no payment provider is configured.
     pub payment_form: Option<PaymentFormKind>,
@@ -118,9 +118,9 @@ impl CaptchaService {
 impl SalePageConfig {
     /// Returns the page's policy, which allows only the outside services that are in use.
     pub(super) fn content_security_policy(&self) -> ContentSecurityPolicy {
-        let payment = (self.payment_form == Some(PaymentFormKind::Stripe)).then_some(STRIPE_SOURCES);
-        let captcha = self.captcha.as_ref().map(|widget| widget.service.csp_sources());
-        let sources = payment.into_iter().chain(captcha).flatten();
+        let payment_sources = (self.payment_form == Some(PaymentFormKind::Stripe)).then_some(STRIPE_SOURCES);
+        let captcha_sources = self.captcha.as_ref().map(|widget| widget.service.csp_sources());
+        let sources = payment_sources.into_iter().chain(captcha_sources).flatten();
         sources.fold(ContentSecurityPolicy::default().allow_remote_images(), |csp, (directive, hosts)| {
             csp.allow(directive, hosts)
         })

@@ -18,7 +18,7 @@ use engine::{GroupId, ProductFilter, ProductId, ProductStatus};
 
 use crate::assets::Assets;
 use crate::backend::BackendServices;
-use crate::backend_api::{Inventory, SubmitError};
+use crate::backend_api::{ShardClient, SubmitError};
 use crate::context::HandlerContext;
 use crate::html::{self, HtmlPage};
 use crate::json::to_json_bytes;
@@ -50,7 +50,7 @@ pub(crate) struct SalePageData {
     pub(crate) catalog_json: Bytes,
     pub(crate) stock_json: Bytes,
     /// The id and revision of each product in `catalog_json`.
-    revisions: Vec<(ProductId, u64)>,
+    product_revisions: Vec<(ProductId, u64)>,
     read_at: tokio::time::Instant,
 }
 
@@ -74,7 +74,7 @@ impl SalePageState {
     /// Returns `not_found` if the sale page is off, or if the settings list the allowed groups and omit
     /// `group`.
     pub(crate) fn check_group_has_page(&self, group: &str) -> Result<(), Problem> {
-        let groups = self.config()?.groups.as_ref();
+        let groups = self.config()?.product_groups.as_ref();
         let is_listed =
             groups.is_none_or(|groups| group.parse().is_ok_and(|id: GroupId| groups.contains(&id)));
         if is_listed { Ok(()) } else { Err(no_sale_page_problem()) }
@@ -122,7 +122,7 @@ impl<P: BackendServices> HandlerContext<P> {
         // A group whose products are all archived has no page. Its empty data is still cached, because
         // browsers that already show the page keep polling.
         let page_data = self.get_or_refresh_page_data(group, deadline).await?;
-        if page_data.revisions.is_empty() { Err(no_sale_page_problem()) } else { Ok(page_data) }
+        if page_data.product_revisions.is_empty() { Err(no_sale_page_problem()) } else { Ok(page_data) }
     }
 
     async fn get_or_refresh_page_data(
@@ -130,35 +130,37 @@ impl<P: BackendServices> HandlerContext<P> {
         group: &GroupId,
         deadline: Instant,
     ) -> Result<Arc<SalePageData>, Problem> {
-        if let Some(page_data) = self.sale_page.cached_data(group).filter(|sale| sale.is_fresh()) {
+        if let Some(page_data) = self.sale_page.cached_data(group).filter(|cached| cached.is_fresh()) {
             return Ok(page_data);
         }
         self.sale_page.check_group_has_page(group)?;
         // Boxed, so that the future of a cache hit stays small.
         let group_status = Box::pin(self.public_group_status(group, deadline)).await;
         let is_unknown = |problem: &Problem| problem.code() == ErrorCode::NotFound;
-        let mode = group_status
+        let sale_mode = group_status
             .map_err(|problem| if is_unknown(&problem) { no_sale_page_problem() } else { problem })?
-            .mode;
+            .sale_mode;
         // Another request may have refreshed the cache during the `await` above.
         match self.sale_page.cached_data(group) {
             Some(page_data) if page_data.is_fresh() => Ok(page_data),
-            old => Ok(self.sale_page.store(group, self.build_page_data(group, mode, old.as_deref())?)),
+            previous_data => Ok(self
+                .sale_page
+                .store(group, self.build_page_data(group, sale_mode, previous_data.as_deref())?)),
         }
     }
 
     fn build_page_data(
         &self,
         group: &GroupId,
-        mode: SaleModeKind,
-        old: Option<&SalePageData>,
+        sale_mode: SaleModeKind,
+        previous_data: Option<&SalePageData>,
     ) -> Result<SalePageData, Problem> {
         let products = self.products_on_page(group)?;
-        let revisions: Vec<_> =
+        let product_revisions: Vec<_> =
             products.iter().map(|product| (product.id.clone(), product.revision)).collect();
         // Reuse the serialized catalog if no product has changed. Descriptions can be long, and they rarely
         // change.
-        let catalog = match old.filter(|old| old.revisions == revisions) {
+        let catalog = match previous_data.filter(|old| old.product_revisions == product_revisions) {
             Some(old) => Ok(old.catalog_json.clone()),
             None => {
                 let buyer_auth = self.authenticator.buyer_auth();
@@ -167,9 +169,9 @@ impl<P: BackendServices> HandlerContext<P> {
         };
         Ok(SalePageData {
             catalog_json: catalog.map_err(|_| Problem::internal())?,
-            stock_json: to_json_bytes(&SalePageStockJson::new(mode, &products))
+            stock_json: to_json_bytes(&SalePageStockJson::new(sale_mode, &products))
                 .map_err(|_| Problem::internal())?,
-            revisions,
+            product_revisions,
             read_at: tokio::time::Instant::now(),
         })
     }
@@ -177,7 +179,7 @@ impl<P: BackendServices> HandlerContext<P> {
     /// Returns the products of a group that is known to exist.
     fn products_on_page(&self, group: &GroupId) -> Result<Vec<Arc<ProductView>>, Problem> {
         let filter = ProductFilter { sku: None, group: Some(group.clone()) };
-        let mut products = self.backend.inventory().cached_products(&filter, None, PRODUCTS_READ_MAX);
+        let mut products = self.backend.shard_client().cached_products(&filter, None, PRODUCTS_READ_MAX);
         // The group exists on its shard's leader, so an empty result means that this node's product cache is
         // behind.
         if products.is_empty() {

@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
-use super::connection_slots::{ADVANCE_INTERVAL, AcceptedClient, ConnectionSlots};
+use super::connection_slots::{AcceptedClient, ConnectionSlots, WAITING_CLIENT_CHECK_INTERVAL};
 use super::eviction::ConnectionActivity;
 use super::{connection, socket};
 use crate::app::App;
@@ -101,37 +101,38 @@ async fn accept_loop(
     connections: &mut JoinSet<()>,
 ) {
     let config = app.connection_config();
-    let mut listener = socket::ConfiguredListener::new(listener, config.response_read_timeout);
+    let mut listener = socket::ConfiguredListener::new(listener, config.stalled_response_timeout);
     let mut workers = config.worker_runtimes.iter().cycle();
-    let (mut slots, backoff) = (ConnectionSlots::new(config.connections_max), AdaptiveBackoff::new());
+    let (mut slots, retry_after_backoff) =
+        (ConnectionSlots::new(config.connections_max), AdaptiveBackoff::new());
     // At the connection limit, a new client waits for a free slot. On each tick, waiting clients may evict
     // more kinds of connection, and clients that have waited too long are refused.
-    let mut advance_timer = tokio::time::interval(ADVANCE_INTERVAL);
-    advance_timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut waiting_client_timer = tokio::time::interval(WAITING_CLIENT_CHECK_INTERVAL);
+    waiting_client_timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         tokio::select! {
             biased;
             // Remove finished connection tasks first, so that closed connections do not count toward the
             // limit.
             Some(_) = connections.join_next() => {}
-            _ = advance_timer.tick(), if slots.has_waiting_clients() => {
+            _ = waiting_client_timer.tick(), if slots.has_waiting_clients() => {
                 for client in slots.advance_stages() {
                     app.metrics().connections_refused.inc();
                     let detail = "too many open connections; the request was not processed";
                     let problem = Problem::from(SubmitError::Overloaded).with_detail(detail);
-                    refuse_connection(app, &client.stream, &problem.with_retry_after(backoff.record_rejection()));
+                    refuse_connection(app, &client.stream, &problem.with_retry_after(retry_after_backoff.record_rejection()));
                 }
             }
-            accepted = listener.accept(), if slots.has_queue_capacity() => match accepted {
-                Ok((stream, peer)) => match app.admit_connection(peer) {
-                    Ok(permit) => slots.push(AcceptedClient { stream, peer, permit }, connections.len()),
+            accepted = listener.accept(), if slots.has_room_in_queue() => match accepted {
+                Ok((stream, peer_ip)) => match app.admit_connection(peer_ip) {
+                    Ok(permit) => slots.push(AcceptedClient { stream, peer_ip, permit }, connections.len()),
                     Err(problem) => refuse_connection(app, &stream, &problem),
                 },
                 Err(error) => handle_accept_error(error).await,
             },
         }
         while let Some((client, activity)) = slots.admit_next(connections.len()) {
-            backoff.record_served();
+            retry_after_backoff.record_served();
             spawn_connection(connections, workers.next(), client, activity, app.clone(), stop.clone());
         }
     }

@@ -24,7 +24,7 @@ pub struct ConnectionConfig {
     /// Time that a connection stays open between requests.
     pub idle_timeout: Duration,
     /// Timeout for a client that stops reading a response, counted from when the socket buffers are full.
-    pub response_read_timeout: Duration,
+    pub stalled_response_timeout: Duration,
     /// Time to keep accepting connections after the shutdown signal, so that a load balancer sees `/readyz`
     /// fail.
     pub shutdown_accept_period: Duration,
@@ -45,7 +45,7 @@ impl Default for ConnectionConfig {
             header_bytes_max: 16 * 1024,
             header_read_timeout: Duration::from_secs(30),
             idle_timeout: Duration::from_secs(75),
-            response_read_timeout: Duration::from_secs(30),
+            stalled_response_timeout: Duration::from_secs(30),
             shutdown_accept_period: Duration::ZERO,
             drain_timeout: Duration::from_secs(10),
             key_fetching_verifier: None,

@@ -30,17 +30,17 @@ use tokio_util::sync::CancellationToken;
 use super::connection_slots::AcceptedClient;
 use super::disconnect::{DisconnectDetector, StreamingFlag};
 use super::eviction::ConnectionActivity;
-use super::head_timer::RequestHeadTimer;
 use super::http1;
 use super::http2::{self, Http2ConnectionState, RequestExecutor};
+use super::request_head_timer::RequestHeadTimer;
 use super::split_body::SplitBody;
 use super::tls::{HttpsAcceptor, is_http2};
 use crate::app::App;
 use crate::identity::unverified_bearer_token;
 use crate::limits::ClientPermit;
 use crate::routes::is_polled_path;
+use crate::self_wake_filter;
 use crate::streams::is_sse_response;
-use crate::wake_filter;
 
 /// At shutdown, the time that an unused connection gets to send its first request. Clients open connections
 /// in advance, and such connections would otherwise delay shutdown until the drain deadline.
@@ -56,10 +56,17 @@ pub(super) async fn run(
     app: App,
     stop: CancellationToken,
 ) {
-    let _open = OpenConnectionGuard::new(&app.metrics().connections);
+    let _open_connection_guard = OpenConnectionGuard::new(&app.metrics().open_connections);
     activity.register_task().await;
-    let AcceptedClient { stream, peer, permit } = client;
-    let connection = Connection { peer, permit, activity, app, stop, has_request: AtomicBool::new(false) };
+    let AcceptedClient { stream, peer_ip, permit: connection_limit_permit } = client;
+    let connection = Connection {
+        peer: peer_ip,
+        connection_limit_permit,
+        activity,
+        app,
+        stop,
+        has_received_request: AtomicBool::new(false),
+    };
     match &connection.app.connection_config().tls {
         None => {
             let streaming = StreamingFlag::default();
@@ -72,18 +79,18 @@ pub(super) async fn run(
     if connection.activity.was_evicted() {
         connection.app.metrics().connections_evicted.inc();
     }
-    if !connection.has_request.load(Ordering::Relaxed) {
+    if !connection.has_received_request.load(Ordering::Relaxed) {
         connection.app.record_unused_connection(connection.peer);
     }
 }
 
 struct Connection {
     peer: IpAddr,
-    permit: ClientPermit,
+    connection_limit_permit: ClientPermit,
     activity: Arc<ConnectionActivity>,
     app: App,
     stop: CancellationToken,
-    has_request: AtomicBool,
+    has_received_request: AtomicBool,
 }
 
 impl Connection {
@@ -111,21 +118,21 @@ impl Connection {
     async fn serve_http1<S: AsyncRead + AsyncWrite + Unpin + 'static>(
         &self,
         io: S,
-        socket: fn(&S) -> BorrowedFd<'_>,
+        socket_of: fn(&S) -> BorrowedFd<'_>,
         streaming: &StreamingFlag,
     ) {
         let service = service_fn(|request: Request<Incoming>| {
-            self.has_request.store(true, Ordering::Relaxed);
+            self.has_received_request.store(true, Ordering::Relaxed);
             self.activity.set_busy();
             streaming.set(false);
             let head_check = http1::check_head(&request);
             let is_last_request = head_check.is_err() || self.should_close_after(&request);
             let (app, peer) = (self.app.clone(), Some(self.peer));
-            let response_future = match fetch_missing_key(&app, request.headers()) {
-                None => Either::Left(app.respond_checked(head_check, peer, request)),
+            let response_future = match fetch_missing_jwt_key(&app, request.headers()) {
+                None => Either::Left(app.respond_unless_head_invalid(head_check, peer, request)),
                 // Boxed, so that this rare case does not enlarge the future of other requests.
                 Some(fetch) => Either::Right(Box::pin(
-                    fetch.then(move |()| app.respond_checked(head_check, peer, request)),
+                    fetch.then(move |()| app.respond_unless_head_invalid(head_check, peer, request)),
                 )),
             };
             // Boxed, because hyper reserves space for this future for the lifetime of the connection, and
@@ -141,9 +148,9 @@ impl Connection {
         });
         let config = self.app.connection_config();
         let timer = RequestHeadTimer::start(config, Arc::clone(&self.activity));
-        let io = TokioIo::new(timer.wrap_stream(io, socket));
+        let io = TokioIo::new(timer.wrap_stream(io, socket_of));
         let connection = http1::connection_builder(config, timer).serve_connection(io, service);
-        wake_filter::wrap_connection(self.drive(connection, pending())).await;
+        self_wake_filter::wrap_connection(self.drive(connection, pending())).await;
     }
 
     /// Serves HTTP/2.
@@ -155,18 +162,19 @@ impl Connection {
         let has_recent_request = AtomicBool::new(false);
         let connection_state = Http2ConnectionState::new(Arc::clone(&self.activity));
         let service = service_fn(|request: Request<Incoming>| {
-            self.has_request.store(true, Ordering::Relaxed);
+            self.has_received_request.store(true, Ordering::Relaxed);
             has_recent_request.store(true, Ordering::Relaxed);
             if self.should_close_after(&request) {
                 connection_state.close();
             }
-            let (app, peer, shared) = (self.app.clone(), self.peer, connection_state.start_request());
+            let (app, peer, request_connection_state) =
+                (self.app.clone(), self.peer, connection_state.start_request());
             async move {
-                if let Some(fetch) = fetch_missing_key(&app, request.headers()) {
+                if let Some(fetch) = fetch_missing_jwt_key(&app, request.headers()) {
                     fetch.await;
                 }
                 let response = app.clone().respond(Some(peer), request).await;
-                Ok::<_, Infallible>(shared.finish_request(response))
+                Ok::<_, Infallible>(request_connection_state.finish_request(response))
             }
         });
         let config = self.app.connection_config();
@@ -188,7 +196,7 @@ impl Connection {
         };
         tokio::select! {
             () = self.drive(connection, should_close) => {}
-            () = connection_state.unread_responses.wait_for_stall(config.response_read_timeout) => {
+            () = connection_state.unread_responses.wait_for_stall(config.stalled_response_timeout) => {
                 self.app.metrics().record_slow_client("answer");
                 tracing::debug!("client did not read its responses in time");
             }
@@ -199,13 +207,14 @@ impl Connection {
     /// buyer polls their status from an IP address near its connection limit. Many buyers can share an
     /// address, and they would use up that limit if their connections stayed open between polls.
     fn should_close_after(&self, request: &Request<Incoming>) -> bool {
-        self.permit.is_near_limit && is_polled_path(request.uri().path())
+        self.connection_limit_permit.is_over_half_limit && is_polled_path(request.uri().path())
     }
 
     /// Counts a timeout while waiting for a request. A connection's first request is counted separately,
     /// because attackers hold connections open by never sending one.
     fn record_request_timeout(&self) {
-        let phase = if self.has_request.load(Ordering::Relaxed) { "next_request" } else { "first_request" };
+        let phase =
+            if self.has_received_request.load(Ordering::Relaxed) { "next_request" } else { "first_request" };
         self.app.metrics().record_slow_client(phase);
     }
 
@@ -228,7 +237,7 @@ impl Connection {
                 connection.as_mut().graceful_shutdown();
                 match tokio::time::timeout(FIRST_REQUEST_GRACE, connection.as_mut()).await {
                     Ok(result) => result,
-                    Err(_) if self.has_request.load(Ordering::Relaxed) => connection.await,
+                    Err(_) if self.has_received_request.load(Ordering::Relaxed) => connection.await,
                     Err(_) => Ok(()),
                 }
             }
@@ -246,7 +255,7 @@ impl Connection {
 
 /// If the request's JWT is signed with a key that this node lacks, requests a fetch of the identity
 /// provider's keys. Returns a future that waits for that fetch, or `None` if there is nothing to wait for.
-fn fetch_missing_key(app: &App, headers: &HeaderMap) -> Option<impl Future<Output = ()> + Send + use<>> {
+fn fetch_missing_jwt_key(app: &App, headers: &HeaderMap) -> Option<impl Future<Output = ()> + Send + use<>> {
     app.connection_config()
         .key_fetching_verifier
         .as_ref()?

@@ -10,7 +10,7 @@
 //!
 //! If nothing can be evicted, each client times out of the queue after a second. At that pace, the backlog
 //! would take many seconds to drain. Therefore, while more clients time out than get a slot, the newer half
-//! of the queue is refused at every [`ADVANCE_INTERVAL`]. That refuses up to about 5,000 clients per second.
+//! of the queue is refused at every [`WAITING_CLIENT_CHECK_INTERVAL`]. That refuses up to about 5,000 clients per second.
 
 use std::collections::VecDeque;
 use std::net::IpAddr;
@@ -38,12 +38,12 @@ const DISPLACE_AFTER: Duration = Duration::from_millis(250);
 /// trip that closing an evicted HTTP/2 connection takes.
 const REFUSE_AFTER: Duration = Duration::from_millis(500);
 /// Interval at which to call [`ConnectionSlots::advance_stages`] while clients wait.
-pub(super) const ADVANCE_INTERVAL: Duration = Duration::from_millis(25);
+pub(super) const WAITING_CLIENT_CHECK_INTERVAL: Duration = Duration::from_millis(25);
 
 /// An accepted connection that has passed the per-client limits.
 pub(super) struct AcceptedClient {
     pub(super) stream: TcpStream,
-    pub(super) peer: IpAddr,
+    pub(super) peer_ip: IpAddr,
     pub(super) permit: ClientPermit,
 }
 
@@ -68,7 +68,7 @@ struct WaitingClient {
 /// Assigns a listener's connection slots to clients, in order of arrival.
 pub(super) struct ConnectionSlots {
     connections_max: usize,
-    waiting: VecDeque<WaitingClient>,
+    waiting_clients: VecDeque<WaitingClient>,
     /// The number of clients that recently timed out in the queue, minus the number that got a slot.
     excess_timeouts: usize,
     evictor: Evictor,
@@ -78,34 +78,34 @@ impl ConnectionSlots {
     pub(super) fn new(connections_max: usize) -> ConnectionSlots {
         ConnectionSlots {
             connections_max,
-            waiting: VecDeque::new(),
+            waiting_clients: VecDeque::new(),
             excess_timeouts: 0,
             evictor: Evictor::default(),
         }
     }
 
     pub(super) fn has_waiting_clients(&self) -> bool {
-        !self.waiting.is_empty()
+        !self.waiting_clients.is_empty()
     }
 
     /// Returns whether another client may wait.
-    pub(super) fn has_queue_capacity(&self) -> bool {
-        self.waiting.len() < self.waiting_max()
+    pub(super) fn has_room_in_queue(&self) -> bool {
+        self.waiting_clients.len() < self.queue_capacity()
     }
 
     /// Returns the capacity of the queue. The queue is shorter if the connection limit is low: the process
     /// may then have few file descriptors, and each waiting client uses one.
-    fn waiting_max(&self) -> usize {
+    fn queue_capacity(&self) -> usize {
         (self.connections_max / 4).clamp(1, WAITING_CLIENTS_MAX)
     }
 
     /// Queues `client` for [`ConnectionSlots::admit_next`]. `open_count` is the number of slots in use.
     pub(super) fn push(&mut self, client: AcceptedClient, open_count: usize) {
-        if open_count + self.waiting.len() >= self.connections_max {
+        if open_count + self.waiting_clients.len() >= self.connections_max {
             self.evictor.evict_idle(EVICT_IDLE_AFTER, EVICT_RESERVATION_HOLDER_AFTER);
         }
         let stage_ends_at = Instant::now() + DISPLACE_AFTER;
-        self.waiting.push_back(WaitingClient { client, stage: WaitStage::New, stage_ends_at });
+        self.waiting_clients.push_back(WaitingClient { client, stage: WaitStage::New, stage_ends_at });
     }
 
     /// Returns the client that has waited longest, if a slot is free.
@@ -114,7 +114,7 @@ impl ConnectionSlots {
         open_count: usize,
     ) -> Option<(AcceptedClient, Arc<ConnectionActivity>)> {
         let WaitingClient { client, stage, .. } =
-            self.waiting.pop_front_if(|_| open_count < self.connections_max)?;
+            self.waiting_clients.pop_front_if(|_| open_count < self.connections_max)?;
         self.excess_timeouts =
             if self.has_waiting_clients() { self.excess_timeouts.saturating_sub(1) } else { 0 };
         if stage != WaitStage::New {
@@ -128,16 +128,16 @@ impl ConnectionSlots {
         let now = Instant::now();
         let is_expired =
             |waiting: &mut WaitingClient| waiting.stage == WaitStage::Urgent && waiting.stage_ends_at <= now;
-        let expired = std::iter::from_fn(|| self.waiting.pop_front_if(is_expired));
+        let expired = std::iter::from_fn(|| self.waiting_clients.pop_front_if(is_expired));
         let mut refused: Vec<_> = expired.map(|waiting| waiting.client).collect();
-        self.excess_timeouts = (self.excess_timeouts + refused.len()).min(self.waiting_max());
+        self.excess_timeouts = (self.excess_timeouts + refused.len()).min(self.queue_capacity());
         if self.excess_timeouts > 0 {
             // The older half keeps waiting, so that it can still evict a connection.
-            let kept_count = self.waiting_max().div_ceil(2).min(self.waiting.len());
-            refused.extend(self.waiting.drain(kept_count..).map(|waiting| waiting.client));
+            let kept_count = self.queue_capacity().div_ceil(2).min(self.waiting_clients.len());
+            refused.extend(self.waiting_clients.drain(kept_count..).map(|waiting| waiting.client));
         }
         // Each stage is timed from its own start, so that no stage is skipped if this thread stalls.
-        for waiting in self.waiting.iter_mut().filter(|waiting| waiting.stage_ends_at <= now) {
+        for waiting in self.waiting_clients.iter_mut().filter(|waiting| waiting.stage_ends_at <= now) {
             (waiting.stage, waiting.stage_ends_at) = if waiting.stage == WaitStage::New {
                 self.evictor.request_busy_close();
                 (WaitStage::Displacing, now + DISPLACE_AFTER)
@@ -153,8 +153,10 @@ impl ConnectionSlots {
     /// Withdraws surplus close requests. A waiting client may ask for one busy connection to be closed, and
     /// its request is no longer needed once the client has left the queue.
     fn cap_close_requests(&self) {
-        let displacing_count = self.waiting.partition_point(|waiting| waiting.stage != WaitStage::New);
-        let is_urgent = self.waiting.front().is_some_and(|waiting| waiting.stage == WaitStage::Urgent);
+        let displacing_count =
+            self.waiting_clients.partition_point(|waiting| waiting.stage != WaitStage::New);
+        let is_urgent =
+            self.waiting_clients.front().is_some_and(|waiting| waiting.stage == WaitStage::Urgent);
         self.evictor.cap_close_requests(displacing_count, is_urgent);
     }
 }

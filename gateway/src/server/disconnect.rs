@@ -27,13 +27,13 @@ impl StreamingFlag {
 /// that. An idle stream writes only a heartbeat every 15 seconds. Without this wrapper, a closed stream would
 /// count toward the server's limit of open streams for up to 30 more seconds.
 pub(super) struct DisconnectDetector {
-    stream: TcpStream,
+    socket: TcpStream,
     streaming: StreamingFlag,
 }
 
 impl DisconnectDetector {
-    pub(super) fn new(stream: TcpStream, streaming: StreamingFlag) -> DisconnectDetector {
-        DisconnectDetector { stream, streaming }
+    pub(super) fn new(socket: TcpStream, streaming: StreamingFlag) -> DisconnectDetector {
+        DisconnectDetector { socket, streaming }
     }
 
     fn check_connected(&self, cx: &mut Context<'_>) -> io::Result<()> {
@@ -41,7 +41,7 @@ impl DisconnectDetector {
             return Ok(());
         }
         // A pending peek registers the waker, so EOF from the client wakes the task.
-        match self.stream.poll_peek(cx, &mut ReadBuf::new(&mut [0])) {
+        match self.socket.poll_peek(cx, &mut ReadBuf::new(&mut [0])) {
             Poll::Ready(Ok(0)) => Err(io::ErrorKind::BrokenPipe.into()),
             Poll::Ready(Err(error)) => Err(error),
             Poll::Ready(Ok(_)) | Poll::Pending => Ok(()),
@@ -51,7 +51,7 @@ impl DisconnectDetector {
 
 impl AsFd for DisconnectDetector {
     fn as_fd(&self) -> BorrowedFd<'_> {
-        self.stream.as_fd()
+        self.socket.as_fd()
     }
 }
 
@@ -61,22 +61,22 @@ impl AsyncRead for DisconnectDetector {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_read(cx, buffer)
+        Pin::new(&mut self.socket).poll_read(cx, buffer)
     }
 }
 
 impl AsyncWrite for DisconnectDetector {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(cx, bytes)
+        Pin::new(&mut self.socket).poll_write(cx, bytes)
     }
 
     /// Checks for a disconnect here because hyper flushes every time it polls the connection.
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.check_connected(cx)?;
-        Pin::new(&mut self.stream).poll_flush(cx)
+        Pin::new(&mut self.socket).poll_flush(cx)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(cx)
+        Pin::new(&mut self.socket).poll_shutdown(cx)
     }
 }

@@ -36,7 +36,7 @@ struct CloseRequests {
 pub(super) struct ConnectionActivity {
     opened_at: Instant,
     /// [`BUSY`], [`EVICTED`], or the milliseconds from `opened_at` until the connection became idle.
-    state: AtomicU64,
+    idle_state: AtomicU64,
     /// Whether this connection has taken one pending close from [`CloseRequests`], and is therefore closing.
     has_claimed_close: AtomicBool,
     /// Whether the client got a reservation on this connection.
@@ -57,17 +57,17 @@ impl ConnectionActivity {
 
     /// Records that a request is in progress, which cancels an eviction.
     pub(super) fn set_busy(&self) {
-        self.state.store(BUSY, Relaxed);
+        self.idle_state.store(BUSY, Relaxed);
     }
 
     pub(super) fn set_idle(&self, since: Instant) {
         let millis = since.saturating_duration_since(self.opened_at).as_millis();
-        self.state.store(u64::try_from(millis).unwrap_or(BUSY), Relaxed);
+        self.idle_state.store(u64::try_from(millis).unwrap_or(BUSY), Relaxed);
     }
 
     /// Returns whether the connection was chosen for eviction while it was idle, and should close now.
     pub(super) fn is_marked_for_eviction(&self) -> bool {
-        self.state.load(Relaxed) == EVICTED
+        self.idle_state.load(Relaxed) == EVICTED
     }
 
     /// Returns whether the connection was closed to free its slot for a waiting client. Call it after the
@@ -111,7 +111,7 @@ impl ConnectionActivity {
 
     /// If the connection is idle, returns the time at which it became idle, and the raw value of `state`.
     fn idle_since(&self) -> Option<(Instant, u64)> {
-        let state = self.state.load(Relaxed);
+        let state = self.idle_state.load(Relaxed);
         (state < EVICTED).then(|| (self.opened_at + Duration::from_millis(state), state))
     }
 }
@@ -132,7 +132,7 @@ impl Evictor {
         }
         let activity = Arc::new(ConnectionActivity {
             opened_at: Instant::now(),
-            state: AtomicU64::new(BUSY),
+            idle_state: AtomicU64::new(BUSY),
             has_claimed_close: AtomicBool::new(false),
             has_reservation: AtomicBool::new(false),
             task_waker: OnceLock::new(),
@@ -156,7 +156,7 @@ impl Evictor {
             (idle_since + idle_min <= now).then_some(((has_reservation, idle_since), state, activity))
         });
         if let Some((_, state, activity)) = sample.min_by_key(|(rank, ..)| *rank)
-            && activity.state.compare_exchange(state, EVICTED, Relaxed, Relaxed).is_ok()
+            && activity.idle_state.compare_exchange(state, EVICTED, Relaxed, Relaxed).is_ok()
             && let Some(task) = activity.task_waker.get()
         {
             task.wake_by_ref();
@@ -168,10 +168,10 @@ impl Evictor {
         self.close_requests.pending_close_count.fetch_add(1, Relaxed);
     }
 
-    /// Lowers the number of pending closes to at most `closes_max`. If `is_urgent` is set, a connection may
+    /// Lowers the number of pending closes to at most `close_count_max`. If `is_urgent` is set, a connection may
     /// close after a successful response too, and not only after an error response.
-    pub(super) fn cap_close_requests(&self, closes_max: usize, is_urgent: bool) {
-        self.close_requests.pending_close_count.fetch_min(closes_max, Relaxed);
+    pub(super) fn cap_close_requests(&self, close_count_max: usize, is_urgent: bool) {
+        self.close_requests.pending_close_count.fetch_min(close_count_max, Relaxed);
         self.close_requests.is_urgent.store(is_urgent, Relaxed);
     }
 }

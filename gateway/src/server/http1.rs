@@ -3,7 +3,7 @@
 use axum::http::{HeaderMap, HeaderValue, Request, StatusCode, Version, header};
 use hyper::server::conn::http1::Builder;
 
-use super::head_timer::RequestHeadTimer;
+use super::request_head_timer::RequestHeadTimer;
 use crate::problem::Problem;
 use crate::server::ConnectionConfig;
 
@@ -29,7 +29,7 @@ pub(super) fn check_head<B>(request: &Request<B>) -> Result<(), Problem> {
     if request.version() == Version::HTTP_11 && headers.get_all(header::HOST).iter().count() != 1 {
         return Err(Problem::invalid_request("an HTTP/1.1 request requires exactly one `Host` header"));
     }
-    if !is_supported_encoding(headers) {
+    if !has_supported_transfer_encoding(headers) {
         let status = StatusCode::NOT_IMPLEMENTED;
         return Err(Problem::invalid_request("the `Transfer-Encoding` header supports only chunked")
             .with_status(status));
@@ -38,7 +38,7 @@ pub(super) fn check_head<B>(request: &Request<B>) -> Result<(), Problem> {
 }
 
 /// Returns whether `Transfer-Encoding` is absent or a single `chunked`. hyper decodes only one layer.
-fn is_supported_encoding(headers: &HeaderMap) -> bool {
+fn has_supported_transfer_encoding(headers: &HeaderMap) -> bool {
     let mut codings = headers.get_all(header::TRANSFER_ENCODING).iter();
     let is_chunked = |coding: &HeaderValue| coding.as_bytes().trim_ascii().eq_ignore_ascii_case(b"chunked");
     codings.next().is_none_or(is_chunked) && codings.next().is_none()

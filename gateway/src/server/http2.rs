@@ -126,18 +126,18 @@ pub(super) struct RequestExecutor(CancellationToken);
 impl RequestExecutor {
     /// Creates an executor and a guard that cancels its tasks on drop.
     pub(super) fn new() -> (RequestExecutor, DropGuard) {
-        let cancel = CancellationToken::new();
-        (RequestExecutor(cancel.clone()), cancel.drop_guard())
+        let cancel_token = CancellationToken::new();
+        (RequestExecutor(cancel_token.clone()), cancel_token.drop_guard())
     }
 }
 
 impl<F: Future<Output = ()> + Send + 'static> Executor<F> for RequestExecutor {
     fn execute(&self, request_task: F) {
-        let cancel = self.0.clone();
+        let cancel_token = self.0.clone();
         tokio::spawn(async move {
             tokio::select! {
                 biased;
-                () = cancel.cancelled() => {}
+                () = cancel_token.cancelled() => {}
                 () = request_task => {}
             }
         });

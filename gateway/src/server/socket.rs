@@ -26,9 +26,9 @@ pub(super) struct ConfiguredListener<'l> {
 
 impl ConfiguredListener<'_> {
     pub(super) fn new(listener: &TcpListener, send_timeout: Duration) -> ConfiguredListener<'_> {
-        let configured = set_socket_options(listener, send_timeout)
+        let configure_result = set_socket_options(listener, send_timeout)
             .and_then(|()| SockRef::from(listener).listen(LISTEN_BACKLOG.into()));
-        let unconfigured_count = match configured {
+        let unconfigured_count = match configure_result {
             Ok(()) => LISTEN_BACKLOG.into(),
             Err(error) => {
                 tracing::warn!(%error, "failed to configure a listening socket");
@@ -75,13 +75,13 @@ mod tests {
     async fn unsent_data_is_bounded_when_client_does_not_read() {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         // Turn off the per-connection setup, so that the connection has only the options that it inherits.
-        let mut configured = ConfiguredListener {
+        let mut configured_listener = ConfiguredListener {
             unconfigured_count: 0,
             ..ConfiguredListener::new(&listener, Duration::from_secs(30))
         };
         let client = TcpStream::connect(listener.local_addr().expect("an address")).await.expect("connected");
         SockRef::from(&client).set_recv_buffer_size(1).expect("minimum receive buffer");
-        let (stream, _) = configured.accept().await.expect("accepted");
+        let (stream, _) = configured_listener.accept().await.expect("accepted");
         assert!(stream.nodelay().expect("a socket"));
         assert_eq!(
             SockRef::from(&stream).tcp_user_timeout().expect("a socket"),

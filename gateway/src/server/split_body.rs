@@ -50,11 +50,11 @@ impl HttpBody for SplitBody {
     }
 
     fn size_hint(&self) -> SizeHint {
-        let (mut hint, rest) = (self.body.size_hint(), self.remainder.len() as u64);
+        let (mut hint, remainder_len) = (self.body.size_hint(), self.remainder.len() as u64);
         if let Some(upper) = hint.upper() {
-            hint.set_upper(upper.saturating_add(rest));
+            hint.set_upper(upper.saturating_add(remainder_len));
         }
-        hint.set_lower(hint.lower().saturating_add(rest));
+        hint.set_lower(hint.lower().saturating_add(remainder_len));
         hint
     }
 }

@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn subscriber_gets_latest_value_then_close() {
+    fn subscriber_gets_latest_value_and_sees_the_channel_close() {
         let channels = WatchMap::<u8, u8>::default();
         let mut subscription = channels.subscribe(1, || 0).expect("open");
         assert_eq!((subscription.latest(), subscription.changed().now_or_never()), (0, None));

@@ -7,8 +7,8 @@ use tokio::sync::{Mutex, Notify};
 
 use super::channels::{ChannelsClosed, WatchMap};
 use super::metrics::{StreamKind, StreamMetrics};
-use super::slot::{StreamSlot, StreamSlots};
 use super::stock::{EncodedStockEvent, StockEventSource};
+use super::stream_limit::{StreamSlot, StreamSlots};
 use crate::backend_api::SubmitError;
 use crate::limits::{AdaptiveBackoff, ClientPermit};
 use crate::problem::{ErrorCode, Problem};

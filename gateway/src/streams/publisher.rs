@@ -7,9 +7,9 @@ use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 
 use super::hub::StreamHub;
-use super::queue;
+use super::queue_status;
 use crate::backend::BackendServices;
-use crate::backend_api::{Inventory, StateChanges};
+use crate::backend_api::{ShardClient, StateChanges};
 use crate::context::HandlerContext;
 
 /// Minimum time between publishes, which limits a stream to ten updates per second.
@@ -28,8 +28,8 @@ impl<P: BackendServices> StreamPublisher for HandlerContext<P> {
     fn run(&self) -> BoxFuture<'static, ()> {
         let context = self.clone();
         async move {
-            let _guard = context.streams.publisher_lock.lock().await;
-            tokio::join!(publish_changes(&context), queue::publish_queue_statuses(&context));
+            let _publisher_lock = context.streams.publisher_lock.lock().await;
+            tokio::join!(publish_changes(&context), queue_status::publish_queue_statuses(&context));
         }
         .boxed()
     }
@@ -45,7 +45,7 @@ impl<P: BackendServices> StreamPublisher for HandlerContext<P> {
 async fn publish_changes<P: BackendServices>(context: &HandlerContext<P>) {
     loop {
         context.streams.slots.wait_until_any_in_use().await;
-        let changes = context.backend.inventory().next_changes().await;
+        let changes = context.backend.shard_client().next_changes().await;
         let next_publish_at = Instant::now() + PUBLISH_INTERVAL;
         publish(context, &changes);
         tokio::time::sleep_until(next_publish_at).await;
@@ -59,13 +59,13 @@ fn publish<P: BackendServices>(context: &HandlerContext<P>, changes: &StateChang
             reservation_channels.publish(|_, ()| Some(()));
             true
         }
-        StateChanges::Known { products_changed, reservations: ids } => {
+        StateChanges::Known { products_changed, changed_reservations: ids } => {
             reservation_channels.publish_to(ids, || ());
             *products_changed
         }
     };
     if products_changed {
-        let inventory = context.backend.inventory();
+        let inventory = context.backend.shard_client();
         stock_channels.publish(|id, previous| previous.encode_if_newer(inventory.cached_product(id)?.stock));
     }
 }

@@ -28,7 +28,7 @@ pub(crate) struct ReservationEventSource<P> {
     change_notifications: Subscription<ReservationId, ()>,
     permission: ReadPermission,
     latest_view: Box<ReservationView>,
-    is_stale: bool,
+    needs_reread: bool,
 }
 
 impl<P: BackendServices> ReservationEventSource<P> {
@@ -47,7 +47,7 @@ impl<P: BackendServices> ReservationEventSource<P> {
             change_notifications,
             permission,
             latest_view,
-            is_stale: false,
+            needs_reread: false,
         })
     }
 
@@ -66,9 +66,9 @@ impl<P: BackendServices> ReservationEventSource<P> {
 impl<P: BackendServices> SseSource for ReservationEventSource<P> {
     async fn next(&mut self) -> Option<Bytes> {
         while self.latest_view.status.is_live() {
-            if !self.is_stale {
+            if !self.needs_reread {
                 self.change_notifications.changed().await.ok()?;
-                self.is_stale = true;
+                self.needs_reread = true;
             }
             let deadline = Instant::now() + self.context.request_timeout;
             match read_reservation(
@@ -80,7 +80,7 @@ impl<P: BackendServices> SseSource for ReservationEventSource<P> {
             .await
             {
                 Ok(view) => {
-                    self.is_stale = false;
+                    self.needs_reread = false;
                     if view != self.latest_view {
                         self.latest_view = view;
                         return Some(self.latest_event());

@@ -11,21 +11,21 @@ use crate::view::StockJson;
 /// An encoded stock event and its version.
 #[derive(Clone)]
 pub(crate) struct EncodedStockEvent {
-    version: u64,
+    stock_version: u64,
     pub(super) event: Bytes,
 }
 
 impl EncodedStockEvent {
     pub(super) fn new(stock: Stock) -> EncodedStockEvent {
         EncodedStockEvent {
-            version: stock.version,
+            stock_version: stock.version,
             event: encode_event(StreamKind::Stock.as_str(), &StockJson::from(stock)),
         }
     }
 
     /// Encodes `stock` if it is newer than this event.
     pub(super) fn encode_if_newer(&self, stock: Stock) -> Option<EncodedStockEvent> {
-        (stock.version > self.version).then(|| EncodedStockEvent::new(stock))
+        (stock.version > self.stock_version).then(|| EncodedStockEvent::new(stock))
     }
 }
 

@@ -11,7 +11,7 @@ use futures_util::{StreamExt, stream};
 use serde::Serialize;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 
-use super::slot::StreamSlot;
+use super::stream_limit::StreamSlot;
 
 /// Id of a stream's final event. If a browser reconnects with this `Last-Event-ID`, the server tells it to
 /// stop reconnecting.
@@ -44,7 +44,7 @@ pub(crate) trait SseSource: Send + 'static {
 pub(crate) struct SseSubscriber<S> {
     source: S,
     first_chunk: Option<Bytes>,
-    heartbeat: Interval,
+    heartbeat_timer: Interval,
     slot: StreamSlot,
 }
 
@@ -58,12 +58,13 @@ impl<S: SseSource> SseSubscriber<S> {
         ticket: Option<&str>,
     ) -> SseSubscriber<S> {
         let retry_ms = rand::random_range(RECONNECT_DELAY_MS);
-        let mut heartbeat = tokio::time::interval_at(Instant::now() + HEARTBEAT_INTERVAL, HEARTBEAT_INTERVAL);
-        heartbeat.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut heartbeat_timer =
+            tokio::time::interval_at(Instant::now() + HEARTBEAT_INTERVAL, HEARTBEAT_INTERVAL);
+        heartbeat_timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
         SseSubscriber {
             source,
             first_chunk: Some(encode_first_chunk(retry_ms, ticket, first_event)),
-            heartbeat,
+            heartbeat_timer,
             slot,
         }
     }
@@ -86,7 +87,7 @@ impl<S: SseSource> SseSubscriber<S> {
             None => tokio::select! {
                 biased;
                 event = self.source.next() => event?,
-                _ = self.heartbeat.tick() => return Some((HEARTBEAT, self)),
+                _ = self.heartbeat_timer.tick() => return Some((HEARTBEAT, self)),
             },
         };
         self.slot.record_event();

@@ -20,7 +20,7 @@ use crate::stream_ticket::{ResponseAudience, StreamUrlSigner};
 #[schema(as = Event)]
 pub(crate) struct EventJson<'a> {
     /// Unique identifier of the event. It is the same on every node and in every delivery.
-    #[schema(schema_with = schemas::id)]
+    #[schema(schema_with = schemas::uuid)]
     id: String,
     #[schema(schema_with = schemas::time)]
     created_at: Timestamp,
@@ -52,7 +52,7 @@ enum EventPayloadJson<'a> {
 #[schema(as = AccessResult)]
 struct WaitingListEventJson<'a> {
     /// The event's id. The data of every event type has an `id` and a `created_at`.
-    #[schema(schema_with = schemas::id)]
+    #[schema(schema_with = schemas::uuid)]
     id: String,
     #[schema(schema_with = schemas::time)]
     created_at: Timestamp,
@@ -66,7 +66,7 @@ struct WaitingListEventJson<'a> {
     /// The quantity of a waitlist or draw entry.
     #[schema(required)]
     quantity: Option<u32>,
-    #[schema(schema_with = schemas::id_or_null, required)]
+    #[schema(schema_with = schemas::uuid_or_null, required)]
     reservation_id: Option<String>,
     /// The ticket of a draw entry, in hexadecimal.
     #[schema(required)]
@@ -152,9 +152,10 @@ struct WebhookDeliveryJson<'a> {
 
 /// Serializes a webhook body with `events` of `shard`, oldest first. `missed` is the number of earlier events
 /// that the receiver will never get.
-pub fn webhook_body(shard: ShardId, events: &[&Event], missed: u64, timestamp: UnixMillis) -> Vec<u8> {
+pub fn webhook_body(shard: ShardId, events: &[&Event], missed_count: u64, timestamp: UnixMillis) -> Vec<u8> {
     let data = events.iter().filter_map(|event| EventJson::new(shard, event)).collect();
-    let delivery = WebhookDeliveryJson { kind: "events", timestamp: Timestamp(timestamp), missed, data };
+    let delivery =
+        WebhookDeliveryJson { kind: "events", timestamp: Timestamp(timestamp), missed: missed_count, data };
     serde_json::to_vec(&delivery).expect("events always serialize to JSON")
 }
 
@@ -202,7 +203,7 @@ impl EventType {
 
     /// The types that a consumer without a filter receives. Never extend this list: existing consumers may
     /// fail on a type that they do not know.
-    pub const DEFAULT: [EventType; 5] = [
+    pub const DEFAULT_FILTER: [EventType; 5] = [
         EventType::Product,
         EventType::Adjustment,
         EventType::Reservation,

@@ -14,9 +14,9 @@ use crate::schemas;
 #[derive(Serialize, ToSchema)]
 #[schema(as = Order)]
 pub(crate) struct OrderJson<'a> {
-    #[schema(schema_with = schemas::id)]
+    #[schema(schema_with = schemas::uuid)]
     id: SerializeAsString<'a, OrderId>,
-    #[schema(schema_with = schemas::id)]
+    #[schema(schema_with = schemas::uuid)]
     reservation_id: SerializeAsString<'a, ReservationId>,
     product_id: &'a str,
     buyer_id: &'a str,
@@ -81,9 +81,9 @@ impl<'a> From<&'a OrderView> for OrderJson<'a> {
 #[derive(Serialize, ToSchema)]
 #[schema(as = Refund)]
 pub(crate) struct RefundJson<'a> {
-    #[schema(schema_with = schemas::id)]
+    #[schema(schema_with = schemas::uuid)]
     id: SerializeAsString<'a, RefundId>,
-    #[schema(schema_with = schemas::id)]
+    #[schema(schema_with = schemas::uuid)]
     order_id: SerializeAsString<'a, OrderId>,
     amount: u64,
     #[schema(schema_with = schemas::currency)]
@@ -119,9 +119,9 @@ impl<'a> From<&'a RefundView> for RefundJson<'a> {
 #[derive(Serialize, ToSchema)]
 #[schema(as = Return)]
 pub(crate) struct ReturnJson<'a> {
-    #[schema(schema_with = schemas::id)]
+    #[schema(schema_with = schemas::uuid)]
     id: SerializeAsString<'a, ReturnId>,
-    #[schema(schema_with = schemas::id)]
+    #[schema(schema_with = schemas::uuid)]
     order_id: SerializeAsString<'a, OrderId>,
     product_id: &'a str,
     /// The units in this return.
@@ -133,14 +133,14 @@ pub(crate) struct ReturnJson<'a> {
 }
 
 impl<'a> From<&'a ReturnView> for ReturnJson<'a> {
-    fn from(returned: &'a ReturnView) -> ReturnJson<'a> {
+    fn from(unit_return: &'a ReturnView) -> ReturnJson<'a> {
         ReturnJson {
-            id: SerializeAsString(&returned.id),
-            order_id: SerializeAsString(&returned.order.id),
-            product_id: &returned.order.product,
-            quantity: returned.quantity,
-            returned_quantity: *returned.order.returned_units,
-            created_at: Timestamp(returned.created_at),
+            id: SerializeAsString(&unit_return.id),
+            order_id: SerializeAsString(&unit_return.order.id),
+            product_id: &unit_return.order.product,
+            quantity: unit_return.quantity,
+            returned_quantity: *unit_return.order.returned_units,
+            created_at: Timestamp(unit_return.created_at),
         }
     }
 }
@@ -151,7 +151,7 @@ impl<'a> From<&'a ReturnView> for ReturnJson<'a> {
 pub(super) struct DisputeJson<'a> {
     /// The payment provider's ID for the dispute.
     id: &'a str,
-    #[schema(schema_with = schemas::id)]
+    #[schema(schema_with = schemas::uuid)]
     order_id: SerializeAsString<'a, OrderId>,
     /// The provider's status, such as `needs_response`, `won` or `lost`.
     status: &'a str,

@@ -61,7 +61,7 @@ pub(crate) struct ProductJson<'a> {
 /// The result of a change to all products of a product group.
 #[derive(Serialize, ToSchema)]
 #[schema(as = GroupChange)]
-pub(crate) struct GroupChangeJson<'a> {
+pub(crate) struct ProductGroupChangeJson<'a> {
     pub(crate) group: &'a str,
     /// The number of products in the group.
     pub(crate) products: u32,
@@ -146,7 +146,7 @@ impl From<Stock> for StockJson {
 #[derive(Serialize, ToSchema)]
 #[schema(as = Adjustment)]
 pub(crate) struct AdjustmentJson<'a> {
-    #[schema(schema_with = schemas::id)]
+    #[schema(schema_with = schemas::uuid)]
     id: SerializeAsString<'a, AdjustmentId>,
     product_id: &'a str,
     delta: i64,

@@ -1,7 +1,7 @@
 //! The JSON form of a reservation and its payment.
 
 use engine::view::{PaymentError, PaymentStatus, PaymentView, ReservationStatus, ReservationView};
-use engine::{ChargeKind, ChargeLine, Currency, OrderId, ReservationId};
+use engine::{Currency, ExtraChargeKind, ExtraChargeLine, OrderId, ReservationId};
 use serde::Serialize;
 use serde_json::{Value, json};
 use utoipa::ToSchema;
@@ -16,7 +16,7 @@ use crate::stream_ticket::{ResponseAudience, StreamUrlSigner};
 #[derive(Serialize, ToSchema)]
 #[schema(as = Reservation)]
 pub(crate) struct ReservationJson<'a> {
-    #[schema(schema_with = schemas::id)]
+    #[schema(schema_with = schemas::uuid)]
     id: SerializeAsString<'a, ReservationId>,
     product_id: &'a str,
     buyer_id: &'a str,
@@ -34,7 +34,7 @@ pub(crate) struct ReservationJson<'a> {
     created_at: Timestamp,
     #[schema(schema_with = schemas::time)]
     expires_at: Timestamp,
-    #[schema(schema_with = schemas::id_or_null)]
+    #[schema(schema_with = schemas::uuid_or_null)]
     order_id: Option<SerializeAsString<'a, OrderId>>,
     #[schema(schema_with = schemas::stream_url)]
     stream_url: Option<String>,
@@ -50,14 +50,14 @@ pub(crate) struct ReservationJson<'a> {
 #[schema(as = Charge)]
 pub(super) struct ChargeJson {
     #[serde(rename = "type")]
-    #[schema(schema_with = schemas::enum_of::<ChargeKind>)]
+    #[schema(schema_with = schemas::enum_of::<ExtraChargeKind>)]
     kind: &'static str,
     /// The amount in the smallest currency unit. Negative for a discount.
     amount: i64,
 }
 
 impl ChargeJson {
-    pub(super) fn from_lines(charges: &[ChargeLine]) -> Vec<ChargeJson> {
+    pub(super) fn from_lines(charges: &[ExtraChargeLine]) -> Vec<ChargeJson> {
         charges
             .iter()
             .map(|charge| ChargeJson { kind: charge.kind.api_name(), amount: charge.amount })
@@ -134,14 +134,18 @@ impl<'a> PaymentJson<'a> {
     }
 }
 
-fn provider_payment_json(payment: &PaymentView, total: u64, audience: ResponseAudience) -> PaymentJson<'_> {
+fn provider_payment_json(
+    payment: &PaymentView,
+    reservation_total: u64,
+    audience: ResponseAudience,
+) -> PaymentJson<'_> {
     PaymentJson {
         status: payment.status.api_name(),
         attempt: payment.attempt,
         pay_by: Timestamp(payment.pay_by),
         next_action: payment.next_action.as_deref().and_then(|action| visible_next_action(action, audience)),
         error: payment.error.as_ref().map(payment_error_json),
-        amount: payment.amount.unwrap_or(total),
+        amount: payment.amount.unwrap_or(reservation_total),
     }
 }
 

@@ -10,7 +10,7 @@ use utoipa::ToSchema;
 
 use crate::api_enum::ApiEnum;
 use crate::backend_api::{
-    AlarmCounts, AttemptCounts, DrawTotals, GroupTotals, LiveStats, QueueTotals, SaleTotals,
+    AlarmCounts, AttemptCounts, DrawTotals, LiveStats, ProductGroupTotals, QueueTotals, SaleTotals,
 };
 use crate::json::{SerializeAsString, Timestamp};
 use crate::openapi::ResponseObject;
@@ -148,7 +148,7 @@ struct GroupStatsJson<'a> {
 impl<'a> From<&'a LiveStats> for StatsJson<'a> {
     fn from(stats: &'a LiveStats) -> StatsJson<'a> {
         let (mut nodes, mut not_reached) = (Vec::new(), Vec::new());
-        for (&id, counts) in &stats.attempts.nodes {
+        for (&id, counts) in &stats.attempt_counts.nodes {
             match counts {
                 Some(AttemptCounts { started_at, outcomes, latency_buckets }) => {
                     nodes.push(NodeStatsJson {
@@ -162,14 +162,14 @@ impl<'a> From<&'a LiveStats> for StatsJson<'a> {
             }
         }
         StatsJson {
-            now: Timestamp(stats.attempts.read_at),
+            now: Timestamp(stats.attempt_counts.read_at),
             answered_by: stats.responding_node,
             not_reached,
             nodes,
             latency_bounds_ms: attempt_counters::latency_bounds_ms(),
             sale: SaleStatsJson::from(&stats.sale),
-            groups: stats.groups.iter().map(GroupStatsJson::from).collect(),
-            alarms: stats.alarms.into(),
+            groups: stats.most_active_groups.iter().map(GroupStatsJson::from).collect(),
+            alarms: stats.payment_alarm_counts.into(),
         }
     }
 }
@@ -196,7 +196,7 @@ impl<'a> From<&'a SaleTotals> for SaleStatsJson<'a> {
             },
             revenue: sales.revenues().iter().map(RevenueJson::from).collect(),
             queue: totals.queue,
-            waitlisted: totals.waitlisted,
+            waitlisted: totals.waitlisted_count,
             draw: totals.draw,
         }
     }
@@ -218,12 +218,12 @@ impl<'a> From<&'a Revenue> for RevenueJson<'a> {
     }
 }
 
-impl<'a> From<&'a GroupTotals> for GroupStatsJson<'a> {
-    fn from(totals: &'a GroupTotals) -> GroupStatsJson<'a> {
+impl<'a> From<&'a ProductGroupTotals> for GroupStatsJson<'a> {
+    fn from(totals: &'a ProductGroupTotals) -> GroupStatsJson<'a> {
         GroupStatsJson {
             group: &totals.group,
-            name: &totals.name,
-            mode: totals.mode.api_name(),
+            name: &totals.first_product_name,
+            mode: totals.sale_mode.api_name(),
             status: totals.status.api_name(),
             products: totals.product_count,
             stock: totals.stock.into(),

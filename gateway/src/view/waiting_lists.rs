@@ -14,7 +14,7 @@ use crate::schemas;
 /// The way in which buyers get the units of a product group.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Access)]
-pub(crate) struct SaleModeJson<'a> {
+pub(crate) struct AccessModeJson<'a> {
     #[schema(schema_with = schemas::product_group_id)]
     group: &'a str,
     #[schema(schema_with = schemas::enum_of::<SaleModeKind>)]
@@ -29,9 +29,9 @@ pub(crate) struct SaleModeJson<'a> {
     waitlisted: u64,
 }
 
-impl<'a> From<&'a WaitingListsView> for SaleModeJson<'a> {
-    fn from(view: &'a WaitingListsView) -> SaleModeJson<'a> {
-        SaleModeJson {
+impl<'a> From<&'a WaitingListsView> for AccessModeJson<'a> {
+    fn from(view: &'a WaitingListsView) -> AccessModeJson<'a> {
+        AccessModeJson {
             group: &view.group,
             mode: view.mode.api_name(),
             queue: view.queue.as_ref().map(QueueJson::from),
@@ -162,12 +162,12 @@ const UNSHUFFLED_QUEUE_POLLS_PER_SEC: u64 = 10_000;
 
 /// Returns the time until a buyer's next poll. It is at most a third of the time that an admitted buyer has
 /// to reserve, so that a buyer who is admitted just after a poll keeps most of that time.
-fn poll_after_secs(queue: &QueueView, place: &EntryView) -> u64 {
+fn poll_after_secs(queue: &QueueView, entry: &EntryView) -> u64 {
     let secs_max = (queue.settings.admission_duration.0 / 3_000).clamp(1, POLL_SECS_MAX);
-    let secs = match place.entries_ahead {
+    let secs = match entry.entries_ahead {
         _ if queue.state == QueueState::Ended => secs_max,
         // Units can become free at any moment, and an admitted buyer can reserve at once.
-        _ if place.status == EntryStatus::Admitted => FRONT_OF_QUEUE_POLL_SECS,
+        _ if entry.status == EntryStatus::Admitted => FRONT_OF_QUEUE_POLL_SECS,
         Some(ahead) if queue.state == QueueState::Admitting => quarter_of_wait_secs(queue, ahead),
         // Admission can resume at any moment, so the buyers at the front must keep polling often.
         Some(ahead) => {
@@ -203,7 +203,7 @@ pub(crate) struct WaitlistEntryJson<'a> {
     /// The number of waiting entries in front. Null unless `status` is `waiting`.
     #[schema(required)]
     ahead: Option<u32>,
-    #[schema(schema_with = schemas::id_or_null, required)]
+    #[schema(schema_with = schemas::uuid_or_null, required)]
     reservation_id: Option<SerializeAsString<'a, ReservationId>>,
     #[schema(schema_with = schemas::time_or_null, required)]
     expires_at: Option<Timestamp>,
@@ -246,9 +246,9 @@ pub(crate) struct DrawEntryJson<'a> {
     ticket: String,
     product_id: &'a str,
     quantity: u32,
-    #[schema(schema_with = schemas::draw_entry_status)]
+    #[schema(schema_with = schemas::lottery_entry_status)]
     status: &'static str,
-    #[schema(schema_with = schemas::id_or_null, required)]
+    #[schema(schema_with = schemas::uuid_or_null, required)]
     reservation_id: Option<SerializeAsString<'a, ReservationId>>,
     #[schema(schema_with = schemas::time_or_null, required)]
     expires_at: Option<Timestamp>,

@@ -112,8 +112,8 @@ async fn idle_connections_do_not_slow_other_clients() {
 
 #[tokio::test]
 async fn connections_per_ip_are_limited() {
-    let limits = LimiterConfig { connections_per_ip: 2, ..LimiterConfig::default() };
-    let fixture = GatewayFixture::new(Config { limits, ..test_config(BuyerAuth::Open) });
+    let limiter_config = LimiterConfig { connections_per_ip: 2, ..LimiterConfig::default() };
+    let fixture = GatewayFixture::new(Config { limiter_config, ..test_config(BuyerAuth::Open) });
     let server = TestServer::start(&fixture).await;
     let mut first = server.connect().await;
     let mut second = server.connect().await;
@@ -131,8 +131,8 @@ async fn connections_per_ip_are_limited() {
 
 #[tokio::test]
 async fn unparsable_connections_are_rate_limited() {
-    let limits = LimiterConfig { per_ip: "5/h".parse().ok(), ..LimiterConfig::default() };
-    let fixture = GatewayFixture::new(Config { limits, ..test_config(BuyerAuth::Open) });
+    let limiter_config = LimiterConfig { per_ip: "5/h".parse().ok(), ..LimiterConfig::default() };
+    let fixture = GatewayFixture::new(Config { limiter_config, ..test_config(BuyerAuth::Open) });
     let server = TestServer::start(&fixture).await;
     let mut rejected_as_invalid = 0;
     loop {
@@ -174,9 +174,9 @@ async fn invalid_json_flood_is_rejected() {
     let flood = tokio::spawn(async move {
         let nested = format!("{{\"quantity\":{}", "[".repeat(16_000));
         let wide = format!("{{\"quantity\":[{}1]}}", "1,".repeat(8_000));
-        let numbers = format!("{{\"quantity\":{}}}", "9".repeat(16_000));
+        let huge_number = format!("{{\"quantity\":{}}}", "9".repeat(16_000));
         let mut conn = RawConnection::connect(address).await;
-        for body in [&nested, &wide, &numbers].into_iter().cycle().take(600) {
+        for body in [&nested, &wide, &huge_number].into_iter().cycle().take(600) {
             let request =
                 format!("{}Content-Length: {}\r\n\r\n{body}", raw_reservation_head("b-1"), body.len());
             assert_eq!(conn.request(&request).await, 400);
@@ -363,7 +363,7 @@ async fn duplicate_or_non_ascii_headers_are_rejected() {
 async fn client_that_never_reads_is_disconnected() {
     let timeout = Duration::from_millis(500);
     let (_fixture, server) =
-        start_server(ConnectionConfig { response_read_timeout: timeout, ..ConnectionConfig::default() })
+        start_server(ConnectionConfig { stalled_response_timeout: timeout, ..ConnectionConfig::default() })
             .await;
     let address = server.address;
     let (started_at, mut conn) = (Instant::now(), RawConnection::connect(address).await);

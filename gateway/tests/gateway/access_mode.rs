@@ -20,11 +20,11 @@ pub(crate) async fn with_shoe_group_in_mode(gateway: GatewayFixture, settings: V
 }
 
 pub(crate) fn set_access_mode(gateway: &GatewayFixture, settings: &Value) -> TestRequest {
-    gateway.put(ACCESS_MODE_PATH).token(ADMIN_TOKEN).json(settings)
+    gateway.put(ACCESS_MODE_PATH).bearer_token(ADMIN_TOKEN).json(settings)
 }
 
 pub(crate) fn patch_queue(gateway: &GatewayFixture, settings: &Value) -> TestRequest {
-    TestRequest::new(&gateway.app, Method::PATCH, ACCESS_MODE_PATH).token(ADMIN_TOKEN).json(settings)
+    TestRequest::new(&gateway.app, Method::PATCH, ACCESS_MODE_PATH).bearer_token(ADMIN_TOKEN).json(settings)
 }
 
 /// Returns the settings of a queue that admits one buyer at a time.
@@ -42,7 +42,7 @@ pub(crate) fn timestamp_after_secs(gateway: &GatewayFixture, seconds: u64) -> St
 #[tokio::test]
 async fn access_mode_defaults_to_open() {
     let gateway = open_auth_gateway();
-    gateway.get(ACCESS_MODE_PATH).token(VIEWER_TOKEN).await.assert_problem_detail(
+    gateway.get(ACCESS_MODE_PATH).bearer_token(VIEWER_TOKEN).await.assert_problem_detail(
         404,
         "not_found",
         &["no products"],
@@ -53,10 +53,14 @@ async fn access_mode_defaults_to_open() {
         &["no products"],
     );
     gateway.create_product("shoe.42", json!({})).await;
-    let open = json!({ "group": "shoe", "mode": "open", "queue": null, "draw": null, "waitlisted": 0 });
-    assert_eq!(gateway.get(ACCESS_MODE_PATH).token(VIEWER_TOKEN).await.assert_status(200), open);
+    let open_mode_response =
+        json!({ "group": "shoe", "mode": "open", "queue": null, "draw": null, "waitlisted": 0 });
+    assert_eq!(
+        gateway.get(ACCESS_MODE_PATH).bearer_token(VIEWER_TOKEN).await.assert_status(200),
+        open_mode_response
+    );
 
-    let access = set_access_mode(&gateway, &one_slot_queue_settings())
+    let mode_response = set_access_mode(&gateway, &one_slot_queue_settings())
         .idempotency_key("ignored")
         .await
         .assert_status(200);
@@ -65,14 +69,17 @@ async fn access_mode_defaults_to_open() {
         "max_waiting": 2_000_000, "paused": false, "message": null, "state": "admitting", "waiting": 0,
         "active": 0, "admitted_total": 0, "no_show_total": 0, "seed": null,
     });
-    assert_eq!((&access["mode"], &access["queue"]), (&json!("queue"), &defaults));
-    assert_eq!(gateway.get(ACCESS_MODE_PATH).token(VIEWER_TOKEN).await.assert_status(200), access);
+    assert_eq!((&mode_response["mode"], &mode_response["queue"]), (&json!("queue"), &defaults));
+    assert_eq!(
+        gateway.get(ACCESS_MODE_PATH).bearer_token(VIEWER_TOKEN).await.assert_status(200),
+        mode_response
+    );
     assert_eq!(
         set_access_mode(&gateway, &json!({ "mode": "open" }))
             .idempotency_key("ignored")
             .await
             .assert_status(200),
-        open
+        open_mode_response
     );
 }
 
@@ -89,7 +96,7 @@ async fn access_mode_and_queue_changes_require_the_admin_role() {
         ]
     };
     for request in requests() {
-        request.token(SERVICE_TOKEN).await.assert_problem(403, "forbidden");
+        request.bearer_token(SERVICE_TOKEN).await.assert_problem(403, "forbidden");
     }
     for request in requests().into_iter().chain([gateway.get(ACCESS_MODE_PATH)]) {
         request.buyer("ann").await.assert_problem(401, "unauthenticated");
@@ -138,9 +145,12 @@ async fn mode_change_that_discards_waiting_buyers_requires_force() {
     let refused = set_access_mode(&gateway, &json!({ "mode": "open" })).await;
     refused.assert_problem_detail(409, "buyers_waiting", &["force"]);
     assert_eq!(refused.json()["waiting"], 2);
-    let wider =
+    let enlarged_queue_response =
         set_access_mode(&gateway, &json!({ "mode": "queue", "max_active": 2 })).await.assert_status(200);
-    assert_eq!((&wider["queue"]["active"], &wider["queue"]["waiting"]), (&json!(2), &json!(1)));
+    assert_eq!(
+        (&enlarged_queue_response["queue"]["active"], &enlarged_queue_response["queue"]["waiting"]),
+        (&json!(2), &json!(1))
+    );
     set_access_mode(&gateway, &json!({ "mode": "open", "force": true })).await.assert_status(200);
     assert_eq!(gateway.get(QUEUE_PATH).buyer("cy").await.assert_problem(409, "conflict")["mode"], "open");
 }
@@ -174,12 +184,11 @@ async fn patch_keeps_omitted_settings_and_resets_null_ones() {
 
 #[tokio::test]
 async fn editing_a_lottery_draw_keeps_its_entries_and_beacon_round() {
-    for delay in [1, 604_800] {
+    for delay_seconds in [1, 604_800] {
         let gateway = with_shoe_group_in_mode(open_auth_gateway(), json!({ "mode": "open" })).await;
-        let settings =
-            json!({ "mode": "draw", "closes_at": "2099-01-01T00:00:00.250Z", "draw_delay_seconds": delay });
+        let settings = json!({ "mode": "draw", "closes_at": "2099-01-01T00:00:00.250Z", "draw_delay_seconds": delay_seconds });
         let draw = set_access_mode(&gateway, &settings).await.assert_status(200)["draw"].take();
-        assert_eq!(draw["round"], 4_070_908_800_u64 + delay + 1);
+        assert_eq!(draw["round"], 4_070_908_800_u64 + delay_seconds + 1);
         let entry = gateway.post("/v1/groups/shoe/draw/entries").json(&json!({ "product_id": "shoe.42" }));
         entry.buyer("ann").await.assert_status(200);
         let edited = json!({
@@ -198,7 +207,7 @@ async fn buyers_admitted_by_an_operator_can_buy_before_the_queue_opens() {
     let settings =
         json!({ "mode": "queue", "max_active": 1, "opens_at": timestamp_after_secs(&gateway, 3_600) });
     let gateway = with_shoe_group_in_mode(gateway, settings).await;
-    let admit = |body: Value| gateway.post(ADMISSIONS_PATH).token(ADMIN_TOKEN).json(&body);
+    let admit = |body: Value| gateway.post(ADMISSIONS_PATH).bearer_token(ADMIN_TOKEN).json(&body);
     let expires_at = timestamp_after_secs(&gateway, 60);
     admit(json!({ "buyer_ids": ["ann"], "expires_at": expires_at })).await.assert_status(200);
     assert_eq!(gateway.get(QUEUE_PATH).buyer("ann").await.assert_status(200)["expires_at"], expires_at);
@@ -224,7 +233,8 @@ async fn removing_an_admitted_buyer_admits_the_next_one() {
     for buyer in ["a/n%n", "bob"] {
         gateway.post(QUEUE_PATH).buyer(buyer).await.assert_status(200);
     }
-    let remove = |id: &str| gateway.delete(&format!("/v1/groups/shoe/queue/buyers/{id}")).token(ADMIN_TOKEN);
+    let remove =
+        |id: &str| gateway.delete(&format!("/v1/groups/shoe/queue/buyers/{id}")).bearer_token(ADMIN_TOKEN);
     assert_eq!(remove("a%2Fn%25n").await.status, 204);
     remove("a%2Fn%25n").await.assert_problem(404, "not_found");
     remove("two%20words").await.assert_invalid_request(&["buyer id"]);

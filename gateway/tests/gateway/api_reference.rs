@@ -72,16 +72,16 @@ fn every_error_code_is_documented() {
 async fn every_error_code_has_a_page() {
     let fixture = open_auth_gateway();
     for code in ErrorCode::ALL {
-        assert_eq!(code.page_path(), format!("/problems/{}", code.as_str()));
+        assert_eq!(code.docs_page_path(), format!("/problems/{}", code.as_str()));
         assert_eq!(code.as_str().parse(), Ok(code));
-        let page = fixture.get(code.page_path()).await;
+        let page = fixture.get(code.docs_page_path()).await;
         assert_eq!(page.status, 200);
         assert_eq!(page.header("content-type"), Some("text/html; charset=utf-8"));
         let explanation = code.explanation();
         for fragment in [code.as_str(), explanation.title, explanation.cause, explanation.remedy] {
             assert!(page.text().contains(fragment), "{fragment}");
         }
-        for status in [&[code.status()], code.other_statuses()].concat() {
+        for status in [&[code.status()], code.non_default_statuses()].concat() {
             assert!(page.text().contains(status.as_str()), "{status}");
         }
     }
@@ -99,7 +99,8 @@ async fn error_code_explanations_are_unique() {
 async fn problems_index_links_all_error_codes_in_declared_order() {
     let fixture = open_auth_gateway();
     let index = fixture.get("/problems").await;
-    let positions: Vec<_> = ErrorCode::ALL.iter().map(|code| index.text().find(code.page_path())).collect();
+    let positions: Vec<_> =
+        ErrorCode::ALL.iter().map(|code| index.text().find(code.docs_page_path())).collect();
     assert!(positions.iter().all(Option::is_some) && positions.is_sorted(), "{positions:?}");
 }
 

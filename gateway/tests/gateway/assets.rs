@@ -14,10 +14,10 @@ fn gateway_with_assets(content: &str) -> GatewayFixture {
     encoder.write_all(content.as_bytes()).expect("written");
     let gzipped: &[u8] = encoder.finish().expect("compressed").leak();
     let names = ["console.js", "console.css", "docs.js", "docs.css", "page.css", "icon.svg", "shop.js"];
-    let limits = LimiterConfig { per_ip: "1/h burst 1".parse().ok(), ..LimiterConfig::default() };
+    let limiter_config = LimiterConfig { per_ip: "1/h burst 1".parse().ok(), ..LimiterConfig::default() };
     GatewayFixture::new(Config {
         assets: Assets::new(names.map(|name| (name, gzipped))),
-        limits,
+        limiter_config,
         ..test_config(BuyerAuth::Service)
     })
 }
@@ -28,7 +28,7 @@ fn asset_urls(html: &str) -> Vec<&str> {
 
 #[tokio::test]
 async fn pages_have_a_strict_csp_and_versioned_assets() {
-    let (node, upgraded) = (gateway_with_assets("old"), gateway_with_assets("new"));
+    let (node, upgraded_node) = (gateway_with_assets("old"), gateway_with_assets("new"));
     for (path, file) in [
         ("/console", "console.js"),
         ("/docs", "docs.js"),
@@ -49,9 +49,17 @@ async fn pages_have_a_strict_csp_and_versioned_assets() {
         assert_eq!(policy.contains(&"img-src 'self' data: https: http:"), path == "/console");
         assert!(page.text().contains(&format!("\"/assets/{file}?v=")), "{}", page.text());
         for url in asset_urls(page.text()) {
-            let (current, other) = (node.get(url).await, upgraded.get(url).await);
-            assert_eq!(current.header("cache-control"), Some("public, max-age=31536000, immutable"), "{url}");
-            assert_eq!((other.text(), other.header("cache-control")), ("new", Some("no-cache")), "{url}");
+            let (current_response, upgraded_response) = (node.get(url).await, upgraded_node.get(url).await);
+            assert_eq!(
+                current_response.header("cache-control"),
+                Some("public, max-age=31536000, immutable"),
+                "{url}"
+            );
+            assert_eq!(
+                (upgraded_response.text(), upgraded_response.header("cache-control")),
+                ("new", Some("no-cache")),
+                "{url}"
+            );
         }
     }
 }
@@ -60,11 +68,11 @@ async fn pages_have_a_strict_csp_and_versioned_assets() {
 async fn assets_honor_accept_encoding_and_if_none_match() {
     let node = gateway_with_assets("run()");
     let get = || node.get("/assets/console.js");
-    for (accepted, encoding) in
+    for (accept_encoding, encoding) in
         [("br, GZIP;q=0.5", Some("gzip")), ("gzip; q=0.0, br", None), ("identity", None)]
     {
-        let response = get().header("Accept-Encoding", accepted).await;
-        assert_eq!(response.header("content-encoding"), encoding, "{accepted}");
+        let response = get().header("Accept-Encoding", accept_encoding).await;
+        assert_eq!(response.header("content-encoding"), encoding, "{accept_encoding}");
         assert_eq!(response.header("content-type"), Some("text/javascript; charset=utf-8"));
         assert_eq!(response.header("vary"), Some("accept-encoding"));
         assert_eq!(response.header("x-content-type-options"), Some("nosniff"));

@@ -7,7 +7,7 @@ use engine::{Refusal, ShardResponse};
 use gateway::BuyerAuth;
 use gateway::backend_api::SubmitError;
 
-use crate::backend::Fault;
+use crate::fake_backend::Fault;
 use crate::fixture::{GatewayFixture, VIEWER_TOKEN, open_auth_gateway, test_config};
 
 #[tokio::test]
@@ -60,7 +60,7 @@ async fn hanging_backend_times_out() {
     fixture.backend.inject_fault(Fault::Hang);
     fixture.get("/v1/products/phone").await.assert_problem(503, "unavailable");
     fixture.backend.inject_fault(Fault::Hang);
-    fixture.get("/v1/cluster").token(VIEWER_TOKEN).await.assert_problem(503, "unavailable");
+    fixture.get("/v1/cluster").bearer_token(VIEWER_TOKEN).await.assert_problem(503, "unavailable");
 }
 
 #[tokio::test]

@@ -176,7 +176,7 @@ async fn invalid_product_fields_are_rejected() {
     for name in ["name", "price", "stock"] {
         let mut body = product_body(json!({}));
         body.as_object_mut().expect("JSON object").remove(name);
-        let response = fixture.put("/v1/products/other").token(ADMIN_TOKEN).json(&body).await;
+        let response = fixture.put("/v1/products/other").bearer_token(ADMIN_TOKEN).json(&body).await;
         response.assert_invalid_request(&[name]);
     }
     fixture.get("/v1/products/other").await.assert_problem(404, "not_found");
@@ -193,7 +193,7 @@ async fn duplicate_fields_are_rejected() {
         let body = product_body(json!({})).to_string().replacen('{', &format!("{{{duplicate},"), 1);
         let response = fixture
             .put("/v1/products/other")
-            .token(ADMIN_TOKEN)
+            .bearer_token(ADMIN_TOKEN)
             .body_with_content_type("application/json", &body)
             .await;
         response.assert_invalid_request(&[name, "twice"]);
@@ -202,7 +202,7 @@ async fn duplicate_fields_are_rejected() {
     let body = format!("{{\"name\":\"n\",\"stock\":1,{price}}}");
     let response = fixture
         .put("/v1/products/other")
-        .token(ADMIN_TOKEN)
+        .bearer_token(ADMIN_TOKEN)
         .body_with_content_type("application/json", &body)
         .await;
     response.assert_invalid_request(&["`price.amount`", "twice"]);
@@ -211,71 +211,75 @@ async fn duplicate_fields_are_rejected() {
 #[tokio::test]
 async fn invalid_stock_refund_and_payment_fields_are_rejected() {
     let fixture = open_auth_gateway().with_phone_product().await;
-    let order = fixture.buy("phone", "b-1").await;
+    let order_id = fixture.buy("phone", "b-1").await;
     let held_id = fixture.reserve("phone", "b-2").await;
-    let adjustments = "/v1/products/phone/stock-adjustments".to_owned();
-    let refunds = format!("/v1/orders/{order}/refunds");
-    let confirm = format!("/v1/reservations/{held_id}/confirm");
-    let purchases = "/v1/products/phone/purchases".to_owned();
-    let payment = format!("/v1/reservations/{held_id}/payment");
+    let adjustments_path = "/v1/products/phone/stock-adjustments".to_owned();
+    let refunds_path = format!("/v1/orders/{order_id}/refunds");
+    let confirm_path = format!("/v1/reservations/{held_id}/confirm");
+    let purchases_path = "/v1/products/phone/purchases".to_owned();
+    let payment_path = format!("/v1/reservations/{held_id}/payment");
     for (path, body, fragments) in [
-        (&adjustments, json!({ "delta": 0, "reason": "r" }), ["`delta`", "other than 0"]),
-        (&adjustments, json!({ "delta": 1_000_000_001, "reason": "r" }), ["`delta`", "1000000000"]),
-        (&adjustments, json!({ "delta": i64::MIN, "reason": "r" }), ["`delta`", "1000000000"]),
-        (&adjustments, json!({ "delta": "1", "reason": "r" }), ["`delta`", "1000000000"]),
-        (&adjustments, json!({ "delta": 1 }), ["`reason` is missing", "1 to 200"]),
-        (&adjustments, json!({ "delta": 1, "reason": "" }), ["`reason`", "1 to 200"]),
-        (&adjustments, json!({ "delta": 1_000_000_000, "reason": "r" }), ["`delta`", "1000000000"]),
-        (&refunds, json!({ "amount": 0 }), ["`amount`", "at least 1"]),
-        (&refunds, json!({ "amount": -1 }), ["`amount`", "at least 1"]),
-        (&refunds, json!({ "restock": null }), ["`restock`", "true or false"]),
-        (&refunds, json!({ "restock": "yes" }), ["`restock`", "true or false"]),
-        (&confirm, json!({ "amount": 1, "currency": "usd" }), ["`payment_reference`", "1 to 255"]),
+        (&adjustments_path, json!({ "delta": 0, "reason": "r" }), ["`delta`", "other than 0"]),
+        (&adjustments_path, json!({ "delta": 1_000_000_001, "reason": "r" }), ["`delta`", "1000000000"]),
+        (&adjustments_path, json!({ "delta": i64::MIN, "reason": "r" }), ["`delta`", "1000000000"]),
+        (&adjustments_path, json!({ "delta": "1", "reason": "r" }), ["`delta`", "1000000000"]),
+        (&adjustments_path, json!({ "delta": 1 }), ["`reason` is missing", "1 to 200"]),
+        (&adjustments_path, json!({ "delta": 1, "reason": "" }), ["`reason`", "1 to 200"]),
+        (&adjustments_path, json!({ "delta": 1_000_000_000, "reason": "r" }), ["`delta`", "1000000000"]),
+        (&refunds_path, json!({ "amount": 0 }), ["`amount`", "at least 1"]),
+        (&refunds_path, json!({ "amount": -1 }), ["`amount`", "at least 1"]),
+        (&refunds_path, json!({ "restock": null }), ["`restock`", "true or false"]),
+        (&refunds_path, json!({ "restock": "yes" }), ["`restock`", "true or false"]),
+        (&confirm_path, json!({ "amount": 1, "currency": "usd" }), ["`payment_reference`", "1 to 255"]),
         (
-            &confirm,
+            &confirm_path,
             json!({ "payment_reference": "a b", "amount": 1, "currency": "usd" }),
             ["`payment_reference`", "1 to 255"],
         ),
         (
-            &confirm,
+            &confirm_path,
             json!({ "payment_reference": "p", "amount": "1", "currency": "usd" }),
             ["`amount`", "integer"],
         ),
         (
-            &confirm,
+            &confirm_path,
             json!({ "payment_reference": "p", "amount": 1, "currency": "dollar" }),
             ["`currency`", "ISO 4217"],
         ),
-        (&purchases, json!({ "quantity": 1, "payment_method": 1 }), ["`payment_method`", "card"]),
-        (&purchases, json!({ "quantity": 1, "payment_method": "a b" }), ["`payment_method`", "card"]),
+        (&purchases_path, json!({ "quantity": 1, "payment_method": 1 }), ["`payment_method`", "card"]),
+        (&purchases_path, json!({ "quantity": 1, "payment_method": "a b" }), ["`payment_method`", "card"]),
         (
-            &purchases,
+            &purchases_path,
             json!({ "quantity": 1, "payment_method": "pm", "return_url": "ftp://a" }),
             ["`return_url`", "http"],
         ),
-        (&payment, json!({}), ["`payment_method` is missing", "1 to 255"]),
-        (&payment, json!({ "payment_method": "" }), ["`payment_method`", "1 to 255"]),
-        (&payment, json!({ "payment_method": "p".repeat(256) }), ["`payment_method`", "1 to 255"]),
-        (&payment, json!({ "payment_method": "pm", "return_url": "javascript:x" }), ["`return_url`", "http"]),
+        (&payment_path, json!({}), ["`payment_method` is missing", "1 to 255"]),
+        (&payment_path, json!({ "payment_method": "" }), ["`payment_method`", "1 to 255"]),
+        (&payment_path, json!({ "payment_method": "p".repeat(256) }), ["`payment_method`", "1 to 255"]),
         (
-            &payment,
+            &payment_path,
+            json!({ "payment_method": "pm", "return_url": "javascript:x" }),
+            ["`return_url`", "http"],
+        ),
+        (
+            &payment_path,
             json!({ "payment_method": "pm", "return_url": "http://" }),
             ["`return_url`", "with a host"],
         ),
         (
-            &payment,
+            &payment_path,
             json!({ "payment_method": "pm", "return_url": "x".repeat(3_000) }),
             ["`return_url`", "2048"],
         ),
         (
-            &payment,
+            &payment_path,
             json!({ "payment_method": "pm", "amount": 1 }),
             ["unknown field `amount`", "`return_url`"],
         ),
-        (&purchases, json!({ "quantity": 0, "payment_method": "pm" }), ["`quantity`", "1 to 1000000"]),
+        (&purchases_path, json!({ "quantity": 0, "payment_method": "pm" }), ["`quantity`", "1 to 1000000"]),
     ] {
         let response =
-            fixture.post(path).token(ADMIN_TOKEN).buyer("b-2").idempotency_key("k").json(&body).await;
+            fixture.post(path).bearer_token(ADMIN_TOKEN).buyer("b-2").idempotency_key("k").json(&body).await;
         response.assert_invalid_request(&fragments);
     }
 }
@@ -287,7 +291,7 @@ async fn bodiless_routes_accept_empty_body_or_object() {
     let send = async |content_type: &str, body: &str| {
         fixture
             .post(path)
-            .token(ADMIN_TOKEN)
+            .bearer_token(ADMIN_TOKEN)
             .idempotency_key("k")
             .body_with_content_type(content_type, body)
             .await
@@ -316,7 +320,11 @@ async fn malformed_ids_and_headers_are_rejected() {
         fixture.delete(path).buyer("b").await.assert_invalid_request(&["reservation id", "UUID"]);
     }
     fixture.get("/v1/orders/x").buyer("b").await.assert_invalid_request(&["order id", "UUID"]);
-    fixture.get("/v1/refunds/x").token(ADMIN_TOKEN).await.assert_invalid_request(&["refund id", "UUID"]);
+    fixture
+        .get("/v1/refunds/x")
+        .bearer_token(ADMIN_TOKEN)
+        .await
+        .assert_invalid_request(&["refund id", "UUID"]);
     for buyer in ["", "a b", "ä", &"x".repeat(256)] {
         let response = fixture.reservation_request("phone", buyer, "k", 1).await;
         response.assert_invalid_request(&["`Buyer-Id`", "1 to 255"]);
@@ -329,7 +337,7 @@ async fn malformed_ids_and_headers_are_rejected() {
         let response = fixture.reservation_request("phone", "b-1", "k", 1).header(header, "twice").await;
         response.assert_invalid_request(&["twice", &header.to_lowercase()]);
     }
-    let two_tokens = fixture.get("/v1/audit").token(ADMIN_TOKEN).token(SERVICE_TOKEN).await;
+    let two_tokens = fixture.get("/v1/audit").bearer_token(ADMIN_TOKEN).bearer_token(SERVICE_TOKEN).await;
     two_tokens.assert_invalid_request(&["authorization", "twice"]);
 }
 
@@ -390,8 +398,8 @@ async fn chunked_body_is_size_limited() {
         request.body(body).await
     };
     send(chunked(vec!["{\"quan", "tity\"", ":1}"])).await.assert_status(201);
-    let kib: &'static str = Box::leak(" ".repeat(1024).into_boxed_str());
-    send(chunked(vec![kib; 17])).await.assert_problem(413, "invalid_request");
+    let one_kib_chunk: &'static str = Box::leak(" ".repeat(1024).into_boxed_str());
+    send(chunked(vec![one_kib_chunk; 17])).await.assert_problem(413, "invalid_request");
     let broken = stream::iter([Ok(Bytes::from_static(b"{")), Err(std::io::Error::other("gone"))]);
     send(Body::from_stream(broken)).await.assert_problem(400, "invalid_request");
 }

@@ -12,9 +12,9 @@ use serde_json::{Map, Value, json};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::timeout;
 
-use crate::backend::{Fault, RequestGate};
 use crate::bot_challenges::solve_proof_of_work;
 use crate::client::{TestRequest, TestResponse};
+use crate::fake_backend::{Fault, RequestGate};
 use crate::fixture::{
     ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, VIEWER_TOKEN, service_auth_gateway, test_config,
 };
@@ -32,8 +32,8 @@ fn with_field(mut attempt: Value, field: &str, value: impl Into<Value>) -> Value
 }
 
 /// Returns attempts to reserve the product `phone`, one for each of `count` buyers.
-fn attempts_by_distinct_buyers(prefix: &str, count: usize) -> Vec<Value> {
-    (0..count).map(|number| attempt_json("phone", &format!("{prefix}-{number}"))).collect()
+fn attempts_by_distinct_buyers(buyer_prefix: &str, count: usize) -> Vec<Value> {
+    (0..count).map(|number| attempt_json("phone", &format!("{buyer_prefix}-{number}"))).collect()
 }
 
 /// Builds a batch without credentials.
@@ -46,7 +46,7 @@ fn batch_results(response: &TestResponse) -> Vec<Value> {
 }
 
 async fn run_batch(fixture: &GatewayFixture, attempts: &[Value]) -> Vec<Value> {
-    batch_results(&batch_request(fixture, attempts).token(SERVICE_TOKEN).await)
+    batch_results(&batch_request(fixture, attempts).bearer_token(SERVICE_TOKEN).await)
 }
 
 fn statuses(results: &[Value]) -> Vec<u64> {
@@ -58,7 +58,7 @@ async fn numeric_ids_are_treated_like_string_ids() {
     let fixture = service_auth_gateway();
     fixture.create_product("100", json!({ "stock": 2 })).await;
     let single =
-        fixture.reservation_request("100", "42", "7", 1).token(SERVICE_TOKEN).await.assert_status(201);
+        fixture.reservation_request("100", "42", "7", 1).bearer_token(SERVICE_TOKEN).await.assert_status(201);
     let numeric = json!({ "product_id": 100, "buyer_id": 42, "idempotency_key": 7, "quantity": 1 });
     assert_eq!(
         run_batch(&fixture, &[numeric]).await,
@@ -70,22 +70,25 @@ async fn numeric_ids_are_treated_like_string_ids() {
 async fn results_are_in_order_and_replay_through_either_route() {
     let fixture = service_auth_gateway();
     fixture.create_product("phone", json!({ "stock": 2 })).await;
-    let ann =
-        fixture.reservation_request("phone", "ann", "k", 1).token(SERVICE_TOKEN).await.assert_status(201);
-    let bob = attempt_json("phone", "bob");
+    let ann_reservation = fixture
+        .reservation_request("phone", "ann", "k", 1)
+        .bearer_token(SERVICE_TOKEN)
+        .await
+        .assert_status(201);
+    let bob_attempt = attempt_json("phone", "bob");
     let attempts = [
         attempt_json("phone", "ann"),
-        bob.clone(),
-        bob.clone(),
-        with_field(bob.clone(), "reference", "other"),
-        with_field(bob, "idempotency_key", "second"),
+        bob_attempt.clone(),
+        bob_attempt.clone(),
+        with_field(bob_attempt.clone(), "reference", "other"),
+        with_field(bob_attempt, "idempotency_key", "second"),
         attempt_json("phone", "eve"),
     ];
-    let response = batch_request(&fixture, &attempts).token(SERVICE_TOKEN).await;
+    let response = batch_request(&fixture, &attempts).bearer_token(SERVICE_TOKEN).await;
     let results = batch_results(&response);
     assert_eq!(statuses(&results), [201, 201, 201, 422, 403, 409]);
-    assert_eq!(results[0], json!({ "status": 201, "reservation": ann, "replayed": true }));
-    let replay = fixture.reservation_request("phone", "bob", "k", 1).token(SERVICE_TOKEN).await;
+    assert_eq!(results[0], json!({ "status": 201, "reservation": ann_reservation, "replayed": true }));
+    let replay = fixture.reservation_request("phone", "bob", "k", 1).bearer_token(SERVICE_TOKEN).await;
     assert_eq!(replay.header("idempotent-replayed"), Some("true"));
     assert_eq!(results[1], json!({ "status": 201, "reservation": replay.json() }));
     assert_eq!(results[2], with_field(results[1].clone(), "replayed", true));
@@ -105,19 +108,23 @@ async fn invalid_attempt_does_not_fail_the_batch() {
     let fixture = service_auth_gateway().with_phone_product().await;
     let metadata =
         |keys| (0..keys).map(|key| (format!("k{key}"), json!("v".repeat(500)))).collect::<Map<_, _>>();
-    let ann = attempt_json("phone", "ann");
+    let ann_attempt = attempt_json("phone", "ann");
     let cases = [
         (json!(["phone", "ann", "k", 1]), 400, "an attempt must be a JSON object"),
         (Value::Null, 400, "an attempt must be a JSON object"),
         (json!({ "quantity": 1 }), 400, "`product_id` is missing"),
-        (with_field(ann.clone(), "buyer_id", true), 400, "`buyer_id` must be"),
-        (with_field(ann.clone(), "idempotency_key", ""), 400, "`idempotency_key` must be"),
-        (with_field(ann.clone(), "colour", "red"), 400, "unknown field `colour`"),
-        (with_field(ann.clone(), "metadata", metadata(40)), 413, "an attempt must not exceed 16384 bytes"),
+        (with_field(ann_attempt.clone(), "buyer_id", true), 400, "`buyer_id` must be"),
+        (with_field(ann_attempt.clone(), "idempotency_key", ""), 400, "`idempotency_key` must be"),
+        (with_field(ann_attempt.clone(), "colour", "red"), 400, "unknown field `colour`"),
+        (
+            with_field(ann_attempt.clone(), "metadata", metadata(40)),
+            413,
+            "an attempt must not exceed 16384 bytes",
+        ),
     ];
     let mut attempts: Vec<Value> = cases.iter().map(|(attempt, ..)| attempt.clone()).collect();
     attempts.push(with_field(
-        with_field(ann, "metadata", metadata(30)),
+        with_field(ann_attempt, "metadata", metadata(30)),
         "challenge_solution",
         "s".repeat(8_000),
     ));
@@ -141,7 +148,7 @@ async fn size_limit_and_trimming_match_the_non_batch_endpoint() {
         assert_eq!(results[0]["status"], status);
         let single = fixture
             .post("/v1/products/phone/reservations")
-            .token(SERVICE_TOKEN)
+            .bearer_token(SERVICE_TOKEN)
             .buyer("ann")
             .idempotency_key("k");
         let retry =
@@ -156,14 +163,14 @@ async fn invalid_batch_request_runs_no_attempts() {
     let single_attempt = attempts_by_distinct_buyers("b", 1);
     batch_request(&fixture, &single_attempt).buyer("b-0").await.assert_problem(401, "unauthenticated");
     for token in [VIEWER_TOKEN, &jwt::buyer_token("b-0")] {
-        batch_request(&fixture, &single_attempt).token(token).await.assert_problem(403, "forbidden");
+        batch_request(&fixture, &single_attempt).bearer_token(token).await.assert_problem(403, "forbidden");
     }
     batch_request(&fixture, &attempts_by_distinct_buyers("b", 1_001))
-        .token(SERVICE_TOKEN)
+        .bearer_token(SERVICE_TOKEN)
         .await
         .assert_invalid_request(&["`attempts`", "at most 1000"]);
     let send = |content_type, body: String| {
-        fixture.post(BATCH_PATH).token(SERVICE_TOKEN).body_with_content_type(content_type, &body)
+        fixture.post(BATCH_PATH).bearer_token(SERVICE_TOKEN).body_with_content_type(content_type, &body)
     };
     let valid = json!({ "attempts": single_attempt }).to_string();
     for (body, detail) in [
@@ -187,27 +194,28 @@ async fn invalid_batch_request_runs_no_attempts() {
 #[tokio::test]
 async fn rate_limits_count_each_attempt() {
     let rate = |burst: u32| format!("1/h burst {burst}").parse().ok();
-    let limits =
+    let limiter_config =
         LimiterConfig { per_ip: rate(2), per_buyer: rate(1), global: rate(6), ..LimiterConfig::default() };
-    let fixture =
-        GatewayFixture::new(Config { limits, ..test_config(BuyerAuth::Open) }).with_phone_product().await;
+    let fixture = GatewayFixture::new(Config { limiter_config, ..test_config(BuyerAuth::Open) })
+        .with_phone_product()
+        .await;
     let policies =
         |results: &[Value]| results.iter().map(|result| result["policy"].clone()).collect::<Value>();
-    let anonymous = batch_results(
+    let anonymous_results = batch_results(
         &batch_request(&fixture, &attempts_by_distinct_buyers("a", 3)).client_ip("203.0.113.7").await,
     );
-    assert_eq!(policies(&anonymous), json!([null, null, "ip"]));
-    assert_eq!(anonymous[2]["retry_after"], 3_600);
-    let service = batch_results(
+    assert_eq!(policies(&anonymous_results), json!([null, null, "ip"]));
+    assert_eq!(anonymous_results[2]["retry_after"], 3_600);
+    let service_results = batch_results(
         &batch_request(&fixture, &attempts_by_distinct_buyers("a", 5))
             .client_ip("203.0.113.7")
-            .token(SERVICE_TOKEN)
+            .bearer_token(SERVICE_TOKEN)
             .await,
     );
-    assert_eq!(policies(&service), json!(["buyer", "buyer", null, null, "global"]));
+    assert_eq!(policies(&service_results), json!(["buyer", "buyer", null, null, "global"]));
     assert_eq!(
         statuses(&batch_results(
-            &batch_request(&fixture, &attempts_by_distinct_buyers("c", 2)).token(ADMIN_TOKEN).await
+            &batch_request(&fixture, &attempts_by_distinct_buyers("c", 2)).bearer_token(ADMIN_TOKEN).await
         )),
         [201, 201]
     );
@@ -240,16 +248,18 @@ async fn challenge_solution_is_valid_for_one_attempt_on_either_route() {
     let solution = solve_proof_of_work(&results[0]);
     let solved = [0, 1].map(|index| with_field(attempts[index].clone(), "challenge_solution", &*solution));
     assert_eq!(statuses(&run_batch(&fixture, &solved).await), [201, 403]);
-    let single = fixture.reservation_request("phone", "b-0", "k", 1).token(SERVICE_TOKEN);
+    let single = fixture.reservation_request("phone", "b-0", "k", 1).bearer_token(SERVICE_TOKEN);
     single.header("Challenge-Solution", &solution).await.assert_status(201);
 }
 
 /// Starts a batch of three attempts, the first of which never finishes.
-async fn start_stuck_batch(fixture: &GatewayFixture, prefix: &str) -> JoinHandle<TestResponse> {
+async fn start_stuck_batch(fixture: &GatewayFixture, buyer_prefix: &str) -> JoinHandle<TestResponse> {
     let gate = RequestGate::new();
     fixture.backend.inject_fault(Fault::Blocked(Arc::clone(&gate)));
     let task = tokio::spawn(
-        batch_request(fixture, &attempts_by_distinct_buyers(prefix, 3)).token(SERVICE_TOKEN).send(),
+        batch_request(fixture, &attempts_by_distinct_buyers(buyer_prefix, 3))
+            .bearer_token(SERVICE_TOKEN)
+            .send(),
     );
     gate.wait_for_arrival().await;
     task
@@ -262,7 +272,7 @@ async fn batches_wait_for_capacity_and_keep_finished_results_at_the_deadline() {
         .await;
     let abandoned = start_stuck_batch(&fixture, "a").await;
     let waiting = tokio::spawn(
-        batch_request(&fixture, &attempts_by_distinct_buyers("b", 4)).token(SERVICE_TOKEN).send(),
+        batch_request(&fixture, &attempts_by_distinct_buyers("b", 4)).bearer_token(SERVICE_TOKEN).send(),
     );
     fixture.wait_for_metric("flashsale_http_requests_in_flight{listener=\"public\"} 3").await;
     assert_eq!(fixture.stock_counts("phone").await, [10, 8, 2, 0], "only the first batch has started");
@@ -271,7 +281,7 @@ async fn batches_wait_for_capacity_and_keep_finished_results_at_the_deadline() {
 
     let stuck = start_stuck_batch(&fixture, "c").await;
     batch_request(&fixture, &attempts_by_distinct_buyers("d", 1))
-        .token(SERVICE_TOKEN)
+        .bearer_token(SERVICE_TOKEN)
         .await
         .assert_problem(503, "overloaded");
     let results = batch_results(&stuck.await.expect("no panic"));
@@ -289,14 +299,15 @@ async fn concurrent_batch_uploads_are_limited() {
     for _ in 0..16 {
         fixture
             .post(BATCH_PATH)
-            .token(SERVICE_TOKEN)
+            .bearer_token(SERVICE_TOKEN)
             .header("Content-Type", "application/json")
             .send_with_stalled_body(&mut uploads)
             .await;
     }
     batch_request(&fixture, &[]).await.assert_problem(401, "unauthenticated");
     let waiting =
-        timeout(Duration::from_secs(5), batch_request(&fixture, &[]).token(SERVICE_TOKEN).send()).await;
+        timeout(Duration::from_secs(5), batch_request(&fixture, &[]).bearer_token(SERVICE_TOKEN).send())
+            .await;
     assert!(waiting.is_err(), "a further batch waits");
     let responses = timeout(Duration::from_secs(14), uploads.join_all()).await;
     for response in responses.expect("a body has only half of the request timeout") {
@@ -337,7 +348,8 @@ fn any_attempt() -> impl Strategy<Value = Map<String, Value>> {
 async fn run_without_batch(fixture: &GatewayFixture, mut attempt: Map<String, Value>) -> Value {
     let mut take = |name| attempt.remove(name).and_then(|value| value.as_str().map(str::to_owned));
     let product = take("product_id").expect("a product");
-    let mut request = fixture.post(&format!("/v1/products/{product}/reservations")).token(SERVICE_TOKEN);
+    let mut request =
+        fixture.post(&format!("/v1/products/{product}/reservations")).bearer_token(SERVICE_TOKEN);
     for (field, header) in [("buyer_id", "Buyer-Id"), ("idempotency_key", "Idempotency-Key")] {
         if let Some(value) = take(field) {
             request = request.header(header, &value);
@@ -355,8 +367,8 @@ async fn run_without_batch(fixture: &GatewayFixture, mut attempt: Map<String, Va
 /// Blanks the values that may differ between the two endpoints: random ids, times, and the text of validation
 /// errors, which names endpoint-specific fields.
 fn without_volatile_fields(mut result: Value) -> Value {
-    let reservation = ["id", "order_id", "stream_url", "created_at", "expires_at"];
-    let mut pointers = reservation.map(|field| format!("/reservation/{field}")).to_vec();
+    let reservation_fields = ["id", "order_id", "stream_url", "created_at", "expires_at"];
+    let mut pointers = reservation_fields.map(|field| format!("/reservation/{field}")).to_vec();
     pointers.extend(["/reservations", "/retry_after"].map(str::to_owned));
     pointers.extend((result["status"] == 400).then(|| "/detail".to_owned()));
     for pointer in pointers {
@@ -367,8 +379,8 @@ fn without_volatile_fields(mut result: Value) -> Value {
 
 #[tokio::test]
 async fn arbitrary_attempts_get_the_results_of_the_non_batch_endpoint() {
-    let [single, batched] = [service_auth_gateway(), service_auth_gateway()];
-    for fixture in [&single, &batched] {
+    let [non_batch_gateway, batch_gateway] = [service_auth_gateway(), service_auth_gateway()];
+    for fixture in [&non_batch_gateway, &batch_gateway] {
         fixture.create_product("phone", json!({ "stock": 20 })).await;
         fixture.create_product("case", json!({ "stock": 500, "max_per_buyer": 3 })).await;
         fixture.create_product("free", json!({ "payment": "none" })).await;
@@ -380,12 +392,12 @@ async fn arbitrary_attempts_get_the_results_of_the_non_batch_endpoint() {
     for _ in 0..20 {
         let attempts =
             prop::collection::vec(any_attempt(), 1..200).new_tree(&mut runner).expect("a value").current();
-        let request = batched.post(&format!("{BATCH_PATH}?problems=full")).token(SERVICE_TOKEN);
+        let request = batch_gateway.post(&format!("{BATCH_PATH}?problems=full")).bearer_token(SERVICE_TOKEN);
         let results = batch_results(&request.json(&json!({ "attempts": attempts })).await);
         assert_eq!(results.len(), attempts.len());
         for (attempt, result) in attempts.into_iter().zip(results) {
             codes.insert(result["code"].to_string());
-            let expected = run_without_batch(&single, attempt.clone()).await;
+            let expected = run_without_batch(&non_batch_gateway, attempt.clone()).await;
             assert_eq!(without_volatile_fields(result), without_volatile_fields(expected), "{attempt:?}");
         }
     }

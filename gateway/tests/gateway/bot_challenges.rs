@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use altcha::{Challenge, Payload, SolveChallengeOptions, solve_challenge};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use gateway::backend_api::{CaptchaVerifier, VerifyFuture};
+use gateway::backend_api::{CaptchaVerdictFuture, CaptchaVerifier};
 use gateway::{BuyerAuth, ChallengeConfig, Config};
 use serde_json::{Value, json};
 use uuid::Uuid;
@@ -75,7 +75,7 @@ impl CaptchaVerifier for FakeCaptcha {
         "our-shop"
     }
 
-    fn verify<'a>(&'a self, token: &'a str, _: Uuid) -> VerifyFuture<'a> {
+    fn verify<'a>(&'a self, token: &'a str, _: Uuid) -> CaptchaVerdictFuture<'a> {
         let is_new = self.0.lock().expect("lock is not poisoned").insert(token.to_owned());
         Box::pin(async move { (token != "lost").then_some(is_new && token.starts_with("good")) })
     }
@@ -171,8 +171,12 @@ async fn quantity_change_by_buyer_requires_challenge() {
     resize(2).header("Challenge-Solution", &solution).await.assert_status(200);
     let reused = resize(3).header("Challenge-Solution", &solution).await;
     reused.assert_problem_detail(403, "challenge_required", &["another"]);
-    resize(4).token(SERVICE_TOKEN).await.assert_problem(403, "challenge_required");
-    fixture.patch_reservation(&id, &json!({ "quantity": 4 })).token(SERVICE_TOKEN).await.assert_status(200);
+    resize(4).bearer_token(SERVICE_TOKEN).await.assert_problem(403, "challenge_required");
+    fixture
+        .patch_reservation(&id, &json!({ "quantity": 4 }))
+        .bearer_token(SERVICE_TOKEN)
+        .await
+        .assert_status(200);
     fixture
         .patch_reservation(&id, &json!({ "metadata": { "a": "b" } }))
         .buyer("b-1")
@@ -182,7 +186,7 @@ async fn quantity_change_by_buyer_requires_challenge() {
 }
 
 #[tokio::test]
-async fn group_can_require_challenge_on_joining() {
+async fn joining_queue_waitlist_or_draw_can_require_challenge() {
     let always_required_products = ["shoe", "hat", "cap"].map(str::to_owned).to_vec();
     let fixture =
         gateway_with_challenges(ChallengeConfig { always_required_products, ..ChallengeConfig::default() })
@@ -191,7 +195,7 @@ async fn group_can_require_challenge_on_joining() {
     fixture.create_product("hat.red", json!({ "stock": 0, "waitlist": true })).await;
     fixture.create_product("cap.red", json!({})).await;
     let draw = json!({ "mode": "draw", "closes_at": "2099-01-01T00:00:00Z" });
-    fixture.put("/v1/groups/cap/access").token(ADMIN_TOKEN).json(&draw).await.assert_status(200);
+    fixture.put("/v1/groups/cap/access").bearer_token(ADMIN_TOKEN).json(&draw).await.assert_status(200);
     for (path, body) in [
         (QUEUE_PATH, json!({})),
         ("/v1/products/hat.red/waitlist", json!({})),
@@ -206,7 +210,7 @@ async fn group_can_require_challenge_on_joining() {
 }
 
 #[tokio::test]
-async fn frequent_joins_are_challenged() {
+async fn frequent_queue_joins_are_challenged() {
     let fixture = gateway_with_challenges(ChallengeConfig {
         suspicious_rate: "1/h".parse().ok(),
         ..ChallengeConfig::default()

@@ -4,8 +4,8 @@ use gateway::EventType;
 use gateway::backend_api::SubmitError;
 use serde_json::json;
 
-use crate::backend::Fault;
 use crate::client::TestRequest;
+use crate::fake_backend::Fault;
 use crate::fixture::{
     ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, VIEWER_TOKEN, open_auth_gateway, service_auth_gateway,
 };
@@ -34,12 +34,12 @@ async fn sell_and_archive_phone(fixture: &GatewayFixture, buyer: &str) -> String
 #[tokio::test]
 async fn any_buyer_id_can_be_erased_by_either_route() {
     for buyer in ["alice", "a/b?c#d", "100%", "%41", "a+b", ".", "..", "/", "erase"] {
-        for route in [erase_by_path, erase_by_body] {
+        for erase_request in [erase_by_path, erase_by_body] {
             let fixture = open_auth_gateway();
-            let order = sell_and_archive_phone(&fixture, buyer).await;
-            let body = route(&fixture, buyer).token(ADMIN_TOKEN).await.assert_status(200);
+            let order_id = sell_and_archive_phone(&fixture, buyer).await;
+            let body = erase_request(&fixture, buyer).bearer_token(ADMIN_TOKEN).await.assert_status(200);
             assert_eq!(body, json!({ "buyer_id": buyer, "erased": true }));
-            let order = fixture.get_order(&order).await;
+            let order = fixture.get_order(&order_id).await;
             assert_eq!(
                 (&order["buyer_id"], &order["amount"]),
                 (&ERASED_BUYER_ID.into(), &99_900.into()),
@@ -48,7 +48,7 @@ async fn any_buyer_id_can_be_erased_by_either_route() {
         }
     }
     // Erases an unknown buyer with the id `erase`. The path must not be mistaken for `/v1/buyers/erase`.
-    open_auth_gateway().post("/v1/buyers/erase/erase").token(ADMIN_TOKEN).await.assert_status(200);
+    open_auth_gateway().post("/v1/buyers/erase/erase").bearer_token(ADMIN_TOKEN).await.assert_status(200);
 }
 
 #[tokio::test]
@@ -56,22 +56,28 @@ async fn refused_erasure_names_the_cause() {
     let fixture = open_auth_gateway().with_phone_product().await;
     fixture.reserve("phone", "alice").await;
     fixture.buy("phone", "bob").await;
-    for route in [erase_by_path, erase_by_body] {
-        route(&fixture, "carol").token(SERVICE_TOKEN).await.assert_problem(403, "forbidden");
-        route(&fixture, "alice").token(ADMIN_TOKEN).await.assert_problem_detail(
+    for erase_request in [erase_by_path, erase_by_body] {
+        erase_request(&fixture, "carol").bearer_token(SERVICE_TOKEN).await.assert_problem(403, "forbidden");
+        erase_request(&fixture, "alice").bearer_token(ADMIN_TOKEN).await.assert_problem_detail(
             409,
             "conflict",
             &["open hold"],
         );
-        route(&fixture, "bob").token(ADMIN_TOKEN).await.assert_problem_detail(
+        erase_request(&fixture, "bob").bearer_token(ADMIN_TOKEN).await.assert_problem_detail(
             409,
             "conflict",
             &["running sale"],
         );
-        route(&fixture, "two words").token(ADMIN_TOKEN).await.assert_invalid_request(&["visible ASCII"]);
-        route(&fixture, ERASED_BUYER_ID).token(ADMIN_TOKEN).await.assert_invalid_request(&["placeholder"]);
+        erase_request(&fixture, "two words")
+            .bearer_token(ADMIN_TOKEN)
+            .await
+            .assert_invalid_request(&["visible ASCII"]);
+        erase_request(&fixture, ERASED_BUYER_ID)
+            .bearer_token(ADMIN_TOKEN)
+            .await
+            .assert_invalid_request(&["placeholder"]);
         fixture.backend.inject_fault(Fault::Error(SubmitError::Unavailable));
-        route(&fixture, "carol").token(ADMIN_TOKEN).await.assert_problem_detail(
+        erase_request(&fixture, "carol").bearer_token(ADMIN_TOKEN).await.assert_problem_detail(
             503,
             "unavailable",
             &["repeat"],
@@ -84,15 +90,16 @@ async fn event_feed_does_not_publish_erasures() {
     let fixture = open_auth_gateway();
     sell_and_archive_phone(&fixture, "alice").await;
     let path = format!("/v1/events?types={}", EventType::ALL.map(EventType::as_str).join(","));
-    let cursor = fixture.get(&path).token(SERVICE_TOKEN).await.string_field("next_cursor");
-    erase_by_path(&fixture, "alice").token(ADMIN_TOKEN).await.assert_status(200);
-    let page = fixture.get(&format!("{path}&after={cursor}")).token(SERVICE_TOKEN).await.assert_status(200);
+    let cursor = fixture.get(&path).bearer_token(SERVICE_TOKEN).await.string_field("next_cursor");
+    erase_by_path(&fixture, "alice").bearer_token(ADMIN_TOKEN).await.assert_status(200);
+    let page =
+        fixture.get(&format!("{path}&after={cursor}")).bearer_token(SERVICE_TOKEN).await.assert_status(200);
     assert_eq!((&page["data"], &page["has_more"]), (&json!([]), &json!(false)));
     assert_ne!(page["next_cursor"], cursor);
 }
 
 #[tokio::test]
-async fn erased_buyer_id_is_forbidden_as_caller() {
+async fn request_made_as_the_erased_placeholder_buyer_is_forbidden() {
     let jwt = jwt::buyer_token(ERASED_BUYER_ID);
     for (fixture, token) in [
         (open_auth_gateway(), None),
@@ -100,30 +107,30 @@ async fn erased_buyer_id_is_forbidden_as_caller() {
         (jwt::jwt_auth_gateway(), Some(SERVICE_TOKEN)),
         (jwt::jwt_auth_gateway(), Some(jwt.as_str())),
     ] {
-        let order = sell_and_archive_phone(&fixture, "alice").await;
-        erase_by_path(&fixture, "alice").token(ADMIN_TOKEN).await.assert_status(200);
-        let reservation =
-            fixture.get_order(&order).await["reservation_id"].as_str().expect("an id").to_owned();
-        let reservation = format!("/v1/reservations/{reservation}");
+        let order_id = sell_and_archive_phone(&fixture, "alice").await;
+        erase_by_path(&fixture, "alice").bearer_token(ADMIN_TOKEN).await.assert_status(200);
+        let reservation_id =
+            fixture.get_order(&order_id).await["reservation_id"].as_str().expect("an id").to_owned();
+        let reservation_path = format!("/v1/reservations/{reservation_id}");
         for request in [
             fixture.get("/v1/orders"),
-            fixture.get(&format!("/v1/orders/{order}")),
-            fixture.get(&reservation),
-            fixture.get(&format!("{reservation}/stream")),
-            fixture.delete(&reservation),
-            fixture.post(&format!("{reservation}/checkout")).idempotency_key("k"),
+            fixture.get(&format!("/v1/orders/{order_id}")),
+            fixture.get(&reservation_path),
+            fixture.get(&format!("{reservation_path}/stream")),
+            fixture.delete(&reservation_path),
+            fixture.post(&format!("{reservation_path}/checkout")).idempotency_key("k"),
             fixture
                 .post("/v1/products/phone/reservations")
                 .idempotency_key("k")
                 .json(&json!({ "quantity": 1 })),
         ] {
-            let request = token.into_iter().fold(request, TestRequest::token);
+            let request = token.into_iter().fold(request, TestRequest::bearer_token);
             let request = if token == Some(&jwt) { request } else { request.buyer(ERASED_BUYER_ID) };
             request.await.assert_problem_detail(403, "forbidden", &["reserved"]);
         }
         fixture
             .reservation_request("phone", ERASED_BUYER_ID, "k", 1)
-            .token(ADMIN_TOKEN)
+            .bearer_token(ADMIN_TOKEN)
             .await
             .assert_problem(403, "forbidden");
     }
@@ -133,11 +140,11 @@ async fn erased_buyer_id_is_forbidden_as_caller() {
 async fn operators_can_filter_by_erased_buyer_id() {
     let fixture = service_auth_gateway();
     sell_and_archive_phone(&fixture, "alice").await;
-    erase_by_path(&fixture, "alice").token(ADMIN_TOKEN).await.assert_status(200);
+    erase_by_path(&fixture, "alice").bearer_token(ADMIN_TOKEN).await.assert_status(200);
     for request in [
-        fixture.get("/v1/orders?consistent=true").buyer(ERASED_BUYER_ID).token(VIEWER_TOKEN),
-        fixture.get("/v1/orders").buyer(ERASED_BUYER_ID).token(ADMIN_TOKEN),
-        fixture.get("/v1/products/phone/orders?buyer_id=%5Berased%5D").token(SERVICE_TOKEN),
+        fixture.get("/v1/orders?consistent=true").buyer(ERASED_BUYER_ID).bearer_token(VIEWER_TOKEN),
+        fixture.get("/v1/orders").buyer(ERASED_BUYER_ID).bearer_token(ADMIN_TOKEN),
+        fixture.get("/v1/products/phone/orders?buyer_id=%5Berased%5D").bearer_token(SERVICE_TOKEN),
     ] {
         assert_eq!(request.await.assert_status(200)["data"][0]["buyer_id"], ERASED_BUYER_ID);
     }

@@ -3,11 +3,11 @@
 use gateway::backend_api::SubmitError;
 use serde_json::{Value, json};
 
-use crate::backend::Fault;
+use crate::fake_backend::Fault;
 use crate::fixture::{ADMIN_TOKEN, GatewayFixture, VIEWER_TOKEN, open_auth_gateway, product_body};
 
 async fn field_of_each_listed_item(fixture: &GatewayFixture, path: &str, field: &str) -> Value {
-    let page = fixture.get(path).token(VIEWER_TOKEN).await.assert_status(200);
+    let page = fixture.get(path).bearer_token(VIEWER_TOKEN).await.assert_status(200);
     page["data"].as_array().expect("JSON array").iter().map(|item| item[field].clone()).collect()
 }
 
@@ -52,14 +52,18 @@ async fn metadata_and_long_ids_pass_to_the_order_and_its_event() {
         fixture.post("/v1/products/phone/reservations").buyer(&buyer).idempotency_key("k").json(&body).await;
     assert_eq!(held.assert_status(201)["metadata"], metadata);
     fixture.confirm_payment(&held.string_field("id"), 99_900, "USD").await.assert_status(200);
-    for list in ["orders", "reservations", "products/phone/orders", "products/phone/reservations"] {
+    for list_path in ["orders", "reservations", "products/phone/orders", "products/phone/reservations"] {
         assert_eq!(
-            field_of_each_listed_item(&fixture, &format!("/v1/{list}?reference={reference}"), "metadata")
-                .await,
+            field_of_each_listed_item(
+                &fixture,
+                &format!("/v1/{list_path}?reference={reference}"),
+                "metadata"
+            )
+            .await,
             json!([metadata])
         );
     }
-    let events = fixture.get("/v1/events").token(ADMIN_TOKEN).await.assert_status(200);
+    let events = fixture.get("/v1/events").bearer_token(ADMIN_TOKEN).await.assert_status(200);
     let last = events["data"].as_array().and_then(|events| events.last()).expect("at least one event");
     assert_eq!((&last["type"], &last["data"]["metadata"]), (&json!("order"), &metadata));
 
@@ -70,14 +74,14 @@ async fn metadata_and_long_ids_pass_to_the_order_and_its_event() {
 }
 
 #[tokio::test]
-async fn offsets_upper_case_currencies_boms_and_trailing_slashes_are_accepted() {
+async fn utc_offsets_upper_case_currencies_byte_order_marks_and_trailing_slashes_are_accepted() {
     let fixture = open_auth_gateway();
     let body = product_body(
         json!({ "opens_at": "2030-01-01T10:00:00+01:00", "price": { "amount": 1, "currency": "EUR" } }),
     );
     let put = fixture
         .put("/v1/products/phone/")
-        .token(ADMIN_TOKEN)
+        .bearer_token(ADMIN_TOKEN)
         .body_with_content_type("application/json", &format!("\u{feff}{body}"));
     let created = put.await.assert_status(201);
     assert_eq!(created["opens_at"], "2030-01-01T09:00:00.000Z");
@@ -89,8 +93,8 @@ async fn offsets_upper_case_currencies_boms_and_trailing_slashes_are_accepted() 
 #[tokio::test]
 async fn product_details_are_accepted_up_to_their_limits() {
     let fixture = open_auth_gateway();
-    let largest = json!({ "sku": "ß".repeat(255), "description": "語".repeat(20_000), "image_url": "https://shop.example/Größe M.png" });
-    fixture.create_product("phone", largest).await;
+    let largest_details = json!({ "sku": "ß".repeat(255), "description": "語".repeat(20_000), "image_url": "https://shop.example/Größe M.png" });
+    fixture.create_product("phone", largest_details).await;
     for (name, value) in [
         ("sku", json!("x".repeat(256))),
         ("sku", json!("a\u{1b}b")),
@@ -115,7 +119,7 @@ async fn refunds_of_an_order_are_paged() {
     for amount in 1..=3 {
         fixture
             .post(&path)
-            .token(ADMIN_TOKEN)
+            .bearer_token(ADMIN_TOKEN)
             .idempotency_key(&amount.to_string())
             .json(&json!({ "amount": amount }))
             .await
@@ -123,7 +127,7 @@ async fn refunds_of_an_order_are_paged() {
     }
     assert_eq!(field_of_each_listed_item(&fixture, &path, "amount").await, json!([3, 2, 1]));
     let cursor =
-        fixture.get(&format!("{path}?limit=2")).token(VIEWER_TOKEN).await.string_field("next_cursor");
+        fixture.get(&format!("{path}?limit=2")).bearer_token(VIEWER_TOKEN).await.string_field("next_cursor");
     assert_eq!(
         field_of_each_listed_item(&fixture, &format!("{path}?after={cursor}"), "amount").await,
         json!([1])
@@ -134,11 +138,11 @@ async fn refunds_of_an_order_are_paged() {
 #[tokio::test]
 async fn consistent_list_requires_viewer_token_and_reachable_leader() {
     let fixture = open_auth_gateway().with_phone_product().await;
-    for list in ["products", "orders", "reservations", "products/phone/orders"] {
-        let path = format!("/v1/{list}?consistent=true");
+    for list_path in ["products", "orders", "reservations", "products/phone/orders"] {
+        let path = format!("/v1/{list_path}?consistent=true");
         fixture.get(&path).buyer("alice").await.assert_problem(401, "unauthenticated");
         fixture.backend.inject_fault(Fault::Error(SubmitError::Unavailable));
-        fixture.get(&path).token(VIEWER_TOKEN).await.assert_problem(503, "unavailable");
-        fixture.get(&path).token(VIEWER_TOKEN).await.assert_status(200);
+        fixture.get(&path).bearer_token(VIEWER_TOKEN).await.assert_problem(503, "unavailable");
+        fixture.get(&path).bearer_token(VIEWER_TOKEN).await.assert_status(200);
     }
 }

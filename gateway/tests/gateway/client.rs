@@ -21,7 +21,7 @@ pub(crate) struct TestRequest {
     method: Method,
     path: String,
     headers: Vec<(&'static str, String)>,
-    peer: Option<IpAddr>,
+    client_ip: Option<IpAddr>,
     body: Body,
 }
 
@@ -32,7 +32,7 @@ impl TestRequest {
             method,
             path: path.to_owned(),
             headers: Vec::new(),
-            peer: None,
+            client_ip: None,
             body: Body::empty(),
         }
     }
@@ -44,7 +44,7 @@ impl TestRequest {
 
     /// Sets the client IP address that the app sees.
     pub(crate) fn client_ip(mut self, address: &str) -> TestRequest {
-        self.peer = Some(address.parse().expect("valid address"));
+        self.client_ip = Some(address.parse().expect("valid address"));
         self
     }
 
@@ -52,7 +52,7 @@ impl TestRequest {
         self.header("Buyer-Id", buyer)
     }
 
-    pub(crate) fn token(self, token: &str) -> TestRequest {
+    pub(crate) fn bearer_token(self, token: &str) -> TestRequest {
         let value = format!("Bearer {token}");
         self.header("Authorization", &value)
     }
@@ -77,13 +77,13 @@ impl TestRequest {
     /// Spawns a task in `tasks` that sends the request with a body that never arrives. Waits until the
     /// gateway polls that body.
     pub(crate) async fn send_with_stalled_body(self, tasks: &mut JoinSet<TestResponse>) {
-        let (polled, was_polled) = oneshot::channel();
+        let (polled_sender, polled_receiver) = oneshot::channel();
         let body = futures_util::stream::once(async move {
-            polled.send(()).expect("receiver is alive");
+            polled_sender.send(()).expect("receiver is alive");
             pending::<Result<Bytes, Infallible>>().await
         });
         tasks.spawn(self.body(Body::from_stream(body)).send());
-        was_polled.await.expect("the gateway polls the body");
+        polled_receiver.await.expect("the gateway polls the body");
     }
 
     pub(crate) async fn send(self) -> TestResponse {
@@ -91,8 +91,8 @@ impl TestRequest {
         for (name, value) in self.headers {
             request = request.header(name, value);
         }
-        if let Some(peer) = self.peer {
-            request = request.extension(ConnectInfo(SocketAddr::from((peer, 50_000))));
+        if let Some(client_ip) = self.client_ip {
+            request = request.extension(ConnectInfo(SocketAddr::from((client_ip, 50_000))));
         }
         let request = request.body(self.body).expect("valid request");
         let response = self.app.oneshot(request).await.expect("the app is infallible");

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use gateway::{BuyerAuth, Config, ConnectionConfig};
 
-use crate::backend::{Fault, LARGE_SNAPSHOT, RequestGate};
+use crate::fake_backend::{Fault, LARGE_SNAPSHOT, RequestGate};
 use crate::fixture::{ADMIN_TOKEN, GatewayFixture, test_config};
 use crate::raw_http::{
     HEALTHZ_REQUEST, TestServer, raw_reservation_head, raw_reservation_request, start_default_server,
@@ -102,7 +102,7 @@ async fn header_timeout_closes_connection() {
 }
 
 #[tokio::test]
-async fn idle_connection_outlives_header_timeout_until_a_request_begins() {
+async fn header_timeout_applies_to_idle_connection_only_once_a_request_begins() {
     let (_fixture, server) = start_server(ConnectionConfig {
         header_read_timeout: Duration::from_millis(300),
         idle_timeout: Duration::from_secs(3_600),
@@ -216,7 +216,7 @@ async fn chunked_body_is_accepted() {
 }
 
 #[tokio::test]
-async fn large_response_respects_backpressure() {
+async fn large_response_is_not_copied_for_a_slow_reader() {
     let (_fixture, server) = start_default_server().await;
     let mut conn = server.connect().await;
     let path = "/v1/cluster/shards/9/snapshot";

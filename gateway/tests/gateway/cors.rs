@@ -1,7 +1,7 @@
 //! Cross-origin requests from browsers.
 
 use axum::http::Method;
-use gateway::{BuyerAuth, Config, Cors};
+use gateway::{BuyerAuth, Config, CorsPolicy};
 
 use crate::access_mode::{QUEUE_PATH, one_slot_queue_settings, with_shoe_group_in_mode};
 use crate::client::{TestRequest, TestResponse};
@@ -9,13 +9,13 @@ use crate::fixture::{GatewayFixture, SERVICE_TOKEN, open_auth_gateway, test_conf
 
 const SHOP_ORIGIN: &str = "https://shop.example";
 
-fn cors_allowing(origins: &[&str]) -> Cors {
-    let mut cors = Cors::default();
+fn cors_allowing(origins: &[&str]) -> CorsPolicy {
+    let mut cors = CorsPolicy::default();
     origins.iter().for_each(|origin| cors.allow(origin).expect("valid origin"));
     cors
 }
 
-fn gateway_with_cors(cors: Cors, in_flight_max: usize) -> GatewayFixture {
+fn gateway_with_cors(cors: CorsPolicy, in_flight_max: usize) -> GatewayFixture {
     GatewayFixture::new(Config { cors, in_flight_max, ..test_config(BuyerAuth::Service) })
 }
 
@@ -49,17 +49,18 @@ async fn preflight_needs_no_token() {
 #[tokio::test]
 async fn successes_and_errors_have_cors_headers() {
     let fixture = gateway_with_cors(cors_allowing(&[SHOP_ORIGIN]), 100).with_phone_product().await;
-    let created = fixture.reservation_request("phone", "b-1", "k", 1).token(crate::fixture::SERVICE_TOKEN);
+    let created =
+        fixture.reservation_request("phone", "b-1", "k", 1).bearer_token(crate::fixture::SERVICE_TOKEN);
     let created = created.header("Origin", SHOP_ORIGIN).await;
     created.assert_status(201);
     let refused = fixture.get("/v1/products").header("Origin", SHOP_ORIGIN).await;
     refused.assert_problem(401, "unauthenticated");
-    let shed = gateway_with_cors(cors_allowing(&[SHOP_ORIGIN]), 0)
+    let overloaded_response = gateway_with_cors(cors_allowing(&[SHOP_ORIGIN]), 0)
         .get("/v1/products")
         .header("Origin", SHOP_ORIGIN)
         .await;
-    shed.assert_problem(503, "overloaded");
-    for response in [created, refused, shed] {
+    overloaded_response.assert_problem(503, "overloaded");
+    for response in [created, refused, overloaded_response] {
         assert_eq!(response.header("access-control-allow-origin"), Some(SHOP_ORIGIN));
         assert_eq!(response.header("vary"), Some("origin"));
         for header in ["Location", "Retry-After", "RateLimit", "RateLimit-Policy", "Idempotent-Replayed"] {
@@ -101,9 +102,9 @@ async fn cors_is_disabled_by_default_and_always_disabled_for_admin_listener() {
     let fixture = open_auth_gateway();
     let response = send_preflight(&fixture, SHOP_ORIGIN).await;
     response.assert_problem(405, "invalid_request");
-    let admin = gateway_with_cors(cors_allowing(&["*"]), 100).gateway.admin_app();
+    let admin_app = gateway_with_cors(cors_allowing(&["*"]), 100).gateway.admin_app();
     let admin_response =
-        TestRequest::new(&admin, Method::GET, "/healthz").header("Origin", SHOP_ORIGIN).await;
+        TestRequest::new(&admin_app, Method::GET, "/healthz").header("Origin", SHOP_ORIGIN).await;
     for response in [response, admin_response] {
         assert!(
             !response
@@ -115,7 +116,7 @@ async fn cors_is_disabled_by_default_and_always_disabled_for_admin_listener() {
 }
 
 #[tokio::test]
-async fn page_can_join_poll_and_leave_a_queue() {
+async fn cross_origin_page_can_join_poll_and_leave_a_buyer_queue() {
     let fixture = with_shoe_group_in_mode(
         gateway_with_cors(cors_allowing(&[SHOP_ORIGIN]), 100),
         one_slot_queue_settings(),
@@ -124,7 +125,7 @@ async fn page_can_join_poll_and_leave_a_queue() {
     for (request, status) in
         [(fixture.post(QUEUE_PATH), 200), (fixture.get(QUEUE_PATH), 200), (fixture.delete(QUEUE_PATH), 204)]
     {
-        let response = request.token(SERVICE_TOKEN).buyer("ann").header("Origin", SHOP_ORIGIN).await;
+        let response = request.bearer_token(SERVICE_TOKEN).buyer("ann").header("Origin", SHOP_ORIGIN).await;
         assert_eq!(
             (response.status, response.header("access-control-allow-origin")),
             (status, Some(SHOP_ORIGIN))

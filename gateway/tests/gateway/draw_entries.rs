@@ -31,13 +31,13 @@ async fn winner_gets_a_hold_and_loser_joins_the_waitlist() {
     let response = enter_draw(&fixture, "ann", "shoe.42", None).await;
     let ticket = response.string_field("ticket");
     assert!(ticket.len() == 64 && ticket.bytes().all(|digit| digit.is_ascii_hexdigit()), "{ticket}");
-    let entered = json!({
+    let expected_entry = json!({
         "group": "shoe", "ticket": ticket, "product_id": "shoe.42", "quantity": 1, "status": "entered",
         "reservation_id": null, "expires_at": null,
     });
-    assert_eq!(response.assert_status(200), entered);
-    assert_eq!(enter_draw(&fixture, "ann", "shoe.42", Some(1)).await.assert_status(200), entered);
-    assert_eq!(fixture.get(DRAW_ENTRIES_PATH).buyer("ann").await.assert_status(200), entered);
+    assert_eq!(response.assert_status(200), expected_entry);
+    assert_eq!(enter_draw(&fixture, "ann", "shoe.42", Some(1)).await.assert_status(200), expected_entry);
+    assert_eq!(fixture.get(DRAW_ENTRIES_PATH).buyer("ann").await.assert_status(200), expected_entry);
     for buyer in ["bob", "cy"] {
         assert_ne!(enter_draw(&fixture, buyer, "shoe.42", None).await.assert_status(200)["ticket"], ticket);
     }
@@ -81,8 +81,9 @@ async fn refused_draw_requests_state_the_reason() {
         "conflict",
         &["already has an entry"],
     );
-    let open_group = fixture.post("/v1/groups/phone/draw/entries").json(&json!({ "product_id": "phone" }));
-    assert_eq!(open_group.buyer("ann").await.assert_problem(409, "conflict")["mode"], "open");
+    let entry_request_without_draw =
+        fixture.post("/v1/groups/phone/draw/entries").json(&json!({ "product_id": "phone" }));
+    assert_eq!(entry_request_without_draw.buyer("ann").await.assert_problem(409, "conflict")["mode"], "open");
     fixture.reservation_request("shoe.42", "ann", "k", 1).await.assert_problem_detail(
         403,
         "not_admitted",
@@ -96,7 +97,7 @@ async fn refused_draw_requests_state_the_reason() {
         fixture.delete(DRAW_ENTRIES_PATH).buyer("ann"),
         fixture
             .post("/v1/products/shoe.42/stock-adjustments")
-            .token(ADMIN_TOKEN)
+            .bearer_token(ADMIN_TOKEN)
             .idempotency_key("k")
             .json(&restock),
         set_access_mode(&fixture, &json!({ "mode": "open", "force": true })),

@@ -7,10 +7,10 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use serde_json::{Value, json};
 
-use crate::backend::{
+use crate::client::TestRequest;
+use crate::fake_backend::{
     BEACON_CHAIN_HASH, DRAW_COMMITMENT, Fault, ReplicaState, RequestGate, beacon_signature,
 };
-use crate::client::TestRequest;
 use crate::fixture::{ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, open_auth_gateway, service_auth_gateway};
 
 const DRAW_PATH: &str = "/v1/groups/phone/draw";
@@ -22,10 +22,14 @@ pub(crate) async fn open_draw(fixture: &GatewayFixture, buyers: &[&str]) -> u64 
     let closes_at = humantime::format_rfc3339_millis(closes_at).to_string();
     let settings =
         json!({ "mode": "draw", "closes_at": closes_at, "offer_seconds": 90, "message": "Good luck" });
-    let group_status =
-        fixture.put("/v1/groups/phone/access").token(ADMIN_TOKEN).json(&settings).await.assert_status(200);
+    let group_status = fixture
+        .put("/v1/groups/phone/access")
+        .bearer_token(ADMIN_TOKEN)
+        .json(&settings)
+        .await
+        .assert_status(200);
     for buyer in buyers {
-        let entry = fixture.post("/v1/groups/phone/draw/entries").token(SERVICE_TOKEN).buyer(buyer);
+        let entry = fixture.post("/v1/groups/phone/draw/entries").bearer_token(SERVICE_TOKEN).buyer(buyer);
         entry.json(&json!({ "product_id": "phone" })).await.assert_status(200);
     }
     group_status["draw"]["round"].as_u64().expect("a round")
@@ -43,7 +47,7 @@ async fn current_draw(fixture: &GatewayFixture) -> Value {
 }
 
 fn submit_beacon_signature(fixture: &GatewayFixture, body: &Value) -> TestRequest {
-    fixture.post("/v1/groups/phone/draw/beacon").token(ADMIN_TOKEN).json(body)
+    fixture.post("/v1/groups/phone/draw/beacon").bearer_token(ADMIN_TOKEN).json(body)
 }
 
 fn signature_body(round: u64) -> Value {
@@ -57,20 +61,20 @@ async fn draw_is_public_in_every_phase() {
     fixture.get(DRAW_PATH).await.assert_problem_detail(404, "not_found", &["no draw"]);
     let round = open_draw(&fixture, &["ann", "bob"]).await;
     let response = fixture.get(DRAW_PATH).await;
-    let open = response.assert_status(200);
+    let open_draw_json = response.assert_status(200);
     assert_eq!(response.header("cache-control"), Some("public, max-age=1"));
     let expected = json!({
-        "group": "phone", "status": "open", "opens_at": null, "closes_at": open["closes_at"],
-        "chain": hex::encode(BEACON_CHAIN_HASH), "round": round, "round_due_at": open["round_due_at"], "entries": 2,
+        "group": "phone", "status": "open", "opens_at": null, "closes_at": open_draw_json["closes_at"],
+        "chain": hex::encode(BEACON_CHAIN_HASH), "round": round, "round_due_at": open_draw_json["round_due_at"], "entries": 2,
         "commitment": null, "committed_at": null, "late": false, "signature": null, "winners": 0,
         "offer_seconds": 90, "message": "Good luck", "draw_delay_seconds": 300,
     });
-    assert_eq!(open, expected, "a new draw is found although the cache has none");
+    assert_eq!(open_draw_json, expected, "a new draw is found although the cache has none");
 
     close_and_commit_draw(&fixture);
     let draw = current_draw(&fixture).await;
     assert_eq!([&draw["status"], &draw["commitment"]], ["committed", &hex::encode(DRAW_COMMITMENT)]);
-    assert_eq!([&draw["committed_at"], &draw["late"]], [&open["closes_at"], &json!(false)]);
+    assert_eq!([&draw["committed_at"], &draw["late"]], [&open_draw_json["closes_at"], &json!(false)]);
 
     fixture.backend.finish_draws();
     let draw = current_draw(&fixture).await;
@@ -148,9 +152,9 @@ async fn only_the_signature_of_the_round_decides_the_draw() {
     );
     close_and_commit_draw(&fixture);
 
-    let as_service =
-        fixture.post("/v1/groups/phone/draw/beacon").token(SERVICE_TOKEN).json(&signature_body(round));
-    as_service.await.assert_problem(403, "forbidden");
+    let request_with_service_token =
+        fixture.post("/v1/groups/phone/draw/beacon").bearer_token(SERVICE_TOKEN).json(&signature_body(round));
+    request_with_service_token.await.assert_problem(403, "forbidden");
     for signature in ["", "ab", &"g".repeat(96), &"a".repeat(98)] {
         submit_beacon_signature(&fixture, &json!({ "signature": signature }))
             .await
@@ -159,12 +163,13 @@ async fn only_the_signature_of_the_round_decides_the_draw() {
     submit_beacon_signature(&fixture, &signature_body(round + 1))
         .await
         .assert_invalid_request(&[&format!("/public/{round}")]);
-    let relay_answer = |round| json!({ "round": round, "randomness": "00", "signature": signature_body(round)["signature"] });
-    submit_beacon_signature(&fixture, &relay_answer(round + 1))
+    let beacon_relay_response = |round| json!({ "round": round, "randomness": "00", "signature": signature_body(round)["signature"] });
+    submit_beacon_signature(&fixture, &beacon_relay_response(round + 1))
         .await
         .assert_invalid_request(&["`round`", &round.to_string()]);
 
-    let group_status = submit_beacon_signature(&fixture, &relay_answer(round)).await.assert_status(200);
+    let group_status =
+        submit_beacon_signature(&fixture, &beacon_relay_response(round)).await.assert_status(200);
     assert_eq!(group_status["draw"]["status"], "allocating");
     fixture.backend.run_queue_and_draw_tasks();
     assert_eq!(

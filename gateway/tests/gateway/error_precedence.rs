@@ -32,7 +32,7 @@ async fn malformed_request_is_reported_before_bad_credentials() {
         (malformed_if_match.json(&product_body(json!({}))), 400, "invalid_request"),
         (fixture.delete("/v1/products"), 405, "invalid_request"),
     ] {
-        request.token("nobody").await.assert_problem(status, code);
+        request.bearer_token("nobody").await.assert_problem(status, code);
     }
 }
 
@@ -51,8 +51,8 @@ async fn bad_credentials_are_reported_before_not_found() {
     let body = json!({ "quantity": 1 });
     let request = || reservation_request(&fixture, "nothing").idempotency_key("k").json(&body);
     request().await.assert_problem(401, "unauthenticated");
-    request().token("nobody").await.assert_problem(401, "unauthenticated");
-    request().token(VIEWER_TOKEN).await.assert_problem(403, "forbidden");
+    request().bearer_token("nobody").await.assert_problem(401, "unauthenticated");
+    request().bearer_token(VIEWER_TOKEN).await.assert_problem(403, "forbidden");
     let id = "0193a0c0-7001-7fff-8000-3f0c5a1d2e4f";
     fixture.get(&format!("/v1/reservations/{id}")).await.assert_problem(401, "unauthenticated");
     fixture.get(&format!("/v1/refunds/{id}")).await.assert_problem(401, "unauthenticated");
@@ -90,7 +90,7 @@ async fn failed_precondition_is_reported_before_conflict() {
     let fixture = open_auth_gateway().with_phone_product().await;
     let body = product_body(json!({ "stock": 99 }));
     let put = |etag: &str| {
-        fixture.put("/v1/products/phone").token(ADMIN_TOKEN).header("If-Match", etag).json(&body)
+        fixture.put("/v1/products/phone").bearer_token(ADMIN_TOKEN).header("If-Match", etag).json(&body)
     };
     put("\"7\"").await.assert_problem(412, "precondition_failed");
     put("\"1\"").await.assert_problem(409, "conflict");

@@ -6,14 +6,15 @@ use engine::{Command, ProductId, Proposal, ShardId};
 use gateway::{BuyerAuth, Config, EventType};
 use serde_json::{Value, json};
 
-use crate::backend::SHARD_COUNT;
+use crate::fake_backend::SHARD_COUNT;
 use crate::fixture::{
     ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, VIEWER_TOKEN, open_auth_gateway, test_config,
 };
 
 /// Fetches a page and returns its events, `next_cursor` and `has_more`.
 async fn fetch_page(fixture: &GatewayFixture, query: &str) -> (Vec<Value>, String, bool) {
-    let page = fixture.get(&format!("/v1/events{query}")).token(SERVICE_TOKEN).await.assert_status(200);
+    let page =
+        fixture.get(&format!("/v1/events{query}")).bearer_token(SERVICE_TOKEN).await.assert_status(200);
     let events = page["data"].as_array().expect("JSON array").clone();
     let cursor = page["next_cursor"].as_str().expect("`next_cursor` is always set").to_owned();
     (events, cursor, page["has_more"] == true)
@@ -35,14 +36,14 @@ async fn default_event_types_are_listed_in_order() {
     let refund = json!({ "amount": null, "restock": true });
     let refund = fixture
         .post(&format!("/v1/orders/{order}/refunds"))
-        .token(ADMIN_TOKEN)
+        .bearer_token(ADMIN_TOKEN)
         .idempotency_key("r")
         .json(&refund);
     refund.await.assert_status(202);
     let adjustment = json!({ "delta": 5, "reason": "a box" });
     let adjustment = fixture
         .post("/v1/products/phone/stock-adjustments")
-        .token(ADMIN_TOKEN)
+        .bearer_token(ADMIN_TOKEN)
         .idempotency_key("a")
         .json(&adjustment);
     adjustment.await.assert_status(201);
@@ -59,7 +60,11 @@ async fn default_event_types_are_listed_in_order() {
     ];
     assert_eq!(type_and_status_of_each(&events), expected);
     let types: BTreeSet<&str> = events.iter().filter_map(|event| event["type"].as_str()).collect();
-    assert_eq!(types, EventType::DEFAULT.map(EventType::as_str).into(), "every default event type occurs");
+    assert_eq!(
+        types,
+        EventType::DEFAULT_FILTER.map(EventType::as_str).into(),
+        "every default event type occurs"
+    );
     assert_eq!(events[3]["data"]["id"], *order);
     assert!(!has_more);
     let ids: BTreeSet<&str> = events.iter().filter_map(|event| event["id"].as_str()).collect();
@@ -150,14 +155,15 @@ async fn cursor_before_discarded_events_returns_410() {
         let unsubscribe = Command::Unsubscribe("events".parse().expect("valid name"));
         fixture.backend.apply(ShardId(shard), vec![Proposal::new(unsubscribe)]);
     }
-    let missed = fixture.get(&format!("/v1/events?after={old_cursor}")).token(SERVICE_TOKEN).await;
-    missed.assert_problem(410, "events_missed");
+    let response = fixture.get(&format!("/v1/events?after={old_cursor}")).bearer_token(SERVICE_TOKEN).await;
+    response.assert_problem(410, "events_missed");
 
-    let renamed = Config { cluster_name: "restored".to_owned(), ..test_config(BuyerAuth::Open) };
-    let restored = GatewayFixture::new(renamed);
-    restored
+    let renamed_cluster_config =
+        Config { cluster_name: "restored".to_owned(), ..test_config(BuyerAuth::Open) };
+    let restored_cluster = GatewayFixture::new(renamed_cluster_config);
+    restored_cluster
         .get(&format!("/v1/events?after={cursor}"))
-        .token(SERVICE_TOKEN)
+        .bearer_token(SERVICE_TOKEN)
         .await
         .assert_problem(410, "events_missed");
 }
@@ -166,15 +172,15 @@ async fn cursor_before_discarded_events_returns_410() {
 async fn listing_requires_service_role_and_cursor_from_this_cluster() {
     let fixture = open_auth_gateway();
     fixture.get("/v1/events").buyer("alice").await.assert_problem(401, "unauthenticated");
-    fixture.get("/v1/events").token(VIEWER_TOKEN).await.assert_problem(403, "forbidden");
-    fixture.get("/v1/events").token(ADMIN_TOKEN).await.assert_status(200);
+    fixture.get("/v1/events").bearer_token(VIEWER_TOKEN).await.assert_problem(403, "forbidden");
+    fixture.get("/v1/events").bearer_token(ADMIN_TOKEN).await.assert_status(200);
     let list_after =
-        async |after| fixture.get(&format!("/v1/events?after={after}")).token(SERVICE_TOKEN).await;
-    for foreign in ["then", "NOW", "AQAA", "AQAB____________"] {
-        list_after(foreign).await.assert_problem(410, "events_missed");
+        async |after| fixture.get(&format!("/v1/events?after={after}")).bearer_token(SERVICE_TOKEN).await;
+    for foreign_cursor in ["then", "NOW", "AQAA", "AQAB____________"] {
+        list_after(foreign_cursor).await.assert_problem(410, "events_missed");
     }
-    for invalid in ["", "%00", "now.", "2026-12-01T00:00:00Z"] {
-        list_after(invalid).await.assert_invalid_request(&["`after`", "next_cursor"]);
+    for invalid_cursor in ["", "%00", "now.", "2026-12-01T00:00:00Z"] {
+        list_after(invalid_cursor).await.assert_invalid_request(&["`after`", "next_cursor"]);
     }
 }
 
@@ -237,10 +243,10 @@ async fn request_scans_a_bounded_number_of_filtered_out_events() {
 async fn full_page_does_not_scan_later_events_of_other_shards() {
     let fixture = open_auth_gateway().with_phone_product().await;
     let shard_of = |id: &str| id.parse::<ProductId>().expect("valid id").shard(SHARD_COUNT);
-    let other = ["pad", "pod", "pen", "pin"].into_iter().find(|id| shard_of(id) != shard_of("phone"));
-    let other = other.expect("a product on another shard");
-    fixture.create_product(other, json!({})).await;
-    fixture.backend.repeat_newest_event(shard_of(other), 10_000);
+    let other_product = ["pad", "pod", "pen", "pin"].into_iter().find(|id| shard_of(id) != shard_of("phone"));
+    let other_product = other_product.expect("a product on another shard");
+    fixture.create_product(other_product, json!({})).await;
+    fixture.backend.repeat_newest_event(shard_of(other_product), 10_000);
     fixture.buy("phone", "alice").await;
     fixture.backend.repeat_newest_event(shard_of("phone"), 100);
     let (events, _, has_more) = fetch_page(&fixture, "?types=order&limit=20").await;
@@ -252,7 +258,7 @@ async fn full_page_does_not_scan_later_events_of_other_shards() {
 async fn unknown_event_type_is_rejected() {
     let fixture = open_auth_gateway();
     for types in ["", "orders", "order,", "order;refund"] {
-        let response = fixture.get(&format!("/v1/events?types={types}")).token(SERVICE_TOKEN).await;
+        let response = fixture.get(&format!("/v1/events?types={types}")).bearer_token(SERVICE_TOKEN).await;
         response.assert_invalid_request(&["`types`", "dispute, return"]);
     }
 }

@@ -15,7 +15,7 @@ async fn gateway_with_reservation() -> (GatewayFixture, String) {
 
 /// Sends one step of an external payment, such as `checkout`, with the token of the merchant's backend.
 async fn send_payment_step(fixture: &GatewayFixture, id: &str, step: &str) -> TestResponse {
-    fixture.post(&format!("/v1/reservations/{id}/{step}")).token(SERVICE_TOKEN).await
+    fixture.post(&format!("/v1/reservations/{id}/{step}")).bearer_token(SERVICE_TOKEN).await
 }
 
 #[tokio::test]
@@ -48,7 +48,7 @@ async fn checkout_then_confirm_creates_order() {
 }
 
 #[tokio::test]
-async fn release_restores_hold_or_expires_it_if_past_its_deadline() {
+async fn abandoning_checkout_restores_hold_or_expires_an_overdue_hold() {
     let (fixture, id) = gateway_with_reservation().await;
     send_payment_step(&fixture, &id, "checkout").await.assert_status(200);
     let released = send_payment_step(&fixture, &id, "release").await.assert_status(200);
@@ -80,21 +80,21 @@ async fn checkout_requires_service_or_admin_token_and_matching_buyer() {
     let (fixture, id) = gateway_with_reservation().await;
     let path = format!("/v1/reservations/{id}/checkout");
     fixture.post(&path).buyer("b-1").await.assert_problem(401, "unauthenticated");
-    fixture.post(&path).token(SERVICE_TOKEN).buyer("b-2").await.assert_problem(404, "not_found");
-    fixture.post(&path).token(ADMIN_TOKEN).buyer("b-1").json(&json!({})).await.assert_status(200);
+    fixture.post(&path).bearer_token(SERVICE_TOKEN).buyer("b-2").await.assert_problem(404, "not_found");
+    fixture.post(&path).bearer_token(ADMIN_TOKEN).buyer("b-1").json(&json!({})).await.assert_status(200);
 }
 
 #[tokio::test]
 async fn checkout_with_same_idempotency_key_is_replayed_only_for_same_role() {
     let (fixture, id) = gateway_with_reservation().await;
     let path = format!("/v1/reservations/{id}/checkout");
-    let first = fixture.post(&path).token(SERVICE_TOKEN).idempotency_key("k").await;
-    let retry = fixture.post(&path).token(SERVICE_TOKEN).idempotency_key("\"k\"").await;
+    let first = fixture.post(&path).bearer_token(SERVICE_TOKEN).idempotency_key("k").await;
+    let retry = fixture.post(&path).bearer_token(SERVICE_TOKEN).idempotency_key("\"k\"").await;
     assert_eq!(first.assert_status(200), retry.assert_status(200));
     assert_eq!(
         (first.header("idempotent-replayed"), retry.header("idempotent-replayed")),
         (None, Some("true"))
     );
-    let as_admin = fixture.post(&path).token(ADMIN_TOKEN).idempotency_key("k").await;
+    let as_admin = fixture.post(&path).bearer_token(ADMIN_TOKEN).idempotency_key("k").await;
     as_admin.assert_problem(409, "conflict");
 }

@@ -7,8 +7,8 @@ use axum::http::Method;
 use gateway::{ApiTokens, App, BuyerAuth, Config, Role};
 use serde_json::{Value, json};
 
-use crate::backend::{FakeBackend, FakeGateway};
 use crate::client::{TestRequest, TestResponse};
+use crate::fake_backend::{FakeBackend, FakeGateway};
 
 pub(crate) const VIEWER_TOKEN: &str = "viewer-token";
 pub(crate) const SERVICE_TOKEN: &str = "service-token";
@@ -26,7 +26,7 @@ pub(crate) struct GatewayFixture {
 
 /// Returns a configuration with at least one token for each role.
 pub(crate) fn test_config(buyer_auth: BuyerAuth) -> Config {
-    let mut tokens = ApiTokens::default();
+    let mut api_tokens = ApiTokens::default();
     for (role, token) in [
         (Role::Viewer, VIEWER_TOKEN),
         (Role::Viewer, "second-viewer-token"),
@@ -34,9 +34,9 @@ pub(crate) fn test_config(buyer_auth: BuyerAuth) -> Config {
         (Role::Admin, ADMIN_TOKEN),
         (Role::Admin, "second-admin-token"),
     ] {
-        tokens.add(role, token).expect("valid token");
+        api_tokens.add(role, token).expect("valid token");
     }
-    Config { buyer_auth, tokens, request_timeout: Duration::from_secs(20), ..Config::default() }
+    Config { buyer_auth, api_tokens, request_timeout: Duration::from_secs(20), ..Config::default() }
 }
 
 /// Returns a gateway that trusts the `Buyer-Id` header without a token.
@@ -76,7 +76,7 @@ impl GatewayFixture {
 
     pub(crate) fn patch_product(&self, id: &str, fields: &Value) -> TestRequest {
         TestRequest::new(&self.app, Method::PATCH, &format!("/v1/products/{id}"))
-            .token(ADMIN_TOKEN)
+            .bearer_token(ADMIN_TOKEN)
             .json(fields)
     }
 
@@ -86,13 +86,16 @@ impl GatewayFixture {
     }
 
     /// Builds an admin request that puts `quantity` units of an order back on sale.
-    pub(crate) fn return_units(&self, order: &str, key: &str, quantity: i64) -> TestRequest {
+    pub(crate) fn return_units(&self, order: &str, idempotency_key: &str, quantity: i64) -> TestRequest {
         let body = json!({ "quantity": quantity });
-        self.post(&format!("/v1/orders/{order}/returns")).token(ADMIN_TOKEN).idempotency_key(key).json(&body)
+        self.post(&format!("/v1/orders/{order}/returns"))
+            .bearer_token(ADMIN_TOKEN)
+            .idempotency_key(idempotency_key)
+            .json(&body)
     }
 
     pub(crate) async fn get_order(&self, id: &str) -> Value {
-        self.get(&format!("/v1/orders/{id}")).token(VIEWER_TOKEN).await.assert_status(200)
+        self.get(&format!("/v1/orders/{id}")).bearer_token(VIEWER_TOKEN).await.assert_status(200)
     }
 
     pub(crate) fn delete(&self, path: &str) -> TestRequest {
@@ -102,7 +105,7 @@ impl GatewayFixture {
     /// Creates or replaces a product. `fields` overrides the defaults of [`product_body`].
     pub(crate) async fn put_product(&self, id: &str, fields: Value) -> TestResponse {
         let path = format!("/v1/products/{id}");
-        self.put(&path).token(ADMIN_TOKEN).json(&product_body(fields)).await
+        self.put(&path).bearer_token(ADMIN_TOKEN).json(&product_body(fields)).await
     }
 
     /// Like [`Self::put_product`], but asserts that the product is new and returns its JSON.
@@ -111,8 +114,8 @@ impl GatewayFixture {
     }
 
     /// Sends a POST request without a body as the admin.
-    pub(crate) async fn admin_post(&self, path: &str, key: &str) -> TestResponse {
-        self.post(path).token(ADMIN_TOKEN).idempotency_key(key).await
+    pub(crate) async fn admin_post(&self, path: &str, idempotency_key: &str) -> TestResponse {
+        self.post(path).bearer_token(ADMIN_TOKEN).idempotency_key(idempotency_key).await
     }
 
     /// Builds a reservation request without a token.
@@ -120,19 +123,21 @@ impl GatewayFixture {
         &self,
         product: &str,
         buyer: &str,
-        key: &str,
+        idempotency_key: &str,
         quantity: u32,
     ) -> TestRequest {
         self.post(&format!("/v1/products/{product}/reservations"))
             .buyer(buyer)
-            .idempotency_key(key)
+            .idempotency_key(idempotency_key)
             .json(&json!({ "quantity": quantity }))
     }
 
     /// Reserves one unit and returns the reservation id.
     pub(crate) async fn reserve(&self, product: &str, buyer: &str) -> String {
-        let response =
-            self.reservation_request(product, buyer, &format!("of-{buyer}"), 1).token(SERVICE_TOKEN).await;
+        let response = self
+            .reservation_request(product, buyer, &format!("of-{buyer}"), 1)
+            .bearer_token(SERVICE_TOKEN)
+            .await;
         response.assert_status(201);
         response.string_field("id")
     }
@@ -148,19 +153,25 @@ impl GatewayFixture {
     /// Builds a request that marks a reservation as paid outside flashsale.
     pub(crate) fn confirm_payment(&self, reservation: &str, amount: u64, currency: &str) -> TestRequest {
         let body = json!({ "payment_reference": "pay-1", "amount": amount, "currency": currency });
-        self.post(&format!("/v1/reservations/{reservation}/confirm")).token(SERVICE_TOKEN).json(&body)
+        self.post(&format!("/v1/reservations/{reservation}/confirm")).bearer_token(SERVICE_TOKEN).json(&body)
     }
 
     /// Asserts that `/metrics` has exactly this line.
     pub(crate) async fn assert_metric(&self, line: &str) {
-        let metrics = self.get("/metrics").token(VIEWER_TOKEN).await;
+        let metrics = self.get("/metrics").bearer_token(VIEWER_TOKEN).await;
         assert!(metrics.text().lines().any(|actual| actual == line), "{line} is missing: {}", metrics.text());
     }
 
     /// Waits until `/metrics` has exactly this line.
     pub(crate) async fn wait_for_metric(&self, line: &str) {
         let appears = async {
-            while !self.get("/metrics").token(VIEWER_TOKEN).await.text().lines().any(|actual| actual == line)
+            while !self
+                .get("/metrics")
+                .bearer_token(VIEWER_TOKEN)
+                .await
+                .text()
+                .lines()
+                .any(|actual| actual == line)
             {
                 tokio::task::yield_now().await;
             }
@@ -171,7 +182,7 @@ impl GatewayFixture {
 
     /// Returns a product's stock as `[total, available, held, sold]`.
     pub(crate) async fn stock_counts(&self, product: &str) -> [u64; 4] {
-        let response = self.get(&format!("/v1/products/{product}/stock")).token(VIEWER_TOKEN).await;
+        let response = self.get(&format!("/v1/products/{product}/stock")).bearer_token(VIEWER_TOKEN).await;
         let json = response.assert_status(200);
         ["total", "available", "held", "sold"].map(|name| json[name].as_u64().expect("valid integer"))
     }

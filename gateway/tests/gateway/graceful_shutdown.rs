@@ -5,7 +5,7 @@ use std::time::Duration;
 use gateway::ConnectionConfig;
 use tokio::net::TcpStream;
 
-use crate::backend::{Fault, RequestGate};
+use crate::fake_backend::{Fault, RequestGate};
 use crate::raw_http::{
     HEALTHZ_REQUEST, RawConnection, raw_reservation_request, start_default_server, start_server,
 };
@@ -18,19 +18,19 @@ async fn drain_finishes_in_flight_requests_and_refuses_new_ones() {
     let address = server.address;
     let gate = RequestGate::new();
     fixture.backend.inject_fault(Fault::Blocked(gate.clone()));
-    let mut busy = RawConnection::connect(address).await;
-    busy.send(&raw_reservation_request("b-1")).await;
+    let mut busy_connection = RawConnection::connect(address).await;
+    busy_connection.send(&raw_reservation_request("b-1")).await;
     gate.wait_for_arrival().await;
-    let mut idle = RawConnection::connect(address).await;
-    assert_eq!(idle.request(READYZ_REQUEST).await, 200);
+    let mut idle_connection = RawConnection::connect(address).await;
+    assert_eq!(idle_connection.request(READYZ_REQUEST).await, 200);
 
     let stopping = server.stop();
-    assert!(idle.is_closed().await);
+    assert!(idle_connection.is_closed().await);
     assert!(fixture.gateway.drain_flag().is_draining());
     assert!(TcpStream::connect(address).await.is_err());
     gate.release_one();
-    assert_eq!(busy.expect_response().await.0, 201);
-    assert!(busy.is_closed().await);
+    assert_eq!(busy_connection.expect_response().await.0, 201);
+    assert!(busy_connection.is_closed().await);
     assert_eq!(stopping.await.aborted_connections, 0);
     assert_eq!(fixture.stock_counts("phone").await, [10, 9, 1, 0]);
 }
@@ -57,21 +57,21 @@ async fn unfinished_requests_are_aborted_at_deadline() {
     let config = ConnectionConfig { drain_timeout: Duration::from_millis(50), ..ConnectionConfig::default() };
     let (fixture, server) = start_server(config).await;
     fixture.backend.inject_fault(Fault::Hang);
-    let mut busy = server.connect().await;
-    busy.send(&raw_reservation_request("b-1")).await;
-    let mut idle = server.connect().await;
-    assert_eq!(idle.request(HEALTHZ_REQUEST).await, 200);
+    let mut busy_connection = server.connect().await;
+    busy_connection.send(&raw_reservation_request("b-1")).await;
+    let mut idle_connection = server.connect().await;
+    assert_eq!(idle_connection.request(HEALTHZ_REQUEST).await, 200);
     assert_eq!(server.stop().await.aborted_connections, 1);
-    assert!(busy.is_closed().await);
+    assert!(busy_connection.is_closed().await);
 }
 
 #[tokio::test]
 async fn unused_connection_does_not_delay_shutdown() {
     let config = ConnectionConfig { drain_timeout: Duration::from_secs(3600), ..ConnectionConfig::default() };
     let (_fixture, server) = start_server(config).await;
-    let mut silent = server.connect().await;
-    let mut other = server.connect().await;
-    assert_eq!(other.request(HEALTHZ_REQUEST).await, 200);
+    let mut unused_connection = server.connect().await;
+    let mut used_connection = server.connect().await;
+    assert_eq!(used_connection.request(HEALTHZ_REQUEST).await, 200);
     assert_eq!(server.stop().await.aborted_connections, 0);
-    assert!(silent.is_closed().await);
+    assert!(unused_connection.is_closed().await);
 }

@@ -25,7 +25,7 @@ async fn node_is_ready_until_drain() {
 }
 
 #[tokio::test]
-async fn metrics_count_reservation_outcomes_and_time_requests_by_route() {
+async fn metrics_show_reservation_outcomes_and_latency_by_route() {
     let fixture = open_auth_gateway();
     fixture.create_product("phone", json!({ "stock": 1 })).await;
     fixture.reserve("phone", "b-1").await;
@@ -33,7 +33,7 @@ async fn metrics_count_reservation_outcomes_and_time_requests_by_route() {
     fixture.reservation_request("phone", "b-2", "k", 1).await.assert_problem(409, "sold_out");
     fixture.reservation_request("phone", "b-2", "k", 0).await.assert_problem(400, "invalid_request");
     fixture.get("/elsewhere").await.assert_problem(404, "not_found");
-    let metrics = fixture.get("/metrics").token(VIEWER_TOKEN).await;
+    let metrics = fixture.get("/metrics").bearer_token(VIEWER_TOKEN).await;
     assert_eq!(metrics.status, 200);
     assert!(
         metrics.header("content-type").is_some_and(|kind| kind.starts_with("application/openmetrics-text"))
@@ -71,13 +71,14 @@ async fn operator_routes_are_served_only_on_the_admin_listener() {
         operator_listener: OperatorListener::AdminListener,
         ..test_config(BuyerAuth::Open)
     });
-    let admin = fixture.gateway.admin_app();
-    let admin_get = |path| TestRequest::new(&admin, Method::GET, path);
+    let admin_app = fixture.gateway.admin_app();
+    let admin_get = |path| TestRequest::new(&admin_app, Method::GET, path);
     let body = crate::fixture::product_body(json!({}));
-    let put =
-        |app: &App| TestRequest::new(app, Method::PUT, "/v1/products/phone").token(ADMIN_TOKEN).json(&body);
+    let put = |app: &App| {
+        TestRequest::new(app, Method::PUT, "/v1/products/phone").bearer_token(ADMIN_TOKEN).json(&body)
+    };
     put(&fixture.app).await.assert_problem_detail(404, "not_found", &["admin listener"]);
-    put(&admin).await.assert_status(201);
+    put(&admin_app).await.assert_status(201);
     for path in [
         "/metrics",
         "/v1/audit",
@@ -85,9 +86,9 @@ async fn operator_routes_are_served_only_on_the_admin_listener() {
         "/v1/products/phone/orders",
         "/v1/products/phone/reservations",
     ] {
-        let on_public = fixture.get(path).token(ADMIN_TOKEN).await;
+        let on_public = fixture.get(path).bearer_token(ADMIN_TOKEN).await;
         on_public.assert_problem_detail(404, "not_found", &["admin listener"]);
-        assert_eq!(admin_get(path).token(ADMIN_TOKEN).await.status, 200, "{path}");
+        assert_eq!(admin_get(path).bearer_token(ADMIN_TOKEN).await.status, 200, "{path}");
     }
     assert_eq!(admin_get("/metrics").await.status, 200);
     for path in ["/healthz", "/readyz", "/problems", "/v1/products", "/v1/products/phone/stock"] {
@@ -95,7 +96,7 @@ async fn operator_routes_are_served_only_on_the_admin_listener() {
         assert_eq!(fixture.get(path).await.status, 200, "{path}");
     }
     fixture.reservation_request("phone", "b-1", "k", 1).await.assert_status(201);
-    let purchase_request = TestRequest::new(&admin, Method::POST, "/v1/products/phone/purchases")
+    let purchase_request = TestRequest::new(&admin_app, Method::POST, "/v1/products/phone/purchases")
         .buyer("b-2")
         .idempotency_key("k");
     purchase_request.json(&json!({ "quantity": 1 })).await.assert_problem_detail(
@@ -104,7 +105,9 @@ async fn operator_routes_are_served_only_on_the_admin_listener() {
         &["http listener"],
     );
     fixture.get("/v1/nothing").await.assert_problem_detail(404, "not_found", &["no such route"]);
-    let (public, admin) = (fixture.get("/").await, admin_get("/").await);
-    assert!(!public.text().contains("/v1/audit") && admin.text().contains("/v1/audit"));
-    assert!(public.text().contains("/v1/webhooks") && !admin.text().contains("/v1/webhooks"));
+    let (public_home_page, admin_home_page) = (fixture.get("/").await, admin_get("/").await);
+    assert!(!public_home_page.text().contains("/v1/audit") && admin_home_page.text().contains("/v1/audit"));
+    assert!(
+        public_home_page.text().contains("/v1/webhooks") && !admin_home_page.text().contains("/v1/webhooks")
+    );
 }

@@ -25,12 +25,12 @@ async fn body_formatting_does_not_affect_replay() {
     fixture.create_product("phone", json!({ "max_per_buyer": 5 })).await;
     fixture.reservation_request("phone", "b-1", "k", 1).await.assert_status(201);
     let path = "/v1/products/phone/reservations";
-    let spaced = "{ \"reference\" : null,\n \"quantity\":1 }";
+    let reformatted_body = "{ \"reference\" : null,\n \"quantity\":1 }";
     let retry = fixture
         .post(path)
         .buyer("b-1")
         .idempotency_key("k")
-        .body_with_content_type("application/json; charset=utf-8", spaced)
+        .body_with_content_type("application/json; charset=utf-8", reformatted_body)
         .await;
     assert_eq!(retry.header("idempotent-replayed"), Some("true"));
     fixture.reservation_request("phone", "b-1", "k", 2).await.assert_problem(422, "idempotency_key_reused");
@@ -50,7 +50,7 @@ async fn keys_are_scoped_by_buyer_and_path() {
 }
 
 #[tokio::test]
-async fn refusals_are_not_stored() {
+async fn retry_of_a_refused_request_is_executed_again() {
     let fixture = open_auth_gateway().with_phone_product().await;
     fixture.admin_post("/v1/products/phone/pause", "k").await.assert_status(200);
     fixture.reservation_request("phone", "b-1", "k", 1).await.assert_problem(403, "sale_paused");
@@ -61,12 +61,18 @@ async fn refusals_are_not_stored() {
 }
 
 #[tokio::test]
-async fn buyer_named_service_does_not_share_keys_with_service_token() {
+async fn buyer_whose_id_is_service_does_not_share_keys_with_the_service_token() {
     let fixture = service_auth_gateway().with_phone_product().await;
     let id = fixture.reserve("phone", "service").await;
     let path = format!("/v1/reservations/{id}/checkout");
-    fixture.post(&path).token(SERVICE_TOKEN).buyer("service").idempotency_key("k").await.assert_status(200);
-    let response = fixture.post(&path).token(SERVICE_TOKEN).idempotency_key("k").await;
+    fixture
+        .post(&path)
+        .bearer_token(SERVICE_TOKEN)
+        .buyer("service")
+        .idempotency_key("k")
+        .await
+        .assert_status(200);
+    let response = fixture.post(&path).bearer_token(SERVICE_TOKEN).idempotency_key("k").await;
     response.assert_problem(409, "conflict");
 }
 

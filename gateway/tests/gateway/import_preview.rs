@@ -14,7 +14,9 @@ const PREVIEW_PATH: &str = "/v1/product-imports/preview";
 #[tokio::test]
 async fn preview_requires_admin_token_and_rejects_files_over_16_mib() {
     let node = service_auth_gateway().with_phone_product().await;
-    let upload = |token, bytes| node.post(PREVIEW_PATH).token(token).body(Body::from(vec![b' '; bytes]));
+    let upload = |token, byte_count| {
+        node.post(PREVIEW_PATH).bearer_token(token).body(Body::from(vec![b' '; byte_count]))
+    };
     upload(SERVICE_TOKEN, 1).await.assert_problem(403, "forbidden");
     assert_eq!(
         upload(ADMIN_TOKEN, 16 << 20).await.assert_status(200)["layout"],
@@ -26,7 +28,7 @@ async fn preview_requires_admin_token_and_rejects_files_over_16_mib() {
         &["flashsale product import"],
     );
     node.post(&format!("{PREVIEW_PATH}?stock=-1"))
-        .token(ADMIN_TOKEN)
+        .bearer_token(ADMIN_TOKEN)
         .await
         .assert_invalid_request(&["`stock`"]);
 }
@@ -37,22 +39,23 @@ async fn slow_upload_may_exceed_request_timeout_and_blocks_other_previews() {
         request_timeout: Duration::from_secs(5),
         ..test_config(BuyerAuth::Service)
     });
-    let ((polled, was_polled), (finish, finished)) = (oneshot::channel(), oneshot::channel());
+    let ((body_polled_sender, body_polled), (body_sender, body_receiver)) =
+        (oneshot::channel(), oneshot::channel());
     let body = futures_util::stream::once(async move {
-        polled.send(()).expect("the receiver is alive");
-        Ok::<&str, Infallible>(finished.await.expect("the sender is alive"))
+        body_polled_sender.send(()).expect("the receiver is alive");
+        Ok::<&str, Infallible>(body_receiver.await.expect("the sender is alive"))
     });
     let slow_upload =
-        tokio::spawn(node.post(PREVIEW_PATH).token(ADMIN_TOKEN).body(Body::from_stream(body)).send());
-    was_polled.await.expect("the gateway reads the body");
+        tokio::spawn(node.post(PREVIEW_PATH).bearer_token(ADMIN_TOKEN).body(Body::from_stream(body)).send());
+    body_polled.await.expect("the gateway reads the body");
     // A second preview waits for the whole request timeout before it is refused.
-    node.post(PREVIEW_PATH).token(ADMIN_TOKEN).await.assert_problem_detail(
+    node.post(PREVIEW_PATH).bearer_token(ADMIN_TOKEN).await.assert_problem_detail(
         503,
         "overloaded",
         &["another file"],
     );
     tokio::time::advance(Duration::from_secs(60)).await;
-    finish.send("sku").expect("the upload has not timed out");
+    body_sender.send("sku").expect("the upload has not timed out");
     assert_eq!(slow_upload.await.expect("no panic").assert_status(200)["layout"], "3 bytes, 0 products");
-    node.post(PREVIEW_PATH).token(ADMIN_TOKEN).await.assert_status(200);
+    node.post(PREVIEW_PATH).bearer_token(ADMIN_TOKEN).await.assert_status(200);
 }

@@ -9,12 +9,12 @@ use serde_json::{Value, json};
 
 use crate::fixture::{ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, VIEWER_TOKEN, test_config};
 
-const SECRET: &str = "a-secret-of-more-than-32-characters";
+const HMAC_SECRET: &str = "a-secret-of-more-than-32-characters";
 
 /// Returns a gateway that authenticates buyers by JWT.
 pub(crate) fn jwt_auth_gateway() -> GatewayFixture {
     let mut keys = KeySet::default();
-    keys.add_secret(SECRET).expect("secret is long enough");
+    keys.add_hs256_secret(HMAC_SECRET).expect("secret is long enough");
     GatewayFixture::new(test_config(BuyerAuth::Jwt(JwtVerifier::new(ClaimsPolicy::default(), keys))))
 }
 
@@ -26,7 +26,7 @@ pub(crate) fn buyer_token(buyer: &str) -> String {
 pub(crate) fn sign_claims(claims: &Value) -> String {
     let encode = |value: &Value| BASE64.encode(value.to_string());
     let message = format!("{}.{}", encode(&json!({ "alg": "HS256" })), encode(claims));
-    let key = hmac::Key::new(hmac::HMAC_SHA256, SECRET.as_bytes());
+    let key = hmac::Key::new(hmac::HMAC_SHA256, HMAC_SECRET.as_bytes());
     format!("{message}.{}", BASE64.encode(hmac::sign(&key, message.as_bytes())))
 }
 
@@ -35,14 +35,14 @@ async fn jwt_subject_is_the_buyer() {
     let fixture = jwt_auth_gateway().with_phone_product().await;
     let request =
         fixture.post("/v1/products/phone/reservations").idempotency_key("k").json(&json!({ "quantity": 1 }));
-    let created = request.token(&buyer_token("alice")).await;
+    let created = request.bearer_token(&buyer_token("alice")).await;
     assert_eq!(created.assert_status(201)["buyer_id"], "alice");
     let path = format!("/v1/reservations/{}", created.string_field("id"));
-    fixture.get(&path).token(&buyer_token("alice")).await.assert_status(200);
-    fixture.get(&path).token(&buyer_token("bob")).await.assert_problem(404, "not_found");
-    fixture.delete(&path).token(&buyer_token("bob")).await.assert_problem(404, "not_found");
-    assert_eq!(fixture.get(&path).token(VIEWER_TOKEN).await.assert_status(200)["buyer_id"], "alice");
-    fixture.delete(&path).token(&buyer_token("alice")).await.assert_status(200);
+    fixture.get(&path).bearer_token(&buyer_token("alice")).await.assert_status(200);
+    fixture.get(&path).bearer_token(&buyer_token("bob")).await.assert_problem(404, "not_found");
+    fixture.delete(&path).bearer_token(&buyer_token("bob")).await.assert_problem(404, "not_found");
+    assert_eq!(fixture.get(&path).bearer_token(VIEWER_TOKEN).await.assert_status(200)["buyer_id"], "alice");
+    fixture.delete(&path).bearer_token(&buyer_token("alice")).await.assert_status(200);
 }
 
 #[tokio::test]
@@ -50,24 +50,24 @@ async fn jwt_cannot_act_for_another_buyer() {
     let fixture = jwt_auth_gateway();
     fixture.create_product("phone", json!({ "max_per_buyer": 2 })).await;
     let reserve = |buyer: &str, key: &str| fixture.reservation_request("phone", buyer, key, 1);
-    reserve("alice", "k-1").token(&buyer_token("alice")).await.assert_status(201);
-    reserve("bob", "k-2").token(&buyer_token("alice")).await.assert_problem_detail(
+    reserve("alice", "k-1").bearer_token(&buyer_token("alice")).await.assert_status(201);
+    reserve("bob", "k-2").bearer_token(&buyer_token("alice")).await.assert_problem_detail(
         403,
         "forbidden",
         &["sub", "Buyer-Id"],
     );
     // Service and admin tokens can still act for any buyer.
-    reserve("bob", "k-3").token(SERVICE_TOKEN).await.assert_status(201);
-    reserve("carol", "k-4").token(ADMIN_TOKEN).await.assert_status(201);
+    reserve("bob", "k-3").bearer_token(SERVICE_TOKEN).await.assert_status(201);
+    reserve("carol", "k-4").bearer_token(ADMIN_TOKEN).await.assert_status(201);
     reserve("bob", "k-5").await.assert_problem_detail(401, "unauthenticated", &["JWT"]);
 }
 
 #[tokio::test]
 async fn invalid_jwt_error_names_the_cause() {
     let fixture = jwt_auth_gateway();
-    let assert_rejected = async |token: &str, fragments: &[&str]| {
-        let response = fixture.get("/v1/reservations").token(token).await;
-        response.assert_problem_detail(401, "unauthenticated", fragments);
+    let assert_rejected = async |token: &str, message_fragments: &[&str]| {
+        let response = fixture.get("/v1/reservations").bearer_token(token).await;
+        response.assert_problem_detail(401, "unauthenticated", message_fragments);
         assert_eq!(response.header("www-authenticate"), Some("Bearer"));
     };
     assert_rejected("nobody", &["neither an API token of this cluster", "HS256"]).await;

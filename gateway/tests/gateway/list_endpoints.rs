@@ -18,7 +18,7 @@ async fn gateway_with_sales() -> GatewayFixture {
 }
 
 async fn buyer_ids(fixture: &GatewayFixture, path: &str) -> Vec<String> {
-    let page = fixture.get(path).token(VIEWER_TOKEN).await.assert_status(200);
+    let page = fixture.get(path).bearer_token(VIEWER_TOKEN).await.assert_status(200);
     let data = page["data"].as_array().expect("JSON array");
     data.iter().map(|item| item["buyer_id"].as_str().expect("`buyer_id` is a string").to_owned()).collect()
 }
@@ -30,7 +30,7 @@ async fn pages_have_no_gap_or_overlap() {
     let mut ids = Vec::new();
     let mut page_count = 0;
     loop {
-        let page = fixture.get(&path).token(VIEWER_TOKEN).await.assert_status(200);
+        let page = fixture.get(&path).bearer_token(VIEWER_TOKEN).await.assert_status(200);
         page_count += 1;
         ids.extend(page["data"].as_array().expect("JSON array").iter().map(|item| item["id"].to_string()));
         let Value::String(cursor) = &page["next_cursor"] else {
@@ -61,7 +61,7 @@ async fn reservations_and_orders_of_a_product_filter_by_status_and_buyer() {
     assert_eq!(buyers_in("orders?buyer_id=b-1").await, [""; 0]);
     for list in ["reservations", "orders"] {
         let path = format!("/v1/products/nothing/{list}");
-        fixture.get(&path).token(VIEWER_TOKEN).await.assert_problem(404, "not_found");
+        fixture.get(&path).bearer_token(VIEWER_TOKEN).await.assert_problem(404, "not_found");
     }
 }
 
@@ -98,16 +98,16 @@ async fn invalid_query_parameters_are_rejected() {
         ("/v1/audit?product=phone", ["`product`", "`product_id`"]),
         ("/v1/audit?product_id=a/b", ["`product_id`", "1 to 64"]),
     ] {
-        fixture.get(path).token(VIEWER_TOKEN).await.assert_invalid_request(&fragments);
+        fixture.get(path).bearer_token(VIEWER_TOKEN).await.assert_invalid_request(&fragments);
     }
 }
 
 #[tokio::test]
 async fn list_failure_returns_503_without_internal_details() {
     let fixture = gateway_with_sales().await;
-    fixture.backend.fail_lists();
+    fixture.backend.fail_list_queries();
     for path in ["/v1/reservations", "/v1/orders", "/v1/products/phone/reservations"] {
-        let response = fixture.get(path).token(SERVICE_TOKEN).await;
+        let response = fixture.get(path).bearer_token(SERVICE_TOKEN).await;
         response.assert_problem(503, "unavailable");
         assert_eq!(response.header("retry-after"), Some("1"));
         assert!(!response.text().contains("injected list failure"));

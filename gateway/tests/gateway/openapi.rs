@@ -41,22 +41,26 @@ fn collect_fields<'d>(value: &'d Value, name: &str, values: &mut Vec<&'d Value>)
 async fn document_matches_router() {
     let document = fetch_document(&open_auth_gateway()).await;
     assert_eq!(document["openapi"], "3.1.0");
-    let described: BTreeSet<String> = operations(&document).into_iter().map(|(route, _)| route).collect();
-    assert_eq!(described, home_page_routes().await);
+    let documented_routes: BTreeSet<String> =
+        operations(&document).into_iter().map(|(route, _)| route).collect();
+    assert_eq!(documented_routes, home_page_routes().await);
 }
 
 #[tokio::test]
 async fn references_and_links_resolve() {
-    let split_listeners = GatewayFixture::new(Config {
+    let fixture_with_admin_listener = GatewayFixture::new(Config {
         operator_listener: OperatorListener::AdminListener,
         ..test_config(BuyerAuth::Service)
     });
-    let admin_response =
-        TestRequest::new(&split_listeners.gateway.admin_app(), axum::http::Method::GET, "/openapi.json")
-            .await;
+    let admin_response = TestRequest::new(
+        &fixture_with_admin_listener.gateway.admin_app(),
+        axum::http::Method::GET,
+        "/openapi.json",
+    )
+    .await;
     for document in [
         fetch_document(&open_auth_gateway()).await,
-        fetch_document(&split_listeners).await,
+        fetch_document(&fixture_with_admin_listener).await,
         admin_response.assert_status(200),
     ] {
         let (mut references, mut ids, mut link_maps) = (Vec::new(), Vec::new(), Vec::new());
@@ -90,8 +94,8 @@ async fn references_and_links_resolve() {
 fn error_codes(document: &Value, operation: &Value) -> BTreeSet<String> {
     let responses = operation["responses"].as_object().expect("`responses` is an object").values();
     let problems = responses.filter_map(|response| {
-        let shared = document.pointer(response["$ref"].as_str()?.strip_prefix('#')?)?;
-        shared.pointer("/content/application~1problem+json/schema/properties/code/enum")?.as_array()
+        let shared_response = document.pointer(response["$ref"].as_str()?.strip_prefix('#')?)?;
+        shared_response.pointer("/content/application~1problem+json/schema/properties/code/enum")?.as_array()
     });
     problems.flatten().filter_map(|code| code.as_str().map(str::to_owned)).collect()
 }
@@ -121,7 +125,8 @@ async fn request_examples_are_accepted() {
             .replace("{id}", &reservation)
             .replace("{group}", "sneaker");
         let request = TestRequest::new(&fixture.app, method.parse().expect("valid method"), &path);
-        let response = request.token(ADMIN_TOKEN).buyer(&buyer).idempotency_key(&route).json(example).await;
+        let response =
+            request.bearer_token(ADMIN_TOKEN).buyer(&buyer).idempotency_key(&route).json(example).await;
         assert!(![400, 415].contains(&response.status), "{route}: {}", response.text());
         checked_count += 1;
     }
@@ -136,7 +141,7 @@ async fn document_lists_error_codes_from_api_reference() {
     for (route, section) in api_reference_sections() {
         let (_, operation) = operations
             .iter()
-            .find(|(described, _)| *described == route)
+            .find(|(documented_route, _)| *documented_route == route)
             .expect("route is in the OpenAPI document");
         let codes = error_codes(&document, operation);
         // Skip the codes with status 402. They appear only inside a payment object, so no route lists them as

@@ -26,9 +26,9 @@ impl CapturedOrderFixture {
 
     /// Requests a sync, then feeds `refunds` and `disputes` to the engine as the provider's answer. The
     /// request comes first because the engine ignores an answer that nobody requested.
-    async fn sync(&self, refunds: Vec<ObservedRefund>, disputes: Vec<Dispute>) {
+    async fn sync_order(&self, refunds: Vec<ObservedRefund>, disputes: Vec<Dispute>) {
         let requested =
-            self.gateway.post(&format!("/v1/orders/{}/sync", self.order_id)).token(ADMIN_TOKEN).await;
+            self.gateway.post(&format!("/v1/orders/{}/sync", self.order_id)).bearer_token(ADMIN_TOKEN).await;
         assert_eq!(requested.assert_status(202), self.gateway.get_order(&self.order_id).await);
         let order = self.order_id.parse().expect("valid id");
         let payment = ObservedPayment { order, captured_amount: 99_900, refunds, disputes };
@@ -38,7 +38,7 @@ impl CapturedOrderFixture {
     }
 
     async fn fetch_list(&self, path: &str) -> Value {
-        self.gateway.get(path).token(SERVICE_TOKEN).await.assert_status(200)["data"].clone()
+        self.gateway.get(path).bearer_token(SERVICE_TOKEN).await.assert_status(200)["data"].clone()
     }
 }
 
@@ -54,11 +54,14 @@ fn dispute(status: &str) -> Dispute {
 }
 
 #[tokio::test]
-async fn refund_shows_its_source() {
+async fn refund_shows_whether_it_came_from_the_api_or_the_provider() {
     let fixture = CapturedOrderFixture::new().await;
     let (id, status) = ("re_1".parse().expect("valid id"), RefundStatus::Succeeded);
     fixture
-        .sync(vec![ObservedRefund { id, own_refund_id: None, amount: 500, status, error: None }], vec![])
+        .sync_order(
+            vec![ObservedRefund { id, own_refund_id: None, amount: 500, status, error: None }],
+            vec![],
+        )
         .await;
     let path = format!("/v1/orders/{}/refunds", fixture.order_id);
     let provider_refund = &fixture.fetch_list(&path).await[0];
@@ -66,7 +69,7 @@ async fn refund_shows_its_source() {
     let remaining_refund = fixture
         .gateway
         .post(&path)
-        .token(ADMIN_TOKEN)
+        .bearer_token(ADMIN_TOKEN)
         .idempotency_key("k")
         .json(&json!({}))
         .await
@@ -79,7 +82,7 @@ async fn dispute_is_shown_on_order_in_audit_and_as_opt_in_event() {
     let fixture = CapturedOrderFixture::new().await;
     let default_events = fixture.fetch_list("/v1/events?limit=100").await;
     for (index, (status, is_open)) in [("needs_response", true), ("won", false)].into_iter().enumerate() {
-        fixture.sync(vec![], vec![dispute(status)]).await;
+        fixture.sync_order(vec![], vec![dispute(status)]).await;
         let expected = json!({
             "id": "dp_1", "order_id": fixture.order_id, "status": status, "open": is_open, "reason": "fraudulent",
             "amount": 99_900, "currency": "usd", "evidence_due_by": "2025-11-24T00:00:00.000Z",
@@ -89,7 +92,7 @@ async fn dispute_is_shown_on_order_in_audit_and_as_opt_in_event() {
         let event = &fixture.fetch_list("/v1/events?types=dispute").await[index];
         assert_eq!((&event["type"], &event["data"]), (&json!("dispute"), &expected));
         let payments =
-            &fixture.gateway.get("/v1/audit").token(VIEWER_TOKEN).await.assert_status(200)["payments"];
+            &fixture.gateway.get("/v1/audit").bearer_token(VIEWER_TOKEN).await.assert_status(200)["payments"];
         assert_eq!(payments["alarms"]["disputed"], u64::from(is_open));
         assert_eq!(payments["open_alarms"][0]["alarm"].as_str(), is_open.then_some("disputed"));
     }
@@ -97,20 +100,20 @@ async fn dispute_is_shown_on_order_in_audit_and_as_opt_in_event() {
 }
 
 #[tokio::test]
-async fn captured_amount_is_set_by_capture() {
-    let shop = gateway_with_provider_product().await;
-    let (reservation, order) = authorize_payment(&shop).await;
-    assert_eq!(shop.get_order(&order).await["captured_amount"], Value::Null);
-    shop.backend.report_provider_result(&reservation, ProviderResult::PartiallyCaptured(50_000));
-    let captured = shop.get_order(&order).await;
+async fn order_shows_captured_amount_only_after_capture() {
+    let gateway = gateway_with_provider_product().await;
+    let (reservation, order) = authorize_payment(&gateway).await;
+    assert_eq!(gateway.get_order(&order).await["captured_amount"], Value::Null);
+    gateway.backend.report_provider_result(&reservation, ProviderResult::PartiallyCaptured(50_000));
+    let captured = gateway.get_order(&order).await;
     assert_eq!([&captured["amount"], &captured["captured_amount"]], [99_900, 50_000]);
 }
 
 #[tokio::test]
-async fn sync_requires_provider_payment() {
-    let shop = open_auth_gateway().with_phone_product().await;
-    let sync = |id: String| shop.post(&format!("/v1/orders/{id}/sync")).token(ADMIN_TOKEN);
-    let refused = sync(shop.buy("phone", "b-1").await).await;
+async fn order_sync_is_refused_without_a_provider_payment() {
+    let gateway = open_auth_gateway().with_phone_product().await;
+    let sync = |id: String| gateway.post(&format!("/v1/orders/{id}/sync")).bearer_token(ADMIN_TOKEN);
+    let refused = sync(gateway.buy("phone", "b-1").await).await;
     refused.assert_problem_detail(409, "conflict", &["no payment at the payment provider"]);
-    sync(shop.reserve("phone", "b-2").await).await.assert_problem(404, "not_found");
+    sync(gateway.reserve("phone", "b-2").await).await.assert_problem(404, "not_found");
 }

@@ -17,7 +17,7 @@ async fn pay_and_purchase(token: &str, fields: &Value) -> Vec<(TestResponse, Opt
         fixture.create_product("phone", json!({ "payment": "provider" })).await;
         let response = pay_or_purchase_request(&fixture, is_purchase, fields.clone())
             .await
-            .token(token)
+            .bearer_token(token)
             .buyer("b-1")
             .idempotency_key("k")
             .await;
@@ -38,7 +38,7 @@ async fn pay_or_purchase_request(
     fixture.post(&format!("/v1/reservations/{}/payment", fixture.reserve("phone", "b-1").await)).json(&fields)
 }
 
-async fn accepted_params(token: &str, fields: &Value) -> PaymentParams {
+async fn submit_and_expect_params(token: &str, fields: &Value) -> PaymentParams {
     let results = pay_and_purchase(token, fields).await.into_iter();
     let mut params = results.map(|(response, params)| {
         response.assert_status(202);
@@ -58,7 +58,7 @@ async fn absent_null_and_empty_fields_set_no_option() {
         "customer": null, "account": null,
     });
     for fields in [json!({ "payment_method": "pm_1" }), nulls] {
-        let params = accepted_params(&jwt::buyer_token("b-1"), &fields).await;
+        let params = submit_and_expect_params(&jwt::buyer_token("b-1"), &fields).await;
         assert_eq!((&*params.account, &*params.options), ("odd", &PaymentOptions::default()));
     }
 }
@@ -69,7 +69,7 @@ async fn buyer_can_send_confirmation_token_email_and_return_url() {
         "confirmation_token": "ctoken_1", "receipt_email": " o'neil+shop@bücher.example ",
         "return_url": "myshop://paid", "expected_amount": 99_900,
     });
-    let params = accepted_params(&jwt::buyer_token("b-1"), &fields).await;
+    let params = submit_and_expect_params(&jwt::buyer_token("b-1"), &fields).await;
     assert_eq!((&*params.method, params.return_url.as_deref()), ("ctoken_1", Some("myshop://paid")));
     let expected = PaymentOptions {
         is_confirmation_token: true,
@@ -82,10 +82,10 @@ async fn buyer_can_send_confirmation_token_email_and_return_url() {
 
 #[tokio::test]
 async fn only_service_token_can_set_customer_and_account() {
-    for (account, expected) in [(Value::Null, "odd"), (json!("even"), "even")] {
+    for (account, expected_account) in [(Value::Null, "odd"), (json!("even"), "even")] {
         let fields = json!({ "payment_method": "pm_1", "customer": "cus_1", "account": account });
-        let params = accepted_params(SERVICE_TOKEN, &fields).await;
-        assert_eq!((&*params.account, params.options.customer.as_deref()), (expected, Some("cus_1")));
+        let params = submit_and_expect_params(SERVICE_TOKEN, &fields).await;
+        assert_eq!((&*params.account, params.options.customer.as_deref()), (expected_account, Some("cus_1")));
     }
     for (name, value) in [("customer", "cus_1"), ("account", "even"), ("account", "unknown")] {
         let fields = json!({ "payment_method": "pm_1", name: value });

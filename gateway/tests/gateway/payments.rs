@@ -15,12 +15,17 @@ pub(crate) async fn gateway_with_provider_product() -> GatewayFixture {
     fixture
 }
 
-async fn pay(fixture: &GatewayFixture, id: &str, key: &str, card: &str) -> TestResponse {
+async fn pay(
+    fixture: &GatewayFixture,
+    reservation_id: &str,
+    idempotency_key: &str,
+    card: &str,
+) -> TestResponse {
     let body = json!({ "payment_method": card, "return_url": "https://shop.example/back" });
     fixture
-        .post(&format!("/v1/reservations/{id}/payment"))
+        .post(&format!("/v1/reservations/{reservation_id}/payment"))
         .buyer("b-1")
-        .idempotency_key(key)
+        .idempotency_key(idempotency_key)
         .json(&body)
         .await
 }
@@ -69,7 +74,7 @@ async fn payment_mode_defaults_to_provider() {
     let fixture = open_auth_gateway();
     let mut body = crate::fixture::product_body(json!({}));
     body.as_object_mut().expect("JSON object").remove("payment");
-    let put = fixture.put("/v1/products/phone").token(ADMIN_TOKEN).json(&body).await;
+    let put = fixture.put("/v1/products/phone").bearer_token(ADMIN_TOKEN).json(&body).await;
     assert_eq!(put.assert_status(201)["payment"], "provider");
 }
 
@@ -79,9 +84,9 @@ async fn payment_is_authorized_then_captured() {
     let id = fixture.reserve("phone", "b-1").await;
     assert_eq!(get_reservation(&fixture, &id).await["payment"], Value::Null);
     let started = pay(&fixture, &id, "pay-1", "pm_card_visa").await;
-    let json = started.assert_status(202);
-    assert_eq!((&json["status"], &json["order_id"]), (&json!("paying"), &Value::Null));
-    let payment = &json["payment"];
+    let reservation = started.assert_status(202);
+    assert_eq!((&reservation["status"], &reservation["order_id"]), (&json!("paying"), &Value::Null));
+    let payment = &reservation["payment"];
     assert_eq!((&payment["status"], &payment["try"]), (&json!("queued"), &json!(1)));
     assert_eq!((&payment["next_action"], &payment["error"]), (&Value::Null, &Value::Null));
     assert!(payment["pay_by"].is_string());
@@ -101,7 +106,7 @@ async fn payment_is_authorized_then_captured() {
     assert_eq!(fixture.stock_counts("phone").await, [10, 9, 0, 1]);
 
     let retry = pay(&fixture, &id, "pay-1", "pm_card_visa").await;
-    assert_eq!(retry.assert_status(202), json, "a retry returns the original response");
+    assert_eq!(retry.assert_status(202), reservation, "a retry returns the original response");
     assert_eq!(retry.header("idempotent-replayed"), Some("true"));
     pay(&fixture, &id, "pay-1", "pm_card_mastercard").await.assert_problem(422, "idempotency_key_reused");
     let conflict = pay(&fixture, &id, "pay-2", "pm_card_visa").await.assert_problem(409, "conflict");
@@ -158,14 +163,14 @@ async fn only_buyer_sees_next_action_details() {
     let redacted = json!({ "type": "use_stripe_sdk" });
     for token in [VIEWER_TOKEN, SERVICE_TOKEN, ADMIN_TOKEN] {
         let reservation =
-            fixture.get(&format!("/v1/reservations/{id}")).token(token).await.assert_status(200);
+            fixture.get(&format!("/v1/reservations/{id}")).bearer_token(token).await.assert_status(200);
         assert_eq!(reservation["payment"]["next_action"], redacted, "{token}");
-        for list in [
+        for list_path in [
             "/v1/reservations",
             "/v1/products/phone/reservations",
             "/v1/products/phone/reservations?buyer_id=b-1",
         ] {
-            let list = fixture.get(list).token(token).await.assert_status(200);
+            let list = fixture.get(list_path).bearer_token(token).await.assert_status(200);
             assert_eq!(list["data"][0]["payment"]["next_action"], redacted, "{token}");
         }
     }
@@ -181,7 +186,7 @@ async fn service_acting_for_buyer_sees_next_action_details() {
     let body = json!({ "payment_method": "pm_card_visa" });
     let pay = fixture
         .post(&format!("{path}/payment"))
-        .token(SERVICE_TOKEN)
+        .bearer_token(SERVICE_TOKEN)
         .buyer("b-1")
         .idempotency_key("pay-1")
         .json(&body);
@@ -199,7 +204,7 @@ async fn service_acting_for_buyer_sees_next_action_details() {
         (VIEWER_TOKEN, json!({ "type": "use_stripe_sdk" })),
     ] {
         for path in [path.as_str(), "/v1/reservations"] {
-            let json = fixture.get(path).token(token).buyer("b-1").await.assert_status(200);
+            let json = fixture.get(path).bearer_token(token).buyer("b-1").await.assert_status(200);
             let reservation = json.get("data").map_or(&json, |data| &data[0]);
             assert_eq!(reservation["payment"]["next_action"], expected, "{token} {path}");
         }
@@ -227,11 +232,14 @@ async fn purchase_reserves_and_pays() {
     let fixture = gateway_with_provider_product().await;
     let body = json!({ "quantity": 1, "payment_method": "pm_card_visa", "reference": "cart-1" });
     let bought = purchase(&fixture, "phone", body.clone()).await;
-    let json = bought.assert_status(202);
-    assert_eq!((&json["status"], &json["payment"]["status"]), (&json!("paying"), &json!("queued")));
+    let reservation = bought.assert_status(202);
+    assert_eq!(
+        (&reservation["status"], &reservation["payment"]["status"]),
+        (&json!("paying"), &json!("queued"))
+    );
     assert_eq!(bought.header("location"), Some(&*format!("/v1/reservations/{}", bought.string_field("id"))));
     let retry = purchase(&fixture, "phone", body).await;
-    assert_eq!((retry.assert_status(202), retry.header("idempotent-replayed")), (json, Some("true")));
+    assert_eq!((retry.assert_status(202), retry.header("idempotent-replayed")), (reservation, Some("true")));
     assert_eq!(fixture.stock_counts("phone").await, [10, 9, 1, 0]);
 }
 
@@ -280,7 +288,7 @@ async fn provider_refund_is_pending_until_reported() {
     let body = json!({ "amount": 900 });
     let created = fixture
         .post(&format!("/v1/orders/{order}/refunds"))
-        .token(ADMIN_TOKEN)
+        .bearer_token(ADMIN_TOKEN)
         .idempotency_key("r")
         .json(&body)
         .await;
@@ -291,7 +299,7 @@ async fn provider_refund_is_pending_until_reported() {
         ProviderResult::RefundFailed(refund, decline_code("expired_or_canceled_card")),
     );
     let path = created.header("location").expect("Location header is set").to_owned();
-    let failed = fixture.get(&path).token(VIEWER_TOKEN).await.assert_status(200);
+    let failed = fixture.get(&path).bearer_token(VIEWER_TOKEN).await.assert_status(200);
     assert_eq!(
         (&failed["status"], &failed["failure_reason"]),
         (&json!("failed"), &json!("expired_or_canceled_card"))
@@ -306,12 +314,12 @@ async fn payment_config_returns_provider_account_assigned_to_buyer() {
     let config = fixture.get("/v1/payment-config").buyer("b-1").await.assert_status(200);
     assert_eq!(config, json!({ "account": "odd", "publishable_key": "pk_test_odd" }));
     let config =
-        fixture.get("/v1/payment-config").token(SERVICE_TOKEN).buyer("b-10").await.assert_status(200);
+        fixture.get("/v1/payment-config").bearer_token(SERVICE_TOKEN).buyer("b-10").await.assert_status(200);
     assert_eq!(config["account"], "even");
 }
 
 #[tokio::test]
-async fn provider_products_require_configured_provider() {
+async fn provider_payments_are_refused_if_no_provider_is_configured() {
     let fixture = open_auth_gateway();
     fixture.backend.with_provider(|provider| provider.is_configured = false);
     for payment in [json!("provider"), Value::Null] {
@@ -338,7 +346,7 @@ async fn abandoned_payment_allows_another_card() {
     let payment = &abandoned["payment"];
     assert_eq!([&abandoned["status"], &payment["status"]], ["paying", "cancelling"]);
     assert_eq!(payment["error"]["code"], "payment_cancelled");
-    assert_eq!(abandon().token(SERVICE_TOKEN).await.assert_status(202)["payment"], *payment);
+    assert_eq!(abandon().bearer_token(SERVICE_TOKEN).await.assert_status(202)["payment"], *payment);
 
     fixture.backend.report_provider_result(&id, ProviderResult::Cancelled);
     assert_eq!(pay(&fixture, &id, "pay-2", "pm_card_visa").await.assert_status(202)["payment"]["try"], 2);
@@ -350,7 +358,8 @@ async fn abandoned_payment_allows_another_card() {
 #[tokio::test]
 async fn only_payment_that_waits_for_buyer_can_be_abandoned() {
     let fixture = gateway_with_provider_product().await;
-    let abandon = |id: &str| fixture.delete(&format!("/v1/reservations/{id}/payment")).token(SERVICE_TOKEN);
+    let abandon =
+        |id: &str| fixture.delete(&format!("/v1/reservations/{id}/payment")).bearer_token(SERVICE_TOKEN);
     let (unpaid, processing) = (fixture.reserve("phone", "b-2").await, start_payment(&fixture).await);
     for (id, status) in [(&unpaid, "held"), (&processing, "paying")] {
         let refused = abandon(id).await;
@@ -374,14 +383,15 @@ async fn failed_provider_request_is_not_shown_as_card_decline() {
 }
 
 #[tokio::test]
-async fn payment_keeps_its_amount_after_an_edit() {
+async fn declined_payment_keeps_its_amount_after_reservation_is_edited() {
     let fixture = gateway_with_provider_product().await;
     let id = start_payment(&fixture).await;
     let shipping = json!({ "charges": [{ "type": "shipping", "amount": 100 }] });
-    let refused = fixture.patch_reservation(&id, &shipping).token(SERVICE_TOKEN).await;
+    let refused = fixture.patch_reservation(&id, &shipping).bearer_token(SERVICE_TOKEN).await;
     assert_eq!(refused.assert_problem(409, "conflict")["current_status"], "paying");
     fixture.backend.report_provider_result(&id, ProviderResult::Declined(decline_code("insufficient_funds")));
-    let edited = fixture.patch_reservation(&id, &shipping).token(SERVICE_TOKEN).await.assert_status(200);
+    let edited =
+        fixture.patch_reservation(&id, &shipping).bearer_token(SERVICE_TOKEN).await.assert_status(200);
     assert_eq!([&edited["amount"], &edited["payment"]["amount"]], [100_000, 99_900]);
     assert_eq!(
         pay(&fixture, &id, "pay-2", "pm_card_visa").await.assert_status(202)["payment"]["amount"],
@@ -399,6 +409,10 @@ async fn product_can_require_extra_charges_to_be_set_before_payment() {
     for refused in [bought, pay(&fixture, &id, "k", "pm_card_visa").await] {
         refused.assert_problem_detail(409, "conflict", &["`charges`", "PATCH"]);
     }
-    fixture.patch_reservation(&id, &json!({ "charges": [] })).token(SERVICE_TOKEN).await.assert_status(200);
+    fixture
+        .patch_reservation(&id, &json!({ "charges": [] }))
+        .bearer_token(SERVICE_TOKEN)
+        .await
+        .assert_status(200);
     pay(&fixture, &id, "k", "pm_card_visa").await.assert_status(202);
 }

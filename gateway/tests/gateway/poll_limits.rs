@@ -7,8 +7,8 @@ use gateway::{BuyerAuth, ChallengeConfig, Config, LimiterConfig};
 use serde_json::json;
 
 use crate::access_mode::{QUEUE_PATH, one_slot_queue_settings, set_access_mode, with_shoe_group_in_mode};
-use crate::backend::{Fault, ReplicaState, RequestGate};
 use crate::client::TestRequest;
+use crate::fake_backend::{Fault, ReplicaState, RequestGate};
 use crate::fixture::{ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, test_config};
 use crate::jwt;
 use crate::raw_http::{HEALTHZ_REQUEST, TestServer};
@@ -19,7 +19,7 @@ const CLIENT_IP: &str = "203.0.113.7";
 /// requests; a third exceeds both the rate limit and the threshold for an anti-bot challenge.
 async fn rate_limited_gateway(buyer_auth: BuyerAuth) -> GatewayFixture {
     let rate = "1/h burst 2".parse().ok();
-    let limits = LimiterConfig {
+    let limiter_config = LimiterConfig {
         per_ip: rate,
         per_buyer: rate,
         global: "1/h burst 10".parse().ok(),
@@ -27,7 +27,7 @@ async fn rate_limited_gateway(buyer_auth: BuyerAuth) -> GatewayFixture {
     };
     let challenges = ChallengeConfig { suspicious_rate: rate, ..ChallengeConfig::default() };
     with_shoe_group_in_mode(
-        GatewayFixture::new(Config { limits, challenges, ..test_config(buyer_auth) }),
+        GatewayFixture::new(Config { limiter_config, challenges, ..test_config(buyer_auth) }),
         one_slot_queue_settings(),
     )
     .await
@@ -35,7 +35,7 @@ async fn rate_limited_gateway(buyer_auth: BuyerAuth) -> GatewayFixture {
 
 /// Joins with the admin token, which is exempt from the per-address and global limits.
 async fn join_queue(fixture: &GatewayFixture, buyer: &str) {
-    fixture.post(QUEUE_PATH).token(ADMIN_TOKEN).buyer(buyer).await.assert_status(200);
+    fixture.post(QUEUE_PATH).bearer_token(ADMIN_TOKEN).buyer(buyer).await.assert_status(200);
 }
 
 fn poll_queue(fixture: &GatewayFixture, buyer: &str) -> TestRequest {
@@ -62,7 +62,7 @@ async fn many_buyers_behind_one_ip_poll_without_using_any_rate_limit() {
     for buyer in (0..1_000).map(|number| format!("b-{number}")) {
         join_queue(&fixture, &buyer).await;
         poll_queue(&fixture, &buyer).await.assert_status(200);
-        poll_queue(&fixture, &buyer).token(SERVICE_TOKEN).await.assert_status(200);
+        poll_queue(&fixture, &buyer).bearer_token(SERVICE_TOKEN).await.assert_status(200);
     }
     assert_eq!(fixture.backend.local_and_leader_query_counts(), (2_000, 0));
     for _ in 0..20 {
@@ -79,11 +79,14 @@ async fn waitlist_and_draw_polls_are_exempt_from_rate_limits() {
         .await
         .assert_status(200);
     fixture.create_product("hat", json!({ "stock": 0, "waitlist": true })).await;
-    let (entries, waitlist) = ("/v1/groups/shoe/draw/entries", "/v1/products/hat/waitlist");
-    for request in [fixture.post(entries).json(&json!({ "product_id": "shoe.42" })), fixture.post(waitlist)] {
+    let (draw_entries_path, waitlist_path) = ("/v1/groups/shoe/draw/entries", "/v1/products/hat/waitlist");
+    for request in [
+        fixture.post(draw_entries_path).json(&json!({ "product_id": "shoe.42" })),
+        fixture.post(waitlist_path),
+    ] {
         request.buyer("ann").client_ip(CLIENT_IP).await.assert_status(200);
     }
-    for path in [entries, waitlist, "/v1/groups/shoe/draw"].repeat(15) {
+    for path in [draw_entries_path, waitlist_path, "/v1/groups/shoe/draw"].repeat(15) {
         fixture.get(path).buyer("ann").client_ip(CLIENT_IP).await.assert_status(200);
     }
 }
@@ -104,7 +107,10 @@ async fn poll_limit_affects_only_the_buyer_who_exceeds_it() {
     let fixture = rate_limited_gateway(BuyerAuth::Open).await;
     join_queue(&fixture, "ann").await;
     join_queue(&fixture, "bob").await;
-    assert_eq!(first_exceeded_limit(200, |_| poll_queue(&fixture, "ann").token(SERVICE_TOKEN)).await, "poll");
+    assert_eq!(
+        first_exceeded_limit(200, |_| poll_queue(&fixture, "ann").bearer_token(SERVICE_TOKEN)).await,
+        "poll"
+    );
     poll_queue(&fixture, "bob").await.assert_status(200);
     fixture.reservation_request("shoe.42", "ann", "k", 1).await.assert_status(201);
 }
@@ -112,9 +118,9 @@ async fn poll_limit_affects_only_the_buyer_who_exceeds_it() {
 #[tokio::test]
 async fn per_buyer_poll_limit_is_shared_across_queues() {
     let fixture = rate_limited_gateway(BuyerAuth::Open).await;
-    let poll_list =
-        |number| fixture.get(&format!("/v1/groups/g{number}/queue")).token(SERVICE_TOKEN).buyer("ann");
-    assert_eq!(first_exceeded_limit(404, poll_list).await, "poll");
+    let poll_numbered_queue =
+        |number| fixture.get(&format!("/v1/groups/g{number}/queue")).bearer_token(SERVICE_TOKEN).buyer("ann");
+    assert_eq!(first_exceeded_limit(404, poll_numbered_queue).await, "poll");
 }
 
 #[tokio::test]
@@ -157,11 +163,11 @@ async fn polls_by_buyers_who_have_not_joined_stop_reaching_the_leader() {
 }
 
 #[tokio::test]
-async fn invalid_tokens_stop_signature_checks_for_their_address() {
+async fn address_that_sends_many_forged_tokens_can_use_only_already_verified_tokens() {
     let fixture = rate_limited_gateway(jwt::jwt_auth_gateway().gateway.buyer_auth().clone()).await;
     join_queue(&fixture, "ann").await;
     join_queue(&fixture, "bob").await;
-    let poll_with = |token: &str| fixture.get(QUEUE_PATH).token(token).client_ip(CLIENT_IP);
+    let poll_with = |token: &str| fixture.get(QUEUE_PATH).bearer_token(token).client_ip(CLIENT_IP);
     poll_with(&jwt::buyer_token("ann")).await.assert_status(200);
     assert_eq!(first_exceeded_limit(401, |_| poll_with("forged")).await, "poll_miss");
     poll_with(&jwt::buyer_token("ann")).await.assert_status(200);
@@ -173,7 +179,7 @@ async fn invalid_tokens_stop_signature_checks_for_their_address() {
 async fn expired_tokens_and_a_few_forged_ones_do_not_block_an_address() {
     let fixture = rate_limited_gateway(jwt::jwt_auth_gateway().gateway.buyer_auth().clone()).await;
     join_queue(&fixture, "ann").await;
-    let poll_with = |token: &str| fixture.get(QUEUE_PATH).token(token).client_ip(CLIENT_IP);
+    let poll_with = |token: &str| fixture.get(QUEUE_PATH).bearer_token(token).client_ip(CLIENT_IP);
     let expired = (0..200).map(|number| jwt::sign_claims(&json!({ "sub": format!("b-{number}"), "exp": 1 })));
     for token in expired.chain((0..50).map(|number| format!("forged-{number}"))) {
         poll_with(&token).await.assert_problem(401, "unauthenticated");
@@ -185,8 +191,9 @@ async fn expired_tokens_and_a_few_forged_ones_do_not_block_an_address() {
 async fn queue_joins_are_rate_limited_per_buyer_and_per_ip() {
     let fixture = rate_limited_gateway(BuyerAuth::Open).await;
     assert_eq!(first_exceeded_limit(200, |_| fixture.post(QUEUE_PATH).buyer("ann")).await, "buyer");
-    let from_address = |number| fixture.post(QUEUE_PATH).buyer(&format!("b-{number}")).client_ip(CLIENT_IP);
-    assert_eq!(first_exceeded_limit(200, from_address).await, "ip");
+    let join_from_same_address =
+        |number| fixture.post(QUEUE_PATH).buyer(&format!("b-{number}")).client_ip(CLIENT_IP);
+    assert_eq!(first_exceeded_limit(200, join_from_same_address).await, "ip");
 }
 
 #[tokio::test]
@@ -194,7 +201,7 @@ async fn overload_sheds_queue_joins_but_serves_polls_of_joined_buyers() {
     let fixture =
         with_shoe_group_in_mode(GatewayFixture::new(test_config(BuyerAuth::Open)), one_slot_queue_settings())
             .await;
-    let admission = fixture.post("/v1/groups/shoe/queue/admissions").token(ADMIN_TOKEN);
+    let admission = fixture.post("/v1/groups/shoe/queue/admissions").bearer_token(ADMIN_TOKEN);
     admission.json(&json!({ "buyer_ids": ["ann"] })).await.assert_status(200);
     fixture.backend.set_queue_delay(Duration::from_secs(10));
     let gate = RequestGate::new();
@@ -214,10 +221,10 @@ async fn overload_sheds_queue_joins_but_serves_polls_of_joined_buyers() {
 }
 
 #[tokio::test]
-async fn poll_closes_its_connection_at_the_per_ip_limit() {
-    let limits = LimiterConfig { connections_per_ip: 3, ..LimiterConfig::default() };
+async fn server_closes_connection_after_a_poll_at_the_per_ip_connection_limit() {
+    let limiter_config = LimiterConfig { connections_per_ip: 3, ..LimiterConfig::default() };
     let fixture = with_shoe_group_in_mode(
-        GatewayFixture::new(Config { limits, ..test_config(BuyerAuth::Open) }),
+        GatewayFixture::new(Config { limiter_config, ..test_config(BuyerAuth::Open) }),
         one_slot_queue_settings(),
     )
     .await;
@@ -228,9 +235,9 @@ async fn poll_closes_its_connection_at_the_per_ip_limit() {
     for index in [0, 1, 0, 1] {
         assert_eq!(open_connections[index].request(&poll).await, 200);
     }
-    let mut last = server.connect().await;
-    assert_eq!(last.request(HEALTHZ_REQUEST).await, 200);
-    assert_eq!(last.request(&poll).await, 200);
-    assert!(last.is_closed().await);
+    let mut last_allowed_connection = server.connect().await;
+    assert_eq!(last_allowed_connection.request(HEALTHZ_REQUEST).await, 200);
+    assert_eq!(last_allowed_connection.request(&poll).await, 200);
+    assert!(last_allowed_connection.is_closed().await);
     server.stop().await;
 }

@@ -25,9 +25,9 @@ async fn product_is_created_with_defaults() {
                            "version": json["current_stock"]["version"] },
     });
     assert_eq!(json, expected);
-    let read = fixture.get("/v1/products/phone").await;
-    assert_eq!(read.assert_status(200), expected);
-    assert_eq!(read.header("etag"), Some("\"1\""));
+    let get_response = fixture.get("/v1/products/phone").await;
+    assert_eq!(get_response.assert_status(200), expected);
+    assert_eq!(get_response.header("etag"), Some("\"1\""));
 }
 
 #[tokio::test]
@@ -50,14 +50,14 @@ async fn read_then_put_changes_nothing() {
         fixture.create_product(id, fields).await;
         fixture.backend.advance_secs(5);
         let path = format!("/v1/products/{id}");
-        let mut read = fixture.get(&path).await.assert_status(200);
-        let body = read.as_object_mut().expect("JSON object");
+        let mut product = fixture.get(&path).await.assert_status(200);
+        let body = product.as_object_mut().expect("JSON object");
         for read_only in ["id", "status", "current_stock", "stream_url", "revision", "created_at"] {
             body.remove(read_only).expect("read-only field is present");
         }
-        let put = fixture.put(&path).token(ADMIN_TOKEN).json(&read).await;
-        assert_eq!(put.header("etag"), Some("\"1\""), "{id}");
-        assert_eq!(put.assert_status(200), fixture.get(&path).await.assert_status(200), "{id}");
+        let put_response = fixture.put(&path).bearer_token(ADMIN_TOKEN).json(&product).await;
+        assert_eq!(put_response.header("etag"), Some("\"1\""), "{id}");
+        assert_eq!(put_response.assert_status(200), fixture.get(&path).await.assert_status(200), "{id}");
     }
 }
 
@@ -105,8 +105,8 @@ async fn products_are_paginated() {
         path = format!("/v1/products?limit=2&after={cursor}");
     }
     assert_eq!(ids, ["p-0", "p-1", "p-2", "p-3", "p-4"]);
-    let all = fixture.get("/v1/products").await.assert_status(200);
-    assert_eq!(all["data"][0]["current_stock"]["available"], 10);
+    let full_page = fixture.get("/v1/products").await.assert_status(200);
+    assert_eq!(full_page["data"][0]["current_stock"]["available"], 10);
 }
 
 #[tokio::test]
@@ -115,7 +115,8 @@ async fn put_requires_admin_and_reads_require_token_in_service_mode() {
     for (token, status, code) in
         [(VIEWER_TOKEN, 403, "forbidden"), (SERVICE_TOKEN, 403, "forbidden"), ("x", 401, "unauthenticated")]
     {
-        let response = fixture.put("/v1/products/phone").token(token).json(&product_body(json!({}))).await;
+        let response =
+            fixture.put("/v1/products/phone").bearer_token(token).json(&product_body(json!({}))).await;
         response.assert_problem(status, code);
     }
     fixture.create_product("phone", json!({})).await;
@@ -123,18 +124,22 @@ async fn put_requires_admin_and_reads_require_token_in_service_mode() {
         fixture.get(path).await.assert_problem(401, "unauthenticated");
         fixture.get(path).buyer("b-1").await.assert_problem(401, "unauthenticated");
         for token in [VIEWER_TOKEN, SERVICE_TOKEN, ADMIN_TOKEN] {
-            fixture.get(path).token(token).await.assert_status(200);
+            fixture.get(path).bearer_token(token).await.assert_status(200);
         }
     }
-    fixture.get("/v1/products/nothing").token(VIEWER_TOKEN).await.assert_problem(404, "not_found");
-    fixture.get("/v1/products/nothing/stock").token(VIEWER_TOKEN).await.assert_problem(404, "not_found");
+    fixture.get("/v1/products/nothing").bearer_token(VIEWER_TOKEN).await.assert_problem(404, "not_found");
+    fixture
+        .get("/v1/products/nothing/stock")
+        .bearer_token(VIEWER_TOKEN)
+        .await
+        .assert_problem(404, "not_found");
 }
 
 #[tokio::test]
 async fn price_outside_provider_limits_is_rejected() {
     let fixture = open_auth_gateway();
     let price = |amount: u64, currency: &str| json!({ "amount": amount, "currency": currency });
-    for (price, limits, fragments) in [
+    for (price, buyer_limits, error_fragments) in [
         (price(0, "usd"), (1, None), ["`price.amount`", "from 50 to 99999999: "]),
         (price(49, "usd"), (1, None), ["`price.amount`", "from 50 to 99999999: "]),
         (price(100_000_000, "usd"), (1, None), ["`price.amount`", "from 50 to 99999999: "]),
@@ -144,16 +149,16 @@ async fn price_outside_provider_limits_is_rejected() {
         (price(99_900, "usd"), (1_002, Some(1_002)), ["`max_per_buyer`", "at most 1001 at this price"]),
         (price(100, "usd"), (u32::MAX, None), ["`max_per_buyer`", "at most 999999 at this price"]),
     ] {
-        let (per_buyer, per_group) = limits;
+        let (per_buyer, per_group) = buyer_limits;
         let fields = json!({ "price": price, "payment": "provider", "max_per_buyer": per_buyer, "max_per_buyer_in_group": per_group });
-        fixture.put_product("phone", fields.clone()).await.assert_invalid_request(&fragments);
-        let mut external = fields;
-        external["payment"] = json!("external");
-        fixture.put_product("cap", external).await;
+        fixture.put_product("phone", fields.clone()).await.assert_invalid_request(&error_fragments);
+        let mut external_payment_fields = fields;
+        external_payment_fields["payment"] = json!("external");
+        fixture.put_product("cap", external_payment_fields).await;
     }
     fixture.get("/v1/products/phone").await.assert_problem(404, "not_found");
     fixture.get("/v1/products/cap").await.assert_status(200);
-    for (price, limits) in [
+    for (price, buyer_limits) in [
         (price(50, "usd"), (1, None)),
         (price(99_999_999, "eur"), (1, None)),
         (price(500, "isk"), (1, None)),
@@ -161,10 +166,14 @@ async fn price_outside_provider_limits_is_rejected() {
         (price(99_900, "usd"), (5_000, Some(2))),
         (price(99, "usd"), (u32::MAX, None)),
     ] {
-        let (per_buyer, per_group) = limits;
+        let (per_buyer, per_group) = buyer_limits;
         let fields = json!({ "price": price, "payment": "provider", "max_per_buyer": per_buyer, "max_per_buyer_in_group": per_group });
-        let put = fixture.put_product("phone", fields).await;
-        assert!(matches!(put.status, 200 | 201), "{price} {limits:?}: {}", put.text());
+        let put_response = fixture.put_product("phone", fields).await;
+        assert!(
+            matches!(put_response.status, 200 | 201),
+            "{price} {buyer_limits:?}: {}",
+            put_response.text()
+        );
     }
 }
 

@@ -6,7 +6,7 @@ use futures_util::future::join_all;
 use gateway::backend_api::SubmitError;
 use serde_json::{Value, json};
 
-use crate::backend::{Fault, ReplicaState};
+use crate::fake_backend::{Fault, ReplicaState};
 use crate::fixture::{ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, open_auth_gateway, service_auth_gateway};
 use crate::raw_http::TestServer;
 use crate::sse_client::SseClient;
@@ -18,9 +18,14 @@ const STREAM_PATH: &str = "/v1/groups/phone/queue/status/stream";
 async fn queue_for_one_phone(fixture: GatewayFixture) -> GatewayFixture {
     fixture.create_product("phone", json!({ "stock": 1 })).await;
     let settings = json!({ "mode": "queue", "max_active": 1, "admit_per_minute": 1, "message": "One each" });
-    fixture.put("/v1/groups/phone/access").token(ADMIN_TOKEN).json(&settings).await.assert_status(200);
+    fixture.put("/v1/groups/phone/access").bearer_token(ADMIN_TOKEN).json(&settings).await.assert_status(200);
     for buyer in ["ann", "bob"] {
-        fixture.post("/v1/groups/phone/queue").token(SERVICE_TOKEN).buyer(buyer).await.assert_status(200);
+        fixture
+            .post("/v1/groups/phone/queue")
+            .bearer_token(SERVICE_TOKEN)
+            .buyer(buyer)
+            .await
+            .assert_status(200);
     }
     fixture.backend.advance_secs(60);
     fixture
@@ -57,7 +62,10 @@ async fn status_needs_no_credentials_and_is_cacheable() {
     });
     assert_eq!(status, expected);
     assert_eq!(response.header("cache-control"), Some("public, max-age=1"));
-    assert_eq!(fixture.get(STATUS_PATH).token(SERVICE_TOKEN).buyer("bob").await.text(), response.text());
+    assert_eq!(
+        fixture.get(STATUS_PATH).bearer_token(SERVICE_TOKEN).buyer("bob").await.text(),
+        response.text()
+    );
 }
 
 #[tokio::test]
@@ -72,23 +80,23 @@ async fn status_of_a_product_group_without_a_queue_has_null_fields() {
 #[tokio::test(start_paused = true)]
 async fn concurrent_requests_share_one_read() {
     let fixture = queue_for_one_phone(open_auth_gateway()).await;
-    let status = |_| STATUS_PATH.to_owned();
-    assert_eq!(get_concurrently(&fixture, 100, status).await, (vec![200; 100], (1, 0)));
-    assert_eq!(get_concurrently(&fixture, 100, status).await, (vec![200; 100], (0, 0)));
+    let status_path = |_| STATUS_PATH.to_owned();
+    assert_eq!(get_concurrently(&fixture, 100, status_path).await, (vec![200; 100], (1, 0)));
+    assert_eq!(get_concurrently(&fixture, 100, status_path).await, (vec![200; 100], (0, 0)));
     fixture.post("/v1/groups/phone/queue").buyer("cyd").await.assert_status(200);
     expire_cache().await;
-    assert_eq!(get_concurrently(&fixture, 100, status).await, (vec![200; 100], (1, 0)));
+    assert_eq!(get_concurrently(&fixture, 100, status_path).await, (vec![200; 100], (1, 0)));
     assert_eq!(fixture.get(STATUS_PATH).await.assert_status(200)["waiting"], 2);
 
     for replica in [ReplicaState::Behind, ReplicaState::Unavailable] {
         fixture.backend.set_replica_state(replica);
         expire_cache().await;
-        assert_eq!(get_concurrently(&fixture, 100, status).await, (vec![200; 100], (1, 1)));
+        assert_eq!(get_concurrently(&fixture, 100, status_path).await, (vec![200; 100], (1, 1)));
     }
     fixture.backend.inject_fault(Fault::Error(SubmitError::Unavailable));
     tokio::time::advance(Duration::from_secs(2)).await;
     assert_eq!(
-        get_concurrently(&fixture, 100, status).await,
+        get_concurrently(&fixture, 100, status_path).await,
         (vec![503; 100], (1, 1)),
         "a failed read is shared too"
     );
@@ -127,14 +135,14 @@ async fn requests_do_not_queue_behind_a_stuck_read() {
 async fn requests_for_unknown_product_groups_rarely_query_the_leader() {
     let fixture = open_auth_gateway().with_phone_product().await;
     for route in ["queue/status", "queue/status/stream", "draw", "draw/proof"] {
-        let (statuses, (local, leader)) =
+        let (statuses, (local_query_count, leader_query_count)) =
             get_concurrently(&fixture, 300, |index| format!("/v1/groups/g{index}/{route}")).await;
-        assert_eq!((statuses, local), (vec![404; 300], 0));
-        assert!(leader < 150, "{route}: {leader} queries");
+        assert_eq!((statuses, local_query_count), (vec![404; 300], 0));
+        assert!(leader_query_count < 150, "{route}: {leader_query_count} queries");
     }
-    let (statuses, (_, leader)) =
+    let (statuses, (_, leader_query_count)) =
         get_concurrently(&fixture, 300, |_| "/v1/groups/phone/draw".to_owned()).await;
-    assert!(statuses == [404; 300] && leader < 150, "{leader} queries");
+    assert!(statuses == [404; 300] && leader_query_count < 150, "{leader_query_count} queries");
     fixture.get(STATUS_PATH).await.assert_status(200);
 }
 
@@ -146,7 +154,7 @@ async fn stream_announces_a_sell_out_to_every_subscriber() {
     for stream in &mut streams {
         let first = stream.next().await.expect("the first event");
         assert_eq!(
-            (first.name.as_str(), first.data),
+            (first.event_type.as_str(), first.data),
             ("queue", fixture.get(STATUS_PATH).await.assert_status(200))
         );
     }

@@ -5,61 +5,71 @@ use serde_json::json;
 use crate::fixture::{ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, VIEWER_TOKEN, open_auth_gateway};
 
 async fn gateway_with_order() -> (GatewayFixture, String) {
-    let shop = open_auth_gateway().with_phone_product().await;
-    let order = shop.buy("phone", "b-1").await;
-    (shop, order)
+    let fixture = open_auth_gateway().with_phone_product().await;
+    let order_id = fixture.buy("phone", "b-1").await;
+    (fixture, order_id)
 }
 
 #[tokio::test]
 async fn order_can_be_refunded_in_two_parts() {
-    let (shop, order) = gateway_with_order().await;
-    let path = format!("/v1/orders/{order}/refunds");
-    let partial =
-        shop.post(&path).token(ADMIN_TOKEN).idempotency_key("k-1").json(&json!({ "amount": 900 })).await;
+    let (fixture, order_id) = gateway_with_order().await;
+    let path = format!("/v1/orders/{order_id}/refunds");
+    let partial = fixture
+        .post(&path)
+        .bearer_token(ADMIN_TOKEN)
+        .idempotency_key("k-1")
+        .json(&json!({ "amount": 900 }))
+        .await;
     let json = partial.assert_status(202);
     assert_eq!((&json["amount"], &json["restock"]), (&json!(900), &json!(false)));
-    assert_eq!((&json["order_id"], &json["status"]), (&json!(order), &json!("succeeded")));
+    assert_eq!((&json["order_id"], &json["status"]), (&json!(order_id), &json!("succeeded")));
     let location = partial.header("location").expect("Location header is set").to_owned();
-    assert_eq!(shop.get(&location).token(VIEWER_TOKEN).await.assert_status(200), json);
-    let updated = shop.get(&format!("/v1/orders/{order}")).buyer("b-1").await.assert_status(200);
+    assert_eq!(fixture.get(&location).bearer_token(VIEWER_TOKEN).await.assert_status(200), json);
+    let updated_order = fixture.get(&format!("/v1/orders/{order_id}")).buyer("b-1").await.assert_status(200);
     assert_eq!(
-        (&updated["status"], &updated["refunded_amount"]),
+        (&updated_order["status"], &updated_order["refunded_amount"]),
         (&json!("partially_refunded"), &json!(900))
     );
 
-    let rest = shop
+    let remainder_request = fixture
         .post(&path)
-        .token(ADMIN_TOKEN)
+        .bearer_token(ADMIN_TOKEN)
         .idempotency_key("k-2")
         .json(&json!({ "amount": null, "restock": true }));
-    assert_eq!(rest.await.assert_status(202)["amount"], 99_000);
-    assert_eq!(shop.stock_counts("phone").await, [10, 10, 0, 0]);
-    let excess = shop.post(&path).token(ADMIN_TOKEN).idempotency_key("k-3").json(&json!({})).await;
+    assert_eq!(remainder_request.await.assert_status(202)["amount"], 99_000);
+    assert_eq!(fixture.stock_counts("phone").await, [10, 10, 0, 0]);
+    let excess = fixture.post(&path).bearer_token(ADMIN_TOKEN).idempotency_key("k-3").json(&json!({})).await;
     assert_eq!(excess.assert_problem(409, "conflict")["current_status"], "refunded");
 }
 
 #[tokio::test]
 async fn retried_refund_returns_the_original_response() {
-    let (shop, order) = gateway_with_order().await;
-    let path = format!("/v1/orders/{order}/refunds");
-    let send = || shop.post(&path).token(ADMIN_TOKEN).idempotency_key("k").json(&json!({ "amount": 900 }));
+    let (fixture, order_id) = gateway_with_order().await;
+    let path = format!("/v1/orders/{order_id}/refunds");
+    let send =
+        || fixture.post(&path).bearer_token(ADMIN_TOKEN).idempotency_key("k").json(&json!({ "amount": 900 }));
     let (first, retry) = (send().await, send().await);
     assert_eq!(first.assert_status(202), retry.assert_status(202));
     assert_eq!(retry.header("idempotent-replayed"), Some("true"));
-    let updated = shop.get(&format!("/v1/orders/{order}")).token(VIEWER_TOKEN).await.assert_status(200);
-    assert_eq!(updated["refunded_amount"], 900);
+    let updated_order =
+        fixture.get(&format!("/v1/orders/{order_id}")).bearer_token(VIEWER_TOKEN).await.assert_status(200);
+    assert_eq!(updated_order["refunded_amount"], 900);
 }
 
 #[tokio::test]
 async fn refund_cannot_exceed_amount_paid() {
-    let (shop, order) = gateway_with_order().await;
-    let path = format!("/v1/orders/{order}/refunds");
-    let excess =
-        shop.post(&path).token(ADMIN_TOKEN).idempotency_key("k").json(&json!({ "amount": 99_901 })).await;
-    excess.assert_invalid_request(&["`amount`", "99900"]);
-    let restock = shop
+    let (fixture, order_id) = gateway_with_order().await;
+    let path = format!("/v1/orders/{order_id}/refunds");
+    let excess = fixture
         .post(&path)
-        .token(ADMIN_TOKEN)
+        .bearer_token(ADMIN_TOKEN)
+        .idempotency_key("k")
+        .json(&json!({ "amount": 99_901 }))
+        .await;
+    excess.assert_invalid_request(&["`amount`", "99900"]);
+    let restock = fixture
+        .post(&path)
+        .bearer_token(ADMIN_TOKEN)
         .idempotency_key("k")
         .json(&json!({ "amount": 1, "restock": true }));
     restock.await.assert_invalid_request(&["`restock`"]);
@@ -67,12 +77,12 @@ async fn refund_cannot_exceed_amount_paid() {
 
 #[tokio::test]
 async fn admins_create_refunds_and_viewers_read_them() {
-    let (shop, order) = gateway_with_order().await;
-    let path = format!("/v1/orders/{order}/refunds");
-    let refused = shop.post(&path).token(SERVICE_TOKEN).idempotency_key("k").json(&json!({})).await;
+    let (fixture, order_id) = gateway_with_order().await;
+    let path = format!("/v1/orders/{order_id}/refunds");
+    let refused = fixture.post(&path).bearer_token(SERVICE_TOKEN).idempotency_key("k").json(&json!({})).await;
     refused.assert_problem(403, "forbidden");
-    let created = shop.post(&path).token(ADMIN_TOKEN).idempotency_key("k").json(&json!({})).await;
+    let created = fixture.post(&path).bearer_token(ADMIN_TOKEN).idempotency_key("k").json(&json!({})).await;
     let location = created.header("location").expect("Location header is set").to_owned();
-    shop.get(&location).buyer("b-1").await.assert_problem(401, "unauthenticated");
-    shop.get(&location).token(VIEWER_TOKEN).await.assert_status(200);
+    fixture.get(&location).buyer("b-1").await.assert_problem(401, "unauthenticated");
+    fixture.get(&location).bearer_token(VIEWER_TOKEN).await.assert_status(200);
 }

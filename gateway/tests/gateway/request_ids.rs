@@ -2,7 +2,7 @@
 
 use gateway::{BuyerAuth, Config};
 
-use crate::backend::Fault;
+use crate::fake_backend::Fault;
 use crate::fixture::{GatewayFixture, open_auth_gateway, test_config};
 
 #[tokio::test]

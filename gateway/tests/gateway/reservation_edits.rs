@@ -22,7 +22,7 @@ impl HoldFixture {
     }
 
     fn edit_as_shop(&self, fields: Value) -> TestRequest {
-        self.gateway.patch_reservation(&self.reservation_id, &fields).token(SERVICE_TOKEN)
+        self.gateway.patch_reservation(&self.reservation_id, &fields).bearer_token(SERVICE_TOKEN)
     }
 
     fn edit_as_buyer(&self, fields: Value) -> TestRequest {
@@ -84,8 +84,8 @@ async fn metadata_is_merged_by_key() {
             expected
         );
     }
-    let full: BTreeMap<String, &str> = (0..50).map(|key| (key.to_string(), "x")).collect();
-    hold.edit_as_shop(json!({ "metadata": full })).await.assert_status(200);
+    let largest_metadata: BTreeMap<String, &str> = (0..50).map(|key| (key.to_string(), "x")).collect();
+    hold.edit_as_shop(json!({ "metadata": largest_metadata })).await.assert_status(200);
     hold.edit_as_shop(json!({ "metadata": { "a": "1" } }))
         .await
         .assert_invalid_request(&["`metadata`", "too many"]);
@@ -94,10 +94,11 @@ async fn metadata_is_merged_by_key() {
 #[tokio::test]
 async fn shop_can_change_expiry_up_to_the_maximum_hold_duration() {
     let hold = HoldFixture::new(json!({})).await;
-    let (latest, expires_at) = (hold.timestamp_after_secs(1_209_600), hold.timestamp_after_secs(3_600));
+    let (latest_allowed_expiry, expires_at) =
+        (hold.timestamp_after_secs(1_209_600), hold.timestamp_after_secs(3_600));
     for seconds in [0, 1_209_601] {
         let refused = hold.edit_as_shop(json!({ "expires_at": hold.timestamp_after_secs(seconds) })).await;
-        refused.assert_invalid_request(&["`expires_at`", &latest]);
+        refused.assert_invalid_request(&["`expires_at`", &latest_allowed_expiry]);
     }
     let edited = hold.edit_as_shop(json!({ "expires_at": expires_at })).await;
     assert_eq!(edited.assert_status(200)["expires_at"], expires_at);
@@ -149,31 +150,35 @@ async fn refused_quantity_increase_leaves_reservation_unchanged() {
 }
 
 #[tokio::test]
-async fn total_must_be_chargeable() {
-    let external = HoldFixture::new(json!({})).await;
-    external
+async fn edit_is_refused_if_the_total_cannot_be_charged() {
+    let externally_paid_hold = HoldFixture::new(json!({})).await;
+    externally_paid_hold
         .edit_as_shop(single_charge_patch("discount", -99_901))
         .await
         .assert_invalid_request(&["would be -1", "negative"]);
     assert_eq!(
-        external.edit_as_shop(single_charge_patch("discount", -99_900)).await.assert_status(200)["amount"],
+        externally_paid_hold.edit_as_shop(single_charge_patch("discount", -99_900)).await.assert_status(200)
+            ["amount"],
         0
     );
-    let provider = HoldFixture::new(json!({ "payment": "provider" })).await;
+    let provider_paid_hold = HoldFixture::new(json!({ "payment": "provider" })).await;
     for fields in [single_charge_patch("discount", -99_851), single_charge_patch("fee", 99_999_999)] {
-        provider.edit_as_shop(fields).await.assert_invalid_request(&["from 50 to 99999999", "`charges`"]);
+        provider_paid_hold
+            .edit_as_shop(fields)
+            .await
+            .assert_invalid_request(&["from 50 to 99999999", "`charges`"]);
     }
-    let krona =
+    let krona_hold =
         HoldFixture::new(json!({ "payment": "provider", "price": { "amount": 1_000, "currency": "isk" } }))
             .await;
-    krona
+    krona_hold
         .edit_as_shop(single_charge_patch("tax", 240))
         .await
         .assert_invalid_request(&["1240", "a multiple of 100"]);
 }
 
 #[tokio::test]
-async fn retry_with_key_does_not_undo_later_edit() {
+async fn retry_with_idempotency_key_does_not_undo_later_edit() {
     let hold = HoldFixture::new(json!({ "max_per_buyer": 3 })).await;
     let resize = |quantity: u32| hold.edit_as_shop(json!({ "quantity": quantity }));
     resize(2).idempotency_key("k").await.assert_status(200);
@@ -192,7 +197,7 @@ async fn retry_with_key_does_not_undo_later_edit() {
 async fn validation_error_names_the_invalid_field() {
     let hold = HoldFixture::new(json!({})).await;
     let fee = json!({ "type": "fee", "amount": 1 });
-    for (fields, fragments) in [
+    for (fields, message_fragments) in [
         (json!({}), ["at least one", "`charges`"]),
         (json!({ "amount": 1 }), ["unknown field `amount`", "`charges`"]),
         (json!({ "quantity": 0 }), ["`quantity`", "1 to 1000000"]),
@@ -209,6 +214,6 @@ async fn validation_error_names_the_invalid_field() {
         (single_charge_patch("shipping", -1), ["`charges[0].amount`", "0 to"]),
         (single_charge_patch("fee", i64::MAX), ["`charges[0].amount`", "10000000000000"]),
     ] {
-        hold.edit_as_shop(fields).await.assert_invalid_request(&fragments);
+        hold.edit_as_shop(fields).await.assert_invalid_request(&message_fragments);
     }
 }

@@ -106,10 +106,10 @@ fn access_rules() -> Vec<AccessRule> {
     ]
 }
 
-fn request_as_caller(shop: &GatewayFixture, rule: &AccessRule, caller_index: usize) -> TestRequest {
+fn request_as_caller(fixture: &GatewayFixture, rule: &AccessRule, caller_index: usize) -> TestRequest {
     let (token, buyer) = CALLERS[caller_index];
     let mut request =
-        TestRequest::new(&shop.app, rule.method.clone(), &rule.path.replace("{id}", UNKNOWN_ID));
+        TestRequest::new(&fixture.app, rule.method.clone(), &rule.path.replace("{id}", UNKNOWN_ID));
     if rule.method == Method::POST {
         request = request.idempotency_key(&format!("k-{caller_index}"));
     }
@@ -117,7 +117,7 @@ fn request_as_caller(shop: &GatewayFixture, rule: &AccessRule, caller_index: usi
         request = request.json(body);
     }
     if let Some(token) = token {
-        request = request.token(token);
+        request = request.bearer_token(token);
     }
     match buyer {
         Some(buyer) => request.buyer(buyer),
@@ -125,12 +125,12 @@ fn request_as_caller(shop: &GatewayFixture, rule: &AccessRule, caller_index: usi
     }
 }
 
-async fn assert_access_matrix(shop: &GatewayFixture, expected: impl Fn(&AccessRule) -> &'static str) {
-    shop.create_product("phone", json!({ "max_per_buyer": 100 })).await;
+async fn assert_access_matrix(fixture: &GatewayFixture, expected: impl Fn(&AccessRule) -> &'static str) {
+    fixture.create_product("phone", json!({ "max_per_buyer": 100 })).await;
     for rule in access_rules() {
         let mut actual = String::new();
         for caller in 0..CALLERS.len() {
-            let response = request_as_caller(shop, &rule, caller).await;
+            let response = request_as_caller(fixture, &rule, caller).await;
             actual.push(match response.status {
                 400 => '0',
                 401 => '1',
@@ -153,7 +153,7 @@ async fn service_mode_enforces_access_matrix() {
 }
 
 #[tokio::test]
-async fn jwt_mode_gives_role_tokens_service_mode_access() {
+async fn operator_tokens_have_the_same_access_in_jwt_mode_as_in_service_mode() {
     assert_access_matrix(&jwt::jwt_auth_gateway(), |rule| rule.expected_in_service_mode).await;
 }
 
@@ -161,11 +161,11 @@ async fn jwt_mode_gives_role_tokens_service_mode_access() {
 /// authentication mode. It grants no access to operator routes.
 #[tokio::test]
 async fn buyer_jwt_grants_only_buyer_routes() {
-    let shop = jwt::jwt_auth_gateway();
-    shop.create_product("phone", json!({ "max_per_buyer": 100 })).await;
+    let fixture = jwt::jwt_auth_gateway();
+    fixture.create_product("phone", json!({ "max_per_buyer": 100 })).await;
     let alice = jwt::buyer_token("alice");
     for rule in access_rules() {
-        let response = request_as_caller(&shop, &rule, 0).token(&alice).await;
+        let response = request_as_caller(&fixture, &rule, 0).bearer_token(&alice).await;
         if rule.path == "/metrics" {
             // `/metrics` refuses JWTs without verifying them. The route has no rate limit, so verification
             // would let anyone use up CPU time.
@@ -181,31 +181,31 @@ async fn buyer_jwt_grants_only_buyer_routes() {
 
 #[tokio::test]
 async fn bad_credentials_are_not_treated_as_anonymous() {
-    let shop = open_auth_gateway().with_phone_product().await;
+    let fixture = open_auth_gateway().with_phone_product().await;
     for authorization in
         ["Bearer nobody", "Bearer ", "Basic YTpi", "viewer-token", "Bearer viewer-token-2", ""]
     {
-        let response = shop.get("/v1/products").header("Authorization", authorization).await;
+        let response = fixture.get("/v1/products").header("Authorization", authorization).await;
         response.assert_problem(401, "unauthenticated");
         assert_eq!(response.header("www-authenticate"), Some("Bearer"));
         let reservation_response =
-            shop.reservation_request("phone", "b-1", "k", 1).header("Authorization", authorization).await;
+            fixture.reservation_request("phone", "b-1", "k", 1).header("Authorization", authorization).await;
         reservation_response.assert_problem(401, "unauthenticated");
     }
     for authorization in ["bearer viewer-token", "BEARER  second-viewer-token "] {
-        shop.get("/v1/audit").header("Authorization", authorization).await.assert_status(200);
+        fixture.get("/v1/audit").header("Authorization", authorization).await.assert_status(200);
     }
 }
 
 #[tokio::test]
-async fn buyers_see_own_objects_and_roles_see_all() {
-    let shop = open_auth_gateway().with_phone_product().await;
-    shop.reserve("phone", "b-1").await;
-    let order = shop.buy("phone", "b-2").await;
+async fn buyers_list_only_their_own_records_and_operators_list_all() {
+    let fixture = open_auth_gateway().with_phone_product().await;
+    fixture.reserve("phone", "b-1").await;
+    let order = fixture.buy("phone", "b-2").await;
     let count = async |path: &str, token: Option<&str>, buyer: Option<&str>| {
-        let mut request = shop.get(path);
+        let mut request = fixture.get(path);
         if let Some(token) = token {
-            request = request.token(token);
+            request = request.bearer_token(token);
         }
         if let Some(buyer) = buyer {
             request = request.buyer(buyer);
@@ -219,5 +219,5 @@ async fn buyers_see_own_objects_and_roles_see_all() {
     assert_eq!(count("/v1/orders", None, Some("b-1")).await, Some(0));
     assert_eq!(count("/v1/orders", None, Some("b-2")).await, Some(1));
     assert_eq!(count("/v1/orders", Some(SERVICE_TOKEN), None).await, Some(1));
-    shop.get(&format!("/v1/orders/{order}")).buyer("b-1").await.assert_problem(404, "not_found");
+    fixture.get(&format!("/v1/orders/{order}")).buyer("b-1").await.assert_problem(404, "not_found");
 }

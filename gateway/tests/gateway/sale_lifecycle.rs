@@ -45,10 +45,11 @@ async fn sale_opens_and_closes_by_the_backend_clock() {
     };
     let (opens_at, closes_at) = (timestamp_after_secs(3_600), timestamp_after_secs(7_200));
     gateway.create_product("phone", json!({ "opens_at": opens_at, "closes_at": closes_at })).await;
-    let early = gateway.reservation_request("phone", "b-1", "k", 1).await;
-    assert_eq!(early.assert_problem(403, "sale_not_started")["opens_at"], opens_at);
-    let seconds: u64 = early.header("retry-after").expect("header is set").parse().expect("valid integer");
-    assert!((3_590..=3_600).contains(&seconds), "{seconds}");
+    let early_response = gateway.reservation_request("phone", "b-1", "k", 1).await;
+    assert_eq!(early_response.assert_problem(403, "sale_not_started")["opens_at"], opens_at);
+    let retry_after_secs: u64 =
+        early_response.header("retry-after").expect("header is set").parse().expect("valid integer");
+    assert!((3_590..=3_600).contains(&retry_after_secs), "{retry_after_secs}");
     assert_eq!(gateway.get("/v1/products/phone").await.assert_status(200)["status"], "scheduled");
     gateway.backend.advance_secs(3_600);
     gateway.reservation_request("phone", "b-1", "k", 1).await.assert_status(201);
@@ -65,10 +66,15 @@ async fn status_changes_require_admin_and_existing_product() {
         gateway.post(&path).idempotency_key("k").await.assert_problem(401, "unauthenticated");
         gateway.post(&path).idempotency_key("k").buyer("b-1").await.assert_problem(401, "unauthenticated");
         for token in [VIEWER_TOKEN, SERVICE_TOKEN] {
-            gateway.post(&path).idempotency_key("k").token(token).await.assert_problem(403, "forbidden");
+            gateway
+                .post(&path)
+                .idempotency_key("k")
+                .bearer_token(token)
+                .await
+                .assert_problem(403, "forbidden");
         }
-        gateway.post(&path).token(ADMIN_TOKEN).await.assert_problem(400, "idempotency_key_missing");
-        let missing = gateway.admin_post(&format!("/v1/products/nothing/{verb}"), "k").await;
-        missing.assert_problem(404, "not_found");
+        gateway.post(&path).bearer_token(ADMIN_TOKEN).await.assert_problem(400, "idempotency_key_missing");
+        let missing_product_response = gateway.admin_post(&format!("/v1/products/nothing/{verb}"), "k").await;
+        missing_product_response.assert_problem(404, "not_found");
     }
 }

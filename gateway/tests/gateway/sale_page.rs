@@ -10,8 +10,8 @@ use gateway::{
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
-use crate::backend::{Fault, RequestGate};
 use crate::client::TestRequest;
+use crate::fake_backend::{Fault, RequestGate};
 use crate::fixture::{
     ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, VIEWER_TOKEN, open_auth_gateway, test_config,
 };
@@ -24,7 +24,10 @@ fn config_with_sale_page(sale_page: SalePageConfig) -> Config {
 }
 
 fn phone_only_sale_page_config() -> SalePageConfig {
-    SalePageConfig { groups: Some(["phone".parse().expect("a group")].into()), ..SalePageConfig::default() }
+    SalePageConfig {
+        product_groups: Some(["phone".parse().expect("a group")].into()),
+        ..SalePageConfig::default()
+    }
 }
 
 fn put_contact_details(fixture: &GatewayFixture, reservation: &str, fields: Value) -> TestRequest {
@@ -32,19 +35,23 @@ fn put_contact_details(fixture: &GatewayFixture, reservation: &str, fields: Valu
 }
 
 async fn get_reservation(fixture: &GatewayFixture, reservation: &str) -> Value {
-    fixture.get(&format!("/v1/reservations/{reservation}")).token(VIEWER_TOKEN).await.assert_status(200)
+    fixture
+        .get(&format!("/v1/reservations/{reservation}"))
+        .bearer_token(VIEWER_TOKEN)
+        .await
+        .assert_status(200)
 }
 
 #[tokio::test(start_paused = true)]
 async fn sale_page_data_has_only_public_fields_and_reflects_changes() {
     let profile = ShopProfile { name: Some("<A & B>".to_owned()), ..ShopProfile::default() };
-    let page = SalePageConfig {
+    let page_config = SalePageConfig {
         profile,
         payment_form: Some(PaymentFormKind::TestCards),
         ..SalePageConfig::default()
     };
     let fixture = GatewayFixture::new(Config {
-        sale_page: Some(page),
+        sale_page: Some(page_config),
         ..test_config(jwt::jwt_auth_gateway().gateway.buyer_auth().clone())
     });
     fixture.create_product("phone.red", json!({ "sku": "private", "metadata": { "cost": "private" } })).await;
@@ -74,7 +81,7 @@ async fn sale_page_data_has_only_public_fields_and_reflects_changes() {
     fixture.reserve("phone.red", "b-1").await;
     fixture.patch_product("phone.red", &json!({ "name": "Red" })).await.assert_status(200);
     let queue = json!({ "mode": "queue", "max_active": 1 });
-    fixture.put("/v1/groups/phone/access").token(ADMIN_TOKEN).json(&queue).await.assert_status(200);
+    fixture.put("/v1/groups/phone/access").bearer_token(ADMIN_TOKEN).json(&queue).await.assert_status(200);
     let cached = fixture.get("/v1/shop/phone/stock").await.assert_status(200);
     assert_eq!(json!([cached["mode"], cached["products"][0]["held"]]), json!(["open", 0]));
     tokio::time::advance(Duration::from_secs(1)).await;
@@ -111,15 +118,16 @@ async fn product_groups_without_a_sale_page_are_not_found() {
 #[tokio::test]
 async fn content_security_policy_allows_only_the_services_in_use() {
     let hosts = ["js.stripe.com", "challenges.cloudflare.com", "hcaptcha.com", "www.gstatic.com/recaptcha/"];
-    for (payment_form, service, expected) in [
+    for (payment_form, captcha_service, expected) in [
         (PaymentFormKind::TestCards, None, [false; 4]),
         (PaymentFormKind::Stripe, Some(CaptchaService::Turnstile), [true, true, false, false]),
         (PaymentFormKind::TestCards, Some(CaptchaService::Hcaptcha), [false, false, true, false]),
         (PaymentFormKind::Stripe, Some(CaptchaService::Recaptcha), [true, false, false, true]),
     ] {
-        let captcha = service.map(|service| CaptchaWidget { service, action: None });
-        let page = SalePageConfig { payment_form: Some(payment_form), captcha, ..SalePageConfig::default() };
-        let page = GatewayFixture::new(config_with_sale_page(page))
+        let captcha = captcha_service.map(|service| CaptchaWidget { service, action: None });
+        let page_config =
+            SalePageConfig { payment_form: Some(payment_form), captcha, ..SalePageConfig::default() };
+        let page = GatewayFixture::new(config_with_sale_page(page_config))
             .with_phone_product()
             .await
             .get("/shop/phone")
@@ -130,7 +138,7 @@ async fn content_security_policy_allows_only_the_services_in_use() {
             |name| policy.split("; ").find_map(|directive| directive.strip_prefix(name)).unwrap_or("");
         assert_eq!(hosts.map(|host| sources("script-src").contains(host)), expected, "{policy}");
         assert_eq!(sources("frame-src").contains("hooks.stripe.com"), expected[0], "{policy}");
-        assert_eq!(sources("frame-src").is_empty(), service.is_none(), "{policy}");
+        assert_eq!(sources("frame-src").is_empty(), captcha_service.is_none(), "{policy}");
         assert!(policy.contains("frame-ancestors 'none'") && !policy.contains("unsafe"), "{policy}");
     }
 }
@@ -138,11 +146,13 @@ async fn content_security_policy_allows_only_the_services_in_use() {
 #[tokio::test]
 async fn stock_polls_skip_the_ip_rate_limit_and_contact_updates_obey_the_buyer_rate_limit() {
     let rate = "1/h burst 2".parse().ok();
-    let limits = LimiterConfig { per_ip: rate, per_buyer: rate, ..LimiterConfig::default() };
-    let fixture =
-        GatewayFixture::new(Config { limits, ..config_with_sale_page(phone_only_sale_page_config()) })
-            .with_phone_product()
-            .await;
+    let limiter_config = LimiterConfig { per_ip: rate, per_buyer: rate, ..LimiterConfig::default() };
+    let fixture = GatewayFixture::new(Config {
+        limiter_config,
+        ..config_with_sale_page(phone_only_sale_page_config())
+    })
+    .with_phone_product()
+    .await;
     for path in ["/shop/phone", "/v1/shop/phone/stock"].repeat(3) {
         assert_eq!(fixture.get(path).client_ip(CLIENT_IP).await.status, 200, "{path}");
     }
@@ -161,17 +171,19 @@ async fn stock_polls_skip_the_ip_rate_limit_and_contact_updates_obey_the_buyer_r
 
 #[tokio::test]
 async fn contact_update_is_exempt_from_the_global_limit_and_load_shedding() {
-    let limits = LimiterConfig { global: "1/h burst 66".parse().ok(), ..LimiterConfig::default() };
-    let fixture =
-        GatewayFixture::new(Config { limits, ..config_with_sale_page(phone_only_sale_page_config()) })
-            .with_phone_product()
-            .await;
+    let limiter_config = LimiterConfig { global: "1/h burst 66".parse().ok(), ..LimiterConfig::default() };
+    let fixture = GatewayFixture::new(Config {
+        limiter_config,
+        ..config_with_sale_page(phone_only_sale_page_config())
+    })
+    .with_phone_product()
+    .await;
     fixture.backend.set_queue_delay(Duration::from_secs(60));
     let hold = fixture.reserve("phone", "b-1").await;
-    let (gate, mut blocked) = (RequestGate::new(), JoinSet::new());
+    let (gate, mut blocked_requests) = (RequestGate::new(), JoinSet::new());
     for _ in 0..64 {
         fixture.backend.inject_fault(Fault::Blocked(gate.clone()));
-        blocked.spawn(fixture.reservation_request("phone", "b-2", "k", 1).send());
+        blocked_requests.spawn(fixture.reservation_request("phone", "b-2", "k", 1).send());
         gate.wait_for_arrival().await;
     }
     for status in [503, 429] {
@@ -185,8 +197,8 @@ async fn buyer_replaces_only_the_contact_keys_of_their_own_hold() {
     let fixture =
         GatewayFixture::new(config_with_sale_page(phone_only_sale_page_config())).with_phone_product().await;
     let hold = fixture.reserve("phone", "b-1").await;
-    let shop_patch = json!({ "metadata": { "tier": "gold", "line2": "Floor 2" } });
-    fixture.patch_reservation(&hold, &shop_patch).token(SERVICE_TOKEN).await.assert_status(200);
+    let merchant_patch = json!({ "metadata": { "tier": "gold", "line2": "Floor 2" } });
+    fixture.patch_reservation(&hold, &merchant_patch).bearer_token(SERVICE_TOKEN).await.assert_status(200);
     let put = |fields| put_contact_details(&fixture, &hold, fields).buyer("b-1");
 
     let details = json!({ "name": " Zoë <b> ", "email": "zoe@shop.example", "city": "", "state": null });
@@ -201,7 +213,7 @@ async fn buyer_replaces_only_the_contact_keys_of_their_own_hold() {
     put(json!({ "line1": "x".repeat(256) })).await.assert_invalid_request(&["`line1`"]);
 
     let charges = json!({ "charges": [{ "type": "shipping", "amount": 495 }] });
-    fixture.patch_reservation(&hold, &charges).token(SERVICE_TOKEN).await.assert_status(200);
+    fixture.patch_reservation(&hold, &charges).bearer_token(SERVICE_TOKEN).await.assert_status(200);
     put(json!({ "name": "Ann" })).await.assert_problem_detail(409, "conflict", &["`charges`"]);
     assert_eq!(put(details).await.assert_status(200)["charges"], charges["charges"]);
     fixture.confirm_payment(&hold, 100_395, "usd").await.assert_status(200);
@@ -220,8 +232,12 @@ async fn buyer_cannot_set_contact_fields_that_the_page_does_not_collect() {
         .with_phone_product()
         .await;
         let hold = fixture.reserve("phone", "b-1").await;
-        let shop_patch = json!({ "metadata": { "city": "Oslo" } });
-        fixture.patch_reservation(&hold, &shop_patch).token(SERVICE_TOKEN).await.assert_status(200);
+        let merchant_patch = json!({ "metadata": { "city": "Oslo" } });
+        fixture
+            .patch_reservation(&hold, &merchant_patch)
+            .bearer_token(SERVICE_TOKEN)
+            .await
+            .assert_status(200);
         put_contact_details(&fixture, &hold, json!({ "city": "Rome" }))
             .buyer("b-1")
             .await
@@ -248,7 +264,7 @@ async fn contact_update_is_refused_if_charges_are_set_concurrently() {
     gate.release_one();
     gate.wait_for_arrival().await;
     let charges = json!({ "charges": [{ "type": "shipping", "amount": 0 }] });
-    fixture.patch_reservation(&hold, &charges).token(SERVICE_TOKEN).await.assert_status(200);
+    fixture.patch_reservation(&hold, &charges).bearer_token(SERVICE_TOKEN).await.assert_status(200);
     gate.release_one();
     request.await.expect("no panic").assert_problem_detail(409, "conflict", &["`charges`"]);
     assert_eq!(get_reservation(&fixture, &hold).await["metadata"], json!({}));

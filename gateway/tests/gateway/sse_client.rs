@@ -23,7 +23,7 @@ pub(crate) struct SseClient {
 #[derive(Debug, Default, PartialEq)]
 pub(crate) struct SseEvent {
     pub(crate) id: Option<String>,
-    pub(crate) name: String,
+    pub(crate) event_type: String,
     pub(crate) data: Value,
 }
 
@@ -116,5 +116,5 @@ fn parse_event(block: &str) -> Option<SseEvent> {
     };
     let data = field("data")?;
     let data = serde_json::from_str(&data).expect("valid JSON");
-    Some(SseEvent { id: field("id"), name: field("event").expect("event has a type"), data })
+    Some(SseEvent { id: field("id"), event_type: field("event").expect("event has a type"), data })
 }

@@ -6,38 +6,54 @@ use serde_json::json;
 use crate::fixture::{ADMIN_TOKEN, GatewayFixture, VIEWER_TOKEN, open_auth_gateway, test_config};
 
 #[tokio::test]
-async fn viewer_reads_stats_of_all_products_or_one_group() {
+async fn viewer_reads_stats_of_all_products_or_one_product_group() {
     let fixture = open_auth_gateway().with_phone_product().await;
     fixture.create_product("shoe.42", json!({})).await;
-    let queue = json!({ "mode": "queue", "max_active": 1, "paused": true });
-    fixture.put("/v1/groups/shoe/access").token(ADMIN_TOKEN).json(&queue).await.assert_status(200);
+    let queue_settings = json!({ "mode": "queue", "max_active": 1, "paused": true });
+    fixture
+        .put("/v1/groups/shoe/access")
+        .bearer_token(ADMIN_TOKEN)
+        .json(&queue_settings)
+        .await
+        .assert_status(200);
     fixture.post("/v1/groups/shoe/queue").buyer("ann").await.assert_status(200);
 
-    let all = fixture.get("/v1/stats").token(VIEWER_TOKEN).await.assert_status(200);
+    let all_stats = fixture.get("/v1/stats").bearer_token(VIEWER_TOKEN).await.assert_status(200);
     let node = json!({
         "id": 1, "started_at": "1970-01-01T00:00:01.000Z", "attempts": { "granted": 2 }, "latency_buckets": [2, 0],
     });
-    assert_eq!((&all["nodes"], &all["not_reached"]), (&json!([node]), &json!([2])));
-    assert_eq!((&all["now"], &all["alarms"]["unsettled"]), (&json!("1970-01-01T00:00:02.000Z"), &json!(3)));
-    let bounds = all["latency_bounds_ms"].as_array().expect("an array");
+    assert_eq!((&all_stats["nodes"], &all_stats["not_reached"]), (&json!([node]), &json!([2])));
+    assert_eq!(
+        (&all_stats["now"], &all_stats["alarms"]["unsettled"]),
+        (&json!("1970-01-01T00:00:02.000Z"), &json!(3))
+    );
+    let bounds = all_stats["latency_bounds_ms"].as_array().expect("an array");
     assert_eq!((bounds.len(), &bounds[0], &bounds[15]), (16, &json!(0.1), &json!(10_000.0)));
-    assert_eq!((&all["sale"]["products"], &all["sale"]["queue"]["waiting"]), (&json!(2), &json!(1)));
-    let phone = fixture.get("/v1/stats?group=phone").token(VIEWER_TOKEN).await.assert_status(200);
-    assert_eq!((&phone["sale"]["products"], &phone["sale"]["queue"]), (&json!(1), &json!(null)));
+    assert_eq!(
+        (&all_stats["sale"]["products"], &all_stats["sale"]["queue"]["waiting"]),
+        (&json!(2), &json!(1))
+    );
+    let phone_stats =
+        fixture.get("/v1/stats?group=phone").bearer_token(VIEWER_TOKEN).await.assert_status(200);
+    assert_eq!((&phone_stats["sale"]["products"], &phone_stats["sale"]["queue"]), (&json!(1), &json!(null)));
 
     fixture.get("/v1/stats").buyer("ann").await.assert_problem(401, "unauthenticated");
-    fixture.get("/v1/stats?group=hat").token(VIEWER_TOKEN).await.assert_problem_detail(
+    fixture.get("/v1/stats?group=hat").bearer_token(VIEWER_TOKEN).await.assert_problem_detail(
         404,
         "not_found",
         &["no products"],
     );
-    fixture.get("/v1/stats?group=shoe.42").token(VIEWER_TOKEN).await.assert_invalid_request(&["`group`"]);
+    fixture
+        .get("/v1/stats?group=shoe.42")
+        .bearer_token(VIEWER_TOKEN)
+        .await
+        .assert_invalid_request(&["`group`"]);
 }
 
 #[tokio::test]
 async fn counters_cover_reservations_purchases_and_early_refusals() {
-    let limits = LimiterConfig { per_ip: "1/h burst 1".parse().ok(), ..LimiterConfig::default() };
-    let fixture = GatewayFixture::new(Config { limits, ..test_config(BuyerAuth::Open) });
+    let limiter_config = LimiterConfig { per_ip: "1/h burst 1".parse().ok(), ..LimiterConfig::default() };
+    let fixture = GatewayFixture::new(Config { limiter_config, ..test_config(BuyerAuth::Open) });
     fixture.create_product("pass", json!({ "stock": 2, "payment": "none" })).await;
     fixture.reservation_request("pass", "ann", "a", 1).await.assert_status(201);
     fixture.reservation_request("pass", "ann", "a", 1).await.assert_status(201);

@@ -154,8 +154,10 @@ async fn http2_connection_stays_open_for_idle_timeout_after_a_request() {
 
 #[tokio::test]
 async fn http2_client_that_never_reads_is_disconnected() {
-    let short_timeout =
-        ConnectionConfig { response_read_timeout: Duration::from_millis(50), ..ConnectionConfig::default() };
+    let short_timeout = ConnectionConfig {
+        stalled_response_timeout: Duration::from_millis(50),
+        ..ConnectionConfig::default()
+    };
     let gateway = HttpsGateway::start(short_timeout).await;
     let stream = gateway.connect(&["h2"]).await.expect("connection succeeds");
     // A flow-control window of zero prevents the server from sending any of the body.
@@ -177,11 +179,11 @@ async fn http2_client_that_never_reads_is_disconnected() {
 async fn large_http2_download_may_be_slow_but_must_not_stall() {
     const PROOF_BYTES: usize = 3 << 20;
     let timeout = Duration::from_millis(400);
-    let config = ConnectionConfig { response_read_timeout: timeout, ..ConnectionConfig::default() };
+    let config = ConnectionConfig { stalled_response_timeout: timeout, ..ConnectionConfig::default() };
     let gateway = HttpsGateway::start(config).await;
     open_draw(&gateway.fixture, &[]).await;
     close_and_commit_draw(&gateway.fixture);
-    gateway.fixture.backend.set_proof(vec![b' '; PROOF_BYTES].into());
+    gateway.fixture.backend.set_draw_proof(vec![b' '; PROOF_BYTES].into());
     let stream = gateway.connect(&["h2"]).await.expect("connection succeeds");
     let mut builder = http2::Builder::new(TokioExecutor::new());
     let handshake = builder.initial_stream_window_size(64 << 10).handshake(TokioIo::new(stream)).await;
@@ -243,7 +245,7 @@ async fn http2_connection_with_open_event_stream_is_not_evicted() {
     let keep_busy = async { while client.send_request(get("/missing")).await.is_ok() {} };
     tokio::select! {
         () = keep_busy => panic!("the connection got GOAWAY"),
-        new = gateway.connect(&["h2"]) => assert!(new.is_err(), "no slot is free"),
+        new_connection = gateway.connect(&["h2"]) => assert!(new_connection.is_err(), "no slot is free"),
     }
     drop(stream);
     gateway.server.stop().await;
@@ -252,17 +254,20 @@ async fn http2_connection_with_open_event_stream_is_not_evicted() {
 #[tokio::test]
 async fn new_certificate_applies_to_new_connections() {
     let gateway = HttpsGateway::start(ConnectionConfig::default()).await;
-    let mut existing = gateway.connect(&["http/1.1"]).await.expect("connection succeeds");
+    let mut existing_connection = gateway.connect(&["http/1.1"]).await.expect("connection succeeds");
     let (certified, trusted_cert) = self_signed_certificate();
     gateway.served_key.send_replace(certified);
     let refused = gateway.connect(&[]).await.expect_err("the old certificate is no longer served");
     assert!(refused.to_string().contains("certificate"), "{refused}");
     connect(gateway.server.address, &trusted_cert, &[]).await.expect("the new certificate is served");
-    existing.write_all(HEALTHZ_REQUEST.as_bytes()).await.expect("the existing connection stays open");
+    existing_connection
+        .write_all(HEALTHZ_REQUEST.as_bytes())
+        .await
+        .expect("the existing connection stays open");
     let mut status = [0; 15];
-    existing.read_exact(&mut status).await.expect("the server responds");
+    existing_connection.read_exact(&mut status).await.expect("the server responds");
     assert_eq!(&status, b"HTTP/1.1 200 OK");
-    drop(existing);
+    drop(existing_connection);
     gateway.server.stop().await;
 }
 
@@ -293,9 +298,9 @@ async fn failed_handshakes_are_counted_by_reason() {
 
 #[tokio::test]
 async fn pending_handshake_does_not_delay_shutdown() {
-    let long_deadline =
+    let long_drain_timeout =
         ConnectionConfig { drain_timeout: Duration::from_secs(3600), ..ConnectionConfig::default() };
-    let gateway = HttpsGateway::start(long_deadline).await;
+    let gateway = HttpsGateway::start(long_drain_timeout).await;
     let mut stalled_client = gateway.server.connect().await;
     stalled_client.send("\u{16}\u{3}\u{1}").await;
     let other = gateway.connect(&[]).await.expect("other clients can connect");

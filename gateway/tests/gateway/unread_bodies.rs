@@ -25,8 +25,8 @@ fn with_tracked_body(request: TestRequest) -> (TestRequest, Arc<AtomicBool>) {
 #[tokio::test]
 async fn refused_request_body_is_drained() {
     let path = "/v1/products/phone/reservations";
-    let limits = LimiterConfig { per_ip: "1/h burst 1".parse().ok(), ..LimiterConfig::default() };
-    let rate_limited_gateway = GatewayFixture::new(Config { limits, ..test_config(BuyerAuth::Open) });
+    let limiter_config = LimiterConfig { per_ip: "1/h burst 1".parse().ok(), ..LimiterConfig::default() };
+    let rate_limited_gateway = GatewayFixture::new(Config { limiter_config, ..test_config(BuyerAuth::Open) });
     rate_limited_gateway.get("/v1/products").client_ip("203.0.113.7").await.assert_status(200);
     let overloaded_gateway = GatewayFixture::new(Config { in_flight_max: 0, ..test_config(BuyerAuth::Open) });
     for (status, request) in [

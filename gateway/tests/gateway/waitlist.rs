@@ -8,37 +8,40 @@ use crate::fixture::{ADMIN_TOKEN, GatewayFixture, open_auth_gateway};
 const WAITLIST_PATH: &str = "/v1/products/shoe.42/waitlist";
 
 async fn gateway_with_sold_out_product() -> GatewayFixture {
-    let shop = open_auth_gateway();
+    let fixture = open_auth_gateway();
     let fields = json!({ "stock": 0, "max_per_buyer": 2, "waitlist": true, "offer_seconds": 90 });
-    shop.create_product("shoe.42", fields).await;
-    shop
+    fixture.create_product("shoe.42", fields).await;
+    fixture
 }
 
-async fn add_one_unit(shop: &GatewayFixture) {
-    let adjustment =
-        shop.post("/v1/products/shoe.42/stock-adjustments").token(ADMIN_TOKEN).idempotency_key("restock");
+async fn add_one_unit(fixture: &GatewayFixture) {
+    let adjustment = fixture
+        .post("/v1/products/shoe.42/stock-adjustments")
+        .bearer_token(ADMIN_TOKEN)
+        .idempotency_key("restock");
     adjustment.json(&json!({ "delta": 1, "reason": "delivery" })).await.assert_status(201);
 }
 
-async fn get_waitlist_entry(shop: &GatewayFixture, buyer: &str) -> Value {
-    shop.get(WAITLIST_PATH).buyer(buyer).await.assert_status(200)
+async fn get_waitlist_entry(fixture: &GatewayFixture, buyer: &str) -> Value {
+    fixture.get(WAITLIST_PATH).buyer(buyer).await.assert_status(200)
 }
 
 #[tokio::test]
 async fn product_update_keeps_waitlist_settings_that_it_omits() {
-    let shop = gateway_with_sold_out_product().await;
+    let fixture = gateway_with_sold_out_product().await;
     let settings = |product: Value| json!([product["waitlist"], product["offer_seconds"]]);
-    let replaced = shop.put_product("shoe.42", json!({ "stock": 0, "sku": "S-42" })).await;
+    let replaced = fixture.put_product("shoe.42", json!({ "stock": 0, "sku": "S-42" })).await;
     assert_eq!(settings(replaced.assert_status(200)), json!([true, 90]));
     for (patch, expected) in [
         (json!({ "name": "Shoe" }), json!([true, 90])),
         (json!({ "offer_seconds": 1_209_600 }), json!([true, 1_209_600])),
         (json!({ "offer_seconds": null, "waitlist": null }), json!([false, null])),
     ] {
-        assert_eq!(settings(shop.patch_product("shoe.42", &patch).await.assert_status(200)), expected);
+        assert_eq!(settings(fixture.patch_product("shoe.42", &patch).await.assert_status(200)), expected);
     }
     for patch in [json!({ "offer_seconds": 0 }), json!({ "offer_seconds": 86_401, "payment": "none" })] {
-        shop.patch_product("shoe.42", &patch)
+        fixture
+            .patch_product("shoe.42", &patch)
             .await
             .assert_invalid_request(&["`offer_seconds`", "1 to 86400"]);
     }
@@ -46,65 +49,73 @@ async fn product_update_keeps_waitlist_settings_that_it_omits() {
 
 #[tokio::test]
 async fn free_unit_is_offered_to_each_entry_in_turn() {
-    let shop = gateway_with_sold_out_product().await;
+    let fixture = gateway_with_sold_out_product().await;
     let two_unit_entry =
-        shop.post(WAITLIST_PATH).buyer("pair").json(&json!({ "quantity": 2 })).await.assert_status(200);
-    let waiting = json!({
+        fixture.post(WAITLIST_PATH).buyer("pair").json(&json!({ "quantity": 2 })).await.assert_status(200);
+    let expected_waiting_entry = json!({
         "product_id": "shoe.42", "quantity": 2, "status": "waiting", "position": 1, "ahead": 0,
         "reservation_id": null, "expires_at": null,
     });
-    assert_eq!(two_unit_entry, waiting);
+    assert_eq!(two_unit_entry, expected_waiting_entry);
     for (position, buyer) in (2..).zip(["ann", "bob", "cy", "dee"]) {
         for _ in 0..2 {
-            assert_eq!(shop.post(WAITLIST_PATH).buyer(buyer).await.assert_status(200)["position"], position);
+            assert_eq!(
+                fixture.post(WAITLIST_PATH).buyer(buyer).await.assert_status(200)["position"],
+                position
+            );
         }
     }
-    add_one_unit(&shop).await;
-    let offer = get_waitlist_entry(&shop, "ann").await;
+    add_one_unit(&fixture).await;
+    let offer = get_waitlist_entry(&fixture, "ann").await;
     assert_eq!(
         (&offer["status"], &offer["expires_at"]),
-        (&json!("offered"), &json!(timestamp_after_secs(&shop, 90)))
+        (&json!("offered"), &json!(timestamp_after_secs(&fixture, 90)))
     );
-    shop.reservation_request("shoe.42", "eve", "k", 1).await.assert_problem(409, "sold_out");
-    let hold = format!("/v1/reservations/{}", offer["reservation_id"].as_str().expect("an id"));
-    shop.delete(&hold).buyer("ann").await.assert_status(200);
-    assert_eq!(get_waitlist_entry(&shop, "ann").await["status"], "declined");
-    shop.backend.advance_secs(90);
-    assert_eq!(get_waitlist_entry(&shop, "bob").await["status"], "expired");
-    assert_eq!(shop.delete(WAITLIST_PATH).buyer("cy").await.status, 204);
-    shop.get(WAITLIST_PATH).buyer("cy").await.assert_problem(404, "not_found");
-    let offer = get_waitlist_entry(&shop, "dee").await;
-    shop.confirm_payment(offer["reservation_id"].as_str().expect("an id"), 99_900, "usd")
+    fixture.reservation_request("shoe.42", "eve", "k", 1).await.assert_problem(409, "sold_out");
+    let reservation_path = format!("/v1/reservations/{}", offer["reservation_id"].as_str().expect("an id"));
+    fixture.delete(&reservation_path).buyer("ann").await.assert_status(200);
+    assert_eq!(get_waitlist_entry(&fixture, "ann").await["status"], "declined");
+    fixture.backend.advance_secs(90);
+    assert_eq!(get_waitlist_entry(&fixture, "bob").await["status"], "expired");
+    assert_eq!(fixture.delete(WAITLIST_PATH).buyer("cy").await.status, 204);
+    fixture.get(WAITLIST_PATH).buyer("cy").await.assert_problem(404, "not_found");
+    let offer = get_waitlist_entry(&fixture, "dee").await;
+    fixture
+        .confirm_payment(offer["reservation_id"].as_str().expect("an id"), 99_900, "usd")
         .await
         .assert_status(200);
-    assert_eq!(get_waitlist_entry(&shop, "dee").await["status"], "purchased");
+    assert_eq!(get_waitlist_entry(&fixture, "dee").await["status"], "purchased");
 
-    assert_eq!(get_waitlist_entry(&shop, "pair").await, waiting);
-    shop.admin_post("/v1/products/shoe.42/archive", "k").await.assert_status(200);
-    assert_eq!(get_waitlist_entry(&shop, "pair").await["status"], "sale_ended");
+    assert_eq!(get_waitlist_entry(&fixture, "pair").await, expected_waiting_entry);
+    fixture.admin_post("/v1/products/shoe.42/archive", "k").await.assert_status(200);
+    assert_eq!(get_waitlist_entry(&fixture, "pair").await["status"], "sale_ended");
 }
 
 #[tokio::test]
 async fn refused_waitlist_join_reports_the_cause() {
-    let shop = gateway_with_sold_out_product().await.with_phone_product().await;
-    let join =
-        |buyer, quantity: u32| shop.post(WAITLIST_PATH).buyer(buyer).json(&json!({ "quantity": quantity }));
+    let fixture = gateway_with_sold_out_product().await.with_phone_product().await;
+    let join = |buyer, quantity: u32| {
+        fixture.post(WAITLIST_PATH).buyer(buyer).json(&json!({ "quantity": quantity }))
+    };
     join("ann", 0).await.assert_invalid_request(&["`quantity`"]);
     join("ann", 3).await.assert_problem(403, "limit_reached");
     join("ann", 2).await.assert_status(200);
     join("ann", 1).await.assert_problem_detail(409, "conflict", &["another product or quantity", "DELETE"]);
-    shop.post("/v1/products/hat/waitlist").buyer("ann").await.assert_problem(404, "not_found");
-    shop.post("/v1/products/phone/waitlist").buyer("ann").await.assert_problem_detail(
+    fixture.post("/v1/products/hat/waitlist").buyer("ann").await.assert_problem(404, "not_found");
+    fixture.post("/v1/products/phone/waitlist").buyer("ann").await.assert_problem_detail(
         409,
         "conflict",
         &["`waitlist`"],
     );
-    add_one_unit(&shop).await;
+    add_one_unit(&fixture).await;
     join("bob", 1).await.assert_problem_detail(409, "conflict", &["available now"]);
 
-    set_access_mode(&shop, &one_slot_queue_settings()).await.assert_problem(409, "buyers_waiting");
-    assert_eq!(shop.delete("/v1/products/shoe.42/waitlist/entries").token(ADMIN_TOKEN).await.status, 204);
-    shop.get(WAITLIST_PATH).buyer("ann").await.assert_problem(404, "not_found");
-    set_access_mode(&shop, &one_slot_queue_settings()).await.assert_status(200);
+    set_access_mode(&fixture, &one_slot_queue_settings()).await.assert_problem(409, "buyers_waiting");
+    assert_eq!(
+        fixture.delete("/v1/products/shoe.42/waitlist/entries").bearer_token(ADMIN_TOKEN).await.status,
+        204
+    );
+    fixture.get(WAITLIST_PATH).buyer("ann").await.assert_problem(404, "not_found");
+    set_access_mode(&fixture, &one_slot_queue_settings()).await.assert_status(200);
     join("ann", 2).await.assert_problem(403, "not_admitted");
 }

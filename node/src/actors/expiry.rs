@@ -23,7 +23,7 @@ const BATCH_INTERVAL_MAX: DurationMillis = DurationMillis(1_000);
 /// Minimum time between two requests for a batch, so that deadlines that are close together share a batch.
 const BATCH_REQUEST_INTERVAL_MIN_MS: u64 = 10;
 
-/// The result of [`ExpiryCore::poll`].
+/// The result of [`ExpiryScheduler::poll`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ExpiryDecision {
     /// Whether to send [`ShardMessage::AdvanceTime`] to the shard.
@@ -34,26 +34,27 @@ pub struct ExpiryDecision {
 
 /// The expiry actor's decisions, without clocks or I/O.
 #[derive(Debug, Default)]
-pub struct ExpiryCore {
-    /// Earliest time at which the next batch may be requested, on the [`ClockReading::boot_ms`] clock.
+pub struct ExpiryScheduler {
+    /// Earliest time at which the next batch may be requested, on the [`ClockReading::since_boot_ms`] clock.
     next_request_ms: u64,
 }
 
-impl ExpiryCore {
+impl ExpiryScheduler {
     /// Decides whether to request a batch that advances the shard's time to `now`. The leader may lose that
     /// batch, so the request is repeated until `deadlines` shows that a batch was applied.
     pub fn poll(
         &mut self,
-        reading: ClockReading,
-        now: UnixMillis,
+        clock_reading: ClockReading,
+        shard_time: UnixMillis,
         deadlines: TimerDeadlines,
     ) -> ExpiryDecision {
-        let due_at = deadlines.next.min(deadlines.applied_time.after(BATCH_INTERVAL_MAX));
-        let wait_ms = due_at.since(now).0.max(self.next_request_ms.saturating_sub(reading.boot_ms));
+        let due_at = deadlines.earliest_deadline.min(deadlines.last_batch_time.after(BATCH_INTERVAL_MAX));
+        let wait_ms =
+            due_at.since(shard_time).0.max(self.next_request_ms.saturating_sub(clock_reading.since_boot_ms));
         if wait_ms > 0 {
             return ExpiryDecision { should_advance_time: false, poll_after: DurationMillis(wait_ms) };
         }
-        self.next_request_ms = reading.boot_ms + BATCH_REQUEST_INTERVAL_MIN_MS;
+        self.next_request_ms = clock_reading.since_boot_ms + BATCH_REQUEST_INTERVAL_MIN_MS;
         ExpiryDecision {
             should_advance_time: true,
             poll_after: DurationMillis(BATCH_REQUEST_INTERVAL_MIN_MS),
@@ -71,13 +72,14 @@ impl DeadlineSender {
     pub(super) fn publish(&self, deadlines: Option<TimerDeadlines>) {
         self.0.send_if_modified(|published| {
             let previous = std::mem::replace(published, deadlines);
-            deadlines.is_some_and(|new| previous.is_none_or(|old| new.next < old.next))
+            deadlines
+                .is_some_and(|new| previous.is_none_or(|old| new.earliest_deadline < old.earliest_deadline))
         });
     }
 }
 
 pub(crate) struct ExpiryActor {
-    core: ExpiryCore,
+    scheduler: ExpiryScheduler,
     deadlines: watch::Receiver<Option<TimerDeadlines>>,
     leader_info: watch::Receiver<Option<LeaderInfo>>,
     inventory_inbox: Arc<ShardInbox>,
@@ -93,18 +95,20 @@ impl ExpiryActor {
         leader_info: watch::Receiver<Option<LeaderInfo>>,
     ) -> (ExpiryActor, DeadlineSender) {
         let (sender, deadlines) = watch::channel(None);
-        let (core, timer) = Default::default();
-        (ExpiryActor { core, deadlines, leader_info, inventory_inbox, timer }, DeadlineSender(sender))
+        let (scheduler, timer) = Default::default();
+        (ExpiryActor { scheduler, deadlines, leader_info, inventory_inbox, timer }, DeadlineSender(sender))
     }
 
     fn poll(&mut self, ctx: &mut Context<ExpiryActor>) {
         self.timer.clear(ctx);
-        let reading = ClockReading::now();
-        let Some(now) = self.leader_info.borrow().as_ref().map(|leader| leader.clock.now(reading)) else {
+        let clock_reading = ClockReading::now();
+        let Some(shard_time) =
+            self.leader_info.borrow().as_ref().map(|leader| leader.clock.now(clock_reading))
+        else {
             return;
         };
         let Some(deadlines) = *self.deadlines.borrow() else { return };
-        let decision = self.core.poll(reading, now, deadlines);
+        let decision = self.scheduler.poll(clock_reading, shard_time, deadlines);
         if decision.should_advance_time {
             self.inventory_inbox.push_work(InternalWork::Message(ShardMessage::AdvanceTime));
         }
@@ -133,15 +137,15 @@ mod tests {
     use super::*;
 
     fn deadlines(next: u64, applied_time: u64) -> TimerDeadlines {
-        TimerDeadlines { next: UnixMillis(next), applied_time: UnixMillis(applied_time) }
+        TimerDeadlines { earliest_deadline: UnixMillis(next), last_batch_time: UnixMillis(applied_time) }
     }
 
     #[test]
     fn batch_is_requested_at_deadline_and_again_until_applied() {
-        let mut core = ExpiryCore::default();
+        let mut scheduler = ExpiryScheduler::default();
         let mut poll = |now, deadlines| {
-            let reading = ClockReading { boot_ms: now, wall_ms: 0, boot_us: 0 };
-            let decision = core.poll(reading, UnixMillis(now), deadlines);
+            let reading = ClockReading { since_boot_ms: now, wall_ms: 0, since_boot_us: 0 };
+            let decision = scheduler.poll(reading, UnixMillis(now), deadlines);
             (decision.should_advance_time, decision.poll_after.0)
         };
         assert_eq!(poll(100, deadlines(1_500, 0)), (false, 900), "the batch interval ends first");

@@ -14,8 +14,8 @@ use tokio::sync::{oneshot, watch};
 use tracing::{debug, error, warn};
 
 use super::expiry::DeadlineSender;
-use crate::changes::changed_reservations;
-use crate::journal::Journal;
+use crate::change_notifications::changed_reservations;
+use crate::event_journal::Journal;
 use crate::lanes::LanesHandle;
 use crate::payment_tasks::PaymentTaskQueue;
 use crate::product_cache::{ProductCache, ReplicaUpdate, ShardSummary};
@@ -54,16 +54,16 @@ pub(crate) struct InventoryDeps {
     pub(crate) leadership_check: Arc<LeadershipCheck>,
     pub(crate) product_cache: Arc<ProductCache>,
     /// Requests more units for this shard's lane (its share of a product's stock) from the other lanes.
-    pub(crate) lanes: LanesHandle,
+    pub(crate) stock_lanes: LanesHandle,
     /// Writer of the files that hold the shard's events.
-    pub(crate) journal: Journal,
+    pub(crate) event_journal: Journal,
     /// Queue of pending payment provider work, such as captures and refunds. Filled only while this node
     /// leads.
     pub(crate) payment_tasks: Arc<PaymentTaskQueue>,
     /// Publishes the Raft term, the shard's clock and its secret for hashing idempotency keys, while this
     /// node leads and is ready to serve.
     pub(crate) leader_info: watch::Sender<Option<LeaderInfo>>,
-    pub(crate) deadlines: DeadlineSender,
+    pub(crate) expiry_deadline_sender: DeadlineSender,
     /// Publisher of the pending work for queues (waiting rooms) and draws (lotteries).
     pub(crate) waiting_list_tasks: WaitingListTaskPublisher,
     pub(crate) stats: Arc<ShardStats>,
@@ -81,9 +81,9 @@ pub(crate) struct InventoryActor {
     /// Whether another call to `drain_inbox` is already scheduled for the remaining requests.
     is_drain_scheduled: bool,
     /// The applied log index at the last update of the product cache.
-    cached_index: u64,
+    product_cache_applied_index: u64,
     /// Whether another node needs the ids of changed reservations for its server-sent event streams.
-    should_share_reservations: bool,
+    should_share_changed_reservations: bool,
 }
 
 /// Signal that the inbox is not empty.
@@ -100,7 +100,7 @@ fn signal_done(done: oneshot::Sender<()>) {
 
 impl InventoryActor {
     pub(crate) fn new(mut core: ShardCore<ReplyTo>, deps: InventoryDeps) -> InventoryActor {
-        deps.journal.record(core.engine_mut());
+        deps.event_journal.record(core.engine_mut());
         let proposer = Proposer::new(Arc::clone(&deps.raft), Arc::clone(&deps.inbox));
         InventoryActor {
             core,
@@ -109,18 +109,18 @@ impl InventoryActor {
             proposer,
             fast_tick_timer: None,
             is_drain_scheduled: false,
-            cached_index: 0,
-            should_share_reservations: false,
+            product_cache_applied_index: 0,
+            should_share_changed_reservations: false,
         }
     }
 
     fn drain_inbox(&mut self, ctx: &mut Context<InventoryActor>) {
         self.deps.inbox.rearm_waker();
-        let reading = ClockReading::now();
+        let clock_reading = ClockReading::now();
         for work in self.deps.inbox.take_work() {
-            self.on_work(ctx, reading, work);
+            self.on_work(ctx, clock_reading, work);
         }
-        if self.admit_requests(REQUESTS_BEFORE_YIELD) && !self.is_drain_scheduled {
+        if self.pass_requests_to_core(REQUESTS_BEFORE_YIELD) && !self.is_drain_scheduled {
             // Continue in a spawned future, so that other tasks on this thread can run first. If the actor
             // sent itself a message instead, actix would handle it without yielding.
             self.is_drain_scheduled = true;
@@ -133,9 +133,9 @@ impl InventoryActor {
     }
 
     /// Passes the oldest requests to the core, roughly `limit` of them. Returns whether more are queued.
-    fn admit_requests(&mut self, limit: usize) -> bool {
-        let (groups, has_more) = self.deps.inbox.take_requests(limit);
-        for RequestGroup { arrived_at_us, is_leadership_confirmed, requests } in groups {
+    fn pass_requests_to_core(&mut self, limit: usize) -> bool {
+        let (request_groups, has_more) = self.deps.inbox.take_requests(limit);
+        for RequestGroup { arrived_at_us, is_leadership_confirmed, requests } in request_groups {
             #[cfg(feature = "simulation")]
             crate::simulation::on_requests(self.deps.shard, &requests);
             // Read the clock again, because the preceding work may have been slow.
@@ -145,44 +145,53 @@ impl InventoryActor {
         has_more
     }
 
-    fn on_work(&mut self, ctx: &mut Context<InventoryActor>, reading: ClockReading, work: InternalWork) {
+    fn on_work(
+        &mut self,
+        ctx: &mut Context<InventoryActor>,
+        clock_reading: ClockReading,
+        work: InternalWork,
+    ) {
         match work {
-            InternalWork::Message(message) => self.core.on_message(reading, message, &mut self.actions),
-            InternalWork::Committed { entries, payload_bytes, done } => {
+            InternalWork::Message(message) => self.core.on_message(clock_reading, message, &mut self.actions),
+            InternalWork::Committed { entries, payload_bytes, done_sender } => {
                 let started_at = std::time::Instant::now();
                 #[cfg(feature = "simulation")]
                 let observed = crate::simulation::ObservedEntries::copy_if_simulating(&entries);
-                let has_streams =
-                    self.should_share_reservations || self.deps.product_cache.changes().has_consumer();
-                self.core.set_collect_events(has_streams);
-                self.core.on_message(reading, ShardMessage::Committed(entries), &mut self.actions);
-                self.deps.journal.record(self.core.engine_mut());
+                let has_event_streams = self.should_share_changed_reservations
+                    || self.deps.product_cache.changes().has_consumer();
+                self.core.set_collect_events(has_event_streams);
+                self.core.on_message(clock_reading, ShardMessage::Committed(entries), &mut self.actions);
+                self.deps.event_journal.record(self.core.engine_mut());
                 #[cfg(feature = "simulation")]
                 observed
                     .into_iter()
                     .for_each(|observed| observed.report_applied(self.deps.shard, self.core.hash_history()));
                 self.deps.stats.record_apply(started_at.elapsed(), self.core.last_applied());
                 self.snapshot_if_due(ctx, payload_bytes);
-                signal_done(done);
+                signal_done(done_sender);
             }
-            InternalWork::InstallSnapshot { engine, applied, done } => {
-                self.core.install_snapshot(reading, *engine, applied, &mut self.actions);
-                self.deps.journal.record(self.core.engine_mut());
+            InternalWork::InstallSnapshot { state, last_applied, done_sender } => {
+                self.core.install_snapshot(clock_reading, *state, last_applied, &mut self.actions);
+                self.deps.event_journal.record(self.core.engine_mut());
                 #[cfg(feature = "simulation")]
                 crate::simulation::on_snapshot_installed(
                     self.deps.shard,
-                    applied,
+                    last_applied,
                     self.core.engine().state_hash(),
                 );
                 self.deps.snapshot_trigger.reset();
-                self.update_cache(true);
-                signal_done(done);
+                self.update_product_cache(true);
+                signal_done(done_sender);
             }
             InternalWork::SnapshotSaved(bytes) => self.deps.snapshot_trigger.set_snapshot_bytes(bytes),
             InternalWork::Inspect(inspect) => inspect(&self.core),
             InternalWork::Stop(done) => {
-                self.core.on_message(reading, ShardMessage::LocalLeaderChanged(None), &mut self.actions);
-                self.admit_requests(usize::MAX);
+                self.core.on_message(
+                    clock_reading,
+                    ShardMessage::LocalLeaderChanged(None),
+                    &mut self.actions,
+                );
+                self.pass_requests_to_core(usize::MAX);
                 ctx.stop();
                 signal_done(done);
             }
@@ -206,8 +215,8 @@ impl InventoryActor {
         }
     }
 
-    fn flush(&mut self, ctx: &mut Context<InventoryActor>, reading: ClockReading) {
-        self.core.flush(reading, &mut self.actions);
+    fn flush(&mut self, ctx: &mut Context<InventoryActor>, clock_reading: ClockReading) {
+        self.core.flush(clock_reading, &mut self.actions);
         // Publish state before replying. Otherwise a caller could get `NotLeader` and still see this node as
         // leader, or fail to read its own write.
         self.publish_state();
@@ -216,17 +225,17 @@ impl InventoryActor {
         // Reuse the buffer, but release the excess from a burst.
         actions.shrink_to(ACTIONS_CAPACITY);
         self.actions = actions;
-        self.start_fast_ticks(ctx, reading);
+        self.start_fast_ticks(ctx, clock_reading);
         self.deps.stats.set_event_sequence(self.core.engine().event_sequence());
         self.deps.stats.set_active_state_machine_version(self.core.engine().state_machine_version());
-        self.deps.stats.set_backlog(self.core.backlog_len());
-        self.deps.stats.set_alarms(self.core.engine().alarms());
+        self.deps.stats.set_unproposed_command_count(self.core.backlog_len());
+        self.deps.stats.set_payment_alarm_counts(self.core.engine().alarms());
         self.deps.stats.set_clock_spread(self.core.clock_spread());
     }
 
     /// Starts the fast timer only when needed, so that idle replicas do not keep the CPU busy.
-    fn start_fast_ticks(&mut self, ctx: &mut Context<InventoryActor>, reading: ClockReading) {
-        if self.fast_tick_timer.is_none() && self.core.needs_fast_ticks(reading) {
+    fn start_fast_ticks(&mut self, ctx: &mut Context<InventoryActor>, clock_reading: ClockReading) {
+        if self.fast_tick_timer.is_none() && self.core.needs_fast_ticks(clock_reading) {
             self.fast_tick_timer = Some(ctx.run_interval(FAST_TICK_INTERVAL, InventoryActor::tick));
         }
     }
@@ -270,14 +279,16 @@ impl InventoryActor {
     /// Publishes changed products, sales statistics, payment tasks, waiting list tasks, leader info and
     /// expiry deadlines to the node's other tasks.
     fn publish_state(&mut self) {
-        self.update_cache(false);
+        self.update_product_cache(false);
         let changed_tasks = self.core.engine_mut().take_changed_tasks();
         let leader_info = self.core.leader_info();
         self.publish_payment_tasks(
             leader_info.as_ref().map(|leader_info| leader_info.leader_term),
             changed_tasks,
         );
-        self.deps.deadlines.publish(leader_info.as_ref().and_then(|_| self.core.timer_deadlines()));
+        self.deps
+            .expiry_deadline_sender
+            .publish(leader_info.as_ref().and_then(|_| self.core.timer_deadlines()));
         let applied_as_leader = leader_info.as_ref().and(self.core.last_applied());
         self.deps.leader_info.send_if_modified(|published| {
             let is_changed = *published != leader_info;
@@ -290,24 +301,35 @@ impl InventoryActor {
     }
 
     /// Writes the changes of the applied entries to the product cache, or the whole state if `is_snapshot`.
-    fn update_cache(&mut self, is_snapshot: bool) {
+    fn update_product_cache(&mut self, is_snapshot: bool) {
         let applied_index = self.core.last_applied().map_or(0, |applied| applied.index);
-        if std::mem::replace(&mut self.cached_index, applied_index) == applied_index && !is_snapshot {
+        if std::mem::replace(&mut self.product_cache_applied_index, applied_index) == applied_index
+            && !is_snapshot
+        {
             return;
         }
-        let reservations =
-            if self.should_share_reservations && !is_snapshot { self.changed_reservations() } else { None };
+        let changed_reservations = if self.should_share_changed_reservations && !is_snapshot {
+            self.changed_reservations()
+        } else {
+            None
+        };
         let engine = self.core.engine_mut();
         let summary = ShardSummary {
             applied_index,
             event_sequence: engine.event_sequence(),
             alarms: engine.alarms(),
-            secret: engine.secret().copied(),
+            hash_key: engine.hash_key().copied(),
         };
-        let (views, sales_stats) = (engine.take_changed_products(), engine.take_changed_stats());
-        let update = ReplicaUpdate { summary, views, sales_stats, reservations, is_snapshot };
+        let (product_views, sales_stats) = (engine.take_changed_products(), engine.take_changed_stats());
+        let update = ReplicaUpdate {
+            summary,
+            changed_products: product_views,
+            sales_stats,
+            changed_reservations,
+            is_snapshot,
+        };
         let result = self.deps.product_cache.update(self.deps.shard, update);
-        self.should_share_reservations = result.wants_reservations;
+        self.should_share_changed_reservations = result.wants_reservations;
         if !is_snapshot {
             result.newly_frozen.iter().for_each(log_frozen);
         }
@@ -364,7 +386,7 @@ impl InventoryActor {
         request_number: u64,
         demand: LaneDemand,
     ) {
-        let lanes = self.deps.lanes.clone();
+        let lanes = self.deps.stock_lanes.clone();
         let request = async move {
             let stock_bound = lanes.request_units(product.clone(), demand).await;
             ShardMessage::UnitRequestAnswered { product, request_number, stock_bound }
@@ -377,9 +399,9 @@ impl InventoryActor {
 
     fn poll_node_times(&self, ctx: &mut Context<InventoryActor>) {
         let clock_poller = self.deps.clock_poller.clone();
-        let reading = ClockReading::now();
-        let own_time = self.core.node_time(reading);
-        let poll = async move { clock_poller.poll_quorum(reading, own_time).await };
+        let clock_reading = ClockReading::now();
+        let own_time = self.core.node_time(clock_reading);
+        let poll = async move { clock_poller.poll_quorum(clock_reading, own_time).await };
         ctx.spawn(wrap_future(poll).map(|times, actor: &mut InventoryActor, ctx| {
             if times.is_none() {
                 warn!(shard = %actor.deps.shard, "cannot read the clocks of a quorum of replicas");
@@ -399,9 +421,9 @@ impl InventoryActor {
     }
 
     fn handle_message(&mut self, ctx: &mut Context<InventoryActor>, message: ShardMessage<ReplyTo>) {
-        let reading = ClockReading::now();
-        self.core.on_message(reading, message, &mut self.actions);
-        self.flush(ctx, reading);
+        let clock_reading = ClockReading::now();
+        self.core.on_message(clock_reading, message, &mut self.actions);
+        self.flush(ctx, clock_reading);
     }
 }
 
@@ -409,7 +431,7 @@ impl Actor for InventoryActor {
     type Context = Context<InventoryActor>;
 
     fn started(&mut self, ctx: &mut Context<InventoryActor>) {
-        self.update_cache(true);
+        self.update_product_cache(true);
         #[cfg(feature = "simulation")]
         crate::simulation::on_replica_opened(self.deps.shard, self.core.last_applied(), self.core.engine());
         let address = ctx.address();

@@ -30,7 +30,7 @@ use crate::payment_tasks::{PaymentTaskQueue, TaskUpdates};
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
 /// Maximum number of finished operations queued for the actor. If the queue is full, an operation waits to
 /// deliver its result.
-const COMPLETIONS_MAX: usize = 1_024;
+const QUEUED_COMPLETIONS_MAX: usize = 1_024;
 
 /// Returns this node's estimate of the time on a shard's clock (the clock that timestamps the shard's log
 /// entries). The estimate is used only to measure delays and deadlines.
@@ -38,7 +38,7 @@ pub type ShardClock = Arc<dyn Fn(ShardId) -> UnixMillis + Send + Sync>;
 
 pub struct SagaDeps<J> {
     pub task_queue: Arc<PaymentTaskQueue>,
-    pub provider: Arc<Provider>,
+    pub payment_provider: Arc<Provider>,
     /// Writes task results to the shard's Raft log.
     pub report_writer: Arc<J>,
     pub clock: ShardClock,
@@ -54,7 +54,7 @@ pub struct SagaStats {
     pub alarm_count: u64,
     /// Number of payment requests that the provider refused because of a problem with the request itself or
     /// with the shop's merchant account, rather than with the buyer's card.
-    pub failed_request_count: u64,
+    pub rejected_payment_request_count: u64,
     /// Number of pending tasks.
     pub pending_task_count: usize,
     /// Number of succeeded refunds that are still polled, because the buyer's bank can still reject them.
@@ -74,9 +74,9 @@ pub struct SagaHandle {
 struct ShutdownControl {
     tracker: TaskTracker,
     /// Stops the actor and the operations that are waiting for a rate limit permit.
-    stop: CancellationToken,
+    stop_token: CancellationToken,
     /// Drops all operations.
-    abort: CancellationToken,
+    abort_token: CancellationToken,
 }
 
 impl SagaHandle {
@@ -88,7 +88,7 @@ impl SagaHandle {
         let (stats_tx, stats) = watch::channel(SagaStats::default());
         let (clock, shutdown_control) = (Arc::clone(&deps.clock), ShutdownControl::default());
         // Deliver completions as a stream: actix drains a mailbox without yielding, which would starve Raft.
-        let (completions, mut completion_rx) = mpsc::channel(COMPLETIONS_MAX);
+        let (completion_tx, mut completion_rx) = mpsc::channel(QUEUED_COMPLETIONS_MAX);
         let mut ctx = Context::new();
         ctx.add_stream(stream::poll_fn(move |task_cx| completion_rx.poll_recv(task_cx)));
         let actor = SagaActor {
@@ -96,7 +96,7 @@ impl SagaHandle {
             deps,
             stats: stats_tx,
             cancel_tokens: BTreeMap::new(),
-            completions,
+            completion_tx,
             timer: ActorTimer::default(),
             shutdown_control: shutdown_control.clone(),
         };
@@ -117,11 +117,11 @@ impl SagaHandle {
     /// Stops making calls, waits up to two seconds for the calls in flight, and drops those that have not
     /// finished. The next leader recovers the results of the dropped calls.
     pub async fn shutdown(&self) {
-        let ShutdownControl { tracker, stop, abort } = &self.shutdown_control;
-        stop.cancel();
+        let ShutdownControl { tracker, stop_token, abort_token } = &self.shutdown_control;
+        stop_token.cancel();
         tracker.close();
         if timeout(SHUTDOWN_GRACE, tracker.wait()).await.is_err() {
-            abort.cancel();
+            abort_token.cancel();
             tracker.wait().await;
         }
     }
@@ -133,7 +133,7 @@ struct SagaActor<J> {
     stats: watch::Sender<SagaStats>,
     /// Tokens of the operations in flight. Cancelling has no effect on a call that was already sent.
     cancel_tokens: BTreeMap<OperationId, CancellationToken>,
-    completions: mpsc::Sender<Completion>,
+    completion_tx: mpsc::Sender<Completion>,
     timer: ActorTimer,
     shutdown_control: ShutdownControl,
 }
@@ -158,11 +158,11 @@ impl<J: ReportWriter> SagaActor<J> {
         let core = &self.core;
         self.stats.send_modify(|stats| {
             stats.pending_task_count = core.task_count();
-            stats.refund_recheck_count = core.recheck_count();
+            stats.refund_recheck_count = core.refund_recheck_count();
             let oldest = |phase| Some((phase, core.oldest_task(phase)?));
             stats.oldest_tasks = PaymentPhase::ALL.into_iter().filter_map(oldest).collect();
         });
-        let delay = |shard| Some(core.wake_at(shard)?.since((self.deps.clock)(shard)));
+        let delay = |shard| Some(core.next_wake_time(shard)?.since((self.deps.clock)(shard)));
         if let Some(delay) = core.led_shards().filter_map(delay).min() {
             self.timer.fire_within(ctx, delay, Self::on_timer);
         }
@@ -177,12 +177,12 @@ impl<J: ReportWriter> SagaActor<J> {
     }
 
     fn perform(&mut self, action: SagaAction) {
-        let provider = Arc::clone(&self.deps.provider);
+        let provider = Arc::clone(&self.deps.payment_provider);
         match action {
             SagaAction::AwaitStart(id, account, deadline) => {
                 let (deadline, cancel) = (self.local_deadline(id, deadline), self.register_cancel_token(id));
                 self.spawn(id, async move {
-                    let is_granted = provider.wait_to_start(&account, deadline, &cancel).await;
+                    let is_granted = provider.wait_to_start_payment(&account, deadline, &cancel).await;
                     OperationOutcome::StartPermit { is_granted }
                 });
             }
@@ -211,11 +211,11 @@ impl<J: ReportWriter> SagaActor<J> {
             SagaAction::Alarm(alarm) => {
                 self.stats.send_modify(|stats| {
                     stats.alarm_count += 1;
-                    stats.failed_request_count +=
+                    stats.rejected_payment_request_count +=
                         u64::from(matches!(alarm.cause, AlarmCause::RequestFailed(_)));
                 });
                 if !alarm.is_repeat {
-                    let (reservation, attempt) = (alarm.reservation, alarm.attempt);
+                    let (reservation, attempt) = (alarm.reservation, alarm.attempt_number);
                     warn!(%reservation, attempt, "payment needs attention: {}", alarm.cause);
                 }
             }
@@ -225,7 +225,7 @@ impl<J: ReportWriter> SagaActor<J> {
     /// Runs `operation` as a tokio task, not as an actor future: thousands may wait for rate limit permits,
     /// and actix polls all of an actor's futures on every wakeup.
     fn spawn(&self, id: OperationId, operation: impl Future<Output = OperationOutcome> + Send + 'static) {
-        let (completions, abort) = (self.completions.clone(), self.shutdown_control.abort.clone());
+        let (completions, abort) = (self.completion_tx.clone(), self.shutdown_control.abort_token.clone());
         self.shutdown_control.tracker.spawn(abort_on_panic(async move {
             if let Some(outcome) = abort.run_until_cancelled(operation).await {
                 // Fails only if the actor has stopped.
@@ -235,7 +235,7 @@ impl<J: ReportWriter> SagaActor<J> {
     }
 
     fn register_cancel_token(&mut self, id: OperationId) -> CancellationToken {
-        let token = self.shutdown_control.stop.child_token();
+        let token = self.shutdown_control.stop_token.child_token();
         self.cancel_tokens.insert(id, token.clone());
         token
     }
@@ -252,7 +252,8 @@ impl<J: ReportWriter> Actor for SagaActor<J> {
     type Context = Context<Self>;
 
     fn started(&mut self, ctx: &mut Context<Self>) {
-        let (stop, provider) = (self.shutdown_control.stop.clone(), Arc::clone(&self.deps.provider));
+        let (stop, provider) =
+            (self.shutdown_control.stop_token.clone(), Arc::clone(&self.deps.payment_provider));
         let stopped = async move {
             if stop.run_until_cancelled(provider.stopped()).await.is_some() {
                 // Exit if the provider's rate limiter stops. Otherwise this node would keep leading its
@@ -270,15 +271,23 @@ impl<J: ReportWriter> Actor for SagaActor<J> {
 
 impl<J: ReportWriter> StreamHandler<BTreeMap<ShardId, TaskUpdates>> for SagaActor<J> {
     fn handle(&mut self, updates: BTreeMap<ShardId, TaskUpdates>, ctx: &mut Context<Self>) {
-        for (shard, TaskUpdates { is_reset, is_leader, sagas }) in updates {
+        for (shard, TaskUpdates { is_reset, is_leader, tasks_by_reservation }) in updates {
             let now = (self.deps.clock)(shard);
             if !is_leader {
                 self.core.on_leader_lost(shard);
             } else if is_reset {
-                self.core.on_leader_elected(now, shard, sagas.into_values().flatten().collect());
+                self.core.on_leader_elected(
+                    now,
+                    shard,
+                    tasks_by_reservation.into_values().flatten().collect(),
+                );
             } else {
                 let to_saga_tasks = |(reservation, tasks)| SagaTasks { reservation, tasks };
-                self.core.update_tasks(now, shard, sagas.into_iter().map(to_saga_tasks).collect());
+                self.core.update_tasks(
+                    now,
+                    shard,
+                    tasks_by_reservation.into_iter().map(to_saga_tasks).collect(),
+                );
             }
         }
         self.flush(ctx);

@@ -30,25 +30,27 @@ const LOG_INTERVAL: Duration = Duration::from_secs(60);
 const HASHES_PER_REQUEST_MAX: usize = 64;
 
 /// Checks every shard until `stop` is cancelled, with one small call per shard and peer each second. Before a
-/// diverged node exits, it writes the `marker` file. That file prevents the node from starting again.
+/// diverged node exits, it writes the `divergence_marker` file. That file prevents the node from starting again.
 pub(crate) async fn run(
     replicas: Replicas,
     peers: PeerPool,
-    marker: DivergenceMarker,
+    divergence_marker: DivergenceMarker,
     stop: CancellationToken,
 ) {
-    stop.run_until_cancelled(replicas.run_for_each(|replica| run_comparison_loop(replica, &peers, &marker)))
-        .await;
+    stop.run_until_cancelled(
+        replicas.run_for_each(|replica| run_comparison_loop(replica, &peers, &divergence_marker)),
+    )
+    .await;
 }
 
-async fn run_comparison_loop(replica: Arc<Replica>, peers: &PeerPool, marker: &DivergenceMarker) {
+async fn run_comparison_loop(replica: Arc<Replica>, peers: &PeerPool, divergence_marker: &DivergenceMarker) {
     let mut ticks = tokio::time::interval(CHECK_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut logged_at = None;
+    let mut mismatch_logged_at = None;
     loop {
         ticks.tick().await;
         if let Some(comparison) = compare_with_peers(&replica, peers).await {
-            handle_comparison(&replica, &comparison, marker, &mut logged_at);
+            handle_comparison(&replica, &comparison, divergence_marker, &mut mismatch_logged_at);
         }
     }
 }
@@ -104,8 +106,8 @@ pub(crate) async fn handle_hashes_request(replica: &Replica, body: &[u8]) -> Res
 fn handle_comparison(
     replica: &Replica,
     comparison: &HashComparison,
-    marker: &DivergenceMarker,
-    logged_at: &mut Option<Instant>,
+    divergence_marker: &DivergenceMarker,
+    mismatch_logged_at: &mut Option<Instant>,
 ) {
     let (shard, own_id) = (replica.shard, *replica.raft.node_id());
     if let HashVerdict::Diverged(quorum_hash) = comparison.verdict {
@@ -115,21 +117,21 @@ fn handle_comparison(
             "node {own_id} diverged: its state of shard {shard} has hash {own_hash:016x} at log index {index}, but a \
              quorum has {quorum_hash:016x}"
         );
-        marker.write(&message);
+        divergence_marker.write(&message);
         fatal_exit::exit_with_error(&format!(
             "{message}; exiting, the cluster continues without this node: keep {} for investigation and \
              replace the node",
-            marker.dir().display()
+            divergence_marker.dir().display()
         ));
     }
     let mismatch_count = comparison.mismatched_nodes(own_id).count();
     replica.stats.record_state_comparison(comparison.index, mismatch_count);
     if mismatch_count == 0 {
-        if logged_at.take().is_some() {
+        if mismatch_logged_at.take().is_some() {
             info!(%shard, "replicas agree again {comparison}");
         }
-    } else if logged_at.is_none_or(|logged_at| logged_at.elapsed() >= LOG_INTERVAL) {
-        *logged_at = Some(Instant::now());
+    } else if mismatch_logged_at.is_none_or(|logged_at| logged_at.elapsed() >= LOG_INTERVAL) {
+        *mismatch_logged_at = Some(Instant::now());
         let remedy = match comparison.verdict {
             HashVerdict::NoQuorum => {
                 "no hash has a quorum, so no node will exit: keep the data of all nodes and determine which \

@@ -107,7 +107,7 @@ fn quorum_hash(voters: &BTreeSet<NodeId>, hashes: &BTreeMap<NodeId, u64>) -> Opt
 mod tests {
     use super::*;
 
-    fn compare_as(
+    fn compare_as_node(
         node: u64,
         own_samples: &[(u64, u64)],
         others: &[(u64, &[(u64, u64)])],
@@ -116,26 +116,27 @@ mod tests {
         compare(node, &BTreeSet::from([1, 2, 3]), &own_samples.to_vec(), &others)
     }
 
-    fn verdict(
+    fn index_and_verdict(
         node: u64,
         own_samples: &[(u64, u64)],
         peer_samples: &[(u64, &[(u64, u64)])],
     ) -> Option<(u64, HashVerdict)> {
-        compare_as(node, own_samples, peer_samples).map(|comparison| (comparison.index, comparison.verdict))
+        compare_as_node(node, own_samples, peer_samples)
+            .map(|comparison| (comparison.index, comparison.verdict))
     }
 
     #[test]
     fn quorum_decides_verdict() {
         assert_eq!(
-            verdict(1, &[(9, 7)], &[(2, &[(9, 7)]), (3, &[(9, 8)])]),
+            index_and_verdict(1, &[(9, 7)], &[(2, &[(9, 7)]), (3, &[(9, 8)])]),
             Some((9, HashVerdict::Consistent))
         );
         assert_eq!(
-            verdict(3, &[(9, 8)], &[(1, &[(9, 7)]), (2, &[(9, 7)])]),
+            index_and_verdict(3, &[(9, 8)], &[(1, &[(9, 7)]), (2, &[(9, 7)])]),
             Some((9, HashVerdict::Diverged(7)))
         );
         assert_eq!(
-            verdict(1, &[(9, 7)], &[(2, &[(9, 7)])]),
+            index_and_verdict(1, &[(9, 7)], &[(2, &[(9, 7)])]),
             Some((9, HashVerdict::Consistent)),
             "two of three are a quorum"
         );
@@ -143,8 +144,9 @@ mod tests {
 
     #[test]
     fn mismatch_without_quorum_is_undecided() {
-        assert_eq!(verdict(1, &[(9, 7)], &[(2, &[(9, 8)])]), Some((9, HashVerdict::NoQuorum)));
-        let comparison = compare_as(1, &[(9, 7)], &[(2, &[(9, 8)]), (3, &[(9, 9)])]).expect("comparable");
+        assert_eq!(index_and_verdict(1, &[(9, 7)], &[(2, &[(9, 8)])]), Some((9, HashVerdict::NoQuorum)));
+        let comparison =
+            compare_as_node(1, &[(9, 7)], &[(2, &[(9, 8)]), (3, &[(9, 9)])]).expect("comparable");
         assert_eq!(comparison.verdict, HashVerdict::NoQuorum);
         assert_eq!(comparison.mismatched_nodes(1).collect::<Vec<_>>(), [2, 3]);
         assert_eq!(
@@ -156,34 +158,35 @@ mod tests {
 
     #[test]
     fn hashes_at_different_indexes_are_not_compared() {
-        assert_eq!(verdict(1, &[(9, 7)], &[(2, &[(8, 6)]), (3, &[(10, 5)])]), None);
-        assert_eq!(verdict(1, &[(9, 7)], &[]), None);
+        assert_eq!(index_and_verdict(1, &[(9, 7)], &[(2, &[(8, 6)]), (3, &[(10, 5)])]), None);
+        assert_eq!(index_and_verdict(1, &[(9, 7)], &[]), None);
         // The two peers differ from this node at different indexes, so they may not agree with each other.
-        let result = verdict(1, &[(9, 7), (8, 6)], &[(2, &[(9, 1)]), (3, &[(8, 1)])]);
+        let result = index_and_verdict(1, &[(9, 7), (8, 6)], &[(2, &[(9, 1)]), (3, &[(8, 1)])]);
         assert_eq!(result, Some((9, HashVerdict::NoQuorum)));
     }
 
     #[test]
     fn divergence_at_any_index_takes_precedence() {
-        let result = verdict(3, &[(9, 7), (8, 2)], &[(1, &[(9, 7), (8, 6)]), (2, &[(9, 7), (8, 6)])]);
+        let result =
+            index_and_verdict(3, &[(9, 7), (8, 2)], &[(1, &[(9, 7), (8, 6)]), (2, &[(9, 7), (8, 6)])]);
         assert_eq!(result, Some((8, HashVerdict::Diverged(6))));
     }
 
     #[test]
     fn verdict_comes_from_newest_comparable_index() {
-        let result = verdict(1, &[(9, 7), (8, 6)], &[(2, &[(9, 1), (8, 6)])]);
+        let result = index_and_verdict(1, &[(9, 7), (8, 6)], &[(2, &[(9, 1), (8, 6)])]);
         assert_eq!(result, Some((9, HashVerdict::NoQuorum)), "an older match is ignored");
-        let result = verdict(1, &[(9, 7), (8, 1)], &[(2, &[(9, 7)]), (3, &[(8, 2)])]);
+        let result = index_and_verdict(1, &[(9, 7), (8, 1)], &[(2, &[(9, 7)]), (3, &[(8, 2)])]);
         assert_eq!(result, Some((9, HashVerdict::Consistent)));
     }
 
     #[test]
-    fn non_members_are_compared_but_do_not_vote() {
+    fn non_voters_are_compared_but_do_not_count_toward_quorum() {
         let voters = BTreeSet::from([1, 2, 3]);
         let sample = |node, hash: u64| (node, vec![(9, hash)]);
         let learner = compare(4, &voters, &vec![(9, 8)], &[sample(1, 7), sample(2, 7), sample(3, 8)]);
         assert_eq!(learner.expect("comparable").verdict, HashVerdict::Diverged(7));
-        let member = compare(1, &voters, &vec![(9, 7)], &[sample(4, 8), sample(5, 8)]);
-        assert_eq!(member.expect("comparable").verdict, HashVerdict::NoQuorum);
+        let voter = compare(1, &voters, &vec![(9, 7)], &[sample(4, 8), sample(5, 8)]);
+        assert_eq!(voter.expect("comparable").verdict, HashVerdict::NoQuorum);
     }
 }

@@ -43,24 +43,27 @@ impl LogLoss {
 }
 
 /// Checks every shard led by another node until `stop` is cancelled, with one small call per shard each
-/// second. If entries are missing, writes `marker` to prevent the node from starting again, and exits.
+/// second. If entries are missing, writes `divergence_marker` to prevent the node from starting again, and exits.
 pub(crate) async fn run_log_loss_checks(
     replicas: Replicas,
     peers: PeerPool,
-    marker: DivergenceMarker,
+    divergence_marker: DivergenceMarker,
     stop: CancellationToken,
 ) {
-    stop.run_until_cancelled(replicas.run_for_each(|replica| run_check_loop(replica, &peers, &marker))).await;
+    stop.run_until_cancelled(
+        replicas.run_for_each(|replica| run_check_loop(replica, &peers, &divergence_marker)),
+    )
+    .await;
 }
 
-async fn run_check_loop(replica: Arc<Replica>, peers: &PeerPool, marker: &DivergenceMarker) {
+async fn run_check_loop(replica: Arc<Replica>, peers: &PeerPool, divergence_marker: &DivergenceMarker) {
     let mut previous = None;
     loop {
         sleep(CHECK_INTERVAL).await;
         let loss = check_against_leader(&replica, peers).await;
         if let Some(loss) = loss.filter(|loss| previous.is_some_and(|previous| loss.persists_since(previous)))
         {
-            exit_on_loss(&replica, loss, marker);
+            exit_on_loss(&replica, loss, divergence_marker);
         }
         previous = loss;
     }
@@ -69,7 +72,7 @@ async fn run_check_loop(replica: Arc<Replica>, peers: &PeerPool, marker: &Diverg
 /// Compares the local log with the highest index that the leader recorded as acknowledged by this node. Reads
 /// the local Raft state directly, because openraft's metrics may lag behind it.
 async fn check_against_leader(replica: &Replica, peers: &PeerPool) -> Option<LogLoss> {
-    let leader = (*replica.leader.borrow()).filter(|leader| leader != replica.raft.node_id())?;
+    let leader = (*replica.leader_id_sender.borrow()).filter(|leader| leader != replica.raft.node_id())?;
     let deadline = Instant::now() + REQUEST_TIMEOUT;
     let response = peers.call(leader, replica.shard.0, call::MATCH_INDEX, Vec::new().into(), deadline);
     let (leader_term, acked_index) = codec::decode::<MatchIndexResponse>(&response.await.ok()?).ok()??;
@@ -100,7 +103,7 @@ pub(crate) fn find_loss(
     (is_same_term && log_len <= acked_index).then_some(LogLoss { leader_term, log_len, acked_index })
 }
 
-fn exit_on_loss(replica: &Replica, loss: LogLoss, marker: &DivergenceMarker) -> ! {
+fn exit_on_loss(replica: &Replica, loss: LogLoss, divergence_marker: &DivergenceMarker) -> ! {
     let (shard, node) = (replica.shard, *replica.raft.node_id());
     let LogLoss { leader_term, log_len, acked_index } = loss;
     let message = format!(
@@ -108,7 +111,7 @@ fn exit_on_loss(replica: &Replica, loss: LogLoss, marker: &DivergenceMarker) -> 
          acknowledged entry {acked_index} to node {}; its data is an older copy or partly lost",
         leader_term.node
     );
-    marker.write(&message);
+    divergence_marker.write(&message);
     fatal_exit::exit_with_error(&format!(
         "{message}; exiting, the cluster continues without this node: replace the node"
     ));

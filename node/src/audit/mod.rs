@@ -3,5 +3,5 @@
 pub(crate) mod consistency_check;
 pub(crate) mod hash_comparison;
 pub(crate) mod log_loss_check;
-pub(crate) mod pages;
-pub(crate) mod report;
+pub(crate) mod pagination;
+pub(crate) mod replica_report;

@@ -12,10 +12,10 @@ use raft::snapshot::SnapshotFile;
 use tokio::time::Instant;
 
 use super::BackupSnapshotError;
-use super::cut::CutSnapshotId;
+use super::consistent_cut::CutSnapshotId;
 use super::exports::SnapshotHandle;
 use crate::Node;
-use crate::remote_reads::{ExportRequest, RemoteRead};
+use crate::remote_reads::{BackupRequest, RemoteRead};
 
 const CHUNK_BYTES: usize = 1 << 20;
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(20);
@@ -39,13 +39,14 @@ impl Node {
         self.replicas.slot(shard).ok_or(BackupSnapshotError::UnknownShard)?;
         if !self.serves_shard(shard) {
             let timeout = deadline.saturating_duration_since(Instant::now());
-            let opened = self.read_remote(shard, RemoteRead::OpenSnapshot, timeout).await;
-            let opened = opened.map_err(|error| BackupSnapshotError::Unreadable(error.to_string()))?;
-            return Ok(self.stream_from_node(shard, &opened));
+            let handle_result = self.read_remote(shard, RemoteRead::OpenBackupSnapshot, timeout).await;
+            let snapshot_handle =
+                handle_result.map_err(|error| BackupSnapshotError::Unreadable(error.to_string()))?;
+            return Ok(self.stream_from_node(shard, &snapshot_handle));
         }
         let file = self.take_backup_snapshot(shard, deadline).await?;
         let (last_log_index, size_bytes) =
-            (file.meta().last_log_id.map_or(0, |last| last.index), file.file_bytes());
+            (file.meta().last_log_id.map_or(0, |last| last.index), file.file_size());
         Ok(download_in_chunks(last_log_index, size_bytes, move |offset| read_chunk(file.clone(), offset)))
     }
 
@@ -54,25 +55,27 @@ impl Node {
     pub async fn download_cut_snapshot(
         &self,
         shard: ShardId,
-        CutSnapshotId { node, id }: CutSnapshotId,
+        CutSnapshotId { node, cut_id }: CutSnapshotId,
         deadline: Instant,
     ) -> Result<SnapshotDownload, BackupSnapshotError> {
         if node != self.config.node && !self.cluster_view.nodes().contains(&node) {
             return Err(BackupSnapshotError::UnknownCutSnapshot);
         }
-        let opened: Result<Option<SnapshotHandle>, _> =
-            self.export_client(node).call(shard, ExportRequest::OpenCutSnapshot { id }, deadline).await;
-        let opened = opened.map_err(BackupSnapshotError::Unreadable)?;
-        Ok(self.stream_from_node(shard, &opened.ok_or(BackupSnapshotError::UnknownCutSnapshot)?))
+        let handle_result: Result<Option<SnapshotHandle>, _> = self
+            .backup_peer_client(node)
+            .call(shard, BackupRequest::OpenCutSnapshot { id: cut_id }, deadline)
+            .await;
+        let snapshot_handle = handle_result.map_err(BackupSnapshotError::Unreadable)?;
+        Ok(self.stream_from_node(shard, &snapshot_handle.ok_or(BackupSnapshotError::UnknownCutSnapshot)?))
     }
 
     fn stream_from_node(&self, shard: ShardId, handle: &SnapshotHandle) -> SnapshotDownload {
-        let (client, id) = (self.export_client(handle.node), handle.id);
-        download_in_chunks(handle.index, handle.size_bytes, move |offset| {
+        let (client, id) = (self.backup_peer_client(handle.node), handle.id);
+        download_in_chunks(handle.last_log_index, handle.size_bytes, move |offset| {
             let client = client.clone();
             async move {
                 let (request, deadline) =
-                    (ExportRequest::ReadChunk { id, offset }, Instant::now() + CHUNK_TIMEOUT);
+                    (BackupRequest::ReadChunk { id, offset }, Instant::now() + CHUNK_TIMEOUT);
                 client
                     .call::<Vec<u8>>(shard, request, deadline)
                     .await

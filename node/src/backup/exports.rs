@@ -24,7 +24,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::download::read_chunk;
 use crate::Node;
-use crate::remote_reads::ExportRequest;
+use crate::remote_reads::BackupRequest;
 use crate::shard::state_machine;
 
 /// Maximum time for which one cut pauses lane commands, even if the node that started the cut fails.
@@ -35,7 +35,7 @@ const CUT_SNAPSHOT_TTL: Duration = Duration::from_secs(3_600);
 /// How long a snapshot is kept after the last request for it. A request may wait for the file to be written,
 /// but it times out before the snapshot can expire.
 const IDLE_TTL: Duration = Duration::from_secs(180);
-const EXPIRY_INTERVAL: Duration = Duration::from_secs(10);
+const EXPIRY_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// Maximum snapshots kept per shard, because each may occupy a file on disk.
 const SNAPSHOTS_PER_SHARD_MAX: usize = 4;
 
@@ -46,14 +46,14 @@ type PendingFile = Shared<BoxFuture<'static, Result<SnapshotFile, String>>>;
 pub(crate) struct SnapshotHandle {
     pub(super) node: NodeId,
     pub(super) id: u64,
-    pub(super) index: u64,
+    pub(super) last_log_index: u64,
     pub(super) size_bytes: u64,
 }
 
 impl SnapshotHandle {
     fn new(node: NodeId, id: u64, file: &SnapshotFile) -> SnapshotHandle {
-        let index = file.meta().last_log_id.map_or(0, |last| last.index);
-        SnapshotHandle { node, id, index, size_bytes: file.file_bytes() }
+        let last_log_index = file.meta().last_log_id.map_or(0, |last| last.index);
+        SnapshotHandle { node, id, last_log_index, size_bytes: file.file_size() }
     }
 }
 
@@ -65,7 +65,7 @@ struct RetainedSnapshot {
 #[derive(Default)]
 struct ExportState {
     /// The active pauses, by cut id. Each task holds the write lock that blocks lane commands.
-    pauses: BTreeMap<u64, AbortOnDropHandle<()>>,
+    lane_pauses: BTreeMap<u64, AbortOnDropHandle<()>>,
     snapshots: BTreeMap<(ShardId, u64), RetainedSnapshot>,
 }
 
@@ -90,15 +90,15 @@ impl SnapshotExports {
     /// returns.
     pub(crate) async fn run_expiry_loop(&self) {
         loop {
-            sleep(EXPIRY_INTERVAL).await;
+            sleep(EXPIRY_CHECK_INTERVAL).await;
             let (mut state, now) = (self.state(), Instant::now());
-            state.pauses.retain(|_, pause| !pause.is_finished());
+            state.lane_pauses.retain(|_, pause| !pause.is_finished());
             state.snapshots.retain(|_, kept| kept.expires_at > now);
         }
     }
 
     /// Keeps `file` readable for a download, even after a newer snapshot replaces it.
-    pub(crate) fn open_file(&self, node: NodeId, shard: ShardId, file: SnapshotFile) -> SnapshotHandle {
+    pub(crate) fn export_file(&self, node: NodeId, shard: ShardId, file: SnapshotFile) -> SnapshotHandle {
         let handle = SnapshotHandle::new(node, new_export_id(), &file);
         self.retain_snapshot(shard, handle.id, ready(Ok(file)).boxed().shared(), IDLE_TTL);
         handle
@@ -108,17 +108,17 @@ impl SnapshotExports {
         &self,
         node: &Node,
         shard: ShardId,
-        request: ExportRequest,
+        request: BackupRequest,
         deadline: Instant,
     ) -> Result<Bytes, Refusal> {
         let response = match request {
-            ExportRequest::PauseLanes { id } => {
+            BackupRequest::PauseLaneTransfers { id } => {
                 self.pause_lanes(node, id).await.map(|()| codec::encode(&()))?
             }
-            ExportRequest::TakeCutSnapshot { id } => {
+            BackupRequest::TakeCutSnapshot { id } => {
                 let (meta, state) = snapshot_as_leader(node, shard, deadline).await?;
                 let write = write_snapshot(
-                    node.snapshots.clone(),
+                    node.snapshot_store.clone(),
                     Arc::clone(&self.write_permit),
                     shard,
                     meta,
@@ -131,18 +131,18 @@ impl SnapshotExports {
                 self.retain_snapshot(shard, id, file.boxed().shared(), CUT_SNAPSHOT_TTL);
                 codec::encode(&())
             }
-            ExportRequest::EndCut { id, is_complete } => {
+            BackupRequest::EndCut { id, is_complete } => {
                 let mut state = self.state();
-                state.pauses.remove(&id);
+                state.lane_pauses.remove(&id);
                 state.snapshots.retain(|&(_, kept_id), _| is_complete || kept_id != id);
                 codec::encode(&())
             }
-            ExportRequest::OpenCutSnapshot { id } => {
-                let _bypass = node.snapshots.throttle_bypass().engage();
+            BackupRequest::OpenCutSnapshot { id } => {
+                let _throttle_bypass = node.snapshot_store.throttle_bypass().engage();
                 let file = self.wait_for_file(shard, id).await?;
                 codec::encode(&file.map(|file| SnapshotHandle::new(node.config.node, id, &file)))
             }
-            ExportRequest::ReadChunk { id, offset } => {
+            BackupRequest::ReadChunk { id, offset } => {
                 let file = self.wait_for_file(shard, id).await?;
                 let file =
                     file.ok_or_else(|| Refusal::failed("the snapshot has expired; download it again"))?;
@@ -153,15 +153,15 @@ impl SnapshotExports {
     }
 
     /// Waits for the lane commands in progress on this node, and holds back new ones.
-    async fn pause_lanes(&self, node: &Node, id: u64) -> Result<(), Refusal> {
+    async fn pause_lanes(&self, node: &Node, cut_id: u64) -> Result<(), Refusal> {
         let ends_at = Instant::now() + LANE_PAUSE_MAX;
-        let guard = timeout_at(ends_at, Arc::clone(&node.lanes.backup_pause_lock).write_owned()).await;
+        let guard = timeout_at(ends_at, Arc::clone(&node.stock_lanes.backup_pause_lock).write_owned()).await;
         let guard = guard.map_err(|_| Refusal::failed("a command between lanes did not finish in time"))?;
         let pause_task = tokio::spawn(async move {
             sleep_until(ends_at).await;
             drop(guard);
         });
-        self.state().pauses.insert(id, AbortOnDropHandle::new(pause_task));
+        self.state().lane_pauses.insert(cut_id, AbortOnDropHandle::new(pause_task));
         Ok(())
     }
 
@@ -214,19 +214,20 @@ async fn snapshot_as_leader(
 }
 
 async fn write_snapshot(
-    snapshots: SnapshotStore,
+    snapshot_store: SnapshotStore,
     write_permit: Arc<Semaphore>,
     shard: ShardId,
     meta: SnapshotMeta,
     state: StateSnapshot,
 ) -> Result<SnapshotFile, String> {
     let _permit = write_permit.acquire().await;
-    let cancelled = CancellationToken::new();
-    let _cancel_on_drop = cancelled.clone().drop_guard();
+    let cancellation = CancellationToken::new();
+    let _cancel_on_drop = cancellation.clone().drop_guard();
     let written = blocking::run(move || {
-        let writer = state_machine::write_chunks(&snapshots, shard, meta, state.chunks(), &cancelled)?;
+        let writer =
+            state_machine::write_chunks(&snapshot_store, shard, meta, state.chunks(), &cancellation)?;
         writer.map(SnapshotWriter::finish_unlinked).transpose()
     });
     let file = written.await.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
-    file.ok_or_else(|| "the capture was dropped".to_owned())
+    file.ok_or_else(|| "the backup snapshot was dropped".to_owned())
 }

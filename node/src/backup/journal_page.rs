@@ -59,7 +59,7 @@ mod tests {
         let block = |first_sequence| EventBlock {
             first_sequence,
             event_count: 1,
-            newest_at: UnixMillis(9),
+            newest_event_at: UnixMillis(9),
             bytes: vec![1, 0, 0, 0, 7],
         };
         JournalPage { last_sequence: 6, acknowledged_sequence: 2, blocks: vec![block(5), block(6)] }

@@ -7,7 +7,7 @@ use engine::{INITIAL_STATE_MACHINE_VERSION, ShardId};
 use raft::members::Members;
 use raft::types::NodeId;
 
-use super::feed::RaftGroupReport;
+use super::report_feed::RaftGroupReport;
 use crate::membership::layout::ClusterLayout;
 use crate::membership::placement;
 use crate::shard::request::LeaderTerm;
@@ -49,7 +49,12 @@ impl MergedView {
             shards: vec![ShardView::default(); usize::from(config.shard_count)],
             layout: None,
             balanced_leaders: Vec::new(),
-            initial_nodes_without_replicas: config.members.keys().copied().filter(has_no_replica).collect(),
+            initial_nodes_without_replicas: config
+                .peer_addresses
+                .keys()
+                .copied()
+                .filter(has_no_replica)
+                .collect(),
             is_configured_by_member: false,
         }
     }
@@ -118,19 +123,19 @@ impl MergedView {
     /// nothing here. A peer is therefore fully trusted only if [`MergedView::lists_node`] is true for it.
     /// Other peers' reports are accepted only for shards whose membership is still unknown.
     pub(super) fn merge_from_peer(&mut self, from: NodeId, reports: &[RaftGroupReport]) -> Vec<ShardId> {
-        let mut changed = Vec::new();
-        for only_unknown in [true, false] {
-            if !only_unknown && !self.lists_node(from) {
+        let mut changed_shards = Vec::new();
+        for only_unknown_shards in [true, false] {
+            if !only_unknown_shards && !self.lists_node(from) {
                 break;
             }
             for report in reports {
-                let Some(known) = self.shards.get(usize::from(report.shard.0)) else { continue };
-                if !(only_unknown && known.members.log_index.is_some()) && self.merge(report) {
-                    changed.push(report.shard);
+                let Some(shard_view) = self.shards.get(usize::from(report.shard.0)) else { continue };
+                if !(only_unknown_shards && shard_view.members.log_index.is_some()) && self.merge(report) {
+                    changed_shards.push(report.shard);
                 }
             }
         }
-        changed
+        changed_shards
     }
 
     /// Merges one report, and returns whether the shard's members changed.
@@ -204,9 +209,12 @@ mod tests {
     fn unlisted_peer_cannot_override_a_known_shard() {
         let mut view = two_shard_view();
         assert_eq!(view.merge_from_peer(1, &[report(1, (1, 1), 5, &[1, 2, 3])]), [SHARD]);
-        let foreign = report(9, (7, 9), 50, &[9]);
-        let unknown_shard_report = RaftGroupReport { shard: ShardId(2), ..foreign.clone() };
-        assert!(view.merge_from_peer(9, &[foreign, unknown_shard_report]).is_empty() && !view.lists_node(9));
+        let foreign_report = report(9, (7, 9), 50, &[9]);
+        let unknown_shard_report = RaftGroupReport { shard: ShardId(2), ..foreign_report.clone() };
+        assert!(
+            view.merge_from_peer(9, &[foreign_report, unknown_shard_report]).is_empty()
+                && !view.lists_node(9)
+        );
         assert_eq!(leader_and_membership_index(&view), (Some(1), Some(5)));
 
         let other_shard = RaftGroupReport { shard: ShardId(1), ..report(4, (1, 4), 1, &[4, 5, 6]) };
@@ -215,21 +223,21 @@ mod tests {
     }
 
     #[test]
-    fn preferred_leader_follows_from_all_memberships_or_the_layout() {
-        let (mut view, second) = (two_shard_view(), ShardId(1));
+    fn preferred_leader_is_computed_from_memberships_unless_layout_sets_it() {
+        let (mut view, second_shard) = (two_shard_view(), ShardId(1));
         let upgraded = |shard, index, voters| RaftGroupReport {
             shard,
             active_state_machine_version: 2,
             ..report(1, (1, 1), index, voters)
         };
-        view.merge(&RaftGroupReport { shard: second, ..report(1, (1, 1), 1, &[1, 3, 4]) });
-        assert_eq!(view.preferred_leader(second), Some(3), "round-robin order under the initial rules");
-        view.merge(&upgraded(second, 2, &[2, 3, 4]));
-        assert_eq!(view.preferred_leader(second), None, "the first shard is unknown");
+        view.merge(&RaftGroupReport { shard: second_shard, ..report(1, (1, 1), 1, &[1, 3, 4]) });
+        assert_eq!(view.preferred_leader(second_shard), Some(3), "round-robin order under the initial rules");
+        view.merge(&upgraded(second_shard, 2, &[2, 3, 4]));
+        assert_eq!(view.preferred_leader(second_shard), None, "the first shard is unknown");
         view.merge(&upgraded(SHARD, 1, &[1, 2, 3]));
-        assert_eq!([SHARD, second].map(|shard| view.preferred_leader(shard)), [Some(1), Some(2)]);
+        assert_eq!([SHARD, second_shard].map(|shard| view.preferred_leader(shard)), [Some(1), Some(2)]);
         view.merge(&upgraded(SHARD, 2, &[2, 3, 4]));
-        assert_eq!([SHARD, second].map(|shard| view.preferred_leader(shard)), [Some(2), Some(3)]);
+        assert_eq!([SHARD, second_shard].map(|shard| view.preferred_leader(shard)), [Some(2), Some(3)]);
         view.set_layout(&Arc::new(ClusterLayout {
             preferred_leaders: vec![4, 5],
             ..ClusterLayout::default()

@@ -6,10 +6,10 @@
 //! the shard's members do. The merged result ([`merged_view`]) is only a routing hint: the node that receives
 //! a request checks that it is the leader.
 
-mod calls;
-pub(crate) mod feed;
 mod merged_view;
 mod peer_polling;
+pub(crate) mod report_feed;
+mod shard_rpc;
 pub(crate) mod store;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,8 +25,8 @@ use raft::types::NodeId;
 use tokio::sync::watch;
 use tracing::warn;
 
-use self::feed::ReportFeed;
 use self::merged_view::MergedView;
+use self::report_feed::ReportFeed;
 use self::store::{ClusterViewStore, StoredClusterView};
 use crate::Config;
 use crate::membership::layout::ClusterLayout;
@@ -40,11 +40,11 @@ struct Inner {
     config: Config,
     replicas: Replicas,
     peers: PeerPool,
-    registry: PeerRegistry,
+    peer_registry: PeerRegistry,
     merged_view: Mutex<MergedView>,
     /// Notified when the layout or the members of any shard change.
-    changes: watch::Sender<()>,
-    feed: watch::Sender<ReportFeed>,
+    change_notifier: watch::Sender<()>,
+    report_feed: watch::Sender<ReportFeed>,
     store: ClusterViewStore,
     /// What `store` contained at startup.
     stored_at_startup: StoredClusterView,
@@ -64,7 +64,7 @@ impl ClusterView {
         config: &Config,
         replicas: Replicas,
         peers: PeerPool,
-        registry: PeerRegistry,
+        peer_registry: PeerRegistry,
     ) -> io::Result<ClusterView> {
         let store = ClusterViewStore::new(disk, &config.data_dir);
         let stored_at_startup = store.read()?;
@@ -72,16 +72,16 @@ impl ClusterView {
             config: config.clone(),
             replicas,
             peers,
-            registry,
+            peer_registry,
             merged_view: Mutex::new(MergedView::new(config)),
-            changes: watch::Sender::new(()),
-            feed: watch::Sender::new(ReportFeed::new(uuid::Uuid::new_v4().as_u64_pair().0)),
+            change_notifier: watch::Sender::new(()),
+            report_feed: watch::Sender::new(ReportFeed::new(uuid::Uuid::new_v4().as_u64_pair().0)),
             store,
             stored_at_startup,
             preferred_voters: (0..config.shard_count).map(|_| AtomicU64::new(0)).collect(),
             warned_address_overrides: Mutex::default(),
         }));
-        cluster_view.connect(&cluster_view.0.stored_at_startup.addresses);
+        cluster_view.connect(&cluster_view.0.stored_at_startup.peer_addresses);
         if let Some(layout) = cluster_view.0.stored_at_startup.layout.clone() {
             cluster_view.set_layout(layout);
         }
@@ -110,7 +110,7 @@ impl ClusterView {
     }
 
     /// Returns whether the Raft group of `shard` is known to exist on any node.
-    pub(crate) fn is_group_known(&self, shard: ShardId) -> bool {
+    pub(crate) fn is_raft_group_known(&self, shard: ShardId) -> bool {
         self.0.stored_at_startup.existing_shards.contains(&shard.0) || self.members(shard).log_index.is_some()
     }
 
@@ -120,7 +120,7 @@ impl ClusterView {
         for slot in self.0.replicas.slots() {
             nodes.extend(self.members(slot.shard).nodes());
         }
-        &nodes - &self.0.registry.retired_nodes()
+        &nodes - &self.0.peer_registry.retired_nodes()
     }
 
     /// Returns whether this node belongs to the cluster, as opposed to waiting to be added.
@@ -138,14 +138,14 @@ impl ClusterView {
     /// Adopts `layout` and passes it on to all nodes, unless it is outdated or belongs to another cluster.
     pub(crate) fn set_layout(&self, layout: ClusterLayout) {
         let layout = Arc::new(layout);
-        if layout.cluster_name != self.0.config.cluster || !self.merged_view().set_layout(&layout) {
+        if layout.cluster_name != self.0.config.cluster_name || !self.merged_view().set_layout(&layout) {
             return;
         }
         let addresses = layout.nodes.iter().map(|(&id, node)| (id, node.peer_address.clone())).collect();
         self.warn_about_address_overrides(&addresses);
         self.connect(&addresses);
-        self.0.feed.send_modify(|feed| feed.set_layout(layout));
-        self.0.changes.send_replace(());
+        self.0.report_feed.send_modify(|feed| feed.set_layout(layout));
+        self.0.change_notifier.send_replace(());
     }
 
     /// Returns the voter that should lead `shard`, or `None` while that node has yet to become a voter.
@@ -155,8 +155,8 @@ impl ClusterView {
     }
 
     /// Returns a receiver that is notified when the layout or the members of any shard change.
-    pub(crate) fn watch(&self) -> watch::Receiver<()> {
-        self.0.changes.subscribe()
+    pub(crate) fn watch_changes(&self) -> watch::Receiver<()> {
+        self.0.change_notifier.subscribe()
     }
 
     fn merged_view(&self) -> MutexGuard<'_, MergedView> {
@@ -166,7 +166,7 @@ impl ClusterView {
     /// Copies the shard's reported leader, members and state machine version to `slot`, which requests use
     /// for routing. Does nothing while the local replica is a voter, because the replica then updates the
     /// slot.
-    fn update_slot(&self, slot: &ReplicaSlot) {
+    fn update_routing_slot(&self, slot: &ReplicaSlot) {
         if slot.is_serving() {
             return;
         }
@@ -186,7 +186,7 @@ impl ClusterView {
     fn warn_about_address_overrides(&self, recorded: &BTreeMap<NodeId, String>) {
         let Inner { config, peers, warned_address_overrides, .. } = &*self.0;
         for (&node, recorded) in recorded.iter().filter(|(node, _)| **node != config.node) {
-            if let Some(configured) = config.members.get(&node)
+            if let Some(configured) = config.peer_addresses.get(&node)
                 && !recorded.is_empty()
                 && configured != recorded
                 && !peers.connected_nodes().contains(&node)
@@ -206,10 +206,10 @@ impl ClusterView {
     /// Connects to the nodes in `addresses`. An address in the configuration takes precedence, so that an
     /// operator can move a node to a new address.
     fn connect(&self, addresses: &BTreeMap<NodeId, String>) {
-        let Inner { config, peers, registry, .. } = &*self.0;
-        let retired = registry.retired_nodes();
+        let Inner { config, peers, peer_registry, .. } = &*self.0;
+        let retired = peer_registry.retired_nodes();
         for (node, address) in addresses {
-            if !address.is_empty() && !config.members.contains_key(node) && !retired.contains(node) {
+            if !address.is_empty() && !config.peer_addresses.contains_key(node) && !retired.contains(node) {
                 peers.set_address(*node, address);
             }
         }

@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::ClusterView;
-use super::feed::{FeedCursor, FeedRequest, FeedUpdate, RaftGroupReport};
+use super::report_feed::{FeedCursor, FeedRequest, FeedUpdate, RaftGroupReport};
 use crate::call;
 use crate::replica::Replica;
 
@@ -43,11 +43,11 @@ impl ClusterView {
             // A peer's reports are fully trusted only if the peer is a known member. Record the local Raft
             // groups first, so that their members are known before any peer is polled.
             for replica in self.0.replicas.open_replicas() {
-                self.report_group(&replica).await;
+                self.report_raft_group(&replica).await;
             }
-            let reports = self.0.replicas.run_for_each(|replica| self.report_changes(replica));
+            let local_reporting = self.0.replicas.run_for_each(|replica| self.report_changes(replica));
             tokio::join!(
-                reports,
+                local_reporting,
                 self.poll_all_peers(),
                 self.update_slots_on_replica_changes(),
                 self.persist_changes()
@@ -59,9 +59,9 @@ impl ClusterView {
     /// Handles [`call::POLL_CLUSTER_VIEW`].
     pub(super) async fn handle_poll(&self, from: NodeId, body: &[u8]) -> Result<Bytes, Refusal> {
         let request: FeedRequest = codec::decode(body).map_err(Refusal::failed)?;
-        let mut feed = self.0.feed.subscribe();
+        let mut feed = self.0.report_feed.subscribe();
         drop(timeout(LONG_POLL_WAIT, feed.wait_for(|feed| feed.has_update(request))).await);
-        let update = feed.borrow().update_for(request, self.0.config.members.contains_key(&from));
+        let update = feed.borrow().update_for(request, self.0.config.peer_addresses.contains_key(&from));
         Ok(codec::encode(&update).into())
     }
 
@@ -69,7 +69,7 @@ impl ClusterView {
         let mut metrics = replica.raft.server_metrics();
         loop {
             let reported_version = replica.stats.active_state_machine_version();
-            self.report_group(&replica).await;
+            self.report_raft_group(&replica).await;
             let version_changed = async {
                 while replica.stats.active_state_machine_version() == reported_version {
                     sleep(VERSION_POLL_INTERVAL).await;
@@ -85,16 +85,19 @@ impl ClusterView {
         }
     }
 
-    async fn report_group(&self, replica: &Replica) {
+    async fn report_raft_group(&self, replica: &Replica) {
         let Some(report) = RaftGroupReport::from_replica(replica).await else { return };
         let are_members_new = self.merged_view().merge(&report);
-        self.publish(std::slice::from_ref(&report), are_members_new.then_some(report.shard).as_slice());
-        self.0.feed.send_if_modified(|feed| feed.push(report));
+        self.apply_merged_reports(
+            std::slice::from_ref(&report),
+            are_members_new.then_some(report.shard).as_slice(),
+        );
+        self.0.report_feed.send_if_modified(|feed| feed.push(report));
     }
 
     /// Acts on `reports` after they were merged into the view: connects to new members, notifies watchers and
     /// updates each shard's routing state. `changed_shards` lists the shards whose members changed.
-    fn publish(&self, reports: &[RaftGroupReport], changed_shards: &[ShardId]) {
+    fn apply_merged_reports(&self, reports: &[RaftGroupReport], changed_shards: &[ShardId]) {
         if !changed_shards.is_empty() {
             let mut addresses = BTreeMap::new();
             for &shard in changed_shards {
@@ -105,10 +108,10 @@ impl ClusterView {
             }
             self.warn_about_address_overrides(&addresses);
             self.connect(&addresses);
-            self.0.changes.send_replace(());
+            self.0.change_notifier.send_replace(());
         }
         let slots = reports.iter().filter_map(|report| self.0.replicas.slot(report.shard));
-        slots.for_each(|slot| self.update_slot(slot));
+        slots.for_each(|slot| self.update_routing_slot(slot));
     }
 
     /// Refreshes each shard's routing state (its slot) whenever the local replicas change. A replica that
@@ -117,18 +120,20 @@ impl ClusterView {
     async fn update_slots_on_replica_changes(&self) {
         let mut changes = self.0.replicas.watch();
         while changes.changed().await.is_ok() {
-            self.0.replicas.slots().iter().for_each(|slot| self.update_slot(slot));
+            self.0.replicas.slots().iter().for_each(|slot| self.update_routing_slot(slot));
         }
     }
 
     /// Polls every node that is configured, was saved to disk by an earlier run, or is a known member.
     async fn poll_all_peers(&self) {
-        let mut changes = self.watch();
+        let mut changes = self.watch_changes();
         let mut polled_nodes = BTreeSet::from([self.0.config.node]);
         let mut pollers = FuturesUnordered::new();
         loop {
             let mut nodes = self.nodes();
-            nodes.extend(self.0.config.members.keys().chain(self.0.stored_at_startup.addresses.keys()));
+            nodes.extend(
+                self.0.config.peer_addresses.keys().chain(self.0.stored_at_startup.peer_addresses.keys()),
+            );
             for node in nodes {
                 if polled_nodes.insert(node) {
                     pollers.push(self.poll_until_retired(node));
@@ -137,7 +142,7 @@ impl ClusterView {
             // Sleep first, so that a burst of membership changes does not make this loop spin.
             let changed = async {
                 sleep(RECONNECT_PAUSE).await;
-                changes.changed().await.expect("the directory owns the sender");
+                changes.changed().await.expect("the cluster view owns the sender");
             };
             let all_retired = async {
                 while pollers.next().await.is_some() {}
@@ -154,7 +159,7 @@ impl ClusterView {
     /// Merges the updates from `node` until that node is retired (removed from the cluster).
     async fn poll_until_retired(&self, node: NodeId) {
         let mut cursor = FeedCursor::default();
-        while !self.0.registry.retired_nodes().contains(&node) {
+        while !self.0.peer_registry.retired_nodes().contains(&node) {
             let is_connected = self.0.peers.connected_nodes().contains(&node);
             sleep(if is_connected { self.poll_once(node, &mut cursor).await } else { RECONNECT_PAUSE }).await;
         }
@@ -171,8 +176,8 @@ impl ClusterView {
             Err(_) => return RECONNECT_PAUSE,
         };
         let Ok(update) = codec::decode::<FeedUpdate>(&response) else { return OLD_RELEASE_PAUSE };
-        let changed = self.merged_view().merge_from_peer(node, &update.reports);
-        self.publish(&update.reports, &changed);
+        let changed_shards = self.merged_view().merge_from_peer(node, &update.reports);
+        self.apply_merged_reports(&update.reports, &changed_shards);
         if !self.merged_view().lists_node(node) {
             // Do not advance the cursor, so that these reports are fetched again if the node turns out to be
             // a member.

@@ -28,7 +28,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(10);
 #[derive(Clone, Debug, Default, PartialEq, Encode, Decode)]
 pub(crate) struct StoredClusterView {
     /// Peer address of each other node.
-    pub(super) addresses: BTreeMap<NodeId, String>,
+    pub(super) peer_addresses: BTreeMap<NodeId, String>,
     /// Shards whose Raft groups have been bootstrapped.
     pub(super) existing_shards: BTreeSet<u16>,
     pub(super) layout: Option<ClusterLayout>,
@@ -77,19 +77,19 @@ pub(crate) fn mark_all_shards_existing(
 impl ClusterView {
     /// Rewrites the file whenever the stored part of the view changes.
     pub(super) async fn persist_changes(&self) {
-        let mut changes = self.watch();
-        let mut written = self.0.stored_at_startup.clone();
+        let mut changes = self.watch_changes();
+        let mut last_written_view = self.0.stored_at_startup.clone();
         loop {
-            if let Some(stored) = self.to_stored().filter(|stored| *stored != written) {
+            if let Some(stored) = self.to_stored().filter(|stored| *stored != last_written_view) {
                 if let Err(error) = self.0.store.write(stored.clone()).await {
                     warn!(%error, "cannot save the cluster's layout; retrying");
                     sleep(RETRY_PAUSE).await;
                     continue;
                 }
-                written = stored;
+                last_written_view = stored;
             }
             sleep(WRITE_PAUSE).await;
-            changes.changed().await.expect("the directory owns the sender");
+            changes.changed().await.expect("the cluster view owns the sender");
         }
     }
 
@@ -97,19 +97,19 @@ impl ClusterView {
     fn to_stored(&self) -> Option<StoredClusterView> {
         let (own_id, layout) = (self.0.config.node, self.layout());
         let shards = || self.0.replicas.slots().iter().map(|slot| slot.shard);
-        let existing = Vec::from_iter(shards().filter(|&shard| self.is_group_known(shard)));
-        if layout.is_none() && existing.iter().all(|&shard| self.members(shard).contains(own_id)) {
+        let known_shards = Vec::from_iter(shards().filter(|&shard| self.is_raft_group_known(shard)));
+        if layout.is_none() && known_shards.iter().all(|&shard| self.members(shard).contains(own_id)) {
             return None;
         }
         // Start from the addresses that the file held at startup. Just after a restart, no peer has confirmed
         // its address yet, and the new file would otherwise lose them.
-        let mut addresses = self.0.stored_at_startup.addresses.clone();
-        addresses
+        let mut peer_addresses = self.0.stored_at_startup.peer_addresses.clone();
+        peer_addresses
             .extend(self.nodes().into_iter().filter_map(|node| Some((node, self.0.peers.address(node)?))));
-        let retired = self.0.registry.retired_nodes();
-        addresses.retain(|node, _| !retired.contains(node));
-        let existing_shards = existing.into_iter().map(|shard| shard.0).collect();
-        Some(StoredClusterView { addresses, existing_shards, layout: layout.as_deref().cloned() })
+        let retired_nodes = self.0.peer_registry.retired_nodes();
+        peer_addresses.retain(|node, _| !retired_nodes.contains(node));
+        let existing_shards = known_shards.into_iter().map(|shard| shard.0).collect();
+        Some(StoredClusterView { peer_addresses, existing_shards, layout: layout.as_deref().cloned() })
     }
 }
 
@@ -131,7 +131,7 @@ mod tests {
         store.disk.create_dir(data_dir).expect("created");
         mark_all_shards_existing(disk.process_handle(), data_dir, 2).expect("written");
         let stored = StoredClusterView {
-            addresses: [(300, "c:1".to_owned())].into(),
+            peer_addresses: [(300, "c:1".to_owned())].into(),
             ..store.read().expect("readable")
         };
         store.write(stored.clone()).await.expect("written");

@@ -4,7 +4,7 @@ use engine::{Event, ShardId, codec};
 
 use super::destination::EventDestination;
 use crate::Node;
-use crate::journal::JournalReadError;
+use crate::event_journal::JournalReadError;
 
 /// A batch ends once its encoded events reach this size. A hundred events with maximum-size metadata fit.
 const BATCH_BYTES_MAX: usize = 4 << 20;
@@ -34,7 +34,7 @@ pub(super) async fn read_next_batch(
     last_sequence: u64,
     destination: &impl EventDestination,
 ) -> PendingEvents {
-    let (mut batch, mut bytes) = (PendingEvents::default(), 0);
+    let (mut batch, mut batch_bytes) = (PendingEvents::default(), 0);
     let wanted_max = destination.batch_events_max().max(1);
     loop {
         let limit = match batch.events.len() {
@@ -42,35 +42,35 @@ pub(super) async fn read_next_batch(
             // The destination may want only a few of the events. To skip the others in few reads, double the
             // total with each read, within the size limits. At most twice as many events as needed are then
             // decoded.
-            count => {
-                let fitting_count = (BATCH_BYTES_MAX - bytes) / (bytes / count).max(1) + 1;
-                (wanted_max - batch.wanted_count).max(count).min(fitting_count).min(READ_EVENTS_MAX)
+            read_count => {
+                let fitting_count = (BATCH_BYTES_MAX - batch_bytes) / (batch_bytes / read_count).max(1) + 1;
+                (wanted_max - batch.wanted_count).max(read_count).min(fitting_count).min(READ_EVENTS_MAX)
             }
         };
-        let after = batch.events.last().map_or(cursor + batch.missed_count, |event| event.sequence);
-        let events = match node.read_events(shard, after, limit).await {
+        let after_sequence = batch.events.last().map_or(cursor + batch.missed_count, |event| event.sequence);
+        let events = match node.read_events(shard, after_sequence, limit).await {
             Ok(events) => events,
             Err(JournalReadError::Missed { resume_after })
-                if batch.events.is_empty() && resume_after > after =>
+                if batch.events.is_empty() && resume_after > after_sequence =>
             {
                 batch.missed_count = resume_after - cursor;
                 continue;
             }
             Err(JournalReadError::Missed { .. } | JournalReadError::Unavailable) => return batch,
         };
-        let is_end = events.len() < limit;
+        let is_last_read = events.len() < limit;
         for event in events {
-            bytes += codec::encoded_len(&event);
+            batch_bytes += codec::encoded_len(&event);
             batch.wanted_count += usize::from(destination.wants(&event));
             let is_full = batch.wanted_count == wanted_max
-                || bytes >= BATCH_BYTES_MAX
+                || batch_bytes >= BATCH_BYTES_MAX
                 || event.sequence == last_sequence;
             batch.events.push(event);
             if is_full {
                 return batch;
             }
         }
-        if is_end {
+        if is_last_read {
             return batch;
         }
     }

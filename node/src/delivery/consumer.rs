@@ -51,7 +51,7 @@ impl Consumer {
 
 /// Retry and acknowledgement intervals.
 #[derive(Clone, Copy, Debug)]
-pub struct DeliveryPolicy {
+pub struct DeliveryTiming {
     /// Delay before the first retry. It doubles with each failure.
     pub backoff_min: Duration,
     pub backoff_max: Duration,
@@ -59,24 +59,24 @@ pub struct DeliveryPolicy {
     pub acknowledge_interval: Duration,
     /// Some destinations store their own copy of the cursor. That copy is checked after delivery has been
     /// idle for this long.
-    pub verify_interval: Duration,
+    pub cursor_check_interval: Duration,
 }
 
-impl Default for DeliveryPolicy {
-    fn default() -> DeliveryPolicy {
-        DeliveryPolicy {
+impl Default for DeliveryTiming {
+    fn default() -> DeliveryTiming {
+        DeliveryTiming {
             backoff_min: Duration::from_secs(1),
             backoff_max: Duration::from_secs(60),
             acknowledge_interval: Duration::from_secs(1),
-            verify_interval: Duration::from_secs(60),
+            cursor_check_interval: Duration::from_secs(60),
         }
     }
 }
 
-impl DeliveryPolicy {
+impl DeliveryTiming {
     /// Returns the retry delay after `failures` consecutive failures.
-    pub(super) fn backoff(&self, failures: u32) -> Duration {
-        let factor = 1_u32.checked_shl(failures.saturating_sub(1)).unwrap_or(u32::MAX);
+    pub(super) fn backoff(&self, failure_count: u32) -> Duration {
+        let factor = 1_u32.checked_shl(failure_count.saturating_sub(1)).unwrap_or(u32::MAX);
         self.backoff_min.saturating_mul(factor).min(self.backoff_max)
     }
 }
@@ -88,7 +88,7 @@ mod tests {
     #[test]
     fn backoff_doubles_up_to_maximum() {
         let delays = [1, 2, 3, 6, 7, 8, 40, 4_000]
-            .map(|failures| DeliveryPolicy::default().backoff(failures).as_secs());
+            .map(|failures| DeliveryTiming::default().backoff(failures).as_secs());
         assert_eq!(delays, [1, 2, 4, 32, 60, 60, 60, 60]);
     }
 }

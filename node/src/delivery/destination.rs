@@ -35,7 +35,7 @@ pub enum DeliveryError {
     #[error("{0}")]
     Unreachable(String),
     /// The destination stores its own cursor, and that cursor does not match this batch. The caller then
-    /// calls [`EventDestination::resume`] again.
+    /// calls [`EventDestination::resume_cursor`] again.
     #[error("the destination's cursor has moved")]
     CursorMoved,
 }
@@ -56,7 +56,7 @@ pub trait EventDestination: Send + Sync + 'static {
     /// Returns the cursor after which delivery continues. This method is called when this node becomes the
     /// shard's leader, after an operator starts a replay, and after [`DeliveryError::CursorMoved`]. It may
     /// take long, and is retried if it fails.
-    fn resume(
+    fn resume_cursor(
         &self,
         _shard: ShardId,
         position: ConsumerPosition,

@@ -24,9 +24,9 @@ const ERROR_CHARS_MAX: usize = 1_000;
 pub struct DeliveryStats {
     pub consumer: Consumer,
     /// This field and the next two count delivery attempts by outcome.
-    pub delivered: u64,
-    pub refused: u64,
-    pub unreachable: u64,
+    pub successful_attempts: u64,
+    pub refused_attempts: u64,
+    pub unreachable_attempts: u64,
     pub missed_events: u64,
     /// Indexed by shard. The values are zero for a shard that this node does not lead.
     pub shards: Vec<ShardDeliveryStats>,
@@ -35,17 +35,17 @@ pub struct DeliveryStats {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ShardDeliveryStats {
     /// The number of consecutive failed delivery attempts.
-    pub failures: u32,
+    pub consecutive_failures: u32,
     pub lag_events: u64,
     /// The age of the oldest undelivered event.
-    pub lag: Duration,
+    pub lag_duration: Duration,
 }
 
 /// The part of a shard's delivery progress that other nodes can fetch.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(super) struct ShardDeliveryReport {
-    pub(super) failures: u32,
-    pub(super) error: Option<String>,
+    pub(super) consecutive_failures: u32,
+    pub(super) last_error: Option<String>,
     /// The number of missed events (dropped before they were delivered) that this node has counted.
     pub(super) missed_events: u64,
     /// The position up to which missed events have been counted, as `(replay_count, sequence number)`.
@@ -58,16 +58,16 @@ pub(super) struct ShardDeliveryReport {
 struct ShardProgress {
     report: ShardDeliveryReport,
     /// The sequence number of the last delivered event. Set only while this node leads the shard.
-    cursor: Option<u64>,
+    last_delivered_sequence: Option<u64>,
     oldest_pending_at: Option<UnixMillis>,
 }
 
 #[derive(Default)]
 struct ProgressState {
     shards: Vec<ShardProgress>,
-    delivered: u64,
-    refused: u64,
-    unreachable: u64,
+    successful_attempts: u64,
+    refused_attempts: u64,
+    unreachable_attempts: u64,
     failing_shard_count: usize,
     /// The errors logged during the current outage. An outage lasts while delivery fails on any shard.
     logged_errors: BTreeSet<String>,
@@ -81,8 +81,8 @@ impl ProgressState {
     /// Clears the shard's failures. If no other shard is failing, returns the number of cleared failures.
     fn clear_failures(&mut self, shard: ShardId) -> Option<u32> {
         let report = &mut self.shard(shard).report;
-        report.error.take()?;
-        let failures = std::mem::take(&mut report.failures);
+        report.last_error.take()?;
+        let failures = std::mem::take(&mut report.consecutive_failures);
         self.failing_shard_count -= 1;
         (self.failing_shard_count == 0).then(|| {
             self.logged_errors.clear();
@@ -114,7 +114,7 @@ impl DeliveryProgress {
     }
 
     pub(super) fn set_cursor(&self, shard: ShardId, cursor: u64) {
-        self.state().shard(shard).cursor = Some(cursor);
+        self.state().shard(shard).last_delivered_sequence = Some(cursor);
     }
 
     pub(super) fn set_oldest_pending(&self, shard: ShardId, occurred_at: Option<UnixMillis>) {
@@ -127,18 +127,18 @@ impl DeliveryProgress {
         let mut state = self.state();
         state.clear_failures(shard);
         let progress = state.shard(shard);
-        (progress.cursor, progress.oldest_pending_at) = (None, None);
+        (progress.last_delivered_sequence, progress.oldest_pending_at) = (None, None);
     }
 
     pub(super) fn record_delivery(&self, shard: ShardId) {
-        self.state().delivered += 1;
+        self.state().successful_attempts += 1;
         self.record_recovery(shard);
     }
 
     pub(super) fn record_recovery(&self, shard: ShardId) {
         let Some(failed) = self.state().clear_failures(shard) else { return };
-        let (webhook, sink, section) = self.log_fields();
-        info!(webhook, sink, %shard, failed, "{section} delivery recovered");
+        let (webhook, sink, consumer_kind) = self.log_fields();
+        info!(webhook, sink, %shard, failed, "{consumer_kind} delivery recovered");
     }
 
     /// Counts a failed delivery and returns the shard's number of consecutive failures. Logs each error once
@@ -146,40 +146,40 @@ impl DeliveryProgress {
     pub(super) fn record_failure(&self, shard: ShardId, error: &DeliveryError) -> u32 {
         let mut state = self.state();
         match error {
-            DeliveryError::Unreachable(_) => state.unreachable += 1,
-            DeliveryError::Refused(_) | DeliveryError::CursorMoved => state.refused += 1,
+            DeliveryError::Unreachable(_) => state.unreachable_attempts += 1,
+            DeliveryError::Refused(_) | DeliveryError::CursorMoved => state.refused_attempts += 1,
         }
         let error: String = error.to_string().chars().take(ERROR_CHARS_MAX).collect();
         if state.logged_errors.len() < LOGGED_ERRORS_MAX && state.logged_errors.insert(error.clone()) {
-            let ((webhook, sink, section), host) = (self.log_fields(), self.consumer.host.as_deref());
-            warn!(webhook, sink, %shard, host, error, "{section} delivery failed, retrying");
+            let ((webhook, sink, consumer_kind), host) = (self.log_fields(), self.consumer.host.as_deref());
+            warn!(webhook, sink, %shard, host, error, "{consumer_kind} delivery failed, retrying");
         }
         let report = &mut state.shard(shard).report;
-        report.failures = report.failures.saturating_add(1);
-        let (failures, is_first) = (report.failures, report.error.replace(error).is_none());
+        report.consecutive_failures = report.consecutive_failures.saturating_add(1);
+        let (failures, is_first) = (report.consecutive_failures, report.last_error.replace(error).is_none());
         state.failing_shard_count += usize::from(is_first);
         failures
     }
 
-    /// Records that the `missed` events that follow `after` were dropped. Skips the events up to sequence
+    /// Records that the `missed_count` events that follow `start_position` were dropped. Skips the events up to sequence
     /// number `counted_until`, because this node or an earlier leader has already counted them.
     pub(super) fn record_missed(
         &self,
         shard: ShardId,
-        after: ConsumerPosition,
-        missed: u64,
+        start_position: ConsumerPosition,
+        missed_count: u64,
         counted_until: u64,
     ) {
-        let until = after.cursor + missed;
-        let uncounted = until.saturating_sub(after.cursor.max(counted_until));
+        let last_missed_sequence = start_position.cursor + missed_count;
+        let uncounted = last_missed_sequence.saturating_sub(start_position.cursor.max(counted_until));
         let mut state = self.state();
         let report = &mut state.shard(shard).report;
         report.missed_events += uncounted;
-        report.missed_until = (after.replay_count, until.max(counted_until));
+        report.missed_until = (start_position.replay_count, last_missed_sequence.max(counted_until));
         // Warn only about a new range of missed events, not each time that the range grows during an outage.
-        if counted_until <= after.cursor {
-            let (webhook, sink, section) = self.log_fields();
-            warn!(webhook, sink, %shard, missed, "{section} fell too far behind: events were dropped");
+        if counted_until <= start_position.cursor {
+            let (webhook, sink, consumer_kind) = self.log_fields();
+            warn!(webhook, sink, %shard, missed = missed_count, "{consumer_kind} fell too far behind: events were dropped");
         }
     }
 
@@ -190,17 +190,23 @@ impl DeliveryProgress {
     pub(super) fn stats(&self, node: &Node) -> DeliveryStats {
         let state = self.state();
         let shards = state.shards.iter().zip(node.shard_stats()).map(|(progress, (shard, stats))| {
-            let newest = *stats.watch_event_sequence().borrow();
-            let lag_events = progress.cursor.map_or(0, |cursor| newest.saturating_sub(cursor));
+            let newest_sequence = *stats.watch_event_sequence().borrow();
+            let lag_events =
+                progress.last_delivered_sequence.map_or(0, |cursor| newest_sequence.saturating_sub(cursor));
             let pending_at = progress.oldest_pending_at.filter(|_| lag_events > 0);
-            let lag = Duration::from_millis(pending_at.map_or(0, |at| node.log_time(shard).since(at).0));
-            ShardDeliveryStats { failures: progress.report.failures, lag_events, lag }
+            let lag_duration =
+                Duration::from_millis(pending_at.map_or(0, |at| node.log_clock_time(shard).since(at).0));
+            ShardDeliveryStats {
+                consecutive_failures: progress.report.consecutive_failures,
+                lag_events,
+                lag_duration,
+            }
         });
         DeliveryStats {
             consumer: self.consumer.clone(),
-            delivered: state.delivered,
-            refused: state.refused,
-            unreachable: state.unreachable,
+            successful_attempts: state.successful_attempts,
+            refused_attempts: state.refused_attempts,
+            unreachable_attempts: state.unreachable_attempts,
             missed_events: state.shards.iter().map(|progress| progress.report.missed_events).sum(),
             shards: shards.collect(),
         }

@@ -73,23 +73,24 @@ impl Node {
         start: ReplayStart,
         deadline: Instant,
     ) -> Result<ReplayPlan, ReplayError> {
-        let newest = self.newest_event_sequence(shard, deadline).await.map_err(ReplayError::Submit)?;
-        let ConsumerPosition { cursor: current, replay_count } =
+        let newest_sequence =
+            self.newest_event_sequence(shard, deadline).await.map_err(ReplayError::Submit)?;
+        let ConsumerPosition { cursor: current_cursor, replay_count } =
             self.consumer_position(shard, consumer).await.ok_or(UNAVAILABLE)?;
         let cursor = match start {
             ReplayStart::Beginning => Ok(0),
             ReplayStart::OldestRetained => {
-                self.oldest_shared_event_cursor(shard).await.map(|at| at.min(current))
+                self.oldest_cluster_wide_event_cursor(shard).await.map(|at| at.min(current_cursor))
             }
             ReplayStart::Time(time) => {
-                try_join(self.event_cursor_at(shard, time), self.oldest_shared_event_cursor(shard))
+                try_join(self.event_cursor_at(shard, time), self.oldest_cluster_wide_event_cursor(shard))
                     .await
-                    .map(|(at, oldest)| at.max(oldest).min(current))
+                    .map(|(at, oldest)| at.max(oldest).min(current_cursor))
             }
-            ReplayStart::Now => Ok(newest),
+            ReplayStart::Now => Ok(newest_sequence),
         };
         let cursor = cursor.map_err(|_| UNAVAILABLE)?;
-        Ok(ReplayPlan { shard, cursor, replay_count, event_count: newest.saturating_sub(cursor) })
+        Ok(ReplayPlan { shard, cursor, replay_count, event_count: newest_sequence.saturating_sub(cursor) })
     }
 
     async fn submit_replay(
@@ -106,9 +107,9 @@ impl Node {
         }
         // Wait until the replica that this node reads from has applied the command, so that a status request
         // to this node shows the new cursor.
-        let is_old = |position: ConsumerPosition| position.replay_count == plan.replay_count;
+        let is_before_replay = |position: ConsumerPosition| position.replay_count == plan.replay_count;
         while Instant::now() + APPLY_POLL_INTERVAL < deadline
-            && self.consumer_position(plan.shard, consumer).await.is_some_and(is_old)
+            && self.consumer_position(plan.shard, consumer).await.is_some_and(is_before_replay)
         {
             sleep(APPLY_POLL_INTERVAL).await;
         }

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use super::consumer::Consumer;
 use super::destination::ConsumerPosition;
 use super::progress::{DeliveryProgress, DeliveryStats, ShardDeliveryReport};
-use crate::journal::JournalReadError;
+use crate::event_journal::JournalReadError;
 use crate::remote_reads::RemoteRead;
 use crate::shard::request::ShardOp;
 use crate::{Node, call};
@@ -30,9 +30,9 @@ pub(super) type NodeDeliveryReport = BTreeMap<ConsumerName, ShardDeliveryReport>
 
 /// The progress of each consumer that this node is configured with. Clones share it.
 #[derive(Clone, Default)]
-pub(crate) struct DeliveryStatus(Arc<Mutex<BTreeMap<ConsumerName, Arc<DeliveryProgress>>>>);
+pub(crate) struct DeliveryProgressByConsumer(Arc<Mutex<BTreeMap<ConsumerName, Arc<DeliveryProgress>>>>);
 
-impl DeliveryStatus {
+impl DeliveryProgressByConsumer {
     fn consumers(&self) -> MutexGuard<'_, BTreeMap<ConsumerName, Arc<DeliveryProgress>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -72,31 +72,34 @@ pub struct ConsumerStatus {
 impl Node {
     /// Returns this node's counters and lag for each consumer.
     pub fn delivery_stats(&self) -> Vec<DeliveryStats> {
-        self.delivery_status.consumers().values().map(|progress| progress.stats(self)).collect()
+        self.delivery_progress.consumers().values().map(|progress| progress.stats(self)).collect()
     }
 
     /// Returns the status of each of `consumers` on `shard`, in the same order.
     pub async fn consumer_statuses(&self, shard: ShardId, consumers: &[Consumer]) -> Vec<ConsumerStatus> {
-        let newest = self.newest_event_sequence(shard, Instant::now() + PEER_TIMEOUT);
-        let (newest, reports, replica_state) =
-            tokio::join!(newest, self.delivery_reports(shard), self.consumer_positions(shard));
-        let is_readable = replica_state.is_some();
-        let (applied, positions) = replica_state.unwrap_or_default();
-        let newest = newest.unwrap_or(applied);
+        let newest_sequence_fetch = self.newest_event_sequence(shard, Instant::now() + PEER_TIMEOUT);
+        let (leader_sequence, reports, replica_state) =
+            tokio::join!(newest_sequence_fetch, self.delivery_reports(shard), self.consumer_positions(shard));
+        let has_replica_state = replica_state.is_some();
+        let (replica_sequence, positions) = replica_state.unwrap_or_default();
+        let newest_sequence = leader_sequence.unwrap_or(replica_sequence);
         let leader = self.replicas.slot(shard).and_then(|slot| *slot.leader.borrow());
         let mut statuses = Vec::new();
         for consumer in consumers {
             let name = consumer.cursor_name();
-            let cursor = positions.get(&name).map_or(newest, |position| position.cursor);
-            let pending_at = if newest > cursor { self.next_event_time(shard, cursor).await } else { None };
-            let (consecutive_failures, error) = failures_of_leader(&name, leader, &reports);
-            let error = error.or_else(|| (!is_readable).then(|| NO_REPLICA_ERROR.to_owned()));
+            let cursor = positions.get(&name).map_or(newest_sequence, |position| position.cursor);
+            let oldest_pending_event_time =
+                if newest_sequence > cursor { self.next_event_time(shard, cursor).await } else { None };
+            let (consecutive_failures, error) = leader_delivery_failures(&name, leader, &reports);
+            let error = error.or_else(|| (!has_replica_state).then(|| NO_REPLICA_ERROR.to_owned()));
             let consumer_reports = reports.values().filter_map(|report| report.get(&name));
             statuses.push(ConsumerStatus {
                 leader,
                 cursor,
-                lag_events: newest.saturating_sub(cursor),
-                lag: Duration::from_millis(pending_at.map_or(0, |at| self.log_time(shard).since(at).0)),
+                lag_events: newest_sequence.saturating_sub(cursor),
+                lag: Duration::from_millis(
+                    oldest_pending_event_time.map_or(0, |at| self.log_clock_time(shard).since(at).0),
+                ),
                 missed_events: consumer_reports
                     .map(|report| report.missed_events)
                     .fold(0, u64::saturating_add),
@@ -113,7 +116,7 @@ impl Node {
         shard: ShardId,
     ) -> Option<(u64, BTreeMap<ConsumerName, ConsumerPosition>)> {
         if !self.serves_shard(shard) {
-            return self.read_remote(shard, RemoteRead::Consumers, PEER_TIMEOUT).await.ok();
+            return self.read_remote(shard, RemoteRead::EventConsumerPositions, PEER_TIMEOUT).await.ok();
         }
         let read = |engine: &engine::Shard| {
             let positions = engine.consumers().map(|(name, cursor)| {
@@ -121,20 +124,20 @@ impl Node {
             });
             (engine.event_sequence(), positions.collect::<BTreeMap<_, _>>())
         };
-        self.inspect(shard, read).await
+        self.inspect_shard(shard, read).await
     }
 
     /// Collects the delivery reports of this node and of each member of the shard that responds.
     pub(super) async fn delivery_reports(&self, shard: ShardId) -> BTreeMap<NodeId, NodeDeliveryReport> {
         let deadline = Instant::now() + PEER_TIMEOUT;
         let fetch = |peer| async move {
-            let response = self.peers.call(peer, shard.0, call::DELIVERY_STATUS, Bytes::new(), deadline);
+            let response = self.peer_pool.call(peer, shard.0, call::DELIVERY_STATUS, Bytes::new(), deadline);
             Some((peer, codec::decode(&response.await.ok()?).ok()?))
         };
-        let (members, mut peers) = (self.cluster_view.members(shard), self.peers.connected_nodes());
+        let (members, mut peers) = (self.cluster_view.members(shard), self.peer_pool.connected_nodes());
         peers.retain(|&peer| members.contains(peer));
         let peer_reports = join_all(peers.into_iter().map(fetch)).await;
-        let own_report = (self.config.node, self.delivery_status.report(shard));
+        let own_report = (self.config.node, self.delivery_progress.report(shard));
         peer_reports.into_iter().flatten().chain([own_report]).collect()
     }
 
@@ -162,7 +165,7 @@ impl Node {
 
 /// Returns how many of the leader's deliveries to `consumer` have failed in a row, and the reason why events
 /// are not being delivered, if any.
-fn failures_of_leader(
+fn leader_delivery_failures(
     consumer: &ConsumerName,
     leader: Option<NodeId>,
     reports: &BTreeMap<NodeId, NodeDeliveryReport>,
@@ -171,7 +174,7 @@ fn failures_of_leader(
         return (0, Some("the shard has no leader; run `flashsale cluster status`".to_owned()));
     };
     let error = match reports.get(&leader).map(|report| report.get(consumer)) {
-        Some(Some(report)) => return (report.failures, report.error.clone()),
+        Some(Some(report)) => return (report.consecutive_failures, report.last_error.clone()),
         Some(None) => format!(
             "the leader, node {leader}, does not have this webhook or sink; restart it with the same configuration"
         ),

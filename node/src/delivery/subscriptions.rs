@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::limits::CONSUMERS_MAX;
+use engine::limits::EVENT_CONSUMERS_MAX;
 use engine::{Command, CommandResult, ConsumerName, ShardId, SubmitError};
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
@@ -89,7 +89,7 @@ impl ConsumerSync<'_> {
         let consumer_names = |engine: &engine::Shard| -> BTreeSet<ConsumerName> {
             engine.consumers().map(|(name, _)| name.clone()).collect()
         };
-        let Some(current) = node.inspect(shard, consumer_names).await else { return false };
+        let Some(current) = node.inspect_shard(shard, consumer_names).await else { return false };
         if !self.unconfigured_since.is_empty() {
             let reports = node.delivery_reports(shard).await;
             self.restart_removal_grace(reports.into_values().flat_map(BTreeMap::into_keys));
@@ -112,14 +112,14 @@ impl ConsumerSync<'_> {
     }
 
     /// Returns the commands that turn `current` into the configured set. Unconfigured consumers are removed
-    /// after `REMOVAL_GRACE`, or immediately if the shard would otherwise exceed `CONSUMERS_MAX`.
+    /// after `REMOVAL_GRACE`, or immediately if the shard would otherwise exceed `EVENT_CONSUMERS_MAX`.
     fn plan_changes(&mut self, current: &BTreeSet<ConsumerName>, now: Instant) -> Vec<Command> {
         self.unconfigured_since.retain(|name, _| current.contains(name));
         for name in current.difference(self.configured) {
             self.unconfigured_since.entry(name.clone()).or_insert(now);
         }
         let missing = self.configured.difference(current).cloned();
-        let excess = (current.len() + missing.clone().count()).saturating_sub(CONSUMERS_MAX);
+        let excess = (current.len() + missing.clone().count()).saturating_sub(EVENT_CONSUMERS_MAX);
         let mut oldest_first: Vec<(&ConsumerName, &Instant)> = self.unconfigured_since.iter().collect();
         oldest_first.sort_by_key(|(_, first_seen_at)| **first_seen_at);
         let should_remove =
@@ -155,7 +155,7 @@ mod tests {
     }
 
     fn planned_changes(
-        consumers: &mut ConsumerSync<'_>,
+        consumer_sync: &mut ConsumerSync<'_>,
         current: &BTreeSet<ConsumerName>,
         now: Instant,
     ) -> Vec<String> {
@@ -164,11 +164,11 @@ mod tests {
             Command::Unsubscribe(name) => format!("-{name}"),
             other => panic!("not a consumer command: {other:?}"),
         };
-        consumers.plan_changes(current, now).into_iter().map(describe).collect()
+        consumer_sync.plan_changes(current, now).into_iter().map(describe).collect()
     }
 
     #[test]
-    fn adds_configured_and_removes_others_after_grace() {
+    fn sync_adds_configured_consumers_and_removes_others_after_grace_period() {
         let configured = names(&["mail", "readers"]);
         let mut consumers = ConsumerSync::new(&configured);
         let (start, current) = (Instant::now(), names(&["old", "readers"]));
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn grace_restarts_while_a_peer_has_the_consumer() {
+    fn removal_grace_period_restarts_while_a_peer_has_the_consumer() {
         let configured = names(&[]);
         let mut consumers = ConsumerSync::new(&configured);
         let (start, current) = (Instant::now(), names(&["new", "old"]));
@@ -192,8 +192,9 @@ mod tests {
     fn evicts_unconfigured_consumer_at_consumer_limit() {
         let configured = names(&["mail"]);
         let mut consumers = ConsumerSync::new(&configured);
-        let mut current: BTreeSet<ConsumerName> =
-            (2..=CONSUMERS_MAX).map(|number| format!("old-{number}").parse().expect("a name")).collect();
+        let mut current: BTreeSet<ConsumerName> = (2..=EVENT_CONSUMERS_MAX)
+            .map(|number| format!("old-{number}").parse().expect("a name"))
+            .collect();
         let start = Instant::now();
         assert_eq!(planned_changes(&mut consumers, &current, start), ["+mail"]);
         current.insert("newer".parse().expect("a name"));

@@ -29,7 +29,7 @@ use crate::shard::state_machine::Raft;
 
 /// The leader must be silent for this many heartbeat intervals before it counts as dead. One interval is not
 /// enough, because a heartbeat can be up to 20% late.
-const MISSED_HEARTBEATS: u32 = 2;
+const MISSED_HEARTBEATS_MIN: u32 = 2;
 /// Delay before the first election. It gives the other followers time to end the old leader's lease.
 const FIRST_CANDIDATE_DELAY: Duration = Duration::from_millis(10);
 /// Delay between the elections of successive candidates. Several candidates take turns, because a candidate
@@ -60,14 +60,14 @@ async fn monitor_leader(
     may_elect: &(dyn Fn() -> bool + Sync),
 ) -> Result<(), Fatal<RaftTypes>> {
     let raft = &replica.raft;
-    let heartbeat = Duration::from_millis(raft.config().heartbeat_interval);
+    let heartbeat_interval = Duration::from_millis(raft.config().heartbeat_interval);
     // The channel changes on every refused connection. Check whether the leader is the node that refused.
     while refused_dials.changed().await.is_ok() {
         let refusal_times = refused_dials.borrow_and_update().clone();
         let Some(contact) = last_contact(raft).await? else { continue };
         let Some(&refused_at) = refusal_times.get(&contact.leader()) else { continue };
         let Some(remaining_wait) =
-            remaining_grace_period(contact.received_at.elapsed(), refused_at.elapsed(), heartbeat)
+            remaining_grace_period(contact.received_at.elapsed(), refused_at.elapsed(), heartbeat_interval)
         else {
             continue;
         };
@@ -108,13 +108,13 @@ async fn last_contact(raft: &Raft) -> Result<Option<LeaderContact>, Fatal<RaftTy
 fn remaining_grace_period(
     since_contact: Duration,
     since_refusal: Duration,
-    heartbeat: Duration,
+    heartbeat_interval: Duration,
 ) -> Option<Duration> {
     // Wait at least one heartbeat interval after the refused connection. If this process was paused, it needs
     // that time to read any messages that the leader sent during the pause.
-    let remaining = (MISSED_HEARTBEATS * heartbeat)
+    let remaining = (MISSED_HEARTBEATS_MIN * heartbeat_interval)
         .saturating_sub(since_contact)
-        .max(heartbeat.saturating_sub(since_refusal));
+        .max(heartbeat_interval.saturating_sub(since_refusal));
     (since_refusal < since_contact).then_some(remaining)
 }
 

@@ -16,7 +16,7 @@ use tracing::{debug, info};
 
 use crate::call;
 use crate::cluster_view::ClusterView;
-use crate::membership::members;
+use crate::membership::members_publisher;
 use crate::replica::Replica;
 use crate::replicas::Replicas;
 use crate::shard::inbox::InternalWork;
@@ -32,18 +32,18 @@ const HEALTHY_CHECKS_MIN: u32 = 6;
 /// Maximum lag of a transfer target, in entries. The target catches up before it is elected.
 const TRANSFER_LAG_MAX: u64 = 64;
 /// Timeout for asking a peer whether it can accept leadership.
-const CAN_LEAD_TIMEOUT: Duration = Duration::from_millis(400);
+const CAN_LEAD_CALL_TIMEOUT: Duration = Duration::from_millis(400);
 /// Timeout for transferring all shards at shutdown.
-const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
+const SHUTDOWN_TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Publishes each Raft group's leader and membership until `stop` is cancelled.
-pub(crate) async fn watch_groups(replicas: Replicas, stop: CancellationToken) {
-    stop.run_until_cancelled(replicas.run_for_each(|replica| watch_group(replica, &replicas))).await;
+pub(crate) async fn watch_raft_groups(replicas: Replicas, stop: CancellationToken) {
+    stop.run_until_cancelled(replicas.run_for_each(|replica| watch_raft_group(replica, &replicas))).await;
 }
 
 /// Publishes one Raft group's leader and membership whenever they change. Exits the process if the group
 /// stops unexpectedly, because the replica would no longer vote or apply entries until a restart.
-async fn watch_group(replica: Arc<Replica>, replicas: &Replicas) {
+async fn watch_raft_group(replica: Arc<Replica>, replicas: &Replicas) {
     let mut metrics = replica.raft.server_metrics();
     loop {
         let (leader_term, own_term, leader, membership) = {
@@ -53,13 +53,13 @@ async fn watch_group(replica: Arc<Replica>, replicas: &Replicas) {
             let membership = Arc::clone(&metrics.membership_config);
             (leader_term, leader_term.filter(|_| is_leader), metrics.current_leader, membership)
         };
-        let is_serving = members::publish_membership(replicas, &replica, &membership);
+        let is_serving = members_publisher::publish_membership(replicas, &replica, &membership);
         replica.inbox.push_work(InternalWork::Message(ShardMessage::LeaderChanged(leader_term)));
         replica.inbox.push_work(InternalWork::Message(ShardMessage::LocalLeaderChanged(own_term)));
         // A replica that is still catching up may not know the leader. It must not then overwrite the leader
         // that this node has learned from its peers.
         if is_serving || (leader.is_some() && membership.log_id().is_some()) {
-            replica.leader.send_if_modified(|current| std::mem::replace(current, leader) != leader);
+            replica.leader_id_sender.send_if_modified(|current| std::mem::replace(current, leader) != leader);
         }
         if metrics.changed().await.is_err() {
             let state = replica.raft.metrics().borrow_watched().running_state.clone();
@@ -78,24 +78,26 @@ pub(crate) async fn balance_leaders(
     peers: PeerPool,
     stop: CancellationToken,
 ) {
-    stop.run_until_cancelled(replicas.run_for_each(|replica| balance_shard(replica, &cluster_view, &peers)))
-        .await;
+    stop.run_until_cancelled(
+        replicas.run_for_each(|replica| balance_shard_leader(replica, &cluster_view, &peers)),
+    )
+    .await;
 }
 
-async fn balance_shard(replica: Arc<Replica>, cluster_view: &ClusterView, peers: &PeerPool) {
+async fn balance_shard_leader(replica: Arc<Replica>, cluster_view: &ClusterView, peers: &PeerPool) {
     let raft = &replica.raft;
     let mut ticks = tokio::time::interval(BALANCE_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut healthy_checks = 0;
+    let mut healthy_check_count = 0;
     loop {
         ticks.tick().await;
         let may_transfer = raft.is_leader() && !replica.membership.get().is_joint();
         let preferred = if may_transfer { cluster_view.preferred_leader(replica.shard) } else { None };
         let healthy_target =
             preferred.filter(|&node| node != *raft.node_id() && is_healthy(raft, node, peers));
-        healthy_checks = if healthy_target.is_some() { healthy_checks + 1 } else { 0 };
-        if let Some(node) = healthy_target.filter(|_| healthy_checks == HEALTHY_CHECKS_MIN) {
-            healthy_checks = 0;
+        healthy_check_count = if healthy_target.is_some() { healthy_check_count + 1 } else { 0 };
+        if let Some(node) = healthy_target.filter(|_| healthy_check_count == HEALTHY_CHECKS_MIN) {
+            healthy_check_count = 0;
             if !can_lead(peers, node).await {
                 continue;
             }
@@ -108,7 +110,8 @@ async fn balance_shard(replica: Arc<Replica>, cluster_view: &ClusterView, peers:
 /// Asks `node` whether it can accept leadership. Returns `true` if the node runs an older release that does
 /// not know this RPC.
 pub(crate) async fn can_lead(peers: &PeerPool, node: NodeId) -> bool {
-    match peers.call(node, 0, call::CAN_LEAD, Vec::new().into(), Instant::now() + CAN_LEAD_TIMEOUT).await {
+    match peers.call(node, 0, call::CAN_LEAD, Vec::new().into(), Instant::now() + CAN_LEAD_CALL_TIMEOUT).await
+    {
         Ok(response) => codec::decode(&response).unwrap_or(false),
         Err(error) => matches!(error, Error::Refused { refusal: Refusal::UnknownCallKind, .. }),
     }
@@ -136,7 +139,7 @@ pub struct RaftGroupStatus {
 
 /// Returns this node's status in a group. It counts as the leader only if a quorum acknowledged it within the
 /// last `ack_age_max`.
-pub(crate) fn group_status(raft: &Raft, ack_age_max: Duration) -> RaftGroupStatus {
+pub(crate) fn raft_group_status(raft: &Raft, ack_age_max: Duration) -> RaftGroupStatus {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
     let is_recently_acked =
@@ -172,7 +175,7 @@ pub(crate) fn follower_lags(raft: &Raft) -> Vec<(NodeId, u64)> {
 
 /// Starts transferring every shard that this node leads to the most up-to-date of `nodes`, without waiting.
 /// Skips nodes that lag far behind, because the shard would be unavailable until they caught up.
-pub(crate) async fn start_transfers(replicas: &Replicas, nodes: &BTreeSet<NodeId>) {
+pub(crate) async fn start_leadership_transfers(replicas: &Replicas, nodes: &BTreeSet<NodeId>) {
     for replica in replicas.open_replicas().into_iter().filter(|replica| replica.raft.is_leader()) {
         let voters = replica.membership.get().all_voters();
         let candidates = nodes.intersection(&voters).filter(|&&node| is_caught_up(&replica.raft, node));
@@ -195,8 +198,8 @@ pub(crate) async fn transfer_leadership(raft: &Raft, to: NodeId) {
 
 /// Transfers every shard that this node leads to the most up-to-date connected voter, and waits until other
 /// nodes lead them or the timeout expires.
-pub(crate) async fn transfer_all(replicas: &Replicas, peers: &PeerPool) {
-    let deadline = Instant::now() + TRANSFER_TIMEOUT;
+pub(crate) async fn transfer_all_leaderships(replicas: &Replicas, peers: &PeerPool) {
+    let deadline = Instant::now() + SHUTDOWN_TRANSFER_TIMEOUT;
     let mut replicas = replicas.open_replicas();
     // A sole voter has no successor to wait for.
     replicas.retain(|replica| replica.membership.get().all_voters().len() > 1);
@@ -212,7 +215,7 @@ pub(crate) async fn transfer_all(replicas: &Replicas, peers: &PeerPool) {
         }
     }
     for replica in replicas {
-        let mut leader = replica.leader.subscribe();
+        let mut leader = replica.leader_id_sender.subscribe();
         let own_id = *replica.raft.node_id();
         let transferred = leader.wait_for(|leader| leader.is_some_and(|leader| leader != own_id));
         if tokio::time::timeout_at(deadline, transferred).await.is_err() {

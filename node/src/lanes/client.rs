@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::lane::{LaneTerms, LaneTransfer, LaneUsage, LaneView, SyncLane};
+use engine::lane::{LaneTransfer, LaneUsage, LaneView, SharedProductState, SyncLane};
 use engine::lanes::lane_shard;
 use engine::{Command, CommandResult, ProductId, Query, Refusal, ShardResponse, SubmitError};
 use futures_util::future::join_all;
@@ -30,9 +30,9 @@ pub(super) struct LaneClient {
 
 impl LaneClient {
     pub(super) fn new(node: &Node) -> LaneClient {
-        let backup_pause_lock = Arc::clone(&node.lanes.backup_pause_lock);
+        let backup_pause_lock = Arc::clone(&node.stock_lanes.backup_pause_lock);
         LaneClient {
-            router: node.router().for_lane_control(),
+            router: node.router().for_lane_refills(),
             shard_count: node.config().shard_count,
             backup_pause_lock,
         }
@@ -68,18 +68,23 @@ impl LaneClient {
         let Some(ShardResponse::LaneTerms(source)) = self.request(product, 0, query, deadline).await? else {
             return Ok(());
         };
-        let syncs = (1..source.terms.lane_count).map(|lane| self.sync_lane(&source, lane, deadline));
-        join_all(syncs).await.into_iter().collect()
+        let lane_syncs = (1..source.terms.lane_count).map(|lane| self.sync_lane(&source, lane, deadline));
+        join_all(lane_syncs).await.into_iter().collect()
     }
 
-    async fn sync_lane(&self, source: &LaneTerms, lane: u16, deadline: Instant) -> Result<(), SubmitError> {
+    async fn sync_lane(
+        &self,
+        source: &SharedProductState,
+        lane: u16,
+        deadline: Instant,
+    ) -> Result<(), SubmitError> {
         // Read first and skip the command if the lane is up to date. Many callers may sync at once, and a
         // read, unlike a command, adds no Raft log entry.
         let view = self.read_lane(&source.product, lane, deadline).await?;
-        if view.is_some_and(|view| view.terms_version >= source.version) {
+        if view.is_some_and(|view| view.sync_version >= source.sync_version) {
             return Ok(());
         }
-        let command = Command::SyncLane(Box::new(SyncLane { lane, source_terms: source.clone() }));
+        let command = Command::SyncLane(Box::new(SyncLane { lane, shared_state: source.clone() }));
         self.submit(&source.product, lane, command, deadline).await
     }
 
@@ -101,7 +106,7 @@ impl LaneClient {
 
     /// Records the other lanes' held and sold units in lane 0, so that the events that lane 0 emits show the
     /// stock of the whole product.
-    pub(super) async fn report_usage(
+    pub(super) async fn report_held_and_sold_units(
         &self,
         product: &ProductId,
         usage: Vec<LaneUsage>,

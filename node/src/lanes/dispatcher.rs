@@ -29,7 +29,7 @@ use crate::{Node, call};
 
 /// Interval between scans of the product cache. A scan does not wake the coordinator of an unchanged product.
 const SCAN_INTERVAL: Duration = Duration::from_millis(100);
-/// Minimum time between the [`CoordinatorJob::ReportUsage`] jobs of one product. Such a job checks the lanes
+/// Minimum time between the [`CoordinatorJob::ReportHeldAndSold`] jobs of one product. Such a job checks the lanes
 /// and reports their stock counts to lane 0. A lane that needs attention before then triggers only the check.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum coordinators that one scan starts, so that a new leader does not read all its products at once.
@@ -40,7 +40,7 @@ pub(crate) struct LaneDispatcher {
     replicas: Replicas,
     peers: PeerPool,
     product_cache: Arc<ProductCache>,
-    client: LaneClient,
+    lane_client: LaneClient,
     stats: Arc<LaneStats>,
     coordinators: BTreeMap<ProductId, CoordinatorHandle>,
     /// The futures of the running coordinators and of the requests that are being forwarded to other nodes.
@@ -50,8 +50,8 @@ pub(crate) struct LaneDispatcher {
 /// The handle of a coordinator on this node. Dropping the handle stops the coordinator.
 struct CoordinatorHandle {
     jobs: mpsc::Sender<CoordinatorJob>,
-    /// The sum of the lanes' stock versions when the last [`CoordinatorJob::ReportUsage`] was sent.
-    reported_version: Option<u64>,
+    /// The sum of the lanes' stock versions when the last [`CoordinatorJob::ReportHeldAndSold`] was sent.
+    reported_stock_version: Option<u64>,
     next_report_at: Instant,
 }
 
@@ -62,8 +62,8 @@ impl LaneDispatcher {
             replicas: node.replicas.clone(),
             peers: node.peers().clone(),
             product_cache: Arc::clone(&node.product_cache),
-            client: LaneClient::new(node),
-            stats: Arc::clone(&node.lanes.stats),
+            lane_client: LaneClient::new(node),
+            stats: Arc::clone(&node.stock_lanes.stats),
             coordinators: BTreeMap::new(),
             tasks: FuturesUnordered::new(),
         }
@@ -75,43 +75,44 @@ impl LaneDispatcher {
         mut requests: mpsc::Receiver<PendingUnitsRequest>,
         stop: CancellationToken,
     ) {
-        let mut scans = interval(SCAN_INTERVAL);
-        scans.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut scan_ticks = interval(SCAN_INTERVAL);
+        scan_ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
                 biased;
                 () = stop.cancelled() => return,
-                _ = scans.tick() => self.scan_product_cache(),
-                Some(pending) = requests.recv() => self.dispatch(pending),
+                _ = scan_ticks.tick() => self.scan_product_cache(),
+                Some(pending) = requests.recv() => self.dispatch_units_request(pending),
                 Some(()) = self.tasks.next() => {}
             }
         }
     }
 
     /// Returns this node's handles for the shard that has the product's lane 0.
-    fn first_lane_slot(&self, product: &ProductId) -> Option<&ReplicaSlot> {
+    fn first_lane_replica_slot(&self, product: &ProductId) -> Option<&ReplicaSlot> {
         self.replicas.slot(product.shard(self.shard_count))
     }
 
     fn leads_first_lane(&self, product: &ProductId) -> bool {
-        self.first_lane_slot(product).is_some_and(|slot| slot.leader_info.borrow().is_some())
+        self.first_lane_replica_slot(product).is_some_and(|slot| slot.leader_info.borrow().is_some())
     }
 
     /// Returns the product's coordinator, and starts it if necessary.
     fn get_or_start_coordinator(&mut self, product: &ProductId) -> &mut CoordinatorHandle {
         self.coordinators.entry(product.clone()).or_insert_with(|| {
-            let (jobs, queue) = mpsc::channel(QUEUED_JOBS_MAX);
+            let (jobs, job_receiver) = mpsc::channel(QUEUED_JOBS_MAX);
             let lane_count = self.product_cache.lane_count(product);
-            let (client, stats) = (self.client.clone(), Arc::clone(&self.stats));
-            self.tasks
-                .push(LaneCoordinator::new(product.clone(), lane_count, client, stats).run(queue).boxed());
-            CoordinatorHandle { jobs, reported_version: None, next_report_at: Instant::now() }
+            let (client, stats) = (self.lane_client.clone(), Arc::clone(&self.stats));
+            self.tasks.push(
+                LaneCoordinator::new(product.clone(), lane_count, client, stats).run(job_receiver).boxed(),
+            );
+            CoordinatorHandle { jobs, reported_stock_version: None, next_report_at: Instant::now() }
         })
     }
 
     fn scan_product_cache(&mut self) {
         let (now, mut start_count) = (Instant::now(), 0);
-        for product in self.product_cache.products_with_lanes() {
+        for product in self.product_cache.multi_lane_products() {
             if !self.leads_first_lane(&product) {
                 self.coordinators.remove(&product);
                 continue;
@@ -123,15 +124,17 @@ impl LaneDispatcher {
                 start_count += 1;
             }
             let lanes = self.product_cache.lane_views(&product);
-            let version = Some(lanes.iter().flatten().map(|lane| lane.stock.version).sum::<u64>());
+            let stock_version = Some(lanes.iter().flatten().map(|lane| lane.stock.version).sum::<u64>());
             let handle = self.get_or_start_coordinator(&product);
-            if handle.reported_version == version {
+            if handle.reported_stock_version == stock_version {
                 continue;
             }
             // Send a job after any change, not only if a lane needs attention. The job reads all lanes, so it
             // also finds and finishes any stock transfer that an earlier leader started.
-            if now >= handle.next_report_at && handle.jobs.try_send(CoordinatorJob::ReportUsage).is_ok() {
-                (handle.reported_version, handle.next_report_at) = (version, now + REPORT_INTERVAL);
+            if now >= handle.next_report_at && handle.jobs.try_send(CoordinatorJob::ReportHeldAndSold).is_ok()
+            {
+                (handle.reported_stock_version, handle.next_report_at) =
+                    (stock_version, now + REPORT_INTERVAL);
             } else if needs_lane_check(&lanes) {
                 // If the queue is full, the queued jobs make the coordinator check the lanes anyway.
                 drop(handle.jobs.try_send(CoordinatorJob::CheckLanes));
@@ -139,10 +142,10 @@ impl LaneDispatcher {
         }
     }
 
-    fn dispatch(&mut self, pending: PendingUnitsRequest) {
+    fn dispatch_units_request(&mut self, pending: PendingUnitsRequest) {
         let product = pending.request.product.clone();
         if !self.leads_first_lane(&product) {
-            if let Some(slot) = self.first_lane_slot(&product).filter(|_| !pending.is_forwarded) {
+            if let Some(slot) = self.first_lane_replica_slot(&product).filter(|_| !pending.is_forwarded) {
                 let (shard, leader) = (slot.shard.0, slot.leader.subscribe());
                 self.tasks.push(forward_to_leader(self.peers.clone(), shard, leader, pending).boxed());
             }
@@ -165,7 +168,7 @@ impl LaneDispatcher {
 /// Returns whether a lane is missing, has outdated sale terms, or is low on units.
 fn needs_lane_check(lanes: &[Option<Arc<ProductView>>]) -> bool {
     let cached_lanes = || lanes.iter().flatten();
-    let terms_versions = || cached_lanes().map(|lane| lane.lane.0.map(|share| share.terms_version));
+    let terms_versions = || cached_lanes().map(|lane| lane.lane.0.map(|share| share.sync_version));
     let average_available =
         cached_lanes().map(|lane| lane.stock.available).sum::<u64>() / lanes.len().max(1) as u64;
     cached_lanes().count() < lanes.len()
@@ -183,12 +186,12 @@ async fn forward_to_leader(
     let Some(node) = *leader.borrow() else { return };
     let deadline = Instant::now() + REQUEST_TIMEOUT;
     let call = peers.call(node, shard, call::REQUEST_LANE_STOCK, codec::encode(&request).into(), deadline);
-    let replaced =
+    let leader_replaced =
         async { leader.wait_for(|leader| leader.is_some_and(|leader| leader != node)).await.is_ok() };
     let response = tokio::select! {
         biased;
         response = call => response.ok(),
-        _ = replaced => None,
+        _ = leader_replaced => None,
     };
     if let Some(Ok(stock_bound)) = response.map(|response| codec::decode(&response)) {
         // The sender may have stopped waiting.

@@ -56,7 +56,7 @@ pub(crate) struct PendingUnitsRequest {
 /// Handle for sending requests to coordinators, on this node or another.
 #[derive(Clone)]
 pub(crate) struct LanesHandle {
-    requests: mpsc::Sender<PendingUnitsRequest>,
+    request_sender: mpsc::Sender<PendingUnitsRequest>,
     /// Lets a backup pause the commands that coordinate lanes, so that its snapshots of different shards are
     /// likely to agree. Each such command holds the read lock, and a backup holds the write lock.
     pub(crate) backup_pause_lock: Arc<RwLock<()>>,
@@ -82,8 +82,8 @@ pub struct LaneStats {
 impl LanesHandle {
     /// Creates a handle, and the queue that the caller must pass to [`LaneDispatcher::run`].
     pub(crate) fn new() -> (LanesHandle, mpsc::Receiver<PendingUnitsRequest>) {
-        let (requests, queue) = mpsc::channel(QUEUED_REQUESTS_MAX);
-        (LanesHandle { requests, backup_pause_lock: Arc::default(), stats: Arc::default() }, queue)
+        let (request_sender, queue) = mpsc::channel(QUEUED_REQUESTS_MAX);
+        (LanesHandle { request_sender, backup_pause_lock: Arc::default(), stats: Arc::default() }, queue)
     }
 
     /// Requests units for a lane. Returns an upper bound on the stock if the whole product had too few units
@@ -110,7 +110,7 @@ impl LanesHandle {
     ) -> Result<Option<StockBound>, SubmitError> {
         let (reply_to, reply_receiver) = oneshot::channel();
         let pending = PendingUnitsRequest { request, is_forwarded, reply_to };
-        self.requests.try_send(pending).map_err(|_| SubmitError::Overloaded)?;
+        self.request_sender.try_send(pending).map_err(|_| SubmitError::Overloaded)?;
         let answer = timeout_at(Instant::now() + REQUEST_TIMEOUT, reply_receiver).await;
         answer.ok().and_then(Result::ok).ok_or(SubmitError::Unavailable)
     }
@@ -118,7 +118,7 @@ impl LanesHandle {
 
 impl Node {
     pub fn lane_stats(&self) -> &LaneStats {
-        &self.lanes.stats
+        &self.stock_lanes.stats
     }
 
     /// Creates the product's missing lanes, and copies to all of them every edit that was acknowledged before
@@ -146,7 +146,7 @@ impl Node {
         let demand = LaneDemand { lane: 0, first_request_units: units, other_request_units: 0 };
         let request = UnitsRequest { product: product.clone(), demand, should_keep_units: true };
         let gather = async {
-            while self.lanes.send(request.clone(), false).await.is_err() {
+            while self.stock_lanes.send(request.clone(), false).await.is_err() {
                 sleep(RETRY_INTERVAL).await;
             }
         };

@@ -57,7 +57,8 @@ pub(crate) async fn run(
         // Log only after a delay: in a new cluster, this node soon joins groups bootstrapped by peers.
         sleep_until(fallback_at).await;
         if !cluster_view.is_member() {
-            let knows_cluster = replicas.slots().iter().any(|slot| cluster_view.is_group_known(slot.shard));
+            let knows_cluster =
+                replicas.slots().iter().any(|slot| cluster_view.is_raft_group_known(slot.shard));
             log_wait_reason(&config, has_found_cluster || knows_cluster);
         }
     };
@@ -76,25 +77,25 @@ async fn bootstrap_groups(
     let initial_placement = config.initial_placement();
     let mut storage_peers = BTreeSet::from_iter(config.peer_ids());
     storage_peers.retain(|&node| config.attributes_of(node).role == Role::Storage);
-    let mut has_logged = false;
+    let mut has_logged_wait = false;
     loop {
-        let mut candidates: Vec<(Arc<Replica>, &ShardPlacement)> = Vec::new();
+        let mut uninitialized_groups: Vec<(Arc<Replica>, &ShardPlacement)> = Vec::new();
         for (slot, placement) in replicas.slots().iter().zip(&initial_placement) {
             if placement.voters.contains(&config.node)
                 && !slot.has_tombstone()
-                && !cluster_view.is_group_known(slot.shard)
+                && !cluster_view.is_raft_group_known(slot.shard)
                 && let Some(replica) = slot.replica()
                 && !replica.raft.is_initialized().await.unwrap_or(true)
             {
-                candidates.push((replica, placement));
+                uninitialized_groups.push((replica, placement));
             }
         }
-        if candidates.is_empty() {
+        if uninitialized_groups.is_empty() {
             return false;
         }
         let statuses = fetch_statuses(config, peers).await;
         let (is_fallback_due, mut all_exist) = (Instant::now() >= fallback_at, true);
-        for (replica, placement) in candidates {
+        for (replica, placement) in uninitialized_groups {
             let state = group_state(&statuses, usize::from(replica.shard.0), &storage_peers);
             all_exist &= state == GroupState::Exists;
             if state == GroupState::New && (placement.leader == config.node || is_fallback_due) {
@@ -106,7 +107,7 @@ async fn bootstrap_groups(
         }
         let is_unresponsive = |peer: &&NodeId| statuses.iter().all(|status| status.node != **peer);
         let silent = Vec::from_iter(storage_peers.iter().filter(is_unresponsive));
-        if is_fallback_due && !silent.is_empty() && !std::mem::replace(&mut has_logged, true) {
+        if is_fallback_due && !silent.is_empty() && !std::mem::replace(&mut has_logged_wait, true) {
             let node = config.node;
             info!(
                 node,
@@ -121,7 +122,7 @@ async fn bootstrap_groups(
 fn log_wait_reason(config: &Config, cluster_exists: bool) {
     let node = config.node;
     if cluster_exists {
-        let peer = config.members.get(&node).map_or("HOST:PORT", String::as_str);
+        let peer = config.peer_addresses.get(&node).map_or("HOST:PORT", String::as_str);
         info!(
             node,
             "the cluster already exists; add this node with `flashsale cluster add-node {node}={peer}`, or in \
@@ -139,7 +140,7 @@ fn log_wait_reason(config: &Config, cluster_exists: bool) {
 
 async fn fetch_statuses(config: &Config, peers: &PeerPool) -> Vec<PeerStatus> {
     let deadline = Instant::now() + STATUS_TIMEOUT;
-    let request = StatusRequest { include_secrets: false };
+    let request = StatusRequest { include_hash_secrets: false };
     let requests =
         config.peer_ids().into_iter().map(|peer| status::fetch_status(peers, peer, request, deadline));
     futures_util::future::join_all(requests).await.into_iter().flatten().collect()
@@ -156,7 +157,7 @@ fn group_state(statuses: &[PeerStatus], shard: usize, storage_peers: &BTreeSet<N
 }
 
 async fn initialize_group(config: &Config, replica: &Replica, voters: &BTreeSet<NodeId>) {
-    let initial_voters = config.members.iter().filter(|(node, _)| voters.contains(node));
+    let initial_voters = config.peer_addresses.iter().filter(|(node, _)| voters.contains(node));
     let nodes: BTreeMap<_, _> =
         initial_voters.map(|(&node, address)| (node, BasicNode::new(address))).collect();
     if let Err(error) = replica.raft.initialize(nodes).await {
@@ -173,11 +174,11 @@ mod tests {
 
     fn peer_status((node, has_group): (NodeId, bool)) -> PeerStatus {
         let members = has_group.then(Members::default);
-        let shards = vec![PeerShardStatus { members, secret: None }];
+        let shards = vec![PeerShardStatus { members, hash_secret: None }];
         PeerStatus {
             node,
             http_address: String::new(),
-            connected: Default::default(),
+            connected_peers: Default::default(),
             replacements: Default::default(),
             shards,
         }

@@ -17,76 +17,94 @@ use crate::membership::placement;
 /// # Errors
 /// If the request is refused, returns a message with the reason and the remedy.
 pub(crate) fn plan_change(
-    current: &ClusterLayout,
+    current_layout: &ClusterLayout,
     request: &ClusterChange,
     cluster_report: &ClusterReport,
 ) -> Result<ClusterLayout, String> {
-    let mut layout = current.clone();
+    let mut layout = current_layout.clone();
     let superseded = take_superseded_change(&mut layout, request, cluster_report)?;
     for (id, node) in &mut layout.nodes {
         if let Some(Ok(report)) = cluster_report.reports.get(id) {
             // Keep the stored address, which is known to work. Use the reported address only if none is
             // stored, which happens only in a single-node cluster.
-            let peer =
+            let peer_address =
                 if node.peer_address.is_empty() { &report.node.peer_address } else { &node.peer_address };
-            *node = LayoutNode { peer_address: peer.clone(), ..report.node.clone() };
+            *node = LayoutNode { peer_address: peer_address.clone(), ..report.node.clone() };
         }
     }
     let is_superseding = superseded.is_some();
-    let (mut joining, mut leaving, previous_replica_count) = match superseded {
-        Some(change) => (change.joining, change.leaving, change.previous_replica_count),
+    let (mut joining_nodes, mut leaving_nodes, previous_replica_count) = match superseded {
+        Some(change) => (change.joining_nodes, change.leaving_nodes, change.previous_replica_count),
         None => (BTreeSet::new(), BTreeSet::new(), layout.replica_count),
     };
     match request {
-        ClusterChange::Add { nodes, replicas } => {
+        ClusterChange::Add { nodes, replica_count } => {
             add_nodes(&mut layout, nodes, cluster_report)?;
-            joining.extend(nodes.keys());
-            layout.replica_count = replicas.unwrap_or(layout.replica_count);
+            joining_nodes.extend(nodes.keys());
+            layout.replica_count = replica_count.unwrap_or(layout.replica_count);
         }
         ClusterChange::Remove { node } if !layout.nodes.contains_key(node) => {
             return Err(format!("node {node} is not a member; `flashsale cluster status` lists the members"));
         }
         ClusterChange::Remove { node } => {
-            leaving.insert(*node);
+            leaving_nodes.insert(*node);
             if is_superseding {
-                let replicas_min =
+                let replica_count_min =
                     if cluster_report.is_reachable(*node) { previous_replica_count } else { 1 };
-                fit_remaining_nodes(&mut layout, &mut leaving, *node, replicas_min, cluster_report);
+                fit_change_to_remaining_nodes(
+                    &mut layout,
+                    &mut leaving_nodes,
+                    *node,
+                    replica_count_min,
+                    cluster_report,
+                );
             }
         }
-        ClusterChange::Rebalance { replicas } => {
-            layout.replica_count = replicas.unwrap_or(layout.replica_count)
+        ClusterChange::Rebalance { replica_count } => {
+            layout.replica_count = replica_count.unwrap_or(layout.replica_count)
         }
     }
-    let nodes = layout.storage_nodes(&leaving);
-    check_node_and_replica_counts(&layout, nodes.len(), request, cluster_report)?;
-    let voters = Vec::from_iter(cluster_report.members.iter().map(Members::target_voters));
-    let placement = placement::plan(&voters, &nodes, layout.replica_count);
+    let storage_nodes = layout.storage_nodes(&leaving_nodes);
+    check_node_and_replica_counts(&layout, storage_nodes.len(), request, cluster_report)?;
+    let voters_by_shard = Vec::from_iter(cluster_report.shard_memberships.iter().map(Members::target_voters));
+    let placement = placement::plan(&voters_by_shard, &storage_nodes, layout.replica_count);
     layout.preferred_leaders = placement.iter().map(|shard| shard.leader).collect();
-    let moves = voters.into_iter().zip(placement).map(|(from, shard)| PlannedMove { from, to: shard.voters });
+    let moves = voters_by_shard
+        .into_iter()
+        .zip(placement)
+        .map(|(original_voters, shard)| PlannedMove { original_voters, target_voters: shard.voters });
     let mut moves = Vec::from_iter(moves);
-    for (shard, (planned, members)) in moves.iter_mut().zip(&cluster_report.members).enumerate() {
+    for (shard, (planned, members)) in moves.iter_mut().zip(&cluster_report.shard_memberships).enumerate() {
         // An operator may have to add a node before an unreachable node can be removed. When adding, leave a
         // shard where it is if moving it would wait for the unreachable node.
         if matches!(request, ClusterChange::Add { .. })
-            && planned.from.len() == planned.to.len()
-            && planned.from.intersection(&planned.to).any(|&node| !cluster_report.is_reachable(node))
-            && planned.from.iter().all(|node| nodes.contains_key(node))
-            && let Some(&responding) = planned.from.iter().find(|&&node| cluster_report.is_reachable(node))
+            && planned.original_voters.len() == planned.target_voters.len()
+            && planned
+                .original_voters
+                .intersection(&planned.target_voters)
+                .any(|&node| !cluster_report.is_reachable(node))
+            && planned.original_voters.iter().all(|node| storage_nodes.contains_key(node))
+            && let Some(&responding) =
+                planned.original_voters.iter().find(|&&node| cluster_report.is_reachable(node))
         {
-            planned.to.clone_from(&planned.from);
-            if !planned.to.contains(&layout.preferred_leaders[shard]) {
+            planned.target_voters.clone_from(&planned.original_voters);
+            if !planned.target_voters.contains(&layout.preferred_leaders[shard]) {
                 layout.preferred_leaders[shard] = responding;
             }
         }
         // Skip the check if the request supersedes an unfinished change. That change's moves must be cleaned
         // up in any case, so the new change waits for unreachable nodes instead of being refused.
         if !planned.is_complete(members) && !is_superseding {
-            check_availability(current, shard, planned, request, cluster_report)?;
+            check_nodes_available_for_move(current_layout, shard, planned, request, cluster_report)?;
         }
     }
-    layout.change =
-        Some(ActiveChange { request: request.clone(), moves, joining, leaving, previous_replica_count });
+    layout.active_change = Some(ActiveChange {
+        request: request.clone(),
+        moves,
+        joining_nodes,
+        leaving_nodes,
+        previous_replica_count,
+    });
     Ok(layout)
 }
 
@@ -98,9 +116,9 @@ fn take_superseded_change(
     request: &ClusterChange,
     cluster_report: &ClusterReport,
 ) -> Result<Option<ActiveChange>, String> {
-    match (layout.change.take(), request, cluster_report.replacements.unfinished_replacement()) {
+    match (layout.active_change.take(), request, cluster_report.replacements.unfinished_replacement()) {
         (Some(change), ClusterChange::Remove { node }, _)
-            if change.joining.contains(node) || !cluster_report.is_reachable(*node) =>
+            if change.joining_nodes.contains(node) || !cluster_report.is_reachable(*node) =>
         {
             Ok(Some(change))
         }
@@ -114,20 +132,21 @@ fn take_superseded_change(
 }
 
 /// Scales back the superseded change if, without `removed`, too few nodes remain to store the replicas. First
-/// cancels the removal of nodes that still respond, then lowers the replica count, down to `replicas_min`.
-fn fit_remaining_nodes(
+/// cancels the removal of nodes that still respond, then lowers the replica count, down to `replica_count_min`.
+fn fit_change_to_remaining_nodes(
     layout: &mut ClusterLayout,
     leaving: &mut BTreeSet<NodeId>,
-    removed: NodeId,
-    replicas_min: u16,
+    removed_node: NodeId,
+    replica_count_min: u16,
     cluster_report: &ClusterReport,
 ) {
     if layout.storage_nodes(leaving).len() < usize::from(layout.replica_count) {
-        leaving.retain(|&node| node == removed || !cluster_report.is_reachable(node));
+        leaving.retain(|&node| node == removed_node || !cluster_report.is_reachable(node));
     }
-    let storage_count = layout.storage_nodes(leaving).len();
+    let storage_node_count = layout.storage_nodes(leaving).len();
     let fits = |count: &u16| {
-        (replicas_min..=layout.replica_count).contains(count) && usize::from(*count) <= storage_count
+        (replica_count_min..=layout.replica_count).contains(count)
+            && usize::from(*count) <= storage_node_count
     };
     layout.replica_count = Config::REPLICA_COUNTS.into_iter().rfind(fits).unwrap_or(layout.replica_count);
 }
@@ -178,7 +197,8 @@ fn check_same_cluster(
     report: &NodeReport,
     cluster_report: &ClusterReport,
 ) -> Result<(), String> {
-    let (their_shard_count, our_shard_count) = (report.members.len(), cluster_report.members.len());
+    let (their_shard_count, our_shard_count) =
+        (report.shard_memberships.len(), cluster_report.shard_memberships.len());
     if their_shard_count != our_shard_count {
         // A member that has connected to the node remembers which data directory belongs to its node id. The
         // node therefore needs a new id if it restarts with an empty directory.
@@ -196,8 +216,9 @@ fn check_same_cluster(
             || cluster_report.replacements.retired_nodes().contains(&node)
     };
     let is_ours = |members: &Members| !members.contains(id) && members.nodes().all(is_known);
-    let mut logged = report.members.iter().filter(|members| members.log_index.is_some());
-    if report.layout_version > layout.version || !logged.all(is_ours) {
+    let mut logged_memberships =
+        report.shard_memberships.iter().filter(|members| members.log_index.is_some());
+    if report.layout_version > layout.version || !logged_memberships.all(is_ours) {
         return Err(format!(
             "node {id} already has data from another cluster: start it with an empty directory, an unused id, and \
              a configuration that lists this cluster's nodes"
@@ -208,14 +229,14 @@ fn check_same_cluster(
 
 fn check_node_and_replica_counts(
     layout: &ClusterLayout,
-    storage_count: usize,
+    storage_node_count: usize,
     request: &ClusterChange,
     cluster_report: &ClusterReport,
 ) -> Result<(), String> {
-    let replicas = layout.replica_count;
-    if !Config::REPLICA_COUNTS.contains(&replicas) {
+    let replica_count = layout.replica_count;
+    if !Config::REPLICA_COUNTS.contains(&replica_count) {
         return Err(format!(
-            "{replicas} replicas are not supported: use 1, 3, 5 or 7; an even number tolerates no more failures \
+            "{replica_count} replicas are not supported: use 1, 3, 5 or 7; an even number tolerates no more failures \
              than the odd number below it"
         ));
     }
@@ -223,22 +244,22 @@ fn check_node_and_replica_counts(
         return Err(format!("a cluster has at most {} nodes: remove one first", Config::NODES_MAX));
     }
     match request {
-        _ if storage_count >= usize::from(replicas) => Ok(()),
-        ClusterChange::Remove { node } if storage_count == 0 => {
+        _ if storage_node_count >= usize::from(replica_count) => Ok(()),
+        ClusterChange::Remove { node } if storage_node_count == 0 => {
             Err(format!("node {node} is the only storage node: add another one first"))
         }
         // Lowering the replica count may need the unreachable node, so it is not suggested here.
         ClusterChange::Remove { node } if !cluster_report.is_reachable(*node) => Err(format!(
-            "removing node {node} would leave {storage_count} storage nodes for {replicas} replicas: {}",
+            "removing node {node} would leave {storage_node_count} storage nodes for {replica_count} replicas: {}",
             replacement_remedy(*node)
         )),
         ClusterChange::Remove { node } => Err(format!(
-            "removing node {node} would leave {storage_count} storage nodes for {replicas} replicas: add a node \
+            "removing node {node} would leave {storage_node_count} storage nodes for {replica_count} replicas: add a node \
              first, use `flashsale cluster replace`, or lower the count with `flashsale cluster rebalance \
              --replicas`"
         )),
         _ => Err(format!(
-            "{replicas} replicas need {replicas} storage nodes, but the cluster would have {storage_count}: add \
+            "{replica_count} replicas need {replica_count} storage nodes, but the cluster would have {storage_node_count}: add \
              more nodes, or choose fewer replicas"
         )),
     }
@@ -253,23 +274,24 @@ fn replacement_remedy(node: NodeId) -> String {
 }
 
 /// Refuses to move a shard if nodes that do not respond would block the move or leave it without a quorum.
-fn check_availability(
-    current: &ClusterLayout,
+fn check_nodes_available_for_move(
+    current_layout: &ClusterLayout,
     shard: usize,
-    planned: &PlannedMove,
+    planned_move: &PlannedMove,
     request: &ClusterChange,
     cluster_report: &ClusterReport,
 ) -> Result<(), String> {
-    let members = &cluster_report.members[shard];
+    let members = &cluster_report.shard_memberships[shard];
     let removed = if let ClusterChange::Remove { node } = request { Some(*node) } else { None };
     let find_unresponsive = |nodes: &BTreeSet<NodeId>| {
         let others = nodes.iter().filter(|&&node| Some(node) != removed);
         others.copied().find_map(|node| Some((node, cluster_report.report(node).err()?)))
     };
-    let responding = planned.from.iter().copied().filter(|&node| cluster_report.is_reachable(node));
+    let responding =
+        planned_move.original_voters.iter().copied().filter(|&node| cluster_report.is_reachable(node));
     if !members.is_quorum(&responding.clone().filter(|&node| Some(node) != removed).collect()) {
-        if let Some((node, reason)) = find_unresponsive(&planned.from) {
-            let suffix = removed.filter(|node| planned.from.contains(node));
+        if let Some((node, reason)) = find_unresponsive(&planned_move.original_voters) {
+            let suffix = removed.filter(|node| planned_move.original_voters.contains(node));
             let suffix = suffix.map_or_else(String::new, |removed| format!(" and node {removed}"));
             return Err(format!(
                 "node {node} is not responding ({reason}): shard {shard} has no quorum without it{suffix}; bring \
@@ -283,22 +305,28 @@ fn check_availability(
             ));
         }
     }
-    let target_responding = planned.to.iter().filter(|&&node| cluster_report.is_reachable(node)).count();
+    let responding_target_count =
+        planned_move.target_voters.iter().filter(|&&node| cluster_report.is_reachable(node)).count();
     // A majority of the target voters is enough only if the move adds no node, because an incoming node must
     // connect to every other voter.
-    if planned.to.is_subset(&planned.from) && target_responding * 2 > planned.to.len() {
+    if planned_move.target_voters.is_subset(&planned_move.original_voters)
+        && responding_target_count * 2 > planned_move.target_voters.len()
+    {
         return Ok(());
     }
-    let lost = current.nodes.keys().copied().filter(|&node| !cluster_report.is_reachable(node));
-    let can_remove_all_lost =
-        current.storage_nodes(&lost.chain(removed).collect()).len() >= usize::from(current.replica_count);
+    let unreachable_nodes =
+        current_layout.nodes.keys().copied().filter(|&node| !cluster_report.is_reachable(node));
+    let can_remove_all_unreachable =
+        current_layout.storage_nodes(&unreachable_nodes.chain(removed).collect()).len()
+            >= usize::from(current_layout.replica_count);
     // Allow the removal of an unreachable node even if a target voter is unreachable too. Otherwise, neither
     // of two failed nodes could be removed. The move then waits until that voter is removed as well. So allow
     // this only if enough nodes would remain without all the unreachable ones.
-    let may_wait = can_remove_all_lost && removed.is_some_and(|node| !cluster_report.is_reachable(node));
-    match find_unresponsive(&planned.to).filter(|_| !may_wait) {
+    let may_wait =
+        can_remove_all_unreachable && removed.is_some_and(|node| !cluster_report.is_reachable(node));
+    match find_unresponsive(&planned_move.target_voters).filter(|_| !may_wait) {
         Some((node, reason)) => {
-            let remedy = if can_remove_all_lost {
+            let remedy = if can_remove_all_unreachable {
                 format!("remove it first with `flashsale cluster remove-node {node}`")
             } else {
                 replacement_remedy(node)

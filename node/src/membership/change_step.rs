@@ -11,10 +11,10 @@ use raft::peer::PeerPool;
 use raft::types::{LogId, NodeId, RaftTypes};
 use tracing::info;
 
-use crate::archive::Archive;
+use crate::event_journal::repair;
 use crate::failover::leadership;
-use crate::journal::repair;
-use crate::membership::change::ReplicaChangeStage;
+use crate::membership::replica_change::ReplicaChangeStage;
+use crate::order_archive::Archive;
 use crate::replica::Replica;
 
 /// Maximum lag, in entries, at which a learner is promoted to voter.
@@ -103,7 +103,7 @@ impl LeaderView {
 
 /// Checks that `node` has copied the replica's event and order files. If not, the error is the stage to
 /// report.
-pub(super) async fn check_files_copied(
+pub(super) async fn check_node_has_files(
     replica: &Replica,
     peers: &PeerPool,
     archive: &Archive,
@@ -120,7 +120,7 @@ pub(super) async fn check_files_copied(
 
 /// Checks that the leader has all events and archive files that the `outgoing` voters have. If not, the error
 /// is the stage to report.
-pub(super) async fn check_files_fetched(
+pub(super) async fn check_leader_has_files(
     replica: &Replica,
     peers: &PeerPool,
     archive: &Archive,

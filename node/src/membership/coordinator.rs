@@ -21,13 +21,13 @@ use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use crate::archive::Archive;
 use crate::cluster_view::ClusterView;
-use crate::membership::change::ReplicaChangeStage;
-use crate::membership::change_exclusion::ReplacementClaim;
+use crate::membership::change_lock::NodeReplacementLock;
+use crate::membership::change_requests::ChangeError;
 use crate::membership::layout::{ActiveChange, ClusterLayout, PlannedMove};
 use crate::membership::replace::record_replacements;
-use crate::membership::requests::ChangeError;
+use crate::membership::replica_change::ReplicaChangeStage;
+use crate::order_archive::Archive;
 use crate::replicas::Replicas;
 use crate::route::Router;
 use crate::shard::request::ShardOp;
@@ -43,10 +43,10 @@ const WATCH_INTERVAL: Duration = Duration::from_millis(250);
 /// Interval between the steps of one shard's move.
 const STEP_INTERVAL: Duration = Duration::from_millis(100);
 const STEP_TIMEOUT: Duration = Duration::from_secs(10);
-const LAYOUT_TIMEOUT: Duration = Duration::from_secs(2);
+const LAYOUT_REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout for fetching each shard's progress from shard 0's leader. It is short, because a cluster status
 /// request waits for the answer.
-const STAGES_TIMEOUT: Duration = Duration::from_millis(500);
+const MOVE_STAGES_TIMEOUT: Duration = Duration::from_millis(500);
 /// Delay before retrying after a failure to record the ids of removed nodes as retired.
 const RETIRE_RETRY_DELAY: Duration = Duration::from_secs(10);
 
@@ -61,18 +61,18 @@ pub(crate) struct MembershipCoordinator {
     pub(crate) cluster_view: ClusterView,
     pub(crate) router: Router,
     pub(crate) peers: PeerPool,
-    pub(crate) registry: PeerRegistry,
+    pub(crate) peer_registry: PeerRegistry,
     pub(crate) archive: Archive,
     /// Each shard's progress in the last change that this node drove, with the version of the layout that
     /// describes the change.
-    pub(crate) stages: Arc<Mutex<(u64, MoveStages)>>,
+    pub(crate) move_stages: Arc<Mutex<(u64, MoveStages)>>,
 }
 
 /// The value that is encoded in the register. If both fields are `None`, the register holds no bytes instead.
 #[derive(Default, Encode, Decode)]
-struct LayoutAndClaim {
+struct LayoutAndLock {
     layout: Option<ClusterLayout>,
-    claim: Option<ReplacementClaim>,
+    replacement_lock: Option<NodeReplacementLock>,
 }
 
 /// The content of the register.
@@ -81,7 +81,7 @@ pub(super) struct StoredLayout {
     /// `None` if this cluster has not stored a layout.
     pub(super) layout: Option<ClusterLayout>,
     /// Set while a node replacement blocks other cluster changes.
-    pub(super) claim: Option<ReplacementClaim>,
+    pub(super) replacement_lock: Option<NodeReplacementLock>,
 }
 
 impl MembershipCoordinator {
@@ -91,9 +91,9 @@ impl MembershipCoordinator {
 
     pub(crate) async fn handle_call(&self, shard: ShardId, kind: CallKind) -> Result<Bytes, Refusal> {
         Ok(Bytes::from(match kind {
-            call::NODE_PLACEMENT_INFO => codec::encode(&self.local_report()),
+            call::NODE_REPORT => codec::encode(&self.local_report()),
             call::ADVANCE_REPLICA_MOVE => codec::encode(&self.advance_move_locally(shard).await),
-            call::REPLICA_MOVE_PROGRESS => codec::encode(&*self.stages()),
+            call::REPLICA_MOVE_PROGRESS => codec::encode(&*self.lock_move_stages()),
             _ => return Err(Refusal::UnknownCallKind),
         }))
     }
@@ -121,24 +121,24 @@ impl MembershipCoordinator {
         version: u64,
         layout: &mut ClusterLayout,
     ) -> Result<bool, ChangeError> {
-        self.write_layout_and_claim(version, Some(layout), None).await
+        self.write_layout_and_lock(version, Some(layout), None).await
     }
 
-    /// Like [`MembershipCoordinator::write_layout`], but also stores `claim`. While a node replacement holds
+    /// Like [`MembershipCoordinator::write_layout`], but also stores `replacement_lock`. While a node replacement holds
     /// this lock, other cluster changes are refused.
-    pub(super) async fn write_layout_and_claim(
+    pub(super) async fn write_layout_and_lock(
         &self,
         version: u64,
         layout: Option<&mut ClusterLayout>,
-        claim: Option<ReplacementClaim>,
+        replacement_lock: Option<NodeReplacementLock>,
     ) -> Result<bool, ChangeError> {
         let version = version + 1;
         let layout = layout.map(|layout| {
             layout.version = version;
             layout.clone()
         });
-        let content = LayoutAndClaim { layout, claim };
-        let is_empty = content.layout.is_none() && claim.is_none();
+        let content = LayoutAndLock { layout, replacement_lock };
+        let is_empty = content.layout.is_none() && replacement_lock.is_none();
         let value = if is_empty { Vec::new() } else { codec::encode(&content) };
         let is_stored = self.compare_and_set(CasRegister { version, value }).await?;
         if is_stored && let Some(layout) = content.layout {
@@ -161,29 +161,29 @@ impl MembershipCoordinator {
     }
 
     async fn request_layout_shard(&self, op: ShardOp) -> Result<CommandResult, ChangeError> {
-        let result = Box::pin(self.router.request(LAYOUT_SHARD, op, Instant::now() + LAYOUT_TIMEOUT)).await;
+        let result =
+            Box::pin(self.router.request(LAYOUT_SHARD, op, Instant::now() + LAYOUT_REQUEST_TIMEOUT)).await;
         result.map_err(|error| ChangeError::Unavailable(format!("shard 0, which stores the layout: {error}")))
     }
 
     /// Decodes a committed register value and passes its layout to `cluster_view`, which sends the layout to
     /// all nodes.
     fn decode_and_publish_layout(&self, register: &CasRegister) -> Result<StoredLayout, ChangeError> {
-        let content = (!register.value.is_empty())
-            .then(|| codec::decode::<LayoutAndClaim>(&register.value))
-            .transpose();
+        let content =
+            (!register.value.is_empty()).then(|| codec::decode::<LayoutAndLock>(&register.value)).transpose();
         let content = content.map_err(|error| {
             ChangeError::Refused(format!("the layout cannot be read ({error}): upgrade this node"))
         })?;
-        let LayoutAndClaim { layout, claim } = content.unwrap_or_default();
-        let layout = layout.filter(|layout| layout.cluster_name == self.config.cluster);
+        let LayoutAndLock { layout, replacement_lock } = content.unwrap_or_default();
+        let layout = layout.filter(|layout| layout.cluster_name == self.config.cluster_name);
         if let Some(layout) = &layout {
             self.cluster_view.set_layout(layout.clone());
         }
-        Ok(StoredLayout { version: register.version, layout, claim })
+        Ok(StoredLayout { version: register.version, layout, replacement_lock })
     }
 
-    fn stages(&self) -> MutexGuard<'_, (u64, MoveStages)> {
-        self.stages.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock_move_stages(&self) -> MutexGuard<'_, (u64, MoveStages)> {
+        self.move_stages.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn leader(&self, shard: ShardId) -> Option<NodeId> {
@@ -204,12 +204,12 @@ impl MembershipCoordinator {
             }
             let Some(layout) = self.cluster_view.layout() else { continue };
             if layout.removed_nodes.contains(&self.config.node) {
-                self.registry.evict(&format!("node {} was removed from the cluster", self.config.node));
-            } else if !layout.removed_nodes.is_subset(&self.registry.retired_nodes()) {
+                self.peer_registry.evict(&format!("node {} was removed from the cluster", self.config.node));
+            } else if !layout.removed_nodes.is_subset(&self.peer_registry.retired_nodes()) {
                 let history = ReplacementHistory::from_retired(layout.removed_nodes.clone());
                 let update = ReplacementUpdate { history, started_pair: None };
                 if let Err(error) =
-                    record_replacements(self.config.node, &self.registry, &self.peers, update).await
+                    record_replacements(self.config.node, &self.peer_registry, &self.peers, update).await
                 {
                     warn!(%error, "cannot record that removed nodes are retired; retrying");
                     sleep(RETIRE_RETRY_DELAY).await;
@@ -221,20 +221,20 @@ impl MembershipCoordinator {
     async fn publish_layout_from_local_replica(&self) {
         let Some(slot) = self.replicas.slot(LAYOUT_SHARD) else { return };
         let known_version = self.cluster_view.layout().map_or(0, |layout| layout.version);
-        let newer = slot.inbox.inspect(move |core| {
+        let newer_register = slot.inbox.inspect(move |core| {
             let register = core.engine().cas_register();
             (register.version > known_version && !register.value.is_empty()).then(|| register.clone())
         });
-        if let Some(register) = newer.await.flatten()
-            && let Ok(StoredLayout { version, layout: None, claim }) =
+        if let Some(register) = newer_register.await.flatten()
+            && let Ok(StoredLayout { version, layout: None, replacement_lock }) =
                 self.decode_and_publish_layout(&register)
-            && claim.and_then(ReplacementClaim::conflict_reason).is_none()
+            && replacement_lock.and_then(NodeReplacementLock::conflict_reason).is_none()
         {
             // Clear the register, which holds one of two leftovers. One is the lock of an abandoned node
             // replacement. The other is a layout from another cluster's backup. That layout is ignored here
             // because its cluster name differs, but it would take effect if this data were later restored
             // under that name. A failed write is retried at the next check.
-            drop(self.write_layout_and_claim(version, None, None).await);
+            drop(self.write_layout_and_lock(version, None, None).await);
         }
     }
 
@@ -245,7 +245,7 @@ impl MembershipCoordinator {
             let Some(layout) = self.cluster_view.layout().filter(|_| self.leads_layout_shard()) else {
                 continue;
             };
-            let Some(change) = &layout.change else { continue };
+            let Some(change) = &layout.active_change else { continue };
             let interrupted = async {
                 while self.leads_layout_shard()
                     && self.cluster_view.layout().is_some_and(|newest| newest.version == layout.version)
@@ -263,7 +263,7 @@ impl MembershipCoordinator {
 
     async fn drive_change(&self, layout: &ClusterLayout, change: &ActiveChange) {
         info!(change = %change.request, "driving a cluster change");
-        *self.stages() = (layout.version, MoveStages::new());
+        *self.lock_move_stages() = (layout.version, MoveStages::new());
         let moves = (0..).zip(&change.moves).map(|(shard, planned)| self.move_shard(ShardId(shard), planned));
         let moves = Vec::from_iter(moves);
         stream::iter(moves).buffer_unordered(CONCURRENT_MOVES_MAX).count().await;
@@ -281,7 +281,7 @@ impl MembershipCoordinator {
         loop {
             #[cfg(feature = "injected-bugs")]
             if engine::injected_bugs::is_active(engine::injected_bugs::Bug::JointCountsAsDone)
-                && self.cluster_view.members(shard).target_voters() == planned.to
+                && self.cluster_view.members(shard).target_voters() == planned.target_voters
             {
                 return;
             }
@@ -289,13 +289,13 @@ impl MembershipCoordinator {
             if stage == ReplicaChangeStage::Done {
                 // Confirm the membership, because a deposed leader can report an outdated one. A mistake
                 // could not be undone: once all shards are done, the removed nodes are retired permanently.
-                let confirmed = self.cluster_view.confirmed_members(shard).await;
+                let confirmed = self.cluster_view.fetch_confirmed_members(shard).await;
                 if !confirmed.is_some_and(|members| planned.is_complete(&members)) {
                     stage = ReplicaChangeStage::Swapping;
                 }
             }
             let is_done = stage == ReplicaChangeStage::Done;
-            self.stages().1.insert(shard.0, stage);
+            self.lock_move_stages().1.insert(shard.0, stage);
             if is_done {
                 return;
             }
@@ -341,12 +341,12 @@ impl MembershipCoordinator {
 
     /// Returns each shard's progress in the change that the layout with this `version` describes. Returns
     /// `None` if shard 0's leader does not answer or reports another version.
-    pub(super) async fn fetch_stages(&self, version: u64) -> Option<MoveStages> {
+    pub(super) async fn fetch_move_stages(&self, version: u64) -> Option<MoveStages> {
         let leader = self.leader(LAYOUT_SHARD)?;
         let (driven_version, stages): (u64, MoveStages) = if leader == self.config.node {
-            self.stages().clone()
+            self.lock_move_stages().clone()
         } else {
-            let deadline = Instant::now() + STAGES_TIMEOUT;
+            let deadline = Instant::now() + MOVE_STAGES_TIMEOUT;
             codec::decode(
                 &self
                     .peers

@@ -14,7 +14,7 @@ use raft::replacement_history::ReplacementHistory;
 use raft::types::NodeId;
 
 use crate::config::{Config, NodeAttributes, Role};
-use crate::membership::placement::{self, StorageNodes};
+use crate::membership::placement::{self, ZonesByNode};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct ClusterLayout {
@@ -29,7 +29,7 @@ pub struct ClusterLayout {
     pub nodes: BTreeMap<NodeId, LayoutNode>,
     /// The node that should lead each shard, in shard order. Empty until the first change.
     pub preferred_leaders: Vec<NodeId>,
-    pub change: Option<ActiveChange>,
+    pub active_change: Option<ActiveChange>,
     /// The nodes that were added by completed changes. A request to add such a node again is treated as a
     /// retry, not as reuse of its id.
     pub added_nodes: BTreeSet<NodeId>,
@@ -52,11 +52,11 @@ pub struct LayoutNode {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum ClusterChange {
     /// Adds the nodes at these peer addresses, and moves their share of the replicas to them.
-    Add { nodes: BTreeMap<NodeId, String>, replicas: Option<u16> },
+    Add { nodes: BTreeMap<NodeId, String>, replica_count: Option<u16> },
     /// Moves a node's replicas to the others and retires its id.
     Remove { node: NodeId },
     /// Evens out replicas and leaders over the present nodes and zones.
-    Rebalance { replicas: Option<u16> },
+    Rebalance { replica_count: Option<u16> },
 }
 
 /// A change that is recorded and not complete.
@@ -66,9 +66,9 @@ pub struct ActiveChange {
     /// One move for each shard, in shard order.
     pub moves: Vec<PlannedMove>,
     /// The nodes that this change adds, including those of the changes that it superseded.
-    pub joining: BTreeSet<NodeId>,
+    pub joining_nodes: BTreeSet<NodeId>,
     /// The nodes that this change removes, including those of the changes that it superseded.
-    pub leaving: BTreeSet<NodeId>,
+    pub leaving_nodes: BTreeSet<NodeId>,
     /// The replica count after the last completed change.
     pub previous_replica_count: u16,
 }
@@ -76,16 +76,16 @@ pub struct ActiveChange {
 /// A shard's voters before and after a change. They are equal if the shard stays where it is.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct PlannedMove {
-    pub from: BTreeSet<NodeId>,
-    pub to: BTreeSet<NodeId>,
+    pub original_voters: BTreeSet<NodeId>,
+    pub target_voters: BTreeSet<NodeId>,
 }
 
 impl PlannedMove {
     /// Returns whether the shard's Raft group consists of exactly the target voters.
     pub(crate) fn is_complete(&self, members: &Members) -> bool {
         !members.is_joint()
-            && members.target_voters() == self.to
-            && members.nodes().eq(self.to.iter().copied())
+            && members.target_voters() == self.target_voters
+            && members.nodes().eq(self.target_voters.iter().copied())
     }
 }
 
@@ -98,21 +98,21 @@ impl ClusterLayout {
         members: &[Members],
         history: &ReplacementHistory,
     ) -> ClusterLayout {
-        let logged = members.iter().flat_map(|members| members.addresses.clone());
-        let mut peers: BTreeMap<NodeId, String> = logged.collect();
+        let logged_addresses = members.iter().flat_map(|members| members.addresses.clone());
+        let mut peer_addresses: BTreeMap<NodeId, String> = logged_addresses.collect();
         // A configured storage node without replicas is a member only if the cluster's initial placement gave
         // it none. Any other such node has yet to be added to the cluster.
         let initially_empty =
             initially_empty_nodes(&config.storage_nodes(), config.replica_count, config.shard_count, history);
         for (&node, address) in
-            config.members.iter().filter(|(node, _)| !history.retired_nodes().contains(node))
+            config.peer_addresses.iter().filter(|(node, _)| !history.retired_nodes().contains(node))
         {
             let is_gateway = config.attributes_of(node).role == Role::Gateway;
-            if is_gateway || initially_empty.contains(&node) || peers.contains_key(&node) {
-                peers.insert(node, address.clone());
+            if is_gateway || initially_empty.contains(&node) || peer_addresses.contains_key(&node) {
+                peer_addresses.insert(node, address.clone());
             }
         }
-        let nodes = peers.into_iter().map(|(node, peer_address)| {
+        let nodes = peer_addresses.into_iter().map(|(node, peer_address)| {
             let NodeAttributes { zone, role } = config.attributes_of(node);
             (node, LayoutNode { peer_address, http_address: String::new(), zone, role })
         });
@@ -120,7 +120,7 @@ impl ClusterLayout {
         let replica_count =
             voter_count.and_then(|count| u16::try_from(count).ok()).filter(|&count| count > 0);
         ClusterLayout {
-            cluster_name: config.cluster.clone(),
+            cluster_name: config.cluster_name.clone(),
             replica_count: replica_count.unwrap_or(config.replica_count),
             nodes: nodes.collect(),
             ..ClusterLayout::default()
@@ -128,7 +128,7 @@ impl ClusterLayout {
     }
 
     /// Returns the storage nodes other than those that are `leaving`.
-    pub(crate) fn storage_nodes(&self, leaving: &BTreeSet<NodeId>) -> StorageNodes {
+    pub(crate) fn storage_nodes(&self, leaving: &BTreeSet<NodeId>) -> ZonesByNode {
         let nodes =
             self.nodes.iter().filter(|(id, node)| node.role == Role::Storage && !leaving.contains(id));
         nodes.map(|(&id, node)| (id, node.zone.clone())).collect()
@@ -136,37 +136,44 @@ impl ClusterLayout {
 
     /// Records that the change in progress is complete.
     pub(crate) fn complete_change(&mut self) {
-        let Some(ActiveChange { joining, leaving, .. }) = self.change.take() else { return };
-        self.nodes.retain(|node, _| !leaving.contains(node));
-        self.added_nodes.extend(joining);
+        let Some(ActiveChange { joining_nodes, leaving_nodes, .. }) = self.active_change.take() else {
+            return;
+        };
+        self.nodes.retain(|node, _| !leaving_nodes.contains(node));
+        self.added_nodes.extend(joining_nodes);
         self.added_nodes.retain(|node| self.nodes.contains_key(node));
-        self.removed_nodes.extend(leaving);
+        self.removed_nodes.extend(leaving_nodes);
     }
 
     /// Replaces the `outgoing` nodes with `new`, both in the list of nodes and in the preferred leaders.
-    pub(crate) fn replace_nodes(&mut self, outgoing: &BTreeSet<NodeId>, new: NodeId, node: LayoutNode) {
+    pub(crate) fn replace_nodes(
+        &mut self,
+        outgoing: &BTreeSet<NodeId>,
+        new_node_id: NodeId,
+        node: LayoutNode,
+    ) {
         self.nodes.retain(|id, _| !outgoing.contains(id));
-        self.nodes.insert(new, node);
+        self.nodes.insert(new_node_id, node);
         self.added_nodes.retain(|id| !outgoing.contains(id));
         self.removed_nodes.extend(outgoing);
         self.preferred_leaders
             .iter_mut()
             .filter(|leader| outgoing.contains(leader))
-            .for_each(|leader| *leader = new);
+            .for_each(|leader| *leader = new_node_id);
     }
 
     /// Returns whether `request` has been carried out. Always `false` for a rebalance, which is planned again
     /// on every request.
     pub(crate) fn has_completed(&self, request: &ClusterChange) -> bool {
         match request {
-            ClusterChange::Add { nodes, replicas } => {
+            ClusterChange::Add { nodes, replica_count } => {
                 let is_added = |(id, peer): (&NodeId, &String)| {
                     self.added_nodes.contains(id)
                         && self.nodes.get(id).is_some_and(|node| node.peer_address == *peer)
                 };
                 !nodes.is_empty()
                     && nodes.iter().all(is_added)
-                    && replicas.is_none_or(|replicas| replicas == self.replica_count)
+                    && replica_count.is_none_or(|replicas| replicas == self.replica_count)
             }
             ClusterChange::Remove { node } => self.removed_nodes.contains(node),
             ClusterChange::Rebalance { .. } => false,
@@ -175,18 +182,18 @@ impl ClusterLayout {
 
     /// Returns whether the change in progress carries out `request`.
     pub(crate) fn is_in_progress(&self, request: &ClusterChange) -> bool {
-        self.change.as_ref().is_some_and(|change| match request {
-            ClusterChange::Remove { node } => change.leaving.contains(node),
+        self.active_change.as_ref().is_some_and(|change| match request {
+            ClusterChange::Remove { node } => change.leaving_nodes.contains(node),
             _ => change.request == *request,
         })
     }
 }
 
-/// Returns the `configured` nodes that were given no replica when the cluster was bootstrapped. The initial
+/// Returns the `configured_nodes` nodes that were given no replica when the cluster was bootstrapped. The initial
 /// placement depends on the node ids, so a replacement node is counted under the id of the original node that
 /// it replaced.
 fn initially_empty_nodes(
-    configured: &StorageNodes,
+    configured_nodes: &ZonesByNode,
     replica_count: u16,
     shard_count: u16,
     history: &ReplacementHistory,
@@ -197,15 +204,15 @@ fn initially_empty_nodes(
             .find(|&old| !history.is_replacement(old) && history.is_same_lineage(old, node))
             .unwrap_or(node)
     };
-    let original_nodes: StorageNodes =
-        configured.iter().map(|(&node, zone)| (original_id_of(node), zone.clone())).collect();
+    let original_nodes: ZonesByNode =
+        configured_nodes.iter().map(|(&node, zone)| (original_id_of(node), zone.clone())).collect();
     if original_nodes.len() < usize::from(replica_count) {
         return BTreeSet::new();
     }
     let initial_placement = placement::plan_initial(&original_nodes, replica_count, shard_count);
-    let is_empty =
+    let has_no_replica =
         |node: &NodeId| initial_placement.iter().all(|shard| !shard.voters.contains(&original_id_of(*node)));
-    configured.keys().copied().filter(is_empty).collect()
+    configured_nodes.keys().copied().filter(has_no_replica).collect()
 }
 
 impl ActiveChange {
@@ -224,15 +231,15 @@ impl ActiveChange {
 impl fmt::Display for ClusterChange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let replicas = match self {
-            ClusterChange::Add { nodes, replicas } => {
+            ClusterChange::Add { nodes, replica_count } => {
                 f.write_str("flashsale cluster add-node")?;
                 nodes.iter().try_for_each(|(node, peer)| write!(f, " {node}={peer}"))?;
-                replicas
+                replica_count
             }
             ClusterChange::Remove { node } => return write!(f, "flashsale cluster remove-node {node}"),
-            ClusterChange::Rebalance { replicas } => {
+            ClusterChange::Rebalance { replica_count } => {
                 f.write_str("flashsale cluster rebalance")?;
-                replicas
+                replica_count
             }
         };
         replicas.map_or(Ok(()), |replicas| write!(f, " --replicas {replicas}"))
@@ -245,7 +252,7 @@ mod tests {
 
     #[test]
     fn initially_empty_node_is_recognized_after_a_replacement() {
-        let empty = |nodes: [NodeId; 4], history: &ReplacementHistory| {
+        let find_empty_nodes = |nodes: [NodeId; 4], history: &ReplacementHistory| {
             Vec::from_iter(initially_empty_nodes(
                 &nodes.into_iter().map(|node| (node, None)).collect(),
                 3,
@@ -253,9 +260,9 @@ mod tests {
                 history,
             ))
         };
-        assert_eq!(empty([1, 2, 3, 4], &ReplacementHistory::default()), [4]);
+        assert_eq!(find_empty_nodes([1, 2, 3, 4], &ReplacementHistory::default()), [4]);
         let history =
             ReplacementHistory::from_pair(3, 5).merge(&ReplacementHistory::from_retired([3].into()));
-        assert_eq!(empty([1, 2, 4, 5], &history), [4]);
+        assert_eq!(find_empty_nodes([1, 2, 4, 5], &history), [4]);
     }
 }

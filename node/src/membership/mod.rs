@@ -2,18 +2,18 @@
 //! nodes. Also upgrades the shards' state machine version.
 
 pub(crate) mod bootstrap;
-pub(crate) mod change;
-pub(crate) mod change_exclusion;
+pub(crate) mod change_lock;
 mod change_planner;
+pub(crate) mod change_requests;
 mod change_step;
 pub(crate) mod coordinator;
 pub(crate) mod layout;
-pub(crate) mod members;
+pub(crate) mod members_publisher;
 pub(crate) mod node_reports;
 pub(crate) mod placement;
 pub(crate) mod preflight;
 pub(crate) mod replace;
-pub(crate) mod requests;
+pub(crate) mod replica_change;
 mod shard_moves;
 pub(crate) mod state_machine_upgrade;
 pub(crate) mod status;

@@ -25,7 +25,7 @@ pub(crate) struct NodeReport {
     pub(crate) connected_nodes: BTreeSet<NodeId>,
     pub(crate) replacements: ReplacementHistory,
     /// For each shard, the newest Raft membership that the node knows.
-    pub(crate) members: Vec<Members>,
+    pub(crate) shard_memberships: Vec<Members>,
     /// The version of the newest cluster layout (the stored list of nodes) that the node knows, or 0 for
     /// none.
     pub(crate) layout_version: u64,
@@ -34,7 +34,7 @@ pub(crate) struct NodeReport {
 #[derive(Debug)]
 pub(crate) struct ClusterReport {
     /// For each shard, the newest Raft membership that any member reported.
-    pub(crate) members: Vec<Members>,
+    pub(crate) shard_memberships: Vec<Members>,
     /// All node replacements that any member knows of.
     pub(crate) replacements: ReplacementHistory,
     /// The report of each queried node, or why there is none.
@@ -53,18 +53,18 @@ impl ClusterReport {
 
 impl MembershipCoordinator {
     /// Returns the newest known membership of each shard.
-    pub(super) fn known_members(&self) -> Vec<Members> {
+    pub(super) fn known_shard_memberships(&self) -> Vec<Members> {
         self.replicas.slots().iter().map(|slot| self.cluster_view.members(slot.shard)).collect()
     }
 
     pub(super) fn local_report(&self) -> NodeReport {
         let NodeAttributes { zone, role } = self.config.attributes_of(self.config.node);
-        let peer_address = self.config.members.get(&self.config.node).cloned().unwrap_or_default();
+        let peer_address = self.config.peer_addresses.get(&self.config.node).cloned().unwrap_or_default();
         NodeReport {
             node: LayoutNode { peer_address, http_address: self.config.http_address.clone(), zone, role },
             connected_nodes: self.peers.connected_nodes().into_iter().collect(),
-            replacements: self.registry.replacements(),
-            members: self.known_members(),
+            replacements: self.peer_registry.replacements(),
+            shard_memberships: self.known_shard_memberships(),
             layout_version: self.cluster_view.layout().map_or(0, |layout| layout.version),
         }
     }
@@ -74,32 +74,34 @@ impl MembershipCoordinator {
             return Ok(self.local_report());
         }
         let deadline = Instant::now() + STATUS_TIMEOUT;
-        decode_report(self.peers.call(node, 0, call::NODE_PLACEMENT_INFO, Bytes::new(), deadline).await)
+        decode_report(self.peers.call(node, 0, call::NODE_REPORT, Bytes::new(), deadline).await)
     }
 
     /// Fetches the reports of `members` and of `joining_nodes`, which maps node ids to addresses. Only the
     /// members' reports go into the merged fields, because a joining node may describe another cluster.
     pub(super) async fn collect_cluster_report(
         &self,
-        members: impl Iterator<Item = NodeId>,
+        member_ids: impl Iterator<Item = NodeId>,
         joining_nodes: &BTreeMap<NodeId, String>,
     ) -> ClusterReport {
-        let members = members.map(|node| async move { (node, self.fetch_report(node).await) });
-        let joining_fetches = joining_nodes
-            .iter()
-            .map(|(&node, peer)| async move { (node, self.fetch_joining_node_report(node, peer).await) });
-        let (members, joining_reports) = tokio::join!(join_all(members), join_all(joining_fetches));
-        let (mut newest, mut replacements) = (self.known_members(), self.registry.replacements());
-        for report in members.iter().filter_map(|(_, report)| report.as_ref().ok()) {
-            for (newest, reported) in newest.iter_mut().zip(&report.members) {
+        let member_fetches = member_ids.map(|node| async move { (node, self.fetch_report(node).await) });
+        let joining_fetches = joining_nodes.iter().map(|(&node, peer_address)| async move {
+            (node, self.fetch_joining_node_report(node, peer_address).await)
+        });
+        let (member_reports, joining_reports) =
+            tokio::join!(join_all(member_fetches), join_all(joining_fetches));
+        let (mut newest_memberships, mut replacements) =
+            (self.known_shard_memberships(), self.peer_registry.replacements());
+        for report in member_reports.iter().filter_map(|(_, report)| report.as_ref().ok()) {
+            for (newest, reported) in newest_memberships.iter_mut().zip(&report.shard_memberships) {
                 *newest = std::mem::take(newest).newer(reported.clone());
             }
             replacements = replacements.merge(&report.replacements);
         }
         ClusterReport {
-            members: newest,
+            shard_memberships: newest_memberships,
             replacements,
-            reports: members.into_iter().chain(joining_reports).collect(),
+            reports: member_reports.into_iter().chain(joining_reports).collect(),
         }
     }
 
@@ -114,8 +116,7 @@ impl MembershipCoordinator {
         }
         let deadline = Instant::now() + STATUS_TIMEOUT;
         decode_report(
-            self.call_joining_node(node, peer_address, call::NODE_PLACEMENT_INFO, Bytes::new(), deadline)
-                .await,
+            self.call_joining_node(node, peer_address, call::NODE_REPORT, Bytes::new(), deadline).await,
         )
     }
 

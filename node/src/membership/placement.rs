@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use raft::types::NodeId;
 
 /// The zone of each storage node. A node with no zone counts as a zone of its own.
-pub(crate) type StorageNodes = BTreeMap<NodeId, Option<String>>;
+pub(crate) type ZonesByNode = BTreeMap<NodeId, Option<String>>;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ShardPlacement {
@@ -20,11 +20,7 @@ pub(crate) struct ShardPlacement {
 
 /// Returns the initial placement of a new cluster. Every release must compute the same result, because each
 /// node computes it independently during bootstrap.
-pub(crate) fn plan_initial(
-    nodes: &StorageNodes,
-    replica_count: u16,
-    shard_count: u16,
-) -> Vec<ShardPlacement> {
+pub(crate) fn plan_initial(nodes: &ZonesByNode, replica_count: u16, shard_count: u16) -> Vec<ShardPlacement> {
     let leaders = nodes.keys().cycle().take(usize::from(shard_count));
     plan(&Vec::from_iter(leaders.map(|&leader| BTreeSet::from([leader]))), nodes, replica_count)
 }
@@ -33,7 +29,7 @@ pub(crate) fn plan_initial(
 /// replicas per shard is capped at the number of nodes. Without nodes, the result is empty.
 pub(crate) fn plan(
     current: &[BTreeSet<NodeId>],
-    nodes: &StorageNodes,
+    nodes: &ZonesByNode,
     replica_count: u16,
 ) -> Vec<ShardPlacement> {
     if nodes.is_empty() {
@@ -91,39 +87,44 @@ impl Planner {
     }
 
     fn place_replicas(&self, replica_count: usize) -> Vec<Vec<usize>> {
-        let mut placed = Assignment::new(self.current_voters.clone(), self.zones.len());
+        let mut assignment = Assignment::new(self.current_voters.clone(), self.zones.len());
         for shard in 0..self.current_voters.len() {
-            self.resize_and_spread(&mut placed, shard, replica_count);
+            self.resize_and_spread(&mut assignment, shard, replica_count);
         }
-        placed.balance(|shard, voters, from, to| {
+        assignment.balance(|shard, voters, from, to| {
             let keeps_spread = self.zones[from] == self.zones[to]
                 || self.voters_in_zone(voters, from) > self.voters_in_zone(voters, to);
             keeps_spread.then(|| {
                 let is_new = |node: &usize| !self.current_voters[shard].contains(node);
-                let copies = i8::from(is_new(&to)) - i8::from(is_new(&from));
+                let added_copy_count = i8::from(is_new(&to)) - i8::from(is_new(&from));
                 let leader = self.round_robin_leader(shard);
-                (copies, from == leader, to != leader, voters.iter().filter(|node| is_new(node)).count())
+                (
+                    added_copy_count,
+                    from == leader,
+                    to != leader,
+                    voters.iter().filter(|node| is_new(node)).count(),
+                )
             })
         });
-        placed.nodes_by_shard
+        assignment.nodes_by_shard
     }
 
     /// Gives `shard` exactly `replica_count` nodes, as evenly over the zones as their sizes allow.
-    fn resize_and_spread(&self, placed: &mut Assignment, shard: usize, replica_count: usize) {
+    fn resize_and_spread(&self, assignment: &mut Assignment, shard: usize, replica_count: usize) {
         let node_count = self.zones.len();
         loop {
-            let voters = &placed.nodes_by_shard[shard];
+            let voters = &assignment.nodes_by_shard[shard];
             let rank = |&node: &usize| {
                 let distance = (node + node_count - self.round_robin_leader(shard)) % node_count;
-                (self.voters_in_zone(voters, node), placed.loads[node], distance)
+                (self.voters_in_zone(voters, node), assignment.shard_counts[node], distance)
             };
             let worst = voters.iter().copied().max_by_key(rank);
             let best = (0..node_count).filter(|node| !voters.contains(node)).min_by_key(rank);
             match (worst, best) {
-                (_, Some(best)) if voters.len() < replica_count => placed.add(shard, best),
-                (Some(worst), _) if voters.len() > replica_count => placed.remove(shard, worst),
+                (_, Some(best)) if voters.len() < replica_count => assignment.add(shard, best),
+                (Some(worst), _) if voters.len() > replica_count => assignment.remove(shard, worst),
                 (Some(worst), Some(best)) if rank(&worst).0 > rank(&best).0 + 1 => {
-                    placed.remove(shard, worst)
+                    assignment.remove(shard, worst)
                 }
                 _ => return,
             }
@@ -134,20 +135,20 @@ impl Planner {
         let preferred = |(shard, voters): (usize, &Vec<usize>)| {
             Vec::from_iter(voters.iter().copied().filter(|&node| node == self.round_robin_leader(shard)))
         };
-        let mut placed =
+        let mut assignment =
             Assignment::new(voters.iter().enumerate().map(preferred).collect(), self.zones.len());
         for (shard, voters) in voters.iter().enumerate() {
-            if placed.nodes_by_shard[shard].is_empty() {
+            if assignment.nodes_by_shard[shard].is_empty() {
                 // Break ties by node id, because the order of `voters` depends on which replicas have just
                 // moved.
-                let leader = voters.iter().min_by_key(|&&node| (placed.loads[node], node));
-                placed.add(shard, *leader.expect("every shard has a voter"));
+                let leader = voters.iter().min_by_key(|&&node| (assignment.shard_counts[node], node));
+                assignment.add(shard, *leader.expect("every shard has a voter"));
             }
         }
-        placed.balance(|shard, _, from, to| {
+        assignment.balance(|shard, _, from, to| {
             voters[shard].contains(&to).then(|| from == self.round_robin_leader(shard))
         });
-        let mut leaders = placed.nodes_by_shard.concat();
+        let mut leaders = assignment.nodes_by_shard.concat();
         separate_consecutive_leaders(&mut leaders, voters);
         leaders
     }
@@ -157,20 +158,21 @@ impl Planner {
 /// how many shards each node leads.
 fn separate_consecutive_leaders(leaders: &mut [usize], voters: &[Vec<usize>]) {
     let count_repeats = |leaders: &[usize]| leaders.windows(2).filter(|pair| pair[0] == pair[1]).count();
-    for second in 1..leaders.len() {
-        if leaders[second] != leaders[second - 1] {
+    for second_shard in 1..leaders.len() {
+        if leaders[second_shard] != leaders[second_shard - 1] {
             continue;
         }
-        for shard in [second, second - 1] {
-            for other in 0..leaders.len() {
-                let (own, theirs) = (leaders[shard], leaders[other]);
-                let can_swap =
-                    own != theirs && voters[shard].contains(&theirs) && voters[other].contains(&own);
-                if can_swap && leaders[second] == leaders[second - 1] {
+        for shard in [second_shard, second_shard - 1] {
+            for other_shard in 0..leaders.len() {
+                let (own_leader, other_leader) = (leaders[shard], leaders[other_shard]);
+                let can_swap = own_leader != other_leader
+                    && voters[shard].contains(&other_leader)
+                    && voters[other_shard].contains(&own_leader);
+                if can_swap && leaders[second_shard] == leaders[second_shard - 1] {
                     let before = count_repeats(leaders);
-                    leaders.swap(shard, other);
+                    leaders.swap(shard, other_shard);
                     if count_repeats(leaders) >= before {
-                        leaders.swap(shard, other);
+                        leaders.swap(shard, other_shard);
                     }
                 }
             }
@@ -181,7 +183,7 @@ fn separate_consecutive_leaders(leaders: &mut [usize], voters: &[Vec<usize>]) {
 /// The nodes that each shard is assigned to, and the number of shards that each node has.
 struct Assignment {
     nodes_by_shard: Vec<Vec<usize>>,
-    loads: Vec<usize>,
+    shard_counts: Vec<usize>,
 }
 
 /// The transfer of `shard` from one node to another.
@@ -194,19 +196,19 @@ struct Reassignment {
 
 impl Assignment {
     fn new(nodes_by_shard: Vec<Vec<usize>>, node_count: usize) -> Assignment {
-        let mut loads = vec![0; node_count];
-        nodes_by_shard.iter().flatten().for_each(|&node| loads[node] += 1);
-        Assignment { nodes_by_shard, loads }
+        let mut shard_counts = vec![0; node_count];
+        nodes_by_shard.iter().flatten().for_each(|&node| shard_counts[node] += 1);
+        Assignment { nodes_by_shard, shard_counts }
     }
 
     fn add(&mut self, shard: usize, node: usize) {
         self.nodes_by_shard[shard].push(node);
-        self.loads[node] += 1;
+        self.shard_counts[node] += 1;
     }
 
     fn remove(&mut self, shard: usize, node: usize) {
         self.nodes_by_shard[shard].retain(|&other| other != node);
-        self.loads[node] -= 1;
+        self.shard_counts[node] -= 1;
     }
 
     /// Evens out the number of shards per node. `cost(shard, shard_nodes, from, to)` returns the cost of a
@@ -214,9 +216,11 @@ impl Assignment {
     fn balance<C: Ord>(&mut self, cost: impl Fn(usize, &[usize], usize, usize) -> Option<C>) {
         // A node that cannot give away a shard is never tried again. The most loaded node is always tried
         // first, so later reassignments start at nodes with no higher load and cannot help that node.
-        let mut candidate_sources = BTreeSet::from_iter(0..self.loads.len());
-        while let Some(&source) = candidate_sources.iter().min_by_key(|&&node| Reverse(self.loads[node])) {
-            let chain = self.find_chain(source, &cost);
+        let mut candidate_sources = BTreeSet::from_iter(0..self.shard_counts.len());
+        while let Some(&source) =
+            candidate_sources.iter().min_by_key(|&&node| Reverse(self.shard_counts[node]))
+        {
+            let chain = self.find_reassignment_chain(source, &cost);
             if chain.is_empty() {
                 candidate_sources.remove(&source);
             }
@@ -230,20 +234,21 @@ impl Assignment {
     /// Returns a shortest chain of reassignments from `source` to the least loaded node that it can reach.
     /// Returns an empty chain unless that node has at least two shards fewer than `source`. Chains are needed
     /// because zones and voter sets can forbid a direct reassignment.
-    fn find_chain<C: Ord>(
+    fn find_reassignment_chain<C: Ord>(
         &self,
         source: usize,
         cost: &impl Fn(usize, &[usize], usize, usize) -> Option<C>,
     ) -> Vec<Reassignment> {
-        let least_load = self.loads.iter().copied().min().unwrap_or(0);
-        let mut reached_by: Vec<Option<Reassignment>> = vec![None; self.loads.len()];
-        let (mut queue, mut end) = (VecDeque::from([source]), source);
-        while let Some(from) = queue.pop_front().filter(|_| self.loads[end] > least_load) {
+        let lowest_shard_count = self.shard_counts.iter().copied().min().unwrap_or(0);
+        let mut reached_by: Vec<Option<Reassignment>> = vec![None; self.shard_counts.len()];
+        let (mut queue, mut chain_end) = (VecDeque::from([source]), source);
+        while let Some(from) = queue.pop_front().filter(|_| self.shard_counts[chain_end] > lowest_shard_count)
+        {
             let source_shards = Vec::from_iter(
                 self.nodes_by_shard.iter().enumerate().filter(|(_, nodes)| nodes.contains(&from)),
             );
             let mut reassignments = Vec::new();
-            for to in (0..self.loads.len()).filter(|&to| to != source && reached_by[to].is_none()) {
+            for to in (0..self.shard_counts.len()).filter(|&to| to != source && reached_by[to].is_none()) {
                 let candidates = source_shards.iter().filter(|(_, nodes)| !nodes.contains(&to));
                 let costs =
                     candidates.filter_map(|&(shard, nodes)| Some((cost(shard, nodes, from, to)?, shard)));
@@ -253,15 +258,15 @@ impl Assignment {
             for (_, shard, to) in reassignments {
                 reached_by[to] = Some(Reassignment { shard, from, to });
                 queue.push_back(to);
-                if self.loads[to] < self.loads[end] {
-                    end = to;
+                if self.shard_counts[to] < self.shard_counts[chain_end] {
+                    chain_end = to;
                 }
             }
         }
-        if self.loads[end] + 2 > self.loads[source] {
+        if self.shard_counts[chain_end] + 2 > self.shard_counts[source] {
             return Vec::new();
         }
-        std::iter::successors(reached_by[end], |reassignment| reached_by[reassignment.from]).collect()
+        std::iter::successors(reached_by[chain_end], |reassignment| reached_by[reassignment.from]).collect()
     }
 }
 

@@ -18,7 +18,7 @@ use crate::membership::status::{self, PeerStatus, STATUS_TIMEOUT, StatusRequest}
 #[derive(Debug, Default)]
 pub(crate) struct ReplacementPreflight {
     /// Newest reported membership of each shard.
-    pub(crate) members: Vec<Members>,
+    pub(crate) shard_memberships: Vec<Members>,
     /// Union of the replacement histories of all responding nodes.
     pub(crate) replacements: ReplacementHistory,
     /// Response or error from each queried node.
@@ -28,7 +28,7 @@ pub(crate) struct ReplacementPreflight {
 /// The parts of a node's status that are not merged with those of other nodes.
 #[derive(Debug)]
 struct MemberView {
-    connected: BTreeSet<NodeId>,
+    connected_nodes: BTreeSet<NodeId>,
     replacements: ReplacementHistory,
 }
 
@@ -38,8 +38,9 @@ impl Node {
         let replacements = self.peer_registry.replacements();
         let mut skipped = replacements.nodes_to_remove(old, new).unwrap_or_default();
         skipped.extend([old, new]);
-        let members = self.membership_coordinator.known_members();
-        let mut preflight = ReplacementPreflight { members, replacements, responses: BTreeMap::new() };
+        let shard_memberships = self.membership_coordinator.known_shard_memberships();
+        let mut preflight =
+            ReplacementPreflight { shard_memberships, replacements, responses: BTreeMap::new() };
         let deadline = Instant::now() + STATUS_TIMEOUT;
         // Responses may reveal more voters, so repeat until all are queried.
         loop {
@@ -60,9 +61,9 @@ impl Node {
     }
 
     async fn fetch_status(&self, node: NodeId, deadline: Instant) -> Result<PeerStatus, String> {
-        let request = StatusRequest { include_secrets: false };
+        let request = StatusRequest { include_hash_secrets: false };
         if node == self.config.node {
-            let (http, peers, registry) = (&self.config.http_address, &self.peers, &self.peer_registry);
+            let (http, peers, registry) = (&self.config.http_address, &self.peer_pool, &self.peer_registry);
             return Ok(status::local_status(
                 node,
                 http,
@@ -74,25 +75,28 @@ impl Node {
             )
             .await);
         }
-        status::fetch_status(&self.peers, node, request, deadline).await.map_err(|error| error.to_string())
+        status::fetch_status(&self.peer_pool, node, request, deadline)
+            .await
+            .map_err(|error| error.to_string())
     }
 }
 
 impl ReplacementPreflight {
     fn record(&mut self, node: NodeId, status: Result<PeerStatus, String>) {
-        let response = status.map(|PeerStatus { connected, replacements, shards, .. }| {
-            for (members, reported) in self.members.iter_mut().zip(shards) {
-                *members = std::mem::take(members).newer(reported.members.unwrap_or_default());
-            }
-            self.replacements = std::mem::take(&mut self.replacements).merge(&replacements);
-            MemberView { connected, replacements }
-        });
+        let response =
+            status.map(|PeerStatus { connected_peers: connected_nodes, replacements, shards, .. }| {
+                for (members, reported) in self.shard_memberships.iter_mut().zip(shards) {
+                    *members = std::mem::take(members).newer(reported.members.unwrap_or_default());
+                }
+                self.replacements = std::mem::take(&mut self.replacements).merge(&replacements);
+                MemberView { connected_nodes, replacements }
+            });
         self.responses.insert(node, response);
     }
 
     /// Returns the nodes that vote in at least one shard.
     pub(crate) fn voters(&self) -> BTreeSet<NodeId> {
-        self.members.iter().flat_map(Members::all_voters).collect()
+        self.shard_memberships.iter().flat_map(Members::all_voters).collect()
     }
 
     /// Returns the nodes to remove when `new` replaces `old`.
@@ -128,7 +132,7 @@ impl ReplacementPreflight {
         old: NodeId,
         new: NodeId,
     ) -> Result<(), String> {
-        if let Some(change) = layout.and_then(|layout| layout.change.as_ref()) {
+        if let Some(change) = layout.and_then(|layout| layout.active_change.as_ref()) {
             return Err(change.conflict_reason());
         }
         if !self.replacements.is_same_lineage(old, new)
@@ -136,7 +140,8 @@ impl ReplacementPreflight {
         {
             return Err(format!("node {new} is already a member: the new node needs an unused id"));
         }
-        match self.members.iter().position(|members| members.all_voters() == BTreeSet::from([old])) {
+        match self.shard_memberships.iter().position(|members| members.all_voters() == BTreeSet::from([old]))
+        {
             Some(shard) => Err(format!(
                 "node {old} has the only replica of shard {shard}: use `flashsale cluster add-node`, then `flashsale \
                  cluster remove-node {old}`"
@@ -147,7 +152,7 @@ impl ReplacementPreflight {
 
     /// Returns whether the replacement is complete in every shard.
     pub(crate) fn is_complete(&self, outgoing: &BTreeSet<NodeId>, new: NodeId) -> bool {
-        self.members.iter().all(|members| is_complete(members, outgoing, new))
+        self.shard_memberships.iter().all(|members| is_complete(members, outgoing, new))
     }
 
     /// Returns the reason each shard must wait, in shard order, or `None` where it can proceed.
@@ -180,7 +185,7 @@ impl ReplacementPreflight {
                 ))
             })
         };
-        self.members.iter().map(wait_reason).collect()
+        self.shard_memberships.iter().map(wait_reason).collect()
     }
 
     /// If every unfinished shard must wait, returns the first such shard's reason. Otherwise returns `None`.
@@ -189,9 +194,12 @@ impl ReplacementPreflight {
         outgoing: &BTreeSet<NodeId>,
         new: NodeId,
     ) -> Option<String> {
-        let blockers = self.wait_reasons(outgoing, new);
-        let mut unfinished =
-            self.members.iter().zip(&blockers).filter(|(members, _)| !is_complete(members, outgoing, new));
+        let reasons_by_shard = self.wait_reasons(outgoing, new);
+        let mut unfinished = self
+            .shard_memberships
+            .iter()
+            .zip(&reasons_by_shard)
+            .filter(|(members, _)| !is_complete(members, outgoing, new));
         let all_blocked = unfinished.clone().all(|(_, blocker)| blocker.is_some());
         unfinished.next().and_then(|(_, blocker)| blocker.clone()).filter(|_| all_blocked)
     }
@@ -200,7 +208,10 @@ impl ReplacementPreflight {
     pub(crate) fn nodes_connected_to(&self, new: NodeId) -> BTreeSet<NodeId> {
         let responses =
             self.responses.iter().filter_map(|(&node, response)| Some((node, response.as_ref().ok()?)));
-        responses.filter(|(_, response)| response.connected.contains(&new)).map(|(node, _)| node).collect()
+        responses
+            .filter(|(_, response)| response.connected_nodes.contains(&new))
+            .map(|(node, _)| node)
+            .collect()
     }
 
     /// Returns, in id order, the responding nodes that lack part of `history`, excluding `outgoing` nodes.
@@ -235,18 +246,21 @@ fn is_complete(members: &Members, outgoing: &BTreeSet<NodeId>, new: NodeId) -> b
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::membership::change::tests::members;
+    use crate::membership::replica_change::tests::members;
     use crate::membership::status::PeerShardStatus;
 
     /// Builds a preflight in which the `up` nodes responded and the `down` nodes did not.
     fn preflight(
-        members: Vec<Members>,
+        shard_memberships: Vec<Members>,
         replacements: ReplacementHistory,
         up: &[NodeId],
         down: &[NodeId],
     ) -> ReplacementPreflight {
-        let mut preflight =
-            ReplacementPreflight { members, replacements: replacements.clone(), responses: BTreeMap::new() };
+        let mut preflight = ReplacementPreflight {
+            shard_memberships,
+            replacements: replacements.clone(),
+            responses: BTreeMap::new(),
+        };
         for &node in up {
             preflight.record(node, Ok(peer_status(node, replacements.clone(), Vec::new())));
         }
@@ -259,7 +273,7 @@ mod tests {
         replacements: ReplacementHistory,
         shards: Vec<PeerShardStatus>,
     ) -> PeerStatus {
-        PeerStatus { node, http_address: String::new(), connected: [5].into(), replacements, shards }
+        PeerStatus { node, http_address: String::new(), connected_peers: [5].into(), replacements, shards }
     }
 
     /// Node 4 has replaced node 3 in the first shard and is still a learner in the second.
@@ -284,12 +298,12 @@ mod tests {
         let mut preflight =
             preflight(half_replaced_shards(), ReplacementHistory::from_pair(3, 4), &[1, 4], &[2, 3]);
         let outgoing = preflight.outgoing_nodes(2, 6).expect("independent replacement");
-        let blockers = preflight.wait_reasons(&outgoing, 6);
-        assert_eq!(blockers[0], None, "nodes 1 and 4 are up");
-        let reason = blockers[1].as_deref().expect("node 3 is down");
+        let reasons_by_shard = preflight.wait_reasons(&outgoing, 6);
+        assert_eq!(reasons_by_shard[0], None, "nodes 1 and 4 are up");
+        let reason = reasons_by_shard[1].as_deref().expect("node 3 is down");
         assert!(reason.starts_with("node 3 is not responding") && reason.contains("and node 2"), "{reason}");
         assert_eq!(preflight.wait_reason_if_all_blocked(&outgoing, 6), None, "one shard can proceed");
-        preflight.members.reverse();
+        preflight.shard_memberships.reverse();
         assert_eq!(preflight.wait_reason_if_all_blocked(&outgoing, 6), None, "the last shard can proceed");
         let outgoing = preflight.outgoing_nodes(3, 4).expect("in progress");
         let reason =
@@ -309,8 +323,8 @@ mod tests {
     fn joint_configuration_is_never_blocked() {
         let shards = vec![members(&[&[1, 2, 3], &[1, 2, 4]], &[]), members(&[&[1, 2, 3]], &[])];
         let preflight = preflight(shards, ReplacementHistory::from_pair(3, 4), &[1], &[2]);
-        let blockers = preflight.wait_reasons(&[3].into(), 4);
-        assert!(blockers[0].is_none() && blockers[1].is_some(), "{blockers:?}");
+        let reasons_by_shard = preflight.wait_reasons(&[3].into(), 4);
+        assert!(reasons_by_shard[0].is_none() && reasons_by_shard[1].is_some(), "{reasons_by_shard:?}");
     }
 
     #[test]
@@ -344,9 +358,9 @@ mod tests {
         let mut preflight =
             preflight(vec![members(&[&[1, 2, 3]], &[])], ReplacementHistory::default(), &[1], &[2]);
         let newer = Members { log_index: Some(8), ..members(&[&[1, 2, 4]], &[]) };
-        let shards = vec![PeerShardStatus { members: Some(newer.clone()), secret: None }];
+        let shards = vec![PeerShardStatus { members: Some(newer.clone()), hash_secret: None }];
         preflight.record(4, Ok(peer_status(4, ReplacementHistory::default(), shards)));
-        assert_eq!(preflight.members, [newer]);
+        assert_eq!(preflight.shard_memberships, [newer]);
         assert_eq!(preflight.nodes_connected_to(5), [1, 4].into());
         assert_eq!(preflight.nodes_connected_to(6), [].into());
     }

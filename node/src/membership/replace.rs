@@ -20,12 +20,12 @@ use raft::types::NodeId;
 use tokio::time::Instant;
 use tracing::info;
 
-use crate::archive::Archive;
-use crate::membership::change::{self, MembershipChangeRequest, NewNodeState, ReplicaChangeStage};
-use crate::membership::change_exclusion::ReplacementClaim;
+use crate::membership::change_lock::NodeReplacementLock;
 use crate::membership::layout::ClusterLayout;
 use crate::membership::preflight::{self, ReplacementPreflight};
+use crate::membership::replica_change::{self, MembershipChangeRequest, NewNodeState, ReplicaChangeStage};
 use crate::membership::status::{self, PeerShardStatus, PeerStatus, STATUS_TIMEOUT, StatusRequest};
+use crate::order_archive::Archive;
 use crate::replica::Replica;
 use crate::{Node, Role, call};
 
@@ -47,7 +47,7 @@ pub struct NodeReplacement {
 pub struct ReplaceProgress {
     pub is_done: bool,
     /// How far the replacement has progressed in each shard of the old node.
-    pub shards: Vec<(ShardId, ReplicaChangeStage)>,
+    pub shard_stages: Vec<(ShardId, ReplicaChangeStage)>,
     /// Why the replacement is waiting, if it waits before the first shard starts or after the last one
     /// finishes.
     pub wait_reason: Option<String>,
@@ -86,33 +86,34 @@ impl Node {
             self.run_replacement_preflight(old, new_node_id),
             self.membership_coordinator.layout_for_replacement()
         );
-        let outgoing = preflight.outgoing_nodes(old, new_node_id).map_err(ReplaceError::Refused)?;
-        let is_complete = preflight.is_complete(&outgoing, new_node_id);
+        let outgoing_nodes = preflight.outgoing_nodes(old, new_node_id).map_err(ReplaceError::Refused)?;
+        let is_complete = preflight.is_complete(&outgoing_nodes, new_node_id);
         let own_id = self.config.node;
-        if outgoing.contains(&own_id) || (own_id == new_node_id && !is_complete) {
+        if outgoing_nodes.contains(&own_id) || (own_id == new_node_id && !is_complete) {
             return Err(ReplaceError::WrongNode);
         }
-        let (mut new_node_states, mut blockers) = (Vec::new(), Vec::new());
-        let involved = (0..).map(ShardId).zip(&preflight.members);
+        let (mut new_node_states, mut shard_wait_reasons) = (Vec::new(), Vec::new());
+        let involved = (0..).map(ShardId).zip(&preflight.shard_memberships);
         let involved =
-            involved.filter(|(_, members)| preflight::is_involved(members, &outgoing, new_node_id));
-        let involved = Vec::from_iter(involved.map(|(shard, _)| shard));
+            involved.filter(|(_, members)| preflight::is_involved(members, &outgoing_nodes, new_node_id));
+        let involved_shards = Vec::from_iter(involved.map(|(shard, _)| shard));
         if !is_complete {
             preflight.check_layout(layout.as_ref(), old, new_node_id).map_err(ReplaceError::Refused)?;
             new_node_states = self.check_new_node(replacement, &preflight).await?;
-            if let Some(reason) = preflight.wait_reason_if_all_blocked(&outgoing, new_node_id) {
+            if let Some(reason) = preflight.wait_reason_if_all_blocked(&outgoing_nodes, new_node_id) {
                 return Err(ReplaceError::Refused(reason));
             }
-            let start = self.start_exclusively(replacement, &preflight, &outgoing, layout.as_ref(), deadline);
+            let start =
+                self.start_exclusively(replacement, &preflight, &outgoing_nodes, layout.as_ref(), deadline);
             if let Some(reason) = start.await? {
-                return Ok(waiting_progress(&involved, &reason));
+                return Ok(waiting_progress(&involved_shards, &reason));
             }
-            if !self.config.members.contains_key(&new_node_id) {
-                self.peers.set_address(new_node_id, &replacement.address);
+            if !self.config.peer_addresses.contains_key(&new_node_id) {
+                self.peer_pool.set_address(new_node_id, &replacement.address);
                 // Connecting fails only during shutdown, so the error is ignored.
-                drop(self.peers.connect_all());
+                drop(self.peer_pool.connect_all());
             }
-            blockers = preflight.wait_reasons(&outgoing, new_node_id);
+            shard_wait_reasons = preflight.wait_reasons(&outgoing_nodes, new_node_id);
         }
         let connected_to_new = preflight.nodes_connected_to(new_node_id);
         let step = |shard: ShardId| {
@@ -120,13 +121,13 @@ impl Node {
             let (new_node_address, new_node_state) =
                 (replacement.address.clone(), new_node_states.get(index).copied());
             let request = MembershipChangeRequest {
-                outgoing_nodes: outgoing.clone(),
+                outgoing_nodes: outgoing_nodes.clone(),
                 new_node_id,
                 new_node_address,
                 connected_to_new: connected_to_new.clone(),
                 new_node_state,
             };
-            let blocker = blockers.get(index).cloned().flatten();
+            let blocker = shard_wait_reasons.get(index).cloned().flatten();
             async move {
                 match blocker {
                     Some(blocker) => ReplicaChangeStage::Waiting(blocker),
@@ -134,28 +135,30 @@ impl Node {
                 }
             }
         };
-        let steps: Vec<_> = involved.iter().copied().map(step).collect();
+        let steps: Vec<_> = involved_shards.iter().copied().map(step).collect();
         let stages: Vec<ReplicaChangeStage> =
             futures_util::stream::iter(steps).buffered(CONCURRENT_SHARDS_MAX).collect().await;
-        let shards: Vec<(ShardId, ReplicaChangeStage)> = involved.into_iter().zip(stages).collect();
-        let refusal = shards.iter().find_map(|(shard, stage)| match stage {
+        let shard_stages: Vec<(ShardId, ReplicaChangeStage)> =
+            involved_shards.into_iter().zip(stages).collect();
+        let refusal = shard_stages.iter().find_map(|(shard, stage)| match stage {
             ReplicaChangeStage::Refused(reason) => Some(format!("{reason} (shard {shard})")),
             _ => None,
         });
         if let Some(reason) = refusal {
             return Err(ReplaceError::Refused(reason));
         }
-        let all_done = shards.iter().all(|(_, stage)| *stage == ReplicaChangeStage::Done);
+        let all_done = shard_stages.iter().all(|(_, stage)| *stage == ReplicaChangeStage::Done);
         let mut wait_reason = None;
         if all_done {
             // Update the cluster layout (the stored list of nodes) before retiring the old node. Once that
             // node is retired, other cluster changes may start, and they must see the new layout.
-            wait_reason = match self.membership_coordinator.record_replacement(replacement, &outgoing).await {
-                Ok(()) => self.retire_nodes(&preflight, outgoing, new_node_id, deadline).await,
-                Err(error) => Some(error.to_string()),
-            };
+            wait_reason =
+                match self.membership_coordinator.record_replacement(replacement, &outgoing_nodes).await {
+                    Ok(()) => self.retire_nodes(&preflight, outgoing_nodes, new_node_id, deadline).await,
+                    Err(error) => Some(error.to_string()),
+                };
         }
-        Ok(ReplaceProgress { is_done: all_done && wait_reason.is_none(), shards, wait_reason })
+        Ok(ReplaceProgress { is_done: all_done && wait_reason.is_none(), shard_stages, wait_reason })
     }
 
     /// Checks that the new node is reachable and has no other cluster's data. Returns what the new node
@@ -172,7 +175,7 @@ impl Node {
             let hint = if is_started { hint.as_str() } else { "" };
             ReplaceError::Refused(format!("node {new} cannot join: {reason}{hint}"))
         };
-        let request = StatusRequest { include_secrets: true };
+        let request = StatusRequest { include_hash_secrets: true };
         let (body, deadline) = (Bytes::from(codec::encode(&request)), Instant::now() + STATUS_TIMEOUT);
         let response = self
             .membership_coordinator
@@ -182,12 +185,12 @@ impl Node {
         let status = codec::decode::<PeerStatus>(&response).map_err(|error| refuse(error.to_string()))?;
         // If this node's configuration has another address for the new node, connections use that address, so
         // check it too.
-        if self.config.members.get(new).is_some_and(|configured| configured != address) {
-            let fetched = status::fetch_status(&self.peers, *new, request, deadline).await;
+        if self.config.peer_addresses.get(new).is_some_and(|configured| configured != address) {
+            let fetched = status::fetch_status(&self.peer_pool, *new, request, deadline).await;
             fetched.map_err(|error| refuse(error.to_string()))?;
         }
-        if status.shards.len() != preflight.members.len() {
-            let (theirs, ours) = (status.shards.len(), preflight.members.len());
+        if status.shards.len() != preflight.shard_memberships.len() {
+            let (theirs, ours) = (status.shards.len(), preflight.shard_memberships.len());
             return Err(refuse(format!(
                 "it has {theirs} shards, but this cluster has {ours}: correct `cluster.shards` and start it with an \
                  empty directory"
@@ -195,7 +198,7 @@ impl Node {
         }
         let new_node_state = |shard: PeerShardStatus| NewNodeState {
             is_voter: shard.members.is_some_and(|members| members.is_voter(*new)),
-            secret: shard.secret,
+            secret: shard.hash_secret,
         };
         let new_node_states: Vec<NewNodeState> = status.shards.into_iter().map(new_node_state).collect();
         if !is_started {
@@ -220,10 +223,10 @@ impl Node {
         preflight: &ReplacementPreflight,
     ) -> Result<(), ReplaceError> {
         for ((slot, new_node_state), members) in
-            self.replicas.slots().iter().zip(new_node_states).zip(&preflight.members)
+            self.replicas.slots().iter().zip(new_node_states).zip(&preflight.shard_memberships)
         {
-            let secret = slot.inbox.inspect(|core| core.engine().secret().copied()).await.flatten();
-            let rejection = change::check_new_node_state(new, Some(*new_node_state), secret);
+            let secret = slot.inbox.inspect(|core| core.engine().hash_key().copied()).await.flatten();
+            let rejection = replica_change::check_new_node_state(new, Some(*new_node_state), secret);
             if let Some(ReplicaChangeStage::Refused(reason)) = rejection.filter(|_| !members.contains(new)) {
                 return Err(ReplaceError::Refused(reason));
             }
@@ -232,30 +235,32 @@ impl Node {
     }
 
     /// Like [`Node::record_start`], but prevents another cluster change (add, remove or rebalance) from
-    /// starting at the same time; see [`super::change_exclusion`].
+    /// starting at the same time; see [`super::change_lock`].
     async fn start_exclusively(
         &self,
         replacement: &NodeReplacement,
         preflight: &ReplacementPreflight,
-        outgoing: &BTreeSet<NodeId>,
+        outgoing_nodes: &BTreeSet<NodeId>,
         layout: Option<&ClusterLayout>,
         deadline: Instant,
     ) -> Result<Option<String>, ReplaceError> {
         let NodeReplacement { old, new, .. } = *replacement;
-        let has_joined =
-            preflight.members.iter().any(|members| members.log_index.is_some() && members.contains(new));
+        let has_joined = preflight
+            .shard_memberships
+            .iter()
+            .any(|members| members.log_index.is_some() && members.contains(new));
         if has_joined || !self.membership_coordinator.can_record_change() {
-            return self.record_start(replacement, preflight, outgoing, deadline).await;
+            return self.record_start(replacement, preflight, outgoing_nodes, deadline).await;
         }
         if let Some(reason) = self
             .membership_coordinator
-            .set_claim(Some(ReplacementClaim::new(old, new)), layout, deadline)
+            .set_replacement_lock(Some(NodeReplacementLock::new(old, new)), layout, deadline)
             .await?
         {
             return Ok(Some(reason));
         }
-        let recorded = self.record_start(replacement, preflight, outgoing, deadline).await;
-        let released = self.membership_coordinator.set_claim(None, layout, deadline).await;
+        let recorded = self.record_start(replacement, preflight, outgoing_nodes, deadline).await;
+        let released = self.membership_coordinator.set_replacement_lock(None, layout, deadline).await;
         Ok(recorded?.or(released?))
     }
 
@@ -269,16 +274,16 @@ impl Node {
         &self,
         replacement: &NodeReplacement,
         preflight: &ReplacementPreflight,
-        outgoing: &BTreeSet<NodeId>,
+        outgoing_nodes: &BTreeSet<NodeId>,
         deadline: Instant,
     ) -> Result<Option<String>, ReplaceError> {
         let NodeReplacement { old, new, .. } = *replacement;
         let mut history = preflight.replacements.clone();
         if !history.is_same_lineage(old, new) {
             history = history.merge(&ReplacementHistory::from_pair(old, new));
-            info!(old, new, ?outgoing, "starting node replacement");
+            info!(old, new, outgoing = ?outgoing_nodes, "starting node replacement");
         }
-        let outdated = preflight.outdated_nodes(&history, outgoing);
+        let outdated = preflight.outdated_nodes(&history, outgoing_nodes);
         let outdated = outdated.first().map(|_| new).into_iter().chain(outdated.iter().copied());
         let update = ReplacementUpdate { history, started_pair: Some((old, new)) };
         for node in outdated {
@@ -307,16 +312,17 @@ impl Node {
         deadline: Instant,
     ) -> Result<Option<String>, String> {
         if node == self.config.node {
-            let result = record_replacements(node, &self.peer_registry, &self.peers, update.clone()).await;
+            let result =
+                record_replacements(node, &self.peer_registry, &self.peer_pool, update.clone()).await;
             return result.map_err(|refusal| refusal.to_string());
         }
         let body = Bytes::from(codec::encode(update));
-        let kind = call::REPLACEMENT_HISTORY;
+        let call_kind = call::REPLACEMENT_HISTORY;
         let response = match address {
             Some(address) => {
-                self.membership_coordinator.call_joining_node(node, address, kind, body, deadline).await
+                self.membership_coordinator.call_joining_node(node, address, call_kind, body, deadline).await
             }
-            None => self.peers.call(node, 0, kind, body, deadline).await,
+            None => self.peer_pool.call(node, 0, call_kind, body, deadline).await,
         };
         let response = response.map_err(|error| error.to_string())?;
         codec::decode(&response).map_err(|error| error.to_string())
@@ -332,17 +338,17 @@ impl Node {
         match (self.membership_coordinator.leader(shard), self.replicas.get(shard)) {
             (None, _) => ReplicaChangeStage::Waiting("no leader is known".into()),
             (Some(leader), Some(replica)) if leader == self.config.node => {
-                let step = replica.while_open(change::take_replacement_step(
+                let step = replica.while_open(replica_change::take_replacement_step(
                     &replica,
-                    &self.peers,
-                    &self.archive,
+                    &self.peer_pool,
+                    &self.order_archive,
                     &request,
                 ));
                 tokio::time::timeout_at(deadline, step).await.ok().flatten().unwrap_or_else(timed_out)
             }
             (Some(leader), _) => {
                 let body = Bytes::from(codec::encode(&request));
-                match self.peers.call(leader, shard.0, call::REPLACEMENT_STEP, body, deadline).await {
+                match self.peer_pool.call(leader, shard.0, call::REPLACEMENT_STEP, body, deadline).await {
                     Ok(response) => codec::decode(&response).unwrap_or_else(|_| timed_out()),
                     Err(error) => ReplicaChangeStage::Waiting(error.to_string()),
                 }
@@ -350,27 +356,31 @@ impl Node {
         }
     }
 
-    /// Notifies every member that the `outgoing` nodes are retired (removed for good). Returns a reason to
+    /// Notifies every member that the `outgoing_nodes` nodes are retired (removed for good). Returns a reason to
     /// wait unless both the new node and a quorum of the other members have persisted the retirement. Waiting
     /// for all members could block forever, because some may be lost too.
     async fn retire_nodes(
         &self,
         preflight: &ReplacementPreflight,
-        outgoing: BTreeSet<NodeId>,
+        outgoing_nodes: BTreeSet<NodeId>,
         new: NodeId,
         deadline: Instant,
     ) -> Option<String> {
-        let mut other_members: BTreeSet<NodeId> =
-            self.membership_coordinator.known_members().iter().flat_map(Members::all_voters).collect();
+        let mut other_members: BTreeSet<NodeId> = self
+            .membership_coordinator
+            .known_shard_memberships()
+            .iter()
+            .flat_map(Members::all_voters)
+            .collect();
         other_members.extend(preflight.voters());
         other_members.insert(new);
-        other_members.retain(|node| !outgoing.contains(node) && *node != self.config.node);
+        other_members.retain(|node| !outgoing_nodes.contains(node) && *node != self.config.node);
         let history = preflight.replacements.clone().merge(&self.peer_registry.replacements());
         let update = ReplacementUpdate {
-            history: history.merge(&ReplacementHistory::from_retired(outgoing.clone())),
+            history: history.merge(&ReplacementHistory::from_retired(outgoing_nodes.clone())),
             started_pair: None,
         };
-        let mut nodes_without_replicas = &(&self.cluster_view.nodes() - &other_members) - &outgoing;
+        let mut nodes_without_replicas = &(&self.cluster_view.nodes() - &other_members) - &outgoing_nodes;
         nodes_without_replicas.remove(&self.config.node);
         let send = |node: NodeId| self.send_history_update(node, None, &update, deadline);
         let (results, _) = tokio::join!(
@@ -385,14 +395,17 @@ impl Node {
         let local_result = self.send_history_update(self.config.node, None, &update, deadline).await;
         let error = error.or(local_result.err());
         error.map(|reason| {
-            format!("not enough nodes have recorded that {} retired: {reason}", subject_phrase(&outgoing))
+            format!(
+                "not enough nodes have recorded that {} retired: {reason}",
+                subject_phrase(&outgoing_nodes)
+            )
         })
     }
 }
 
 fn waiting_progress(shards: &[ShardId], reason: &str) -> ReplaceProgress {
     let shards = shards.iter().map(|&shard| (shard, ReplicaChangeStage::Waiting(reason.to_owned())));
-    ReplaceProgress { is_done: false, shards: shards.collect(), wait_reason: Some(reason.to_owned()) }
+    ReplaceProgress { is_done: false, shard_stages: shards.collect(), wait_reason: Some(reason.to_owned()) }
 }
 
 /// Returns the start of a sentence about `nodes`, such as "node 1 is" or "node 1 and node 2 are".
@@ -409,7 +422,7 @@ pub(crate) async fn handle_replacement_step(
     body: &[u8],
 ) -> Result<Bytes, Refusal> {
     let request: MembershipChangeRequest = codec::decode(body).map_err(Refusal::failed)?;
-    Ok(codec::encode(&change::take_replacement_step(replica, peers, archive, &request).await).into())
+    Ok(codec::encode(&replica_change::take_replacement_step(replica, peers, archive, &request).await).into())
 }
 
 /// Persists a replacement update and disconnects from the nodes that it retires. If it retires this node,

@@ -14,11 +14,11 @@ use raft::members::{Members, is_quorum};
 use raft::types::NodeId;
 
 use crate::failover::leadership;
-use crate::membership::change::ReplicaChangeStage;
 use crate::membership::change_step::{
-    ChangeStep, LeaderView, PROMOTION_LAG_MAX, check_files_copied, check_files_fetched,
+    ChangeStep, LeaderView, PROMOTION_LAG_MAX, check_leader_has_files, check_node_has_files,
 };
 use crate::membership::coordinator::MembershipCoordinator;
+use crate::membership::replica_change::ReplicaChangeStage;
 use crate::replica::Replica;
 
 impl MembershipCoordinator {
@@ -32,39 +32,53 @@ impl MembershipCoordinator {
         replica: &Replica,
     ) -> Result<ReplicaChangeStage, ReplicaChangeStage> {
         let view = LeaderView::from_replica(replica, &self.peers)?;
-        let stored =
+        let stored_layout =
             self.read_layout().await.map_err(|error| ReplicaChangeStage::Waiting(error.to_string()))?;
-        let outdated = || ReplicaChangeStage::Waiting("the change has ended or was superseded".to_owned());
-        let (layout, shard) = (stored.layout.ok_or_else(outdated)?, usize::from(replica.shard.0));
-        let planned =
-            layout.change.as_ref().and_then(|change| change.moves.get(shard)).ok_or_else(outdated)?;
-        let target = layout.nodes.iter().filter(|(id, _)| planned.to.contains(id));
-        let target: BTreeMap<NodeId, String> =
-            target.map(|(&id, node)| (id, node.peer_address.clone())).collect();
-        let lags = planned.to.iter().filter(|node| view.connected.contains(node)).map(|&node| {
-            (node, if node == view.leader { Some(0) } else { leadership::follower_lag(&replica.raft, node) })
-        });
+        let outdated_change_error =
+            || ReplicaChangeStage::Waiting("the change has ended or was superseded".to_owned());
+        let (layout, shard) =
+            (stored_layout.layout.ok_or_else(outdated_change_error)?, usize::from(replica.shard.0));
+        let planned_move = layout
+            .active_change
+            .as_ref()
+            .and_then(|change| change.moves.get(shard))
+            .ok_or_else(outdated_change_error)?;
+        let target_nodes = layout.nodes.iter().filter(|(id, _)| planned_move.target_voters.contains(id));
+        let target_addresses: BTreeMap<NodeId, String> =
+            target_nodes.map(|(&id, node)| (id, node.peer_address.clone())).collect();
+        let lags =
+            planned_move.target_voters.iter().filter(|node| view.connected.contains(node)).map(|&node| {
+                (
+                    node,
+                    if node == view.leader { Some(0) } else { leadership::follower_lag(&replica.raft, node) },
+                )
+            });
         let lags: BTreeMap<NodeId, Option<u64>> = lags.collect();
-        let next_step = next_step(&view.members, &target, view.leader, &lags);
+        let next_step = next_step(&view.members, &target_addresses, view.leader, &lags);
         if next_step.needs_files_copied(&view.members) {
-            self.check_connections(&planned.to, &(&planned.to - &view.members.all_voters())).await?;
+            self.check_connections(
+                &planned_move.target_voters,
+                &(&planned_move.target_voters - &view.members.all_voters()),
+            )
+            .await?;
             // Check the leader's files first, because the other voters' files are compared with the leader's.
-            let outgoing = &(&view.members.all_voters() - &planned.to) & &view.connected;
-            check_files_fetched(replica, &self.peers, &self.archive, outgoing).await?;
+            let outgoing_voters =
+                &(&view.members.all_voters() - &planned_move.target_voters) & &view.connected;
+            check_leader_has_files(replica, &self.peers, &self.archive, outgoing_voters).await?;
             for node in Vec::from_iter(lags.keys().copied().filter(|&node| node != view.leader)) {
-                check_files_copied(replica, &self.peers, &self.archive, node).await?;
+                check_node_has_files(replica, &self.peers, &self.archive, node).await?;
             }
         }
         // The checks above take time. Meanwhile, a newer cluster change may have started and reported this
         // shard as done. So stop if the layout has changed.
         if self.cluster_view.layout().is_some_and(|newest| newest.version > layout.version) {
-            return Err(outdated());
+            return Err(outdated_change_error());
         }
         let successors = Vec::from_iter(lags.into_keys().filter(|&node| view.members.is_voter(node)));
         Ok(view.take_step(replica, next_step, successors).await)
     }
 
-    /// Checks that each `incoming` node is connected, in both directions, to every other `target` voter.
+    /// Checks that each `incoming_nodes` node is connected, in both directions, to every other `target` voter.
     ///
     /// Connections to a quorum are not enough, because every voter must be able to detect that a peer has
     /// lost its data. A node records the id of a peer's data directory when they connect, and detects the
@@ -72,10 +86,10 @@ impl MembershipCoordinator {
     /// peer.
     pub(crate) async fn check_connections(
         &self,
-        target: &BTreeSet<NodeId>,
-        incoming: &BTreeSet<NodeId>,
+        target_voters: &BTreeSet<NodeId>,
+        incoming_nodes: &BTreeSet<NodeId>,
     ) -> Result<(), ReplicaChangeStage> {
-        if incoming.is_empty() {
+        if incoming_nodes.is_empty() {
             return Ok(());
         }
         let find_connection_problem = |node: NodeId| async move {
@@ -83,12 +97,16 @@ impl MembershipCoordinator {
                 Ok(report) => report.connected_nodes,
                 Err(reason) => return Some(format!("node {node} is not responding ({reason})")),
             };
-            let needed = if incoming.contains(&node) { target } else { incoming };
-            let missing = needed.iter().find(|&&other| other != node && !connected.contains(&other))?;
+            let required_peers = if incoming_nodes.contains(&node) { target_voters } else { incoming_nodes };
+            let missing =
+                required_peers.iter().find(|&&other| other != node && !connected.contains(&other))?;
             Some(format!("node {node} cannot reach node {missing} yet"))
         };
-        let connection_problem =
-            join_all(target.iter().copied().map(find_connection_problem)).await.into_iter().flatten().next();
+        let connection_problem = join_all(target_voters.iter().copied().map(find_connection_problem))
+            .await
+            .into_iter()
+            .flatten()
+            .next();
         connection_problem
             .map_or(Ok(()), |connection_problem| Err(ReplicaChangeStage::Waiting(connection_problem)))
     }
@@ -98,54 +116,56 @@ impl MembershipCoordinator {
 /// each target node that `leader` is connected to: its lag in log entries, if known.
 fn next_step(
     members: &Members,
-    target: &BTreeMap<NodeId, String>,
+    target_addresses: &BTreeMap<NodeId, String>,
     leader: NodeId,
     lags: &BTreeMap<NodeId, Option<u64>>,
 ) -> ChangeStep {
     let set_voters = |voters| {
         ChangeStep::Change(ChangeMembers::ReplaceAllVoters(voters), false, ReplicaChangeStage::Swapping)
     };
-    let add = |change| ChangeStep::Change(change, true, ReplicaChangeStage::Adding);
+    let preparatory_step = |change| ChangeStep::Change(change, true, ReplicaChangeStage::Adding);
     if members.is_joint() {
         return set_voters(members.target_voters());
     }
-    let (voters, mut target_voters) = (members.all_voters(), BTreeSet::from_iter(target.keys().copied()));
+    let (voters, mut target_voters) =
+        (members.all_voters(), BTreeSet::from_iter(target_addresses.keys().copied()));
     let unplanned_learners =
-        members.nodes().filter(|node| !voters.contains(node) && !target.contains_key(node));
+        members.nodes().filter(|node| !voters.contains(node) && !target_addresses.contains_key(node));
     let unplanned_learners = BTreeSet::from_iter(unplanned_learners);
     if !unplanned_learners.is_empty() {
-        return add(ChangeMembers::RemoveNodes(unplanned_learners));
+        return preparatory_step(ChangeMembers::RemoveNodes(unplanned_learners));
     }
     // If the cluster started as a single node, that node's address in the Raft log may be empty or
     // unreachable. Always fill in an empty address. Replace a non-empty one only if the voters are changing.
     let is_outdated = |logged: &String, address: &String| {
         logged != address && (logged.is_empty() || voters != target_voters)
     };
-    let unlogged = target.iter().filter(|(node, address)| {
+    let nodes_to_record = target_addresses.iter().filter(|(node, address)| {
         members.addresses.get(node).is_none_or(|logged| is_outdated(logged, address))
     });
-    let unlogged: BTreeMap<NodeId, BasicNode> =
-        unlogged.map(|(&node, address)| (node, BasicNode::new(address))).collect();
-    if !unlogged.is_empty() {
-        return add(ChangeMembers::SetNodes(unlogged));
+    let nodes_to_record: BTreeMap<NodeId, BasicNode> =
+        nodes_to_record.map(|(&node, address)| (node, BasicNode::new(address))).collect();
+    if !nodes_to_record.is_empty() {
+        return preparatory_step(ChangeMembers::SetNodes(nodes_to_record));
     }
     if voters == target_voters {
         return ChangeStep::Report(ReplicaChangeStage::Done);
     }
-    let is_ready =
+    let is_caught_up =
         |node: &NodeId| lags.get(node).copied().flatten().is_some_and(|lag| lag <= PROMOTION_LAG_MAX);
-    let ready = BTreeSet::from_iter(target.keys().copied().filter(is_ready));
+    let caught_up_nodes = BTreeSet::from_iter(target_addresses.keys().copied().filter(is_caught_up));
     // Every incoming node must have caught up. Existing voters may lag, as long as a quorum of the target
     // voters has caught up.
-    let has_quorum = is_quorum(std::slice::from_ref(&target_voters), &ready);
-    let lagging_node = target_voters.difference(&ready).find(|node| !has_quorum || !voters.contains(node));
+    let has_quorum = is_quorum(std::slice::from_ref(&target_voters), &caught_up_nodes);
+    let lagging_node =
+        target_voters.difference(&caught_up_nodes).find(|node| !has_quorum || !voters.contains(node));
     if let Some(node) = lagging_node {
         return ChangeStep::Report(match lags.get(node) {
             Some(&lag) => ReplicaChangeStage::CatchingUp(lag),
             None => ReplicaChangeStage::Waiting(format!("node {node} is not connected to node {leader}")),
         });
     }
-    if !target.contains_key(&leader) && !ready.is_disjoint(&voters) {
+    if !target_addresses.contains_key(&leader) && !caught_up_nodes.is_disjoint(&voters) {
         return ChangeStep::TransferLeadership;
     }
     // An outgoing leader that has no caught-up voter to hand over to stays a voter for one more step. If it
@@ -157,7 +177,7 @@ fn next_step(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::membership::change::tests::members;
+    use crate::membership::replica_change::tests::members;
 
     fn step(members: &Members, target: &[NodeId], leader: NodeId, lags: &[(NodeId, u64)]) -> ChangeStep {
         let target = self::members(&[target], &[]).addresses;
@@ -202,18 +222,18 @@ mod tests {
 
     #[test]
     fn replica_move_finishes_and_leader_stays_a_voter() {
-        let mut single = members(&[&[1]], &[]);
-        single.addresses.insert(1, String::new());
-        assert_eq!(simulate_move(single.clone(), &[1], 1), []);
-        assert_eq!(simulate_move(single.clone(), &[1, 2, 3], 1), [(vec![1, 2, 3], 1)]);
-        assert_eq!(simulate_move(single, &[2], 1), [(vec![1, 2], 1), (vec![1, 2], 2), (vec![2], 2)]);
+        let mut single_node = members(&[&[1]], &[]);
+        single_node.addresses.insert(1, String::new());
+        assert_eq!(simulate_move(single_node.clone(), &[1], 1), []);
+        assert_eq!(simulate_move(single_node.clone(), &[1, 2, 3], 1), [(vec![1, 2, 3], 1)]);
+        assert_eq!(simulate_move(single_node, &[2], 1), [(vec![1, 2], 1), (vec![1, 2], 2), (vec![2], 2)]);
         let with_unplanned_learner = members(&[&[1, 2, 3]], &[9]);
         assert_eq!(
             simulate_move(with_unplanned_learner, &[3, 4, 5], 1),
             [(vec![1, 2, 3], 3), (vec![3, 4, 5], 3)]
         );
-        let superseded = members(&[&[1, 2, 3], &[1, 2, 4]], &[]);
-        assert_eq!(simulate_move(superseded, &[1, 2, 3], 1), [(vec![1, 2, 4], 1), (vec![1, 2, 3], 1)]);
+        let joint_membership = members(&[&[1, 2, 3], &[1, 2, 4]], &[]);
+        assert_eq!(simulate_move(joint_membership, &[1, 2, 3], 1), [(vec![1, 2, 4], 1), (vec![1, 2, 3], 1)]);
     }
 
     #[test]

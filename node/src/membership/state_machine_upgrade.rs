@@ -64,13 +64,13 @@ async fn try_upgrade(replica: &Replica, peers: &PeerPool, max_state_machine_vers
     }
     let deadline = Instant::now() + REQUEST_TIMEOUT;
     let peer_ids = members.nodes().filter(|&node| node != own_id);
-    let requests =
-        peer_ids.map(|node| async move { Some((node, fetch_version(peers, node, deadline).await?)) });
+    let requests = peer_ids
+        .map(|node| async move { Some((node, fetch_supported_version(peers, node, deadline).await?)) });
     // Every member must respond, because an unreachable member may come back with an older release.
-    let Some(versions) = join_all(requests).await.into_iter().collect::<Option<BTreeMap<_, _>>>() else {
+    let Some(peer_versions) = join_all(requests).await.into_iter().collect::<Option<BTreeMap<_, _>>>() else {
         return;
     };
-    let agreed_version = versions.values().copied().fold(max_state_machine_version, u16::min);
+    let agreed_version = peer_versions.values().copied().fold(max_state_machine_version, u16::min);
     let (shard, active_version) = (replica.shard, replica.stats.active_state_machine_version());
     if agreed_version > active_version {
         activate_version(replica, agreed_version).await;
@@ -78,13 +78,13 @@ async fn try_upgrade(replica: &Replica, peers: &PeerPool, max_state_machine_vers
         info!(
             %shard,
             "this node supports rules version {max_state_machine_version}, but version {active_version} stays active until all nodes \
-             support a newer one; peer versions by node: {versions:?}"
+             support a newer one; peer versions by node: {peer_versions:?}"
         );
     }
 }
 
 /// Returns the newest state machine version that `node` supports, or `None` if it does not respond.
-async fn fetch_version(peers: &PeerPool, node: NodeId, deadline: Instant) -> Option<u16> {
+async fn fetch_supported_version(peers: &PeerPool, node: NodeId, deadline: Instant) -> Option<u16> {
     match peers.call(node, 0, call::STATE_MACHINE_VERSION, Vec::new().into(), deadline).await {
         Ok(response) => codec::decode(&response).ok(),
         // Releases that support only version 1 do not have this call.

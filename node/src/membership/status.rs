@@ -22,7 +22,7 @@ pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct StatusRequest {
     /// Whether to include each shard's random hashing secret. Reading the secrets costs one query per shard.
-    pub(crate) include_secrets: bool,
+    pub(crate) include_hash_secrets: bool,
 }
 
 /// A node's view of itself and its Raft groups.
@@ -32,7 +32,7 @@ pub(crate) struct PeerStatus {
     /// HTTP address for clients.
     pub(crate) http_address: String,
     /// Currently connected peers.
-    pub(crate) connected: BTreeSet<NodeId>,
+    pub(crate) connected_peers: BTreeSet<NodeId>,
     /// The node replacements and the retired node ids that this node knows of.
     pub(crate) replacements: ReplacementHistory,
     /// Status of every shard, in shard order.
@@ -47,7 +47,7 @@ pub(crate) struct PeerShardStatus {
     pub(crate) members: Option<Members>,
     /// The shard's random hashing secret. It differs between clusters, so it identifies the cluster that
     /// created the shard. `None` if the secret was not requested or the shard is not initialized.
-    pub(crate) secret: Option<[u8; 16]>,
+    pub(crate) hash_secret: Option<[u8; 16]>,
 }
 
 /// Cluster topology as reported by the reachable nodes.
@@ -77,11 +77,12 @@ impl Node {
             .collect();
         let nodes = self.cluster_view.nodes();
         let mut http_addresses = BTreeMap::from([(own_id, self.config.http_address.clone())]);
-        let (request, deadline) = (StatusRequest { include_secrets: false }, Instant::now() + STATUS_TIMEOUT);
+        let (request, deadline) =
+            (StatusRequest { include_hash_secrets: false }, Instant::now() + STATUS_TIMEOUT);
         let requests = nodes
             .into_iter()
             .filter(|&node| node != own_id)
-            .map(|node| fetch_status(&self.peers, node, request, deadline));
+            .map(|node| fetch_status(&self.peer_pool, node, request, deadline));
         for status in futures_util::future::join_all(requests).await.into_iter().flatten() {
             http_addresses.insert(status.node, status.http_address);
             for (newest, reported) in members.values_mut().zip(status.shards) {
@@ -106,8 +107,9 @@ pub(crate) async fn local_status(
     for slot in replicas.slots() {
         shards.push(shard_status(slot, cluster_view, request).await);
     }
-    let (connected, replacements) = (peers.connected_nodes().into_iter().collect(), registry.replacements());
-    PeerStatus { node, http_address: http_address.to_owned(), connected, replacements, shards }
+    let (connected_peers, replacements) =
+        (peers.connected_nodes().into_iter().collect(), registry.replacements());
+    PeerStatus { node, http_address: http_address.to_owned(), connected_peers, replacements, shards }
 }
 
 async fn shard_status(
@@ -117,28 +119,28 @@ async fn shard_status(
 ) -> PeerShardStatus {
     // Report only a membership from the Raft log. The initial voters from the configuration may include a
     // node that has not joined yet.
-    let is_logged = |members: &Members| members.log_index.is_some();
-    let known_members = Some(cluster_view.members(slot.shard)).filter(is_logged);
-    let is_known = slot.has_tombstone() || cluster_view.is_group_known(slot.shard);
+    let is_from_raft_log = |members: &Members| members.log_index.is_some();
+    let known_members = Some(cluster_view.members(slot.shard)).filter(is_from_raft_log);
+    let is_group_known = slot.has_tombstone() || cluster_view.is_raft_group_known(slot.shard);
     let Some(replica) = slot.replica() else {
         return PeerShardStatus {
-            members: is_known.then(|| known_members.unwrap_or_default()),
-            secret: None,
+            members: is_group_known.then(|| known_members.unwrap_or_default()),
+            hash_secret: None,
         };
     };
-    // `is_known` can lag behind the Raft log, so also ask Raft whether the group exists. Wrongly reporting no
+    // `is_group_known` can lag behind the Raft log, so also ask Raft whether the group exists. Wrongly reporting no
     // group would let other nodes bootstrap a second group for the shard. For the same reason, assume that
     // the group exists if Raft has stopped and cannot answer.
-    let has_group = is_known || replica.raft.is_initialized().await.unwrap_or(true);
+    let has_group = is_group_known || replica.raft.is_initialized().await.unwrap_or(true);
     let members = has_group
-        .then(|| Some(slot.membership.get()).filter(is_logged).or(known_members).unwrap_or_default());
-    let secret = if request.include_secrets { shard_secret(&replica).await } else { None };
-    PeerShardStatus { members, secret }
+        .then(|| Some(slot.membership.get()).filter(is_from_raft_log).or(known_members).unwrap_or_default());
+    let hash_secret = if request.include_hash_secrets { read_hash_secret(&replica).await } else { None };
+    PeerShardStatus { members, hash_secret }
 }
 
 /// Returns the shard's secret, or `None` if the shard is not initialized.
-pub(crate) async fn shard_secret(replica: &Replica) -> Option<[u8; 16]> {
-    replica.inbox.inspect(|core| core.engine().secret().copied()).await?
+pub(crate) async fn read_hash_secret(replica: &Replica) -> Option<[u8; 16]> {
+    replica.inbox.inspect(|core| core.engine().hash_key().copied()).await?
 }
 
 /// Fetches the status of `node`.

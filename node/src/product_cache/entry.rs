@@ -23,7 +23,7 @@ pub(super) struct ShardProductPart {
     pub(super) shard: ShardId,
     /// A Raft log index at which the shard had this state of the product. It may be later than the index of
     /// the last change, so it can differ between nodes.
-    pub(super) changed_at_index: u64,
+    pub(super) as_of_log_index: u64,
     pub(super) view: Arc<ProductView>,
     pub(super) sales_stats: Option<SalesStats>,
 }

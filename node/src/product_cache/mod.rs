@@ -4,8 +4,8 @@
 //! them from another node. While a replica moves to or from this node, both sources write to the cache. Every
 //! write therefore carries the Raft log index of its data, and older data never replaces newer data.
 
+mod change_feed;
 mod entry;
-mod feed;
 #[cfg(test)]
 mod tests;
 
@@ -17,10 +17,10 @@ use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use engine::view::ProductView;
 use engine::{ProductFilter, ProductId, ProductStatus, ReservationId, SalesStats, ShardId, Sku};
 
+use self::change_feed::ShardChangeFeed;
+pub(crate) use self::change_feed::{ChangesPage, ChangesRequest, ShardSummary};
 use self::entry::{CachedProduct, ShardProductPart};
-use self::feed::ShardChangeFeed;
-pub(crate) use self::feed::{ChangesPage, ChangesRequest, ShardSummary};
-use crate::changes::ChangeTracker;
+use crate::change_notifications::ChangeTracker;
 
 /// Product views by id. A read is one lookup under a read lock. A product's stock can be split into lanes,
 /// one per shard. The cache merges the lanes into one view.
@@ -37,17 +37,17 @@ struct CacheState {
     products: BTreeMap<ProductId, CachedProduct>,
     /// Index of `products` by SKU. Stored ids are always `Some`; `None` is a lower bound in range queries.
     by_sku: BTreeSet<(Sku, Option<ProductId>)>,
-    products_with_lanes: BTreeSet<ProductId>,
-    feeds: BTreeMap<ShardId, ShardChangeFeed>,
+    multi_lane_products: BTreeSet<ProductId>,
+    change_feeds: BTreeMap<ShardId, ShardChangeFeed>,
 }
 
 /// What a local replica changed since its previous update.
 pub(crate) struct ReplicaUpdate {
     pub(crate) summary: ShardSummary,
-    pub(crate) views: Vec<ProductView>,
+    pub(crate) changed_products: Vec<ProductView>,
     pub(crate) sales_stats: Vec<(ProductId, SalesStats)>,
     /// The reservations that changed, or `None` if no other node has asked the replica to collect them.
-    pub(crate) reservations: Option<Vec<ReservationId>>,
+    pub(crate) changed_reservations: Option<Vec<ReservationId>>,
     /// Whether the replica loaded a snapshot. The update then lists all products and all sales statistics.
     pub(crate) is_snapshot: bool,
 }
@@ -55,7 +55,7 @@ pub(crate) struct ReplicaUpdate {
 pub(crate) struct UpdateResult {
     /// The products whose sale was just frozen (stopped) because their stock counts are inconsistent.
     pub(crate) newly_frozen: Vec<ProductId>,
-    /// Whether another node needs [`ReplicaUpdate::reservations`], to stream changes to its clients.
+    /// Whether another node needs [`ReplicaUpdate::changed_reservations`], to stream changes to its clients.
     pub(crate) wants_reservations: bool,
 }
 
@@ -132,8 +132,8 @@ impl ProductCache {
     }
 
     /// Returns the products that have more than one lane, in id order.
-    pub fn products_with_lanes(&self) -> Vec<ProductId> {
-        self.read().products_with_lanes.iter().cloned().collect()
+    pub fn multi_lane_products(&self) -> Vec<ProductId> {
+        self.read().multi_lane_products.iter().cloned().collect()
     }
 
     /// Returns the view of each lane, by index. A lane is `None` until it exists and has reached this cache.
@@ -143,22 +143,23 @@ impl ProductCache {
 
     /// Stores the changes of the local replica of `shard`.
     pub(crate) fn update(&self, shard: ShardId, update: ReplicaUpdate) -> UpdateResult {
-        let ReplicaUpdate { summary, views, sales_stats, reservations, is_snapshot } = update;
+        let ReplicaUpdate { summary, changed_products, sales_stats, changed_reservations, is_snapshot } =
+            update;
         let applied_index = summary.applied_index;
         // Allocate before taking the lock, to hold the lock for less time.
-        let views: Vec<Arc<ProductView>> = views.into_iter().map(Arc::new).collect();
+        let views: Vec<Arc<ProductView>> = changed_products.into_iter().map(Arc::new).collect();
         let has_views = !views.is_empty();
         let mut newly_frozen = Vec::new();
         let mut state = self.write();
         for view in views {
-            let part = ShardProductPart { shard, changed_at_index: applied_index, view, sales_stats: None };
+            let part = ShardProductPart { shard, as_of_log_index: applied_index, view, sales_stats: None };
             newly_frozen.extend(state.insert(part, !is_snapshot));
         }
         for (product, sales_stats) in sales_stats {
             state.set_sales_stats(shard, applied_index, &product, sales_stats);
         }
         let feed = state.feed(shard);
-        feed.advance(summary, reservations);
+        feed.advance(summary, changed_reservations);
         let wants_reservations = feed.wants_reservations();
         self.finish_write(state, has_views);
         if is_snapshot {
@@ -170,7 +171,7 @@ impl ProductCache {
     fn finish_write(&self, state: RwLockWriteGuard<'_, CacheState>, has_changed_products: bool) {
         // Write `has_multi_lane_products` only once. Every reservation and purchase request reads it, so
         // repeated writes would cause cache line contention.
-        if !state.products_with_lanes.is_empty() && !self.has_multi_lane_products.load(Ordering::Relaxed) {
+        if !state.multi_lane_products.is_empty() && !self.has_multi_lane_products.load(Ordering::Relaxed) {
             self.has_multi_lane_products.store(true, Ordering::Relaxed);
         }
         drop(state);
@@ -190,18 +191,18 @@ impl ProductCache {
 
 impl CacheState {
     fn feed(&mut self, shard: ShardId) -> &mut ShardChangeFeed {
-        self.feeds.entry(shard).or_default()
+        self.change_feeds.entry(shard).or_default()
     }
 
     /// Stores one shard's part of a product, unless the cached part is newer. Returns the product's id if the
     /// part just became frozen.
     fn insert(&mut self, mut part: ShardProductPart, should_keep_stats: bool) -> Option<ProductId> {
-        let (shard, changed_at, view) = (part.shard, part.changed_at_index, Arc::clone(&part.view));
+        let (shard, changed_at, view) = (part.shard, part.as_of_log_index, Arc::clone(&part.view));
         let id = &view.id;
         let entry = self.products.entry(id.clone()).or_default();
         let mut was_frozen = false;
         match entry.shard_parts.iter_mut().find(|stored| stored.shard == shard) {
-            Some(stored) if stored.changed_at_index > changed_at => return None,
+            Some(stored) if stored.as_of_log_index > changed_at => return None,
             Some(stored) => {
                 was_frozen = stored.view.status == ProductStatus::Frozen;
                 if should_keep_stats {
@@ -220,20 +221,26 @@ impl CacheState {
             }
             self.by_sku.extend(new_sku.map(key));
         }
-        if view.terms.lane_count > 1 && !self.products_with_lanes.contains(id) {
-            self.products_with_lanes.insert(id.clone());
+        if view.terms.lane_count > 1 && !self.multi_lane_products.contains(id) {
+            self.multi_lane_products.insert(id.clone());
         }
         self.feed(shard).record_product(id, changed_at);
         (view.status == ProductStatus::Frozen && !was_frozen).then(|| id.clone())
     }
 
-    fn set_sales_stats(&mut self, shard: ShardId, index: u64, product: &ProductId, sales_stats: SalesStats) {
+    fn set_sales_stats(
+        &mut self,
+        shard: ShardId,
+        log_index: u64,
+        product: &ProductId,
+        sales_stats: SalesStats,
+    ) {
         let Some(entry) = self.products.get_mut(product) else { return };
         if let Some(part) =
-            entry.shard_parts.iter_mut().find(|part| part.shard == shard && part.changed_at_index <= index)
+            entry.shard_parts.iter_mut().find(|part| part.shard == shard && part.as_of_log_index <= log_index)
         {
-            (part.sales_stats, part.changed_at_index) = (Some(sales_stats), index);
-            self.feed(shard).record_product(product, index);
+            (part.sales_stats, part.as_of_log_index) = (Some(sales_stats), log_index);
+            self.feed(shard).record_product(product, log_index);
         }
     }
 }

@@ -1,13 +1,13 @@
-use engine::lane::LaneInfo;
-use engine::{DurationMillis, Extension, Money, PaymentMode, SaleTerms, Stock, UnixMillis, codec};
+use engine::lane::ProductViewLane;
+use engine::{AddedField, DurationMillis, Money, PaymentMode, SaleTerms, Stock, UnixMillis, codec};
 
 use super::*;
-use crate::changes::CHANGED_RESERVATIONS_MAX;
+use crate::change_notifications::CHANGED_RESERVATIONS_MAX;
 use crate::fuzzing::random::SeededRng;
 
 const SHARD: ShardId = ShardId(0);
 
-fn product(id: &str, status: ProductStatus) -> ProductView {
+fn product_view(id: &str, status: ProductStatus) -> ProductView {
     let terms = SaleTerms {
         name: "Thing".parse().expect("valid name"),
         price: Money { amount: 100, currency: "usd".parse().expect("valid currency") },
@@ -36,11 +36,17 @@ fn product(id: &str, status: ProductStatus) -> ProductView {
 /// assumed to emit one event.
 fn replica_update(index: u64, views: impl IntoIterator<Item = ProductView>) -> ReplicaUpdate {
     let summary = ShardSummary { applied_index: index, event_sequence: index, ..ShardSummary::default() };
-    let views = views.into_iter().collect();
-    ReplicaUpdate { summary, views, sales_stats: Vec::new(), reservations: None, is_snapshot: false }
+    let changed_products = views.into_iter().collect();
+    ReplicaUpdate {
+        summary,
+        changed_products,
+        sales_stats: Vec::new(),
+        changed_reservations: None,
+        is_snapshot: false,
+    }
 }
 
-fn read_page(source: &ProductCache, request: &ChangesRequest) -> ChangesPage {
+fn read_changes_page(source: &ProductCache, request: &ChangesRequest) -> ChangesPage {
     source.start_recording_changes(SHARD, request);
     codec::decode(&codec::encode(&source.read_changes(SHARD, request))).expect("a page round-trips")
 }
@@ -49,7 +55,7 @@ fn read_page(source: &ProductCache, request: &ChangesRequest) -> ChangesPage {
 fn search_results_reflect_product_edits() {
     let cache = ProductCache::default();
     let view = |(id, sku): (&str, &str)| {
-        let mut view = product(id, ProductStatus::Open);
+        let mut view = product_view(id, ProductStatus::Open);
         view.details.0.sku = sku.parse().ok();
         view
     };
@@ -81,19 +87,19 @@ fn newly_frozen_product_is_reported_once() {
         frozen.iter().map(ToString::to_string).collect::<Vec<_>>()
     };
     let (open, frozen) = (ProductStatus::Open, ProductStatus::Frozen);
-    assert_eq!(frozen_by(1, &[product("a", open), product("b", frozen)]), ["b"]);
-    assert_eq!(frozen_by(2, &[product("a", frozen), product("b", frozen)]), ["a"]);
-    assert!(frozen_by(3, &[product("b", open)]).is_empty());
-    assert_eq!(frozen_by(4, &[product("b", frozen)]), ["b"]);
+    assert_eq!(frozen_by(1, &[product_view("a", open), product_view("b", frozen)]), ["b"]);
+    assert_eq!(frozen_by(2, &[product_view("a", frozen), product_view("b", frozen)]), ["a"]);
+    assert!(frozen_by(3, &[product_view("b", open)]).is_empty());
+    assert_eq!(frozen_by(4, &[product_view("b", frozen)]), ["b"]);
 }
 
 #[test]
 fn stock_lanes_on_several_shards_are_merged_into_one_product() {
     let cache = ProductCache::default();
     let lane = |index, net_exported_units, total, sold| {
-        let mut view = product("a", ProductStatus::Open);
+        let mut view = product_view("a", ProductStatus::Open);
         view.terms.lane_count = 3;
-        view.lane = Extension(Some(LaneInfo { index, net_exported_units, terms_version: 1 }));
+        view.lane = AddedField(Some(ProductViewLane { index, net_exported_units, sync_version: 1 }));
         view.stock = Stock { total, available: total - sold, held: 0, sold, version: 1 };
         view
     };
@@ -102,7 +108,7 @@ fn stock_lanes_on_several_shards_are_merged_into_one_product() {
     assert_eq!(cache.lane_count(id), 1);
     cache.update(ShardId(2), replica_update(1, [last.clone()]));
     assert!(cache.product(id).is_none() && cache.products(None, 10).is_empty(), "lane 0 has the terms");
-    assert_eq!((cache.lane_count(id), cache.products_with_lanes()), (3, vec![id.clone()]));
+    assert_eq!((cache.lane_count(id), cache.multi_lane_products()), (3, vec![id.clone()]));
     cache.update(SHARD, replica_update(1, [first.clone()]));
     let stocks = Vec::from_iter(cache.products(None, 10).iter().map(|view| view.stock));
     assert_eq!(stocks, [Stock { total: 10, available: 7, held: 0, sold: 3, version: 2 }]);
@@ -113,7 +119,7 @@ fn stock_lanes_on_several_shards_are_merged_into_one_product() {
 #[test]
 fn only_a_newer_snapshot_clears_sales_stats() {
     let cache = ProductCache::default();
-    let view = product("a", ProductStatus::Open);
+    let view = product_view("a", ProductStatus::Open);
     let sales_stats = vec![(view.id.clone(), SalesStats::default())];
     cache.update(SHARD, ReplicaUpdate { sales_stats, ..replica_update(5, [view.clone()]) });
     for (index, is_snapshot, has_stats) in [(6, false, true), (3, true, true), (7, true, false)] {
@@ -123,17 +129,22 @@ fn only_a_newer_snapshot_clears_sales_stats() {
 }
 
 #[test]
-fn page_lists_all_changed_reservations_or_omits_the_list() {
+fn changes_page_lists_either_all_changed_reservations_or_none() {
     let cache = ProductCache::default();
     let ids = |numbers: std::ops::Range<u64>| {
         Some(Vec::from_iter(numbers.map(|number| ReservationId::new(SHARD, 1, number))))
     };
-    let apply = |index, reservations| {
-        cache.update(SHARD, ReplicaUpdate { reservations, ..replica_update(index, []) }).wants_reservations
+    let apply = |index, changed_reservations| {
+        cache
+            .update(SHARD, ReplicaUpdate { changed_reservations, ..replica_update(index, []) })
+            .wants_reservations
     };
     let reservations_changed_after = |since_index| {
-        read_page(&cache, &ChangesRequest { since_index, after_product: None, wants_reservations: true })
-            .reservations
+        read_changes_page(
+            &cache,
+            &ChangesRequest { since_index, after_product: None, wants_reservations: true },
+        )
+        .changed_reservations
     };
     assert!(!apply(1, None));
     assert_eq!((reservations_changed_after(0), reservations_changed_after(1)), (None, ids(0..0)));
@@ -150,53 +161,54 @@ fn page_lists_all_changed_reservations_or_omits_the_list() {
 /// pages of changed products from the other two, and picks the source of each page at random.
 #[test]
 fn copying_cache_misses_no_change_and_never_reverts_a_product() {
-    const PRODUCTS: usize = 6_000;
-    const ENTRIES: usize = 40;
+    const PRODUCT_COUNT: usize = 6_000;
+    const LOG_ENTRY_COUNT: usize = 40;
     let view = |number: usize, index: usize| {
         let stock = Stock { version: index as u64, ..Stock::default() };
-        ProductView { stock, ..product(&format!("p{number:04}"), ProductStatus::Open) }
+        ProductView { stock, ..product_view(&format!("p{number:04}"), ProductStatus::Open) }
     };
     for seed in 0..4 {
         let mut rng = SeededRng(seed);
         // The products that each log entry changes. Entry 1 creates all products.
-        let mut log = vec![Vec::new(), Vec::from_iter(0..PRODUCTS)];
-        for _ in 2..=ENTRIES {
+        let mut log = vec![Vec::new(), Vec::from_iter(0..PRODUCT_COUNT)];
+        for _ in 2..=LOG_ENTRY_COUNT {
             let count = [1, 50, 3_000][rng.next_below(3)];
-            log.push(Vec::from_iter((0..count).map(|_| rng.next_below(PRODUCTS))));
+            log.push(Vec::from_iter((0..count).map(|_| rng.next_below(PRODUCT_COUNT))));
         }
         let caches: [ProductCache; 3] = Default::default();
-        let mut applied = [0; 3];
+        let mut applied_indexes = [0; 3];
         let mut advance = |rng: &mut SeededRng, replica: usize| {
-            let (from, to) = (applied[replica], ENTRIES.min(applied[replica] + rng.next_below(4)));
+            let (from, to) =
+                (applied_indexes[replica], LOG_ENTRY_COUNT.min(applied_indexes[replica] + rng.next_below(4)));
             let changes =
                 (from + 1..=to).flat_map(|index| log[index].iter().map(move |&number| (number, index)));
             let views = BTreeMap::from_iter(changes).into_iter().map(|(number, index)| view(number, index));
             caches[replica].update(SHARD, replica_update(to as u64, views));
-            applied[replica] = to;
+            applied_indexes[replica] = to;
         };
-        let (copy, mut versions) = (&caches[0], vec![0; PRODUCTS]);
-        while copy.summary(SHARD).applied_index < ENTRIES as u64 {
-            let since_index = copy.summary(SHARD).applied_index;
+        let (copying_cache, mut versions) = (&caches[0], vec![0; PRODUCT_COUNT]);
+        while copying_cache.summary(SHARD).applied_index < LOG_ENTRY_COUNT as u64 {
+            let since_index = copying_cache.summary(SHARD).applied_index;
             let mut request = ChangesRequest { since_index, after_product: None, wants_reservations: false };
             let mut summaries = Vec::new();
             loop {
                 let replica = [0, 1, 1, 2, 2][rng.next_below(5)];
                 advance(&mut rng, replica);
-                let page = read_page(&caches[1 + rng.next_below(2)], &request);
+                let page = read_changes_page(&caches[1 + rng.next_below(2)], &request);
                 summaries.push(page.summary);
                 request.after_product.clone_from(&page.next_cursor);
                 let oldest = summaries.iter().copied().min_by_key(|summary| summary.applied_index);
-                copy.apply_changes(SHARD, page, oldest.filter(|_| request.after_product.is_none()));
+                copying_cache.apply_changes(SHARD, page, oldest.filter(|_| request.after_product.is_none()));
                 if request.after_product.is_none() {
                     break;
                 }
             }
-            for view in copy.products(None, PRODUCTS) {
+            for view in copying_cache.products(None, PRODUCT_COUNT) {
                 let version = &mut versions[view.id[1..].parse::<usize>().expect("a number")];
                 assert!(view.stock.version >= *version, "seed {seed}: {} moved backwards", view.id);
                 *version = view.stock.version;
             }
-            for (index, numbers) in (0..=copy.summary(SHARD).applied_index).zip(&log) {
+            for (index, numbers) in (0..=copying_cache.summary(SHARD).applied_index).zip(&log) {
                 let is_complete = numbers.iter().all(|&number| versions[number] >= index);
                 assert!(is_complete, "seed {seed}: a change of entry {index} is missing");
             }

@@ -31,23 +31,23 @@ pub enum EventOutcome {
 
 /// A failure to record an event. The event might not be in the log, so it must be delivered again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum RecordError {
+pub enum RecordEventError {
     #[error("the payment intent could not be read from the provider")]
-    Provider,
+    IntentLookupFailed,
     #[error("the shard of the payment is unavailable")]
-    Shard,
+    ShardUnavailable,
 }
 
 /// Commits `event` to the log of its payment's shard.
 ///
 /// # Errors
-/// Returns a [`RecordError`] if the event is not known to be committed by `deadline`.
+/// Returns a [`RecordEventError`] if the event is not known to be committed by `deadline`.
 pub async fn record_event(
     node: &Node,
     provider: &Provider,
     event: &VerifiedEvent,
     deadline: Instant,
-) -> Result<EventOutcome, RecordError> {
+) -> Result<EventOutcome, RecordEventError> {
     if event.kind == ProviderEventKind::Other {
         return Ok(EventOutcome::Ignored);
     }
@@ -57,7 +57,7 @@ pub async fn record_event(
         // the metadata of their payment intent.
         (None, Some(intent)) if !is_about_intent => {
             let lookup = find_reservation(provider, event.account.as_ref(), intent);
-            timeout_at(deadline, lookup).await.unwrap_or(Err(RecordError::Provider))?
+            timeout_at(deadline, lookup).await.unwrap_or(Err(RecordEventError::IntentLookupFailed))?
         }
         (reservation, _) => reservation,
     };
@@ -70,7 +70,7 @@ pub async fn record_event(
         .await
     {
         Ok(result) => Ok(matches!(result, CommandResult::Done { .. })),
-        Err(_) => Err(RecordError::Shard),
+        Err(_) => Err(RecordEventError::ShardUnavailable),
     };
     let provider_event_command = |refund| {
         Command::ProviderEvent(ProviderEvent {
@@ -116,16 +116,16 @@ async fn find_reservation(
     provider: &Provider,
     account: Option<&AccountName>,
     intent: &IntentId,
-) -> Result<Option<ReservationId>, RecordError> {
-    let names = provider.accounts().iter().map(|account| &account.name);
+) -> Result<Option<ReservationId>, RecordEventError> {
+    let account_names = provider.accounts().iter().map(|account| &account.name);
     let mut fallback_result = Ok(None);
-    for name in names.filter(|name| account.is_none_or(|account| account == *name)) {
+    for name in account_names.filter(|name| account.is_none_or(|account| account == *name)) {
         match provider.call(&ProviderCall::get_intent(name, intent), None, &CancellationToken::new()).await {
             CallOutcome::Success(ProviderObject::Intent(intent)) => {
                 return Ok(intent.metadata("reservation").and_then(|id| id.parse().ok()));
             }
             CallOutcome::Refused(refused) if refused.status == 404 => {}
-            _ => fallback_result = Err(RecordError::Provider),
+            _ => fallback_result = Err(RecordEventError::IntentLookupFailed),
         }
     }
     fallback_result

@@ -69,10 +69,10 @@ impl EventPoller {
     pub(crate) fn start(node: &Arc<Node>, provider: Arc<Provider>, interval: Duration) -> EventPoller {
         let (sender, stats) = watch::channel(PollerStats::default());
         let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
-        let stopped = stop.clone();
+        let task_stop = stop.clone();
         let polling = run(Arc::downgrade(node), provider, interval, sender);
         tasks.spawn_local(abort_on_panic(async move {
-            stopped.run_until_cancelled(polling).await;
+            task_stop.run_until_cancelled(polling).await;
         }));
         tasks.close();
         EventPoller { stats, tasks, stop }
@@ -95,7 +95,7 @@ async fn run(
     interval: Duration,
     stats: watch::Sender<PollerStats>,
 ) -> Option<()> {
-    let mut leader_info = node.upgrade()?.leader_info(CURSOR_SHARD)?;
+    let mut leader_info = node.upgrade()?.watch_leader_info(CURSOR_SHARD)?;
     let mut poll_states: Vec<_> =
         provider.accounts().iter().map(|account| AccountPollState::new(account.name.clone())).collect();
     loop {
@@ -136,18 +136,20 @@ impl AccountPollState {
 
     /// Records all events since the cursor, then advances the cursor. An error is a description for the log.
     async fn poll(&mut self, node: &Node, provider: &Provider) -> Result<(), String> {
-        let (started_at, account) = (node.log_time(CURSOR_SHARD), self.account.clone());
-        let replicated_cursor =
-            node.inspect(CURSOR_SHARD, move |shard| shard.provider_cursor(&account)).await.flatten();
+        let (started_at, account) = (node.log_clock_time(CURSOR_SHARD), self.account.clone());
+        let replicated_cursor = node
+            .inspect_shard(CURSOR_SHARD, move |shard| shard.payment_event_cursor(&account))
+            .await
+            .flatten();
         let since_ms = match self.cursor.max(replicated_cursor) {
             Some(cursor) => cursor.0.saturating_sub(CURSOR_OVERLAP.0),
             None => started_at.0.saturating_sub(PROVIDER_EVENT_RETENTION.0),
         };
         let since_secs = since_ms / 1_000;
         self.recorded_events.retain(|_, created| *created >= since_secs);
-        let (mut after, mut has_new_events, mut result) = (None, false, Ok(()));
+        let (mut after_event_id, mut has_new_events, mut result) = (None, false, Ok(()));
         loop {
-            let page = self.list_events(provider, since_secs, after.as_deref()).await?;
+            let page = self.list_events(provider, since_secs, after_event_id.as_deref()).await?;
             for event in &page.data {
                 // Each event is recorded in its order's shard. Continue after a failure, so that one
                 // unavailable shard does not delay the events of other shards.
@@ -156,20 +158,24 @@ impl AccountPollState {
                     Err(cause) => result = Err(cause),
                 }
             }
-            let last = page.data.last().map(|event| event.id.clone());
-            if !page.has_more || last.is_none() || last == after {
+            let last_event_id = page.data.last().map(|event| event.id.clone());
+            if !page.has_more || last_event_id.is_none() || last_event_id == after_event_id {
                 break;
             }
-            after = last;
+            after_event_id = last_event_id;
         }
         result?;
         self.cursor = Some(started_at);
         if has_new_events {
-            let advance = Command::AdvanceProviderCursor(self.account.clone(), started_at);
+            let advance_cursor = Command::AdvanceProviderCursor(self.account.clone(), started_at);
             // Ignore a failure: the next leader would start from the older cursor and only repeat some work.
             drop(
-                node.request(CURSOR_SHARD, ShardOp::Command(advance, None), Instant::now() + RECORD_TIMEOUT)
-                    .await,
+                node.request(
+                    CURSOR_SHARD,
+                    ShardOp::Command(advance_cursor, None),
+                    Instant::now() + RECORD_TIMEOUT,
+                )
+                .await,
             );
         }
         Ok(())
@@ -179,11 +185,11 @@ impl AccountPollState {
         &self,
         provider: &Provider,
         since_secs: u64,
-        after: Option<&str>,
+        after_event_id: Option<&str>,
     ) -> Result<Page<Event>, String> {
         match provider
             .call(
-                &ProviderCall::list_events(&self.account, since_secs, after),
+                &ProviderCall::list_events(&self.account, since_secs, after_event_id),
                 None,
                 &CancellationToken::new(),
             )
@@ -199,14 +205,14 @@ impl AccountPollState {
         }
     }
 
-    /// Records `listed` unless an earlier poll did. Returns whether it was new.
+    /// Records `listed_event` unless an earlier poll did. Returns whether it was new.
     async fn record_if_new(
         &mut self,
         node: &Node,
         provider: &Provider,
-        listed: &Event,
+        listed_event: &Event,
     ) -> Result<bool, String> {
-        let event = VerifiedEvent::from_listed_event(&self.account, listed);
+        let event = VerifiedEvent::from_listed_event(&self.account, listed_event);
         let Some(event) = event.filter(|event| !self.recorded_events.contains_key(&event.id)) else {
             return Ok(false);
         };
@@ -216,7 +222,7 @@ impl AccountPollState {
         // If the event's payment has no order yet, do not remember the event. The order may be created a
         // moment later, so the next poll must record the event again.
         if outcome != EventOutcome::RecordedWithoutOrder && self.recorded_events.len() < RECORDED_EVENTS_MAX {
-            self.recorded_events.insert(event.id, listed.created.as_u64().unwrap_or(0));
+            self.recorded_events.insert(event.id, listed_event.created.as_u64().unwrap_or(0));
         }
         Ok(true)
     }

@@ -26,12 +26,12 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
-use self::queries::QueryQueue;
+use self::queries::RemoteQueryQueue;
 use crate::cluster_view::ClusterView;
 use crate::product_cache::ProductCache;
 use crate::replica::Replica;
 use crate::replicas::Replicas;
-use crate::waiting_lists::proof_cache::ProofCache;
+use crate::waiting_lists::draw_proof_cache::ProofCache;
 use crate::waiting_lists::views::RemoteWaitingListsViews;
 use crate::waiting_lists::{local_reads, views};
 use crate::{Config, Node, call};
@@ -46,7 +46,7 @@ pub(crate) struct RemoteShardCache {
     peers: PeerPool,
     product_cache: Arc<ProductCache>,
     shards: Arc<[RemoteShardState]>,
-    proofs: Arc<ProofCache>,
+    draw_proofs: Arc<ProofCache>,
 }
 
 #[derive(Default)]
@@ -58,7 +58,7 @@ pub(crate) struct RemoteShardState {
     /// The highest event sequence number that a request has waited for. Until the cache has that event, polls
     /// follow each other without a pause.
     awaited_sequence: watch::Sender<u64>,
-    pub(crate) queries: QueryQueue,
+    pub(crate) queries: RemoteQueryQueue,
     pub(crate) waiting_list_views: RemoteWaitingListsViews,
 }
 
@@ -78,17 +78,21 @@ impl RemoteShardCache {
             peers,
             product_cache,
             shards: (0..config.shard_count).map(|_| RemoteShardState::default()).collect(),
-            proofs: Arc::default(),
+            draw_proofs: Arc::default(),
         }
     }
 
     /// Polls and forwards queries for each shard that has no voting replica here, until `stop` is cancelled.
     pub(crate) async fn run(self, stop: CancellationToken) {
         let remote_cache = &self;
-        let shards = self.replicas.slots().iter().zip(self.shards.iter()).map(|(slot, state)| async move {
-            tokio::join!(poller::run(remote_cache, slot, state), state.queries.run(remote_cache, slot.shard));
-        });
-        stop.run_until_cancelled(join_all(shards)).await;
+        let shard_tasks =
+            self.replicas.slots().iter().zip(self.shards.iter()).map(|(slot, state)| async move {
+                tokio::join!(
+                    poller::run(remote_cache, slot, state),
+                    state.queries.run(remote_cache, slot.shard)
+                );
+            });
+        stop.run_until_cancelled(join_all(shard_tasks)).await;
     }
 
     pub(crate) fn shard(&self, shard: ShardId) -> Option<&RemoteShardState> {
@@ -112,7 +116,7 @@ impl RemoteShardCache {
             .ok()
     }
 
-    /// Handles [`call::CACHE_CHANGES`], [`call::LOCAL_QUERIES`], [`call::WAITING_LIST_VIEWS`] and
+    /// Handles [`call::POLL_PRODUCT_CHANGES`], [`call::LOCAL_QUERIES`], [`call::WAITING_LIST_VIEWS`] and
     /// [`call::DRAW_PROOF`].
     pub(crate) async fn handle_call(
         &self,
@@ -121,10 +125,10 @@ impl RemoteShardCache {
         body: &[u8],
     ) -> Result<Bytes, Refusal> {
         // The local replica may be missing or out of date. `UnknownShard` makes the caller try another one.
-        let replica = self.current_replica(shard).ok_or(Refusal::UnknownShard)?;
+        let replica = self.up_to_date_replica(shard).ok_or(Refusal::UnknownShard)?;
         let respond = async {
             let response = match kind {
-                call::CACHE_CHANGES => {
+                call::POLL_PRODUCT_CHANGES => {
                     codec::encode(&poller::handle_poll(&self.product_cache, shard, decode(body)?).await)
                 }
                 call::LOCAL_QUERIES => {
@@ -143,7 +147,7 @@ impl RemoteShardCache {
                     )
                 }
                 call::DRAW_PROOF => {
-                    codec::encode(&self.proofs.handle_chunk_request(&replica, decode(body)?).await?)
+                    codec::encode(&self.draw_proofs.handle_chunk_request(&replica, decode(body)?).await?)
                 }
                 _ => return Err(Refusal::UnknownCallKind),
             };
@@ -153,14 +157,14 @@ impl RemoteShardCache {
     }
 
     /// Returns the local replica if it is a voter, is in contact with a leader and is not catching up.
-    pub(crate) fn current_replica(&self, shard: ShardId) -> Option<Arc<Replica>> {
+    pub(crate) fn up_to_date_replica(&self, shard: ShardId) -> Option<Arc<Replica>> {
         let replica = self.replicas.get_serving(shard)?;
         local_reads::is_replica_current(&replica, self.node, &self.peers, self.election_timeout_max)
             .then_some(replica)
     }
 
-    pub(crate) fn proofs(&self) -> &Arc<ProofCache> {
-        &self.proofs
+    pub(crate) fn draw_proofs(&self) -> &Arc<ProofCache> {
+        &self.draw_proofs
     }
 }
 
@@ -186,7 +190,7 @@ impl Node {
     pub async fn wait_for_event_sequence(&self, shard: ShardId, sequence: u64) -> Option<()> {
         let (slot, state) = (self.replicas.slot(shard)?, self.remote_cache.shard(shard)?);
         state.awaited_sequence.send_modify(|wanted| *wanted = sequence.max(*wanted));
-        self.product_cache().wait_for(shard, |summary| summary.event_sequence >= sequence).await;
+        self.product_cache().wait_for_summary(shard, |summary| summary.event_sequence >= sequence).await;
         // Wait for the local replica too, because it can be behind the cache just after it becomes a voter.
         let (mut applied_sequence, mut serving) = (slot.stats.watch_event_sequence(), slot.watch_serving());
         tokio::select! {
@@ -197,7 +201,7 @@ impl Node {
     }
 
     /// Returns how many of the shard's payments need an operator's attention. The counts may be stale.
-    pub fn alarms(&self, shard: ShardId) -> AlarmCounts {
+    pub fn payment_alarm_counts(&self, shard: ShardId) -> AlarmCounts {
         self.product_cache().summary(shard).alarms
     }
 }

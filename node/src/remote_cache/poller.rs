@@ -23,19 +23,23 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Encode, Decode)]
 pub(crate) struct ChangesPollRequest {
-    changes: ChangesRequest,
+    changes_request: ChangesRequest,
     /// Whether the replica waits for a change before it responds.
     should_wait: bool,
 }
 
 /// Polls whenever this node does not serve the shard. Never returns.
-pub(super) async fn run(remote_cache: &RemoteShardCache, slot: &ReplicaSlot, state: &RemoteShardState) {
-    let mut serving = slot.watch_serving();
+pub(super) async fn run(
+    remote_cache: &RemoteShardCache,
+    replica_slot: &ReplicaSlot,
+    state: &RemoteShardState,
+) {
+    let mut serving = replica_slot.watch_serving();
     loop {
         tokio::select! {
             biased;
             _ = serving.wait_for(|&is_serving| is_serving) => {}
-            () = poll_repeatedly(remote_cache, slot.shard, state) => {}
+            () = poll_repeatedly(remote_cache, replica_slot.shard, state) => {}
         }
         state.is_loaded.store(true, Ordering::Relaxed);
         assert!(serving.wait_for(|&is_serving| !is_serving).await.is_ok(), "the slot owns the sender");
@@ -50,7 +54,7 @@ async fn poll_repeatedly(remote_cache: &RemoteShardCache, shard: ShardId, state:
         let summary = poll_changes(remote_cache, shard, should_wait).await;
         state.is_unavailable.store(summary.is_none(), Ordering::Relaxed);
         match summary {
-            Some(summary) if summary.secret.is_some() => {
+            Some(summary) if summary.hash_key.is_some() => {
                 state.is_loaded.store(true, Ordering::Relaxed);
                 let newer_event_awaited =
                     awaited_sequence.wait_for(|&wanted| wanted > summary.event_sequence);
@@ -68,26 +72,32 @@ async fn poll_changes(
     shard: ShardId,
     should_wait: bool,
 ) -> Option<ShardSummary> {
-    let (cache, tracker) = (&remote_cache.product_cache, remote_cache.product_cache.changes());
+    let (cache, change_tracker) = (&remote_cache.product_cache, remote_cache.product_cache.changes());
     let summary_before = cache.summary(shard);
     let since_index = summary_before.applied_index;
-    let changes =
-        ChangesRequest { since_index, after_product: None, wants_reservations: tracker.is_polled() };
-    let mut page = fetch_page(remote_cache, shard, ChangesPollRequest { changes, should_wait }).await?;
-    let (mut oldest_summary, reservations) = (page.summary, page.reservations.take());
-    while let Some(after) = page.next_cursor.take() {
+    let changes_request = ChangesRequest {
+        since_index,
+        after_product: None,
+        wants_reservations: change_tracker.is_consumer_polling(),
+    };
+    let mut page =
+        fetch_page(remote_cache, shard, ChangesPollRequest { changes_request, should_wait }).await?;
+    let (mut oldest_summary, changed_reservations) = (page.summary, page.changed_reservations.take());
+    while let Some(last_product) = page.next_cursor.take() {
         cache.apply_changes(shard, page, None);
-        let changes = ChangesRequest { since_index, after_product: Some(after), wants_reservations: false };
-        page = fetch_page(remote_cache, shard, ChangesPollRequest { changes, should_wait: false }).await?;
+        let changes_request =
+            ChangesRequest { since_index, after_product: Some(last_product), wants_reservations: false };
+        page = fetch_page(remote_cache, shard, ChangesPollRequest { changes_request, should_wait: false })
+            .await?;
         if page.summary.applied_index < oldest_summary.applied_index {
             oldest_summary = page.summary;
         }
     }
     cache.apply_changes(shard, page, Some(oldest_summary));
     if oldest_summary.event_sequence > summary_before.event_sequence {
-        match reservations {
-            Some(reservations) => tracker.record_reservations(reservations),
-            None => tracker.invalidate(),
+        match changed_reservations {
+            Some(reservations) => change_tracker.record_reservations(reservations),
+            None => change_tracker.invalidate(),
         }
     }
     Some(cache.summary(shard))
@@ -98,20 +108,21 @@ async fn fetch_page(
     shard: ShardId,
     request: ChangesPollRequest,
 ) -> Option<ChangesPage> {
-    remote_cache.call_replica(shard, call::CACHE_CHANGES, &request, CALL_TIMEOUT).await
+    remote_cache.call_replica(shard, call::POLL_PRODUCT_CHANGES, &request, CALL_TIMEOUT).await
 }
 
-/// Answers another node's poll ([`call::CACHE_CHANGES`]).
+/// Answers another node's poll ([`call::POLL_PRODUCT_CHANGES`]).
 pub(super) async fn handle_poll(
     cache: &ProductCache,
     shard: ShardId,
     request: ChangesPollRequest,
 ) -> ChangesPage {
-    let ChangesPollRequest { changes, should_wait } = request;
-    cache.start_recording_changes(shard, &changes);
+    let ChangesPollRequest { changes_request, should_wait } = request;
+    cache.start_recording_changes(shard, &changes_request);
     if should_wait {
-        let change = cache.wait_for(shard, |summary| summary.applied_index > changes.since_index);
+        let change =
+            cache.wait_for_summary(shard, |summary| summary.applied_index > changes_request.since_index);
         let _timed_out = timeout(LONG_POLL_WAIT, change).await;
     }
-    cache.read_changes(shard, &changes)
+    cache.read_changes(shard, &changes_request)
 }

@@ -20,19 +20,19 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 
 type QueuedQuery = (Query, oneshot::Sender<QueryResult>);
 
-pub(crate) struct QueryQueue {
+pub(crate) struct RemoteQueryQueue {
     sender: mpsc::Sender<QueuedQuery>,
     receiver: Mutex<mpsc::Receiver<QueuedQuery>>,
 }
 
-impl Default for QueryQueue {
-    fn default() -> QueryQueue {
+impl Default for RemoteQueryQueue {
+    fn default() -> RemoteQueryQueue {
         let (sender, receiver) = mpsc::channel(QUEUED_QUERIES_MAX);
-        QueryQueue { sender, receiver: Mutex::new(receiver) }
+        RemoteQueryQueue { sender, receiver: Mutex::new(receiver) }
     }
 }
 
-impl QueryQueue {
+impl RemoteQueryQueue {
     /// Waits for room in the queue and then for the result. Returns `None` if no up-to-date replica answers.
     pub(crate) async fn query(&self, query: Query) -> Option<QueryResult> {
         let (reply_to, result) = oneshot::channel();
@@ -59,10 +59,10 @@ async fn send_batch(remote_cache: &RemoteShardCache, shard: ShardId, mut batch: 
     if batch.is_empty() {
         return;
     }
-    let (queries, callers): (Vec<Query>, Vec<_>) = batch.into_iter().unzip();
+    let (queries, reply_senders): (Vec<Query>, Vec<_>) = batch.into_iter().unzip();
     let results: Option<Vec<Option<QueryResult>>> =
         remote_cache.call_replica(shard, call::LOCAL_QUERIES, &queries, CALL_TIMEOUT).await;
-    for (reply_to, result) in callers.into_iter().zip(results.unwrap_or_default()) {
+    for (reply_to, result) in reply_senders.into_iter().zip(results.unwrap_or_default()) {
         if let Some(result) = result {
             // The caller may have stopped waiting.
             drop(reply_to.send(result));

@@ -3,7 +3,7 @@
 //! If a read method of [`Node`] finds no usable local replica, it sends a [`RemoteRead`] to a node that has
 //! one. There, [`Node::serve_remote_reads`] runs the same method.
 
-mod lists;
+mod reservation_and_order_pages;
 mod serve;
 
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,14 +15,14 @@ use bytes::Bytes;
 use engine::archive::ArchiveFileId;
 use engine::view::{OrderStatus, ReservationStatus};
 use engine::{BuyerId, OrderId, ReservationId, ShardId, SubmitError, UnixMillis, codec};
-pub use lists::{LocalLists, PageQuery};
 use raft::peer::{PeerPool, Refusal};
 use raft::types::NodeId;
+pub use reservation_and_order_pages::{LocalReservationsAndOrders, PageQuery};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 use tracing::debug;
 
-use crate::archive::OrderRef;
+use crate::order_archive::OrderRef;
 use crate::{Node, call};
 
 /// Timeout for a read that needs a few disk accesses. It must be shorter than the client's timeout. This node
@@ -36,34 +36,34 @@ const PENDING_READS_MAX: usize = 1_024;
 #[derive(Encode, Decode)]
 pub(crate) enum RemoteRead {
     Events {
-        after: u64,
+        after_sequence: u64,
         limit: usize,
     },
-    EventSequence,
+    AppliedEventSequence,
     OldestEventCursor,
     EventCursorAt(UnixMillis),
-    Consumers,
+    EventConsumerPositions,
     LocateOrder {
         target: OrderRef,
         /// The replica answers only if at least this many commands have changed its order archive.
-        generation_min: u64,
+        archive_generation_min: u64,
     },
     RestoreErasedOrders(BuyerId),
-    ReservationCursor(ReservationId),
-    OrderCursor(OrderId),
+    ReservationPageCursor(ReservationId),
+    OrderPageCursor(OrderId),
     Reservations(PageQuery<ReservationStatus>),
     Orders(PageQuery<OrderStatus>),
-    JournalPage {
-        after: u64,
-        through: u64,
+    EventJournalPage {
+        after_sequence: u64,
+        through_sequence: u64,
     },
     ArchiveFile {
         id: ArchiveFileId,
         log_index: u64,
     },
-    OpenSnapshot,
+    OpenBackupSnapshot,
     /// A backup request. It goes to a specific node, which need not store the shard.
-    Export(ExportRequest),
+    Backup(BackupRequest),
 }
 
 /// A request about the snapshots that one node keeps for a backup. `id` identifies a download or a cut.
@@ -71,14 +71,14 @@ pub(crate) enum RemoteRead {
 /// A cut is a consistent set of snapshots of several shards. It is needed when a product's stock is split
 /// over those shards (into lanes). Stock transfers between lanes are paused while a cut is taken.
 #[derive(Encode, Decode)]
-pub(crate) enum ExportRequest {
-    PauseLanes {
+pub(crate) enum BackupRequest {
+    PauseLaneTransfers {
         id: u64,
     },
     TakeCutSnapshot {
         id: u64,
     },
-    /// Ends the pause that `PauseLanes` started. If the cut is incomplete, also drops its snapshots.
+    /// Ends the pause that `PauseLaneTransfers` started. If the cut is incomplete, also drops its snapshots.
     EndCut {
         id: u64,
         is_complete: bool,
@@ -118,25 +118,29 @@ struct QueuedRead {
 /// this node's own reads. Clones share this state.
 #[derive(Clone)]
 pub(crate) struct RemoteReadState {
-    queue: mpsc::Sender<QueuedRead>,
-    receiver: Arc<Mutex<Option<mpsc::Receiver<QueuedRead>>>>,
+    queue_sender: mpsc::Sender<QueuedRead>,
+    queue_receiver: Arc<Mutex<Option<mpsc::Receiver<QueuedRead>>>>,
     /// For each shard, the event sequence number that a replica must have applied to answer this node's
     /// reads.
-    required_sequences: Arc<[AtomicU64]>,
+    required_event_sequences: Arc<[AtomicU64]>,
 }
 
 impl RemoteReadState {
     pub(crate) fn new(shard_count: u16) -> RemoteReadState {
-        let (queue, receiver) = mpsc::channel(PENDING_READS_MAX);
-        let required_sequences = (0..shard_count).map(|_| AtomicU64::new(0)).collect();
-        RemoteReadState { queue, receiver: Arc::new(Mutex::new(Some(receiver))), required_sequences }
+        let (queue_sender, receiver) = mpsc::channel(PENDING_READS_MAX);
+        let required_event_sequences = (0..shard_count).map(|_| AtomicU64::new(0)).collect();
+        RemoteReadState {
+            queue_sender,
+            queue_receiver: Arc::new(Mutex::new(Some(receiver))),
+            required_event_sequences,
+        }
     }
 
     /// Handles [`call::REMOTE_READ`].
     pub(crate) async fn handle_call(&self, shard: ShardId, body: &[u8]) -> Result<Bytes, Refusal> {
         let (request, (reply, response)) =
             (codec::decode(body).map_err(Refusal::failed)?, oneshot::channel());
-        self.queue.try_send(QueuedRead { shard, request, reply }).map_err(|error| match error {
+        self.queue_sender.try_send(QueuedRead { shard, request, reply }).map_err(|error| match error {
             mpsc::error::TrySendError::Full(_) => Refusal::Busy,
             mpsc::error::TrySendError::Closed(_) => Refusal::Stopping,
         })?;
@@ -144,24 +148,24 @@ impl RemoteReadState {
     }
 }
 
-/// Sends [`ExportRequest`]s to one node, which may be this one.
+/// Sends [`BackupRequest`]s to one node, which may be this one.
 #[derive(Clone)]
-pub(crate) struct ExportClient {
+pub(crate) struct BackupPeerClient {
     node: NodeId,
     is_local: bool,
     remote_reads: RemoteReadState,
     peers: PeerPool,
 }
 
-impl ExportClient {
+impl BackupPeerClient {
     /// Sends `request` and decodes the response. The error is a message for logging.
     pub(crate) async fn call<T: Decode<()>>(
         &self,
         shard: ShardId,
-        request: ExportRequest,
+        request: BackupRequest,
         deadline: Instant,
     ) -> Result<T, String> {
-        let body = RemoteReadRequest::to_bytes(RemoteRead::Export(request), 0, deadline);
+        let body = RemoteReadRequest::to_bytes(RemoteRead::Backup(request), 0, deadline);
         let response = if self.is_local {
             let response = timeout_at(deadline, self.remote_reads.handle_call(shard, &body)).await;
             response.unwrap_or(Err(Refusal::Expired)).map_err(|refusal| refusal.to_string())?
@@ -176,7 +180,7 @@ impl ExportClient {
 impl Node {
     /// Makes this node's later remote reads of `shard` include all events up to `sequence`.
     pub fn require_event_sequence(&self, shard: ShardId, sequence: u64) {
-        if let Some(sequence_min) = self.remote_reads.required_sequences.get(usize::from(shard.0)) {
+        if let Some(sequence_min) = self.remote_reads.required_event_sequences.get(usize::from(shard.0)) {
             sequence_min.fetch_max(sequence, Ordering::Relaxed);
         }
     }
@@ -188,8 +192,11 @@ impl Node {
         read: RemoteRead,
         timeout: Duration,
     ) -> Result<T, SubmitError> {
-        let sequence_min =
-            self.remote_reads.required_sequences.get(usize::from(shard.0)).ok_or(SubmitError::Unavailable)?;
+        let sequence_min = self
+            .remote_reads
+            .required_event_sequences
+            .get(usize::from(shard.0))
+            .ok_or(SubmitError::Unavailable)?;
         let deadline = Instant::now() + timeout;
         let body = RemoteReadRequest::to_bytes(read, sequence_min.load(Ordering::Relaxed), deadline);
         // Boxed so that this path does not enlarge the futures of local reads.
@@ -201,8 +208,13 @@ impl Node {
         })
     }
 
-    pub(crate) fn export_client(&self, node: NodeId) -> ExportClient {
+    pub(crate) fn backup_peer_client(&self, node: NodeId) -> BackupPeerClient {
         let is_local = node == self.config.node;
-        ExportClient { node, is_local, remote_reads: self.remote_reads.clone(), peers: self.peers.clone() }
+        BackupPeerClient {
+            node,
+            is_local,
+            remote_reads: self.remote_reads.clone(),
+            peers: self.peer_pool.clone(),
+        }
     }
 }

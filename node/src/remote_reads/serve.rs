@@ -11,11 +11,11 @@ use futures_util::stream::poll_fn;
 use raft::peer::Refusal;
 use tokio::time::{Instant, timeout};
 
-use super::{LocalLists, PENDING_READS_MAX, QueuedRead, RemoteRead, RemoteReadRequest};
+use super::{LocalReservationsAndOrders, PENDING_READS_MAX, QueuedRead, RemoteRead, RemoteReadRequest};
 use crate::Node;
 use crate::backup::BackupReadError;
 use crate::backup::exports::SnapshotExports;
-use crate::journal::JournalReadError;
+use crate::event_journal::JournalReadError;
 
 /// How long a read waits for a lagging replica to catch up. The caller then tries another replica.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
@@ -26,76 +26,80 @@ impl Node {
     ///
     /// # Panics
     /// Panics if it is called twice.
-    pub async fn serve_remote_reads(&self, lists: &impl LocalLists) {
-        let receiver = self.remote_reads.receiver.lock().unwrap_or_else(PoisonError::into_inner).take();
+    pub async fn serve_remote_reads(&self, local_records: &impl LocalReservationsAndOrders) {
+        let receiver = self.remote_reads.queue_receiver.lock().unwrap_or_else(PoisonError::into_inner).take();
         let mut receiver = receiver.expect("only one task serves the remote reads");
-        let exports = &SnapshotExports::default();
+        let snapshot_exports = &SnapshotExports::default();
         let serve = |QueuedRead { shard, request, mut reply }| async move {
             let response = tokio::select! {
                 biased;
                 () = reply.closed() => return,
-                response = Box::pin(self.execute_remote_read(lists, exports, shard, request)) => response,
+                response = Box::pin(self.execute_remote_read(local_records, snapshot_exports, shard, request)) => response,
             };
             // The caller may have timed out.
             drop(reply.send(response));
         };
         let reads =
             poll_fn(|context| receiver.poll_recv(context)).for_each_concurrent(PENDING_READS_MAX, serve);
-        tokio::join!(reads, exports.run_expiry_loop());
+        tokio::join!(reads, snapshot_exports.run_expiry_loop());
     }
 
     async fn execute_remote_read(
         &self,
-        lists: &impl LocalLists,
-        exports: &SnapshotExports,
+        local_records: &impl LocalReservationsAndOrders,
+        snapshot_exports: &SnapshotExports,
         shard: ShardId,
         RemoteReadRequest { sequence_min, timeout_ms, read }: RemoteReadRequest,
     ) -> Result<Bytes, Refusal> {
         let deadline = Instant::now() + Duration::from_millis(timeout_ms.into());
-        if !matches!(read, RemoteRead::Export(_)) {
-            self.wait_for_event(shard, sequence_min).await?;
+        if !matches!(read, RemoteRead::Backup(_)) {
+            self.wait_until_event_applied(shard, sequence_min).await?;
         }
         match read {
-            RemoteRead::Events { after, limit } => {
-                encode_journal_response(self.read_event_page(shard, after, limit).await)
+            RemoteRead::Events { after_sequence, limit } => {
+                encode_journal_response(self.read_event_page(shard, after_sequence, limit).await)
             }
-            RemoteRead::EventSequence => encode_journal_response(self.applied_event_sequence(shard).await),
+            RemoteRead::AppliedEventSequence => {
+                encode_journal_response(self.applied_event_sequence(shard).await)
+            }
             RemoteRead::OldestEventCursor => {
-                encode_journal_response(self.oldest_shared_event_cursor(shard).await)
+                encode_journal_response(self.oldest_cluster_wide_event_cursor(shard).await)
             }
             RemoteRead::EventCursorAt(time) => {
                 encode_journal_response(self.event_cursor_at(shard, time).await)
             }
-            RemoteRead::Consumers => encode_response(self.consumer_positions(shard).await),
-            RemoteRead::LocateOrder { target, generation_min } => {
-                encode_response(self.locate_order(shard, &target, generation_min).await)
+            RemoteRead::EventConsumerPositions => encode_response(self.consumer_positions(shard).await),
+            RemoteRead::LocateOrder { target, archive_generation_min } => {
+                encode_response(self.locate_order(shard, &target, archive_generation_min).await)
             }
             RemoteRead::RestoreErasedOrders(buyer) => {
                 encode_response(self.restore_erased_orders(shard, &buyer, deadline).await.ok())
             }
-            RemoteRead::ReservationCursor(id) => encode_response(self.reservation_cursor(id).await.ok()),
-            RemoteRead::OrderCursor(id) => encode_response(self.order_cursor(id).await.ok()),
+            RemoteRead::ReservationPageCursor(id) => encode_response(self.reservation_cursor(id).await.ok()),
+            RemoteRead::OrderPageCursor(id) => encode_response(self.order_cursor(id).await.ok()),
             RemoteRead::Reservations(query) => {
-                encode_response(lists.shard_reservations(shard, sequence_min, query).await)
+                encode_response(local_records.shard_reservations(shard, sequence_min, query).await)
             }
             RemoteRead::Orders(query) => {
-                encode_response(lists.shard_orders(shard, sequence_min, query).await)
+                encode_response(local_records.shard_orders(shard, sequence_min, query).await)
             }
-            RemoteRead::JournalPage { after, through } => {
-                encode_file_response(self.journal_page(shard, after, through).await)
+            RemoteRead::EventJournalPage { after_sequence, through_sequence } => {
+                encode_file_response(self.journal_page(shard, after_sequence, through_sequence).await)
             }
             RemoteRead::ArchiveFile { id, log_index } => {
                 encode_file_response(self.archive_file_for_backup(shard, id, log_index).await)
             }
-            RemoteRead::OpenSnapshot => {
+            RemoteRead::OpenBackupSnapshot => {
                 let file = self.take_backup_snapshot(shard, deadline).await.ok();
-                encode_response(file.map(|file| exports.open_file(self.config.node, shard, file)))
+                encode_response(file.map(|file| snapshot_exports.export_file(self.config.node, shard, file)))
             }
-            RemoteRead::Export(request) => exports.handle_request(self, shard, request, deadline).await,
+            RemoteRead::Backup(request) => {
+                snapshot_exports.handle_request(self, shard, request, deadline).await
+            }
         }
     }
 
-    async fn wait_for_event(&self, shard: ShardId, sequence: u64) -> Result<(), Refusal> {
+    async fn wait_until_event_applied(&self, shard: ShardId, sequence: u64) -> Result<(), Refusal> {
         let replica = self.replicas.get_serving(shard).ok_or(Refusal::UnknownShard)?;
         let mut applied = replica.stats.watch_event_sequence();
         drop(replica);

@@ -13,8 +13,8 @@ use tracing::{error, info};
 use crate::Error;
 use crate::cluster_view::ClusterView;
 use crate::config::Role;
-use crate::membership::members;
-use crate::replica::{Replica, ReplicaDeps, SavedState};
+use crate::membership::members_publisher;
+use crate::replica::{Replica, ReplicaDeps, SavedShardState};
 use crate::replicas::store::ReplicaStore;
 use crate::replicas::{ReplicaSlot, Replicas};
 
@@ -33,18 +33,20 @@ pub(crate) struct ReplicaLifecycle {
 
 impl ReplicaLifecycle {
     /// Opens the replicas that have data, and the replicas whose Raft group this node may have to bootstrap.
-    /// `states` is in shard order.
-    pub(crate) async fn open_at_startup(&self, states: Vec<SavedState>) -> Result<(), Error> {
+    /// `saved_states` is in shard order.
+    pub(crate) async fn open_at_startup(&self, saved_states: Vec<SavedShardState>) -> Result<(), Error> {
         let config = &self.deps.config;
         let initial_placement = config.initial_placement();
-        for (slot, state) in self.replicas.slots().iter().zip(states).filter(|(slot, _)| !slot.is_deleted()) {
+        for (slot, state) in
+            self.replicas.slots().iter().zip(saved_states).filter(|(slot, _)| !slot.is_deleted())
+        {
             let is_initial_voter = config.can_bootstrap()
                 && initial_placement
                     .get(usize::from(slot.shard.0))
                     .is_some_and(|shard| shard.voters.contains(&config.node));
             if state.has_snapshot()
-                || !is_unused(slot)
-                || (is_initial_voter && !self.cluster_view.is_group_known(slot.shard))
+                || !has_never_had_replica_data(slot)
+                || (is_initial_voter && !self.cluster_view.is_raft_group_known(slot.shard))
             {
                 self.start(slot, state).await?;
             }
@@ -65,7 +67,7 @@ impl ReplicaLifecycle {
                 if stop.run_until_cancelled(sleep(RETRY_INTERVAL)).await.is_none() {
                     return;
                 }
-                result = self.store.finish_deletion(slot).await.map_err(Error::Deletion);
+                result = self.store.finish_deletion(slot).await.map_err(Error::ReplicaDeletion);
             }
         }
     }
@@ -77,7 +79,7 @@ impl ReplicaLifecycle {
         stop: &CancellationToken,
     ) -> Option<Result<(), Error>> {
         let Some(replica) = slot.replica() else {
-            stop.run_until_cancelled(slot.open_requests.notified()).await?;
+            stop.run_until_cancelled(slot.open_signal.notified()).await?;
             return Some(if self.deps.config.role() == Role::Storage {
                 self.open(slot, stop).await
             } else {
@@ -99,15 +101,15 @@ impl ReplicaLifecycle {
             return Some(self.open(slot, stop).await);
         };
         let mut result = Ok(());
-        if !is_unused(slot) {
-            result = self.store.delete(slot, removal_index).await.map_err(Error::Deletion);
+        if !has_never_had_replica_data(slot) {
+            result = self.store.delete(slot, removal_index).await.map_err(Error::ReplicaDeletion);
             if result.is_ok() {
                 info!(shard = %slot.shard, "deleted the replica, because the shard has moved to other nodes");
             }
         }
         // Discard any pending request to open the replica, because it may predate the removal. A leader that
         // still needs the replica sends the request again.
-        let _stale = slot.open_requests.notified().now_or_never();
+        let _stale = slot.open_signal.notified().now_or_never();
         Some(result)
     }
 
@@ -136,7 +138,7 @@ impl ReplicaLifecycle {
     /// Returns the log index of the shard's current membership, if the shard's leader confirms that this node
     /// is not a member.
     async fn confirm_removal(&self, shard: ShardId) -> Option<u64> {
-        let members = self.cluster_view.confirmed_members(shard).await?;
+        let members = self.cluster_view.fetch_confirmed_members(shard).await?;
         members.log_index.filter(|_| !members.contains(self.deps.config.node))
     }
 
@@ -145,21 +147,21 @@ impl ReplicaLifecycle {
         if stop.is_cancelled() {
             return Ok(());
         }
-        self.store.prepare_to_open(slot).await.map_err(Error::Deletion)?;
-        let state = SavedState::load(&self.deps.snapshots, &self.deps.config, slot.shard).await?;
+        self.store.prepare_to_open(slot).await.map_err(Error::ReplicaDeletion)?;
+        let state = SavedShardState::load(&self.deps.snapshots, &self.deps.config, slot.shard).await?;
         self.start(slot, state).await?;
         info!(shard = %slot.shard, "opened a replica");
         Ok(())
     }
 
-    async fn start(&self, slot: &ReplicaSlot, state: SavedState) -> Result<(), Error> {
+    async fn start(&self, slot: &ReplicaSlot, state: SavedShardState) -> Result<(), Error> {
         let replica = Arc::new(Replica::start(&self.deps, slot, state).await?);
         // Read the membership from the Raft state, because openraft's metrics do not show it yet. An error
         // means that the Raft group has failed. A separate task watches for that failure and handles it.
         let stored_membership =
             replica.raft.with_raft_state(|state| Arc::clone(state.membership_state.effective())).await;
         if let Ok(stored) = stored_membership {
-            members::publish_membership(&self.replicas, &replica, &stored);
+            members_publisher::publish_membership(&self.replicas, &replica, &stored);
         }
         self.replicas.set_replica(slot, Some(replica));
         Ok(())
@@ -168,6 +170,6 @@ impl ReplicaLifecycle {
 
 /// Returns whether this node has never voted or stored an entry in the shard's Raft group, and has never
 /// deleted a replica of the shard.
-fn is_unused(slot: &ReplicaSlot) -> bool {
+fn has_never_had_replica_data(slot: &ReplicaSlot) -> bool {
     slot.log.vote().is_none() && slot.log.last_log_id().is_none() && !slot.has_tombstone()
 }

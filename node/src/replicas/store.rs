@@ -10,8 +10,8 @@ use raft::disk::Disk;
 use raft::snapshot::SnapshotStore;
 use raft::tombstone::{Tombstone, TombstoneStore};
 
-use crate::archive::Archive;
-use crate::journal;
+use crate::event_journal;
+use crate::order_archive::Archive;
 use crate::replicas::ReplicaSlot;
 
 /// The stored data of all replicas in a data directory. Every method requires that the replica in the given
@@ -39,13 +39,13 @@ impl ReplicaStore {
     /// Deletes the replica. `removal_index` is the log index of a committed Raft membership that excludes
     /// this node. After an error, do not use the data, and call [`ReplicaStore::finish_deletion`] to retry.
     pub(crate) async fn delete(&self, slot: &ReplicaSlot, removal_index: u64) -> io::Result<()> {
-        let earlier_last_log_id = slot.tombstone.borrow().and_then(|earlier| earlier.last_log_id);
+        let old_tombstone_last_log_id = slot.tombstone.borrow().and_then(|earlier| earlier.last_log_id);
         // Read the snapshot's last log id too. Just after a snapshot is installed, it can be ahead of the
         // log's last id.
         let (snapshots, shard) = (self.snapshots.clone(), slot.shard);
         let snapshot = blocking::run(move || snapshots.current(shard)).await?.map_err(io::Error::other)?;
         let snapshot_last_log_id = snapshot.and_then(|file| file.meta().last_log_id);
-        let last_log_id = slot.log.last_log_id().max(snapshot_last_log_id).max(earlier_last_log_id);
+        let last_log_id = slot.log.last_log_id().max(snapshot_last_log_id).max(old_tombstone_last_log_id);
         #[cfg(feature = "simulation")]
         crate::simulation::on_replica_deleted(shard);
         // Set the tombstone in memory before saving it, because a failed write may still reach the disk.
@@ -86,7 +86,7 @@ impl ReplicaStore {
         let snapshots = self.snapshots.clone();
         let removal = blocking::run(move || {
             snapshots.remove(shard).map_err(io::Error::other)?;
-            journal::remove(&*disk, &data_dir, shard)
+            event_journal::remove(&*disk, &data_dir, shard)
         });
         removal.await??;
         self.archive.remove_shard(shard).await

@@ -14,16 +14,16 @@ const SHARD: ShardId = ShardId(0);
 
 fn node_config(
     node: NodeId,
-    members: BTreeMap<NodeId, String>,
+    peer_addresses: BTreeMap<NodeId, String>,
     replica_count: u16,
     data_dir: &Path,
 ) -> Config {
     Config {
-        cluster: "test".to_owned(),
+        cluster_name: "test".to_owned(),
         node,
         http_address: String::new(),
-        members,
-        attributes: BTreeMap::new(),
+        peer_addresses,
+        node_attributes: BTreeMap::new(),
         replica_count,
         shard_count: 1,
         data_dir: data_dir.to_owned(),
@@ -33,10 +33,10 @@ fn node_config(
             election_max: Duration::from_secs(2),
         },
         segment_bytes: 1 << 20,
-        cache_bytes: 1 << 20,
+        log_cache_bytes: 1 << 20,
         snapshot_log_bytes: 64 << 20,
-        retained_entries: Config::RETAINED_ENTRIES,
-        journal_retention: crate::journal::JournalRetention::default(),
+        retained_entry_count: Config::DEFAULT_RETAINED_ENTRY_COUNT,
+        journal_retention: crate::event_journal::JournalRetention::default(),
         archive_after: None,
         max_state_machine_version: engine::MAX_STATE_MACHINE_VERSION,
     }

@@ -34,7 +34,7 @@ const CALL_BYTES_MAX: usize = 7 << 20;
 const REPLY_BYTES_MAX: usize = 128 << 10;
 /// Upper bound on the size of a request to join a waiting room or other waiting list, or of its reply. The
 /// reply can include the waiting room's message to buyers, of up to 4,000 bytes.
-const JOIN_BYTES_MAX: usize = 5 << 10;
+const WAITING_LIST_JOIN_BYTES_MAX: usize = 5 << 10;
 /// Typical encoded size of a reservation request or its reply, used to preallocate buffers.
 const TYPICAL_REQUEST_BYTES: usize = 128;
 /// Maximum number of concurrent RPCs. If only one ran at a time, a request that the leader can refuse at once
@@ -87,7 +87,7 @@ pub enum ForwardOutcome {
 #[derive(Debug)]
 struct QueuedRequest {
     request: LeaderRequest,
-    trace: Option<TraceParent>,
+    trace_parent: Option<TraceParent>,
     deadline: Instant,
     reply_tx: oneshot::Sender<ForwardOutcome>,
 }
@@ -110,12 +110,12 @@ impl Forwarder {
         shard: ShardId,
         peers: PeerPool,
         leader_cache: Arc<LeaderCache>,
-        log: ShardLog,
-        leader: watch::Receiver<Option<NodeId>>,
+        raft_log: ShardLog,
+        leader_rx: watch::Receiver<Option<NodeId>>,
         stats: Arc<ShardStats>,
     ) -> (Forwarder, ForwarderTask) {
         let (sender, queue) = mpsc::channel(QUEUE_CAPACITY);
-        let client = LeaderClient { shard, peers, leader_cache, log, leader, stats };
+        let client = LeaderClient { shard, peers, leader_cache, raft_log, leader_rx, stats };
         (Forwarder(sender), ForwarderTask { client, queue })
     }
 
@@ -126,8 +126,8 @@ impl Forwarder {
         deadline: Instant,
     ) -> Option<oneshot::Receiver<ForwardOutcome>> {
         let (reply_tx, receiver) = oneshot::channel();
-        let trace = TraceParent::current();
-        self.0.try_send(QueuedRequest { request, trace, deadline, reply_tx }).ok()?;
+        let trace_parent = TraceParent::current();
+        self.0.try_send(QueuedRequest { request, trace_parent, deadline, reply_tx }).ok()?;
         Some(receiver)
     }
 }
@@ -177,11 +177,11 @@ fn group_by_leader_term(received: Vec<QueuedRequest>) -> Vec<Vec<QueuedRequest>>
 fn split_by_size(mut batch: Vec<QueuedRequest>) -> impl Iterator<Item = Vec<QueuedRequest>> {
     std::iter::from_fn(move || {
         let mut bytes = encoded_bytes_max(&batch.first()?.request);
-        let fitting = batch[1..].iter().take_while(|queued| {
+        let fitting_requests = batch[1..].iter().take_while(|queued| {
             bytes += encoded_bytes_max(&queued.request);
             bytes <= CALL_BYTES_MAX
         });
-        let rest = batch.split_off(1 + fitting.count());
+        let rest = batch.split_off(1 + fitting_requests.count());
         Some(std::mem::replace(&mut batch, rest))
     })
 }
@@ -196,7 +196,7 @@ fn encoded_bytes_max(request: &LeaderRequest) -> usize {
         ShardOp::Command(Command::WaitingList(command), _)
             if matches!(**command, WaitingListCommand::Join(..)) =>
         {
-            JOIN_BYTES_MAX
+            WAITING_LIST_JOIN_BYTES_MAX
         }
         _ => REPLY_BYTES_MAX,
     }
@@ -209,14 +209,15 @@ struct LeaderClient {
     peers: PeerPool,
     leader_cache: Arc<LeaderCache>,
     /// The shard's Raft log, from which this node's current vote is read.
-    log: ShardLog,
-    leader: watch::Receiver<Option<NodeId>>,
+    raft_log: ShardLog,
+    leader_rx: watch::Receiver<Option<NodeId>>,
     stats: Arc<ShardStats>,
 }
 
 impl LeaderClient {
     async fn send(mut self, batch: Vec<QueuedRequest>, _permit: Arc<OwnedSemaphorePermit>) {
-        let mut traces: Vec<[u8; 24]> = batch.iter().filter_map(|queued| Some(queued.trace?.0)).collect();
+        let mut traces: Vec<[u8; 24]> =
+            batch.iter().filter_map(|queued| Some(queued.trace_parent?.0)).collect();
         // The items of one HTTP batch request share a trace. Send it once, so that the leader creates only
         // one span for it.
         traces.dedup();
@@ -225,53 +226,54 @@ impl LeaderClient {
         let Some(leader_term) = requests.first().map(|request| request.leader_term) else { return };
         let latest_deadline =
             waiters.iter().map(|(deadline, _)| *deadline).max().unwrap_or_else(Instant::now);
-        let count = requests.len();
+        let request_count = requests.len();
         let sender_votes_for_leader =
-            self.log.vote().is_some_and(|vote| LeaderTerm::from(vote.leader_id) == leader_term);
+            self.raft_log.vote().is_some_and(|vote| LeaderTerm::from(vote.leader_id) == leader_term);
         let body = ForwardRequest { requests, traces, sender_votes_for_leader }.to_bytes();
         let started_at = Instant::now();
         let call = self.peers.call(
             leader_term.node,
             self.shard.0,
-            call::FORWARD,
+            call::FORWARD_REQUESTS,
             body,
             latest_deadline + RESPONSE_GRACE,
         );
         let response = tokio::select! {
             response = call => response.map_err(|error| error.is_outcome_unknown()),
-            () = wait_for_new_leader(&mut self.leader, leader_term.node) => Err(true),
+            () = wait_for_new_leader(&mut self.leader_rx, leader_term.node) => Err(true),
         };
-        let replies = response.and_then(|response| self.decode_response(&response, count));
+        let replies = response.and_then(|response| self.decode_response(&response, request_count));
         match &replies {
-            Ok(_) => self.stats.record_forward(started_at.elapsed(), count),
+            Ok(_) => self.stats.record_forward(started_at.elapsed(), request_count),
             Err(_) => self.leader_cache.invalidate(leader_term),
         }
         let mut replies = replies.map(Vec::into_iter);
-        for (_, waiter) in waiters {
+        for (_, reply_tx) in waiters {
             let outcome = match &mut replies {
                 Ok(replies) => replies.next().map_or(ForwardOutcome::Unknown, ForwardOutcome::Replied),
                 Err(true) => ForwardOutcome::Unknown,
                 Err(false) => ForwardOutcome::NotSent,
             };
             // A failed send is ignored, because it only means that the caller stopped waiting.
-            drop(waiter.send(outcome));
+            drop(reply_tx.send(outcome));
         }
     }
 
     /// Returns the replies. On failure it returns `Err(true)`, which means that the requests may have taken
     /// effect.
-    fn decode_response(&self, response: &[u8], count: usize) -> Result<Vec<LeaderReply>, bool> {
+    fn decode_response(&self, response: &[u8], request_count: usize) -> Result<Vec<LeaderReply>, bool> {
         let response = codec::decode::<ForwardResponse>(response).map_err(|_| true)?;
         if let Some(leader_info) = response.leader_info {
             self.leader_cache.update(leader_info);
         }
-        if response.replies.len() == count { Ok(response.replies) } else { Err(true) }
+        if response.replies.len() == request_count { Ok(response.replies) } else { Err(true) }
     }
 }
 
 /// Waits until a node other than `node` is known to be the leader.
-async fn wait_for_new_leader(leader: &mut watch::Receiver<Option<NodeId>>, node: NodeId) {
-    let has_changed = leader.wait_for(|leader| leader.is_some_and(|leader| leader != node)).await.is_ok();
+async fn wait_for_new_leader(leader_rx: &mut watch::Receiver<Option<NodeId>>, old_leader: NodeId) {
+    let has_changed =
+        leader_rx.wait_for(|leader| leader.is_some_and(|leader| leader != old_leader)).await.is_ok();
     if !has_changed {
         // The channel is closed, so no new leader will be reported. Never return: the RPC that runs alongside
         // this future ends at its own deadline.
@@ -287,14 +289,19 @@ mod tests {
 
     #[test]
     fn requests_with_large_replies_are_split_in_order() {
-        let queued = |number| {
+        let queued_request = |number| {
             let op = ShardOp::Query(Query::Product("shoe".parse().expect("valid id")));
             let leader_term = LeaderTerm { term: 1, node: 1 };
             let request =
                 LeaderRequest { op, leader_term, sent_at: UnixMillis(number), not_after: UnixMillis::NEVER };
-            QueuedRequest { request, trace: None, deadline: Instant::now(), reply_tx: oneshot::channel().0 }
+            QueuedRequest {
+                request,
+                trace_parent: None,
+                deadline: Instant::now(),
+                reply_tx: oneshot::channel().0,
+            }
         };
-        let calls: Vec<_> = split_by_size((0..120).map(queued).collect()).collect();
+        let calls: Vec<_> = split_by_size((0..120).map(queued_request).collect()).collect();
         assert_eq!(calls.iter().map(Vec::len).collect::<Vec<_>>(), [56, 56, 8]);
         assert!(calls.iter().flatten().map(|queued| queued.request.sent_at.0).eq(0..120));
     }

@@ -25,7 +25,7 @@ const FETCH_BACKOFF: Duration = Duration::from_millis(10);
 /// [`CachedLeader::log_time_at`] loses 100 ms in this time. With more lag, a client's retry could appear to
 /// have been sent before the first try was refused. The leader would then reject the retry as a delayed
 /// duplicate (see [`crate::shard::idempotency_key_fence`]).
-const TTL_MS: u64 = 50_000;
+const CACHED_LEADER_TTL_MS: u64 = 50_000;
 
 /// A leader's term and secret, and the data to compute a lower bound on its log time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,24 +33,29 @@ pub struct CachedLeader {
     /// The leader and its term.
     pub leader_term: LeaderTerm,
     /// Secret for hashing idempotency keys.
-    pub secret: ShardSecret,
+    pub idempotency_hash_secret: ShardSecret,
     /// Log time that the leader last reported.
     reported_time: UnixMillis,
-    /// Local [`ClockReading::boot_ms`] when that report was received.
+    /// Local [`ClockReading::since_boot_ms`] when that report was received.
     pub(super) received_at_ms: u64,
 }
 
 impl CachedLeader {
-    pub(super) fn new(info: LeaderInfoResponse, reading: ClockReading) -> CachedLeader {
-        let LeaderInfoResponse { leader_term, now, secret } = info;
-        CachedLeader { leader_term, secret, reported_time: now, received_at_ms: reading.boot_ms }
+    pub(super) fn new(info: LeaderInfoResponse, local_time: ClockReading) -> CachedLeader {
+        let LeaderInfoResponse { leader_term, now, idempotency_hash_secret } = info;
+        CachedLeader {
+            leader_term,
+            idempotency_hash_secret,
+            reported_time: now,
+            received_at_ms: local_time.since_boot_ms,
+        }
     }
 
-    /// Returns a lower bound on the leader's log time at the local time `reading`. Requests are stamped with
+    /// Returns a lower bound on the leader's log time at the local time `local_time`. Requests are stamped with
     /// it, and must never appear newer than they are. The leader's clock may run up to 0.1% slow, so this
     /// estimate runs 0.2% slow.
-    pub fn log_time_at(&self, reading: ClockReading) -> UnixMillis {
-        let elapsed = reading.boot_ms.saturating_sub(self.received_at_ms);
+    pub fn log_time_at(&self, local_time: ClockReading) -> UnixMillis {
+        let elapsed = local_time.since_boot_ms.saturating_sub(self.received_at_ms);
         self.reported_time.after(DurationMillis(elapsed - elapsed / 500))
     }
 }
@@ -59,41 +64,44 @@ impl CachedLeader {
 #[derive(Debug)]
 pub struct LeaderCache {
     shard: ShardId,
-    local_info: watch::Receiver<Option<LeaderInfo>>,
+    local_leader_info: watch::Receiver<Option<LeaderInfo>>,
     remote_leader: Mutex<Option<CachedLeader>>,
     /// The node and time of the last failed fetch. The lock is held during a fetch, so that concurrent
     /// callers wait for that fetch instead of starting their own.
-    last_failure: tokio::sync::Mutex<Option<(NodeId, Instant)>>,
+    last_fetch_failure: tokio::sync::Mutex<Option<(NodeId, Instant)>>,
     peers: PeerPool,
 }
 
 impl LeaderCache {
-    /// Creates an empty cache. `local_info` has a value while this node leads the shard.
+    /// Creates an empty cache. `local_leader_info` has a value while this node leads the shard.
     pub fn new(
         shard: ShardId,
-        local_info: watch::Receiver<Option<LeaderInfo>>,
+        local_leader_info: watch::Receiver<Option<LeaderInfo>>,
         peers: PeerPool,
     ) -> LeaderCache {
         LeaderCache {
             shard,
-            local_info,
+            local_leader_info,
             remote_leader: Mutex::default(),
-            last_failure: tokio::sync::Mutex::default(),
+            last_fetch_failure: tokio::sync::Mutex::default(),
             peers,
         }
     }
 
     /// Returns this node's leader info if it leads the shard and is ready to serve.
-    pub fn local_leader(&self, reading: ClockReading) -> Option<CachedLeader> {
-        let info = self.local_info.borrow();
+    pub fn local_leader(&self, local_time: ClockReading) -> Option<CachedLeader> {
+        let info = self.local_leader_info.borrow();
         let info = info.as_ref()?;
-        let reading = ClockReading { boot_ms: reading.boot_ms.max(info.clock.anchored_at_ms()), ..reading };
-        Some(CachedLeader::new(info.to_response(reading), reading))
+        let local_time = ClockReading {
+            since_boot_ms: local_time.since_boot_ms.max(info.clock.anchored_at_boot_ms()),
+            ..local_time
+        };
+        Some(CachedLeader::new(info.to_response(local_time), local_time))
     }
 
     /// Returns the info of `leader`, fetching it unless it is cached or a fetch has just failed.
     pub async fn get_or_fetch(&self, leader: NodeId) -> Option<CachedLeader> {
-        let mut last_failure = self.last_failure.lock().await;
+        let mut last_failure = self.last_fetch_failure.lock().await;
         if let Some(cached) = self.get(leader, ClockReading::now()) {
             return Some(cached);
         }
@@ -115,9 +123,11 @@ impl LeaderCache {
     }
 
     /// Returns the cached info of `leader`, unless it has expired.
-    pub fn get(&self, leader: NodeId, reading: ClockReading) -> Option<CachedLeader> {
+    pub fn get(&self, leader: NodeId, local_time: ClockReading) -> Option<CachedLeader> {
         let remote = *self.remote_leader.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_fresh = |cached: &CachedLeader| reading.boot_ms.saturating_sub(cached.received_at_ms) < TTL_MS;
+        let is_fresh = |cached: &CachedLeader| {
+            local_time.since_boot_ms.saturating_sub(cached.received_at_ms) < CACHED_LEADER_TTL_MS
+        };
         remote.filter(|cached| cached.leader_term.node == leader && is_fresh(cached))
     }
 

@@ -1,11 +1,11 @@
 //! Routes requests from any node to the leader of their shard.
 
 mod forward;
-mod home_lane;
 mod leader_cache;
 mod pause_detector;
 mod router;
 mod send;
+mod stock_lane_redirect;
 
 pub use forward::{ForwardRequest, ForwardResponse, Forwarder};
 pub use leader_cache::LeaderCache;

@@ -1,7 +1,7 @@
 //! Detects process pauses and backdates the requests that are read after one.
 //!
 //! A client may retry a delayed request and be refused. The delayed original must then not take effect, so
-//! the leader rejects older requests with the same idempotency key (see [`crate::shard::key_fence`]). That
+//! the leader rejects older requests with the same idempotency key (see [`crate::shard::refused_key_fence`]). That
 //! check fails if the original gets a timestamp later than its real arrival.
 //!
 //! While the process or its machine is paused, requests sit in kernel buffers with unknown arrival times.
@@ -38,8 +38,8 @@ pub struct PauseDetector {
 #[derive(Debug, Default)]
 struct RecentPauses {
     /// Total running time, excluding pauses.
-    run_ms: u64,
-    /// Start of each pause and the value of `run_ms` at that point.
+    running_time_ms: u64,
+    /// Start of each pause and the value of `running_time_ms` at that point.
     pauses: VecDeque<(u64, u64)>,
 }
 
@@ -47,7 +47,7 @@ impl PauseDetector {
     /// Creates a detector for a process that is running at `reading`.
     pub fn new(reading: ClockReading) -> PauseDetector {
         PauseDetector {
-            last_tick_ms: AtomicU64::new(reading.boot_ms),
+            last_tick_ms: AtomicU64::new(reading.since_boot_ms),
             pause_start_ms: AtomicU64::new(0),
             recent_pauses: Mutex::default(),
         }
@@ -67,24 +67,26 @@ impl PauseDetector {
 
     fn tick(&self, reading: ClockReading) {
         let last_tick_ms = self.last_tick_ms.load(Ordering::Relaxed);
-        let elapsed_ms = reading.boot_ms.saturating_sub(last_tick_ms);
+        let elapsed_ms = reading.since_boot_ms.saturating_sub(last_tick_ms);
         let mut recent = self.recent_pauses.lock().unwrap_or_else(PoisonError::into_inner);
-        let RecentPauses { run_ms, pauses } = &mut *recent;
+        let RecentPauses { running_time_ms, pauses } = &mut *recent;
         if elapsed_ms < PAUSE_MIN_MS {
-            *run_ms += elapsed_ms;
+            *running_time_ms += elapsed_ms;
         } else {
-            pauses.push_back((last_tick_ms, *run_ms));
+            pauses.push_back((last_tick_ms, *running_time_ms));
             // A pause is forgotten only after enough running time. Count some even for a late tick, so that
             // old pauses are still forgotten when every tick is late.
-            *run_ms += TICK_INTERVAL_MS;
+            *running_time_ms += TICK_INTERVAL_MS;
         }
         // Every tick adds running time, so the queue is bounded by the number of ticks in `BUFFER_DRAIN_MS`.
-        while pauses.pop_front_if(|(_, run_ms_before)| *run_ms - *run_ms_before > BUFFER_DRAIN_MS).is_some() {
-        }
+        while pauses
+            .pop_front_if(|(_, run_ms_before)| *running_time_ms - *run_ms_before > BUFFER_DRAIN_MS)
+            .is_some()
+        {}
         self.pause_start_ms
             .store(pauses.front().map_or(0, |(pause_start_ms, _)| *pause_start_ms), Ordering::Relaxed);
         // Release ordering: a reader that sees this tick also sees the pause that it detected.
-        self.last_tick_ms.store(reading.boot_ms, Ordering::Release);
+        self.last_tick_ms.store(reading.since_boot_ms, Ordering::Release);
     }
 
     /// Returns whether a request read at `read_at` may have been buffered during a pause.
@@ -97,11 +99,11 @@ impl PauseDetector {
         let last_tick_ms = self.last_tick_ms.load(Ordering::Acquire);
         let pause_start_ms = match self.pause_start_ms.load(Ordering::Relaxed) {
             // The process has just resumed, and no tick has recorded the pause yet.
-            0 if read_at.boot_ms.saturating_sub(last_tick_ms) >= PAUSE_MIN_MS => last_tick_ms,
+            0 if read_at.since_boot_ms.saturating_sub(last_tick_ms) >= PAUSE_MIN_MS => last_tick_ms,
             0 => return read_at,
             pause_start_ms => pause_start_ms,
         };
-        ClockReading { boot_ms: pause_start_ms.min(read_at.boot_ms), ..read_at }
+        ClockReading { since_boot_ms: pause_start_ms.min(read_at.since_boot_ms), ..read_at }
     }
 }
 
@@ -109,12 +111,12 @@ impl PauseDetector {
 mod tests {
     use super::*;
 
-    fn reading_at(boot_ms: u64) -> ClockReading {
-        ClockReading { boot_ms, ..ClockReading::default() }
+    fn reading_at(since_boot_ms: u64) -> ClockReading {
+        ClockReading { since_boot_ms, ..ClockReading::default() }
     }
 
     fn earliest_arrival(detector: &PauseDetector, boot_ms: u64) -> u64 {
-        detector.earliest_arrival(reading_at(boot_ms)).boot_ms
+        detector.earliest_arrival(reading_at(boot_ms)).since_boot_ms
     }
 
     /// Simulates running without a pause from `from` to `to`.
@@ -138,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn consecutive_pauses_backdate_to_first() {
+    fn request_after_consecutive_pauses_is_backdated_to_the_first() {
         let detector = PauseDetector::new(reading_at(10_000));
         [15_000, 15_050, 17_000].into_iter().for_each(|boot_ms| detector.tick(reading_at(boot_ms)));
         assert_eq!(earliest_arrival(&detector, 17_050), 10_000, "the process barely ran between the pauses");
@@ -148,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn repeated_pauses_expire() {
+    fn old_pauses_are_forgotten_when_pauses_keep_recurring() {
         let detector = PauseDetector::new(reading_at(10_000));
         let mut boot_ms = 10_000;
         for _ in 0..100 {

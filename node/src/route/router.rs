@@ -13,10 +13,10 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::forward::Forwarder;
-use super::home_lane::{self, NextStep};
 use super::leader_cache::LeaderCache;
 use super::pause_detector::PauseDetector;
 use super::send::{PendingSend, SendOutcome, ShardRoute, time_left};
+use super::stock_lane_redirect::{self, NextStep};
 use crate::replicas::{ReplicaSlot, Replicas};
 use crate::shard::clock::ClockReading;
 use crate::shard::request::ShardOp;
@@ -35,8 +35,8 @@ const STATE_MACHINE_UPGRADE_WAIT_MS: u64 = 1_000;
 #[derive(Clone)]
 pub struct Router {
     routes: Arc<[ShardRoute]>,
-    /// A second route to each shard, used by [`Router::for_lane_control`].
-    lane_control_routes: Arc<[ShardRoute]>,
+    /// A second route to each shard, used by [`Router::for_lane_refills`].
+    lane_refill_routes: Arc<[ShardRoute]>,
     pause_detector: Arc<PauseDetector>,
 }
 
@@ -51,7 +51,7 @@ impl Router {
         let pause_detector = Arc::new(PauseDetector::new(ClockReading::now()));
         let (detector, stop) = (Arc::clone(&pause_detector), stop.clone());
         tasks.spawn(abort_on_panic(async move { detector.run(stop).await }));
-        let route = |slot: &ReplicaSlot, leader_cache: Arc<LeaderCache>| {
+        let build_route = |slot: &ReplicaSlot, leader_cache: Arc<LeaderCache>| {
             let (leader, stats) = (slot.leader.subscribe(), Arc::clone(&slot.stats));
             let (forwarder, forward_task) = Forwarder::new(
                 slot.shard,
@@ -64,14 +64,14 @@ impl Router {
             tasks.spawn(abort_on_panic(forward_task.run()));
             ShardRoute { inbox: Arc::clone(&slot.inbox), leader, leader_cache, forwarder, stats }
         };
-        let both_routes = |slot: &ReplicaSlot| {
+        let build_both_routes = |slot: &ReplicaSlot| {
             let leader_cache =
                 Arc::new(LeaderCache::new(slot.shard, slot.leader_info.clone(), peers.clone()));
-            (route(slot, Arc::clone(&leader_cache)), route(slot, leader_cache))
+            (build_route(slot, Arc::clone(&leader_cache)), build_route(slot, leader_cache))
         };
-        let (routes, lane_control_routes): (Vec<ShardRoute>, Vec<ShardRoute>) =
-            replicas.slots().iter().map(both_routes).unzip();
-        Router { routes: routes.into(), lane_control_routes: lane_control_routes.into(), pause_detector }
+        let (routes, lane_refill_routes): (Vec<ShardRoute>, Vec<ShardRoute>) =
+            replicas.slots().iter().map(build_both_routes).unzip();
+        Router { routes: routes.into(), lane_refill_routes: lane_refill_routes.into(), pause_detector }
     }
 
     /// Returns a router for the reads and stock transfers that refill a stock lane (one shard's share of a
@@ -80,8 +80,8 @@ impl Router {
     /// Reservation requests can wait for a refill, so the refill must not queue behind them. This router
     /// therefore has its own queues for forwarding to leaders. A shared queue could block the refill, because
     /// a queue limits its calls in flight and answers each batch as a whole.
-    pub(crate) fn for_lane_control(&self) -> Router {
-        Router { routes: Arc::clone(&self.lane_control_routes), ..self.clone() }
+    pub(crate) fn for_lane_refills(&self) -> Router {
+        Router { routes: Arc::clone(&self.lane_refill_routes), ..self.clone() }
     }
 
     /// Returns whether this process has just resumed from a pause. Requests then count as having arrived at
@@ -130,9 +130,9 @@ impl Router {
         deadline: Instant,
     ) -> impl Future<Output = Result<CommandResult, SubmitError>> {
         let now = ClockReading::now();
-        let arrived_us = now.boot_us.saturating_sub(u64::try_from(age.as_micros()).unwrap_or(u64::MAX));
-        let boot_ms = self.pause_detector.earliest_arrival(now).boot_ms.min(arrived_us / 1_000);
-        self.send_with_retries(shard, op, (ClockReading { boot_ms, ..now }, now), false, deadline)
+        let arrived_us = now.since_boot_us.saturating_sub(u64::try_from(age.as_micros()).unwrap_or(u64::MAX));
+        let since_boot_ms = self.pause_detector.earliest_arrival(now).since_boot_ms.min(arrived_us / 1_000);
+        self.send_with_retries(shard, op, (ClockReading { since_boot_ms, ..now }, now), false, deadline)
     }
 
     /// Like [`Router::request`] for many operations, whose results are returned in order.
@@ -157,10 +157,10 @@ impl Router {
             _ => PendingSend::NotStarted,
         }));
         let now = Instant::now();
-        let slow_at = now + FIRST_SEND_WAIT_MAX.min(deadline.saturating_duration_since(now) / 4);
+        let first_send_deadline = now + FIRST_SEND_WAIT_MAX.min(deadline.saturating_duration_since(now) / 4);
         let (mut results, mut pending_retries) = (Vec::with_capacity(ops.len()), FuturesUnordered::new());
         for (mut op, mut send) in ops.into_iter().zip(sends) {
-            let outcome = timeout_at(slow_at, &mut send).await.ok();
+            let outcome = timeout_at(first_send_deadline, &mut send).await.ok();
             let mut may_have_executed = false;
             let next =
                 outcome.map(|outcome| self.after_send(shard, &mut op, outcome, &mut may_have_executed));
@@ -202,7 +202,7 @@ impl Router {
         may_have_executed: &mut bool,
     ) -> NextStep {
         match outcome.into_final_result(op, may_have_executed) {
-            Some(result) => home_lane::redirect_or_reply(op, result, self.routes.len()),
+            Some(result) => stock_lane_redirect::redirect_or_reply(op, result, self.routes.len()),
             None => NextStep::Resend(shard),
         }
     }
@@ -225,9 +225,9 @@ impl Router {
             let mut route = self.routes.get(usize::from(shard.0)).ok_or(SubmitError::Unavailable)?;
             // Count the wait from `send_time`. `arrived_at` may be backdated after a process pause, so
             // counting from it would shorten the wait.
-            let wait_until_ms = send_time.boot_ms + STATE_MACHINE_UPGRADE_WAIT_MS;
+            let wait_until_ms = send_time.since_boot_ms + STATE_MACHINE_UPGRADE_WAIT_MS;
             while !route.state_machine_supports(&op) {
-                if send_time.boot_ms >= wait_until_ms || Instant::now() >= deadline {
+                if send_time.since_boot_ms >= wait_until_ms || Instant::now() >= deadline {
                     return Ok(CommandResult::Refused(Refusal::NotReady));
                 }
                 sleep(BACKOFF_MAX).await;
@@ -237,7 +237,7 @@ impl Router {
             while let Some(timeout) = time_left(deadline) {
                 let outcome = route.send(&op, (arrived_at, send_time), (deadline, timeout)).await;
                 if let Some(result) = outcome.into_final_result(&op, &mut may_have_executed) {
-                    match home_lane::redirect_or_reply(&mut op, result, self.routes.len()) {
+                    match stock_lane_redirect::redirect_or_reply(&mut op, result, self.routes.len()) {
                         NextStep::Reply(result) => return result,
                         NextStep::Resend(shard) => route = &self.routes[usize::from(shard.0)],
                     }

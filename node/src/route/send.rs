@@ -68,7 +68,7 @@ impl ShardRoute {
     /// Returns whether the shard's active state machine version supports `op`. If an unsupported `op` were
     /// sent, a leader on an older release would fail to decode the whole forwarded batch.
     pub(super) fn state_machine_supports(&self, op: &ShardOp) -> bool {
-        op.required_version() <= self.stats.active_state_machine_version()
+        op.required_state_machine_version() <= self.stats.active_state_machine_version()
     }
 
     /// Returns the leader, or `None` if it is unknown or its term and clock must first be fetched.
@@ -180,21 +180,23 @@ pub(super) fn time_left(deadline: Instant) -> Option<Duration> {
 /// to see that this copy predates the refusal and must not be executed.
 fn build_request(
     op: &ShardOp,
-    cached: CachedLeader,
+    cached_leader: CachedLeader,
     (arrived_at, send_time): (ClockReading, ClockReading),
     timeout: Duration,
 ) -> LeaderRequest {
-    let now = cached.log_time_at(send_time);
+    let leader_now = cached_leader.log_time_at(send_time);
     // Measure the request's age up to the moment that `now` describes. That moment is normally `send_time`.
     // If the leader's clock reading was received after `send_time`, it is the time of receipt.
-    let age_ms = send_time.boot_ms.max(cached.received_at_ms).saturating_sub(arrived_at.boot_ms);
+    let age_ms =
+        send_time.since_boot_ms.max(cached_leader.received_at_ms).saturating_sub(arrived_at.since_boot_ms);
     // The request must never look newer than it is. The leader's clock may run 0.1% fast, so add 0.2% to the
     // age.
-    let sent_at = UnixMillis(now.0.saturating_sub(age_ms + age_ms / 500));
+    let sent_at = UnixMillis(leader_now.0.saturating_sub(age_ms + age_ms / 500));
     let timeout =
         DurationMillis(u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX)).min(SENT_REQUEST_TTL);
-    let (op, leader_term) = (op.fingerprinted(cached.secret), cached.leader_term);
-    LeaderRequest { op, leader_term, sent_at, not_after: now.after(timeout) }
+    let (op, leader_term) =
+        (op.with_fingerprinted_key(cached_leader.idempotency_hash_secret), cached_leader.leader_term);
+    LeaderRequest { op, leader_term, sent_at, not_after: leader_now.after(timeout) }
 }
 
 fn classify_reply(reply: LeaderReply) -> SendOutcome {
@@ -224,10 +226,13 @@ mod tests {
 
     #[tokio::test]
     async fn retry_keeps_original_send_time() {
-        let reading_at = |boot_ms| ClockReading { boot_ms, ..ClockReading::default() };
+        let reading_at = |since_boot_ms| ClockReading { since_boot_ms, ..ClockReading::default() };
         let leader_term = LeaderTerm { term: 2, node: 1 };
-        let info =
-            LeaderInfoResponse { leader_term, now: UnixMillis(1_000_000), secret: ShardSecret([7; 16]) };
+        let info = LeaderInfoResponse {
+            leader_term,
+            now: UnixMillis(1_000_000),
+            idempotency_hash_secret: ShardSecret([7; 16]),
+        };
         let cached = CachedLeader::new(info, reading_at(50_000));
         let op = ShardOp::Query(Query::Product("shoe".parse().expect("valid id")));
         let timeout = Duration::from_secs(5);

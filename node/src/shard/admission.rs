@@ -1,10 +1,10 @@
 //! Admits requests on a shard's leader, in arrival order. Each request is answered, refused, queued for the
 //! next batch of proposals, or parked (held back until it can be decided).
 //!
-//! A queued reservation request claims (sets aside) its units until it commits ([`super::claims`]). A request
+//! A queued reservation request claims (sets aside) its units until it commits ([`super::stock_claims`]). A request
 //! that needs claimed units is parked until the claim commits or fails ([`super::parked_requests`]). A
 //! request is also parked if its lane (this shard's share of the product's stock) has too few units
-//! ([`super::lane_shortage`]).
+//! ([`super::stock_lane_shortage`]).
 
 use engine::waiting_lists::WaitingListCommand;
 use engine::{
@@ -15,11 +15,11 @@ use smallvec::{SmallVec, smallvec};
 use super::clock::ClockReading;
 use super::inflight_batches::{PendingProposal, ProposalMeta};
 use super::inflight_keys::{JoinResult, Waiter};
-use super::lane_shortage::{is_lane_short, outgoing_claim};
 use super::leader_state::LeaderState;
 use super::message::CoreContext;
 use super::request::{LeaderReply, LeaderRequest, NotExecutedReason, ShardOp};
 use super::stats::RequestStage;
+use super::stock_lane_shortage::{is_lane_short, outgoing_claim};
 
 /// Maximum number of commands waiting to be proposed.
 const QUEUED_COMMANDS_MAX: usize = 100_000;
@@ -44,17 +44,17 @@ impl<R> LeaderState<R> {
         // its idempotency keys.
         self.is_leadership_confirmed = is_leadership_confirmed && !self.is_backing_off;
         self.queued_commands.reserve(request_count);
-        let mut rest = requests.into_iter();
-        while !rest.as_slice().is_empty() {
-            let window = &rest.as_slice()[..rest.len().min(PREFETCH_WINDOW)];
+        let mut remaining_requests = requests.into_iter();
+        while !remaining_requests.as_slice().is_empty() {
+            let window = &remaining_requests.as_slice()[..remaining_requests.len().min(PREFETCH_WINDOW)];
             // Check the term and deadline first, so that rejected requests skip the prefetch.
             let validated: SmallVec<[Result<UnixMillis, NotExecutedReason>; PREFETCH_WINDOW]> =
                 window.iter().map(|(request, _)| self.validate(ctx.clock_reading, request)).collect();
             prefetch(engine, window, &validated);
-            for (validated, (request, reply)) in validated.into_iter().zip(rest.by_ref()) {
+            for (validated, (request, reply_to)) in validated.into_iter().zip(remaining_requests.by_ref()) {
                 match validated {
-                    Ok(now) => self.admit(engine, ctx, request, now, reply),
-                    Err(reason) => ctx.reply(reply, LeaderReply::NotExecuted(reason)),
+                    Ok(now) => self.admit(engine, ctx, request, now, reply_to),
+                    Err(reason) => ctx.reply(reply_to, LeaderReply::NotExecuted(reason)),
                 }
             }
         }
@@ -69,10 +69,10 @@ impl<R> LeaderState<R> {
     /// Returns the current time on the leader's clock.
     fn validate(
         &self,
-        reading: ClockReading,
+        clock_reading: ClockReading,
         request: &LeaderRequest,
     ) -> Result<UnixMillis, NotExecutedReason> {
-        let now = self.now(reading).filter(|_| request.leader_term == self.leader_term);
+        let now = self.now(clock_reading).filter(|_| request.leader_term == self.leader_term);
         let now = now.ok_or(NotExecutedReason::NotLeader)?;
         if request.not_after < now { Err(NotExecutedReason::Expired) } else { Ok(now) }
     }
@@ -84,14 +84,14 @@ impl<R> LeaderState<R> {
         ctx: &mut CoreContext<'_, R>,
         request: LeaderRequest,
         now: UnixMillis,
-        reply: R,
+        reply_to: R,
     ) {
-        let waiter = Waiter { reply_to: reply, not_after: request.not_after };
+        let waiter = Waiter { reply_to, deadline: request.not_after };
         match request.op {
             ShardOp::Query(query) => {
                 self.reply_when_confirmed(ctx, waiter, query_reply(engine.query(&query)))
             }
-            ShardOp::Command(..) if engine.secret().is_none() => {
+            ShardOp::Command(..) if engine.hash_key().is_none() => {
                 ctx.reply(waiter.reply_to, LeaderReply::NotExecuted(NotExecutedReason::NotLeader));
             }
             ShardOp::Command(command, key)
@@ -107,7 +107,7 @@ impl<R> LeaderState<R> {
                 {
                     return self.reply_when_confirmed(ctx, waiter, query_reply(result));
                 }
-                if let Some((waiter, has_payment_slot)) = self.deduplicate_fence_and_shed(
+                if let Some((waiter, has_payment_slot)) = self.check_duplicates_and_load(
                     engine,
                     ctx,
                     &command,
@@ -115,7 +115,7 @@ impl<R> LeaderState<R> {
                     (now, request.sent_at),
                     waiter,
                 ) {
-                    let proposal = Proposal { command, key_fingerprint, not_after: waiter.not_after };
+                    let proposal = Proposal { command, key_fingerprint, not_after: waiter.deadline };
                     self.enqueue_or_park(engine, ctx, proposal, waiter, has_payment_slot);
                 }
             }
@@ -125,7 +125,7 @@ impl<R> LeaderState<R> {
     /// Handles repeated idempotency keys, rejects delayed duplicates of refused requests, and sheds load. If
     /// the command passes, returns the waiter and whether the command got a payment slot (capacity for one
     /// payment at the payment provider).
-    fn deduplicate_fence_and_shed(
+    fn check_duplicates_and_load(
         &mut self,
         engine: &Shard,
         ctx: &mut CoreContext<'_, R>,
@@ -137,7 +137,7 @@ impl<R> LeaderState<R> {
         let waiter = match key {
             Some(key) => {
                 let waiter = self.deduplicate(engine, ctx, command, key, waiter)?;
-                if self.key_fence.is_fenced(&key.scope_hash, sent_at) {
+                if self.refused_key_fence.is_fenced(&key.scope_hash, sent_at) {
                     self.reject_superseded(engine, ctx, command, key, waiter);
                     return None;
                 }
@@ -148,12 +148,13 @@ impl<R> LeaderState<R> {
         // During a memory shortage, shed only the reservation requests that would succeed. A refused request
         // uses no memory, so it gets its usual refusal.
         let would_succeed = |attempt| engine.check_reservation_attempt(attempt, key.is_some()).is_ok();
-        let is_full = self.queued_commands.len() >= QUEUED_COMMANDS_MAX
+        let is_overloaded = self.queued_commands.len() >= QUEUED_COMMANDS_MAX
             || (self.parked_requests.is_full() && command.reservation_attempt().is_some())
             || (self.is_short_of_memory
-                && (command.reservation_attempt().is_some_and(would_succeed) || is_join(command)));
+                && (command.reservation_attempt().is_some_and(would_succeed)
+                    || is_waiting_list_join(command)));
         let payment_time_left = engine.payment_time_left(command, key.is_some(), now);
-        if is_full
+        if is_overloaded
             || payment_time_left
                 .is_some_and(|(account, timeout)| !self.payment_admission.try_admit(account, timeout))
         {
@@ -176,7 +177,7 @@ impl<R> LeaderState<R> {
         waiter: Waiter<R>,
         has_payment_slot: bool,
     ) {
-        let Some(attempt) = proposal.command.reservation_attempt() else {
+        let Some(reservation_attempt) = proposal.command.reservation_attempt() else {
             if engine.is_target_missing(&proposal.command) {
                 return self.refuse(
                     ctx,
@@ -189,8 +190,8 @@ impl<R> LeaderState<R> {
             let pending = self.register_waiter(proposal, waiter, has_payment_slot);
             return self.enqueue(pending, claim);
         };
-        let product = &attempt.reserve.product;
-        match engine.check_reservation_attempt(attempt, proposal.key_fingerprint.is_some()) {
+        let product = &reservation_attempt.reserve.product;
+        match engine.check_reservation_attempt(reservation_attempt, proposal.key_fingerprint.is_some()) {
             // Another lane serves this buyer and will decide the request, so do not record the idempotency
             // key as refused here.
             Err(refusal @ Refusal::WrongLane { .. }) => self.refuse(ctx, None, smallvec![waiter], &refusal),
@@ -198,7 +199,7 @@ impl<R> LeaderState<R> {
                 self.refuse(ctx, proposal.key_fingerprint.as_ref(), smallvec![waiter], &refusal);
             }
             Ok(availability)
-                if !self.parked_requests.has_product(product) && self.claims.allows(&availability) =>
+                if !self.parked_requests.has_product(product) && self.stock_claims.allows(&availability) =>
             {
                 let pending = self.register_waiter(proposal, waiter, has_payment_slot);
                 self.enqueue(pending, Some(availability.claim));
@@ -319,7 +320,7 @@ fn query_reply(result: Result<ShardResponse, Refusal>) -> LeaderReply {
 }
 
 /// Returns whether `command` adds a buyer to a queue, waitlist or lottery.
-fn is_join(command: &Command) -> bool {
+fn is_waiting_list_join(command: &Command) -> bool {
     matches!(command, Command::WaitingList(list_command) if matches!(**list_command, WaitingListCommand::Join(..)))
 }
 

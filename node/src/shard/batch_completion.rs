@@ -9,10 +9,10 @@ use std::hint::black_box;
 use engine::{Outcome, PREFETCH_WINDOW, Refusal, Shard};
 
 use super::inflight_batches::{InflightBatch, PendingProposal};
-use super::lane_shortage::product_with_short_lane;
 use super::leader_state::LeaderState;
 use super::message::CoreContext;
 use super::request::{LeaderReply, NotExecutedReason};
+use super::stock_lane_shortage::product_with_short_lane;
 
 /// Minimum batch size at which the data for the replies is prefetched. Applying a batch this large evicts
 /// that data from the CPU caches.
@@ -50,9 +50,9 @@ impl<R> LeaderState<R> {
                 self.release_payment_slot(proposal, &meta);
             }
             let waiters = self.take_waiters(proposal, meta);
-            let (done, replayed) = match outcome {
-                Outcome::Done(done) => (done, false),
-                Outcome::Replayed(done) => (done, true),
+            let (success, replayed) = match outcome {
+                Outcome::Done(success) => (success, false),
+                Outcome::Replayed(success) => (success, true),
                 // The command missed its deadline or needs a newer state machine version. Reply "not
                 // executed" instead of refusing, so that the senders can retry. A retry can succeed even
                 // after a missed deadline, because the waiters may include duplicate requests with later
@@ -65,7 +65,7 @@ impl<R> LeaderState<R> {
                 // The refusal is committed, so it can be sent without confirming that this node still leads.
                 Outcome::Refused(refusal) => {
                     if let (Some(key), Some(now)) = (&proposal.key_fingerprint, self.now(ctx.clock_reading)) {
-                        self.key_fence.record_refusal(key.scope_hash, now);
+                        self.refused_key_fence.record_refusal(key.scope_hash, now);
                     }
                     waiters
                         .into_iter()
@@ -74,8 +74,10 @@ impl<R> LeaderState<R> {
                 }
             };
             for (position, waiter) in waiters.into_iter().enumerate() {
-                let reply =
-                    LeaderReply::Done { response: engine.response(done), replayed: replayed || position > 0 };
+                let reply = LeaderReply::Done {
+                    response: engine.response(success),
+                    replayed: replayed || position > 0,
+                };
                 ctx.reply(waiter.reply_to, reply);
             }
         }

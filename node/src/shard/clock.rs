@@ -11,11 +11,11 @@ use engine::{DurationMillis, UnixMillis};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ClockReading {
     /// [`platform::micros_since_boot`] in milliseconds. Monotonic, and advances during suspend.
-    pub boot_ms: u64,
+    pub since_boot_ms: u64,
     /// Wall clock in milliseconds since the Unix epoch. May jump.
     pub wall_ms: u64,
     /// The monotonic clock of `boot_ms` in microseconds, for latency measurements.
-    pub boot_us: u64,
+    pub since_boot_us: u64,
 }
 
 impl ClockReading {
@@ -24,19 +24,19 @@ impl ClockReading {
         #[cfg(feature = "simulation")]
         if let Some(host) = raft::simulation::current_host() {
             return ClockReading {
-                boot_ms: host.ms_since_boot(),
+                since_boot_ms: host.ms_since_boot(),
                 wall_ms: host.wall_clock_ms(),
-                boot_us: boot_us(),
+                since_boot_us: micros_since_boot(),
             };
         }
-        let boot_us = boot_us();
+        let since_boot_us = micros_since_boot();
         let wall_ms = u64::try_from(telemetry::wall_clock::now().as_millis()).unwrap_or(u64::MAX);
-        ClockReading { boot_ms: boot_us / 1_000, wall_ms, boot_us }
+        ClockReading { since_boot_ms: since_boot_us / 1_000, wall_ms, since_boot_us }
     }
 }
 
 /// Returns the current [`ClockReading::boot_us`]. Costs one vDSO call.
-pub(super) fn boot_us() -> u64 {
+pub(super) fn micros_since_boot() -> u64 {
     #[cfg(feature = "simulation")]
     if let Some(host) = raft::simulation::current_host() {
         return host.ms_since_boot() * 1_000;
@@ -94,7 +94,7 @@ const WALL_CLOCK_GAP_MAX: DurationMillis = DurationMillis(5_000);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogClock {
     anchor_log_time: UnixMillis,
-    anchored_at_ms: u64,
+    anchored_at_boot_ms: u64,
     slew_ppm: i64,
 }
 
@@ -120,39 +120,39 @@ impl LogClock {
             .max()
             .map(|estimate| estimate.log_time.max(last_entry_time));
         let wall = median_wall_clock(times, estimate.unwrap_or(last_entry_time));
-        let correct_lag = |estimate: UnixMillis| {
+        let wall_if_slightly_ahead = |estimate: UnixMillis| {
             wall.filter(|wall| *wall > estimate && wall.since(estimate) <= WALL_CLOCK_GAP_MAX)
         };
-        let start = estimate.map(|estimate| correct_lag(estimate).unwrap_or(estimate)).or(wall);
+        let start = estimate.map(|estimate| wall_if_slightly_ahead(estimate).unwrap_or(estimate)).or(wall);
         let anchor_log_time = start.map_or(last_entry_time, |start| start.max(last_entry_time));
-        LogClock { anchor_log_time, anchored_at_ms: reading.boot_ms, slew_ppm: 0 }
+        LogClock { anchor_log_time, anchored_at_boot_ms: reading.since_boot_ms, slew_ppm: 0 }
     }
 
     pub fn now(&self, reading: ClockReading) -> UnixMillis {
-        let elapsed_ms = reading.boot_ms.saturating_sub(self.anchored_at_ms);
+        let elapsed_ms = reading.since_boot_ms.saturating_sub(self.anchored_at_boot_ms);
         let slewed_ms = i128::from(elapsed_ms) * i128::from(1_000_000 + self.slew_ppm) / 1_000_000;
         self.anchor_log_time.after(DurationMillis(u64::try_from(slewed_ms).unwrap_or(0)))
     }
 
     /// Returns the [`ClockReading::boot_ms`] at which the clock was created or last corrected.
     /// [`LogClock::now`] treats an earlier reading as if it were taken at that moment.
-    pub(crate) fn anchored_at_ms(&self) -> u64 {
-        self.anchored_at_ms
+    pub(crate) fn anchored_at_boot_ms(&self) -> u64 {
+        self.anchored_at_boot_ms
     }
 
     /// Slews toward the lower median of the plausible wall clocks, by at most [`SLEW_MAX_PPM`]. Returns the
     /// difference between the earliest and latest wall clock.
     pub fn slew_toward_median(&mut self, reading: ClockReading, times: &[NodeTime]) -> DurationMillis {
         let now = self.now(reading);
-        *self = LogClock { anchor_log_time: now, anchored_at_ms: reading.boot_ms, slew_ppm: 0 };
-        let walls = times.iter().map(|time| time.wall);
+        *self = LogClock { anchor_log_time: now, anchored_at_boot_ms: reading.since_boot_ms, slew_ppm: 0 };
+        let wall_clocks = times.iter().map(|time| time.wall);
         let Some(median) = median_wall_clock(times, now) else { return DurationMillis(0) };
         let offset_ms = i128::from(median.0) - i128::from(now.0);
         let ideal_ppm = offset_ms * 1_000_000 / i128::from(CORRECTION_PERIOD_MS);
         let limit = i128::from(SLEW_MAX_PPM);
         self.slew_ppm = i64::try_from(ideal_ppm.clamp(-limit, limit)).expect("clamped to a small range");
-        let latest_wall = walls.clone().max().unwrap_or_default();
-        latest_wall.since(walls.min().unwrap_or_default())
+        let latest_wall = wall_clocks.clone().max().unwrap_or_default();
+        latest_wall.since(wall_clocks.min().unwrap_or_default())
     }
 }
 
@@ -162,12 +162,12 @@ impl LogClock {
 /// forward under the next leader. No clock is ignored if most are far behind, because then log time itself
 /// must be ahead. That happens after several clocks were wrong at once.
 fn median_wall_clock(times: &[NodeTime], log_time: UnixMillis) -> Option<UnixMillis> {
-    let walls = times.iter().map(|time| time.wall);
+    let wall_clocks = times.iter().map(|time| time.wall);
     let is_behind = |wall: &UnixMillis| log_time.since(*wall) > WALL_CLOCK_GAP_MAX;
-    if walls.clone().filter(is_behind).count() * 2 > times.len() {
-        return lower_median(walls);
+    if wall_clocks.clone().filter(is_behind).count() * 2 > times.len() {
+        return lower_median(wall_clocks);
     }
-    lower_median(walls.filter(|wall| !is_behind(wall)))
+    lower_median(wall_clocks.filter(|wall| !is_behind(wall)))
 }
 
 fn lower_median(times: impl Iterator<Item = UnixMillis>) -> Option<UnixMillis> {
@@ -182,8 +182,8 @@ mod tests {
 
     const DAY_MS: u64 = 86_400_000;
 
-    fn reading_at(boot_ms: u64) -> ClockReading {
-        ClockReading { boot_ms, ..ClockReading::default() }
+    fn reading_at(since_boot_ms: u64) -> ClockReading {
+        ClockReading { since_boot_ms, ..ClockReading::default() }
     }
 
     fn wall_clock_only(wall: UnixMillis) -> NodeTime {
@@ -286,10 +286,10 @@ mod tests {
     /// The only estimate lags by six seconds, and the newest log entry by two.
     #[test]
     fn newest_entry_overrides_older_estimate() {
-        let (newest, now) = (UnixMillis(12_000), UnixMillis(14_000));
+        let (newest_entry_time, now) = (UnixMillis(12_000), UnixMillis(14_000));
         let clock = LogClock::from_quorum_times(
             reading_at(0),
-            newest,
+            newest_entry_time,
             &[with_estimate(4, 8_000, now.0), wall_clock_only(now)],
         );
         assert_eq!(clock.now(reading_at(0)), now);
@@ -297,16 +297,17 @@ mod tests {
 
     #[test]
     fn start_time_ignores_wall_clock_far_behind() {
-        let (newest, now) = (UnixMillis(2 * DAY_MS), UnixMillis(2 * DAY_MS + 7_000));
-        let start_time =
-            |times: &[NodeTime]| LogClock::from_quorum_times(reading_at(0), newest, times).now(reading_at(0));
+        let (newest_entry_time, now) = (UnixMillis(2 * DAY_MS), UnixMillis(2 * DAY_MS + 7_000));
+        let start_time = |times: &[NodeTime]| {
+            LogClock::from_quorum_times(reading_at(0), newest_entry_time, times).now(reading_at(0))
+        };
         assert_eq!(
             start_time(&[wall_clock_only(UnixMillis(DAY_MS)), wall_clock_only(now)]),
             now,
             "the shard was only idle"
         );
         let stale_estimate = NodeTime {
-            estimate: Some(LogTimeEstimate { term: 4, log_time: newest }),
+            estimate: Some(LogTimeEstimate { term: 4, log_time: newest_entry_time }),
             wall: UnixMillis(DAY_MS),
         };
         assert_eq!(
@@ -314,27 +315,27 @@ mod tests {
             UnixMillis(now.0 - 3_000),
             "the estimate lagged"
         );
-        let slightly_behind = UnixMillis(newest.0 - WALL_CLOCK_GAP_MAX.0);
+        let slightly_behind = UnixMillis(newest_entry_time.0 - WALL_CLOCK_GAP_MAX.0);
         assert_eq!(
             start_time(&[wall_clock_only(slightly_behind), wall_clock_only(now)]),
-            newest,
+            newest_entry_time,
             "the earlier plausible clock counts"
         );
-        let three = [UnixMillis(DAY_MS), now, UnixMillis(3 * DAY_MS)].map(wall_clock_only);
-        assert_eq!(start_time(&three), now);
+        let three_node_times = [UnixMillis(DAY_MS), now, UnixMillis(3 * DAY_MS)].map(wall_clock_only);
+        assert_eq!(start_time(&three_node_times), now);
     }
 
     #[test]
     fn log_time_ahead_of_most_wall_clocks_keeps_advancing() {
-        let newest = UnixMillis(2 * DAY_MS);
+        let newest_entry_time = UnixMillis(2 * DAY_MS);
         for times in [&[DAY_MS, DAY_MS][..], &[DAY_MS, DAY_MS, 3 * DAY_MS], &[DAY_MS]] {
             let times: Vec<NodeTime> = times.iter().map(|&time| wall_clock_only(UnixMillis(time))).collect();
-            let mut clock = LogClock::from_quorum_times(reading_at(0), newest, &times);
-            assert_eq!(clock.now(reading_at(0)), newest);
+            let mut clock = LogClock::from_quorum_times(reading_at(0), newest_entry_time, &times);
+            assert_eq!(clock.now(reading_at(0)), newest_entry_time);
             clock.slew_toward_median(reading_at(0), &times);
             assert_eq!(
                 clock.now(reading_at(1_000)),
-                newest.after(DurationMillis(999)),
+                newest_entry_time.after(DurationMillis(999)),
                 "the clock advances, slewed down"
             );
         }

@@ -48,33 +48,33 @@ impl ClockPoller {
     /// Returns the clock readings of at least a quorum of voters. They include `own_time`, which this node
     /// read at `read_at`. Returns `None` if no quorum responds in time.
     pub async fn poll_quorum(&self, read_at: ClockReading, own_time: NodeTime) -> Option<Vec<NodeTime>> {
-        let members = self.membership.get();
-        let mut other_voters = members.all_voters();
+        let membership = self.membership.get();
+        let mut other_voters = membership.all_voters();
         other_voters.remove(&self.local_id);
-        let mut responded = BTreeSet::from([self.local_id]);
+        let mut responded_nodes = BTreeSet::from([self.local_id]);
         let mut samples = vec![(own_time, read_at)];
         let mut deadline = Instant::now() + QUORUM_TIMEOUT;
         let mut pending: FuturesUnordered<_> =
             other_voters.iter().map(|&node| self.poll_node(node, deadline)).collect();
-        while responded.len() <= other_voters.len() {
+        while responded_nodes.len() <= other_voters.len() {
             match tokio::time::timeout_at(deadline, pending.next()).await {
                 Ok(Some((node, Some(time)))) => {
-                    responded.insert(node);
+                    responded_nodes.insert(node);
                     samples.push((time, ClockReading::now()));
                 }
                 Ok(Some((_, None))) => {}
                 Ok(None) | Err(_) => break,
             }
-            if members.is_quorum(&responded) {
+            if membership.is_quorum(&responded_nodes) {
                 deadline = deadline.min(Instant::now() + STRAGGLER_TIMEOUT);
             }
         }
         // Advance each sample by the time since it was received.
-        let now_ms = ClockReading::now().boot_ms;
+        let now_ms = ClockReading::now().since_boot_ms;
         let advance = |(time, received_at): (NodeTime, ClockReading)| {
-            time.after(DurationMillis(now_ms.saturating_sub(received_at.boot_ms)))
+            time.after(DurationMillis(now_ms.saturating_sub(received_at.since_boot_ms)))
         };
-        members.is_quorum(&responded).then(|| samples.into_iter().map(advance).collect())
+        membership.is_quorum(&responded_nodes).then(|| samples.into_iter().map(advance).collect())
     }
 
     /// Returns the log time that the leader of `leader_term` reports. The value may lag by up to the
@@ -97,7 +97,7 @@ impl ClockPoller {
         let received_at = ClockReading::now();
         adjust_for_rtt(
             codec::decode(&response).ok()?,
-            DurationMillis(received_at.boot_ms.saturating_sub(sent_at.boot_ms)),
+            DurationMillis(received_at.since_boot_ms.saturating_sub(sent_at.since_boot_ms)),
             UnixMillis(received_at.wall_ms),
         )
     }
@@ -113,8 +113,8 @@ impl ClockPoller {
 /// The call's timeout is not enough to discard old responses: when this process resumes after a pause, the
 /// response and the timeout become ready together.
 fn adjust_for_rtt(response: NodeTime, rtt: DurationMillis, local_wall: UnixMillis) -> Option<NodeTime> {
-    let possible_wall = response.wall..=response.wall.after(rtt);
-    let wall = if possible_wall.contains(&local_wall) { local_wall } else { response.wall };
+    let possible_peer_wall_range = response.wall..=response.wall.after(rtt);
+    let wall = if possible_peer_wall_range.contains(&local_wall) { local_wall } else { response.wall };
     (rtt <= RTT_MAX).then_some(NodeTime { wall, ..response })
 }
 
@@ -129,7 +129,7 @@ mod tests {
     };
 
     #[test]
-    fn response_is_kept_unless_too_slow() {
+    fn clock_response_is_kept_unless_rtt_is_too_long() {
         for local_wall in [UnixMillis(4_999), UnixMillis(5_301)] {
             assert_eq!(
                 adjust_for_rtt(RESPONSE, DurationMillis(20), local_wall),

@@ -11,14 +11,14 @@ use raft::types::LogId;
 use tracing::warn;
 
 use super::clock::{ClockReading, LogTimeEstimate, NodeTime};
-use super::hash_history::HashHistory;
 use super::inflight_batches::{PendingProposal, ProposalMeta};
 use super::leader_clock::LeaderClockEstimate;
 use super::leader_info::LeaderInfo;
 use super::leader_state::LeaderState;
 use super::message::{CommittedEntry, CoreContext, ShardAction, ShardMessage, TimerDeadlines};
-use super::payment_admission::{AdmitAll, SharedPaymentAdmission};
+use super::payment_admission::{AdmitAllPayments, SharedPaymentAdmission};
 use super::request::{LeaderReply, LeaderTerm, NotExecutedReason, ShardSecret};
+use super::state_hash_history::StateHashHistory;
 use super::stats::RequestStage;
 use crate::log_entry;
 
@@ -35,7 +35,7 @@ const CLOCK_SPREAD_WARN_THRESHOLD: DurationMillis = DurationMillis(1_000);
 #[derive(Clone, Copy, Debug)]
 pub struct RandomSeeds {
     /// The shard's secret for hashing idempotency keys. It is used only if this node initializes the shard.
-    pub secret: ShardSecret,
+    pub shard_secret: ShardSecret,
     /// Identifier of the first batch that this node proposes. Later batches count up from it.
     pub first_batch_nonce: u64,
 }
@@ -44,12 +44,12 @@ pub struct RandomSeeds {
 pub struct ShardCore<R> {
     engine: Shard,
     last_applied: Option<LogId>,
-    hash_history: HashHistory,
-    leader_clock: LeaderClockEstimate,
+    hash_history: StateHashHistory,
+    leader_clock_estimate: LeaderClockEstimate,
     known_leader: Option<LeaderTerm>,
     /// The size limit of a batch of commands, in units of [`log_entry::BYTES_PER_WEIGHT_UNIT`] bytes.
     batch_weight_max: usize,
-    leader: Option<LeaderState<R>>,
+    leader_state: Option<LeaderState<R>>,
     seeds: RandomSeeds,
     payment_admission: SharedPaymentAdmission,
     clock_polled_at_ms: u64,
@@ -66,7 +66,7 @@ pub struct ShardCore<R> {
 impl<R> ShardCore<R> {
     /// Creates a core from `engine`, which includes all log entries up to `last_applied`.
     pub fn new(engine: Shard, last_applied: Option<LogId>, seeds: RandomSeeds) -> ShardCore<R> {
-        let mut hash_history = HashHistory::default();
+        let mut hash_history = StateHashHistory::default();
         if let Some(applied) = last_applied {
             hash_history.record(applied.index, engine.state_hash());
         }
@@ -74,12 +74,12 @@ impl<R> ShardCore<R> {
             engine,
             last_applied,
             hash_history,
-            leader_clock: LeaderClockEstimate::default(),
+            leader_clock_estimate: LeaderClockEstimate::default(),
             known_leader: None,
             batch_weight_max: COMMANDS_PER_BATCH,
-            leader: None,
+            leader_state: None,
             seeds,
-            payment_admission: Arc::new(AdmitAll),
+            payment_admission: Arc::new(AdmitAllPayments),
             clock_polled_at_ms: 0,
             timeouts_checked_at_ms: 0,
             should_collect_events: true,
@@ -113,7 +113,7 @@ impl<R> ShardCore<R> {
             ShardMessage::LocalLeaderChanged(leader_term) => self.set_leader_term(&mut ctx, leader_term),
             ShardMessage::Committed(entries) => self.on_committed(&mut ctx, entries),
             ShardMessage::Requests { arrived_at_us, is_leadership_confirmed, requests } => {
-                match &mut self.leader {
+                match &mut self.leader_state {
                     Some(leader) => {
                         leader.is_short_of_memory = self.is_short_of_memory;
                         leader.admit_all(
@@ -129,7 +129,7 @@ impl<R> ShardCore<R> {
                 }
             }
             ShardMessage::BatchLost { nonce, is_certainly_lost } => {
-                if let Some(leader) = &mut self.leader {
+                if let Some(leader) = &mut self.leader_state {
                     leader.on_batch_lost(&mut ctx, nonce, is_certainly_lost);
                     leader.unpark(&self.engine, &mut ctx);
                 }
@@ -139,17 +139,17 @@ impl<R> ShardCore<R> {
             }
             ShardMessage::NodeTimes(times) => self.on_node_times(clock_reading, times),
             ShardMessage::LeaderTime { leader_term, log_time } => {
-                self.leader_clock.record(clock_reading, leader_term, log_time)
+                self.leader_clock_estimate.record(clock_reading, leader_term, log_time)
             }
             ShardMessage::AdvanceTime => {
-                if let Some(leader) = &mut self.leader {
+                if let Some(leader) = &mut self.leader_state {
                     leader.should_advance_time = true;
                 }
             }
             ShardMessage::MemoryShortage(is_short_of_memory) => self.is_short_of_memory = is_short_of_memory,
             ShardMessage::UnitRequestAnswered { product, request_number, stock_bound } => {
-                if let Some(leader) = &mut self.leader {
-                    leader.parked_requests.record_answer(&product, request_number, stock_bound);
+                if let Some(leader) = &mut self.leader_state {
+                    leader.parked_requests.record_unit_request_answer(&product, request_number, stock_bound);
                     leader.unpark(&self.engine, &mut ctx);
                 }
             }
@@ -165,20 +165,24 @@ impl<R> ShardCore<R> {
     /// Proposes queued commands and starts any pending leadership check. Call this after handling all pending
     /// messages, so that requests that arrived together share a batch.
     pub fn flush(&mut self, clock_reading: ClockReading, actions: &mut Vec<ShardAction<R>>) {
-        if let Some(leader) = &mut self.leader {
+        if let Some(leader) = &mut self.leader_state {
             leader.flush(&self.engine, &mut CoreContext { clock_reading, actions });
         }
     }
 
     fn set_leader_term(&mut self, ctx: &mut CoreContext<'_, R>, leader_term: Option<LeaderTerm>) {
-        if self.leader.as_ref().map(|leader| leader.leader_term) == leader_term {
+        if self.leader_state.as_ref().map(|leader| leader.leader_term) == leader_term {
             return;
         }
-        if let Some(leader) = self.leader.take() {
+        if let Some(leader) = self.leader_state.take() {
             self.seeds.first_batch_nonce = leader.inflight_batches.next_nonce();
             self.next_parked_sequence = leader.parked_requests.next_sequence();
             if let Some(clock) = &leader.clock {
-                self.leader_clock.record(ctx.clock_reading, leader.leader_term, clock.now(ctx.clock_reading));
+                self.leader_clock_estimate.record(
+                    ctx.clock_reading,
+                    leader.leader_term,
+                    clock.now(ctx.clock_reading),
+                );
             }
             leader.step_down(ctx);
         }
@@ -188,7 +192,7 @@ impl<R> ShardCore<R> {
         #[cfg(feature = "injected-bugs")]
         let is_ready =
             is_ready || engine::injected_bugs::is_active(engine::injected_bugs::Bug::ReplyBeforeReady);
-        self.leader = Some(LeaderState::new(
+        self.leader_state = Some(LeaderState::new(
             leader_term,
             is_ready,
             self.seeds.first_batch_nonce,
@@ -196,7 +200,7 @@ impl<R> ShardCore<R> {
             self.batch_weight_max,
             SharedPaymentAdmission::clone(&self.payment_admission),
         ));
-        self.clock_polled_at_ms = ctx.clock_reading.boot_ms;
+        self.clock_polled_at_ms = ctx.clock_reading.since_boot_ms;
         ctx.actions.push(ShardAction::PollNodeTimes);
         self.maybe_init_shard(ctx.clock_reading);
     }
@@ -204,19 +208,19 @@ impl<R> ShardCore<R> {
     /// Queues the initialization command if this node leads an uninitialized shard and is ready to serve.
     fn maybe_init_shard(&mut self, reading: ClockReading) {
         let Some(leader) =
-            self.leader.as_mut().filter(|leader| leader.is_ready && self.engine.secret().is_none())
+            self.leader_state.as_mut().filter(|leader| leader.is_ready && self.engine.hash_key().is_none())
         else {
             return;
         };
         if leader.inflight_batches.is_empty() && leader.queued_commands.is_empty() {
-            let init = Command::InitShard(InitShard { secret: self.seeds.secret.0 });
+            let init = Command::InitShard(InitShard { secret: self.seeds.shard_secret.0 });
             leader.enqueue(
                 PendingProposal {
                     proposal: Proposal::new(init),
                     meta: ProposalMeta {
                         waiter: None,
                         claim: None,
-                        arrived_at_us: reading.boot_us,
+                        arrived_at_us: reading.since_boot_us,
                         has_payment_slot: false,
                     },
                 },
@@ -231,7 +235,7 @@ impl<R> ShardCore<R> {
         for entry in entries {
             self.last_applied = Some(entry.log_id);
             let proposer = LeaderTerm::from(entry.log_id.leader_id);
-            let proposing_leader = self.leader.as_mut().filter(|leader| leader.leader_term == proposer);
+            let proposing_leader = self.leader_state.as_mut().filter(|leader| leader.leader_term == proposer);
             if let Some(numbered_batch) = entry.batch {
                 outcomes.clear();
                 match &mut events {
@@ -252,11 +256,11 @@ impl<R> ShardCore<R> {
         if self.engine.event_sequence() != sequence_before {
             ctx.actions.push(ShardAction::PublishEvents(events));
         }
-        if let Some(leader) = &mut self.leader {
+        if let Some(leader) = &mut self.leader_state {
             leader.try_anchor_clock(ctx.clock_reading, self.engine.now());
         }
         self.maybe_init_shard(ctx.clock_reading);
-        if let Some(leader) = &mut self.leader {
+        if let Some(leader) = &mut self.leader_state {
             leader.unpark(&self.engine, ctx);
         }
     }
@@ -268,7 +272,8 @@ impl<R> ShardCore<R> {
         leader_term: LeaderTerm,
         is_leader: bool,
     ) {
-        let Some(leader) = self.leader.as_mut().filter(|leader| leader.leader_term == leader_term) else {
+        let Some(leader) = self.leader_state.as_mut().filter(|leader| leader.leader_term == leader_term)
+        else {
             return;
         };
         for pending in leader.unconfirmed_replies.finish_round(round, is_leader) {
@@ -277,26 +282,29 @@ impl<R> ShardCore<R> {
     }
 
     fn on_node_times(&mut self, reading: ClockReading, times: Vec<NodeTime>) {
-        let Some(leader) = &mut self.leader else { return };
-        let Some(spread) = leader.on_node_times(reading, self.engine.now(), times) else { return };
-        leader.clock_spread = spread;
-        if spread > CLOCK_SPREAD_WARN_THRESHOLD {
-            warn!(spread_ms = spread.0, "node clocks are out of sync: check their time synchronization");
+        let Some(leader) = &mut self.leader_state else { return };
+        let Some(clock_spread) = leader.on_node_times(reading, self.engine.now(), times) else { return };
+        leader.clock_spread = clock_spread;
+        if clock_spread > CLOCK_SPREAD_WARN_THRESHOLD {
+            warn!(
+                spread_ms = clock_spread.0,
+                "node clocks are out of sync: check their time synchronization"
+            );
         }
     }
 
     fn on_tick(&mut self, ctx: &mut CoreContext<'_, R>) {
         self.maybe_init_shard(ctx.clock_reading);
-        let Some(leader) = &mut self.leader else { return self.maybe_poll_leader_time(ctx) };
+        let Some(leader) = &mut self.leader_state else { return self.maybe_poll_leader_time(ctx) };
         leader.end_backoff();
         let poll_interval_ms =
             if leader.clock.is_some() { CLOCK_POLL_INTERVAL_MS } else { CLOCK_RETRY_INTERVAL_MS };
-        if ctx.clock_reading.boot_ms >= self.clock_polled_at_ms + poll_interval_ms {
-            self.clock_polled_at_ms = ctx.clock_reading.boot_ms;
+        if ctx.clock_reading.since_boot_ms >= self.clock_polled_at_ms + poll_interval_ms {
+            self.clock_polled_at_ms = ctx.clock_reading.since_boot_ms;
             ctx.actions.push(ShardAction::PollNodeTimes);
         }
-        if ctx.clock_reading.boot_ms >= self.timeouts_checked_at_ms + TIMEOUT_CHECK_INTERVAL_MS {
-            self.timeouts_checked_at_ms = ctx.clock_reading.boot_ms;
+        if ctx.clock_reading.since_boot_ms >= self.timeouts_checked_at_ms + TIMEOUT_CHECK_INTERVAL_MS {
+            self.timeouts_checked_at_ms = ctx.clock_reading.since_boot_ms;
             leader.time_out_requests(ctx);
             // Retry the parked requests, because a request that just timed out may have been blocking them.
             // They are also retried after each commit, but a shard that is waiting for stock may commit
@@ -310,15 +318,15 @@ impl<R> ShardCore<R> {
     fn maybe_poll_leader_time(&mut self, ctx: &mut CoreContext<'_, R>) {
         let Some(leader_term) = self.known_leader else { return };
         let was_polled_recently =
-            ctx.clock_reading.boot_ms < self.clock_polled_at_ms + CLOCK_RETRY_INTERVAL_MS;
+            ctx.clock_reading.since_boot_ms < self.clock_polled_at_ms + CLOCK_RETRY_INTERVAL_MS;
         if !was_polled_recently
-            && !self.leader_clock.is_fresh(
+            && !self.leader_clock_estimate.is_fresh(
                 leader_term,
                 ctx.clock_reading,
                 DurationMillis(CLOCK_POLL_INTERVAL_MS),
             )
         {
-            self.clock_polled_at_ms = ctx.clock_reading.boot_ms;
+            self.clock_polled_at_ms = ctx.clock_reading.since_boot_ms;
             ctx.actions.push(ShardAction::PollLeaderTime(leader_term));
         }
     }
@@ -329,16 +337,16 @@ impl<R> ShardCore<R> {
     pub fn install_snapshot(
         &mut self,
         clock_reading: ClockReading,
-        engine: Shard,
-        applied: LogId,
+        snapshot_state: Shard,
+        last_applied: LogId,
         actions: &mut Vec<ShardAction<R>>,
     ) {
-        let leader_term = self.leader.as_ref().map(|leader| leader.leader_term);
+        let leader_term = self.leader_state.as_ref().map(|leader| leader.leader_term);
         self.set_leader_term(&mut CoreContext { clock_reading, actions }, None);
-        self.engine = engine;
-        self.last_applied = Some(applied);
+        self.engine = snapshot_state;
+        self.last_applied = Some(last_applied);
         self.hash_history.clear();
-        self.hash_history.record(applied.index, self.engine.state_hash());
+        self.hash_history.record(last_applied.index, self.engine.state_hash());
         self.set_leader_term(&mut CoreContext { clock_reading, actions }, leader_term);
     }
 
@@ -356,18 +364,18 @@ impl<R> ShardCore<R> {
         self.last_applied
     }
 
-    pub fn hash_history(&self) -> &HashHistory {
+    pub fn hash_history(&self) -> &StateHashHistory {
         &self.hash_history
     }
 
     /// Returns this node's wall clock and its estimate of log time.
     pub fn node_time(&self, reading: ClockReading) -> NodeTime {
-        let own_estimate = self.leader.as_ref().and_then(|leader| {
+        let own_estimate = self.leader_state.as_ref().and_then(|leader| {
             let clock = leader.clock.as_ref()?;
             Some(LogTimeEstimate { term: leader.leader_term.term, log_time: clock.now(reading) })
         });
         NodeTime {
-            estimate: own_estimate.or_else(|| self.leader_clock.now(reading)),
+            estimate: own_estimate.or_else(|| self.leader_clock_estimate.now(reading)),
             wall: UnixMillis(reading.wall_ms),
         }
     }
@@ -379,29 +387,36 @@ impl<R> ShardCore<R> {
 
     /// Returns whether time-dependent work is pending that needs frequent ticks.
     pub fn needs_fast_ticks(&self, reading: ClockReading) -> bool {
-        self.leader.as_ref().is_some_and(|leader| leader.needs_fast_ticks(reading))
+        self.leader_state.as_ref().is_some_and(|leader| leader.needs_fast_ticks(reading))
     }
 
     /// Returns when the state machine's next timer (such as a reservation's expiry) is due, or `None` if no
     /// timer is pending.
     pub fn timer_deadlines(&self) -> Option<TimerDeadlines> {
-        Some(TimerDeadlines { next: self.engine.next_deadline()?, applied_time: self.engine.now() })
+        Some(TimerDeadlines {
+            earliest_deadline: self.engine.next_deadline()?,
+            last_batch_time: self.engine.now(),
+        })
     }
 
     /// Returns the leader info if this node leads and is ready to serve requests.
     pub fn leader_info(&self) -> Option<LeaderInfo> {
-        let leader = self.leader.as_ref().filter(|leader| leader.is_ready)?;
-        let secret = ShardSecret(*self.engine.secret()?);
-        Some(LeaderInfo { leader_term: leader.leader_term, clock: leader.clock.clone()?, secret })
+        let leader = self.leader_state.as_ref().filter(|leader| leader.is_ready)?;
+        let idempotency_hash_secret = ShardSecret(*self.engine.hash_key()?);
+        Some(LeaderInfo {
+            leader_term: leader.leader_term,
+            clock: leader.clock.clone()?,
+            idempotency_hash_secret,
+        })
     }
 
     /// Returns the last measured gap between the earliest and latest node wall clock, or zero on a follower.
     pub fn clock_spread(&self) -> DurationMillis {
-        self.leader.as_ref().map_or(DurationMillis(0), |leader| leader.clock_spread)
+        self.leader_state.as_ref().map_or(DurationMillis(0), |leader| leader.clock_spread)
     }
 
     /// Returns the number of commands that this leader has accepted but not yet proposed.
     pub fn backlog_len(&self) -> usize {
-        self.leader.as_ref().map_or(0, LeaderState::backlog_len)
+        self.leader_state.as_ref().map_or(0, LeaderState::backlog_len)
     }
 }

@@ -14,7 +14,7 @@ use super::prehashed_map::PrehashedMap;
 /// Maximum time for which a sent request stays valid, regardless of the caller's deadline.
 pub const SENT_REQUEST_TTL: DurationMillis = DurationMillis(10_000);
 
-/// Maximum keys in each of the two generations of [`RefusedKeyFence`]. Together they take about 13 MB. At
+/// Maximum keys in each of the two generations of [`IdempotencyKeyFence`]. Together they take about 13 MB. At
 /// 100,000 refusals per second a generation lasts two seconds, longer than most requests are in transit.
 const KEYS_PER_GENERATION_MAX: usize = 200_000;
 
@@ -22,7 +22,7 @@ const KEYS_PER_GENERATION_MAX: usize = 200_000;
 /// rejects all requests that were sent before that generation ended. Eviction can therefore reject a harmless
 /// old request, but never admits a delayed duplicate.
 #[derive(Debug, Default)]
-pub(super) struct RefusedKeyFence {
+pub(super) struct IdempotencyKeyFence {
     current_generation: PrehashedMap<[u8; 16], UnixMillis>,
     previous_generation: PrehashedMap<[u8; 16], UnixMillis>,
     /// Start of the current generation.
@@ -31,7 +31,7 @@ pub(super) struct RefusedKeyFence {
     reject_all_before: UnixMillis,
 }
 
-impl RefusedKeyFence {
+impl IdempotencyKeyFence {
     /// Records that an idempotency key was refused at `now`, which must never decrease.
     pub(super) fn record_refusal(&mut self, key_hash: [u8; 16], now: UnixMillis) {
         if self.current_generation.len() >= KEYS_PER_GENERATION_MAX
@@ -80,7 +80,7 @@ mod tests {
 
     #[test]
     fn fences_only_requests_sent_up_to_refusal_of_their_key() {
-        let mut fence = RefusedKeyFence::default();
+        let mut fence = IdempotencyKeyFence::default();
         fence.record_refusal([1; 16], UnixMillis(100_000));
         assert!(fence.is_fenced(&[1; 16], UnixMillis(99_999)));
         assert!(fence.is_fenced(&[1; 16], UnixMillis(100_000)));
@@ -92,7 +92,7 @@ mod tests {
 
     #[test]
     fn fences_request_sent_at_moment_of_rotation() {
-        let mut fence = RefusedKeyFence::default();
+        let mut fence = IdempotencyKeyFence::default();
         fence.start_term(UnixMillis(100_000));
         fence.record_refusal([1; 16], UnixMillis(100_005));
         fence.rotate(UnixMillis(100_005));
@@ -102,7 +102,7 @@ mod tests {
 
     #[test]
     fn fences_all_requests_sent_before_leader_term() {
-        let mut fence = RefusedKeyFence::default();
+        let mut fence = IdempotencyKeyFence::default();
         fence.start_term(UnixMillis(100_000));
         assert!(fence.is_fenced(&[1; 16], UnixMillis(99_999)));
         assert!(!fence.is_fenced(&[1; 16], UnixMillis(100_000)));
@@ -110,7 +110,7 @@ mod tests {
 
     #[test]
     fn evicted_keys_stay_fenced() {
-        let mut fence = RefusedKeyFence::default();
+        let mut fence = IdempotencyKeyFence::default();
         fence.record_refusal([1; 16], UnixMillis(100_000));
         let much_later = UnixMillis(100_003 + 4 * SENT_REQUEST_TTL.0);
         fence.record_refusal([3; 16], UnixMillis(100_002 + 2 * SENT_REQUEST_TTL.0));
@@ -125,7 +125,7 @@ mod tests {
 
     #[test]
     fn many_refusals_use_bounded_memory_and_stay_fenced() {
-        let mut fence = RefusedKeyFence::default();
+        let mut fence = IdempotencyKeyFence::default();
         let key_count = 3 * KEYS_PER_GENERATION_MAX;
         let refused_at = |number: usize| UnixMillis(100_000 + number as u64 / 100);
         for number in 0..key_count {

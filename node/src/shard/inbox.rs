@@ -10,7 +10,7 @@ use engine::Shard;
 use raft::types::LogId;
 use tokio::sync::oneshot;
 
-use super::clock::boot_us;
+use super::clock::micros_since_boot;
 use super::core::ShardCore;
 use super::message::{CommittedEntry, ShardMessage};
 use super::reply::ReplyTo;
@@ -33,16 +33,16 @@ pub enum InternalWork {
         /// Total payload size of the entries.
         payload_bytes: u64,
         /// Signaled once the entries are applied.
-        done: oneshot::Sender<()>,
+        done_sender: oneshot::Sender<()>,
     },
     Message(ShardMessage<ReplyTo>),
     /// Replaces the state with one loaded from a snapshot.
     InstallSnapshot {
-        engine: Box<Shard>,
+        state: Box<Shard>,
         /// The last entry that the state includes.
-        applied: LogId,
+        last_applied: LogId,
         /// Signaled once the state is installed.
-        done: oneshot::Sender<()>,
+        done_sender: oneshot::Sender<()>,
     },
     /// Reports the size in bytes of a saved snapshot.
     SnapshotSaved(u64),
@@ -67,7 +67,7 @@ pub struct ShardInbox {
 
 /// Consecutive requests that the actor handles together.
 pub(crate) struct RequestGroup {
-    /// Arrival time of the first request, in microseconds on the [`super::clock::ClockReading::boot_us`]
+    /// Arrival time of the first request, in microseconds on the [`super::clock::ClockReading::micros_since_boot`]
     /// clock.
     pub(crate) arrived_at_us: u64,
     /// Whether a quorum confirmed this node as leader after the requests were made.
@@ -100,7 +100,7 @@ impl RequestQueue {
         }) {
             Some(group) => group.requests.extend(requests),
             None => self.groups.push_back(RequestGroup {
-                arrived_at_us: boot_us(),
+                arrived_at_us: micros_since_boot(),
                 is_leadership_confirmed,
                 requests: requests.collect(),
             }),
@@ -265,20 +265,20 @@ mod tests {
     #[tokio::test]
     async fn closed_inbox_keeps_nothing_for_the_next_actor() {
         let inbox = ShardInbox::default();
-        let send = || {
+        let push_request_and_work = || {
             let (reply_to, reply) = ReplyTo::local();
             assert!(inbox.push_request(numbered_request(0).0, reply_to).is_ok());
             inbox.push_work(InternalWork::SnapshotSaved(0));
             reply
         };
-        let queued = send();
+        let queued_reply = push_request_and_work();
         inbox.close();
-        for mut reply in [queued, send()] {
+        for mut reply in [queued_reply, push_request_and_work()] {
             assert_eq!(reply.try_recv(), Ok(LeaderReply::NotExecuted(NotExecutedReason::NotLeader)));
         }
         assert_eq!(inbox.inspect(|_| ()).await, None);
         inbox.open();
-        send();
+        push_request_and_work();
         assert_eq!((inbox.take_work().len(), inbox.take_requests(usize::MAX).0[0].requests.len()), (1, 1));
     }
 

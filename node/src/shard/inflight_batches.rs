@@ -83,7 +83,7 @@ impl<R> InflightBatches<R> {
     /// Removes and returns the waiting clients whose request deadline has passed.
     pub(super) fn take_expired_waiters(&mut self, now: engine::UnixMillis) -> Vec<Waiter<R>> {
         let metas = self.by_nonce.values_mut().flat_map(|inflight| &mut inflight.metas);
-        metas.filter_map(|meta| meta.waiter.take_if(|waiter| waiter.not_after < now)).collect()
+        metas.filter_map(|meta| meta.waiter.take_if(|waiter| waiter.deadline < now)).collect()
     }
 
     /// Removes all batches and returns the waiting clients stored in them.

@@ -15,7 +15,7 @@ pub(super) const WAITERS_PER_KEY_MAX: usize = 16;
 #[derive(Debug)]
 pub(super) struct Waiter<R> {
     pub(super) reply_to: R,
-    pub(super) not_after: UnixMillis,
+    pub(super) deadline: UnixMillis,
 }
 
 /// Waiters for one result. There is usually exactly one.
@@ -58,7 +58,7 @@ impl<R> InflightKeys<R> {
     }
 
     pub(super) fn join(&mut self, key: &IdempotencyFingerprint, waiter: Waiter<R>) -> JoinResult<R> {
-        self.earliest_deadline = self.earliest_deadline.min(waiter.not_after);
+        self.earliest_deadline = self.earliest_deadline.min(waiter.deadline);
         match self.by_key_hash.entry(key.scope_hash) {
             Entry::Vacant(vacant) => {
                 vacant.insert(KeyEntry { request_hash: key.request_hash, waiters: smallvec![waiter] });
@@ -90,10 +90,10 @@ impl<R> InflightKeys<R> {
         }
         self.earliest_deadline = UnixMillis::NEVER;
         for entry in self.by_key_hash.values_mut() {
-            while let Some(index) = entry.waiters.iter().position(|waiter| waiter.not_after < now) {
+            while let Some(index) = entry.waiters.iter().position(|waiter| waiter.deadline < now) {
                 expired.push(entry.waiters.remove(index));
             }
-            let deadlines = entry.waiters.iter().map(|waiter| waiter.not_after);
+            let deadlines = entry.waiters.iter().map(|waiter| waiter.deadline);
             self.earliest_deadline = deadlines.fold(self.earliest_deadline, UnixMillis::min);
         }
         expired
@@ -113,7 +113,7 @@ mod tests {
         let mut keys = InflightKeys::default();
         for (scope, deadline) in [(1, 30), (2, 40), (1, 10), (3, 20)] {
             let key = IdempotencyFingerprint { scope_hash: [scope; 16], request_hash: [0; 16] };
-            keys.join(&key, Waiter { reply_to: deadline, not_after: UnixMillis(deadline) });
+            keys.join(&key, Waiter { reply_to: deadline, deadline: UnixMillis(deadline) });
         }
         for deadline in [10, 20, 30, 40] {
             assert!(keys.take_expired(UnixMillis(deadline)).is_empty());

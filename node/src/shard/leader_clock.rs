@@ -49,21 +49,21 @@ impl LeaderClockEstimate {
         }
         // Discard all samples after a long gap. The leader's clock may have run slow during the gap, so an
         // old sample could extrapolate to a later time than the new one and be chosen wrongly.
-        let is_stale = reading.boot_ms.saturating_sub(self.last_sample_ms) > SAMPLE_WINDOW.0;
+        let is_stale = reading.since_boot_ms.saturating_sub(self.last_sample_ms) > SAMPLE_WINDOW.0;
         if self.leader_term != Some(leader_term) || is_stale {
             *self = LeaderClockEstimate {
                 leader_term: Some(leader_term),
-                window_start_ms: reading.boot_ms,
+                window_start_ms: reading.since_boot_ms,
                 ..LeaderClockEstimate::default()
             };
         }
-        if reading.boot_ms.saturating_sub(self.window_start_ms) > SAMPLE_WINDOW.0 {
+        if reading.since_boot_ms.saturating_sub(self.window_start_ms) > SAMPLE_WINDOW.0 {
             (self.previous_best_sample, self.best_sample, self.window_start_ms) =
-                (self.best_sample, None, reading.boot_ms);
+                (self.best_sample, None, reading.since_boot_ms);
         }
-        self.last_sample_ms = reading.boot_ms;
-        let sample = ClockSample { log_time, received_at_ms: reading.boot_ms };
-        if self.best_sample.is_none_or(|best| best.extrapolate(reading.boot_ms) <= log_time) {
+        self.last_sample_ms = reading.since_boot_ms;
+        let sample = ClockSample { log_time, received_at_ms: reading.since_boot_ms };
+        if self.best_sample.is_none_or(|best| best.extrapolate(reading.since_boot_ms) <= log_time) {
             self.best_sample = Some(sample);
         }
     }
@@ -76,18 +76,18 @@ impl LeaderClockEstimate {
         max_age: DurationMillis,
     ) -> bool {
         self.leader_term == Some(leader_term)
-            && reading.boot_ms.saturating_sub(self.last_sample_ms) < max_age.0
+            && reading.since_boot_ms.saturating_sub(self.last_sample_ms) < max_age.0
     }
 
     /// Returns the estimated log time at `reading`, or `None` without a recent sample.
     pub(super) fn now(&self, reading: ClockReading) -> Option<LogTimeEstimate> {
         let term = self.leader_term?.term;
-        let age_ms = reading.boot_ms.saturating_sub(self.last_sample_ms);
+        let age_ms = reading.since_boot_ms.saturating_sub(self.last_sample_ms);
         let candidates = self
             .best_sample
             .into_iter()
             .chain(self.previous_best_sample)
-            .map(|sample| sample.extrapolate(reading.boot_ms));
+            .map(|sample| sample.extrapolate(reading.since_boot_ms));
         candidates
             .max()
             .filter(|_| age_ms <= SAMPLE_WINDOW.0)
@@ -102,8 +102,8 @@ mod tests {
     const FIRST_TERM: LeaderTerm = LeaderTerm { term: 1, node: 1 };
     const SECOND_TERM: LeaderTerm = LeaderTerm { term: 2, node: 2 };
 
-    fn reading_at(boot_ms: u64) -> ClockReading {
-        ClockReading { boot_ms, ..ClockReading::default() }
+    fn reading_at(since_boot_ms: u64) -> ClockReading {
+        ClockReading { since_boot_ms, ..ClockReading::default() }
     }
 
     fn estimated_ms(estimate: &LeaderClockEstimate, boot_ms: u64) -> Option<u64> {
@@ -134,9 +134,9 @@ mod tests {
     fn long_gap_discards_old_samples() {
         let mut estimate = LeaderClockEstimate::default();
         estimate.record(reading_at(10), FIRST_TERM, UnixMillis(5_000));
-        let slower = UnixMillis(5_000 + 3_600_000 - 3_600);
-        estimate.record(reading_at(3_600_010), FIRST_TERM, slower);
-        assert_eq!(estimated_ms(&estimate, 3_600_010), Some(slower.0));
+        let slow_leader_time = UnixMillis(5_000 + 3_600_000 - 3_600);
+        estimate.record(reading_at(3_600_010), FIRST_TERM, slow_leader_time);
+        assert_eq!(estimated_ms(&estimate, 3_600_010), Some(slow_leader_time.0));
     }
 
     #[test]
@@ -154,11 +154,12 @@ mod tests {
     #[test]
     fn estimate_tracks_slow_leader_clock() {
         let mut estimate = LeaderClockEstimate::default();
-        let actual = |boot_ms: u64| 5_000 + boot_ms - boot_ms / 1_000;
+        let leader_time_ms = |boot_ms: u64| 5_000 + boot_ms - boot_ms / 1_000;
         for boot_ms in (0..600_000).step_by(1_000) {
-            estimate.record(reading_at(boot_ms), FIRST_TERM, UnixMillis(actual(boot_ms)));
-            let error =
-                estimated_ms(&estimate, boot_ms).expect("sample was just recorded").abs_diff(actual(boot_ms));
+            estimate.record(reading_at(boot_ms), FIRST_TERM, UnixMillis(leader_time_ms(boot_ms)));
+            let error = estimated_ms(&estimate, boot_ms)
+                .expect("sample was just recorded")
+                .abs_diff(leader_time_ms(boot_ms));
             assert!(error <= 21, "{error} ms off after {boot_ms} ms");
         }
     }

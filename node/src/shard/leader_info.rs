@@ -13,17 +13,17 @@ pub struct LeaderInfo {
     /// The clock that the leader uses to timestamp log entries.
     pub clock: LogClock,
     /// The shard's secret for hashing idempotency keys.
-    pub secret: ShardSecret,
+    pub idempotency_hash_secret: ShardSecret,
 }
 
 impl LeaderInfo {
-    /// Returns the wire form. `reading` is this machine's current time, which is converted to the time on
+    /// Returns the wire form. `local_time` is this machine's current time, which is converted to the time on
     /// `clock`.
-    pub fn to_response(&self, reading: ClockReading) -> LeaderInfoResponse {
+    pub fn to_response(&self, local_time: ClockReading) -> LeaderInfoResponse {
         LeaderInfoResponse {
             leader_term: self.leader_term,
-            now: self.clock.now(reading),
-            secret: self.secret,
+            now: self.clock.now(local_time),
+            idempotency_hash_secret: self.idempotency_hash_secret,
         }
     }
 }
@@ -35,5 +35,5 @@ pub struct LeaderInfoResponse {
     /// The time on the leader's clock when it responded.
     pub now: UnixMillis,
     /// The shard's secret for hashing idempotency keys.
-    pub secret: ShardSecret,
+    pub idempotency_hash_secret: ShardSecret,
 }

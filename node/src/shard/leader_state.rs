@@ -8,7 +8,7 @@ use engine::{
 };
 
 use super::clock::{ClockReading, LogClock, NodeTime};
-use super::idempotency_key_fence::RefusedKeyFence;
+use super::idempotency_key_fence::IdempotencyKeyFence;
 #[cfg(feature = "injected-bugs")]
 use super::inflight_batches;
 use super::inflight_batches::{InflightBatches, PendingProposal, ProposalMeta};
@@ -33,20 +33,20 @@ pub(super) struct LeaderState<R> {
     pub(super) clock_spread: DurationMillis,
     /// The clock readings of a quorum, and when they were received. Anchoring also needs the timestamp of the
     /// newest log entry, which is known only once `is_ready` is set. The readings wait here until then.
-    node_times: Option<(ClockReading, Vec<NodeTime>)>,
+    pending_node_times: Option<(ClockReading, Vec<NodeTime>)>,
     /// Commands waiting for the next batch.
     pub(super) queued_commands: VecDeque<PendingProposal<R>>,
     pub(super) inflight_batches: InflightBatches<R>,
     /// Requests that are held back (parked) until it is known whether there is stock for them.
     pub(super) parked_requests: ParkedRequests<R>,
     /// Units of stock that are set aside (claimed) for commands that have not committed yet.
-    pub(super) claims: PendingClaims,
+    pub(super) stock_claims: PendingClaims,
     pub(super) inflight_keys: InflightKeys<R>,
     pub(super) unconfirmed_replies: UnconfirmedReplies<R>,
     /// Remembers refused idempotency keys, so that a delayed duplicate of a refused request is rejected too.
-    pub(super) key_fence: RefusedKeyFence,
+    pub(super) refused_key_fence: IdempotencyKeyFence,
     pub(super) payment_admission: SharedPaymentAdmission,
-    /// Arrival time of the requests that are being processed now, as [`ClockReading::boot_us`].
+    /// Arrival time of the requests that are being processed now, as [`ClockReading::since_boot_us`].
     pub(super) current_arrived_at_us: u64,
     /// Whether a quorum confirmed this node as leader after the requests being processed were made.
     pub(super) is_leadership_confirmed: bool,
@@ -78,14 +78,14 @@ impl<R> LeaderState<R> {
             is_ready,
             clock: None,
             clock_spread: DurationMillis(0),
-            node_times: None,
+            pending_node_times: None,
             queued_commands: VecDeque::new(),
             inflight_batches: InflightBatches::new(first_nonce),
             parked_requests: ParkedRequests::new(next_parked_sequence),
-            claims: PendingClaims::default(),
+            stock_claims: PendingClaims::default(),
             inflight_keys: InflightKeys::default(),
             unconfirmed_replies: UnconfirmedReplies::default(),
-            key_fence: RefusedKeyFence::default(),
+            refused_key_fence: IdempotencyKeyFence::default(),
             payment_admission,
             current_arrived_at_us: 0,
             is_leadership_confirmed: false,
@@ -136,7 +136,7 @@ impl<R> LeaderState<R> {
             return Some(clock.slew_toward_median(reading, &times));
         }
         if !times.is_empty() {
-            self.node_times = Some((reading, times));
+            self.pending_node_times = Some((reading, times));
             self.try_anchor_clock(reading, last_entry_time);
         }
         None
@@ -144,11 +144,11 @@ impl<R> LeaderState<R> {
 
     /// Anchors the clock if the leader is ready and a quorum's clock readings have arrived.
     pub(super) fn try_anchor_clock(&mut self, reading: ClockReading, last_entry_time: UnixMillis) {
-        let Some((received_at, times)) = self.node_times.take_if(|_| self.is_ready) else { return };
-        let elapsed = DurationMillis(reading.boot_ms.saturating_sub(received_at.boot_ms));
+        let Some((received_at, times)) = self.pending_node_times.take_if(|_| self.is_ready) else { return };
+        let elapsed = DurationMillis(reading.since_boot_ms.saturating_sub(received_at.since_boot_ms));
         let times: Vec<NodeTime> = times.into_iter().map(|time| time.after(elapsed)).collect();
         let clock = LogClock::from_quorum_times(reading, last_entry_time, &times);
-        self.key_fence.start_term(clock.now(reading));
+        self.refused_key_fence.start_term(clock.now(reading));
         self.clock = Some(clock);
     }
 
@@ -194,7 +194,7 @@ impl<R> LeaderState<R> {
         reply: &LeaderReply,
     ) {
         if let (Some(key), Some(now)) = (key, self.now(ctx.clock_reading)) {
-            self.key_fence.record_refusal(key.scope_hash, now);
+            self.refused_key_fence.record_refusal(key.scope_hash, now);
         }
         for waiter in waiters {
             self.reply_when_confirmed(ctx, waiter, reply.clone());
@@ -211,13 +211,13 @@ impl<R> LeaderState<R> {
 
     /// Queues `pending` for the next batch, and sets aside the units in `claim` for it.
     pub(super) fn enqueue(&mut self, mut pending: PendingProposal<R>, claim: Option<StockClaim>) {
-        claim.iter().for_each(|claim| self.claims.acquire(claim));
+        claim.iter().for_each(|claim| self.stock_claims.acquire(claim));
         pending.meta.claim = claim;
         self.queued_commands.push_back(pending);
     }
 
     pub(super) fn release_claim(&mut self, meta: &ProposalMeta<R>) {
-        meta.claim.iter().for_each(|claim| self.claims.release(claim));
+        meta.claim.iter().for_each(|claim| self.stock_claims.release(claim));
     }
 
     /// Releases the capacity that was reserved for `proposal` in the queue of payment provider calls, if any.
@@ -229,7 +229,7 @@ impl<R> LeaderState<R> {
             .policy()
             .payment
             .filter(|_| meta.has_payment_slot)
-            .map(engine::policy::PaymentStart::account)
+            .map(engine::command_policy::PaymentStart::account)
         {
             self.payment_admission.release(account);
         }
@@ -293,7 +293,7 @@ impl<R> LeaderState<R> {
             batch: Batch { now, state_machine_version: engine.state_machine_version(), proposals },
         });
         let payload = log_entry::to_payload(&batch);
-        self.inflight_batches.insert(batch, metas, ctx.clock_reading.boot_us);
+        self.inflight_batches.insert(batch, metas, ctx.clock_reading.since_boot_us);
         ctx.actions.push(ShardAction::Propose {
             nonce,
             leader_term: self.leader_term,

@@ -73,7 +73,7 @@ impl LeadershipCheck {
     /// Runs one round. Returns `true` if this node was the leader in `leader_term` at or after the start of
     /// the call.
     pub async fn confirm(&self, leader_term: LeaderTerm) -> bool {
-        let Some(members) = self.current_membership(leader_term) else { return false };
+        let Some(membership) = self.current_membership(leader_term) else { return false };
         let should_query_all =
             self.rounds_started.fetch_add(1, Ordering::Relaxed).is_multiple_of(QUERY_ALL_EVERY_ROUNDS);
         let hedge_delay = if should_query_all { Duration::ZERO } else { HEDGE_DELAY };
@@ -86,9 +86,9 @@ impl LeadershipCheck {
                 .await
                 .is_ok_and(|vote| is_vote_for(vote, leader_term))
         };
-        let voters = members.membership().get_joint_config();
+        let voter_sets = membership.membership().get_joint_config();
         let agreeing_nodes =
-            collect_quorum(voters, self.local_id, &fastest, hedge_delay, deadline, query).await;
+            collect_quorum(voter_sets, self.local_id, &fastest, hedge_delay, deadline, query).await;
         agreeing_nodes.map(|agreed| *self.lock_fastest_voters() = agreed).is_some()
     }
 
@@ -130,7 +130,7 @@ fn is_vote_for(vote: Option<Vote>, leader_term: LeaderTerm) -> bool {
 ///
 /// Queries only as many nodes as needed, starting with `fastest`, and all the rest after `hedge_delay`.
 async fn collect_quorum<F: Future<Output = bool>>(
-    voters: &[BTreeSet<NodeId>],
+    voter_sets: &[BTreeSet<NodeId>],
     local_id: NodeId,
     fastest: &BTreeSet<NodeId>,
     hedge_delay: Duration,
@@ -138,32 +138,32 @@ async fn collect_quorum<F: Future<Output = bool>>(
     query: impl Fn(NodeId) -> F,
 ) -> Option<BTreeSet<NodeId>> {
     let other_voters: BTreeSet<NodeId> =
-        voters.iter().flatten().copied().filter(|&node| node != local_id).collect();
+        voter_sets.iter().flatten().copied().filter(|&node| node != local_id).collect();
     let mut unqueried = other_voters.intersection(fastest).chain(other_voters.difference(fastest));
     let mut agreeing_nodes = BTreeSet::from([local_id]);
     // Nodes that have agreed or whose response is pending.
-    let mut candidates = agreeing_nodes.clone();
-    let mut pending = FuturesUnordered::new();
+    let mut agreeing_or_pending_nodes = agreeing_nodes.clone();
+    let mut pending_queries = FuturesUnordered::new();
     let mut wake_at = deadline.min(Instant::now() + hedge_delay);
-    while !members::is_quorum(voters, &agreeing_nodes) {
+    while !members::is_quorum(voter_sets, &agreeing_nodes) {
         let should_hedge = Instant::now() >= wake_at;
-        while should_hedge || !members::is_quorum(voters, &candidates) {
+        while should_hedge || !members::is_quorum(voter_sets, &agreeing_or_pending_nodes) {
             let Some(&node) = unqueried.next() else { break };
-            candidates.insert(node);
-            pending.push(query(node).map(move |agrees| (node, agrees)));
+            agreeing_or_pending_nodes.insert(node);
+            pending_queries.push(query(node).map(move |agrees| (node, agrees)));
         }
         if should_hedge {
             wake_at = deadline;
         }
-        if !members::is_quorum(voters, &candidates) {
+        if !members::is_quorum(voter_sets, &agreeing_or_pending_nodes) {
             return None;
         }
-        match timeout_at(wake_at, pending.next()).await {
+        match timeout_at(wake_at, pending_queries.next()).await {
             Ok(Some((node, true))) => {
                 agreeing_nodes.insert(node);
             }
             Ok(Some((node, false))) => {
-                candidates.remove(&node);
+                agreeing_or_pending_nodes.remove(&node);
             }
             Err(_) if wake_at < deadline => {}
             Ok(None) | Err(_) => return None,
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn queries_minimum_nodes_fastest_first() {
+    async fn leadership_check_queries_only_the_fastest_quorum() {
         let run_round = async |fastest, hedge_delay| {
             run_three_node_round(fastest, hedge_delay, [(4, true), (1, true)]).await
         };
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn hedges_after_rejection_or_delay() {
+    async fn another_voter_is_queried_after_a_rejection_or_delay() {
         let run_round = async |responses| run_three_node_round(2, HEDGE_DELAY, responses).await;
         assert_eq!(run_round([(1, false), (1, true)]).await, (Some([1, 3].into()), vec![2, 3]));
         let started_at = Instant::now();
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn fails_without_quorum() {
+    async fn leadership_check_fails_without_quorum() {
         assert_eq!(run_three_node_round(2, HEDGE_DELAY, [(1, false), (1, false)]).await.0, None);
         assert_eq!(
             run_three_node_round(2, HEDGE_DELAY, [(600, true), (700, true)]).await.0,

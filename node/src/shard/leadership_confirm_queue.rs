@@ -27,7 +27,7 @@ pub(super) struct PendingReply<R> {
 /// Replies waiting for the current or the next round.
 #[derive(Debug)]
 pub(super) struct UnconfirmedReplies<R> {
-    round: u64,
+    round_number: u64,
     is_round_running: bool,
     current_round_replies: Vec<PendingReply<R>>,
     next_round_replies: Vec<PendingReply<R>>,
@@ -36,7 +36,7 @@ pub(super) struct UnconfirmedReplies<R> {
 impl<R> Default for UnconfirmedReplies<R> {
     fn default() -> UnconfirmedReplies<R> {
         UnconfirmedReplies {
-            round: 0,
+            round_number: 0,
             is_round_running: false,
             current_round_replies: Vec::new(),
             next_round_replies: Vec::new(),
@@ -64,16 +64,16 @@ impl<R> UnconfirmedReplies<R> {
         if self.is_round_running || self.next_round_replies.is_empty() {
             return None;
         }
-        self.round += 1;
+        self.round_number += 1;
         self.is_round_running = true;
         self.current_round_replies.append(&mut self.next_round_replies);
-        Some(self.round)
+        Some(self.round_number)
     }
 
     /// Finishes `round` and returns its replies. If `is_leader` is false, the replies wait for the next round
     /// instead.
     pub(super) fn finish_round(&mut self, round: u64, is_leader: bool) -> Vec<PendingReply<R>> {
-        if round != self.round {
+        if round != self.round_number {
             return Vec::new();
         }
         self.is_round_running = false;
@@ -87,7 +87,7 @@ impl<R> UnconfirmedReplies<R> {
 
     /// Removes the replies whose deadline has passed.
     pub(super) fn take_expired(&mut self, now: UnixMillis) -> Vec<PendingReply<R>> {
-        let is_expired = |pending: &mut PendingReply<R>| pending.waiter.not_after < now;
+        let is_expired = |pending: &mut PendingReply<R>| pending.waiter.deadline < now;
         self.current_round_replies
             .extract_if(.., is_expired)
             .chain(self.next_round_replies.extract_if(.., is_expired))

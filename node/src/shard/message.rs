@@ -22,7 +22,7 @@ pub enum ShardMessage<R> {
     Committed(Vec<CommittedEntry>),
     /// Client requests, in arrival order.
     Requests {
-        /// Arrival time of the first request, as [`ClockReading::boot_us`].
+        /// Arrival time of the first request, as [`ClockReading::since_boot_us`].
         arrived_at_us: u64,
         /// Whether a quorum confirmed this node as leader after the requests were made. The confirmation is
         /// for the term that the requests are addressed to.
@@ -122,9 +122,9 @@ pub enum ShardAction<R> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TimerDeadlines {
     /// The earliest deadline.
-    pub next: UnixMillis,
+    pub earliest_deadline: UnixMillis,
     /// Timestamp of the newest applied batch.
-    pub applied_time: UnixMillis,
+    pub last_batch_time: UnixMillis,
 }
 
 /// The current time and the action buffer for one call into the core.
@@ -142,15 +142,15 @@ impl<R> CoreContext<'_, R> {
     /// Records that `request_count` requests completed `stage`, which they entered at `started_at_us`.
     pub(super) fn record_stage(&mut self, stage: RequestStage, started_at_us: u64, request_count: usize) {
         if request_count > 0 {
-            let elapsed_us = self.clock_reading.boot_us.saturating_sub(started_at_us);
+            let elapsed_us = self.clock_reading.since_boot_us.saturating_sub(started_at_us);
             self.actions.push(ShardAction::RecordStage { stage, elapsed_us, request_count });
         }
     }
 
     /// Records how long requests waited between their arrival and now, when they were proposed or answered.
     pub(super) fn record_queue_latency(&mut self, arrival_times: &[u64]) {
-        for run in arrival_times.chunk_by(|previous, next| previous == next) {
-            self.record_stage(RequestStage::Queue, run[0], run.len());
+        for same_arrival_times in arrival_times.chunk_by(|previous, next| previous == next) {
+            self.record_stage(RequestStage::Queue, same_arrival_times[0], same_arrival_times.len());
         }
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! A request is parked if an earlier, uncommitted request may take the same units. It is also parked if the
 //! product's stock is split across shards, and this shard's share (its lane) has too few units. The shard's
-//! leader then sends a [`UnitRequest`] to get units from other lanes; see [`super::lane_shortage`].
+//! leader then sends a [`UnitRequest`] to get units from other lanes; see [`super::stock_lane_shortage`].
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -10,7 +10,7 @@ use engine::lanes::StockBound;
 use engine::{ProductId, UnixMillis};
 
 use super::inflight_batches::PendingProposal;
-use super::lane_shortage::UnitRequest;
+use super::stock_lane_shortage::UnitRequest;
 
 /// Maximum number of parked requests per shard.
 pub(super) const PARKED_REQUESTS_MAX: usize = 100_000;
@@ -33,23 +33,23 @@ pub(super) struct ParkedRequests<R> {
 #[derive(Debug)]
 pub(super) struct ParkedQueue<R> {
     /// Requests that were proposed, but found too few units in their lane when they were applied. They
-    /// arrived before every request in `waiting`.
+    /// arrived before every request in `unproposed`.
     reparked: VecDeque<(u64, PendingProposal<R>)>,
-    waiting: VecDeque<(u64, PendingProposal<R>)>,
+    unproposed: VecDeque<(u64, PendingProposal<R>)>,
     pub(super) unit_request: Option<UnitRequest>,
 }
 
 impl<R> ParkedQueue<R> {
     pub(super) fn len(&self) -> usize {
-        self.reparked.len() + self.waiting.len()
+        self.reparked.len() + self.unproposed.len()
     }
 
     pub(super) fn head(&self) -> Option<&(u64, PendingProposal<R>)> {
-        self.reparked.front().or_else(|| self.waiting.front())
+        self.reparked.front().or_else(|| self.unproposed.front())
     }
 
     pub(super) fn pop(&mut self) -> Option<PendingProposal<R>> {
-        self.reparked.pop_front().or_else(|| self.waiting.pop_front()).map(|(_, pending)| pending)
+        self.reparked.pop_front().or_else(|| self.unproposed.pop_front()).map(|(_, pending)| pending)
     }
 }
 
@@ -89,7 +89,7 @@ impl<R> ParkedRequests<R> {
     /// Appends a request to its product's queue.
     pub(super) fn park(&mut self, product: ProductId, pending: PendingProposal<R>) {
         let (sequence, queue) = self.register_request(product, pending.proposal.not_after);
-        queue.waiting.push_back((sequence, pending));
+        queue.unproposed.push_back((sequence, pending));
     }
 
     /// Parks a request that has been proposed before, ahead of the requests that were never proposed.
@@ -102,9 +102,9 @@ impl<R> ParkedRequests<R> {
     fn register_request(&mut self, product: ProductId, deadline: UnixMillis) -> (u64, &mut ParkedQueue<R>) {
         self.len += 1;
         self.earliest_deadline = self.earliest_deadline.min(deadline);
-        let empty =
-            || ParkedQueue { reparked: VecDeque::new(), waiting: VecDeque::new(), unit_request: None };
-        (self.take_sequence(), self.queues.entry(product).or_insert_with(empty))
+        let new_queue =
+            || ParkedQueue { reparked: VecDeque::new(), unproposed: VecDeque::new(), unit_request: None };
+        (self.take_sequence(), self.queues.entry(product).or_insert_with(new_queue))
     }
 
     pub(super) fn unit_request_mut(&mut self, product: &ProductId) -> Option<&mut UnitRequest> {
@@ -113,7 +113,7 @@ impl<R> ParkedRequests<R> {
 
     /// Records the answer to the [`UnitRequest`] numbered `request_number`. Does nothing if the requests that
     /// needed the units are no longer parked.
-    pub(super) fn record_answer(
+    pub(super) fn record_unit_request_answer(
         &mut self,
         product: &ProductId,
         request_number: u64,
@@ -142,7 +142,7 @@ impl<R> ParkedRequests<R> {
         }
         let mut earliest_deadline = UnixMillis::NEVER;
         self.update_queues(|_, queue| {
-            for requests in [&mut queue.reparked, &mut queue.waiting] {
+            for requests in [&mut queue.reparked, &mut queue.unproposed] {
                 for (sequence, pending) in std::mem::take(requests) {
                     if pending.proposal.not_after < now {
                         expired.push(pending);

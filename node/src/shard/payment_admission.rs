@@ -16,9 +16,9 @@ pub trait PaymentAdmission: Send + Sync {
 
 /// Admits every payment. Used on nodes without a payment provider.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct AdmitAll;
+pub struct AdmitAllPayments;
 
-impl PaymentAdmission for AdmitAll {
+impl PaymentAdmission for AdmitAllPayments {
     fn try_admit(&self, _account: &AccountName, _timeout: DurationMillis) -> bool {
         true
     }

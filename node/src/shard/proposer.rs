@@ -67,14 +67,14 @@ impl Proposer {
 impl ProposerTask {
     /// Submits batches until the [`Proposer`] is dropped.
     pub(crate) async fn run(mut self) {
-        let mut pending = FuturesUnordered::new();
+        let mut pending_results = FuturesUnordered::new();
         loop {
             tokio::select! {
                 request = self.queue.recv() => {
                     let Some(request) = request else { return };
-                    pending.push(self.submit(request).await);
+                    pending_results.push(self.submit(request).await);
                 }
-                Some((nonce, loss)) = pending.next(), if !pending.is_empty() => {
+                Some((nonce, loss)) = pending_results.next(), if !pending_results.is_empty() => {
                     if let Some(is_certainly_lost) = loss {
                         self.inbox.push_work(InternalWork::Message(ShardMessage::BatchLost { nonce, is_certainly_lost }));
                     }
@@ -87,7 +87,7 @@ impl ProposerTask {
     /// batch was applied, `Some(true)` if it is certainly lost, or `Some(false)` if it may still commit.
     async fn submit(&self, request: ProposeRequest) -> impl Future<Output = (u64, Option<bool>)> + use<> {
         let (responder, write_result) = ProgressResponder::complete_only();
-        let submitted = match self.raft.get() {
+        let submit_result = match self.raft.get() {
             // Raft has not started on this replica yet, so the batch is certainly lost.
             None => Err(true),
             Some(raft) => {
@@ -96,7 +96,7 @@ impl ProposerTask {
             }
         };
         async move {
-            let loss = match submitted {
+            let loss = match submit_result {
                 Err(is_certainly_lost) => Some(is_certainly_lost),
                 Ok(()) => match write_result.await {
                     Ok(Ok(_applied)) => None,

@@ -43,14 +43,14 @@ impl ReplyTo {
         on_complete: impl FnOnce(Vec<LeaderReply>) + Send + 'static,
     ) -> impl ExactSizeIterator<Item = ReplyTo> {
         let on_complete: OnComplete = Box::new(on_complete);
-        let (mut single, batch_replies) = if count == 1 {
+        let (mut single_callback, batch_replies) = if count == 1 {
             (Some(on_complete), None)
         } else {
             (None, Some(BatchReplies::new(count, on_complete)))
         };
         (0..count).map(move |index| match &batch_replies {
             Some(batch) => ReplyTo(Some(ReplyTarget::Batch(Arc::clone(batch), index))),
-            None => ReplyTo(single.take().map(ReplyTarget::Single)),
+            None => ReplyTo(single_callback.take().map(ReplyTarget::Single)),
         })
     }
 
@@ -113,19 +113,19 @@ mod tests {
     const EXPIRED: LeaderReply = LeaderReply::NotExecuted(NotExecutedReason::Expired);
 
     #[test]
-    fn batch_waits_for_all_replies_and_drop_sends_unknown() {
+    fn batch_waits_for_all_replies_and_dropped_handle_replies_unknown() {
         let (sender, replies) = std::sync::mpsc::channel();
-        let mut targets =
+        let mut handles =
             ReplyTo::for_batch(2, move |replies| sender.send(replies).expect("receiver is alive"));
-        let first = targets.next().expect("two handles");
-        drop(targets.next());
+        let first = handles.next().expect("two handles");
+        drop(handles.next());
         assert!(replies.try_recv().is_err());
         first.send(EXPIRED);
         let replies = replies.try_recv().expect("both replies were sent");
         assert!(matches!(replies[..], [LeaderReply::NotExecuted(_), LeaderReply::Unknown]));
 
-        let (target, mut receiver) = ReplyTo::local();
-        drop(target);
+        let (handle, mut receiver) = ReplyTo::local();
+        drop(handle);
         assert_eq!(receiver.try_recv(), Ok(LeaderReply::Unknown));
     }
 
@@ -137,7 +137,7 @@ mod tests {
                 .for_each(finish);
             replies.try_iter().collect::<Vec<_>>()
         };
-        assert_eq!(replies_to(1, |target| target.send(EXPIRED)), [[EXPIRED]]);
+        assert_eq!(replies_to(1, |handle| handle.send(EXPIRED)), [[EXPIRED]]);
         assert_eq!(replies_to(1, drop), [[LeaderReply::Unknown]]);
         assert!(replies_to(0, drop).is_empty());
     }

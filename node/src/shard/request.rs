@@ -37,7 +37,7 @@ pub enum ShardOp<K = IdempotencyScope> {
 impl ShardOp {
     /// Returns a copy with the key replaced by its fingerprint. Hashing on the node that received the request
     /// takes load off the single leader.
-    pub fn fingerprinted(&self, secret: ShardSecret) -> ShardOp<IdempotencyFingerprint> {
+    pub fn with_fingerprinted_key(&self, secret: ShardSecret) -> ShardOp<IdempotencyFingerprint> {
         match self {
             ShardOp::Command(command, scope) => {
                 let key = scope.as_ref().map(|scope| IdempotencyFingerprint::new(&secret.0, scope, command));
@@ -48,7 +48,7 @@ impl ShardOp {
     }
 
     /// Returns the lowest state machine version that a leader needs to decode this operation.
-    pub fn required_version(&self) -> u16 {
+    pub fn required_state_machine_version(&self) -> u16 {
         match self {
             ShardOp::Command(command, _) => command.required_state_machine_version(),
             ShardOp::Query(query) => query.required_state_machine_version(),

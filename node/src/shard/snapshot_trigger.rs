@@ -85,13 +85,13 @@ mod tests {
     }
 
     #[test]
-    fn replicas_snapshot_at_different_points() {
-        let threshold = |node, shard| {
+    fn replicas_snapshot_at_different_log_sizes() {
+        let threshold_of = |node, shard| {
             let mut trigger = SnapshotTrigger::new(3_200, 0, node, ShardId(shard));
             (1..=4_000).find(|_| trigger.record_applied(1)).expect("margin is at most 25%")
         };
         for shard in 0..8 {
-            let mut thresholds = [1, 2, 3].map(|node| threshold(node, shard));
+            let mut thresholds = [1, 2, 3].map(|node| threshold_of(node, shard));
             thresholds.sort_unstable();
             let [first, second, third] = thresholds;
             assert!(first >= 3_200 && second - first >= 100 && third - second >= 100, "{thresholds:?}");

@@ -21,7 +21,7 @@ use tracing::warn;
 
 use super::inbox::{InternalWork, ShardInbox};
 use super::message::CommittedEntry;
-use crate::journal::Journal;
+use crate::event_journal::Journal;
 
 pub type Raft = openraft::Raft<RaftTypes, ShardStateMachine>;
 /// A snapshot's metadata and file.
@@ -43,8 +43,8 @@ const SNAPSHOT_READ_BYTES: usize = 64 << 10;
 pub struct ShardStateMachine {
     shard: ShardId,
     inbox: Arc<ShardInbox>,
-    snapshots: SnapshotStore,
-    journal: Journal,
+    snapshot_store: SnapshotStore,
+    event_journal: Journal,
     max_state_machine_version: u16,
     last_applied: Option<LogId>,
     membership: StoredMembership,
@@ -58,18 +58,18 @@ impl ShardStateMachine {
     pub(crate) fn new(
         shard: ShardId,
         inbox: Arc<ShardInbox>,
-        snapshots: SnapshotStore,
-        journal: Journal,
-        snapshot: Option<&SnapshotMeta>,
+        snapshot_store: SnapshotStore,
+        event_journal: Journal,
+        loaded_snapshot_meta: Option<&SnapshotMeta>,
     ) -> ShardStateMachine {
-        let last_applied = snapshot.and_then(|meta| meta.last_log_id);
-        let membership = snapshot.map(|meta| meta.last_membership.clone()).unwrap_or_default();
+        let last_applied = loaded_snapshot_meta.and_then(|meta| meta.last_log_id);
+        let membership = loaded_snapshot_meta.map(|meta| meta.last_membership.clone()).unwrap_or_default();
         let shutdown = CancellationToken::new();
         ShardStateMachine {
             shard,
             inbox,
-            snapshots,
-            journal,
+            snapshot_store,
+            event_journal,
             max_state_machine_version: MAX_STATE_MACHINE_VERSION,
             last_applied,
             membership,
@@ -93,12 +93,12 @@ impl ShardStateMachine {
         if pending.is_empty() {
             return Ok(());
         }
-        self.journal.wait_for_queue_space().await;
-        let (done, applied) = oneshot::channel();
+        self.event_journal.wait_for_queue_space().await;
+        let (applied_tx, applied_rx) = oneshot::channel();
         let (entries, responders): (Vec<CommittedEntry>, Vec<_>) =
             pending.drain(..).map(|pending| (pending.committed, pending.responder)).unzip();
-        self.inbox.push_work(InternalWork::Committed { entries, payload_bytes, done });
-        applied.await.map_err(|_| actor_stopped_error())?;
+        self.inbox.push_work(InternalWork::Committed { entries, payload_bytes, done_sender: applied_tx });
+        applied_rx.await.map_err(|_| actor_stopped_error())?;
         responders.into_iter().flatten().for_each(|responder| responder.send(()));
         Ok(())
     }
@@ -189,8 +189,8 @@ impl RaftStateMachine<RaftTypes> for ShardStateMachine {
         ShardSnapshotBuilder {
             shard: self.shard,
             inbox: Arc::clone(&self.inbox),
-            snapshots: self.snapshots.clone(),
-            journal: self.journal.clone(),
+            snapshot_store: self.snapshot_store.clone(),
+            event_journal: self.event_journal.clone(),
             state: self.inbox.inspect(|core| core.engine().snapshot()).await,
             meta,
             shutdown: self.shutdown.clone(),
@@ -202,24 +202,28 @@ impl RaftStateMachine<RaftTypes> for ShardStateMachine {
         meta: &SnapshotMeta,
         snapshot: SnapshotFile,
     ) -> Result<(), io::Error> {
-        let applied = meta
+        let last_log_id = meta
             .last_log_id
             .ok_or_else(|| io::Error::other("cannot install a snapshot that covers no entries"))?;
-        let (shard, max_state_machine_version, bytes) =
-            (self.shard, self.max_state_machine_version, snapshot.file_bytes());
-        let engine =
+        let (shard, max_state_machine_version, snapshot_bytes) =
+            (self.shard, self.max_state_machine_version, snapshot.file_size());
+        let shard_state =
             blocking::run(move || load_snapshot(shard, &snapshot, max_state_machine_version)).await??;
-        let (done, installed) = oneshot::channel();
-        self.inbox.push_work(InternalWork::InstallSnapshot { engine: Box::new(engine), applied, done });
-        self.inbox.push_work(InternalWork::SnapshotSaved(bytes));
-        installed.await.map_err(|_| actor_stopped_error())?;
-        self.last_applied = Some(applied);
+        let (installed_tx, installed_rx) = oneshot::channel();
+        self.inbox.push_work(InternalWork::InstallSnapshot {
+            state: Box::new(shard_state),
+            last_applied: last_log_id,
+            done_sender: installed_tx,
+        });
+        self.inbox.push_work(InternalWork::SnapshotSaved(snapshot_bytes));
+        installed_rx.await.map_err(|_| actor_stopped_error())?;
+        self.last_applied = Some(last_log_id);
         self.membership = meta.last_membership.clone();
         Ok(())
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, io::Error> {
-        let (snapshots, shard) = (self.snapshots.clone(), self.shard);
+        let (snapshots, shard) = (self.snapshot_store.clone(), self.shard);
         let current = blocking::run(move || snapshots.current(shard).map_err(io::Error::other)).await??;
         Ok(current.map(|file| Snapshot { meta: file.meta().clone(), snapshot: file }))
     }
@@ -231,8 +235,8 @@ impl RaftStateMachine<RaftTypes> for ShardStateMachine {
 pub struct ShardSnapshotBuilder {
     shard: ShardId,
     inbox: Arc<ShardInbox>,
-    snapshots: SnapshotStore,
-    journal: Journal,
+    snapshot_store: SnapshotStore,
+    event_journal: Journal,
     state: Option<StateSnapshot>,
     meta: SnapshotMeta,
     shutdown: CancellationToken,
@@ -243,7 +247,7 @@ impl RaftSnapshotBuilder<RaftTypes> for ShardSnapshotBuilder {
 
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
         let state = self.state.take().ok_or_else(actor_stopped_error)?;
-        let (snapshots, shard) = (self.snapshots.clone(), self.shard);
+        let (snapshots, shard) = (self.snapshot_store.clone(), self.shard);
         let current = blocking::run(move || snapshots.current(shard).map_err(io::Error::other)).await??;
         match current {
             Some(current) => self.build_replacement_snapshot(state, current).await,
@@ -269,7 +273,7 @@ impl ShardSnapshotBuilder {
         state: StateSnapshot,
         current: SnapshotFile,
     ) -> Result<Snapshot, io::Error> {
-        match self.write(state).await? {
+        match self.write_or_postpone(state).await? {
             Ok(snapshot) => Ok(snapshot),
             Err(SnapshotPostponed { cause, error }) => {
                 self.inbox.push_work(InternalWork::SnapshotSaved(0));
@@ -284,7 +288,7 @@ impl ShardSnapshotBuilder {
     async fn build_first_snapshot(&self, state: StateSnapshot) -> Result<Snapshot, io::Error> {
         let mut backoff = DISK_FULL_BACKOFF_MIN;
         loop {
-            match self.write(state.clone()).await? {
+            match self.write_or_postpone(state.clone()).await? {
                 Ok(snapshot) => return Ok(snapshot),
                 Err(SnapshotPostponed { cause, error }) => {
                     warn!(shard = %self.shard, "{cause}, retrying in {backoff:?}: {error}");
@@ -300,29 +304,32 @@ impl ShardSnapshotBuilder {
 
     /// Syncs the shard's event files, which must happen before a snapshot is written. A restart does not
     /// replay the entries that a snapshot covers, so it could not recreate the events that they emitted.
-    async fn sync_journal(&self) -> io::Result<()> {
+    async fn sync_event_journal(&self) -> io::Result<()> {
         #[cfg(feature = "injected-bugs")]
         if engine::injected_bugs::is_active(engine::injected_bugs::Bug::PurgeBeforeJournal) {
             return Ok(());
         }
-        self.journal.sync().await
+        self.event_journal.sync().await
     }
 
-    async fn write(&self, state: StateSnapshot) -> io::Result<Result<Snapshot, SnapshotPostponed>> {
-        if let Err(error) = self.sync_journal().await {
+    async fn write_or_postpone(
+        &self,
+        state: StateSnapshot,
+    ) -> io::Result<Result<Snapshot, SnapshotPostponed>> {
+        if let Err(error) = self.sync_event_journal().await {
             let is_full = error.kind() == io::ErrorKind::StorageFull;
             let cause =
                 if is_full { DISK_FULL_CAUSE } else { "cannot sync the event journal for a snapshot" };
             return Ok(Err(SnapshotPostponed { cause, error: error.to_string() }));
         }
-        let (snapshots, shard, meta) = (self.snapshots.clone(), self.shard, self.meta.clone());
+        let (snapshots, shard, meta) = (self.snapshot_store.clone(), self.shard, self.meta.clone());
         let shutdown = self.shutdown.clone();
         let write_result =
             blocking::run(move || write_snapshot(&snapshots, shard, meta, state.chunks(), &shutdown)).await?;
         match write_result {
             Ok(None) => Err(actor_stopped_error()),
             Ok(Some(snapshot)) => {
-                self.inbox.push_work(InternalWork::SnapshotSaved(snapshot.file_bytes()));
+                self.inbox.push_work(InternalWork::SnapshotSaved(snapshot.file_size()));
                 Ok(Ok(Snapshot { meta: self.meta.clone(), snapshot }))
             }
             Err(error) if error.is_out_of_space() => {
@@ -336,25 +343,25 @@ impl ShardSnapshotBuilder {
 /// Writes a snapshot. The writes are throttled, unless another task has bypassed the throttle because it is
 /// waiting for the snapshot. Returns `None` if `shutdown` is cancelled.
 fn write_snapshot(
-    snapshots: &SnapshotStore,
+    snapshot_store: &SnapshotStore,
     shard: ShardId,
     meta: SnapshotMeta,
     chunks: impl Iterator<Item = Vec<u8>>,
     shutdown: &CancellationToken,
 ) -> Result<Option<SnapshotFile>, snapshot::Error> {
-    write_chunks(snapshots, shard, meta, chunks, shutdown)?.map(SnapshotWriter::finish).transpose()
+    write_chunks(snapshot_store, shard, meta, chunks, shutdown)?.map(SnapshotWriter::finish).transpose()
 }
 
 /// Like [`write_snapshot`], but leaves it to the caller to finish the file.
 pub(crate) fn write_chunks(
-    snapshots: &SnapshotStore,
+    snapshot_store: &SnapshotStore,
     shard: ShardId,
     meta: SnapshotMeta,
     chunks: impl Iterator<Item = Vec<u8>>,
     shutdown: &CancellationToken,
 ) -> Result<Option<SnapshotWriter>, snapshot::Error> {
-    let mut writer = snapshots.create(shard, meta)?;
-    let mut throttle = IoThrottle::new(snapshots.throttle_bypass());
+    let mut writer = snapshot_store.create(shard, meta)?;
+    let mut throttle = IoThrottle::new(snapshot_store.throttle_bypass());
     for chunk in chunks {
         if shutdown.is_cancelled() {
             return Ok(None);
@@ -394,7 +401,7 @@ pub fn load_snapshot(
         offset += bytes.len() as u64;
         buffer.extend_from_slice(&bytes);
         let mut rest = buffer.as_slice();
-        while let Some((chunk, tail)) = next_chunk(rest) {
+        while let Some((chunk, tail)) = split_length_prefixed_chunk(rest) {
             loader.feed(chunk).map_err(|error| invalid_data(&error))?;
             rest = tail;
         }
@@ -410,7 +417,7 @@ pub fn load_snapshot(
     loader.finish().map_err(|error| invalid_data(&error))
 }
 
-fn next_chunk(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+fn split_length_prefixed_chunk(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     let (length, rest) = bytes.split_first_chunk::<4>()?;
     rest.split_at_checked(usize::try_from(u32::from_le_bytes(*length)).ok()?)
 }
@@ -447,7 +454,7 @@ mod tests {
 
     #[test]
     fn throttled_snapshot_uses_small_writes() {
-        let [throttled, bypassed] = [false, true].map(|is_bypassed| {
+        let [throttled_write_count, bypassed_write_count] = [false, true].map(|is_bypassed| {
             let disk = SimDisk::new();
             let snapshots =
                 SnapshotStore::open(disk.process_handle(), Path::new("/snapshots")).expect("store opens");
@@ -457,6 +464,6 @@ mod tests {
                 .expect("write succeeds");
             disk.write_count()
         });
-        assert_eq!(throttled - bypassed, 16 - 4);
+        assert_eq!(throttled_write_count - bypassed_write_count, 16 - 4);
     }
 }

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
 use std::time::Duration;
 
 use engine::view::AlarmCounts;
-use engine::{DurationMillis, Extension};
+use engine::{AddedField, DurationMillis};
 use raft::types::LogId;
 use telemetry::metrics::{BucketLayout, Histogram};
 use tokio::sync::watch;
@@ -14,7 +14,7 @@ use crate::windowed_min::WindowedMin;
 
 /// Histogram buckets for batch sizes, up to [`COMMANDS_PER_BATCH`](engine::limits::COMMANDS_PER_BATCH).
 const BATCH_SIZE_BUCKETS: BucketLayout =
-    BucketLayout::counts(&[1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000]);
+    BucketLayout::from_unitless_bounds(&[1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000]);
 
 /// Processing stage of a request on the shard's leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,7 +28,7 @@ pub enum RequestStage {
 #[derive(Debug)]
 pub struct ShardStats {
     /// Commands per batch.
-    pub batch_commands: Histogram,
+    pub commands_per_batch: Histogram,
     /// Duration of a quorum check that this node is still the leader.
     pub leadership_check_us: Histogram,
     /// Time spent applying committed entries.
@@ -47,20 +47,20 @@ pub struct ShardStats {
     min_wait_us: WindowedMin,
     applied_index: AtomicU64,
     event_sequence: watch::Sender<u64>,
-    backlog: AtomicU64,
-    compared_index: AtomicU64,
+    unproposed_command_count: AtomicU64,
+    last_compared_log_index: AtomicU64,
     differing_replica_count: AtomicU64,
     clock_spread_ms: AtomicU64,
     active_state_machine_version: AtomicU16,
     agreed_state_machine_version: AtomicU16,
-    alarms: [AtomicU64; 5],
+    payment_alarm_counts: [AtomicU64; 5],
 }
 
 impl Default for ShardStats {
     fn default() -> ShardStats {
         let latency = || Histogram::new(BucketLayout::LATENCY);
         ShardStats {
-            batch_commands: Histogram::new(BATCH_SIZE_BUCKETS),
+            commands_per_batch: Histogram::new(BATCH_SIZE_BUCKETS),
             leadership_check_us: latency(),
             apply_us: latency(),
             gateway_us: latency(),
@@ -70,20 +70,20 @@ impl Default for ShardStats {
             min_wait_us: WindowedMin::default(),
             applied_index: AtomicU64::default(),
             event_sequence: watch::Sender::new(0),
-            backlog: AtomicU64::default(),
-            compared_index: AtomicU64::default(),
+            unproposed_command_count: AtomicU64::default(),
+            last_compared_log_index: AtomicU64::default(),
             differing_replica_count: AtomicU64::default(),
             clock_spread_ms: AtomicU64::default(),
             active_state_machine_version: AtomicU16::default(),
             agreed_state_machine_version: AtomicU16::default(),
-            alarms: Default::default(),
+            payment_alarm_counts: Default::default(),
         }
     }
 }
 
 impl ShardStats {
     pub(crate) fn record_batch(&self, command_count: usize) {
-        self.batch_commands.record(u64::try_from(command_count).unwrap_or(u64::MAX));
+        self.commands_per_batch.record(u64::try_from(command_count).unwrap_or(u64::MAX));
     }
 
     pub(crate) fn record_leadership_check(&self, elapsed: Duration) {
@@ -96,7 +96,7 @@ impl ShardStats {
             RequestStage::Commit => &self.commit_us,
         };
         if stage == RequestStage::Queue {
-            self.min_wait_us.record(clock::boot_us(), elapsed_us);
+            self.min_wait_us.record(clock::micros_since_boot(), elapsed_us);
         }
         histogram.record_many(elapsed_us, request_count);
     }
@@ -104,7 +104,8 @@ impl ShardStats {
     /// Records the round-trip time of a forwarded batch.
     pub(crate) fn record_forward(&self, elapsed: Duration, request_count: usize) {
         self.forward_us.record_durations(elapsed, request_count);
-        self.min_wait_us.record(clock::boot_us(), u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX));
+        self.min_wait_us
+            .record(clock::micros_since_boot(), u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX));
     }
 
     pub(crate) fn record_apply(&self, elapsed: Duration, applied: Option<LogId>) {
@@ -116,25 +117,26 @@ impl ShardStats {
         self.event_sequence.send_if_modified(|newest| std::mem::replace(newest, sequence) != sequence);
     }
 
-    pub(crate) fn set_backlog(&self, command_count: usize) {
-        self.backlog.store(u64::try_from(command_count).unwrap_or(u64::MAX), Ordering::Relaxed);
+    pub(crate) fn set_unproposed_command_count(&self, command_count: usize) {
+        self.unproposed_command_count
+            .store(u64::try_from(command_count).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
     pub(crate) fn set_clock_spread(&self, spread: DurationMillis) {
         self.clock_spread_ms.store(spread.0, Ordering::Relaxed);
     }
 
-    pub(crate) fn set_alarms(&self, alarms: AlarmCounts) {
+    pub(crate) fn set_payment_alarm_counts(&self, alarms: AlarmCounts) {
         let AlarmCounts { disputed, unsettled, compensating, capture_failed, refund_returned } = alarms;
         let counts = [*disputed, unsettled, compensating, capture_failed, refund_returned];
-        for (gauge, count) in self.alarms.iter().zip(counts) {
+        for (gauge, count) in self.payment_alarm_counts.iter().zip(counts) {
             gauge.store(count, Ordering::Relaxed);
         }
     }
 
     /// Records a comparison of state hashes at log `index`, in which `differing_count` replicas disagreed.
     pub(crate) fn record_state_comparison(&self, index: u64, differing_count: usize) {
-        self.compared_index.store(index, Ordering::Relaxed);
+        self.last_compared_log_index.store(index, Ordering::Relaxed);
         self.differing_replica_count
             .store(u64::try_from(differing_count).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
@@ -162,8 +164,8 @@ impl ShardStats {
     }
 
     /// Returns the log index of the last state comparison with other replicas, or 0 before the first.
-    pub fn compared_index(&self) -> u64 {
-        self.compared_index.load(Ordering::Relaxed)
+    pub fn last_compared_log_index(&self) -> u64 {
+        self.last_compared_log_index.load(Ordering::Relaxed)
     }
 
     /// Returns the number of replicas whose state differed in the last comparison.
@@ -172,11 +174,11 @@ impl ShardStats {
     }
 
     /// Returns how many payments need an operator's attention, by cause.
-    pub fn alarms(&self) -> AlarmCounts {
+    pub fn payment_alarm_counts(&self) -> AlarmCounts {
         let [disputed, unsettled, compensating, capture_failed, refund_returned] =
-            self.alarms.each_ref().map(|count| count.load(Ordering::Relaxed));
+            self.payment_alarm_counts.each_ref().map(|count| count.load(Ordering::Relaxed));
         AlarmCounts {
-            disputed: Extension(disputed),
+            disputed: AddedField(disputed),
             unsettled,
             compensating,
             capture_failed,
@@ -187,7 +189,7 @@ impl ShardStats {
     /// Returns the recent minimum queueing delay, or zero without recent requests. On a follower, this is the
     /// forwarding round-trip time.
     pub fn queue_delay(&self) -> Duration {
-        Duration::from_micros(self.min_wait_us.min(clock::boot_us()).unwrap_or(0))
+        Duration::from_micros(self.min_wait_us.min(clock::micros_since_boot()).unwrap_or(0))
     }
 
     /// Returns the last measured difference between the nodes' wall clocks, or zero on a non-leader.
@@ -205,7 +207,7 @@ impl ShardStats {
     }
 
     /// Returns the number of commands that the leader has accepted but not yet proposed.
-    pub fn backlog(&self) -> u64 {
-        self.backlog.load(Ordering::Relaxed)
+    pub fn unproposed_command_count(&self) -> u64 {
+        self.unproposed_command_count.load(Ordering::Relaxed)
     }
 }

@@ -29,7 +29,7 @@ impl PendingClaims {
             && claim
                 .group_buyer_hash
                 .zip(availability.group_allowance)
-                .is_none_or(|(group, free_units)| fits(group, free_units))
+                .is_none_or(|(group_buyer_hash, free_units)| fits(group_buyer_hash, free_units))
     }
 
     pub(super) fn acquire(&mut self, claim: &StockClaim) {

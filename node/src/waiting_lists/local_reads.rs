@@ -23,22 +23,26 @@ pub(crate) const QUEUED_QUERIES_MAX: usize = 1_024;
 const LAG_ENTRIES_MAX: u64 = 256;
 /// How long the result of [`check_replica_current`] is reused. It is cached because the check takes several
 /// locks.
-const CHECK_INTERVAL_MS: u64 = 100;
+const FRESHNESS_CHECK_INTERVAL_MS: u64 = 100;
 
 pub(crate) type QueryResult = Result<ShardResponse, Refusal>;
 
 /// One replica's limit on queued queries, and the cached result of [`check_replica_current`].
-pub(crate) struct LocalReads {
+pub(crate) struct LocalReadState {
     queue_permits: Arc<Semaphore>,
     is_current: AtomicBool,
-    /// When `is_current` expires, as [`ClockReading::boot_ms`].
+    /// When `is_current` expires, as [`ClockReading::since_boot_ms`].
     next_check_ms: AtomicU64,
 }
 
-impl Default for LocalReads {
-    fn default() -> LocalReads {
+impl Default for LocalReadState {
+    fn default() -> LocalReadState {
         let (is_current, next_check_ms) = Default::default();
-        LocalReads { queue_permits: Arc::new(Semaphore::new(QUEUED_QUERIES_MAX)), is_current, next_check_ms }
+        LocalReadState {
+            queue_permits: Arc::new(Semaphore::new(QUEUED_QUERIES_MAX)),
+            is_current,
+            next_check_ms,
+        }
     }
 }
 
@@ -50,7 +54,7 @@ impl Node {
         if !self.serves_shard(shard) {
             return Box::pin(self.remote_cache.shard(shard)?.queries.query(query)).await;
         }
-        let replica = self.remote_cache.current_replica(shard)?;
+        let replica = self.remote_cache.up_to_date_replica(shard)?;
         run_queries(&replica, 1, move |engine| answer_query(engine, &query)).await?
     }
 }
@@ -60,14 +64,14 @@ impl Node {
 pub(crate) async fn run_queries<T: Send + 'static>(
     replica: &Replica,
     query_count: usize,
-    queries: impl FnOnce(&Shard) -> T + Send + 'static,
+    answer_queries: impl FnOnce(&Shard) -> T + Send + 'static,
 ) -> Option<T> {
     // The closure stays in the inbox even if its caller stops waiting, so the closure must own the permits.
-    let semaphore = Arc::clone(&replica.local_reads.queue_permits);
+    let semaphore = Arc::clone(&replica.local_read_state.queue_permits);
     let permits = semaphore.acquire_many_owned(u32::try_from(query_count).ok()?).await.ok()?;
     let read = replica.inbox.inspect(move |core| {
         drop(permits);
-        queries(core.engine())
+        answer_queries(core.engine())
     });
     read.await
 }
@@ -85,14 +89,14 @@ pub(crate) fn is_replica_current(
     peers: &PeerPool,
     election_timeout_max: Duration,
 ) -> bool {
-    let (reads, now_ms) = (&replica.local_reads, ClockReading::now().boot_ms);
-    if now_ms >= reads.next_check_ms.load(Ordering::Acquire) {
-        reads
+    let (read_state, now_ms) = (&replica.local_read_state, ClockReading::now().since_boot_ms);
+    if now_ms >= read_state.next_check_ms.load(Ordering::Acquire) {
+        read_state
             .is_current
             .store(check_replica_current(replica, node, peers, election_timeout_max), Ordering::Relaxed);
-        reads.next_check_ms.store(now_ms + CHECK_INTERVAL_MS, Ordering::Release);
+        read_state.next_check_ms.store(now_ms + FRESHNESS_CHECK_INTERVAL_MS, Ordering::Release);
     }
-    reads.is_current.load(Ordering::Relaxed)
+    read_state.is_current.load(Ordering::Relaxed)
 }
 
 fn check_replica_current(
@@ -108,7 +112,7 @@ fn check_replica_current(
     };
     let (Some(leader), Some(committed)) = (leader, committed) else { return false };
     let is_in_contact = if leader == node {
-        leadership::group_status(&replica.raft, election_timeout_max * 2).is_leader
+        leadership::raft_group_status(&replica.raft, election_timeout_max * 2).is_leader
     } else {
         peers.connected_nodes().contains(&leader)
     };

@@ -24,12 +24,12 @@ impl WaitingListTaskPublisher {
         WaitingListTaskReceiver { tasks: self.tasks.subscribe() }
     }
 
-    /// Publishes the pending tasks of `engine`, and wakes the receivers only if the tasks changed. `applied`
+    /// Publishes the pending tasks of `engine`, and wakes the receivers only if the tasks changed. `last_applied_if_leader`
     /// is the shard's last applied log entry, or `None` if this node does not lead the shard.
-    pub(crate) fn publish(&mut self, engine: &Shard, applied: Option<LogId>) {
-        if self.published_log_id != applied {
-            self.published_log_id = applied;
-            let tasks = applied.map_or_else(Vec::new, |_| engine.waiting_list_tasks());
+    pub(crate) fn publish(&mut self, shard: &Shard, last_applied_if_leader: Option<LogId>) {
+        if self.published_log_id != last_applied_if_leader {
+            self.published_log_id = last_applied_if_leader;
+            let tasks = last_applied_if_leader.map_or_else(Vec::new, |_| shard.waiting_list_tasks());
             if *self.tasks.borrow() != tasks {
                 self.tasks.send_replace(tasks);
             }

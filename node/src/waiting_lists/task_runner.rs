@@ -26,7 +26,7 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
-use super::{Beacon, BeaconFetchStats, proof};
+use super::{BeaconFetchStats, RandomnessBeacon, draw_proof};
 use crate::Node;
 use crate::replica::Replica;
 use crate::replicas::Replicas;
@@ -37,9 +37,9 @@ use crate::shard::request::ShardOp;
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 /// Pause before a command is sent again, and before a job restarts.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
-const FETCH_BACKOFF_MAX: Duration = Duration::from_secs(10);
+const BEACON_FETCH_BACKOFF_MAX: Duration = Duration::from_secs(10);
 /// Maximum sleep while waiting for a beacon round, so that corrections of the leader's clock take effect.
-const SLEEP_MAX: Duration = Duration::from_secs(60);
+const BEACON_WAIT_SLEEP_MAX: Duration = Duration::from_secs(60);
 /// How long a beacon round may be overdue before the first warning is logged.
 const OVERDUE_WARN_AFTER_MS: u64 = 10_000;
 /// Interval between later warnings about the same overdue round.
@@ -51,18 +51,18 @@ const COMPUTE_THREADS_MAX: usize = 2;
 pub(crate) struct WaitingListTaskRunner {
     replicas: Replicas,
     router: Router,
-    beacon: Beacon,
-    fetch_stats: Arc<BeaconFetchStats>,
+    randomness_beacon: RandomnessBeacon,
+    beacon_fetch_stats: Arc<BeaconFetchStats>,
     /// Maximum number of draw entries whose results are recorded in one Raft command.
     draw_entries_per_command: usize,
-    /// Separate from `ranking_threads`, so that a ranking never delays a commitment. A commitment must be
+    /// Separate from `ranking_thread_permits`, so that a ranking never delays a commitment. A commitment must be
     /// recorded before the beacon publishes the draw's randomness.
-    commitment_threads: Semaphore,
-    ranking_threads: Semaphore,
+    commitment_thread_permits: Semaphore,
+    ranking_thread_permits: Semaphore,
 }
 
 impl Node {
-    pub fn beacon(&self) -> &Beacon {
+    pub fn randomness_beacon(&self) -> &RandomnessBeacon {
         &self.randomness_beacon
     }
 
@@ -76,11 +76,11 @@ impl WaitingListTaskRunner {
         WaitingListTaskRunner {
             replicas: node.replicas.clone(),
             router: node.router().clone(),
-            beacon: node.randomness_beacon.clone(),
-            fetch_stats: Arc::clone(&node.beacon_fetch_stats),
+            randomness_beacon: node.randomness_beacon.clone(),
+            beacon_fetch_stats: Arc::clone(&node.beacon_fetch_stats),
             draw_entries_per_command,
-            commitment_threads: Semaphore::new(COMPUTE_THREADS_MAX),
-            ranking_threads: Semaphore::new(COMPUTE_THREADS_MAX),
+            commitment_thread_permits: Semaphore::new(COMPUTE_THREADS_MAX),
+            ranking_thread_permits: Semaphore::new(COMPUTE_THREADS_MAX),
         }
     }
 
@@ -94,7 +94,7 @@ impl WaitingListTaskRunner {
         let replica = &*replica;
         let (mut published_tasks, allocation_lock) =
             (replica.waiting_list_tasks.tasks.clone(), Mutex::new(()));
-        let mut running = BTreeMap::<JobKey, CancellationToken>::new();
+        let mut cancel_tokens_by_job = BTreeMap::<JobKey, CancellationToken>::new();
         let mut jobs = FuturesUnordered::new();
         loop {
             let mut tasks: BTreeMap<JobKey, WaitingListTask> = published_tasks
@@ -102,13 +102,13 @@ impl WaitingListTaskRunner {
                 .iter()
                 .map(|task| (job_key(task), task.clone()))
                 .collect();
-            for (key, cancel_token) in &running {
+            for (key, cancel_token) in &cancel_tokens_by_job {
                 if tasks.remove(key).is_none() {
                     cancel_token.cancel();
                 }
             }
             for (key, task) in tasks {
-                let cancel_token = running.entry(key).or_default().clone();
+                let cancel_token = cancel_tokens_by_job.entry(key).or_default().clone();
                 let job =
                     WaitingListJob { runner: self, replica, allocation_lock: &allocation_lock, cancel_token };
                 jobs.push(async move {
@@ -119,7 +119,7 @@ impl WaitingListTaskRunner {
             tokio::select! {
                 biased;
                 changed = published_tasks.changed() => if changed.is_err() { return },
-                Some(key) = jobs.next() => drop(running.remove(&key)),
+                Some(key) = jobs.next() => drop(cancel_tokens_by_job.remove(&key)),
             }
         }
     }
@@ -161,20 +161,24 @@ impl WaitingListJob<'_> {
         self.sleep_unless_cancelled(RETRY_INTERVAL).await;
     }
 
-    async fn shuffle_queue(&self, queue: WaitingListId, group: &GroupId) -> Option<()> {
+    async fn shuffle_queue(&self, queue: WaitingListId, product_group: &GroupId) -> Option<()> {
         // The seed must be unpredictable. A version 4 UUID takes its random bits from the operating system.
         let seed = uuid::Uuid::new_v4().into_bytes();
         self.submit(WaitingListCommand::Shuffle { queue, seed }).await?;
-        info!(%group, seed = hex::encode(seed), "shuffling the buyers who joined before the opening");
+        info!(group = %product_group, seed = hex::encode(seed), "shuffling the buyers who joined before the opening");
         Some(())
     }
 
     async fn commit_draw(&self, draw: &DrawView) -> Option<()> {
         let commitment = self
-            .compute_on_draw_contents(draw, &self.runner.commitment_threads, proof::compute_commitment)
+            .compute_on_draw_contents(
+                draw,
+                &self.runner.commitment_thread_permits,
+                draw_proof::compute_commitment,
+            )
             .await?;
         let response = self.submit(WaitingListCommand::CommitDraw { draw: draw.id, commitment }).await?;
-        let (group, round) = (&draw.group, draw.settings.beacon.round);
+        let (group, round) = (&draw.group, draw.settings.beacon_round.round);
         info!(%group, round, entries = draw.entry_count, commitment = hex::encode(commitment), "committed to a draw");
         if matches!(response, ShardResponse::WaitingLists(view) if view.draw.as_ref().is_some_and(DrawView::is_committed_late))
         {
@@ -196,14 +200,15 @@ impl WaitingListJob<'_> {
     /// Waits until the draw's beacon round is due, and fetches the round's signature. Retries forever,
     /// because a draw cannot switch to another round.
     async fn wait_for_signature(&self, draw: &DrawView) -> Signature {
-        let (WaitingListTaskRunner { beacon, fetch_stats, .. }, round) = (self.runner, draw.settings.beacon);
+        let (WaitingListTaskRunner { randomness_beacon, beacon_fetch_stats, .. }, round) =
+            (self.runner, draw.settings.beacon_round);
         while let wait_ms @ 1.. = round.due_at.since(self.now()).0 {
-            sleep(Duration::from_millis(wait_ms).min(SLEEP_MAX)).await;
+            sleep(Duration::from_millis(wait_ms).min(BEACON_WAIT_SLEEP_MAX)).await;
         }
         let (mut backoff, mut warn_after_ms) = (RETRY_INTERVAL, OVERDUE_WARN_AFTER_MS);
         loop {
-            let cause = if round.chain_hash == beacon.chain.hash {
-                match beacon.fetch_signature(round.round, fetch_stats).await {
+            let cause = if round.chain_hash == randomness_beacon.chain.hash {
+                match randomness_beacon.fetch_signature(round.round, beacon_fetch_stats).await {
                     Ok(signature) => return signature,
                     Err(cause) => cause,
                 }
@@ -226,7 +231,7 @@ impl WaitingListJob<'_> {
                 );
             }
             sleep(backoff).await;
-            backoff = (backoff * 2).min(FETCH_BACKOFF_MAX);
+            backoff = (backoff * 2).min(BEACON_FETCH_BACKOFF_MAX);
         }
     }
 
@@ -235,13 +240,13 @@ impl WaitingListJob<'_> {
         let rank = move |contents: DrawContents| {
             (
                 contents.view.progress.decided_count,
-                proof::rank_entries(&contents.entries, &commitment, &signature),
+                draw_proof::rank_entries(&contents.entries, &commitment, &signature),
             )
         };
-        let (decided, ranking) =
-            self.compute_on_draw_contents(draw, &self.runner.ranking_threads, rank).await?;
-        let chunks = ranking.get(decided as usize..)?.chunks(self.runner.draw_entries_per_command);
-        for (start, entries) in (decided..).step_by(self.runner.draw_entries_per_command).zip(chunks) {
+        let (decided_count, ranking) =
+            self.compute_on_draw_contents(draw, &self.runner.ranking_thread_permits, rank).await?;
+        let chunks = ranking.get(decided_count as usize..)?.chunks(self.runner.draw_entries_per_command);
+        for (start, entries) in (decided_count..).step_by(self.runner.draw_entries_per_command).zip(chunks) {
             let _allocating = self.allocation_lock.lock().await;
             self.submit(WaitingListCommand::AllocateDraw { draw: draw.id, start, entries: entries.to_vec() })
                 .await?;
@@ -250,21 +255,21 @@ impl WaitingListJob<'_> {
         Some(())
     }
 
-    /// Runs `work` on the draw's contents, on a blocking thread limited by `threads`. Returns `None` if the
+    /// Runs `compute` on the draw's contents, on a blocking thread limited by `thread_permits`. Returns `None` if the
     /// draw has left its phase.
     async fn compute_on_draw_contents<T: Send + 'static>(
         &self,
         draw: &DrawView,
-        threads: &Semaphore,
-        work: impl FnOnce(DrawContents) -> T + Send + 'static,
+        thread_permits: &Semaphore,
+        compute: impl FnOnce(DrawContents) -> T + Send + 'static,
     ) -> Option<T> {
-        let permit = self.cancel_token.run_until_cancelled(threads.acquire()).await?.ok()?;
+        let permit = self.cancel_token.run_until_cancelled(thread_permits.acquire()).await?.ok()?;
         let group = draw.group.clone();
         let snapshot = self.replica.inbox.inspect(move |core| core.engine().draw_snapshot(&group)).await??;
         if (snapshot.view.id, snapshot.view.progress.phase) != (draw.id, draw.progress.phase) {
             return None;
         }
-        let result = blocking::run(move || work(snapshot.into_contents())).await;
+        let result = blocking::run(move || compute(snapshot.into_contents())).await;
         drop(permit);
         result.ok()
     }
@@ -277,7 +282,7 @@ impl WaitingListJob<'_> {
             match self.runner.router.request(shard, op.clone(), Instant::now() + COMMAND_TIMEOUT).await {
                 Ok(CommandResult::Done { response, .. }) => return Some(response),
                 Ok(CommandResult::Refused(refusal)) => {
-                    debug!(%shard, ?refusal, "an access task has already advanced");
+                    debug!(%shard, ?refusal, "a waiting list task has already advanced");
                     break;
                 }
                 Err(_) => self.sleep_unless_cancelled(RETRY_INTERVAL).await,

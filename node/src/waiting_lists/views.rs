@@ -100,7 +100,7 @@ impl Node {
 /// Updates the views of the shards that this node leads, until `stop` is cancelled.
 pub(crate) async fn run_view_updates(
     replicas: Replicas,
-    cache: Arc<ProductCache>,
+    product_cache: Arc<ProductCache>,
     shard_count: u16,
     stop: CancellationToken,
 ) {
@@ -109,7 +109,7 @@ pub(crate) async fn run_view_updates(
             sleep(POLL_INTERVAL).await;
             for replica in replicas.open_replicas() {
                 if replica.leader_info.borrow().is_some() {
-                    refresh_views(&replica, &cache, shard_count).await;
+                    refresh_views(&replica, &product_cache, shard_count).await;
                 }
             }
         }
@@ -119,8 +119,8 @@ pub(crate) async fn run_view_updates(
 
 /// Copies the views from a replica on another node, if they are newer there.
 async fn fetch_remote_views(remote_cache: &RemoteShardCache, shard: ShardId) -> Option<()> {
-    let copy = &remote_cache.shard(shard)?.waiting_list_views;
-    let mut read_at_index = copy.read_at_index.lock().await;
+    let cached_views = &remote_cache.shard(shard)?.waiting_list_views;
+    let mut read_at_index = cached_views.read_at_index.lock().await;
     let (mut views, mut oldest_index) = (Vec::<WaitingListsView>::new(), u64::MAX);
     loop {
         let request = WaitingListsViewsRequest {
@@ -137,7 +137,7 @@ async fn fetch_remote_views(remote_cache: &RemoteShardCache, shard: ShardId) -> 
         views.extend(page.views);
         if is_last {
             *read_at_index = oldest_index;
-            copy.views.send_replace(views.into());
+            cached_views.views.send_replace(views.into());
             return Some(());
         }
     }
@@ -146,12 +146,12 @@ async fn fetch_remote_views(remote_cache: &RemoteShardCache, shard: ShardId) -> 
 /// Answers another node's request for one page of views ([`call::WAITING_LIST_VIEWS`]).
 pub(crate) async fn handle_views_request(
     replica: &Replica,
-    cache: &ProductCache,
+    product_cache: &ProductCache,
     shard_count: u16,
     request: WaitingListsViewsRequest,
 ) -> Result<WaitingListsViewsPage, Refusal> {
     if request.after_group.is_none() {
-        refresh_views(replica, cache, shard_count).await.ok_or(Refusal::Stopping)?;
+        refresh_views(replica, product_cache, shard_count).await.ok_or(Refusal::Stopping)?;
     }
     let last_update = replica.waiting_list_views.last_update.lock().await;
     let read_at_index = last_update.and_then(|last| last.applied_log_id).map_or(0, |applied| applied.index);
@@ -163,8 +163,8 @@ pub(crate) async fn handle_views_request(
 
 /// Reads the views again, unless they are recent or the shard has not changed. Returns `None` during
 /// shutdown.
-async fn refresh_views(replica: &Replica, cache: &ProductCache, shard_count: u16) -> Option<()> {
-    let WaitingListsViews { views: published, last_update } = &replica.waiting_list_views;
+async fn refresh_views(replica: &Replica, product_cache: &ProductCache, shard_count: u16) -> Option<()> {
+    let WaitingListsViews { views: published_views, last_update } = &replica.waiting_list_views;
     let mut last_update = last_update.lock().await;
     let applied_log_id = replica.inbox.inspect(|core| core.last_applied()).await?;
     if last_update
@@ -174,37 +174,37 @@ async fn refresh_views(replica: &Replica, cache: &ProductCache, shard_count: u16
     }
     // If the previous update found few views, read them all in one call. That call skips the groups without a
     // queue, draw or waitlist, but it blocks the shard until it ends. Many views are therefore read in steps.
-    let (views, groups_read) = if last_update.is_some() && published.borrow().len() <= GROUPS_PER_STEP {
-        let mut views = replica.inbox.inspect(|core| core.engine().waiting_lists_views()).await?;
+    let (views, groups_read) = if last_update.is_some() && published_views.borrow().len() <= GROUPS_PER_STEP {
+        let mut views = replica.inbox.inspect(|core| core.engine().all_group_waiting_lists()).await?;
         views.sort_unstable_by(|one, other| one.group.cmp(&other.group));
         let groups_read = views.len();
         (views, groups_read)
     } else {
-        read_in_steps(replica, cache, shard_count).await?
+        read_views_in_steps(replica, product_cache, shard_count).await?
     };
     let interval = (UPDATE_INTERVAL_MIN + Duration::from_millis(groups_read as u64)).min(UPDATE_INTERVAL_MAX);
     *last_update = Some(LastUpdate { applied_log_id, fresh_until: Instant::now() + interval });
-    published.send_replace(views.into());
+    published_views.send_replace(views.into());
     Some(())
 }
 
 /// Visits every group of the shard. Returns the views, and the number of groups visited.
-async fn read_in_steps(
+async fn read_views_in_steps(
     replica: &Replica,
-    cache: &ProductCache,
+    product_cache: &ProductCache,
     shard_count: u16,
 ) -> Option<(Vec<WaitingListsView>, usize)> {
-    let (mut views, mut groups_read, mut after) = (BTreeMap::new(), 0, None);
+    let (mut views, mut groups_read, mut after_product) = (BTreeMap::new(), 0, None);
     loop {
-        let page = cache.products(after.as_ref(), GROUPS_PER_STEP);
+        let page = product_cache.products(after_product.as_ref(), GROUPS_PER_STEP);
         let Some(last) = page.last() else { return Some((views.into_values().collect(), groups_read)) };
-        after = Some(last.id.clone());
+        after_product = Some(last.id.clone());
         let shard_products = page.iter().filter(|product| product.id.shard(shard_count) == replica.shard);
         let mut groups: Vec<GroupId> =
             shard_products.filter_map(|product| product.id.group().parse().ok()).collect();
         groups.dedup();
         groups_read += groups.len();
-        let step = replica.inbox.inspect(move |core| {
+        let step_views = replica.inbox.inspect(move |core| {
             let views = groups.iter().filter_map(|group| core.engine().group_waiting_lists(group).ok());
             let is_in_use = |view: &WaitingListsView| {
                 view.mode != SaleModeKind::Open || view.draw.is_some() || view.waitlisted_count > 0
@@ -212,6 +212,6 @@ async fn read_in_steps(
             views.filter(is_in_use).collect::<Vec<_>>()
         });
         // Keyed by group, because a group's products can be on several pages.
-        views.extend(step.await?.into_iter().map(|view| (view.group.clone(), view)));
+        views.extend(step_views.await?.into_iter().map(|view| (view.group.clone(), view)));
     }
 }

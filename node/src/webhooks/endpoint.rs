@@ -21,7 +21,7 @@ pub struct WebhookEndpoint {
 
 impl WebhookEndpoint {
     /// Returns the host and port for logging. Omits the URL's path, which may be secret.
-    pub fn address(&self) -> &str {
+    pub fn host_and_port(&self) -> &str {
         self.url.authority().map_or("unknown", |authority| authority.as_str())
     }
 

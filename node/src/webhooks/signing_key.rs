@@ -21,8 +21,8 @@ pub struct InvalidSigningKey;
 
 impl SigningKey {
     /// Returns a signature for the `webhook-signature` header. `timestamp` is in Unix seconds.
-    pub(super) fn sign(&self, id: &str, timestamp: u64, body: &[u8]) -> String {
-        let mac = self.0.clone().chain_update(format!("{id}.{timestamp}.")).chain_update(body);
+    pub(super) fn sign(&self, message_id: &str, timestamp: u64, body: &[u8]) -> String {
+        let mac = self.0.clone().chain_update(format!("{message_id}.{timestamp}.")).chain_update(body);
         format!("v1,{}", STANDARD.encode(mac.finalize().into_bytes()))
     }
 }

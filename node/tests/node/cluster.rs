@@ -8,10 +8,10 @@ use std::time::Duration;
 use engine::command::PutProduct;
 use engine::{Command, CommandResult, DurationMillis, Money, PaymentMode, SaleTerms, ShardId, UnixMillis};
 use futures_util::StreamExt;
-use node::shard::payment_admission::AdmitAll;
+use node::shard::payment_admission::AdmitAllPayments;
 use node::shard::request::ShardOp;
 use node::shard::stats::ShardStats;
-use node::{Config, Env, Node, RaftTiming};
+use node::{Config, Node, NodeEnvironment, RaftTiming};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::time::{Instant, sleep, timeout};
@@ -24,7 +24,7 @@ pub(crate) const RAFT_TIMING: RaftTiming = RaftTiming {
 };
 /// Time after which a waiting test fails.
 pub(crate) const TEST_TIMEOUT: Duration = Duration::from_secs(60);
-const PUT_CONCURRENCY: usize = 1_000;
+const PRODUCT_PUT_CONCURRENCY: usize = 1_000;
 
 pub(crate) struct Cluster {
     pub(crate) leader: Node,
@@ -34,13 +34,13 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     pub(crate) async fn start() -> Cluster {
-        Cluster::start_with_env(RAFT_TIMING, |_, _| Env::real()).await
+        Cluster::start_with_env(RAFT_TIMING, |_, _| NodeEnvironment::real()).await
     }
 
     /// Starts each node with the environment that `env` returns for its id and the member addresses.
     pub(crate) async fn start_with_env(
         timing: RaftTiming,
-        env: impl Fn(u64, &BTreeMap<u64, String>) -> Env,
+        make_env: impl Fn(u64, &BTreeMap<u64, String>) -> NodeEnvironment,
     ) -> Cluster {
         let data_dir = tempfile::tempdir().unwrap();
         let mut listeners = BTreeMap::new();
@@ -54,8 +54,9 @@ impl Cluster {
         let mut nodes = Vec::new();
         for (node, listener) in listeners {
             let config = Config { timing, ..node_config(node, members.clone(), data_dir.path()) };
-            let env = env(node, &members);
-            nodes.push(Node::start_with_env(env, config, listener, Arc::new(AdmitAll)).await.unwrap());
+            let env = make_env(node, &members);
+            nodes
+                .push(Node::start_with_env(env, config, listener, Arc::new(AdmitAllPayments)).await.unwrap());
         }
         let cluster = Cluster { leader: nodes.remove(0), followers: nodes, data_dir };
         wait_until("all nodes know node 1 as the leader", async || {
@@ -85,22 +86,22 @@ impl Cluster {
     }
 }
 
-pub(crate) fn node_config(node: u64, members: BTreeMap<u64, String>, data_dir: &Path) -> Config {
+pub(crate) fn node_config(node: u64, peer_addresses: BTreeMap<u64, String>, data_dir: &Path) -> Config {
     Config {
-        cluster: "test".to_owned(),
+        cluster_name: "test".to_owned(),
         node,
         http_address: String::new(),
-        replica_count: Config::default_replica_count(members.len()),
-        attributes: BTreeMap::new(),
-        members,
+        replica_count: Config::default_replica_count(peer_addresses.len()),
+        node_attributes: BTreeMap::new(),
+        peer_addresses,
         shard_count: 1,
         data_dir: data_dir.join(node.to_string()),
         timing: RAFT_TIMING,
         segment_bytes: 4 << 20,
-        cache_bytes: 16 << 20,
+        log_cache_bytes: 16 << 20,
         snapshot_log_bytes: 64 << 20,
-        retained_entries: Config::RETAINED_ENTRIES,
-        journal_retention: node::journal::JournalRetention::default(),
+        retained_entry_count: Config::DEFAULT_RETAINED_ENTRY_COUNT,
+        journal_retention: node::event_journal::JournalRetention::default(),
         archive_after: None,
         max_state_machine_version: engine::MAX_STATE_MACHINE_VERSION,
     }
@@ -124,7 +125,7 @@ pub(crate) async fn put_products(node: &Node, product_numbers: std::ops::Range<u
         let command = Command::PutProduct(Box::new(put_product_command(number)));
         node.request(SHARD, ShardOp::Command(command, None), Instant::now() + TEST_TIMEOUT).await
     }));
-    let mut results = puts.buffer_unordered(PUT_CONCURRENCY);
+    let mut results = puts.buffer_unordered(PRODUCT_PUT_CONCURRENCY);
     while let Some(result) = results.next().await {
         assert!(matches!(result, Ok(CommandResult::Done { .. })), "{result:?}");
     }

@@ -5,7 +5,7 @@ use std::io;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use node::{Env, Node, RaftTiming};
+use node::{Node, NodeEnvironment, RaftTiming};
 use raft::peer::{Direction, FrameKind, SplitStream, TcpTransport, Transport};
 use tokio::io::{copy, duplex, split};
 use tokio_util::sync::CancellationToken;
@@ -25,7 +25,7 @@ async fn follower_that_is_shutting_down_still_votes_to_replace_dead_leader() {
     let timing =
         RaftTiming { election_min: 10 * TEST_TIMEOUT, election_max: 20 * TEST_TIMEOUT, ..RAFT_TIMING };
     for departing_index in [0, 1] {
-        let cluster = Cluster::start_with_env(timing, |_, _| Env::real()).await;
+        let cluster = Cluster::start_with_env(timing, |_, _| NodeEnvironment::real()).await;
         // Wait until all logs are equal, because a follower denies its vote if its log is longer than the
         // candidate's. A new cluster's logs stop growing once the newest state machine version is active.
         wait_until("the newest rules version is active on all nodes", async || {
@@ -35,7 +35,7 @@ async fn follower_that_is_shutting_down_still_votes_to_replace_dead_leader() {
         })
         .await;
         cluster.wait_until_all_applied().await;
-        let Cluster { leader, followers, data_dir: _data } = cluster;
+        let Cluster { leader, followers, data_dir: _data_dir } = cluster;
         followers[departing_index].transfer_leadership().await;
         leader.stop().await;
         let successor = followers[1 - departing_index].config().node;
@@ -72,17 +72,17 @@ impl Transport for FaultyTransport {
                 return pending().await;
             }
             let SplitStream { mut reader, mut writer } = TcpTransport.dial(address).await?;
-            let (near, far) = duplex(1 << 20);
+            let (client_stream, proxy_stream) = duplex(1 << 20);
             let partition_trigger = self.partition_trigger.clone();
             tokio::spawn(async move {
-                let (mut outbound, mut inbound) = split(far);
+                let (mut outbound, mut inbound) = split(proxy_stream);
                 tokio::select! {
                     _ = copy(&mut outbound, &mut writer) => {}
                     _ = copy(&mut reader, &mut inbound) => {}
                     () = partition_trigger.cancelled() => {}
                 }
             });
-            let (reader, writer) = split(near);
+            let (reader, writer) = split(client_stream);
             Ok(SplitStream { reader: Box::new(reader), writer: Box::new(writer) })
         })
     }
@@ -103,7 +103,7 @@ async fn live_leader_survives_refused_connections_and_partition() {
             partitioned_address,
             partition_trigger: partition_trigger.clone(),
         });
-        Env { transport, ..Env::real() }
+        NodeEnvironment { transport, ..NodeEnvironment::real() }
     })
     .await;
     put_products(&cluster.leader, 0..10).await;

@@ -10,8 +10,8 @@ use engine::command::{AcknowledgeEvents, Cancel, Reserve};
 use engine::{
     Command, CommandResult, Event, EventPayload, IdempotencyScope, OrderId, ReservationId, UnixMillis,
 };
-use node::journal::{EVENT_FEED_CONSUMER, JournalReadError, JournalRetention, JournalStats};
-use node::shard::payment_admission::AdmitAll;
+use node::event_journal::{EVENT_FEED_CONSUMER, JournalReadError, JournalRetention, JournalStats};
+use node::shard::payment_admission::AdmitAllPayments;
 use node::shard::request::ShardOp;
 use node::{Config, Node, NodeReplacement, ReplicaChangeStage};
 use tempfile::TempDir;
@@ -56,7 +56,7 @@ impl JournalCluster {
         for id in 1..=node_count {
             cluster.start_node(id).await;
         }
-        wait_until("the rules are active", async || {
+        wait_until("the state machine is upgraded", async || {
             shard_stats(&cluster.nodes[&1]).active_state_machine_version()
                 == cluster.max_state_machine_version
         })
@@ -68,12 +68,12 @@ impl JournalCluster {
     async fn start_node(&mut self, id: u64) {
         let listener = TcpListener::bind(&self.addresses[&id]).await.unwrap();
         let config = Config {
-            retained_entries: 0,
+            retained_entry_count: 0,
             journal_retention: self.retention,
             max_state_machine_version: self.max_state_machine_version,
             ..node_config(id, self.addresses.clone(), self.data_dir.path())
         };
-        self.nodes.insert(id, Node::start(config, listener, Arc::new(AdmitAll)).await.unwrap());
+        self.nodes.insert(id, Node::start(config, listener, Arc::new(AdmitAllPayments)).await.unwrap());
     }
 
     async fn stop_node(&mut self, id: u64) {
@@ -200,8 +200,10 @@ async fn single_node_reports_damaged_events_as_missed() {
     let resume_after = node.oldest_event_cursor(SHARD).await.unwrap();
     assert_eq!(node.read_events(SHARD, 0, 1).await, Err(JournalReadError::Missed { resume_after }));
     assert_eq!(node.event_cursor_at(SHARD, UnixMillis(0)).await, Ok(resume_after));
-    let rest = node.read_events(SHARD, resume_after, usize::MAX).await.unwrap();
-    assert!(!rest.is_empty() && rest == events[usize::try_from(resume_after).unwrap()..]);
+    let remaining_events = node.read_events(SHARD, resume_after, usize::MAX).await.unwrap();
+    assert!(
+        !remaining_events.is_empty() && remaining_events == events[usize::try_from(resume_after).unwrap()..]
+    );
     cluster.stop().await;
 }
 
@@ -269,17 +271,17 @@ async fn new_node_votes_only_once_it_has_every_event() {
     cluster.addresses.insert(4, free_address().await);
     cluster.start_node(4).await;
     // A file in place of the directory makes the journal's writes fail.
-    let blocker = cluster.journal_dir(4).parent().unwrap().to_owned();
-    std::fs::write(&blocker, "").unwrap();
+    let blocking_file = cluster.journal_dir(4).parent().unwrap().to_owned();
+    std::fs::write(&blocking_file, "").unwrap();
     let replacement = NodeReplacement { old: 3, new: 4, address: cluster.addresses[&4].clone() };
     let copying_stage = ReplicaChangeStage::Waiting("node 4 is copying the event journal".into());
     wait_until("the replacement waits for the journal", async || {
         let Ok(progress) = cluster.nodes[&1].replace_node(&replacement).await else { return false };
         assert!(!cluster.nodes[&1].members(SHARD).is_voter(4));
-        progress.shards[0].1 == copying_stage && journal_stats(&cluster.nodes[&4]).is_write_failing
+        progress.shard_stages[0].1 == copying_stage && journal_stats(&cluster.nodes[&4]).is_write_failing
     })
     .await;
-    std::fs::remove_file(blocker).unwrap();
+    std::fs::remove_file(blocking_file).unwrap();
     wait_until("the replacement is done", async || {
         cluster.nodes[&1].replace_node(&replacement).await.is_ok_and(|progress| progress.is_done)
     })
@@ -313,7 +315,7 @@ async fn snapshot_of_state_machine_v1_imports_its_outbox() {
 }
 
 #[tokio::test(flavor = "local")]
-async fn events_are_found_by_time_and_copied_as_blocks() {
+async fn events_can_be_found_by_time_and_read_as_blocks() {
     let cluster = JournalCluster::start(1, |_| {}).await;
     let node = &cluster.nodes[&1];
     for first in (0..200).step_by(10) {
@@ -351,21 +353,21 @@ async fn reads_hide_an_erased_buyer() {
     cluster
         .submit(Command::Cancel(Cancel { reservation: ReservationId::new(SHARD, 1, 1), buyer: None }))
         .await;
-    let are_erased = async || {
+    let buyer_erased_flags = async || {
         let is_erased = |event: Event| match event.payload {
             EventPayload::Reservation(reservation) => Some(reservation.buyer.is_erased()),
             _ => None,
         };
         cluster.events().await.into_iter().filter_map(is_erased).collect::<Vec<_>>()
     };
-    assert_eq!(are_erased().await, [false, false]);
+    assert_eq!(buyer_erased_flags().await, [false, false]);
     cluster.submit(Command::EraseBuyer("alice".parse().unwrap())).await;
-    assert_eq!(are_erased().await, [true, true]);
+    assert_eq!(buyer_erased_flags().await, [true, true]);
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "local")]
-async fn oldest_shared_cursor_is_readable_on_a_node_that_dropped_more() {
+async fn oldest_shared_cursor_skips_events_that_another_node_dropped() {
     let mut cluster = JournalCluster::start(3, |_| {}).await;
     cluster.stop_node(3).await;
     cluster.retention.max_bytes = 128 << 10;
@@ -376,7 +378,7 @@ async fn oldest_shared_cursor_is_readable_on_a_node_that_dropped_more() {
     let oldest_trimmed_cursor = trimmed_node.oldest_event_cursor(SHARD).await.unwrap();
     assert_eq!(complete_node.oldest_event_cursor(SHARD).await, Ok(0));
     wait_until("node 1 skips them", async || {
-        complete_node.oldest_shared_event_cursor(SHARD).await.unwrap() >= oldest_trimmed_cursor
+        complete_node.oldest_cluster_wide_event_cursor(SHARD).await.unwrap() >= oldest_trimmed_cursor
     })
     .await;
     cluster.stop().await;

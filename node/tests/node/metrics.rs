@@ -21,12 +21,12 @@ async fn queue_commit_and_forward_times_are_recorded_on_the_node_doing_the_work(
     let committed_count = || shard_stats(leader).commit_us.count();
     // Both counts also include the commands that initialize the shard, so the test checks lower bounds.
     put_products(leader, 0..10).await;
-    let before = (queued_count(), committed_count());
-    assert!(before.0 >= 10 && before.1 >= 10, "{before:?}");
+    let counts_before = (queued_count(), committed_count());
+    assert!(counts_before.0 >= 10 && counts_before.1 >= 10, "{counts_before:?}");
     assert_eq!(shard_stats(leader).forward_us.count(), 0, "nothing was forwarded");
 
     put_products(follower, 10..110).await;
-    assert!(queued_count() >= before.0 + 100 && committed_count() >= before.1 + 100);
+    assert!(queued_count() >= counts_before.0 + 100 && committed_count() >= counts_before.1 + 100);
     assert!(shard_stats(follower).forward_us.count() >= 100);
     assert!(
         shard_stats(follower).forward_us.sum() >= shard_stats(follower).forward_us.count(),

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use engine::limits::PAYMENT_WINDOW;
+use engine::limits::DEFAULT_PAYMENT_WINDOW;
 use engine::types::saga::{PaymentTaskReport, PaymentTaskStep, ProviderResult, SagaTasks};
 use engine::{DurationMillis, OrderId, ShardId, UnixMillis};
 use node::actors::payment_saga::{SagaDeps, SagaHandle};
@@ -51,7 +51,7 @@ impl SagaHarness {
         let report_writer = Arc::new(ChannelReportWriter(sender));
         let deps = SagaDeps {
             task_queue: Arc::clone(&task_queue),
-            provider: Arc::clone(&provider),
+            payment_provider: Arc::clone(&provider),
             report_writer,
             clock,
         };
@@ -91,7 +91,7 @@ fn capture_step() -> PaymentTaskStep {
 fn saga_tasks(step: Option<PaymentTaskStep>) -> SagaTasks {
     SagaTasks {
         reservation: fixtures::reservation_id(),
-        tasks: step.map(fixtures::task).into_iter().collect(),
+        tasks: step.map(fixtures::payment_task).into_iter().collect(),
     }
 }
 
@@ -116,7 +116,7 @@ async fn payment_completes_despite_network_faults() {
     .await;
     let mut harness = SagaHarness::new(&server);
     harness.become_leader(PaymentTaskStep::Start);
-    assert_eq!(harness.next_result().await, ProviderResult::StartedWithWindow(PAYMENT_WINDOW));
+    assert_eq!(harness.next_result().await, ProviderResult::StartedWithWindow(DEFAULT_PAYMENT_WINDOW));
     assert!(server.requests().is_empty(), "nothing is sent before the start is recorded");
     harness.set_step(Some(fixtures::create_step()));
     assert_eq!(harness.next_result().await, ProviderResult::Created("pi_1".parse().expect("an id")));
@@ -126,11 +126,11 @@ async fn payment_completes_despite_network_faults() {
     assert_eq!(harness.next_result().await, ProviderResult::Captured);
     harness.set_step(None);
     let requests = server.requests();
-    let keys: Vec<_> = requests
+    let requested_steps: Vec<_> = requests
         .iter()
         .map(|request| request.idempotency_key().rsplit(':').nth(1).expect("a step"))
         .collect();
-    assert_eq!(keys, ["create", "create", "confirm", "confirm", "confirm", "capture", "capture"]);
+    assert_eq!(requested_steps, ["create", "create", "confirm", "confirm", "confirm", "capture", "capture"]);
     assert_eq!(
         (&requests[0].body, requests[0].idempotency_key()),
         (&requests[1].body, requests[1].idempotency_key())
@@ -141,15 +141,15 @@ async fn payment_completes_despite_network_faults() {
     assert_eq!(
         (
             harness.saga.stats().recorded_report_count,
-            metrics.calls_with_result("done"),
-            metrics.calls_with_result("in_use")
+            metrics.call_count_with_result("done"),
+            metrics.call_count_with_result("in_use")
         ),
         (4, 3, 1)
     );
 }
 
 #[tokio::test(flavor = "local")]
-async fn new_leader_term_restarts_task_with_same_key() {
+async fn new_leader_restarts_task_with_same_idempotency_key() {
     let server =
         MockServer::start(vec![MockResponse::Stall, MockResponse::ok(&fixtures::intent_json("succeeded"))])
             .await;

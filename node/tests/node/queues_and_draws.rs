@@ -6,7 +6,7 @@
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 
-use draw::{LocalBeacon, Signature, VerifyOptions};
+use draw::{LocalRandomnessBeacon, Signature, VerifyOptions};
 use engine::waiting_lists::{
     BeaconRound, DrawPhase, DrawProgress, DrawSettings, JoinRequest, QueueSettings, QueueState, SaleMode,
     WaitingListCommand, WaitingListName, WaitingListsView,
@@ -14,8 +14,8 @@ use engine::waiting_lists::{
 use engine::{BuyerId, Command, CommandResult, DurationMillis, GroupId, Query, ShardResponse, UnixMillis};
 use futures_util::future::{BoxFuture, join_all};
 use node::shard::request::ShardOp;
-use node::waiting_lists::{Beacon, BeaconRelay};
-use node::{Env, Node};
+use node::waiting_lists::{BeaconRelay, RandomnessBeacon};
+use node::{Node, NodeEnvironment};
 use tokio::time::Instant;
 
 use crate::cluster::{
@@ -25,21 +25,21 @@ use crate::cluster::{
 /// The time that buyers have to join before a queue opens or a draw closes.
 const JOIN_PERIOD: DurationMillis = DurationMillis(3_000);
 
-fn test_beacon() -> LocalBeacon {
-    LocalBeacon::new([1; 32], 1_700_000_000, 1)
+fn test_beacon() -> LocalRandomnessBeacon {
+    LocalRandomnessBeacon::new([1; 32], 1_700_000_000, 1)
 }
 
 /// A relay that signs with its beacon, and is unavailable while the beacon is `None`.
 #[derive(Default)]
-struct TestRelay(Mutex<Option<LocalBeacon>>);
+struct TestBeaconRelay(Mutex<Option<LocalRandomnessBeacon>>);
 
-impl TestRelay {
-    fn new(beacon: LocalBeacon) -> Arc<TestRelay> {
-        Arc::new(TestRelay(Mutex::new(Some(beacon))))
+impl TestBeaconRelay {
+    fn new(beacon: LocalRandomnessBeacon) -> Arc<TestBeaconRelay> {
+        Arc::new(TestBeaconRelay(Mutex::new(Some(beacon))))
     }
 }
 
-impl BeaconRelay for TestRelay {
+impl BeaconRelay for TestBeaconRelay {
     fn fetch(&self, round: u64) -> BoxFuture<'_, Result<Signature, String>> {
         let signature = self.0.lock().unwrap().as_ref().map(|beacon| beacon.sign(round));
         Box::pin(std::future::ready(signature.ok_or_else(|| "unavailable".to_owned())))
@@ -49,10 +49,10 @@ impl BeaconRelay for TestRelay {
 /// Starts a cluster with three products, each in its own product group. As leader, node 1 decides only one
 /// buyer's draw entry per Raft command, which makes its draws slow enough for a test to interrupt.
 async fn start_cluster(relays: Vec<Arc<dyn BeaconRelay>>) -> Cluster {
-    let cluster = Cluster::start_with_env(RAFT_TIMING, |node, _| Env {
-        beacon: Beacon { chain: test_beacon().chain(), relays: relays.clone() },
+    let cluster = Cluster::start_with_env(RAFT_TIMING, |node, _| NodeEnvironment {
+        randomness_beacon: RandomnessBeacon { chain: test_beacon().chain(), relays: relays.clone() },
         draw_entries_per_command: if node == 1 { 1 } else { 64 },
-        ..Env::real()
+        ..NodeEnvironment::real()
     })
     .await;
     put_products(&cluster.leader, 0..3).await;
@@ -79,7 +79,7 @@ async fn submit(node: &Node, command: WaitingListCommand) -> ShardResponse {
 }
 
 async fn waiting_list_view(node: &Node, group_number: usize) -> WaitingListsView {
-    node.inspect(SHARD, move |engine| engine.group_waiting_lists(&group_id(group_number)))
+    node.inspect_shard(SHARD, move |engine| engine.group_waiting_lists(&group_id(group_number)))
         .await
         .unwrap()
         .unwrap()
@@ -116,13 +116,14 @@ async fn join_queue(node: &Node, group_number: usize, buyer_count: u16) -> Vec<S
 
 /// Opens a draw that closes soon, and enters `buyer_count` buyers, who ask for one or two units each.
 async fn open_and_enter_draw(node: &Node, group_number: usize, buyer_count: u16) {
-    let (chain, closes_at) = (test_beacon().chain(), node.log_time(SHARD).after(JOIN_PERIOD));
+    let (chain, closes_at) = (test_beacon().chain(), node.log_clock_time(SHARD).after(JOIN_PERIOD));
     let round = chain.round_at_or_after(closes_at.0 + 1_000);
-    let beacon = BeaconRound { chain_hash: chain.hash, round, due_at: UnixMillis(chain.due_at_ms(round)) };
+    let beacon_round =
+        BeaconRound { chain_hash: chain.hash, round, due_at: UnixMillis(chain.due_at_ms(round)) };
     let mode = SaleMode::Draw(DrawSettings {
         opens_at: None,
         closes_at,
-        beacon,
+        beacon_round,
         offer_duration: None,
         message: None,
     });
@@ -145,7 +146,8 @@ async fn open_and_enter_draw(node: &Node, group_number: usize, buyer_count: u16)
 async fn wait_and_verify_draw(node: &Node, group_number: usize) {
     wait_until("the draw is done", async || draw_progress(node, group_number).await.phase == DrawPhase::Done)
         .await;
-    let snapshot = node.inspect(SHARD, move |engine| engine.draw_snapshot(&group_id(group_number))).await;
+    let snapshot =
+        node.inspect_shard(SHARD, move |engine| engine.draw_snapshot(&group_id(group_number))).await;
     let proof = node::waiting_lists::build_proof(snapshot.flatten().unwrap().into_contents()).unwrap();
     // A draw must publish the hash of its entries before the beacon's signature is due. These tests allow one
     // second for that, and a busy machine can take longer, so ignore whether the hash was late.
@@ -158,7 +160,7 @@ async fn wait_and_verify_draw(node: &Node, group_number: usize) {
 async fn leader_shuffles_each_queue_with_its_own_seed() {
     const BUYER_COUNT: u16 = 30;
     let cluster = start_cluster(Vec::new()).await;
-    let (node, opens_at) = (&cluster.followers[0], cluster.leader.log_time(SHARD).after(JOIN_PERIOD));
+    let (node, opens_at) = (&cluster.followers[0], cluster.leader.log_clock_time(SHARD).after(JOIN_PERIOD));
     for group_number in 0..2 {
         open_queue(node, group_number, Some(opens_at)).await;
         join_queue(node, group_number, BUYER_COUNT).await;
@@ -173,7 +175,7 @@ async fn leader_shuffles_each_queue_with_its_own_seed() {
         };
         wait_until("the queue is shuffled", is_shuffled).await;
         let buyers_ahead = |response| match response {
-            ShardResponse::Entry(place) => place.entries_ahead.unwrap(),
+            ShardResponse::Entry(entry) => entry.entries_ahead.unwrap(),
             other => panic!("{other:?}"),
         };
         positions_by_queue.push(Vec::from_iter(
@@ -190,7 +192,7 @@ async fn leader_shuffles_each_queue_with_its_own_seed() {
 async fn new_leader_finishes_a_partly_decided_draw() {
     const BUYER_COUNT: u16 = 600;
     let Cluster { leader, followers, data_dir: _data_dir } =
-        start_cluster(vec![TestRelay::new(test_beacon())]).await;
+        start_cluster(vec![TestBeaconRelay::new(test_beacon())]).await;
     open_and_enter_draw(&leader, 0, BUYER_COUNT).await;
     wait_until("the allocation has begun", async || draw_progress(&leader, 0).await.decided_count > 1).await;
     assert_eq!(draw_progress(&leader, 0).await.phase, DrawPhase::Allocating);
@@ -210,8 +212,8 @@ async fn new_leader_finishes_a_partly_decided_draw() {
 
 #[tokio::test(flavor = "local")]
 async fn draw_waits_for_a_valid_signature_without_delaying_other_groups() {
-    let invalid_relay = TestRelay::new(LocalBeacon::new([2; 32], 1_700_000_000, 1));
-    let valid_relay = Arc::new(TestRelay::default());
+    let invalid_relay = TestBeaconRelay::new(LocalRandomnessBeacon::new([2; 32], 1_700_000_000, 1));
+    let valid_relay = Arc::new(TestBeaconRelay::default());
     let cluster = start_cluster(vec![invalid_relay, valid_relay.clone()]).await;
     let (node, fetch_stats) = (&cluster.leader, cluster.leader.beacon_fetch_stats());
     open_and_enter_draw(node, 0, 10).await;
@@ -220,7 +222,7 @@ async fn draw_waits_for_a_valid_signature_without_delaying_other_groups() {
     })
     .await;
 
-    open_queue(node, 1, Some(node.log_time(SHARD).after(JOIN_PERIOD))).await;
+    open_queue(node, 1, Some(node.log_clock_time(SHARD).after(JOIN_PERIOD))).await;
     join_queue(node, 1, 2).await;
     open_and_enter_draw(node, 2, 0).await;
     wait_until("the other groups advance", async || {
@@ -245,23 +247,23 @@ async fn submitted_signature_decides_a_draw_without_relays() {
     open_and_enter_draw(node, 0, 10).await;
     wait_until("the draw is committed", async || draw_progress(node, 0).await.commitment.is_some()).await;
     let draw = waiting_list_view(node, 0).await.draw.unwrap();
-    let signature = test_beacon().sign(draw.settings.beacon.round);
+    let signature = test_beacon().sign(draw.settings.beacon_round.round);
     submit(&cluster.followers[0], WaitingListCommand::RevealDraw { draw: draw.id, signature }).await;
     wait_and_verify_draw(node, 0).await;
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "local")]
-async fn repeated_joins_add_no_log_entries() {
+async fn repeated_queue_joins_propose_no_commands() {
     let cluster = start_cluster(Vec::new()).await;
     open_queue(&cluster.leader, 0, None).await;
     join_queue(&cluster.leader, 0, 20).await;
     // The leader also appends empty batches to advance the shard's clock, so count commands, not log entries.
-    let proposed_count = || shard_stats(&cluster.leader).batch_commands.sum();
+    let proposed_count = || shard_stats(&cluster.leader).commands_per_batch.sum();
     let proposed_before = proposed_count();
-    let places = join_queue(&cluster.leader, 0, 20).await;
+    let queue_entries = join_queue(&cluster.leader, 0, 20).await;
     for node in cluster.nodes() {
-        assert_eq!(join_queue(node, 0, 20).await, places);
+        assert_eq!(join_queue(node, 0, 20).await, queue_entries);
     }
     assert_eq!(proposed_count(), proposed_before);
     cluster.stop().await;
@@ -272,15 +274,15 @@ async fn replica_answers_polls_only_while_in_contact_with_a_quorum() {
     let poll = async |node: &Node| {
         node.local_query(SHARD, Query::Entry(WaitingListName::Queue(group_id(0)), buyer_id(0))).await
     };
-    for survivor in 0..2 {
+    for survivor_index in 0..2 {
         let cluster = start_cluster(Vec::new()).await;
         open_queue(&cluster.leader, 0, None).await;
-        let place = join_queue(&cluster.leader, 0, 1).await.pop().map(Ok);
+        let queue_entry = join_queue(&cluster.leader, 0, 1).await.pop().map(Ok);
         for node in cluster.nodes() {
-            wait_until("the replica answers", async || poll(node).await == place).await;
+            wait_until("the replica answers", async || poll(node).await == queue_entry).await;
         }
         let mut nodes = Vec::from_iter([cluster.leader].into_iter().chain(cluster.followers));
-        let survivor = nodes.remove(survivor);
+        let survivor = nodes.remove(survivor_index);
         join_all(nodes.into_iter().map(Node::stop)).await;
         wait_until("the isolated replica stops answering", async || poll(&survivor).await.is_none()).await;
         survivor.stop().await;

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use engine::command::{PutProduct, Reserve};
 use engine::{Command, CommandResult, IdempotencyScope, OrderId, ReservationId, SaleTerms};
-use node::shard::payment_admission::AdmitAll;
+use node::shard::payment_admission::AdmitAllPayments;
 use node::shard::request::ShardOp;
 use node::{Error, Node};
 use tempfile::TempDir;
@@ -41,7 +41,7 @@ async fn start_node(
 ) -> Result<Node, Error> {
     let listener = TcpListener::bind(&addresses[&node]).await.unwrap();
     let config = node::Config { max_state_machine_version, ..node_config(node, addresses.clone(), data_dir) };
-    Node::start(config, listener, Arc::new(AdmitAll)).await
+    Node::start(config, listener, Arc::new(AdmitAllPayments)).await
 }
 
 impl UpgradeCluster {
@@ -126,7 +126,7 @@ impl UpgradeCluster {
         })
         .await;
         let reports = self.nodes[&1].replica_reports(SHARD, true, None).await;
-        let hashes = |replica: usize| reports[replica].audit.as_ref().unwrap().hashes.clone();
+        let hashes = |replica: usize| reports[replica].audit.as_ref().unwrap().recent_state_hashes.clone();
         assert_eq!(reports.len(), 3);
         let first_hashes: BTreeMap<u64, u64> = hashes(0).into_iter().collect();
         assert!(first_hashes.contains_key(&last_index));
@@ -140,7 +140,7 @@ impl UpgradeCluster {
 }
 
 #[tokio::test(flavor = "local")]
-async fn state_machine_upgrades_after_last_node_and_blocks_downgrade() {
+async fn version_2_activates_once_all_nodes_support_it_and_old_nodes_cannot_rejoin() {
     let mut cluster = UpgradeCluster::start().await;
     cluster.upgrade_node(2, 2).await;
     cluster.upgrade_node(1, 2).await;

@@ -11,7 +11,7 @@ use axum::routing::post;
 use engine::{Event, ShardId};
 use node::Node;
 use node::delivery::{
-    self, Consumer, ConsumerKind, ConsumerPosition, DeliveryError, DeliveryPolicy, EventBatch,
+    self, Consumer, ConsumerKind, ConsumerPosition, DeliveryError, DeliveryTiming, EventBatch,
     EventDestination, ReplayStart,
 };
 use node::webhooks::WebhookEndpoint;
@@ -22,11 +22,11 @@ use crate::cluster::{Cluster, SHARD, TEST_TIMEOUT, put_products, wait_until};
 use crate::fixtures;
 
 const SIGNING_KEY: &str = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
-const POLICY: DeliveryPolicy = DeliveryPolicy {
+const DELIVERY_POLICY: DeliveryTiming = DeliveryTiming {
     backoff_min: Duration::from_millis(1),
     backoff_max: Duration::from_millis(10),
     acknowledge_interval: Duration::from_millis(1),
-    verify_interval: Duration::from_millis(20),
+    cursor_check_interval: Duration::from_millis(20),
 };
 
 async fn handle_webhook(headers: HeaderMap, body: String) -> StatusCode {
@@ -44,7 +44,7 @@ async fn handle_webhook(headers: HeaderMap, body: String) -> StatusCode {
 }
 
 #[tokio::test]
-async fn request_is_signed_and_needs_a_timely_2xx() {
+async fn webhook_is_signed_and_fails_without_a_timely_2xx() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}/hook", listener.local_addr().unwrap()).parse().unwrap();
     drop(tokio::spawn(
@@ -65,9 +65,9 @@ async fn request_is_signed_and_needs_a_timely_2xx() {
 type DeliveryResultSender = oneshot::Sender<Result<(), DeliveryError>>;
 
 /// A destination that accepts batches of up to two events. It wants only events whose sequence number is a
-/// multiple of `wanted_interval`. The test decides the result of each delivery.
+/// multiple of `wanted_sequence_step`. The test decides the result of each delivery.
 struct ScriptedDestination {
-    wanted_interval: u64,
+    wanted_sequence_step: u64,
     deliveries: mpsc::Sender<(Vec<u64>, ConsumerPosition, DeliveryResultSender)>,
 }
 
@@ -77,7 +77,7 @@ impl EventDestination for ScriptedDestination {
     }
 
     fn wants(&self, event: &Event) -> bool {
-        event.sequence.is_multiple_of(self.wanted_interval)
+        event.sequence.is_multiple_of(self.wanted_sequence_step)
     }
 
     async fn deliver(&self, batch: &EventBatch) -> Result<(), DeliveryError> {
@@ -88,7 +88,7 @@ impl EventDestination for ScriptedDestination {
         );
         let (result_sender, result) = oneshot::channel();
         let wanted_sequences =
-            sequences.filter(|sequence| sequence.is_multiple_of(self.wanted_interval)).collect();
+            sequences.filter(|sequence| sequence.is_multiple_of(self.wanted_sequence_step)).collect();
         self.deliveries.send((wanted_sequences, batch.start_position, result_sender)).await.unwrap();
         result.await.unwrap()
     }
@@ -119,24 +119,27 @@ fn webhook_consumer() -> Consumer {
 
 async fn wait_for_cursor(node: &Node, shard: ShardId, cursor: u64) {
     let read = |engine: &engine::Shard| engine.consumer_cursor(&webhook_consumer().cursor_name());
-    wait_until("the cursor is committed", async || node.inspect(shard, read).await == Some(Some(cursor)))
-        .await;
+    wait_until("the cursor is committed", async || {
+        node.inspect_shard(shard, read).await == Some(Some(cursor))
+    })
+    .await;
 }
 
 /// Creates `event_count` events, then runs `test` while every node delivers to a [`ScriptedDestination`].
 async fn with_delivery(
-    wanted_interval: u64,
+    wanted_sequence_step: u64,
     event_count: usize,
     test: impl AsyncFnOnce(&Cluster, DeliveryReceiver),
 ) {
     let cluster = Cluster::start().await;
     let (consumer, (deliveries, received)) = (webhook_consumer(), mpsc::channel(1));
     let (configured_consumers, destination) =
-        (BTreeSet::from([consumer.cursor_name()]), ScriptedDestination { wanted_interval, deliveries });
+        (BTreeSet::from([consumer.cursor_name()]), ScriptedDestination { wanted_sequence_step, deliveries });
     let run = async {
         wait_for_cursor(&cluster.leader, SHARD, 0).await;
         put_products(&cluster.leader, 0..event_count).await;
-        let loops = cluster.nodes().map(|node| delivery::deliver(node, &consumer, &destination, POLICY));
+        let loops =
+            cluster.nodes().map(|node| delivery::deliver(node, &consumer, &destination, DELIVERY_POLICY));
         tokio::select! {
             _ = futures_util::future::join_all(loops) => panic!("delivery ended"),
             () = test(&cluster, DeliveryReceiver(received)) => {}
@@ -170,7 +173,10 @@ async fn failed_batch_is_retried_unchanged_and_reported_by_every_node() {
         receiver.accept_delivery(&[4]).await;
         wait_for_cursor(&cluster.leader, SHARD, 4).await;
         let stats = cluster.leader.delivery_stats().remove(0);
-        assert_eq!((stats.delivered, stats.refused, stats.shards[0]), (3, 1, Default::default()));
+        assert_eq!(
+            (stats.successful_attempts, stats.refused_attempts, stats.shards[0]),
+            (3, 1, Default::default())
+        );
     })
     .await;
 }
@@ -231,7 +237,7 @@ impl EventDestination for CursorOnlyDestination {
         100
     }
 
-    async fn resume(&self, _: ShardId, _: ConsumerPosition) -> Result<u64, DeliveryError> {
+    async fn resume_cursor(&self, _: ShardId, _: ConsumerPosition) -> Result<u64, DeliveryError> {
         Ok(self.0.load(Ordering::SeqCst))
     }
 
@@ -260,7 +266,7 @@ async fn idle_shard_notices_that_the_destination_lost_events() {
     };
     tokio::select! {
         () = delivery::sync_subscriptions(&cluster.leader, &configured_consumers) => panic!("subscriptions ended"),
-        () = delivery::deliver(&cluster.leader, &consumer, &destination, POLICY) => panic!("delivery ended"),
+        () = delivery::deliver(&cluster.leader, &consumer, &destination, DELIVERY_POLICY) => panic!("delivery ended"),
         () = test => {}
     }
     cluster.stop().await;

@@ -11,7 +11,7 @@ use engine::{
     Batch, Command, DurationMillis, IdempotencyScope, OrderId, PaymentMode, Query, ReservationId, SaleTerms,
     Shard, ShardId, UnixMillis,
 };
-use node::actors::expiry::{ExpiryCore, ExpiryDecision};
+use node::actors::expiry::{ExpiryDecision, ExpiryScheduler};
 use node::log_entry::{self, BatchWithNonce};
 use node::shard::clock::{ClockReading, NodeTime};
 use node::shard::core::{RandomSeeds, ShardCore};
@@ -21,7 +21,7 @@ use node::shard::request::{LeaderReply, LeaderRequest, LeaderTerm, ShardOp, Shar
 use node::shard::stats::RequestStage;
 use raft::types::{LeaderId, LogId};
 
-const SECRET: ShardSecret = ShardSecret([7; 16]);
+const SHARD_SECRET: ShardSecret = ShardSecret([7; 16]);
 pub(crate) const START_TIME: UnixMillis = UnixMillis(1_700_000_000_000);
 
 pub(crate) struct ShardHarness {
@@ -31,7 +31,7 @@ pub(crate) struct ShardHarness {
     pub(crate) proposed_batches: Vec<(u64, Batch)>,
     pub(crate) pending_leadership_checks: Vec<u64>,
     /// One entry for each time that the core, as a follower, asked the leader for the leader's current time.
-    pub(crate) time_polls: Vec<LeaderTerm>,
+    pub(crate) leader_time_polls: Vec<LeaderTerm>,
     /// The core's requests for more stock from other shards, each with its request number.
     pub(crate) unit_requests: Vec<(u64, LaneDemand)>,
     pub(crate) replies: BTreeMap<&'static str, LeaderReply>,
@@ -39,8 +39,8 @@ pub(crate) struct ShardHarness {
     /// including them.
     pub(crate) published_event_counts: Vec<Option<usize>>,
     /// Recorded latencies as `(stage, microseconds, requests)`.
-    pub(crate) stage_samples: Vec<(RequestStage, u64, usize)>,
-    expiry: ExpiryCore,
+    pub(crate) stage_latencies: Vec<(RequestStage, u64, usize)>,
+    expiry_core: ExpiryScheduler,
     log_index: u64,
     id_counter: u64,
 }
@@ -52,18 +52,22 @@ impl ShardHarness {
             core: ShardCore::new(
                 Shard::new(ShardId(0)),
                 None,
-                RandomSeeds { secret: SECRET, first_batch_nonce: 100 },
+                RandomSeeds { shard_secret: SHARD_SECRET, first_batch_nonce: 100 },
             ),
-            clock_reading: ClockReading { boot_ms: 1_000, wall_ms: START_TIME.0, boot_us: 1_000_000 },
+            clock_reading: ClockReading {
+                since_boot_ms: 1_000,
+                wall_ms: START_TIME.0,
+                since_boot_us: 1_000_000,
+            },
             leader_term: LeaderTerm { term: 1, node: 1 },
             proposed_batches: Vec::new(),
             pending_leadership_checks: Vec::new(),
-            time_polls: Vec::new(),
+            leader_time_polls: Vec::new(),
             unit_requests: Vec::new(),
             replies: BTreeMap::new(),
             published_event_counts: Vec::new(),
-            stage_samples: Vec::new(),
-            expiry: ExpiryCore::default(),
+            stage_latencies: Vec::new(),
+            expiry_core: ExpiryScheduler::default(),
             log_index: 0,
             id_counter: 0,
         }
@@ -72,7 +76,7 @@ impl ShardHarness {
     /// Returns a follower that has an empty log and supports no newer state machine version than the given
     /// one.
     pub(crate) fn with_max_state_machine_version(max_state_machine_version: u16) -> ShardHarness {
-        let seeds = RandomSeeds { secret: SECRET, first_batch_nonce: 100 };
+        let seeds = RandomSeeds { shard_secret: SHARD_SECRET, first_batch_nonce: 100 };
         ShardHarness {
             core: ShardCore::new(
                 Shard::new(ShardId(0)).with_max_state_machine_version(max_state_machine_version),
@@ -119,12 +123,12 @@ impl ShardHarness {
                     self.proposed_batches.push((nonce, decoded.batch));
                 }
                 ShardAction::CheckLeadership { round, .. } => self.pending_leadership_checks.push(round),
-                ShardAction::PollLeaderTime(leader_term) => self.time_polls.push(leader_term),
+                ShardAction::PollLeaderTime(leader_term) => self.leader_time_polls.push(leader_term),
                 ShardAction::Reply(name, reply) => {
                     assert!(self.replies.insert(name, reply).is_none(), "{name} received two replies");
                 }
                 ShardAction::RecordStage { stage, elapsed_us, request_count: requests } => {
-                    self.stage_samples.push((stage, elapsed_us, requests))
+                    self.stage_latencies.push((stage, elapsed_us, requests))
                 }
                 ShardAction::PublishEvents(events) => {
                     self.published_event_counts.push(events.map(|events| events.len()))
@@ -193,7 +197,7 @@ impl ShardHarness {
     }
 
     /// Reports the oldest proposal as lost.
-    pub(crate) fn lose_proposal(&mut self, is_certainly_lost: bool) {
+    pub(crate) fn lose_oldest_proposal(&mut self, is_certainly_lost: bool) {
         let (nonce, _) = self.proposed_batches.remove(0);
         self.handle_message(ShardMessage::BatchLost { nonce, is_certainly_lost });
         self.flush();
@@ -211,9 +215,9 @@ impl ShardHarness {
     }
 
     pub(crate) fn advance_ms(&mut self, millis: u64) {
-        self.clock_reading.boot_ms += millis;
+        self.clock_reading.since_boot_ms += millis;
         self.clock_reading.wall_ms += millis;
-        self.clock_reading.boot_us += 1_000 * millis;
+        self.clock_reading.since_boot_us += 1_000 * millis;
         self.handle_message(ShardMessage::Tick);
         if self.poll_expiry().is_some_and(|decision| decision.should_advance_time) {
             self.handle_message(ShardMessage::AdvanceTime);
@@ -223,7 +227,7 @@ impl ShardHarness {
 
     pub(crate) fn poll_expiry(&mut self) -> Option<ExpiryDecision> {
         let now = self.core.leader_info()?.clock.now(self.clock_reading);
-        Some(self.expiry.poll(self.clock_reading, now, self.core.timer_deadlines()?))
+        Some(self.expiry_core.poll(self.clock_reading, now, self.core.timer_deadlines()?))
     }
 
     pub(crate) fn now(&self) -> UnixMillis {
@@ -263,7 +267,7 @@ impl ShardHarness {
             terms,
             if_revision: None,
         };
-        self.submit("put", ShardOp::Command(Command::PutProduct(Box::new(put)), None));
+        self.submit_op("put", ShardOp::Command(Command::PutProduct(Box::new(put)), None));
         self.flush();
         self.commit_all();
         assert!(matches!(self.replies.remove("put"), Some(LeaderReply::Done { .. })));
@@ -271,7 +275,7 @@ impl ShardHarness {
 
     pub(crate) fn build_request(&mut self, op: ShardOp) -> LeaderRequest {
         let sent_at = self.now();
-        let op = op.fingerprinted(SECRET);
+        let op = op.with_fingerprinted_key(SHARD_SECRET);
         LeaderRequest {
             op,
             leader_term: self.leader_term,
@@ -281,23 +285,23 @@ impl ShardHarness {
     }
 
     /// Delivers a single request. Its reply is stored under `reply_name`.
-    pub(crate) fn send(&mut self, request: LeaderRequest, reply_name: &'static str) {
+    pub(crate) fn deliver_request(&mut self, request: LeaderRequest, reply_name: &'static str) {
         self.handle_message(ShardMessage::Requests {
-            arrived_at_us: self.clock_reading.boot_us,
+            arrived_at_us: self.clock_reading.since_boot_us,
             is_leadership_confirmed: false,
             requests: vec![(request, reply_name)],
         });
     }
 
-    pub(crate) fn submit(&mut self, reply_name: &'static str, op: ShardOp) {
+    pub(crate) fn submit_op(&mut self, reply_name: &'static str, op: ShardOp) {
         let request = self.build_request(op);
-        self.send(request, reply_name);
+        self.deliver_request(request, reply_name);
     }
 
     /// Requests one unit of `shoe` for `buyer`. The reply is stored under `reply_name`.
     pub(crate) fn reserve(&mut self, reply_name: &'static str, buyer: &str, key: &str) {
         let op = self.reserve_op(buyer, key, 1);
-        self.submit(reply_name, op);
+        self.submit_op(reply_name, op);
     }
 
     pub(crate) fn reserve_op(&mut self, buyer: &str, key: &str, quantity: u32) -> ShardOp {
@@ -327,7 +331,7 @@ impl ShardHarness {
         };
         let reserve = Reserve { product: product.parse().expect("valid value"), ..reserve };
         let command = Command::Purchase(Box::new(Purchase { reserve, params: payment_params() }));
-        self.submit(reply_name, ShardOp::Command(command, Some(scope)));
+        self.submit_op(reply_name, ShardOp::Command(command, Some(scope)));
     }
 
     /// Reserves one unit of `shoe`, commits the reservation and returns its id.
@@ -364,11 +368,11 @@ impl ShardHarness {
             route: "POST /v1/reservations/payment".into(),
             key: key.into(),
         };
-        self.submit(reply_name, ShardOp::Command(Command::Pay(Box::new(pay)), Some(scope)));
+        self.submit_op(reply_name, ShardOp::Command(Command::Pay(Box::new(pay)), Some(scope)));
     }
 
     pub(crate) fn query_product(&mut self, reply_name: &'static str) {
-        self.submit(reply_name, ShardOp::Query(Query::Product("shoe".parse().expect("valid value"))));
+        self.submit_op(reply_name, ShardOp::Query(Query::Product("shoe".parse().expect("valid value"))));
     }
 
     pub(crate) fn available_units(&self) -> u64 {

@@ -9,33 +9,33 @@ use crate::harness::ShardHarness;
 
 #[test]
 fn every_request_in_large_batch_gets_one_reply() {
-    let names: Vec<&'static str> = (0..100).map(|number| &*format!("buyer-{number}").leak()).collect();
+    let buyer_names: Vec<&'static str> = (0..100).map(|number| &*format!("buyer-{number}").leak()).collect();
     let mut shard = ShardHarness::leader_with_stock(60);
     let mut requests: Vec<(LeaderRequest, &'static str)> = Vec::new();
-    for &name in &names {
+    for &name in &buyer_names {
         let op = shard.reserve_op(name, name, 1);
         requests.push((shard.build_request(op), name));
     }
     requests[40].0.leader_term.term += 1;
     requests[70].0.not_after = engine::UnixMillis(1);
     shard.handle_message(ShardMessage::Requests {
-        arrived_at_us: shard.clock_reading.boot_us,
+        arrived_at_us: shard.clock_reading.since_boot_us,
         is_leadership_confirmed: false,
         requests,
     });
     shard.flush();
     shard.commit_all();
     shard.finish_leadership_check(true);
-    assert_eq!(shard.replies.len(), names.len());
-    assert_eq!(shard.replies[names[40]], LeaderReply::NotExecuted(NotExecutedReason::NotLeader));
-    assert_eq!(shard.replies[names[70]], LeaderReply::NotExecuted(NotExecutedReason::Expired));
+    assert_eq!(shard.replies.len(), buyer_names.len());
+    assert_eq!(shard.replies[buyer_names[40]], LeaderReply::NotExecuted(NotExecutedReason::NotLeader));
+    assert_eq!(shard.replies[buyer_names[70]], LeaderReply::NotExecuted(NotExecutedReason::Expired));
     let done_count = shard.replies.values().filter(|reply| matches!(reply, LeaderReply::Done { .. })).count();
     let is_sold_out = |reply: &&LeaderReply| matches!(reply, LeaderReply::Refused(Refusal::SoldOut { .. }));
     assert_eq!((done_count, shard.replies.values().filter(is_sold_out).count()), (60, 38));
 }
 
 #[test]
-fn buyer_with_too_many_keys_gets_that_refusal_instead_of_sold_out() {
+fn too_many_idempotency_keys_refusal_takes_precedence_over_sold_out() {
     let mut shard = ShardHarness::leader_with_stock(1);
     for number in 0..limits::IDEMPOTENCY_KEYS_PER_BUYER / 2 {
         let reservation = shard.reserve_and_commit("ann", "ann", &format!("hold-{number}"));
@@ -46,7 +46,7 @@ fn buyer_with_too_many_keys_gets_that_refusal_instead_of_sold_out() {
             key: format!("cancel-{number}"),
         };
         let cancel = Command::Cancel(Cancel { reservation, buyer: None });
-        shard.submit("ann", ShardOp::Command(cancel, Some(scope)));
+        shard.submit_op("ann", ShardOp::Command(cancel, Some(scope)));
         shard.flush();
         shard.commit_all();
         assert!(matches!(shard.replies.remove("ann"), Some(LeaderReply::Done { .. })));

@@ -44,15 +44,18 @@ fn log_time_continues_across_failover_despite_wrong_wall_clock() {
     shard.commit_blank_entry();
     let own_estimate = shard.now();
     assert_eq!(own_estimate, before.after(DurationMillis(500)));
-    let term = shard.leader_term.term - 1;
+    let previous_term = shard.leader_term.term - 1;
     let wall = UnixMillis(shard.clock_reading.wall_ms);
-    let estimate = |delay_ms: u64| NodeTime {
-        estimate: Some(LogTimeEstimate { term, log_time: before.after(DurationMillis(500 - delay_ms)) }),
+    let node_time_with_delay = |delay_ms: u64| NodeTime {
+        estimate: Some(LogTimeEstimate {
+            term: previous_term,
+            log_time: before.after(DurationMillis(500 - delay_ms)),
+        }),
         wall,
     };
     shard.handle_message(ShardMessage::NodeTimes(vec![
-        estimate(20),
-        estimate(10),
+        node_time_with_delay(20),
+        node_time_with_delay(10),
         NodeTime { estimate: None, wall },
     ]));
     assert_eq!(shard.now(), before.after(DurationMillis(490)), "the estimate with the least delay wins");
@@ -87,13 +90,13 @@ fn new_leader_sets_its_clock_after_applying_the_newest_entry() {
     let mut shard = ShardHarness::new();
     shard.clock_reading.wall_ms += 7_000;
     let correct_time = UnixMillis(shard.clock_reading.wall_ms);
-    let times = [correct_time.0 - 3_600_000, correct_time.0]
+    let node_times = [correct_time.0 - 3_600_000, correct_time.0]
         .map(|wall| NodeTime { estimate: None, wall: UnixMillis(wall) });
     let old_term = shard.leader_term;
     shard.leader_term.term += 1;
     shard.handle_message(ShardMessage::LocalLeaderChanged(Some(shard.leader_term)));
-    shard.handle_message(ShardMessage::NodeTimes(times.to_vec()));
-    shard.clock_reading.boot_ms += 40;
+    shard.handle_message(ShardMessage::NodeTimes(node_times.to_vec()));
+    shard.clock_reading.since_boot_ms += 40;
     let new_term = std::mem::replace(&mut shard.leader_term, old_term);
     shard.proposed_batches.push(old_proposal);
     shard.commit_oldest_proposal();
@@ -109,7 +112,7 @@ fn follower_uses_leader_time_over_wall_clock() {
     shard.clock_reading.wall_ms += 3_600_000;
     shard.handle_message(ShardMessage::LeaderChanged(Some(shard.leader_term)));
     shard.advance_ms(100);
-    assert_eq!(shard.time_polls, [shard.leader_term]);
+    assert_eq!(shard.leader_time_polls, [shard.leader_term]);
     shard.handle_message(ShardMessage::LeaderTime { leader_term: shard.leader_term, log_time: leader.now() });
     assert_eq!(shard.now(), leader.now());
     shard.advance_ms(500);
@@ -119,13 +122,13 @@ fn follower_uses_leader_time_over_wall_clock() {
 #[test]
 fn clock_correction_stops_without_quorum() {
     let mut shard = ShardHarness::leader_with_stock(1);
-    let ahead = NodeTime { estimate: None, wall: shard.now().after(DurationMillis(60_000)) };
-    shard.handle_message(ShardMessage::NodeTimes(vec![ahead]));
+    let clock_ahead = NodeTime { estimate: None, wall: shard.now().after(DurationMillis(60_000)) };
+    shard.handle_message(ShardMessage::NodeTimes(vec![clock_ahead]));
     let before = shard.now();
-    shard.clock_reading.boot_ms += 10_000;
+    shard.clock_reading.since_boot_ms += 10_000;
     assert_eq!(shard.now(), before.after(DurationMillis(10_010)));
     shard.handle_message(ShardMessage::NodeTimes(Vec::new()));
-    shard.clock_reading.boot_ms += 10_000;
+    shard.clock_reading.since_boot_ms += 10_000;
     assert_eq!(shard.now(), before.after(DurationMillis(20_010)));
 }
 
@@ -154,11 +157,11 @@ fn batch_timestamp_does_not_set_follower_time() {
 fn follower_polls_until_leader_responds_then_every_five_seconds() {
     let mut shard = ShardHarness::new();
     shard.advance_ms(100);
-    assert!(shard.time_polls.is_empty(), "there is no leader to poll");
+    assert!(shard.leader_time_polls.is_empty(), "there is no leader to poll");
     shard.handle_message(ShardMessage::LeaderChanged(Some(shard.leader_term)));
     let count_polls = |shard: &mut ShardHarness, ticks: u64| {
         (0..ticks).for_each(|_| shard.advance_ms(50));
-        std::mem::take(&mut shard.time_polls).len()
+        std::mem::take(&mut shard.leader_time_polls).len()
     };
     assert_eq!(count_polls(&mut shard, 20), 10);
     shard.handle_message(ShardMessage::LeaderTime { leader_term: shard.leader_term, log_time: shard.now() });
@@ -175,18 +178,18 @@ fn mass_expiry_spans_several_batches_and_delays_commands() {
     let mut shard = ShardHarness::leader_with_stock(40_000);
     for round in 0..30_u64 {
         for buyer in 0..1_000 {
-            let op = shard.reserve_op(&format!("buyer-{round}-{buyer}"), "1", 1);
-            let request = shard.build_request(op);
-            shard.send(request, "bulk");
+            let reserve_operation = shard.reserve_op(&format!("buyer-{round}-{buyer}"), "1", 1);
+            let request = shard.build_request(reserve_operation);
+            shard.deliver_request(request, "bulk");
             shard.replies.clear();
         }
         shard.flush();
         while !shard.proposed_batches.is_empty() {
             shard.commit_without_replies();
         }
-        shard.clock_reading.boot_ms += 1;
+        shard.clock_reading.since_boot_ms += 1;
     }
-    shard.clock_reading.boot_ms += 60_000;
+    shard.clock_reading.since_boot_ms += 60_000;
     shard.reserve("late", "ann", "1");
     shard.flush();
     let mut empty_batch_count = 0;
@@ -236,7 +239,7 @@ fn leader_needs_fast_ticks_after_lost_proposal() {
     let mut shard = ShardHarness::leader_with_stock(1);
     shard.reserve("a", "ann", "1");
     shard.flush();
-    shard.lose_proposal(true);
+    shard.lose_oldest_proposal(true);
     assert!(shard.core.needs_fast_ticks(shard.clock_reading));
     shard.advance_ms(10);
     assert!(!shard.core.needs_fast_ticks(shard.clock_reading));

@@ -6,12 +6,12 @@
 
 mod harness;
 mod high_volume;
-mod lanes;
 mod log_time;
 mod payments;
 mod queue_joins;
 mod stage_latency;
 mod state_machine_version;
+mod stock_lanes;
 
 use engine::command::Cancel;
 use engine::{Command, Refusal, ReservationId, ShardId, UnixMillis};
@@ -24,8 +24,8 @@ fn is_sold_out(reply: Option<&LeaderReply>) -> bool {
     matches!(reply, Some(LeaderReply::Refused(Refusal::SoldOut { .. })))
 }
 
-fn is_done(reply: Option<&LeaderReply>, expect_replayed: bool) -> bool {
-    matches!(reply, Some(LeaderReply::Done { replayed, .. }) if *replayed == expect_replayed)
+fn is_done(reply: Option<&LeaderReply>, expect_stored_result: bool) -> bool {
+    matches!(reply, Some(LeaderReply::Done { replayed, .. }) if *replayed == expect_stored_result)
 }
 
 fn is_not_executed(reply: Option<&LeaderReply>, reason: NotExecutedReason) -> bool {
@@ -57,7 +57,7 @@ fn first_leader_initializes_shard_once() {
     shard.flush();
     assert_eq!(shard.proposed_batches.len(), 1, "only one initialization is proposed");
     shard.commit_oldest_proposal();
-    assert_eq!(shard.core.engine().secret(), Some(&[7; 16]));
+    assert_eq!(shard.core.engine().hash_key(), Some(&[7; 16]));
     assert!(shard.proposed_batches.is_empty());
 }
 
@@ -82,7 +82,7 @@ fn unknown_reservation_is_refused_without_log_entry() {
     let mut shard = ShardHarness::leader_with_stock(1);
     let unknown = ReservationId::new(ShardId(0), harness::START_TIME.0, 99);
     let cancel = |reservation| ShardOp::Command(Command::Cancel(Cancel { reservation, buyer: None }), None);
-    shard.submit("a", cancel(unknown));
+    shard.submit_op("a", cancel(unknown));
     shard.flush();
     assert!(
         shard.proposed_batches.is_empty() && !shard.replies.contains_key("a"),
@@ -93,26 +93,26 @@ fn unknown_reservation_is_refused_without_log_entry() {
     let op = shard.reserve_op("ann", "1", 1);
     let ShardOp::Command(Command::Reserve(reserve), _) = &op else { panic!("expected a reserve command") };
     let reservation = reserve.reservation;
-    shard.submit("b", op);
+    shard.submit_op("b", op);
     shard.flush();
     shard.commit_oldest_proposal();
-    shard.submit("c", cancel(reservation));
+    shard.submit_op("c", cancel(reservation));
     shard.flush();
     shard.commit_oldest_proposal();
     assert!(is_done(shard.replies.get("c"), false) && shard.available_units() == 1);
 }
 
 #[test]
-fn request_sent_before_leader_term_is_never_newly_executed() {
+fn request_sent_before_current_term_is_not_executed_as_new() {
     let mut shard = ShardHarness::leader_with_stock(2);
-    let stored = shard.reserve_op("ann", "1", 1);
-    shard.submit("a", stored.clone());
+    let committed_op = shard.reserve_op("ann", "1", 1);
+    shard.submit_op("a", committed_op.clone());
     shard.flush();
     shard.commit_oldest_proposal();
-    let earlier = UnixMillis(harness::START_TIME.0 - 1);
-    for (name, op) in [("b", stored), ("c", shard.reserve_op("bob", "1", 1))] {
-        let request = LeaderRequest { sent_at: earlier, ..shard.build_request(op) };
-        shard.send(request, name);
+    let before_term_start = UnixMillis(harness::START_TIME.0 - 1);
+    for (name, op) in [("b", committed_op), ("c", shard.reserve_op("bob", "1", 1))] {
+        let request = LeaderRequest { sent_at: before_term_start, ..shard.build_request(op) };
+        shard.deliver_request(request, name);
     }
     shard.flush();
     assert!(is_done(shard.replies.get("b"), true));
@@ -130,8 +130,8 @@ fn request_sent_before_leader_term_is_never_newly_executed() {
     shard.flush();
     shard.commit_oldest_proposal();
     let late = shard.reserve_op("eve", "1", 1);
-    let request = LeaderRequest { sent_at: earlier, ..shard.build_request(late) };
-    shard.send(request, "e");
+    let request = LeaderRequest { sent_at: before_term_start, ..shard.build_request(late) };
+    shard.deliver_request(request, "e");
     shard.flush();
     shard.finish_leadership_check(true);
     assert!(
@@ -141,7 +141,7 @@ fn request_sent_before_leader_term_is_never_newly_executed() {
 }
 
 #[test]
-fn refusal_waits_for_leadership_check_started_after_it() {
+fn refusal_is_sent_only_after_a_later_leadership_check() {
     let mut shard = ShardHarness::leader_with_stock(1);
     shard.reserve("a", "ann", "1");
     shard.flush();
@@ -166,7 +166,7 @@ fn request_with_confirmed_leadership_skips_leadership_check() {
     let op = shard.reserve_op("ann", "1", 1);
     let requests = vec![(shard.build_request(op), "a")];
     shard.handle_message(ShardMessage::Requests {
-        arrived_at_us: shard.clock_reading.boot_us,
+        arrived_at_us: shard.clock_reading.since_boot_us,
         is_leadership_confirmed: true,
         requests,
     });
@@ -195,11 +195,11 @@ fn parked_attempts_keep_arrival_order() {
     shard.reserve("a", "ann", "1");
     shard.flush();
     let op = shard.reserve_op("bob", "1", 2);
-    shard.submit("b", op);
+    shard.submit_op("b", op);
     shard.reserve("c", "cid", "1");
     shard.flush();
     assert_eq!(shard.proposed_batches.len(), 1, "a unit is available for cid, but bob arrived first");
-    shard.lose_proposal(true);
+    shard.lose_oldest_proposal(true);
     assert!(is_not_executed(shard.replies.get("a"), NotExecutedReason::NotLeader));
     assert!(shard.proposed_batches.is_empty(), "the term may have ended, so proposals pause");
     shard.advance_ms(10);
@@ -240,12 +240,12 @@ fn buyer_limit_counts_inflight_proposals() {
 }
 
 #[test]
-fn duplicate_key_shares_result_unless_request_differs() {
+fn duplicate_idempotency_key_shares_result_unless_request_differs() {
     let mut shard = ShardHarness::leader_with_stock(10);
     shard.reserve("a", "ann", "1");
     shard.reserve("duplicate", "ann", "1");
     let different = shard.reserve_op("ann", "1", 2);
-    shard.submit("other", different);
+    shard.submit_op("other", different);
     shard.flush();
     assert_eq!(shard.proposed_batches[0].1.proposals.len(), 1);
     shard.commit_oldest_proposal();
@@ -260,15 +260,15 @@ fn duplicate_key_shares_result_unless_request_differs() {
 #[test]
 fn requests_waiting_on_one_idempotency_key_are_limited() {
     let mut shard = ShardHarness::leader_with_stock(10);
-    let names = ["a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l", "m", "n", "o", "p"];
-    for name in names {
+    let request_names = ["a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l", "m", "n", "o", "p"];
+    for name in request_names {
         shard.reserve(name, "ann", "1");
     }
     shard.reserve("one too many", "ann", "1");
     assert!(is_not_executed(shard.replies.get("one too many"), NotExecutedReason::Overloaded));
     shard.flush();
     shard.commit_oldest_proposal();
-    assert!(names.iter().all(|name| is_done(shard.replies.get(name), *name != "a")));
+    assert!(request_names.iter().all(|name| is_done(shard.replies.get(name), *name != "a")));
     assert_eq!(shard.available_units(), 9);
     shard.reserve("later", "ann", "1");
     assert!(is_done(shard.replies.get("later"), true), "a stored result needs no waiter slot");
@@ -317,12 +317,12 @@ fn request_for_another_term_is_not_executed() {
     let op = shard.reserve_op("ann", "1", 1);
     let mut request = shard.build_request(op);
     request.leader_term.term += 1;
-    shard.send(request, "a");
+    shard.deliver_request(request, "a");
     assert!(is_not_executed(shard.replies.get("a"), NotExecutedReason::NotLeader));
 }
 
 #[test]
-fn refusal_fences_earlier_requests_with_same_key() {
+fn refusal_fences_earlier_requests_with_same_idempotency_key() {
     let mut shard = ShardHarness::leader_with_stock(1);
     let first = shard.reserve_op("bob", "1", 1);
     let first = shard.build_request(first);
@@ -338,7 +338,7 @@ fn refusal_fences_earlier_requests_with_same_key() {
     shard.commit_all();
     assert_eq!(shard.available_units(), 1, "ann's hold has expired");
     let late = node::shard::request::LeaderRequest { not_after: UnixMillis(u64::MAX), ..first };
-    shard.send(late, "late");
+    shard.deliver_request(late, "late");
     shard.flush();
     shard.finish_leadership_check(true);
     assert!(is_not_executed(shard.replies.get("late"), NotExecutedReason::Superseded));
@@ -371,7 +371,7 @@ fn waiting_requests_are_answered_at_their_deadline() {
     let op = shard.reserve_op("cid", "1", 1);
     let mut request = shard.build_request(op);
     request.not_after = UnixMillis(request.sent_at.0 - 1);
-    shard.send(request, "stale");
+    shard.deliver_request(request, "stale");
     assert!(is_not_executed(shard.replies.get("stale"), NotExecutedReason::Expired));
 }
 

@@ -137,14 +137,14 @@ fn competing_payments_for_one_hold_keep_one_slot() {
 }
 
 #[test]
-fn proposal_releases_its_slot_only_if_certainly_lost() {
-    for (is_certainly_lost, expected) in [(true, 0), (false, 1)] {
+fn purchase_releases_its_slot_only_if_its_proposal_is_certainly_lost() {
+    for (is_certainly_lost, expected_slots_held) in [(true, 0), (false, 1)] {
         let admission = Arc::<FakePaymentAdmission>::default();
         let mut shard = leader_with_admission(&admission, 5);
         shard.purchase("a", "shoe", "ann", "1");
         shard.flush();
-        shard.lose_proposal(is_certainly_lost);
-        assert_eq!(admission.slots_held(), expected, "is_certain: {is_certainly_lost}");
+        shard.lose_oldest_proposal(is_certainly_lost);
+        assert_eq!(admission.slots_held(), expected_slots_held, "is_certain: {is_certainly_lost}");
     }
 }
 

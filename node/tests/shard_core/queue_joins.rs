@@ -13,15 +13,15 @@ fn waiting_list_op(command: WaitingListCommand) -> ShardOp {
     ShardOp::Command(Command::WaitingList(Box::new(command)), None)
 }
 
-fn join_queue_op(buyer: &str, group: &str) -> ShardOp {
-    let request = JoinRequest::Queue(group.parse().expect("valid id"));
+fn join_queue_op(buyer: &str, product_group: &str) -> ShardOp {
+    let request = JoinRequest::Queue(product_group.parse().expect("valid id"));
     waiting_list_op(WaitingListCommand::Join(buyer.parse().expect("valid id"), request))
 }
 
 /// Returns a leader with a queue for the product group `shoe`. The buyer `ann` has joined the queue.
 fn leader_with_queue() -> ShardHarness {
     let mut shard = ShardHarness::leader_with_stock(10);
-    let mode = SaleMode::Queue(QueueSettings {
+    let sale_mode = SaleMode::Queue(QueueSettings {
         max_active: 1,
         admit_per_minute: None,
         admission_duration: DurationMillis::from_secs(60),
@@ -34,12 +34,12 @@ fn leader_with_queue() -> ShardHarness {
         ShardOp::Command(Command::UpgradeStateMachine(UpgradeStateMachine { version: 2 }), None),
         waiting_list_op(WaitingListCommand::SetMode {
             group: "shoe".parse().expect("valid id"),
-            mode,
+            mode: sale_mode,
             force: false,
         }),
         join_queue_op("ann", "shoe"),
     ] {
-        shard.submit("setup", op);
+        shard.submit_op("setup", op);
         shard.flush();
         shard.commit_all();
         assert!(is_done(shard.replies.remove("setup").as_ref(), false));
@@ -51,9 +51,9 @@ fn leader_with_queue() -> ShardHarness {
 fn repeated_and_refused_joins_need_a_leadership_check_but_no_log_entry() {
     let mut shard = leader_with_queue();
     let queue = WaitingListName::Queue("shoe".parse().expect("valid id"));
-    shard.submit("again", join_queue_op("ann", "shoe"));
-    shard.submit("unknown group", join_queue_op("ann", "hat"));
-    shard.submit(
+    shard.submit_op("again", join_queue_op("ann", "shoe"));
+    shard.submit_op("unknown group", join_queue_op("ann", "hat"));
+    shard.submit_op(
         "no place",
         waiting_list_op(WaitingListCommand::Leave("bob".parse().expect("valid id"), queue)),
     );
@@ -70,8 +70,8 @@ fn repeated_and_refused_joins_need_a_leadership_check_but_no_log_entry() {
 fn memory_shortage_refuses_only_new_joins() {
     let mut shard = leader_with_queue();
     shard.handle_message(ShardMessage::MemoryShortage(true));
-    shard.submit("new", join_queue_op("bob", "shoe"));
-    shard.submit("again", join_queue_op("ann", "shoe"));
+    shard.submit_op("new", join_queue_op("bob", "shoe"));
+    shard.submit_op("again", join_queue_op("ann", "shoe"));
     shard.flush();
     shard.finish_leadership_check(true);
     assert!(is_not_executed(shard.replies.get("new"), NotExecutedReason::Overloaded));

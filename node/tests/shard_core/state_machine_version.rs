@@ -7,12 +7,12 @@ use node::shard::request::{LeaderReply, ShardOp};
 use crate::harness::ShardHarness;
 
 /// Commits one reservation and returns the state machine version of its batch.
-fn state_machine_version_of_next_batch(shard: &mut ShardHarness, name: &'static str) -> u16 {
-    shard.reserve(name, "ann", name);
+fn state_machine_version_of_next_batch(shard: &mut ShardHarness, request_name: &'static str) -> u16 {
+    shard.reserve(request_name, "ann", request_name);
     shard.flush();
     let state_machine_version = shard.proposed_batches[0].1.state_machine_version;
     shard.commit_all();
-    assert!(matches!(shard.replies.get(name), Some(LeaderReply::Done { .. })), "{:?}", shard.replies);
+    assert!(matches!(shard.replies.get(request_name), Some(LeaderReply::Done { .. })), "{:?}", shard.replies);
     state_machine_version
 }
 
@@ -24,7 +24,7 @@ fn leader_proposes_with_active_state_machine_version() {
     shard.put_product("shoe", 10);
     assert_eq!(state_machine_version_of_next_batch(&mut shard, "before"), 1);
 
-    shard.submit(
+    shard.submit_op(
         "activate",
         ShardOp::Command(Command::UpgradeStateMachine(UpgradeStateMachine { version: 2 }), None),
     );

@@ -18,7 +18,7 @@ pub struct Account {
     /// Publishable key (`pk_test_…`). It can tokenize cards and retrieve an intent by its client secret.
     pub publishable_key: String,
     /// Id of the platform account that may act for this one through the `Stripe-Account` header.
-    pub platform: Option<String>,
+    pub platform_account_id: Option<String>,
 }
 
 impl Account {
@@ -29,7 +29,7 @@ impl Account {
             id: format!("acct_1flashsale{number:04}"),
             secret_key: format!("sk_test_flashsale_{number:04}"),
             publishable_key: format!("pk_test_flashsale_{number:04}"),
-            platform: None,
+            platform_account_id: None,
         }
     }
 }
@@ -38,7 +38,7 @@ impl fmt::Debug for Account {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Account")
             .field("id", &self.id)
-            .field("platform", &self.platform)
+            .field("platform", &self.platform_account_id)
             .finish_non_exhaustive()
     }
 }
@@ -69,13 +69,13 @@ pub(crate) fn authenticate(accounts: &[Account], headers: &HeaderMap) -> Result<
         }
     });
     let (index, key_owner, key_kind) = key_match.ok_or_else(|| invalid_key_error(&key))?;
-    let Some(acting_for) = headers.get("stripe-account") else {
+    let Some(account_header) = headers.get("stripe-account") else {
         return Ok(Caller { account_index: index, key_kind });
     };
-    let acting_for = acting_for.to_str().unwrap_or_default();
+    let acting_for = account_header.to_str().unwrap_or_default();
     let target = accounts.iter().position(|account| {
         account.id == acting_for
-            && (account.id == key_owner.id || account.platform.as_ref() == Some(&key_owner.id))
+            && (account.id == key_owner.id || account.platform_account_id.as_ref() == Some(&key_owner.id))
     });
     match target {
         Some(account_index) => Ok(Caller { account_index, key_kind }),
@@ -142,7 +142,8 @@ mod tests {
         for (name, value) in headers {
             map.insert(*name, value.parse().expect("valid header value"));
         }
-        let connected = Account { platform: Some(Account::numbered(1).id), ..Account::numbered(3) };
+        let connected =
+            Account { platform_account_id: Some(Account::numbered(1).id), ..Account::numbered(3) };
         let accounts = [Account::numbered(1), Account::numbered(2), connected];
         authenticate(&accounts, &map).map_err(|error| error.status)
     }

@@ -47,8 +47,8 @@ pub(crate) struct TestCard {
 
 impl TestCard {
     /// Looks up a card by an id such as `pm_card_visa`.
-    pub(crate) fn by_payment_method_id(name: &str) -> Option<&'static TestCard> {
-        CARDS.iter().find(|card| card.payment_method_id == name)
+    pub(crate) fn by_payment_method_id(payment_method_id: &str) -> Option<&'static TestCard> {
+        CARDS.iter().find(|card| card.payment_method_id == payment_method_id)
     }
 
     /// Looks up a card by number, ignoring whitespace and dashes.

@@ -26,7 +26,7 @@ pub(crate) struct Clock {
     mode: ClockMode,
     /// The virtual time or, for the system clock, the highest time returned so far.
     current_ms: AtomicI64,
-    advanced: Notify,
+    advance_notifier: Notify,
 }
 
 impl Clock {
@@ -36,7 +36,7 @@ impl Clock {
             ClockMode::Real => floor_ms,
             ClockMode::Virtual(initial_ms) => initial_ms.unwrap_or_else(system_time_ms).max(floor_ms),
         };
-        Clock { mode, current_ms: AtomicI64::new(start_ms), advanced: Notify::new() }
+        Clock { mode, current_ms: AtomicI64::new(start_ms), advance_notifier: Notify::new() }
     }
 
     /// Returns milliseconds since the Unix epoch. The value never decreases.
@@ -62,13 +62,13 @@ impl Clock {
         }
         let by_ms = capped_millis(by);
         let previous_ms = self.current_ms.fetch_add(by_ms, Ordering::Relaxed);
-        self.advanced.notify_waiters();
+        self.advance_notifier.notify_waiters();
         Some(previous_ms + by_ms)
     }
 
     /// Waits until the clock reaches `deadline_ms` (`None` for no deadline) or a virtual clock is advanced.
     pub(crate) async fn sleep_until(&self, deadline_ms: Option<i64>) {
-        let advanced = self.advanced.notified();
+        let advanced = self.advance_notifier.notified();
         match (self.mode, deadline_ms) {
             (ClockMode::Real, Some(deadline_ms)) => {
                 let remaining_ms = u64::try_from(deadline_ms - self.now_ms()).unwrap_or(0);

@@ -59,13 +59,13 @@ impl ExpandPaths {
     fn read_paths(
         fields: &mut FormFields,
         kind: ObjectKind,
-        root: Option<&str>,
+        required_prefix: Option<&str>,
     ) -> Result<ExpandPaths, ApiError> {
         let paths = fields.take_list("expand", EXPANSIONS_MAX)?.unwrap_or_default();
         let mut parsed = Vec::with_capacity(paths.len());
         for path in paths {
             let segments: Vec<String> = path.split('.').map(str::to_owned).collect();
-            let relative = match root {
+            let relative = match required_prefix {
                 None => Some(segments.as_slice()),
                 Some(root) => {
                     segments.split_first().filter(|(first, _)| *first == root).map(|(_, rest)| rest)

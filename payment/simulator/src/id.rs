@@ -2,14 +2,14 @@
 
 use sha2::{Digest, Sha256};
 
-const ALPHABET: &[u8; 62] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
+const BASE62_ALPHABET: &[u8; 62] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
 /// Number of characters after the prefix.
-const ID_LENGTH: usize = 24;
+const ID_SUFFIX_LENGTH: usize = 24;
 
 /// Returns the object id for a serial number. The id embeds the serial number, which makes it unique.
 pub(crate) fn object_id(prefix: &str, seed: u64, serial: u64) -> String {
     let digest = Sha256::new().chain_update(seed.to_be_bytes()).chain_update(serial.to_be_bytes()).finalize();
-    let mut id = String::with_capacity(prefix.len() + 1 + ID_LENGTH);
+    let mut id = String::with_capacity(prefix.len() + 1 + ID_SUFFIX_LENGTH);
     id.push_str(prefix);
     id.push('_');
     let mut remaining = serial;
@@ -20,7 +20,9 @@ pub(crate) fn object_id(prefix: &str, seed: u64, serial: u64) -> String {
     }
     id.push('3');
     id.extend(serial_digits.iter().map(|byte| char::from(*byte)));
-    id.extend(digest.iter().take(ID_LENGTH - 9).map(|byte| char::from(base62_digit(u64::from(*byte) % 62))));
+    id.extend(
+        digest.iter().take(ID_SUFFIX_LENGTH - 9).map(|byte| char::from(base62_digit(u64::from(*byte) % 62))),
+    );
     id
 }
 
@@ -37,7 +39,7 @@ pub(crate) fn random_request_id() -> String {
 }
 
 fn base62_digit(index: u64) -> u8 {
-    usize::try_from(index).ok().and_then(|index| ALPHABET.get(index)).copied().unwrap_or(b'A')
+    usize::try_from(index).ok().and_then(|index| BASE62_ALPHABET.get(index)).copied().unwrap_or(b'A')
 }
 
 #[cfg(test)]

@@ -35,7 +35,7 @@ pub(crate) struct StoredResponse {
 /// The idempotency keys of one account.
 #[derive(Debug, Default)]
 pub(crate) struct IdempotencyKeys {
-    records: HashMap<String, StoredResponse>,
+    stored_responses: HashMap<String, StoredResponse>,
     in_flight: HashSet<String>,
     expiry_queue: VecDeque<(i64, String)>,
 }
@@ -47,11 +47,11 @@ impl IdempotencyKeys {
         &mut self,
         key: &str,
         path: &str,
-        digest: &str,
-        now: i64,
+        params_digest: &str,
+        now_ms: i64,
     ) -> Result<Option<StoredResponse>, ApiError> {
-        self.remove_expired(now);
-        if let Some(record) = self.records.get(key) {
+        self.remove_expired(now_ms);
+        if let Some(record) = self.stored_responses.get(key) {
             if record.path != path {
                 return Err(mismatch_error(format!(
                     "Keys for idempotent requests can only be used for the same endpoint they were first used for \
@@ -60,7 +60,7 @@ impl IdempotencyKeys {
                     record.path
                 )));
             }
-            if record.digest != digest {
+            if record.digest != params_digest {
                 return Err(mismatch_error(format!(
                     "Keys for idempotent requests can only be used with the same parameters they were first used \
                      with. Try using a key other than '{key}' if you meant to execute a different request."
@@ -81,23 +81,23 @@ impl IdempotencyKeys {
     /// Stores a response, replacing any expired record for the same key.
     pub(crate) fn insert(&mut self, record: StoredResponse) {
         self.expiry_queue.push_back((record.at, record.key.clone()));
-        self.records.insert(record.key.clone(), record);
+        self.stored_responses.insert(record.key.clone(), record);
     }
 
     /// Returns all records, oldest first.
-    pub(crate) fn records(&self) -> impl Iterator<Item = &StoredResponse> {
-        self.expiry_queue
-            .iter()
-            .filter_map(|(stored_at, key)| self.records.get(key).filter(|record| record.at == *stored_at))
+    pub(crate) fn stored_responses(&self) -> impl Iterator<Item = &StoredResponse> {
+        self.expiry_queue.iter().filter_map(|(stored_at, key)| {
+            self.stored_responses.get(key).filter(|record| record.at == *stored_at)
+        })
     }
 
-    fn remove_expired(&mut self, now: i64) {
+    fn remove_expired(&mut self, now_ms: i64) {
         while let Some((stored_at, key)) = self.expiry_queue.front() {
-            if now - stored_at < RETENTION_MS {
+            if now_ms - stored_at < RETENTION_MS {
                 return;
             }
-            if self.records.get(key).is_some_and(|record| record.at == *stored_at) {
-                self.records.remove(key);
+            if self.stored_responses.get(key).is_some_and(|record| record.at == *stored_at) {
+                self.stored_responses.remove(key);
             }
             self.expiry_queue.pop_front();
         }
@@ -160,6 +160,6 @@ mod tests {
         assert!(matches!(keys.acquire("k", "/v1/refunds", "d", RETENTION_MS - 1), Ok(Some(_))));
         assert!(matches!(keys.acquire("k", "/v1/refunds", "other", RETENTION_MS), Ok(None)));
         keys.insert(stored_response("k", RETENTION_MS));
-        assert_eq!(keys.records().count(), 1);
+        assert_eq!(keys.stored_responses().count(), 1);
     }
 }

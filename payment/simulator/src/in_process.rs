@@ -6,13 +6,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::{Request, Response};
 
-use crate::audit::Audit;
+use crate::audit_report::LedgerAudit;
 use crate::error::Error;
+use crate::http_message::{IncomingRequest, Reply};
 use crate::ledger::Ledger;
-use crate::message::{IncomingRequest, Reply};
 use crate::options::Options;
-use crate::provider::{InitialState, SimulatedProvider};
 use crate::server::handle;
+use crate::shared_state::{InitialState, SimulatedProvider};
 
 /// A Stripe simulator that deterministic tests call directly instead of over a network.
 ///
@@ -31,8 +31,10 @@ impl InProcessSimulator {
     pub fn new(options: Options) -> Result<InProcessSimulator, Error> {
         options.validate()?;
         let base_url = format!("http://{}", options.listen);
-        let initial = InitialState::empty(&options.accounts, Ledger::discarding());
-        Ok(InProcessSimulator { provider: Arc::new(SimulatedProvider::new(options, base_url, initial)) })
+        let initial_state = InitialState::empty(&options.accounts, Ledger::discarding());
+        Ok(InProcessSimulator {
+            provider: Arc::new(SimulatedProvider::new(options, base_url, initial_state)),
+        })
     }
 
     /// Handles a request. Returns `None` if an injected fault resets the connection.
@@ -46,14 +48,14 @@ impl InProcessSimulator {
     }
 
     /// Returns a report of the payments in all accounts. Time and memory grow with the number of payments.
-    pub fn audit(&self) -> Audit {
+    pub fn audit(&self) -> LedgerAudit {
         self.provider.audit()
     }
 
     /// Returns a counter that grows with every new API object, event and webhook delivery. Comparing it is a
     /// cheap way to detect changes without calling [`Self::audit`].
-    pub fn last_serial(&self) -> u64 {
-        self.provider.lock_state().counters.last_serial
+    pub fn created_object_count(&self) -> u64 {
+        self.provider.lock_state().id_counters.last_serial
     }
 
     /// Advances a virtual clock, fires due timers and returns the new time in milliseconds. Returns `None` if

@@ -22,34 +22,36 @@
 
 mod account;
 mod api;
-mod audit;
+mod api_version;
+mod audit_report;
 mod card;
 mod clock;
-mod control;
+mod control_routes;
 mod currency;
 mod error;
 mod expand;
 mod faults;
 mod form;
+mod http_message;
 mod id;
 mod idempotency;
 mod in_process;
 mod ledger;
-mod message;
 mod object;
 mod options;
-mod provider;
 mod rate_limit;
-mod render;
+mod render_json;
 mod server;
+mod shared_state;
 mod simulator;
 mod store;
-mod version;
 mod webhooks;
 
 pub use account::Account;
-pub use audit::{
-    AccountAudit, Audit, AuditTotals, AuditedCharge, AuditedDispute, AuditedIntent, AuditedKey, AuditedRefund,
+pub use api_version::DEFAULT_API_VERSION_NAME;
+pub use audit_report::{
+    AccountAudit, AuditTotals, AuditedCharge, AuditedDispute, AuditedIntent, AuditedKey, AuditedRefund,
+    LedgerAudit,
 };
 pub use clock::ClockMode;
 pub use error::Error;
@@ -60,4 +62,3 @@ pub use object::{ChargeStatus, DisputeStatus, IntentStatus, RefundStatus};
 pub use options::{DEFAULT_PORT, Options, WebhookOptions};
 pub use rate_limit::ApiRateLimits;
 pub use simulator::{RunningSimulator, Simulator};
-pub use version::API_VERSION;

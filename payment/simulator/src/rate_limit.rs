@@ -58,19 +58,20 @@ impl RateLimiter {
     /// Takes one token from the account's bucket and one from the endpoint's, or none if either is empty.
     pub(crate) fn admit(
         &mut self,
-        account: usize,
+        account_index: usize,
         endpoint: &'static str,
         now: Instant,
     ) -> Result<(), ApiError> {
         let mut account_bucket = self.rates.per_account.map(|rate| {
-            let bucket = self.account_buckets.entry(account).or_insert_with(|| TokenBucket::full(rate, now));
+            let bucket =
+                self.account_buckets.entry(account_index).or_insert_with(|| TokenBucket::full(rate, now));
             bucket.refill(rate, now);
             bucket
         });
         let mut endpoint_bucket = self.rates.per_endpoint.map(|rate| {
             let bucket = self
                 .endpoint_buckets
-                .entry((account, endpoint))
+                .entry((account_index, endpoint))
                 .or_insert_with(|| TokenBucket::full(rate, now));
             bucket.refill(rate, now);
             bucket

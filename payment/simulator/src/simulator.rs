@@ -8,10 +8,10 @@ use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
 use crate::account::Account;
-use crate::audit::Audit;
+use crate::audit_report::LedgerAudit;
 use crate::error::Error;
 use crate::options::Options;
-use crate::provider::{InitialState, SimulatedProvider};
+use crate::shared_state::{InitialState, SimulatedProvider};
 use crate::{api, server, webhooks};
 
 pub struct Simulator;
@@ -33,15 +33,15 @@ impl Simulator {
     /// certificates cannot be loaded.
     pub async fn start(options: Options) -> Result<RunningSimulator, Error> {
         options.validate()?;
-        let initial = InitialState::replay(&options)?;
+        let initial_state = InitialState::replay(&options)?;
         let listen_error = |source| Error::Listen { address: options.listen, source };
         let listener = TcpListener::bind(options.listen).await.map_err(listen_error)?;
         let address = listener.local_addr().map_err(listen_error)?;
-        let client = webhooks::new_client(options.ca_file.as_deref(), options.webhooks.timeout)?;
-        let provider = Arc::new(SimulatedProvider::new(options, format!("http://{address}"), initial));
+        let webhook_client = webhooks::new_client(options.ca_file.as_deref(), options.webhooks.timeout)?;
+        let provider = Arc::new(SimulatedProvider::new(options, format!("http://{address}"), initial_state));
         let tasks = vec![
             tokio::spawn(server::serve(listener, Arc::clone(&provider))),
-            tokio::spawn(webhooks::run(Arc::clone(&provider), client)),
+            tokio::spawn(webhooks::run(Arc::clone(&provider), webhook_client)),
         ];
         tracing::info!(%address, "payment provider simulator listening");
         Ok(RunningSimulator { address, provider, tasks })
@@ -76,7 +76,7 @@ impl RunningSimulator {
 
     /// Returns a report of what all accounts have stored. Time and memory use grow with the size of the
     /// ledger.
-    pub fn audit(&self) -> Audit {
+    pub fn audit(&self) -> LedgerAudit {
         self.provider.audit()
     }
 

@@ -33,14 +33,14 @@ fn print_uncaptured(line: &str) {
 }
 
 /// Runs a suite against a new simulator, or reports why it was skipped.
-async fn run_suite(name: &str, mut suite: Command, package: &Path) {
+async fn run_suite(name: &str, mut suite: Command, client_package_dir: &Path) {
     let is_required = std::env::var("FLASHSALE_CONFORMANCE").is_ok_and(|value| value == "required");
     let program = suite.as_std().get_program().to_owned();
     let is_runnable =
         Command::new(&program).arg("--version").output().await.is_ok_and(|output| output.status.success());
-    if !is_runnable || !package.exists() {
+    if !is_runnable || !client_package_dir.exists() {
         let reason = if is_runnable {
-            format!("{} does not exist", package.display())
+            format!("{} does not exist", client_package_dir.display())
         } else {
             format!("cannot run {program:?}")
         };
@@ -107,10 +107,11 @@ async fn node_client_conformance() {
 async fn skip_notice_bypasses_output_capture() {
     let empty_dir = tempfile::tempdir().expect("create temp dir");
     for (test, suite) in [("python_client_conformance", "Python"), ("node_client_conformance", "Node")] {
-        let harness = std::env::current_exe().expect("locate test binary");
-        let mut harness = Command::new(harness);
-        harness.args(["--exact", test]).env("FLASHSALE_CONFORMANCE_DIR", empty_dir.path());
-        let output = harness.env_remove("FLASHSALE_CONFORMANCE").output().await.expect("run test binary");
+        let test_binary = std::env::current_exe().expect("locate test binary");
+        let mut test_command = Command::new(test_binary);
+        test_command.args(["--exact", test]).env("FLASHSALE_CONFORMANCE_DIR", empty_dir.path());
+        let output =
+            test_command.env_remove("FLASHSALE_CONFORMANCE").output().await.expect("run test binary");
         let stderr = String::from_utf8_lossy(&output.stderr);
         assert!(output.status.success(), "{stderr}");
         assert_eq!(stderr.lines().count(), 1, "{stderr}");

@@ -2,13 +2,13 @@
 //! from the replicated state, so every node builds the same request.
 //!
 //! If a write fails, the provider can store the failure under the request's idempotency key. A retry then
-//! needs a new key. The `exhausted_keys` parameter of each write counts the keys that were used up in this
+//! needs a new key. The `exhausted_key_count` parameter of each write counts the keys that were used up in this
 //! way.
 
 use std::fmt::Display;
 
 use engine::OrderId;
-use engine::limits::DISPUTES_MAX;
+use engine::limits::DISPUTES_PER_ORDER_MAX;
 use engine::types::saga::{PaymentTask, PaymentTaskStep};
 use engine::types::text::{AccountName, IntentId, PaymentMethod, ProviderRefundId, ReturnUrl};
 
@@ -50,7 +50,11 @@ pub struct ProviderCall {
 
 impl ProviderCall {
     /// Creates the intent for a payment attempt, with manual capture.
-    pub fn create_intent(task: &PaymentTask, method: &PaymentMethod, exhausted_keys: u32) -> ProviderCall {
+    pub fn create_intent(
+        task: &PaymentTask,
+        method: &PaymentMethod,
+        exhausted_key_count: u32,
+    ) -> ProviderCall {
         let options = task.intent_options.as_deref();
         let form = FormEncoder::new()
             .with_field(&["amount"], task.price.amount)
@@ -90,7 +94,7 @@ impl ProviderCall {
         #[cfg(feature = "injected-bugs")]
         let form = inject_form_bug(task, method, form);
         ProviderCall::post(task, Endpoint::CreateIntent, "/v1/payment_intents".to_owned(), form)
-            .with_idempotency_key(task, "create", exhausted_keys)
+            .with_idempotency_key(task, "create", exhausted_key_count)
     }
 
     /// Confirms an intent. Without a return URL, the buyer completes any required action on the shop's page,
@@ -100,11 +104,12 @@ impl ProviderCall {
         intent: &IntentId,
         method: &PaymentMethod,
         return_url: Option<&ReturnUrl>,
-        exhausted_keys: u32,
+        exhausted_key_count: u32,
     ) -> ProviderCall {
-        let parameter = if task.has_confirmation_token() { "confirmation_token" } else { "payment_method" };
+        let method_field_name =
+            if task.has_confirmation_token() { "confirmation_token" } else { "payment_method" };
         let form = FormEncoder::new()
-            .with_field(&[parameter], method)
+            .with_field(&[method_field_name], method)
             .with_optional_field(&["return_url"], return_url);
         // With a confirmation token, `use_stripe_sdk` defaults to `true`. Send `false` explicitly to get a
         // redirect to the return URL.
@@ -112,7 +117,7 @@ impl ProviderCall {
         let form = form.with_optional_field(&["use_stripe_sdk"], use_sdk);
         let form = form.with_field(&["expand", "0"], "latest_charge");
         ProviderCall::post(task, Endpoint::ConfirmIntent, intent_path(intent, "/confirm"), form)
-            .with_idempotency_key(task, "confirm", exhausted_keys)
+            .with_idempotency_key(task, "confirm", exhausted_key_count)
     }
 
     /// Captures the full amount of an intent.
@@ -120,17 +125,17 @@ impl ProviderCall {
         task: &PaymentTask,
         intent: &IntentId,
         order: OrderId,
-        exhausted_keys: u32,
+        exhausted_key_count: u32,
     ) -> ProviderCall {
         let form = FormEncoder::new().with_field(&["metadata", "order"], order);
         ProviderCall::post(task, Endpoint::CaptureIntent, intent_path(intent, "/capture"), form)
-            .with_idempotency_key(task, "capture", exhausted_keys)
+            .with_idempotency_key(task, "capture", exhausted_key_count)
     }
 
-    pub fn cancel_intent(task: &PaymentTask, intent: &IntentId, exhausted_keys: u32) -> ProviderCall {
+    pub fn cancel_intent(task: &PaymentTask, intent: &IntentId, exhausted_key_count: u32) -> ProviderCall {
         let form = FormEncoder::new().with_field(&["cancellation_reason"], "abandoned");
         ProviderCall::post(task, Endpoint::CancelIntent, intent_path(intent, "/cancel"), form)
-            .with_idempotency_key(task, "cancel", exhausted_keys)
+            .with_idempotency_key(task, "cancel", exhausted_key_count)
     }
 
     /// Creates a refund that an operator requested. Its idempotency key contains the refund id instead of the
@@ -140,7 +145,7 @@ impl ProviderCall {
         refund_id: engine::RefundId,
         intent: &IntentId,
         amount: u64,
-        exhausted_keys: u32,
+        exhausted_key_count: u32,
     ) -> ProviderCall {
         let form = FormEncoder::new()
             .with_field(&["payment_intent"], intent)
@@ -154,7 +159,8 @@ impl ProviderCall {
             PaymentTaskStep::Refund { remainder_of: Some(_), .. } => format!("{refund_id}-{amount}"),
             _ => refund_id.to_string(),
         };
-        call.idempotency_key = Some(build_idempotency_key(task, "refund", discriminator, exhausted_keys));
+        call.idempotency_key =
+            Some(build_idempotency_key(task, "refund", discriminator, exhausted_key_count));
         call
     }
 
@@ -166,7 +172,7 @@ impl ProviderCall {
         task: &PaymentTask,
         intent: &IntentId,
         earlier_refund_count: usize,
-        exhausted_keys: u32,
+        exhausted_key_count: u32,
     ) -> ProviderCall {
         let form = FormEncoder::new()
             .with_field(&["payment_intent"], intent)
@@ -180,7 +186,7 @@ impl ProviderCall {
         ProviderCall::post(task, Endpoint::CreateRefund, "/v1/refunds".to_owned(), form).with_idempotency_key(
             task,
             &step,
-            exhausted_keys,
+            exhausted_key_count,
         )
     }
 
@@ -198,37 +204,47 @@ impl ProviderCall {
         )
     }
 
-    /// Lists one page of an intent's refunds, newest first, starting after the id `after`.
-    pub fn list_refunds(account: &AccountName, intent: &IntentId, after: Option<&str>) -> ProviderCall {
+    /// Lists one page of an intent's refunds, newest first, starting after the id `starting_after`.
+    pub fn list_refunds(
+        account: &AccountName,
+        intent: &IntentId,
+        starting_after: Option<&str>,
+    ) -> ProviderCall {
         let form = FormEncoder::new()
             .with_field(&["payment_intent"], intent)
             .with_field(&["limit"], PAGE_SIZE_MAX)
-            .with_optional_field(&["starting_after"], after);
+            .with_optional_field(&["starting_after"], starting_after);
         ProviderCall::new(account, Endpoint::ListRefunds, "/v1/refunds".to_owned(), form)
     }
 
     /// Lists one page of the intents created from `since` to `until` (Unix seconds), newest first, starting
-    /// after the id `after`.
-    pub fn list_intents(account: &AccountName, since: u64, until: u64, after: Option<&str>) -> ProviderCall {
+    /// after the id `starting_after`.
+    pub fn list_intents(
+        account: &AccountName,
+        since: u64,
+        until: u64,
+        starting_after: Option<&str>,
+    ) -> ProviderCall {
         let form = FormEncoder::new()
             .with_field(&["created", "gte"], since)
             .with_field(&["created", "lte"], until)
             .with_field(&["limit"], PAGE_SIZE_MAX)
             .with_field(&["expand", "0"], "data.latest_charge")
-            .with_optional_field(&["starting_after"], after);
+            .with_optional_field(&["starting_after"], starting_after);
         ProviderCall::new(account, Endpoint::ListIntents, "/v1/payment_intents".to_owned(), form)
     }
 
     /// Lists an intent's disputes, newest first.
     pub fn list_disputes(account: &AccountName, intent: &IntentId) -> ProviderCall {
-        let form =
-            FormEncoder::new().with_field(&["payment_intent"], intent).with_field(&["limit"], DISPUTES_MAX);
+        let form = FormEncoder::new()
+            .with_field(&["payment_intent"], intent)
+            .with_field(&["limit"], DISPUTES_PER_ORDER_MAX);
         ProviderCall::new(account, Endpoint::ListDisputes, "/v1/disputes".to_owned(), form)
     }
 
     /// Lists one page of the refund and dispute events created from `since` (Unix seconds) on, newest first,
-    /// starting after the id `after`.
-    pub fn list_events(account: &AccountName, since: u64, after: Option<&str>) -> ProviderCall {
+    /// starting after the id `starting_after`.
+    pub fn list_events(account: &AccountName, since: u64, starting_after: Option<&str>) -> ProviderCall {
         let types = PAYMENT_CHANGE_EVENTS.iter().enumerate();
         let form = types
             .fold(FormEncoder::new(), |form, (index, kind)| {
@@ -236,7 +252,7 @@ impl ProviderCall {
             })
             .with_field(&["created", "gte"], since)
             .with_field(&["limit"], PAGE_SIZE_MAX)
-            .with_optional_field(&["starting_after"], after);
+            .with_optional_field(&["starting_after"], starting_after);
         ProviderCall::new(account, Endpoint::ListEvents, "/v1/events".to_owned(), form)
     }
 
@@ -248,8 +264,13 @@ impl ProviderCall {
         ProviderCall::new(&task.account, endpoint, path, form)
     }
 
-    fn with_idempotency_key(mut self, task: &PaymentTask, step: &str, exhausted_keys: u32) -> ProviderCall {
-        self.idempotency_key = Some(build_idempotency_key(task, step, task.attempt, exhausted_keys));
+    fn with_idempotency_key(
+        mut self,
+        task: &PaymentTask,
+        step: &str,
+        exhausted_key_count: u32,
+    ) -> ProviderCall {
+        self.idempotency_key = Some(build_idempotency_key(task, step, task.attempt, exhausted_key_count));
         self
     }
 
@@ -276,19 +297,19 @@ impl ProviderCall {
 /// Builds the idempotency key `{account}:{reservation}:{step}:{discriminator}`, which is well within Stripe's
 /// limit of 255 characters.
 ///
-/// `exhausted_keys` is the number of earlier keys of this step under which the provider has stored a failure.
+/// `exhausted_key_count` is the number of earlier keys of this step under which the provider has stored a failure.
 /// If nonzero, the number is appended to form a new key. A key is skipped only after such a failure, so every
 /// node uses the same keys in the same order.
 fn build_idempotency_key(
     task: &PaymentTask,
     step: &str,
     discriminator: impl Display,
-    exhausted_keys: u32,
+    exhausted_key_count: u32,
 ) -> String {
     let key = format!("{}:{}:{step}:{discriminator}", task.account, task.reservation);
     #[cfg(feature = "injected-bugs")]
     let key = inject_key_bug(key);
-    if exhausted_keys == 0 { key } else { format!("{key}:{exhausted_keys}") }
+    if exhausted_key_count == 0 { key } else { format!("{key}:{exhausted_key_count}") }
 }
 
 /// Charges the card when the intent is created, if the `ChargeOnCreate` test bug is active.

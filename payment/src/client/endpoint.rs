@@ -89,8 +89,8 @@ impl Endpoint {
 
     pub(super) fn timeout(self, timeouts: &Timeouts) -> Duration {
         match self {
-            Endpoint::CreateIntent => timeouts.create,
-            Endpoint::ConfirmIntent => timeouts.confirm,
+            Endpoint::CreateIntent => timeouts.create_intent,
+            Endpoint::ConfirmIntent => timeouts.confirm_intent,
             Endpoint::CaptureIntent | Endpoint::CancelIntent | Endpoint::CreateRefund => timeouts.settlement,
             _ => timeouts.read,
         }

@@ -18,6 +18,8 @@ pub use call::{PAGE_SIZE_MAX, ProviderCall, REQUEST_BODY_VERSION};
 pub use endpoint::Endpoint;
 pub use http_client::{API_VERSION, ProviderClient};
 pub use object::{Charge, Dispute, Event, Intent, IntentStatus, Page, ProviderObject, Refund, RefundState};
-pub use outcome::{CallOutcome, Decline, ErrorCode, RateLimitScope, RefusedRequest, Retry, RetryReason};
+pub use outcome::{
+    CallOutcome, Decline, ErrorTypeAndCode, RateLimitScope, RefusedRequest, Retry, RetryReason,
+};
 pub use redacted::Redacted;
 pub use transport::{HttpTransport, Transport, TransportFuture, root_cause};

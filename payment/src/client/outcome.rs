@@ -32,7 +32,7 @@ pub struct Decline {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RefusedRequest {
     pub status: u16,
-    pub error: ErrorCode,
+    pub error: ErrorTypeAndCode,
     /// Request parameter that caused the error.
     pub param: Option<String>,
     /// The provider's explanation, truncated. It is only for logs, and can quote the buyer's input.
@@ -78,14 +78,14 @@ impl fmt::Display for RefusedRequest {
 
 /// Type and code of a provider error.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ErrorCode {
+pub struct ErrorTypeAndCode {
     /// Error type, such as `invalid_request_error`.
     pub kind: String,
     /// Error code, such as `payment_intent_unexpected_state`.
     pub code: Option<String>,
 }
 
-impl ErrorCode {
+impl ErrorTypeAndCode {
     /// Returns the error code, or the error type if there is no code.
     pub fn code_or_kind(&self) -> &str {
         self.code.as_deref().unwrap_or(&self.kind)
@@ -95,7 +95,7 @@ impl ErrorCode {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Retry {
     /// Minimum delay, if the provider sent `Retry-After`.
-    pub after: Option<Duration>,
+    pub delay_min: Option<Duration>,
     pub reason: RetryReason,
 }
 
@@ -171,6 +171,6 @@ impl RetryReason {
 impl CallOutcome {
     /// Creates a retry outcome with no minimum delay.
     pub fn retry(reason: RetryReason) -> CallOutcome {
-        CallOutcome::Retry(Retry { after: None, reason })
+        CallOutcome::Retry(Retry { delay_min: None, reason })
     }
 }

@@ -8,12 +8,14 @@ use serde::de::DeserializeOwned;
 
 use super::endpoint::Endpoint;
 use super::object::{Intent, ProviderObject};
-use super::outcome::{CallOutcome, Decline, ErrorCode, RateLimitScope, RefusedRequest, Retry, RetryReason};
+use super::outcome::{
+    CallOutcome, Decline, ErrorTypeAndCode, RateLimitScope, RefusedRequest, Retry, RetryReason,
+};
 
 /// Longest `Retry-After` that is honoured. The provider's own SDKs also ignore longer values.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(60);
 
-const MESSAGE_CHARS_MAX: usize = 500;
+const ERROR_MESSAGE_CHARS_MAX: usize = 500;
 
 pub(super) fn classify(
     endpoint: Endpoint,
@@ -54,7 +56,7 @@ impl ErrorResponse<'_> {
     fn into_outcome(self) -> CallOutcome {
         // A concurrent request with the same idempotency key may still succeed, so the outcome is unknown.
         if self.error_code() == Some("idempotency_key_in_use") {
-            return self.retry(RetryReason::KeyInUse);
+            return self.retry_outcome(RetryReason::KeyInUse);
         }
         // The provider replays a stored failure for as long as it keeps the key. Only a new key can succeed,
         // whatever `Stripe-Should-Retry` says.
@@ -63,16 +65,17 @@ impl ErrorResponse<'_> {
         }
         match self.header("stripe-should-retry") {
             Some("true") => {
-                return self.retry(self.transient_reason().unwrap_or(RetryReason::ShouldRetry(self.status)));
+                return self
+                    .retry_outcome(self.transient_reason().unwrap_or(RetryReason::ShouldRetry(self.status)));
             }
             Some("false") if self.status >= 500 => return CallOutcome::KeyExhausted { status: self.status },
             // A 429 is caused by other traffic, not by this call, so it is retried despite the header.
-            Some("false") if self.status != 429 => return self.into_non_transient(),
+            Some("false") if self.status != 429 => return self.into_non_transient_outcome(),
             _ => {}
         }
         match self.transient_reason() {
-            Some(reason) => self.retry(reason),
-            None => self.into_non_transient(),
+            Some(reason) => self.retry_outcome(reason),
+            None => self.into_non_transient_outcome(),
         }
     }
 
@@ -87,9 +90,9 @@ impl ErrorResponse<'_> {
         }
     }
 
-    fn into_non_transient(self) -> CallOutcome {
+    fn into_non_transient_outcome(self) -> CallOutcome {
         if matches!(self.status, 401 | 403) {
-            return self.retry(RetryReason::Unauthorized(self.status));
+            return self.retry_outcome(RetryReason::Unauthorized(self.status));
         }
         let (status, request_id) = (self.status, self.header("request-id").map(str::to_owned));
         let Some(error) = self.error.filter(|_| (400..500).contains(&status)) else {
@@ -104,8 +107,8 @@ impl ErrorResponse<'_> {
         if kind == "idempotency_error" {
             return CallOutcome::KeyExhausted { status };
         }
-        let error_code = ErrorCode { kind, code: error.code };
-        let message = error.message.map(|message| message.chars().take(MESSAGE_CHARS_MAX).collect());
+        let error_code = ErrorTypeAndCode { kind, code: error.code };
+        let message = error.message.map(|message| message.chars().take(ERROR_MESSAGE_CHARS_MAX).collect());
         CallOutcome::Refused(RefusedRequest {
             status,
             error: error_code,
@@ -125,9 +128,9 @@ impl ErrorResponse<'_> {
         }
     }
 
-    fn retry(&self, reason: RetryReason) -> CallOutcome {
+    fn retry_outcome(&self, reason: RetryReason) -> CallOutcome {
         let delay = self.header("retry-after").and_then(|text| text.parse().ok()).map(Duration::from_secs);
-        CallOutcome::Retry(Retry { after: delay.filter(|after| *after <= RETRY_AFTER_MAX), reason })
+        CallOutcome::Retry(Retry { delay_min: delay.filter(|after| *after <= RETRY_AFTER_MAX), reason })
     }
 
     fn error_code(&self) -> Option<&str> {
@@ -178,12 +181,12 @@ mod tests {
     const INTENT_JSON: &str = r#"{"id": "pi_1", "status": "requires_capture", "new_field": {"a": [1]}}"#;
 
     fn classify_response(status: u16, headers: &[(&'static str, &str)], body: &str) -> CallOutcome {
-        let mut map = HeaderMap::new();
+        let mut header_map = HeaderMap::new();
         for (name, value) in headers {
-            map.insert(*name, value.parse().expect("a header value"));
+            header_map.insert(*name, value.parse().expect("a header value"));
         }
         let status = StatusCode::from_u16(status).expect("a status");
-        classify(Endpoint::ConfirmIntent, status, &map, body.as_bytes())
+        classify(Endpoint::ConfirmIntent, status, &header_map, body.as_bytes())
     }
 
     fn error_body(kind: &str, code: &str) -> String {
@@ -313,8 +316,10 @@ mod tests {
     fn refusal_carries_type_code_and_param() {
         let body =
             r#"{"error": {"type": "invalid_request_error", "code": "resource_missing", "param": "intent"}}"#;
-        let error_code =
-            ErrorCode { kind: "invalid_request_error".to_owned(), code: Some("resource_missing".to_owned()) };
+        let error_code = ErrorTypeAndCode {
+            kind: "invalid_request_error".to_owned(),
+            code: Some("resource_missing".to_owned()),
+        };
         let refused = RefusedRequest {
             status: 404,
             error: error_code,
@@ -331,7 +336,7 @@ mod tests {
     #[test]
     fn retry_after_is_honoured_up_to_one_minute() {
         let retry_after = |text| match classify_response(503, &[("retry-after", text)], "") {
-            CallOutcome::Retry(retry) => retry.after,
+            CallOutcome::Retry(retry) => retry.delay_min,
             other => panic!("{other:?}"),
         };
         assert_eq!(retry_after("7"), Some(Duration::from_secs(7)));

@@ -36,34 +36,34 @@ impl Default for AccountRateLimits {
 impl AccountRateLimits {
     /// Returns Stripe's limits for the mode of `secret_key`.
     pub fn default_for_key(secret_key: &Secret) -> AccountRateLimits {
-        match KeyMode::from_key(secret_key.expose()) {
-            Some(KeyMode::Test) => AccountRateLimits { per_account: 25.0, per_endpoint: 25.0 },
-            Some(KeyMode::Live) | None => AccountRateLimits::default(),
+        match ApiKeyMode::from_key(secret_key.expose()) {
+            Some(ApiKeyMode::Test) => AccountRateLimits { per_account: 25.0, per_endpoint: 25.0 },
+            Some(ApiKeyMode::Live) | None => AccountRateLimits::default(),
         }
     }
 }
 
 /// Whether an API key belongs to a sandbox or moves real money.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum KeyMode {
+pub enum ApiKeyMode {
     Test,
     Live,
 }
 
-impl KeyMode {
+impl ApiKeyMode {
     /// Reads the mode from a prefix such as `sk_test_`. Returns `None` for a key of another form.
-    fn from_key(key: &str) -> Option<KeyMode> {
+    fn from_key(key: &str) -> Option<ApiKeyMode> {
         match key.get(..8)? {
-            "sk_test_" | "rk_test_" | "pk_test_" => Some(KeyMode::Test),
-            "sk_live_" | "rk_live_" | "pk_live_" => Some(KeyMode::Live),
+            "sk_test_" | "rk_test_" | "pk_test_" => Some(ApiKeyMode::Test),
+            "sk_live_" | "rk_live_" | "pk_live_" => Some(ApiKeyMode::Live),
             _ => None,
         }
     }
 
     pub fn as_str(self) -> &'static str {
         match self {
-            KeyMode::Test => "test",
-            KeyMode::Live => "live",
+            ApiKeyMode::Test => "test",
+            ApiKeyMode::Live => "live",
         }
     }
 }
@@ -83,12 +83,12 @@ pub struct Account {
 }
 
 impl Account {
-    pub fn secret_key_mode(&self) -> Option<KeyMode> {
-        KeyMode::from_key(self.secret_key.expose())
+    pub fn secret_key_mode(&self) -> Option<ApiKeyMode> {
+        ApiKeyMode::from_key(self.secret_key.expose())
     }
 
-    pub fn publishable_key_mode(&self) -> Option<KeyMode> {
-        KeyMode::from_key(&self.publishable_key)
+    pub fn publishable_key_mode(&self) -> Option<ApiKeyMode> {
+        ApiKeyMode::from_key(&self.publishable_key)
     }
 }
 
@@ -195,9 +195,9 @@ fn check_key_prefixes(account: &Account) -> Result<(), AccountsError> {
 /// Rejects duplicate secret keys. Each name has its own rate limit, so two names for one account would let a
 /// node call it at twice the allowed rate.
 fn check_unique_secret_keys(accounts: &BTreeMap<AccountName, Account>) -> Result<(), AccountsError> {
-    let mut names: BTreeMap<&str, &AccountName> = BTreeMap::new();
+    let mut names_by_secret_key: BTreeMap<&str, &AccountName> = BTreeMap::new();
     for (name, account) in accounts {
-        if let Some(other_name) = names.insert(account.secret_key.expose(), name) {
+        if let Some(other_name) = names_by_secret_key.insert(account.secret_key.expose(), name) {
             return Err(AccountsError::DuplicateSecretKey(other_name.clone(), name.clone()));
         }
     }

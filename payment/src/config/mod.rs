@@ -6,7 +6,7 @@ mod secret;
 
 use std::time::Duration;
 
-pub use accounts::{Account, AccountRateLimits, Accounts, AccountsError, KeyMode};
+pub use accounts::{Account, AccountRateLimits, Accounts, AccountsError, ApiKeyMode};
 pub use base_url::{BaseUrl, BaseUrlError};
 use engine::types::text::AccountName;
 pub use secret::{InvalidSecret, Secret};
@@ -44,9 +44,9 @@ pub struct Timeouts {
     /// Timeout for reading an object or a list.
     pub read: Duration,
     /// Timeout for creating an intent, which does not involve a bank.
-    pub create: Duration,
+    pub create_intent: Duration,
     /// Timeout for confirming an intent, which contacts the bank while the buyer waits.
-    pub confirm: Duration,
+    pub confirm_intent: Duration,
     /// Timeout for capturing, cancelling or refunding.
     pub settlement: Duration,
 }
@@ -56,8 +56,8 @@ impl Default for Timeouts {
         Timeouts {
             connect: Duration::from_secs(5),
             read: Duration::from_secs(20),
-            create: Duration::from_secs(20),
-            confirm: Duration::from_secs(60),
+            create_intent: Duration::from_secs(20),
+            confirm_intent: Duration::from_secs(60),
             settlement: Duration::from_secs(80),
         }
     }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use engine::types::text::AccountName;
 
 use super::endpoint_queues::{DEADLINE_PERMIT_SHARE, EndpointQueues, QueueKey, has_deadline};
-use super::start_queue::{ExpectedArrivals, StartQueue};
+use super::payment_start_queue::{ExpectedArrivals, StartQueue};
 use crate::client::{Endpoint, RateLimitScope};
 use crate::config::Accounts;
 
@@ -53,7 +53,7 @@ struct AccountQueue<W> {
 #[derive(Debug)]
 pub(super) struct CallQueue<W> {
     accounts: BTreeMap<AccountName, AccountQueue<W>>,
-    arrival_count: u64,
+    last_waiter_number: u64,
 }
 
 impl<W> CallQueue<W> {
@@ -63,7 +63,7 @@ impl<W> CallQueue<W> {
             let (start_queue, admitted_payments) = (StartQueue::new(), ExpectedArrivals::default());
             (account.name.clone(), AccountQueue { start_queue, endpoint_queues, admitted_payments })
         };
-        CallQueue { accounts: accounts.iter().map(new_account_queue).collect(), arrival_count: 0 }
+        CallQueue { accounts: accounts.iter().map(new_account_queue).collect(), last_waiter_number: 0 }
     }
 
     /// Queues `waiter` and returns its key.
@@ -75,8 +75,8 @@ impl<W> CallQueue<W> {
         waiter: W,
     ) -> Result<QueueKey, PermitError> {
         let account = self.accounts.get_mut(account).ok_or(PermitError::UnknownAccount)?;
-        self.arrival_count += 1;
-        let key = (deadline, self.arrival_count);
+        self.last_waiter_number += 1;
+        let key = (deadline, self.last_waiter_number);
         if account.is_full(has_deadline(key)) {
             return Err(PermitError::QueueFull);
         }
@@ -87,7 +87,7 @@ impl<W> CallQueue<W> {
             }
             PermitRequest::Call(endpoint) => {
                 if endpoint == Endpoint::CreateIntent {
-                    account.start_queue.on_first_call();
+                    account.start_queue.on_first_call_queued();
                 }
                 account.endpoint_queues.enqueue(endpoint, key, waiter);
             }
@@ -127,7 +127,7 @@ impl<W> CallQueue<W> {
     ) {
         let Some(account) = self.accounts.get_mut(account) else { return };
         match scope {
-            RateLimitScope::Account => account.endpoint_queues.bucket.throttle(now, retry_after),
+            RateLimitScope::Account => account.endpoint_queues.account_bucket.throttle(now, retry_after),
             RateLimitScope::Endpoint => {
                 account.endpoint_queues.queue_mut(endpoint).bucket.throttle(now, retry_after)
             }
@@ -178,9 +178,13 @@ impl<W> AccountQueue<W> {
     }
 
     fn grant(&mut self, now: Duration) -> Option<W> {
-        self.endpoint_queues.grant(now).or_else(|| {
-            let creates = self.endpoint_queues.queue(Endpoint::CreateIntent);
-            self.start_queue.grant(now, creates.waiters.len(), creates.bucket.rate(now))
+        self.endpoint_queues.grant_permit(now).or_else(|| {
+            let create_intent_queue = self.endpoint_queues.queue(Endpoint::CreateIntent);
+            self.start_queue.grant_next_start(
+                now,
+                create_intent_queue.waiters.len(),
+                create_intent_queue.bucket.rate(now),
+            )
         })
     }
 
@@ -190,18 +194,19 @@ impl<W> AccountQueue<W> {
     /// all of the rate that is reserved for them. Every call that creates a payment intent is expected to be
     /// followed by a call that confirms it.
     fn estimate_latency(&mut self, now: Duration) -> Duration {
-        let expected_payments = self.admitted_payments.count(now)
+        let expected_payment_count = self.admitted_payments.count(now)
             + self.start_queue.waiter_count()
             + self.start_queue.started_count(now)
             + 1;
         let queue_len = |endpoint| self.endpoint_queues.queue(endpoint).waiters.len();
-        let creates = queue_len(Endpoint::CreateIntent) + expected_payments;
-        let confirms = queue_len(Endpoint::ConfirmIntent) + creates;
-        let deadline_calls = self.endpoint_queues.deadline_waiter_count + expected_payments + creates;
+        let create_call_count = queue_len(Endpoint::CreateIntent) + expected_payment_count;
+        let confirm_call_count = queue_len(Endpoint::ConfirmIntent) + create_call_count;
+        let deadline_call_count =
+            self.endpoint_queues.deadline_waiter_count + expected_payment_count + create_call_count;
         let backlogs = [
-            (creates, self.endpoint_queues.queue(Endpoint::CreateIntent).bucket.rate(now)),
-            (confirms, self.endpoint_queues.queue(Endpoint::ConfirmIntent).bucket.rate(now)),
-            (deadline_calls, self.endpoint_queues.bucket.rate(now) * DEADLINE_PERMIT_SHARE),
+            (create_call_count, self.endpoint_queues.queue(Endpoint::CreateIntent).bucket.rate(now)),
+            (confirm_call_count, self.endpoint_queues.queue(Endpoint::ConfirmIntent).bucket.rate(now)),
+            (deadline_call_count, self.endpoint_queues.account_bucket.rate(now) * DEADLINE_PERMIT_SHARE),
         ];
         let longest_drain = backlogs.into_iter().map(|(calls, rate)| drain_time(calls, rate)).max();
         longest_drain.unwrap_or_default() + PAYMENT_OVERHEAD

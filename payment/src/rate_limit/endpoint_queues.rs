@@ -12,7 +12,7 @@ use crate::config::AccountRateLimits;
 pub(super) type QueueKey = (Duration, u64);
 
 /// Lowest key of the waiters without a deadline, which are queued with `Duration::MAX`.
-const NO_DEADLINE: QueueKey = (Duration::MAX, 0);
+const FIRST_KEY_WITHOUT_DEADLINE: QueueKey = (Duration::MAX, 0);
 /// Maximum number of consecutive permits for calls with a deadline, while a call without a deadline is ready.
 /// Payments have a deadline and cancellations do not. Without this limit, a steady flow of payments would
 /// starve cancellations, and buyers' funds would stay on hold.
@@ -29,18 +29,18 @@ pub(super) struct EndpointQueue<W> {
 
 impl<W> EndpointQueue<W> {
     /// Returns the first waiter's key that is at least `from`, if the endpoint's bucket has a token at `now`.
-    fn first_ready_key(&self, now: Duration, from: QueueKey) -> Option<QueueKey> {
+    fn first_ready_key(&self, now: Duration, min_key: QueueKey) -> Option<QueueKey> {
         if self.bucket.ready_at() > now {
             return None;
         }
-        self.waiters.range(from..).next().map(|(key, _)| *key)
+        self.waiters.range(min_key..).next().map(|(key, _)| *key)
     }
 }
 
 /// All endpoint queues of an account, plus the account-wide rate limit.
 #[derive(Debug)]
 pub(super) struct EndpointQueues<W> {
-    pub(super) bucket: TokenBucket,
+    pub(super) account_bucket: TokenBucket,
     queues: [EndpointQueue<W>; Endpoint::COUNT],
     pub(super) waiter_count: usize,
     /// Number of waiters that have a deadline.
@@ -54,7 +54,7 @@ impl<W> EndpointQueues<W> {
         let new_queue =
             |_| EndpointQueue { bucket: TokenBucket::new(rates.per_endpoint), waiters: BTreeMap::new() };
         EndpointQueues {
-            bucket: TokenBucket::new(rates.per_account),
+            account_bucket: TokenBucket::new(rates.per_account),
             queues: Endpoint::ALL.map(new_queue),
             waiter_count: 0,
             deadline_waiter_count: 0,
@@ -84,25 +84,26 @@ impl<W> EndpointQueues<W> {
 
     /// Grants a permit to the waiter with the earliest deadline among the endpoints that have a token at
     /// `now`. After `DEADLINE_STREAK_MAX` such permits, prefers a waiter without a deadline.
-    pub(super) fn grant(&mut self, now: Duration) -> Option<W> {
-        if self.bucket.ready_at() > now {
+    pub(super) fn grant_permit(&mut self, now: Duration) -> Option<W> {
+        if self.account_bucket.ready_at() > now {
             return None;
         }
-        let is_streak_over = self.deadline_streak >= DEADLINE_STREAK_MAX;
-        let without_deadline = if is_streak_over { self.first_ready(now, NO_DEADLINE) } else { None };
-        let (key, index) = without_deadline.or_else(|| self.first_ready(now, (Duration::ZERO, 0)))?;
+        let is_streak_at_limit = self.deadline_streak >= DEADLINE_STREAK_MAX;
+        let without_deadline =
+            if is_streak_at_limit { self.first_ready_waiter(now, FIRST_KEY_WITHOUT_DEADLINE) } else { None };
+        let (key, index) = without_deadline.or_else(|| self.first_ready_waiter(now, (Duration::ZERO, 0)))?;
         let queue = self.queues.get_mut(index)?;
         let waiter = queue.waiters.remove(&key)?;
         queue.bucket.take(now);
-        self.bucket.take(now);
+        self.account_bucket.take(now);
         self.decrement_counts(key);
         self.deadline_streak = if has_deadline(key) { self.deadline_streak.saturating_add(1) } else { 0 };
         Some(waiter)
     }
 
-    fn first_ready(&self, now: Duration, from: QueueKey) -> Option<(QueueKey, usize)> {
+    fn first_ready_waiter(&self, now: Duration, min_key: QueueKey) -> Option<(QueueKey, usize)> {
         let queues = self.queues.iter().enumerate();
-        queues.filter_map(|(index, queue)| Some((queue.first_ready_key(now, from)?, index))).min()
+        queues.filter_map(|(index, queue)| Some((queue.first_ready_key(now, min_key)?, index))).min()
     }
 
     fn decrement_counts(&mut self, key: QueueKey) {
@@ -114,10 +115,10 @@ impl<W> EndpointQueues<W> {
     pub(super) fn next_grant_at(&self) -> Option<Duration> {
         let non_empty = self.queues.iter().filter(|queue| !queue.waiters.is_empty());
         let earliest = non_empty.map(|queue| queue.bucket.ready_at()).min()?;
-        Some(earliest.max(self.bucket.ready_at()))
+        Some(earliest.max(self.account_bucket.ready_at()))
     }
 }
 
 pub(super) fn has_deadline(key: QueueKey) -> bool {
-    key < NO_DEADLINE
+    key < FIRST_KEY_WITHOUT_DEADLINE
 }

@@ -66,11 +66,11 @@ impl CallRateLimiter {
         let queue = Mutex::new(CallQueue::new(accounts));
         let state = Arc::new(LimiterState { queue, waiter_added: Notify::new(), epoch: Instant::now() });
         let shutdown = CancellationToken::new();
-        let (run_loop, task_shutdown) = (run_grant_loop(Arc::clone(&state)), shutdown.clone());
+        let (grant_loop, task_shutdown) = (run_grant_loop(Arc::clone(&state)), shutdown.clone());
         let stopped = CancellationToken::new();
         let stopped_guard = stopped.clone().drop_guard();
         let task = tokio::spawn(async move {
-            task_shutdown.run_until_cancelled(run_loop).await;
+            task_shutdown.run_until_cancelled(grant_loop).await;
             drop(stopped_guard);
         });
         CallRateLimiter { state, shutdown, stopped, task: Mutex::new(Some(task)) }

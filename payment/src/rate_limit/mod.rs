@@ -7,7 +7,7 @@
 mod call_queue;
 mod endpoint_queues;
 mod limiter;
-mod start_queue;
+mod payment_start_queue;
 #[cfg(test)]
 mod tests;
 mod token_bucket;

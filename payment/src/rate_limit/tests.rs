@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use engine::limits::PAYMENT_WINDOW;
+use engine::limits::DEFAULT_PAYMENT_WINDOW;
 use engine::types::text::AccountName;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, advance, sleep};
@@ -47,7 +47,7 @@ type PermitLog = Arc<Mutex<BTreeMap<(AccountName, Endpoint), Vec<Duration>>>>;
 const CAPTURE_WINDOW: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
 /// Acquires the permits for one order's provider calls, and logs when each was granted. Panics if a permit is
-/// late. As in production, the create and confirm calls are due at the end of `PAYMENT_WINDOW` or at
+/// late. As in production, the create and confirm calls are due at the end of `DEFAULT_PAYMENT_WINDOW` or at
 /// `release_by` (when the reserved stock is released), whichever is earlier.
 async fn acquire_order_permits(
     limiter: Arc<CallRateLimiter>,
@@ -57,7 +57,7 @@ async fn acquire_order_permits(
     started_at: Instant,
 ) {
     limiter.acquire_start_permit(&account, Some(release_by)).await.expect("a start permit");
-    let window = Duration::from_millis(PAYMENT_WINDOW.0);
+    let window = Duration::from_millis(DEFAULT_PAYMENT_WINDOW.0);
     let pay_by = (Instant::now() + window).min(release_by);
     for endpoint in ORDER_ENDPOINTS {
         let deadline = if endpoint == Endpoint::CaptureIntent { started_at + CAPTURE_WINDOW } else { pay_by };
@@ -175,19 +175,23 @@ async fn throttling_affects_only_one_account() {
         }
         started_at.elapsed()
     };
-    let before = time_twenty_calls("a").await;
+    let time_before_throttling = time_twenty_calls("a").await;
     limiter.on_rate_limited(&account_name("a"), Endpoint::ConfirmIntent, RateLimitScope::Endpoint, None);
-    let (after, other_account) = (time_twenty_calls("a").await, time_twenty_calls("b").await);
-    assert!(after > before.mul_f64(1.7), "{before:?}, then {after:?}");
+    let (time_while_throttled, other_account_time) =
+        (time_twenty_calls("a").await, time_twenty_calls("b").await);
     assert!(
-        other_account <= before + Duration::from_millis(40),
-        "{before:?} before, {other_account:?} for the other account"
+        time_while_throttled > time_before_throttling.mul_f64(1.7),
+        "{time_before_throttling:?}, then {time_while_throttled:?}"
+    );
+    assert!(
+        other_account_time <= time_before_throttling + Duration::from_millis(40),
+        "{time_before_throttling:?} before, {other_account_time:?} for the other account"
     );
     advance(Duration::from_secs(30)).await;
-    let recovered = time_twenty_calls("a").await;
+    let time_after_recovery = time_twenty_calls("a").await;
     assert!(
-        recovered <= before + Duration::from_millis(40),
-        "{before:?} before, {recovered:?} after recovery"
+        time_after_recovery <= time_before_throttling + Duration::from_millis(40),
+        "{time_before_throttling:?} before, {time_after_recovery:?} after recovery"
     );
     limiter.shutdown().await;
 }
@@ -197,10 +201,10 @@ async fn admission_refuses_payment_that_would_miss_its_deadline() {
     let limiter = new_limiter(&["a", "b"]);
     let admission = limiter.admission_control();
     let deadline = Instant::now() + Duration::from_secs(120);
-    let admitted = (0..10_000).filter(|_| admission.try_admit("a", deadline).is_ok()).count();
+    let admitted_count = (0..10_000).filter(|_| admission.try_admit("a", deadline).is_ok()).count();
     // The limiter subtracts 3 s of overhead from the deadline, and admits just under 25 payments per second
     // for the remaining 117 s.
-    assert!((2_840..=2_925).contains(&admitted), "{admitted}");
+    assert!((2_840..=2_925).contains(&admitted_count), "{admitted_count}");
     let retry_after = admission.try_admit("a", deadline).expect_err("no capacity is left");
     assert!(retry_after.0 <= Duration::from_secs(1), "{retry_after}");
     assert!(admission.try_admit("b", deadline).is_ok());
@@ -211,7 +215,7 @@ async fn admission_refuses_payment_that_would_miss_its_deadline() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn release_frees_capacity_for_one_payment() {
+async fn releasing_an_admitted_payment_frees_capacity_for_another() {
     let limiter = new_limiter(&["a", "b"]);
     let admission = limiter.admission_control();
     let deadline = Instant::now() + Duration::from_secs(10);
@@ -262,7 +266,7 @@ async fn admitted_payments_meet_deadline() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn payment_starts_shortly_before_first_call() {
+async fn start_permit_is_granted_shortly_before_the_first_call_permit() {
     let limiter = new_limiter(&["a"]);
     let started_at = Instant::now();
     let mut orders = JoinSet::new();
@@ -350,7 +354,7 @@ fn calls_with_and_without_deadline_have_separate_queue_limits() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn shutdown_fails_waiters() {
+async fn permit_requests_fail_on_shutdown_or_unknown_account() {
     let limiter = new_limiter(&["a"]);
     acquire_permit(&limiter, Endpoint::GetIntent).await;
     let shared_limiter = Arc::clone(&limiter);

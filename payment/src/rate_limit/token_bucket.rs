@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn concurrent_throttles_count_once() {
+    fn concurrent_throttles_halve_the_rate_only_once() {
         let mut bucket = TokenBucket::new(20.0 / UTILIZATION);
         (0..20).for_each(|n| bucket.throttle(MS(n), None));
         assert!((bucket.rate(MS(20)) - 10.0).abs() < 1e-6, "{bucket:?}");

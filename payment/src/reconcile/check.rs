@@ -13,7 +13,7 @@ pub(super) fn check_paid_order(
     account: &AccountName,
     paid_order: &PaidOrder,
     intent: &Intent,
-    refunds: RefundTotals,
+    refund_totals: RefundTotals,
 ) -> Vec<Difference> {
     match (paid_order.capture, &intent.status) {
         (CaptureState::Failed, _) => {
@@ -24,7 +24,7 @@ pub(super) fn check_paid_order(
         }
         (_, IntentStatus::Succeeded) => check_amount(paid_order, intent)
             .into_iter()
-            .chain(check_refunds(paid_order, intent, refunds))
+            .chain(check_refunds(paid_order, intent, refund_totals))
             .collect(),
         // The payment is authorized, and flashsale has yet to capture the funds.
         (CaptureState::Pending, IntentStatus::RequiresCapture) => Vec::new(),
@@ -36,37 +36,43 @@ pub(super) fn check_paid_order(
 /// cancelled.
 pub(super) fn check_intent_without_order(
     account: &AccountName,
-    reservation: String,
+    reservation_id: String,
     order: Option<OrderId>,
     intent: &Intent,
 ) -> Option<Difference> {
     let (account, net_captured, held) = (account.clone(), net_captured(intent), uncaptured_amount(intent));
     let intent = intent.id.clone();
     if net_captured > 0 {
-        Some(Difference::ExtraCharge { account, intent, reservation, net_captured })
+        Some(Difference::CaptureWithoutOrder { account, intent, reservation: reservation_id, net_captured })
     } else if held > 0 {
-        Some(Difference::HeldCharge { account, intent, reservation, order, held })
+        Some(Difference::AuthorizationWithoutOrder {
+            account,
+            intent,
+            reservation: reservation_id,
+            order,
+            held,
+        })
     } else {
         None
     }
 }
 
 pub(super) fn missing_charge_difference(paid_order: &PaidOrder, status: Option<String>) -> Difference {
-    Difference::MissingCharge { order: paid_order.order, intent: paid_order.intent.to_string(), status }
+    Difference::MissingPayment { order: paid_order.order, intent: paid_order.intent.to_string(), status }
 }
 
 fn check_amount(paid_order: &PaidOrder, intent: &Intent) -> Option<Difference> {
-    let currency = intent.currency.clone().unwrap_or_else(|| paid_order.price.currency.to_string());
+    let currency = intent.currency.clone().unwrap_or_else(|| paid_order.paid_amount.currency.to_string());
     let (expected, captured) =
-        (paid_order.price.to_string(), format!("{} {currency}", gross_captured(intent)));
+        (paid_order.paid_amount.to_string(), format!("{} {currency}", gross_captured(intent)));
     let (order, intent) = (paid_order.order, intent.id.clone());
-    (expected != captured).then_some(Difference::WrongAmount { order, intent, expected, captured })
+    (expected != captured).then_some(Difference::WrongCapturedAmount { order, intent, expected, captured })
 }
 
-fn check_refunds(paid_order: &PaidOrder, intent: &Intent, refunds: RefundTotals) -> Option<Difference> {
+fn check_refunds(paid_order: &PaidOrder, intent: &Intent, refund_totals: RefundTotals) -> Option<Difference> {
     let (order, intent, expected) = (paid_order.order, intent.id.clone(), paid_order.refunded_amount);
-    let refunded = refunds.total();
-    (!refunds.is_consistent_with(expected)).then_some(Difference::WrongRefund {
+    let refunded = refund_totals.total();
+    (!refund_totals.is_consistent_with(expected)).then_some(Difference::WrongRefundAmount {
         order,
         intent,
         expected,
@@ -127,8 +133,8 @@ impl RefundTotals {
     }
 
     /// Returns whether the locally recorded amount `refunded` lies between the succeeded sum and the total.
-    pub(super) fn is_consistent_with(self, refunded: u64) -> bool {
-        (self.succeeded..=self.total()).contains(&refunded)
+    pub(super) fn is_consistent_with(self, recorded_refund_amount: u64) -> bool {
+        (self.succeeded..=self.total()).contains(&recorded_refund_amount)
     }
 }
 

@@ -58,8 +58,8 @@ impl Comparison {
         }
     }
 
-    pub(super) fn record_differences(&mut self, verified: Vec<Difference>) {
-        verified.into_iter().for_each(|difference| self.report.push(difference));
+    pub(super) fn record_differences(&mut self, confirmed_differences: Vec<Difference>) {
+        confirmed_differences.into_iter().for_each(|difference| self.report.push(difference));
     }
 
     /// Reports a missing charge for each order whose intent was expected but not listed. These differences
@@ -105,7 +105,7 @@ impl OrphanIntent {
     /// otherwise. The intent is explained if it belongs to a valid order or to a payment in progress. Earlier
     /// attempts of a payment in progress count too, because their cancellation or refund may still be
     /// running.
-    pub(super) fn unexplained_by(
+    pub(super) fn keep_if_unexplained_by(
         self,
         intent: &Intent,
         progress: &ReservationProgress,
@@ -139,7 +139,7 @@ mod tests {
             order: OrderId::new(ShardId(1), 1, n),
             reservation: ReservationId::new(ShardId(1), 2, n),
             intent: format!("pi_{n}").parse().expect("an id"),
-            price: Money { amount: 500, currency: "usd".parse().expect("a currency") },
+            paid_amount: Money { amount: 500, currency: "usd".parse().expect("a currency") },
             capture,
             refunded_amount,
             is_in_period: true,
@@ -163,7 +163,7 @@ mod tests {
     ) -> ReconciliationReport {
         let mut comparison = Comparison::new(paid_orders.to_vec());
         for intent in intents {
-            let verified = match comparison.match_intent(&eu_account(), intent) {
+            let confirmed_differences = match comparison.match_intent(&eu_account(), intent) {
                 None => Vec::new(),
                 Some(SuspectedDifference::PaidOrder(paid_order)) => check::check_paid_order(
                     &eu_account(),
@@ -172,7 +172,7 @@ mod tests {
                     RefundTotals::from_intent(intent),
                 ),
                 Some(SuspectedDifference::Orphan(orphan)) => orphan
-                    .unexplained_by(intent, progress)
+                    .keep_if_unexplained_by(intent, progress)
                     .and_then(|orphan| {
                         check::check_intent_without_order(
                             &eu_account(),
@@ -184,7 +184,7 @@ mod tests {
                     .into_iter()
                     .collect(),
             };
-            comparison.record_differences(verified);
+            comparison.record_differences(confirmed_differences);
         }
         comparison.finish()
     }
@@ -222,21 +222,21 @@ mod tests {
 
     #[test]
     fn every_difference_is_found() {
-        let (order, id) = (OrderId::new(ShardId(1), 1, 1), || "pi_1".to_owned());
-        let missing = |status: Option<&str>| Difference::MissingCharge {
+        let (order, intent_id) = (OrderId::new(ShardId(1), 1, 1), || "pi_1".to_owned());
+        let missing_charge = |status: Option<&str>| Difference::MissingPayment {
             order,
-            intent: id(),
+            intent: intent_id(),
             status: status.map(str::to_owned),
         };
-        let extra = |reservation: &str, net_captured| Difference::ExtraCharge {
+        let extra_charge = |reservation: &str, net_captured| Difference::CaptureWithoutOrder {
             account: eu_account(),
-            intent: id(),
+            intent: intent_id(),
             reservation: reservation.to_owned(),
             net_captured,
         };
-        let held = |reservation: &str, order| Difference::HeldCharge {
+        let held_charge = |reservation: &str, order| Difference::AuthorizationWithoutOrder {
             account: eu_account(),
-            intent: id(),
+            intent: intent_id(),
             reservation: reservation.to_owned(),
             order,
             held: 500,
@@ -249,21 +249,22 @@ mod tests {
         let (canceled, authorized) =
             (test_intent(1, "canceled", 0, 0), test_intent(1, "requires_capture", 0, 0));
         let charged = |received, refunded| test_intent(1, "succeeded", received, refunded);
-        let wrong_amount = Difference::WrongAmount {
+        let wrong_amount = Difference::WrongCapturedAmount {
             order,
-            intent: id(),
+            intent: intent_id(),
             expected: "500 usd".to_owned(),
             captured: "499 usd".to_owned(),
         };
-        let wrong_refund = Difference::WrongRefund { order, intent: id(), expected: 100, refunded: 0 };
+        let wrong_refund =
+            Difference::WrongRefundAmount { order, intent: intent_id(), expected: 100, refunded: 0 };
         for (paid_order, intent, expected) in [
-            (Some(&captured), None, missing(None)),
-            (Some(&pending), Some(&canceled), missing(Some("canceled"))),
-            (Some(&captured), Some(&authorized), missing(Some("requires_capture"))),
-            (None, Some(&charged(500, 100)), extra("r", 400)),
-            (Some(&failed_order), Some(&charged(500, 0)), extra(&failed_reservation, 500)),
-            (None, Some(&authorized), held("r", None)),
-            (Some(&failed_order), Some(&authorized), held(&failed_reservation, Some(order))),
+            (Some(&captured), None, missing_charge(None)),
+            (Some(&pending), Some(&canceled), missing_charge(Some("canceled"))),
+            (Some(&captured), Some(&authorized), missing_charge(Some("requires_capture"))),
+            (None, Some(&charged(500, 100)), extra_charge("r", 400)),
+            (Some(&failed_order), Some(&charged(500, 0)), extra_charge(&failed_reservation, 500)),
+            (None, Some(&authorized), held_charge("r", None)),
+            (Some(&failed_order), Some(&authorized), held_charge(&failed_reservation, Some(order))),
             (Some(&captured), Some(&charged(499, 0)), wrong_amount),
             (Some(&refunded), Some(&charged(500, 0)), wrong_refund),
         ] {

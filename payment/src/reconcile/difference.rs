@@ -11,14 +11,14 @@ const DIFFERENCES_MAX: usize = 10_000;
 pub enum Difference {
     /// The order is captured or awaiting capture, but the provider shows no matching capture or
     /// authorization.
-    MissingCharge {
+    MissingPayment {
         order: OrderId,
         intent: String,
         /// Status of the intent, or `None` if the provider does not list the intent.
         status: Option<String>,
     },
     /// The provider captured funds that have no order and were not refunded.
-    ExtraCharge {
+    CaptureWithoutOrder {
         account: AccountName,
         intent: String,
         /// Reservation that the intent was created for.
@@ -27,7 +27,7 @@ pub enum Difference {
         net_captured: u64,
     },
     /// Funds are authorized on a card, but the order is missing or cancelled.
-    HeldCharge {
+    AuthorizationWithoutOrder {
         account: AccountName,
         intent: String,
         /// Reservation that the intent was created for.
@@ -38,7 +38,7 @@ pub enum Difference {
         held: u64,
     },
     /// The provider captured a different amount or currency.
-    WrongAmount {
+    WrongCapturedAmount {
         order: OrderId,
         intent: String,
         /// Amount paid according to the local records.
@@ -47,7 +47,7 @@ pub enum Difference {
         captured: String,
     },
     /// The provider refunded a different amount.
-    WrongRefund {
+    WrongRefundAmount {
         order: OrderId,
         intent: String,
         /// Refunded amount according to the local records.

@@ -47,9 +47,9 @@ impl LedgerReader<'_> {
     pub(super) async fn fetch_intents_page(
         self,
         period: ReconcilePeriod,
-        after: Option<&str>,
+        starting_after: Option<&str>,
     ) -> Result<Page<Intent>, LedgerReadError> {
-        let call = ProviderCall::list_intents(self.account, period.since, period.until, after);
+        let call = ProviderCall::list_intents(self.account, period.since, period.until, starting_after);
         match self.call_with_retry(&call).await? {
             ProviderObject::Intents(page) => Ok(page),
             other => Err(self.error(format!("{other:?}"))),
@@ -67,12 +67,14 @@ impl LedgerReader<'_> {
     pub(super) async fn fetch_refunds(self, intent: &IntentId) -> Result<Vec<Refund>, LedgerReadError> {
         let mut refunds: Vec<Refund> = Vec::new();
         loop {
-            let after = refunds.last().map(|refund| refund.id.as_str());
-            let page =
-                match self.call_with_retry(&ProviderCall::list_refunds(self.account, intent, after)).await? {
-                    ProviderObject::Refunds(page) => page,
-                    other => return Err(self.error(format!("{other:?}"))),
-                };
+            let starting_after = refunds.last().map(|refund| refund.id.as_str());
+            let page = match self
+                .call_with_retry(&ProviderCall::list_refunds(self.account, intent, starting_after))
+                .await?
+            {
+                ProviderObject::Refunds(page) => page,
+                other => return Err(self.error(format!("{other:?}"))),
+            };
             let is_last = !page.has_more || page.data.is_empty();
             refunds.extend(page.data);
             if is_last {
@@ -85,18 +87,18 @@ impl LedgerReader<'_> {
     }
 
     async fn call_with_retry(self, call: &ProviderCall) -> Result<ProviderObject, LedgerReadError> {
-        let (mut attempts, mut backoff) = (0, INITIAL_BACKOFF);
+        let (mut attempt_count, mut backoff) = (0, INITIAL_BACKOFF);
         let reason = loop {
-            attempts += 1;
+            attempt_count += 1;
             match self.provider.call(call, None, &CancellationToken::new()).await {
                 CallOutcome::Success(object) => return Ok(object),
                 CallOutcome::Retry(retry) if retry.reason.needs_operator() => {
                     break format!("{}; check the account's key and the base URL", retry.reason.name());
                 }
-                CallOutcome::Retry(retry) if attempts == ATTEMPTS_MAX => {
+                CallOutcome::Retry(retry) if attempt_count == ATTEMPTS_MAX => {
                     break format!("{}; try again later", retry.reason.name());
                 }
-                CallOutcome::Retry(retry) => sleep(retry.after.unwrap_or(backoff)).await,
+                CallOutcome::Retry(retry) => sleep(retry.delay_min.unwrap_or(backoff)).await,
                 // The provider returned a 5xx with `Stripe-Should-Retry: false`.
                 CallOutcome::KeyExhausted { status } if status >= 500 => {
                     break format!("status {status}; try again later");

@@ -59,7 +59,7 @@ pub struct PaidOrder {
     pub reservation: ReservationId,
     pub intent: IntentId,
     /// Amount paid: the order's total, or less after a recorded partial capture.
-    pub price: Money,
+    pub paid_amount: Money,
     pub capture: CaptureState,
     /// Refunded amount, in minor units.
     pub refunded_amount: u64,

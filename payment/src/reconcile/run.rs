@@ -14,9 +14,9 @@ use crate::provider::Provider;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReconcileError<E> {
     #[error(transparent)]
-    Ledger(#[from] LedgerReadError),
+    ReadProviderLedger(#[from] LedgerReadError),
     #[error("the cluster's orders cannot be read")]
-    Orders(E),
+    ReadClusterOrders(E),
 }
 
 /// Compares `paid_orders` with the ledgers of all accounts, reading pages of 100 intents sequentially.
@@ -44,9 +44,9 @@ pub async fn reconcile<S: OrderSource + Sync>(
             let page = ledger.fetch_intents_page(period, last_intent_id.as_deref()).await?;
             for intent in &page.data {
                 if let Some(suspected) = comparison.match_intent(&account.name, intent) {
-                    let verified =
+                    let confirmed_differences =
                         DifferenceVerifier { ledger, order_source }.verify(suspected, intent).await?;
-                    comparison.record_differences(verified);
+                    comparison.record_differences(confirmed_differences);
                 }
             }
             match page.data.into_iter().next_back() {
@@ -95,15 +95,15 @@ impl<S: OrderSource> DifferenceVerifier<'_, S> {
             .order_source
             .reservation_progress(&orphan.reservation)
             .await
-            .map_err(ReconcileError::Orders)?;
-        let Some(orphan) = orphan.unexplained_by(intent, &progress) else { return Ok(None) };
+            .map_err(ReconcileError::ReadClusterOrders)?;
+        let Some(orphan) = orphan.keep_if_unexplained_by(intent, &progress) else { return Ok(None) };
         let OrphanIntent { reservation, order, .. } = orphan;
         let account = self.ledger.account;
         let Ok(id) = IntentId::new(&intent.id) else {
             return Ok(check::check_intent_without_order(account, reservation, order, intent));
         };
-        let current = self.ledger.fetch_intent(&id).await?;
-        Ok(check::check_intent_without_order(account, reservation, order, &current))
+        let current_intent = self.ledger.fetch_intent(&id).await?;
+        Ok(check::check_intent_without_order(account, reservation, order, &current_intent))
     }
 
     /// Re-reads `listed_order` and its intent until the result is stable. State can change between the two
@@ -112,23 +112,26 @@ impl<S: OrderSource> DifferenceVerifier<'_, S> {
         &self,
         listed_order: &PaidOrder,
     ) -> Result<Vec<Difference>, ReconcileError<S::Error>> {
-        let mut previous = Vec::new();
+        let mut previous_differences = Vec::new();
         for _ in 0..VERIFY_ROUNDS_MAX {
             let differences = self.compare_once(listed_order).await?;
-            if differences.is_empty() || differences == previous {
+            if differences.is_empty() || differences == previous_differences {
                 return Ok(differences);
             }
-            previous = differences;
+            previous_differences = differences;
         }
-        Ok(previous)
+        Ok(previous_differences)
     }
 
     async fn compare_once(
         &self,
         listed_order: &PaidOrder,
     ) -> Result<Vec<Difference>, ReconcileError<S::Error>> {
-        let paid_order =
-            self.order_source.paid_order(listed_order.order).await.map_err(ReconcileError::Orders)?;
+        let paid_order = self
+            .order_source
+            .paid_order(listed_order.order)
+            .await
+            .map_err(ReconcileError::ReadClusterOrders)?;
         let paid_order = paid_order.unwrap_or_else(|| listed_order.clone());
         let intent = self.ledger.fetch_intent(&paid_order.intent).await?;
         let totals = self.refund_totals(&paid_order, &intent).await?;
@@ -142,19 +145,21 @@ impl<S: OrderSource> DifferenceVerifier<'_, S> {
         paid_order: &PaidOrder,
         intent: &Intent,
     ) -> Result<RefundTotals, ReconcileError<S::Error>> {
-        let from_intent = RefundTotals::from_intent(intent);
+        let intent_totals = RefundTotals::from_intent(intent);
         let is_captured =
             paid_order.capture != CaptureState::Failed && intent.status == IntentStatus::Succeeded;
-        if !is_captured || from_intent.is_consistent_with(paid_order.refunded_amount) {
-            return Ok(from_intent);
+        if !is_captured || intent_totals.is_consistent_with(paid_order.refunded_amount) {
+            return Ok(intent_totals);
         }
         let mut totals = RefundTotals::default();
         for refund in self.ledger.fetch_refunds(&paid_order.intent).await? {
             let is_pending = match refund.metadata("refund") {
                 _ if check::is_pending(&refund) => true,
-                Some(refund_id) if refund.has_not_failed() => {
-                    self.order_source.is_refund_pending(refund_id).await.map_err(ReconcileError::Orders)?
-                }
+                Some(refund_id) if refund.has_not_failed() => self
+                    .order_source
+                    .is_refund_pending(refund_id)
+                    .await
+                    .map_err(ReconcileError::ReadClusterOrders)?,
                 _ => false,
             };
             totals = totals.with_refund(&refund, is_pending);

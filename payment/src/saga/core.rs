@@ -61,24 +61,24 @@ pub enum SagaAction {
 #[derive(Debug)]
 pub struct SagaCore {
     led_shards: BTreeSet<ShardId>,
-    entries: TaskTable,
+    task_table: TaskTable,
     timers: BTreeMap<ShardId, BTreeSet<(UnixMillis, JobId)>>,
-    policy: RetryPolicy,
+    retry_policy: RetryPolicy,
     jitter: JitterRng,
-    last_sequence: u64,
+    last_operation_sequence: u64,
     actions: Vec<SagaAction>,
 }
 
 impl SagaCore {
     /// Creates a core with no shards. `seed` is its only source of randomness.
-    pub fn new(policy: RetryPolicy, seed: u64) -> SagaCore {
+    pub fn new(retry_policy: RetryPolicy, seed: u64) -> SagaCore {
         SagaCore {
             led_shards: BTreeSet::new(),
-            entries: TaskTable::default(),
+            task_table: TaskTable::default(),
             timers: BTreeMap::new(),
-            policy,
+            retry_policy,
             jitter: JitterRng::new(seed),
-            last_sequence: 0,
+            last_operation_sequence: 0,
             actions: Vec::new(),
         }
     }
@@ -118,21 +118,23 @@ impl SagaCore {
         if !is_granted {
             return self.retry_later(now, job, entry, DurationMillis(0));
         }
-        entry.pending_results.push_back(ProviderResult::StartedWithWindow(self.policy.payment_window));
+        entry.pending_results.push_back(ProviderResult::StartedWithWindow(self.retry_policy.payment_window));
         self.advance(now, job, entry);
     }
 
     pub fn on_call_outcome(&mut self, now: UnixMillis, op_id: OperationId, outcome: CallOutcome) {
         let Some((job, mut entry)) = self.take_entry(op_id) else { return };
-        let TaskState::Calling { endpoint, .. } = entry.state else { return self.entries.insert(job, entry) };
+        let TaskState::Calling { endpoint, .. } = entry.state else {
+            return self.task_table.insert(job, entry);
+        };
         let progress = &mut entry.progress;
         let mut handler = OutcomeHandler { task: &entry.task, progress, now, alarms: Vec::new() };
         let decision = dispatch::on_outcome(&mut handler, endpoint, outcome);
         for cause in handler.alarms {
-            let (reservation, attempt) = (entry.task.reservation, entry.task.attempt);
-            let is_repeat = entry.last_alarm.as_ref() == Some(&cause);
-            entry.last_alarm = Some(cause.clone());
-            self.actions.push(SagaAction::Alarm(Alarm { reservation, attempt, cause, is_repeat }));
+            let (reservation, attempt_number) = (entry.task.reservation, entry.task.attempt);
+            let is_repeat = entry.last_alarm_cause.as_ref() == Some(&cause);
+            entry.last_alarm_cause = Some(cause.clone());
+            self.actions.push(SagaAction::Alarm(Alarm { reservation, attempt_number, cause, is_repeat }));
         }
         match decision {
             TaskDecision::Report(results) => {
@@ -166,10 +168,10 @@ impl SagaCore {
 
     /// Advances all tasks of `shard` whose timers have expired.
     pub fn on_timer(&mut self, now: UnixMillis, shard: ShardId) {
-        while self.wake_at(shard).is_some_and(|at| at <= now) {
+        while self.next_wake_time(shard).is_some_and(|at| at <= now) {
             let earliest = self.timers.get_mut(&shard).and_then(BTreeSet::pop_first);
             if let Some((_, job)) = earliest
-                && let Some(entry) = self.entries.remove(&job)
+                && let Some(entry) = self.task_table.remove(&job)
             {
                 self.advance(now, job, entry);
             }
@@ -177,7 +179,7 @@ impl SagaCore {
     }
 
     /// Returns when [`SagaCore::on_timer`] must next be called for `shard`.
-    pub fn wake_at(&self, shard: ShardId) -> Option<UnixMillis> {
+    pub fn next_wake_time(&self, shard: ShardId) -> Option<UnixMillis> {
         self.timers.get(&shard)?.first().map(|(at, _)| *at)
     }
 
@@ -191,18 +193,18 @@ impl SagaCore {
 
     /// Returns the number of tasks, excluding those that only recheck a succeeded refund.
     pub fn task_count(&self) -> usize {
-        self.entries.task_count()
+        self.task_table.task_count()
     }
 
     /// Returns the number of rechecks. A recheck is a task that keeps polling a succeeded refund, because the
     /// refund can still fail at the bank.
-    pub fn recheck_count(&self) -> usize {
-        self.entries.recheck_count()
+    pub fn refund_recheck_count(&self) -> usize {
+        self.task_table.refund_recheck_count()
     }
 
     /// Returns the shard and start time of the oldest task in `phase`.
     pub fn oldest_task(&self, phase: PaymentPhase) -> Option<(ShardId, UnixMillis)> {
-        self.entries.oldest_task(phase)
+        self.task_table.oldest_task_start(phase)
     }
 
     /// Replaces all tasks whose job id is in `range` with `tasks`. A job id identifies one payment attempt,
@@ -211,44 +213,44 @@ impl SagaCore {
         let tasks: BTreeMap<JobId, PaymentTask> =
             tasks.into_iter().map(|task| (JobId::for_task(range.start().shard, &task), task)).collect();
         let obsolete: Vec<JobId> =
-            self.entries.jobs_in_range(range).filter(|job| !tasks.contains_key(job)).collect();
+            self.task_table.jobs_in_range(range).filter(|job| !tasks.contains_key(job)).collect();
         obsolete.into_iter().for_each(|job| self.remove(job));
         tasks.into_iter().for_each(|(job, task)| self.upsert(now, job, task));
     }
 
     fn upsert(&mut self, now: UnixMillis, job: JobId, task: PaymentTask) {
-        let Some(mut entry) = self.entries.remove(&job) else {
+        let Some(mut entry) = self.task_table.remove(&job) else {
             return self.start(now, job, TaskEntry::new(task, None, now));
         };
         if !entry.is_same_work(&task) {
             self.cancel_pending(job, &entry);
-            return self.start(now, job, TaskEntry::new(task, entry.last_reported, now));
+            return self.start(now, job, TaskEntry::new(task, entry.last_reported_result, now));
         }
         let has_new_event = entry.update(task);
         match entry.state {
-            TaskState::Waiting(wake_at) if has_new_event => {
+            TaskState::Sleeping(wake_at) if has_new_event => {
                 self.cancel_timer(wake_at, job);
                 entry.progress.poll_count = 0;
                 entry.progress.require_fetch();
                 self.advance(now, job, entry);
             }
-            _ => self.entries.insert(job, entry),
+            _ => self.task_table.insert(job, entry),
         }
     }
 
     /// Starts a task. A task that rechecks a succeeded refund first waits for a uniformly random delay, so
     /// that a leader change or a mass refund does not cause a burst of polls.
     fn start(&mut self, now: UnixMillis, job: JobId, mut entry: TaskEntry) {
-        if !entry.is_recheck() {
+        if !entry.is_refund_recheck() {
             return self.advance(now, job, entry);
         }
-        let delay = self.jitter.full_jitter(self.policy.poll_interval(&entry.task, 0));
+        let delay = self.jitter.full_jitter(self.retry_policy.poll_interval(&entry.task, 0));
         entry.progress.poll_count = 1;
         self.schedule_wakeup(now, job, entry, delay);
     }
 
     fn remove(&mut self, job: JobId) {
-        if let Some(entry) = self.entries.remove(&job) {
+        if let Some(entry) = self.task_table.remove(&job) {
             self.cancel_pending(job, &entry);
         }
     }
@@ -256,8 +258,8 @@ impl SagaCore {
     /// Cancels the timer, permit request or call that `entry` is waiting for.
     fn cancel_pending(&mut self, job: JobId, entry: &TaskEntry) {
         match entry.state {
-            TaskState::Waiting(wake_at) => self.cancel_timer(wake_at, job),
-            TaskState::AwaitingStart { sequence } | TaskState::Calling { sequence, .. } => {
+            TaskState::Sleeping(wake_at) => self.cancel_timer(wake_at, job),
+            TaskState::AwaitingStartPermit { sequence } | TaskState::Calling { sequence, .. } => {
                 self.actions.push(SagaAction::Cancel(OperationId { job, sequence }));
             }
             TaskState::Reporting { .. } => {}
@@ -267,13 +269,13 @@ impl SagaCore {
     /// Removes and returns the entry that is waiting for `op_id`, or `None` if the operation is stale.
     fn take_entry(&mut self, op_id: OperationId) -> Option<(JobId, TaskEntry)> {
         let job = op_id.job;
-        let is_awaited = self.entries.get(&job).is_some_and(|entry| match entry.state {
-            TaskState::Waiting(_) => false,
-            TaskState::AwaitingStart { sequence }
+        let is_awaited = self.task_table.get(&job).is_some_and(|entry| match entry.state {
+            TaskState::Sleeping(_) => false,
+            TaskState::AwaitingStartPermit { sequence }
             | TaskState::Calling { sequence, .. }
             | TaskState::Reporting { sequence } => sequence == op_id.sequence,
         });
-        if is_awaited { self.entries.remove(&job).map(|entry| (job, entry)) } else { None }
+        if is_awaited { self.task_table.remove(&job).map(|entry| (job, entry)) } else { None }
     }
 
     /// Advances a task: reports a pending result if there is one, and otherwise runs the next planned step.
@@ -282,13 +284,13 @@ impl SagaCore {
             match plan::next_step(&entry.task, &entry.progress, now) {
                 NextStep::AwaitStart => {
                     let op_id = self.next_op_id(job);
-                    entry.state = TaskState::AwaitingStart { sequence: op_id.sequence };
+                    entry.state = TaskState::AwaitingStartPermit { sequence: op_id.sequence };
                     self.actions.push(SagaAction::AwaitStart(
                         op_id,
                         entry.task.account.clone(),
                         entry.task.deadline,
                     ));
-                    return self.entries.insert(job, entry);
+                    return self.task_table.insert(job, entry);
                 }
                 NextStep::Report(result) => entry.pending_results.push_back(result),
                 NextStep::PollLater => return self.poll_later(now, job, entry),
@@ -298,9 +300,10 @@ impl SagaCore {
                     entry.on_call(&call, now);
                     // Calls are prioritized by deadline, so `NEVER` gives refund rechecks the lowest
                     // priority.
-                    let deadline = if entry.is_recheck() { UnixMillis::NEVER } else { entry.task.deadline };
+                    let deadline =
+                        if entry.is_refund_recheck() { UnixMillis::NEVER } else { entry.task.deadline };
                     self.actions.push(SagaAction::Call(op_id, Box::new(call), deadline));
-                    return self.entries.insert(job, entry);
+                    return self.task_table.insert(job, entry);
                 }
             }
         }
@@ -313,13 +316,14 @@ impl SagaCore {
         let op_id = self.next_op_id(job);
         entry.state = TaskState::Reporting { sequence: op_id.sequence };
         self.actions.push(SagaAction::Report(op_id, report));
-        self.entries.insert(job, entry);
+        self.task_table.insert(job, entry);
     }
 
     /// Schedules a retry with exponential backoff.
     fn retry_later(&mut self, now: UnixMillis, job: JobId, mut entry: TaskEntry, min_delay: DurationMillis) {
         entry.progress.failure_count = entry.progress.failure_count.saturating_add(1);
-        let delay = self.jitter.equal_jitter(self.policy.backoff(&entry.task, entry.progress.failure_count));
+        let delay =
+            self.jitter.equal_jitter(self.retry_policy.backoff(&entry.task, entry.progress.failure_count));
         self.schedule_wakeup(now, job, entry, delay.max(min_delay));
     }
 
@@ -331,7 +335,7 @@ impl SagaCore {
             return self.advance(now, job, entry);
         }
         let delay =
-            self.jitter.equal_jitter(self.policy.poll_interval(&entry.task, entry.progress.poll_count));
+            self.jitter.equal_jitter(self.retry_policy.poll_interval(&entry.task, entry.progress.poll_count));
         entry.progress.poll_count = entry.progress.poll_count.saturating_add(1);
         (entry.progress.failure_count, entry.progress.must_back_off) = (0, false);
         entry.progress.require_fetch();
@@ -340,9 +344,9 @@ impl SagaCore {
 
     fn schedule_wakeup(&mut self, now: UnixMillis, job: JobId, mut entry: TaskEntry, wait: DurationMillis) {
         let wake_at = now.after(wait).min(entry.final_check_at().unwrap_or(UnixMillis::NEVER));
-        entry.state = TaskState::Waiting(wake_at);
+        entry.state = TaskState::Sleeping(wake_at);
         self.timers.entry(job.shard).or_default().insert((wake_at, job));
-        self.entries.insert(job, entry);
+        self.task_table.insert(job, entry);
     }
 
     fn cancel_timer(&mut self, wake_at: UnixMillis, job: JobId) {
@@ -352,7 +356,7 @@ impl SagaCore {
     }
 
     fn next_op_id(&mut self, job: JobId) -> OperationId {
-        self.last_sequence += 1;
-        OperationId { job, sequence: self.last_sequence }
+        self.last_operation_sequence += 1;
+        OperationId { job, sequence: self.last_operation_sequence }
     }
 }

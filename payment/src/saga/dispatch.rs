@@ -13,7 +13,7 @@ pub(super) fn on_outcome(
     outcome: CallOutcome,
 ) -> TaskDecision {
     let is_read = endpoint.is_read();
-    let is_sync = matches!(handler.task.step, PaymentTaskStep::Sync { .. });
+    let is_order_sync = matches!(handler.task.step, PaymentTaskStep::Sync { .. });
     let is_refund = matches!(
         handler.task.step,
         PaymentTaskStep::Compensate { .. } | PaymentTaskStep::Refund { .. } | PaymentTaskStep::Recheck { .. }
@@ -27,8 +27,8 @@ pub(super) fn on_outcome(
         CallOutcome::Retry(retry) => handler.on_retryable_error(&retry),
         CallOutcome::KeyExhausted { status } => handler.on_key_exhausted(is_read, status),
         CallOutcome::Success(object) => match object {
-            ProviderObject::Intent(intent) if is_sync => order_sync::on_intent(handler, &intent),
-            ProviderObject::Intent(intent) if is_refund => refund::on_intent(handler, &intent),
+            ProviderObject::Intent(intent) if is_order_sync => order_sync::on_intent(handler, &intent),
+            ProviderObject::Intent(intent) if is_refund => refund::on_compensation_intent(handler, &intent),
             ProviderObject::Intent(intent) => intent::on_intent(handler, is_read, &intent),
             ProviderObject::Refund(refund) => refund::on_refund(handler, &refund),
             ProviderObject::Refunds(page) => refund::on_refund_page(handler, page),
@@ -39,15 +39,15 @@ pub(super) fn on_outcome(
         },
         CallOutcome::Refused(refused) => match refused.error.code_or_kind() {
             code if is_read => handler.on_fetch_refused(code),
-            code if is_refund => refund::on_refused(handler, code),
-            _ if intent::is_request_failure(handler.task, &refused) => {
+            code if is_refund => refund::on_refund_call_refused(handler, code),
+            _ if intent::is_merchant_side_error(handler.task, &refused) => {
                 intent::on_request_failure(handler, refused)
             }
             code => intent::on_refused(handler, code),
         },
         CallOutcome::Declined(decline) => match decline.code.as_str() {
             code if is_read => handler.on_fetch_refused(code),
-            code if is_refund => refund::on_refused(handler, code),
+            code if is_refund => refund::on_refund_call_refused(handler, code),
             code => intent::on_declined(handler, code, decline.intent.as_deref()),
         },
     }

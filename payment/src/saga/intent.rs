@@ -11,10 +11,10 @@ use super::sanitize;
 use crate::client::{Intent, IntentStatus, RefusedRequest};
 
 /// Error code: the intent's status does not allow the step. A fetch reveals the actual status.
-const UNEXPECTED_STATE: &str = "payment_intent_unexpected_state";
+const UNEXPECTED_STATE_CODE: &str = "payment_intent_unexpected_state";
 /// Error code: the authorization has expired and can never be captured.
-const CHARGE_EXPIRED: &str = "charge_expired_for_capture";
-const ALREADY_CAPTURED: &str = "charge_already_captured";
+const CHARGE_EXPIRED_CODE: &str = "charge_expired_for_capture";
+const ALREADY_CAPTURED_CODE: &str = "charge_already_captured";
 
 /// Handles a response that contains the intent.
 pub(super) fn on_intent(handler: &mut OutcomeHandler<'_>, is_fetch: bool, intent: &Intent) -> TaskDecision {
@@ -58,22 +58,22 @@ pub(super) fn on_refused(handler: &mut OutcomeHandler<'_>, code: &str) -> TaskDe
             TaskDecision::Report(vec![ProviderResult::Rejected(sanitize::sanitize_decline_code(code))])
         }
         PaymentTaskStep::Capture { .. } | PaymentTaskStep::Cancel { .. } => {
-            if !matches!(code, UNEXPECTED_STATE | CHARGE_EXPIRED | ALREADY_CAPTURED) {
+            if !matches!(code, UNEXPECTED_STATE_CODE | CHARGE_EXPIRED_CODE | ALREADY_CAPTURED_CODE) {
                 handler.alarms.push(AlarmCause::Refused(code.to_owned()));
             }
             // The provider stores the refusal under this idempotency key, so a later retry needs a new key.
             handler.progress.exhausted_key_count = handler.progress.exhausted_key_count.saturating_add(1);
             handler.progress.must_back_off = true;
-            handler.fetch_after_refusal(code, code == CHARGE_EXPIRED)
+            handler.fetch_after_refusal(code, code == CHARGE_EXPIRED_CODE)
         }
         _ => handler.fetch_after_refusal(code, false),
     }
 }
 
 /// Returns whether the refusal ends a payment attempt and was not caused by the buyer's input.
-pub(super) fn is_request_failure(task: &PaymentTask, refused: &RefusedRequest) -> bool {
+pub(super) fn is_merchant_side_error(task: &PaymentTask, refused: &RefusedRequest) -> bool {
     matches!(task.step, PaymentTaskStep::Create { .. } | PaymentTaskStep::Confirm { .. })
-        && refused.error.code_or_kind() != UNEXPECTED_STATE
+        && refused.error.code_or_kind() != UNEXPECTED_STATE_CODE
         && !refused.is_caused_by_buyer()
 }
 
@@ -85,7 +85,7 @@ pub(super) fn on_request_failure(handler: &mut OutcomeHandler<'_>, refused: Refu
     if matches!(handler.task.step, PaymentTaskStep::Create { .. }) {
         return TaskDecision::Report(vec![ProviderResult::RequestFailed(code)]);
     }
-    handler.progress.refusal = Some(StepRefusal { code, is_final: false, is_request_failure: true });
+    handler.progress.refusal = Some(StepRefusal { code, is_final: false, is_merchant_side_error: true });
     handler.progress.require_fetch();
     TaskDecision::Continue
 }
@@ -128,11 +128,13 @@ fn on_intent_while_authorizing(
     intent: &Intent,
 ) -> TaskDecision {
     // Only a read that started after the deadline proves that the buyer did not finish in time.
-    let is_final_check = is_fetch && handler.progress.last_read_at >= handler.task.deadline;
+    let is_read_after_deadline = is_fetch && handler.progress.last_read_at >= handler.task.deadline;
     let result = match &intent.status {
-        IntentStatus::RequiresAction | IntentStatus::Processing if is_final_check => ProviderResult::TimedOut,
+        IntentStatus::RequiresAction | IntentStatus::Processing if is_read_after_deadline => {
+            ProviderResult::TimedOut
+        }
         IntentStatus::RequiresCapture => {
-            ProviderResult::Authorized { capture_before: capture_before(intent) }
+            ProviderResult::Authorized { capture_before: capture_deadline(intent) }
         }
         IntentStatus::RequiresAction => match sanitize::sanitize_next_action(intent) {
             Some(action) => ProviderResult::ActionRequired(action),
@@ -158,7 +160,7 @@ fn on_intent_while_authorizing(
 /// confirmed.
 fn is_unconfirmed(handler: &OutcomeHandler<'_>, intent: &Intent) -> bool {
     let has_failed_request =
-        handler.progress.refusal.as_ref().is_some_and(|refusal| refusal.is_request_failure);
+        handler.progress.refusal.as_ref().is_some_and(|refusal| refusal.is_merchant_side_error);
     has_failed_request || (handler.task.has_confirmation_token() && intent.last_payment_error.is_none())
 }
 
@@ -172,7 +174,7 @@ fn capture_result(task: &PaymentTask, intent: &Intent) -> ProviderResult {
 fn on_unconfirmed(handler: &mut OutcomeHandler<'_>, is_fetch: bool) -> TaskDecision {
     match (&handler.task.step, &handler.progress.refusal) {
         (PaymentTaskStep::Poll { .. }, _) => TaskDecision::PollLater,
-        (_, Some(refusal)) if refusal.is_request_failure => {
+        (_, Some(refusal)) if refusal.is_merchant_side_error => {
             TaskDecision::Report(vec![ProviderResult::RequestFailed(refusal.code.clone())])
         }
         (_, Some(refusal)) => TaskDecision::Report(vec![ProviderResult::Rejected(refusal.code.clone())]),
@@ -232,7 +234,7 @@ fn failure_code(handler: &OutcomeHandler<'_>, intent_code: Option<&str>, fallbac
     )
 }
 
-fn capture_before(intent: &Intent) -> Option<UnixMillis> {
+fn capture_deadline(intent: &Intent) -> Option<UnixMillis> {
     intent.capture_before().map(|seconds| UnixMillis(seconds.saturating_mul(1_000)))
 }
 

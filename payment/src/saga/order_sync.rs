@@ -71,15 +71,15 @@ fn observed_refund(refund: &Refund) -> Option<ObservedRefund> {
 }
 
 fn observed_dispute(dispute: &Dispute) -> Option<view::Dispute> {
-    let code = |text: &str| DisputeCode::new(&sanitize::sanitize_decline_code(text)).ok();
-    let time = |seconds: u64| UnixMillis(seconds.saturating_mul(1_000));
+    let to_dispute_code = |text: &str| DisputeCode::new(&sanitize::sanitize_decline_code(text)).ok();
+    let to_unix_millis = |seconds: u64| UnixMillis(seconds.saturating_mul(1_000));
     let due_by = dispute.evidence_details.as_ref().and_then(|evidence| evidence.due_by);
     Some(view::Dispute {
         id: dispute.id.parse().ok()?,
-        status: code(&dispute.status)?,
-        reason: code(dispute.reason.as_deref().unwrap_or_default())?,
+        status: to_dispute_code(&dispute.status)?,
+        reason: to_dispute_code(dispute.reason.as_deref().unwrap_or_default())?,
         amount: dispute.amount,
-        evidence_due_by: due_by.filter(|&seconds| seconds > 0).map(time),
-        created_at: time(dispute.created),
+        evidence_due_by: due_by.filter(|&seconds| seconds > 0).map(to_unix_millis),
+        created_at: to_unix_millis(dispute.created),
     })
 }

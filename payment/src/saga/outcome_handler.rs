@@ -28,7 +28,7 @@ impl OutcomeHandler<'_> {
             self.alarms.push(AlarmCause::Misconfigured(retry.reason.name()));
         }
         self.progress.invalidate_fetch();
-        TaskDecision::Retry(retry.after)
+        TaskDecision::Retry(retry.delay_min)
     }
 
     /// Handles an idempotency key that can no longer succeed, by switching to a new key. The earlier write
@@ -70,7 +70,7 @@ impl OutcomeHandler<'_> {
         self.progress.refusal = Some(StepRefusal {
             code: sanitize::sanitize_decline_code(code),
             is_final,
-            is_request_failure: false,
+            is_merchant_side_error: false,
         });
         self.progress.require_fetch();
         TaskDecision::Continue
@@ -106,7 +106,7 @@ pub(super) enum TaskDecision {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Alarm {
     pub reservation: ReservationId,
-    pub attempt: u8,
+    pub attempt_number: u8,
     pub cause: AlarmCause,
     /// Whether the task's previous alarm had the same cause.
     pub is_repeat: bool,

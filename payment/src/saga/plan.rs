@@ -5,7 +5,7 @@ use engine::UnixMillis;
 use engine::types::saga::{PaymentTask, PaymentTaskStep, ProviderResult};
 use engine::types::text::IntentId;
 
-use super::progress::{FetchState, TaskProgress, keys_may_have_expired};
+use super::progress::{FetchState, TaskProgress, idempotency_keys_may_have_expired};
 use super::sanitize;
 use crate::client::ProviderCall;
 
@@ -31,7 +31,7 @@ pub(super) fn next_step(task: &PaymentTask, progress: &TaskProgress, now: UnixMi
         PaymentTaskStep::Start => NextStep::AwaitStart,
         // Reject the payment: the provider may have forgotten the idempotency key, so a retry could create a
         // second intent. Rejecting is safe, because no intent has been confirmed yet.
-        PaymentTaskStep::Create { .. } if keys_may_have_expired(task, now) => {
+        PaymentTaskStep::Create { .. } if idempotency_keys_may_have_expired(task, now) => {
             NextStep::Report(ProviderResult::Rejected(sanitize::sanitize_decline_code("try_too_old")))
         }
         PaymentTaskStep::Create { .. } if is_overdue => NextStep::PollLater,

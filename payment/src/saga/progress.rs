@@ -10,7 +10,7 @@ use crate::client::Refund;
 
 /// Once a step is this old, its idempotency keys may have expired at the provider. The provider keeps keys
 /// for 24 hours. The one-hour margin covers clock skew and delayed requests.
-const KEY_REUSE_AGE_MAX: DurationMillis = DurationMillis::from_secs(23 * 3_600);
+const IDEMPOTENCY_KEY_AGE_MAX: DurationMillis = DurationMillis::from_secs(23 * 3_600);
 
 /// Whether the task must fetch (read) the payment intent or its refunds from the provider before the next
 /// write. One fetch may take several requests.
@@ -40,7 +40,7 @@ pub(super) struct StepRefusal {
     pub(super) is_final: bool,
     /// Whether the cause is this server's request or the merchant's account at the provider, rather than the
     /// buyer's input.
-    pub(super) is_request_failure: bool,
+    pub(super) is_merchant_side_error: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -69,7 +69,7 @@ pub(super) struct TaskProgress {
 
 impl TaskProgress {
     /// Returns whether the task must fetch before its next write. Once the step is older than
-    /// `KEY_REUSE_AGE_MAX`, every write needs a fetch. The provider may have forgotten the idempotency key,
+    /// `IDEMPOTENCY_KEY_AGE_MAX`, every write needs a fetch. The provider may have forgotten the idempotency key,
     /// and would then execute a retried write a second time.
     pub(super) fn must_fetch(&self, task: &PaymentTask, now: UnixMillis) -> bool {
         match self.fetch_state {
@@ -78,7 +78,7 @@ impl TaskProgress {
             | FetchState::GetIntent
             | FetchState::ListDisputes => true,
             FetchState::Fresh => false,
-            FetchState::AsNeeded => keys_may_have_expired(task, now),
+            FetchState::AsNeeded => idempotency_keys_may_have_expired(task, now),
         }
     }
 
@@ -106,6 +106,6 @@ impl TaskProgress {
     }
 }
 
-pub(super) fn keys_may_have_expired(task: &PaymentTask, now: UnixMillis) -> bool {
-    now.since(task.step_started_at) >= KEY_REUSE_AGE_MAX
+pub(super) fn idempotency_keys_may_have_expired(task: &PaymentTask, now: UnixMillis) -> bool {
+    now.since(task.step_started_at) >= IDEMPOTENCY_KEY_AGE_MAX
 }

@@ -32,9 +32,11 @@ pub(super) fn on_refund(handler: &mut OutcomeHandler<'_>, refund: &Refund) -> Ta
     let Some(kind) = refund_kind(handler) else {
         return handler.on_invalid_response("unexpected refund for this step");
     };
-    let is_full = refund.amount.is_none_or(|amount| amount >= handler.task.price.amount);
+    let covers_full_price = refund.amount.is_none_or(|amount| amount >= handler.task.price.amount);
     match kind {
-        RefundKind::Compensation { is_recorded } if refund.status == RefundState::Succeeded && !is_full => {
+        RefundKind::Compensation { is_recorded }
+            if refund.status == RefundState::Succeeded && !covers_full_price =>
+        {
             on_partial_refund(handler, is_recorded, refund)
         }
         kind => report_refund(handler, &kind, refund),
@@ -93,7 +95,9 @@ fn final_result(
         (RefundState::Succeeded, RefundKind::Operator { id, .. }) => {
             Some(ProviderResult::RefundSucceeded(*id))
         }
-        _ => Some(on_failed(handler, kind, refund.failure_reason.as_deref().unwrap_or("refund_failed"))),
+        _ => {
+            Some(on_refund_failed(handler, kind, refund.failure_reason.as_deref().unwrap_or("refund_failed")))
+        }
     }
 }
 
@@ -103,7 +107,7 @@ fn is_recheck(step: &PaymentTaskStep) -> bool {
 }
 
 /// Raises an alarm for a failed refund and returns the result to report.
-fn on_failed(handler: &mut OutcomeHandler<'_>, kind: &RefundKind, reason: &str) -> ProviderResult {
+fn on_refund_failed(handler: &mut OutcomeHandler<'_>, kind: &RefundKind, reason: &str) -> ProviderResult {
     handler.alarms.push(AlarmCause::RefundFailed(reason.to_owned()));
     match kind {
         RefundKind::Compensation { .. } => {
@@ -148,7 +152,7 @@ fn check_compensation(handler: &mut OutcomeHandler<'_>, is_recorded: bool) -> Ta
 /// Checks whether a compensation is complete: the refunds that have not failed must cover the amount that
 /// `intent` captured. That amount may be less than the price after a partial capture in the provider's
 /// dashboard.
-pub(super) fn on_intent(handler: &mut OutcomeHandler<'_>, intent: &Intent) -> TaskDecision {
+pub(super) fn on_compensation_intent(handler: &mut OutcomeHandler<'_>, intent: &Intent) -> TaskDecision {
     let is_recorded = match (refund_kind(handler), &handler.task.step) {
         (
             Some(RefundKind::Compensation { is_recorded }),
@@ -157,11 +161,13 @@ pub(super) fn on_intent(handler: &mut OutcomeHandler<'_>, intent: &Intent) -> Ta
         _ => return handler.on_invalid_response("unexpected intent for this step"),
     };
     let received = intent.amount_received.filter(|_| intent.status == IntentStatus::Succeeded);
-    let captured = received.unwrap_or(handler.task.price.amount);
-    let active = || handler.progress.listed_refunds.iter().filter(|refund| refund.has_not_failed());
-    let refunded: u64 = active().map(|refund| refund.amount.unwrap_or(0)).fold(0, u64::saturating_add);
-    let refund_to_report = active().min_by_key(|refund| refund.status == RefundState::Succeeded).cloned();
-    match refund_to_report.filter(|_| refunded >= captured) {
+    let captured_amount = received.unwrap_or(handler.task.price.amount);
+    let unfailed_refunds = || handler.progress.listed_refunds.iter().filter(|refund| refund.has_not_failed());
+    let refunded_amount: u64 =
+        unfailed_refunds().map(|refund| refund.amount.unwrap_or(0)).fold(0, u64::saturating_add);
+    let refund_to_report =
+        unfailed_refunds().min_by_key(|refund| refund.status == RefundState::Succeeded).cloned();
+    match refund_to_report.filter(|_| refunded_amount >= captured_amount) {
         Some(refund) => {
             handler.progress.require_fetch();
             report_refund(handler, &RefundKind::Compensation { is_recorded }, &refund)
@@ -175,15 +181,15 @@ pub(super) fn on_intent(handler: &mut OutcomeHandler<'_>, intent: &Intent) -> Ta
 /// backoff that grows with the number of earlier refunds.
 fn on_incomplete_compensation(handler: &mut OutcomeHandler<'_>, is_recorded: bool) -> TaskDecision {
     if is_recorded {
-        return TaskDecision::Report(vec![on_failed(
+        return TaskDecision::Report(vec![on_refund_failed(
             handler,
             &RefundKind::Compensation { is_recorded },
             REFUND_INCOMPLETE_CODE,
         )]);
     }
-    let earlier_refunds = u32::try_from(handler.progress.listed_refunds.len()).unwrap_or(u32::MAX);
-    handler.progress.failure_count = handler.progress.failure_count.max(earlier_refunds);
-    handler.progress.must_back_off |= earlier_refunds > 0;
+    let earlier_refund_count = u32::try_from(handler.progress.listed_refunds.len()).unwrap_or(u32::MAX);
+    handler.progress.failure_count = handler.progress.failure_count.max(earlier_refund_count);
+    handler.progress.must_back_off |= earlier_refund_count > 0;
     handler.proceed_to_write()
 }
 
@@ -195,7 +201,7 @@ fn find_operator_refund(handler: &mut OutcomeHandler<'_>, id: RefundId) -> TaskD
         return on_refund(handler, &refund);
     }
     let Some(refusal) = handler.progress.refusal.take() else { return handler.proceed_to_write() };
-    if let Some(amount) = reduced_amount(handler) {
+    if let Some(amount) = reduced_refund_amount(handler) {
         return TaskDecision::Report(vec![ProviderResult::RefundReduced(id, amount)]);
     }
     handler.alarms.push(AlarmCause::RefundFailed(refusal.code.to_string()));
@@ -204,16 +210,16 @@ fn find_operator_refund(handler: &mut OutcomeHandler<'_>, id: RefundId) -> TaskD
 
 /// Returns a smaller amount for a "refund all that remains" request, if the provider's refunds show that less
 /// remains than the task expected.
-fn reduced_amount(handler: &OutcomeHandler<'_>) -> Option<u64> {
+fn reduced_refund_amount(handler: &OutcomeHandler<'_>) -> Option<u64> {
     let PaymentTaskStep::Refund { amount, remainder_of: Some(captured), .. } = handler.task.step else {
         return None;
     };
-    let active = handler.progress.listed_refunds.iter().filter(|refund| refund.has_not_failed());
-    let remaining = active.filter_map(|refund| refund.amount).fold(captured, u64::saturating_sub);
+    let unfailed_refunds = handler.progress.listed_refunds.iter().filter(|refund| refund.has_not_failed());
+    let remaining = unfailed_refunds.filter_map(|refund| refund.amount).fold(captured, u64::saturating_sub);
     (1..amount).contains(&remaining).then_some(remaining)
 }
 
-pub(super) fn on_refused(handler: &mut OutcomeHandler<'_>, code: &str) -> TaskDecision {
+pub(super) fn on_refund_call_refused(handler: &mut OutcomeHandler<'_>, code: &str) -> TaskDecision {
     let is_recorded = match refund_kind(handler) {
         Some(RefundKind::Operator { .. }) if code != RESOURCE_MISSING_CODE => {
             return handler.fetch_after_refusal(code, true);

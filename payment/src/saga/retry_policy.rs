@@ -39,7 +39,7 @@ impl Default for RetryPolicy {
             intent_poll_interval_max: DurationMillis::from_secs(20),
             refund_poll_interval_max: DurationMillis::from_secs(600),
             refund_recheck_interval: DurationMillis::from_secs(24 * 3_600),
-            payment_window: engine::limits::PAYMENT_WINDOW,
+            payment_window: engine::limits::DEFAULT_PAYMENT_WINDOW,
         }
     }
 }

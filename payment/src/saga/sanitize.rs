@@ -5,13 +5,14 @@ use serde_json::{Value, json};
 
 use crate::client::Intent;
 
-const CODE_LENGTH_MAX: usize = 64;
+const DECLINE_CODE_LENGTH_MAX: usize = 64;
 /// Action type that only the provider's SDK can perform, in the buyer's browser.
 const SDK_ACTION_TYPE: &str = "use_stripe_sdk";
 
 /// Converts a provider error code. Drops invalid characters and truncates the code.
 pub(super) fn sanitize_decline_code(raw: &str) -> DeclineCode {
-    let sanitized: String = raw.chars().filter(char::is_ascii_graphic).take(CODE_LENGTH_MAX).collect();
+    let sanitized: String =
+        raw.chars().filter(char::is_ascii_graphic).take(DECLINE_CODE_LENGTH_MAX).collect();
     DeclineCode::new(&sanitized)
         .unwrap_or_else(|_| DeclineCode::new("unknown").expect("the fallback code is valid"))
 }
@@ -41,7 +42,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn any_code_is_storable() {
+    fn any_decline_code_becomes_storable() {
         assert_eq!(&*sanitize_decline_code("insufficient_funds"), "insufficient_funds");
         assert_eq!(&*sanitize_decline_code("a b\nc"), "abc");
         assert_eq!(&*sanitize_decline_code(""), "unknown");

@@ -19,9 +19,9 @@ use crate::client::{Endpoint, ProviderCall};
 #[derive(Clone, Copy, Debug)]
 pub(super) enum TaskState {
     /// The task sleeps until this time.
-    Waiting(UnixMillis),
+    Sleeping(UnixMillis),
     /// The task waits until the rate limiter allows the payment to start.
-    AwaitingStart { sequence: u64 },
+    AwaitingStartPermit { sequence: u64 },
     /// The task waits for the response to a provider call.
     Calling { sequence: u64, endpoint: Endpoint },
     /// The task waits for the shard to apply the report of the first entry in `pending_results`.
@@ -39,9 +39,9 @@ pub(super) struct TaskEntry {
     pub(super) pending_results: VecDeque<ProviderResult>,
     /// The last result reported for this payment attempt or refund, other than `Unchanged` or
     /// `RefundUnchanged`.
-    pub(super) last_reported: Option<ProviderResult>,
+    pub(super) last_reported_result: Option<ProviderResult>,
     /// Why the task last raised an alarm for an operator.
-    pub(super) last_alarm: Option<AlarmCause>,
+    pub(super) last_alarm_cause: Option<AlarmCause>,
     /// The number of the latest webhook event received. Events are numbered in order of arrival; 0 means
     /// none.
     last_received_event: u64,
@@ -54,7 +54,7 @@ pub(super) struct TaskEntry {
 impl TaskEntry {
     pub(super) fn new(
         task: PaymentTask,
-        last_reported: Option<ProviderResult>,
+        last_reported_result: Option<ProviderResult>,
         now: UnixMillis,
     ) -> TaskEntry {
         TaskEntry {
@@ -64,10 +64,10 @@ impl TaskEntry {
             task,
             received_at: now,
             progress: TaskProgress::default(),
-            state: TaskState::Waiting(now),
+            state: TaskState::Sleeping(now),
             pending_results: VecDeque::new(),
-            last_reported,
-            last_alarm: None,
+            last_reported_result,
+            last_alarm_cause: None,
         }
     }
 
@@ -119,7 +119,7 @@ impl TaskEntry {
         }
         match self.pending_results.pop_front() {
             Some(ProviderResult::Unchanged | ProviderResult::RefundUnchanged(_)) => {}
-            result => self.last_reported = result,
+            result => self.last_reported_result = result,
         }
     }
 
@@ -140,7 +140,7 @@ impl TaskEntry {
     }
 
     /// Returns whether the task only polls a succeeded refund, which the buyer's bank can still reject.
-    pub(super) fn is_recheck(&self) -> bool {
+    pub(super) fn is_refund_recheck(&self) -> bool {
         matches!(self.task.step, PaymentTaskStep::Recheck { .. })
     }
 
@@ -152,7 +152,7 @@ impl TaskEntry {
     pub(super) fn queue_results(&mut self, results: Vec<ProviderResult>) {
         let is_poll = matches!(self.task.step, PaymentTaskStep::Poll { .. });
         let is_repeat = |result: &ProviderResult| {
-            is_poll && is_intermediate(result) && self.last_reported.as_ref() == Some(result)
+            is_poll && is_payment_in_progress(result) && self.last_reported_result.as_ref() == Some(result)
         };
         self.pending_results = results.into_iter().filter(|result| !is_repeat(result)).collect();
         if self.pending_results.is_empty()
@@ -168,6 +168,6 @@ impl TaskEntry {
 }
 
 /// Returns whether `result` describes a payment that is still in progress.
-fn is_intermediate(result: &ProviderResult) -> bool {
+fn is_payment_in_progress(result: &ProviderResult) -> bool {
     matches!(result, ProviderResult::ActionRequired(_) | ProviderResult::Processing)
 }

@@ -21,22 +21,22 @@ pub(super) struct JobId {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum JobKind {
-    Attempt(u8),
+    PaymentAttempt(u8),
     /// A read of the order's refunds and disputes from the provider.
-    Sync(OrderId),
+    OrderSync(OrderId),
     Refund(RefundId),
 }
 
 impl JobId {
     const MIN: JobId =
-        JobId { shard: ShardId(0), reservation: ReservationId([0; 16]), kind: JobKind::Attempt(0) };
+        JobId { shard: ShardId(0), reservation: ReservationId([0; 16]), kind: JobKind::PaymentAttempt(0) };
 
     pub(super) fn for_task(shard: ShardId, task: &PaymentTask) -> JobId {
         let kind = match &task.step {
             PaymentTaskStep::Refund { refund, .. }
             | PaymentTaskStep::Recheck { refund: Some(refund), .. } => JobKind::Refund(*refund),
-            PaymentTaskStep::Sync { order, .. } => JobKind::Sync(*order),
-            _ => JobKind::Attempt(task.attempt),
+            PaymentTaskStep::Sync { order, .. } => JobKind::OrderSync(*order),
+            _ => JobKind::PaymentAttempt(task.attempt),
         };
         JobId { shard, reservation: task.reservation, kind }
     }
@@ -47,7 +47,7 @@ impl JobId {
         first: ReservationId,
         last: ReservationId,
     ) -> RangeInclusive<JobId> {
-        let min = JobId { shard, reservation: first, kind: JobKind::Attempt(0) };
+        let min = JobId { shard, reservation: first, kind: JobKind::PaymentAttempt(0) };
         let max = JobId { shard, reservation: last, kind: JobKind::Refund(RefundId([0xff; 16])) };
         min..=max
     }
@@ -59,20 +59,20 @@ pub(super) struct TaskTable {
     by_job: BTreeMap<JobId, TaskEntry>,
     by_age: BTreeSet<(PaymentPhase, UnixMillis, JobId)>,
     /// The number of tasks that only poll a succeeded refund, in case the buyer's bank rejects it later.
-    recheck_count: usize,
+    refund_recheck_count: usize,
 }
 
 impl TaskTable {
     pub(super) fn insert(&mut self, job: JobId, entry: TaskEntry) {
         self.remove(&job);
-        self.recheck_count += usize::from(entry.is_recheck());
+        self.refund_recheck_count += usize::from(entry.is_refund_recheck());
         self.by_age.extend(age_key(job, &entry));
         self.by_job.insert(job, entry);
     }
 
     pub(super) fn remove(&mut self, job: &JobId) -> Option<TaskEntry> {
         let entry = self.by_job.remove(job)?;
-        self.recheck_count -= usize::from(entry.is_recheck());
+        self.refund_recheck_count -= usize::from(entry.is_refund_recheck());
         if let Some(age_key) = age_key(*job, &entry) {
             self.by_age.remove(&age_key);
         }
@@ -89,15 +89,15 @@ impl TaskTable {
 
     /// Returns the number of tasks, excluding refund rechecks.
     pub(super) fn task_count(&self) -> usize {
-        self.by_job.len() - self.recheck_count
+        self.by_job.len() - self.refund_recheck_count
     }
 
-    pub(super) fn recheck_count(&self) -> usize {
-        self.recheck_count
+    pub(super) fn refund_recheck_count(&self) -> usize {
+        self.refund_recheck_count
     }
 
     /// Returns the shard and start time (on that shard's clock) of the oldest task in `phase`.
-    pub(super) fn oldest_task(&self, phase: PaymentPhase) -> Option<(ShardId, UnixMillis)> {
+    pub(super) fn oldest_task_start(&self, phase: PaymentPhase) -> Option<(ShardId, UnixMillis)> {
         let (first_phase, started_at, job) =
             self.by_age.range((phase, UnixMillis(0), JobId::MIN)..).next()?;
         (*first_phase == phase).then_some((job.shard, *started_at))

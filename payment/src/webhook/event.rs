@@ -39,17 +39,17 @@ pub enum ProviderEventKind {
 
 /// Parses a webhook's body. Returns `None` if it has no valid id or type.
 pub(super) fn parse_event(body: &[u8]) -> Option<VerifiedEvent> {
-    extract_ids(&serde_json::from_slice(body).ok()?)
+    to_verified_event(&serde_json::from_slice(body).ok()?)
 }
 
 impl VerifiedEvent {
     /// Converts an event that `GET /v1/events` returned for `account`. Returns `None` if it has no valid id.
     pub fn from_listed_event(account: &AccountName, event: &Event) -> Option<VerifiedEvent> {
-        Some(VerifiedEvent { account: Some(account.clone()), ..extract_ids(event)? })
+        Some(VerifiedEvent { account: Some(account.clone()), ..to_verified_event(event)? })
     }
 }
 
-fn extract_ids(event: &Event) -> Option<VerifiedEvent> {
+fn to_verified_event(event: &Event) -> Option<VerifiedEvent> {
     let object = event.data.as_ref().and_then(|data| data.expose().get("object")).unwrap_or(&Value::Null);
     let string_field = |name: &str| object.get(name).and_then(Value::as_str);
     let object_type = string_field("object").unwrap_or_default();
@@ -87,16 +87,17 @@ mod tests {
 
     const RESERVATION: &str = "0193a0c0-7001-7a3b-8000-3f0c5a1d2e4f";
 
-    fn parse(kind: &str, object: &str) -> VerifiedEvent {
-        let body =
-            format!(r#"{{"id": "evt_1", "type": "{kind}", "data": {{"object": {object}}}, "new": []}}"#);
+    fn parse(event_type: &str, object: &str) -> VerifiedEvent {
+        let body = format!(
+            r#"{{"id": "evt_1", "type": "{event_type}", "data": {{"object": {object}}}, "new": []}}"#
+        );
         parse_event(body.as_bytes()).expect("a valid event")
     }
 
     #[test]
     fn extracts_kind_and_object_ids() {
         let metadata = format!(r#""metadata": {{"reservation": "{RESERVATION}"}}"#);
-        for (kind, object, expected) in [
+        for (event_type, object, expected) in [
             (
                 "payment_intent.succeeded",
                 format!(r#"{{"object": "payment_intent", "id": "pi_1", {metadata}}}"#),
@@ -134,10 +135,10 @@ mod tests {
                 (ProviderEventKind::Refund, false, false, false),
             ),
         ] {
-            let event = parse(kind, &object);
+            let event = parse(event_type, &object);
             let actual =
                 (event.kind, event.intent.is_some(), event.refund.is_some(), event.reservation.is_some());
-            assert_eq!(actual, expected, "{kind} {object}");
+            assert_eq!(actual, expected, "{event_type} {object}");
         }
     }
 

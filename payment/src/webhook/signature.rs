@@ -13,7 +13,7 @@ const SIGNATURES_MAX: usize = 8;
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct SignatureHeader {
     /// Signing time, in Unix seconds.
-    pub(super) timestamp: u64,
+    pub(super) timestamp_secs: u64,
     /// The timestamp exactly as sent, which is part of the signed payload.
     raw_timestamp: String,
     signatures: Vec<[u8; 32]>,
@@ -36,11 +36,11 @@ impl SignatureHeader {
                 _ => {}
             }
         }
-        let (timestamp, raw_timestamp) = timestamp?;
+        let (timestamp_secs, raw_timestamp) = timestamp?;
         if signatures.is_empty() {
             None
         } else {
-            Some(SignatureHeader { timestamp, raw_timestamp, signatures })
+            Some(SignatureHeader { timestamp_secs, raw_timestamp, signatures })
         }
     }
 

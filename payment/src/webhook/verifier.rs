@@ -24,7 +24,7 @@ pub enum VerifyError {
     #[error(
         "the event's timestamp is {0} s from the current time: the event was replayed or a clock is wrong"
     )]
-    Stale(u64),
+    TimestampOutOfTolerance(u64),
     /// The signature is valid, but the body is not an event.
     #[error("the event is not JSON or lacks an id or type")]
     Malformed,
@@ -45,7 +45,7 @@ impl WebhookVerifier {
     /// # Errors
     /// Returns [`VerifyError`] if the signature is invalid, the timestamp is out of tolerance, or the body is
     /// not an event.
-    pub fn verify(&self, header: &str, body: &[u8], now: u64) -> Result<VerifiedEvent, VerifyError> {
+    pub fn verify(&self, header: &str, body: &[u8], now_secs: u64) -> Result<VerifiedEvent, VerifyError> {
         if self.0.is_empty() {
             return Err(VerifyError::NoSecret);
         }
@@ -55,9 +55,9 @@ impl WebhookVerifier {
         let parsed_header = SignatureHeader::parse(header).ok_or(VerifyError::BadHeader)?;
         // Check the timestamp first. That is cheap, whereas the signature check hashes the body once per
         // secret.
-        let skew = now.abs_diff(parsed_header.timestamp);
+        let skew = now_secs.abs_diff(parsed_header.timestamp_secs);
         if skew > TIMESTAMP_TOLERANCE_SECS {
-            return Err(VerifyError::Stale(skew));
+            return Err(VerifyError::TimestampOutOfTolerance(skew));
         }
         let signer = self.0.iter().find(|signer| parsed_header.is_signed_by(&signer.secret, body));
         let signer = signer.ok_or(VerifyError::SignatureMismatch)?;
@@ -133,8 +133,8 @@ mod tests {
         for now in [SIGNED_AT - 300, SIGNED_AT + 300] {
             assert_eq!(verify(&header, BODY, now), Ok(None));
         }
-        for stale in [SIGNED_AT - 301, SIGNED_AT + 301] {
-            assert_eq!(verify(&header, BODY, stale), Err(VerifyError::Stale(301)));
+        for skewed_now in [SIGNED_AT - 301, SIGNED_AT + 301] {
+            assert_eq!(verify(&header, BODY, skewed_now), Err(VerifyError::TimestampOutOfTolerance(301)));
         }
     }
 

@@ -13,7 +13,7 @@ use crate::fixtures::{self, SECRET_KEY};
 use crate::server::{MockResponse, MockServer};
 
 fn confirm_call() -> ProviderCall {
-    let task = fixtures::task(fixtures::confirm_step());
+    let task = fixtures::payment_task(fixtures::confirm_step());
     let (intent, method) = ("pi_1".parse().expect("an id"), "pm_card_visa".parse().expect("a card"));
     ProviderCall::confirm_intent(&task, &intent, &method, None, 0)
 }
@@ -78,22 +78,22 @@ async fn transport_failures_and_invalid_responses_are_retryable() {
 
 #[tokio::test]
 async fn errors_are_classified_using_headers() {
-    let replayed = vec![("Idempotent-Replayed", "true")];
-    let exhausted = outcome_for_response(MockResponse::Http(500, replayed, String::new())).await;
+    let replayed_headers = vec![("Idempotent-Replayed", "true")];
+    let exhausted = outcome_for_response(MockResponse::Http(500, replayed_headers, String::new())).await;
     assert_eq!(exhausted, CallOutcome::KeyExhausted { status: 500 });
-    let limited = vec![("Stripe-Rate-Limited-Reason", "global-rate"), ("Retry-After", "3")];
+    let rate_limit_headers = vec![("Stripe-Rate-Limited-Reason", "global-rate"), ("Retry-After", "3")];
     let retry = Retry {
-        after: Some(Duration::from_secs(3)),
+        delay_min: Some(Duration::from_secs(3)),
         reason: RetryReason::RateLimited(RateLimitScope::Account),
     };
     assert_eq!(
-        outcome_for_response(MockResponse::Http(429, limited, String::new())).await,
+        outcome_for_response(MockResponse::Http(429, rate_limit_headers, String::new())).await,
         CallOutcome::Retry(retry)
     );
     let declined = outcome_for_response(MockResponse::error(402, "card_error", "card_declined")).await;
     assert!(matches!(declined, CallOutcome::Declined(_)), "{declined:?}");
-    let redirect = vec![("Location", "http://127.0.0.1:1/")];
-    let redirected = outcome_for_response(MockResponse::Http(302, redirect, String::new())).await;
+    let redirect_headers = vec![("Location", "http://127.0.0.1:1/")];
+    let redirected = outcome_for_response(MockResponse::Http(302, redirect_headers, String::new())).await;
     assert_eq!(
         redirected,
         CallOutcome::retry(RetryReason::UnexpectedStatus(302)),
@@ -180,9 +180,9 @@ async fn debug_output_contains_no_secrets() {
 
 #[tokio::test]
 async fn calls_update_metrics_and_shutdown_cancels_later_calls() {
-    let limited = || MockResponse::error(429, "invalid_request_error", "rate_limit");
+    let rate_limited_response = || MockResponse::error(429, "invalid_request_error", "rate_limit");
     let server = MockServer::start(vec![
-        limited(),
+        rate_limited_response(),
         MockResponse::error(429, "invalid_request_error", "lock_timeout"),
         MockResponse::ok(&fixtures::intent_json("requires_capture")),
     ])
@@ -193,11 +193,12 @@ async fn calls_update_metrics_and_shutdown_cancels_later_calls() {
         provider.call(&confirm_call(), None, &never_cancelled).await;
     }
     let metrics = provider.metrics();
-    let results = ["rate_limited", "lock_timeout", "done"].map(|result| metrics.calls_with_result(result));
-    assert_eq!(results, [1, 1, 1]);
+    let call_counts =
+        ["rate_limited", "lock_timeout", "done"].map(|result| metrics.call_count_with_result(result));
+    assert_eq!(call_counts, [1, 1, 1]);
     let latencies = &metrics.latencies[&Endpoint::ConfirmIntent];
     assert_eq!(latencies.count(), 3);
-    assert_eq!(metrics.waiting_calls[&fixtures::eu_account()], 0);
+    assert_eq!(metrics.waiting_call_counts[&fixtures::eu_account()], 0);
     provider.shutdown().await;
     let cancelled = provider.call(&confirm_call(), None, &never_cancelled).await;
     assert_eq!(cancelled, CallOutcome::retry(RetryReason::Cancelled));

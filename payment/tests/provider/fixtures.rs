@@ -28,7 +28,7 @@ pub(crate) fn reservation_id() -> ReservationId {
     ReservationId::new(SHARD, 1_763_856_000_000, 1)
 }
 
-pub(crate) fn task(step: PaymentTaskStep) -> PaymentTask {
+pub(crate) fn payment_task(step: PaymentTaskStep) -> PaymentTask {
     PaymentTask {
         reservation: reservation_id(),
         attempt: 1,
@@ -65,8 +65,8 @@ pub(crate) fn config_with_base_url(base_url: &str) -> Config {
     let timeouts = Timeouts {
         connect: short_timeout,
         read: short_timeout,
-        create: short_timeout,
-        confirm: short_timeout,
+        create_intent: short_timeout,
+        confirm_intent: short_timeout,
         settlement: short_timeout,
     };
     Config {

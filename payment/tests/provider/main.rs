@@ -4,5 +4,5 @@
 mod client;
 mod fixtures;
 mod reconcile;
-mod reconcile_verify;
+mod reconcile_recheck;
 mod server;

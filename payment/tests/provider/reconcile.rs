@@ -20,7 +20,7 @@ pub(crate) fn captured_order(n: u64) -> PaidOrder {
         order: OrderId::new(SHARD, 1, n),
         reservation: ReservationId::new(SHARD, 1, n),
         intent: format!("pi_{n}").parse().expect("an id"),
-        price: fixtures::task(fixtures::create_step()).price,
+        paid_amount: fixtures::payment_task(fixtures::create_step()).price,
         capture: CaptureState::Captured,
         refunded_amount: 0,
         is_in_period: true,
@@ -61,8 +61,8 @@ pub(crate) fn list_response(items: &str, has_more: bool) -> MockResponse {
     MockResponse::ok(&format!(r#"{{"object": "list", "data": [{items}], "has_more": {has_more}}}"#))
 }
 
-fn intent_page(ids: &[u64], has_more: bool) -> MockResponse {
-    list_response(&ids.iter().map(|n| intent_json(*n)).collect::<Vec<_>>().join(","), has_more)
+fn intent_page(intent_numbers: &[u64], has_more: bool) -> MockResponse {
+    list_response(&intent_numbers.iter().map(|n| intent_json(*n)).collect::<Vec<_>>().join(","), has_more)
 }
 
 /// Reconciles `paid_orders` against a mock provider that replies with `responses`. Also returns the requests
@@ -81,9 +81,13 @@ pub(crate) async fn reconcile_against_mock<S: OrderSource + Sync>(
 
 #[tokio::test]
 async fn reconcile_reads_all_pages_and_retries_failed_page() {
-    let refetched = MockResponse::ok(&intent_json(4));
-    let responses =
-        vec![intent_page(&[4, 3], true), refetched, MockResponse::CloseAfterRead, intent_page(&[2], false)];
+    let refetch_response = MockResponse::ok(&intent_json(4));
+    let responses = vec![
+        intent_page(&[4, 3], true),
+        refetch_response,
+        MockResponse::CloseAfterRead,
+        intent_page(&[2], false),
+    ];
     let (report, requests) = reconcile_against_mock(
         &[captured_order(1), captured_order(2), captured_order(3)],
         ALL_RESERVATIONS_CLOSED,
@@ -93,8 +97,10 @@ async fn reconcile_reads_all_pages_and_retries_failed_page() {
     let report = report.expect("the ledger");
     assert_eq!((report.order_count, report.intent_count), (3, 3));
     assert_eq!(report.differences.len(), 2, "{report:?}");
-    assert!(matches!(&report.differences[0], Difference::ExtraCharge { intent, .. } if intent == "pi_4"));
-    assert!(matches!(&report.differences[1], Difference::MissingCharge { intent, .. } if intent == "pi_1"));
+    assert!(
+        matches!(&report.differences[0], Difference::CaptureWithoutOrder { intent, .. } if intent == "pi_4")
+    );
+    assert!(matches!(&report.differences[1], Difference::MissingPayment { intent, .. } if intent == "pi_1"));
     assert_eq!(
         requests[0].request_line,
         "GET /v1/payment_intents?created%5Bgte%5D=1763850000&created%5Blte%5D=1763860000&limit=100\
@@ -107,11 +113,11 @@ async fn reconcile_reads_all_pages_and_retries_failed_page() {
 async fn failure_to_list_intents_is_reported_promptly_with_a_remedy() {
     let unavailable = |seconds| MockResponse::Http(503, vec![("retry-after", seconds)], String::new());
     // Reconciliation gives up after eight attempts, so it must not wait for the eighth `Retry-After`.
-    let outage = [vec![unavailable("0"); 7], vec![unavailable("60")]].concat();
-    let wrong_key = vec![MockResponse::error(401, "invalid_request_error", "")];
+    let outage_responses = [vec![unavailable("0"); 7], vec![unavailable("60")]].concat();
+    let wrong_key_responses = vec![MockResponse::error(401, "invalid_request_error", "")];
     for (responses, message_suffix) in [
-        (outage, "cannot be read: server; try again later"),
-        (wrong_key, "cannot be read: unauthorized; check the account's key and the base URL"),
+        (outage_responses, "cannot be read: server; try again later"),
+        (wrong_key_responses, "cannot be read: unauthorized; check the account's key and the base URL"),
     ] {
         let attempt_count = responses.len();
         let finished = timeout(
@@ -120,7 +126,7 @@ async fn failure_to_list_intents_is_reported_promptly_with_a_remedy() {
         )
         .await;
         let (result, requests) = finished.expect("no wait after the last attempt");
-        let Err(ReconcileError::Ledger(error)) = &result else { panic!("{result:?}") };
+        let Err(ReconcileError::ReadProviderLedger(error)) = &result else { panic!("{result:?}") };
         assert_eq!((&error.account, requests.len()), (&fixtures::eu_account(), attempt_count));
         assert!(error.to_string().ends_with(message_suffix), "{error}");
     }
@@ -131,23 +137,24 @@ async fn orphan_intent_is_not_reported_if_refetch_shows_it_cancelled() {
     let uncaptured_intent = intent_json(4)
         .replace("succeeded", "requires_capture")
         .replace("\"amount_received\": 99900", "\"a\": 0");
-    for (refetched, differs) in [
+    for (refetched_intent, expects_difference) in [
         (uncaptured_intent.clone(), true),
         (uncaptured_intent.replace("requires_capture", "canceled"), false),
     ] {
         let (report, requests) = reconcile_against_mock(
             &[],
             ALL_RESERVATIONS_CLOSED,
-            vec![list_response(&uncaptured_intent, false), MockResponse::ok(&refetched)],
+            vec![list_response(&uncaptured_intent, false), MockResponse::ok(&refetched_intent)],
         )
         .await;
         let report = report.expect("the ledger");
-        let [Difference::HeldCharge { intent, held: 99_900, order: None, .. }] = &report.differences[..]
+        let [Difference::AuthorizationWithoutOrder { intent, held: 99_900, order: None, .. }] =
+            &report.differences[..]
         else {
-            assert!(!differs && report.is_clean(), "{report:?}");
+            assert!(!expects_difference && report.is_clean(), "{report:?}");
             continue;
         };
-        assert!(differs && intent == "pi_4", "{report:?}");
+        assert!(expects_difference && intent == "pi_4", "{report:?}");
         assert_eq!(requests[1].request_line, "GET /v1/payment_intents/pi_4?expand%5B0%5D=latest_charge");
     }
 }
@@ -156,7 +163,7 @@ async fn orphan_intent_is_not_reported_if_refetch_shows_it_cancelled() {
 async fn intent_is_not_refetched_if_payment_is_in_progress_or_order_query_fails() {
     for (progress, expected) in [
         (Ok(ReservationProgress::InProgress { attempt: 1 }), Ok(true)),
-        (Err("no node answers"), Err(ReconcileError::Orders("no node answers"))),
+        (Err("no node answers"), Err(ReconcileError::ReadClusterOrders("no node answers"))),
     ] {
         let (report, requests) =
             reconcile_against_mock(&[], FixedProgressSource(progress), vec![intent_page(&[4], false)]).await;

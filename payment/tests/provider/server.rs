@@ -56,14 +56,14 @@ impl RecordedRequest {
 }
 
 #[derive(Debug, Default)]
-struct Script {
+struct MockServerState {
     responses: VecDeque<MockResponse>,
     requests: Vec<RecordedRequest>,
 }
 
 pub(crate) struct MockServer {
     pub(crate) address: SocketAddr,
-    script: Arc<Mutex<Script>>,
+    state: Arc<Mutex<MockServerState>>,
     task: JoinHandle<()>,
 }
 
@@ -71,13 +71,14 @@ impl MockServer {
     pub(crate) async fn start(responses: Vec<MockResponse>) -> MockServer {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("an address");
-        let script = Arc::new(Mutex::new(Script { responses: responses.into(), requests: Vec::new() }));
-        let task = tokio::spawn(accept_loop(listener, Arc::clone(&script)));
-        MockServer { address, script, task }
+        let state =
+            Arc::new(Mutex::new(MockServerState { responses: responses.into(), requests: Vec::new() }));
+        let task = tokio::spawn(accept_loop(listener, Arc::clone(&state)));
+        MockServer { address, state, task }
     }
 
     pub(crate) fn requests(&self) -> Vec<RecordedRequest> {
-        self.script.lock().expect("the script").requests.clone()
+        self.state.lock().expect("the script").requests.clone()
     }
 }
 
@@ -87,15 +88,19 @@ impl Drop for MockServer {
     }
 }
 
-async fn accept_loop(listener: TcpListener, script: Arc<Mutex<Script>>) {
+async fn accept_loop(listener: TcpListener, state: Arc<Mutex<MockServerState>>) {
     let mut connections = JoinSet::new();
-    for number in 0.. {
+    for connection_index in 0.. {
         let (stream, _) = listener.accept().await.expect("a connection");
-        connections.spawn(serve_connection(stream, number, Arc::clone(&script)));
+        connections.spawn(serve_connection(stream, connection_index, Arc::clone(&state)));
     }
 }
 
-async fn serve_connection(mut stream: TcpStream, connection_index: usize, script: Arc<Mutex<Script>>) {
+async fn serve_connection(
+    mut stream: TcpStream,
+    connection_index: usize,
+    state: Arc<Mutex<MockServerState>>,
+) {
     loop {
         // Dropping a stream with unread data makes the kernel send a reset.
         if stream.readable().await.is_err() {
@@ -105,13 +110,13 @@ async fn serve_connection(mut stream: TcpStream, connection_index: usize, script
         if !matches!(stream.peek(&mut first_byte).await, Ok(1)) {
             return;
         }
-        let response = script.lock().expect("the script").responses.pop_front();
+        let response = state.lock().expect("the script").responses.pop_front();
         let response = response.unwrap_or_else(|| panic!("no scripted response left for this request"));
         if matches!(response, MockResponse::ResetBeforeRead) {
             return;
         }
         let Some(recorded) = read_request(&mut stream, connection_index).await else { return };
-        script.lock().expect("the script").requests.push(recorded);
+        state.lock().expect("the script").requests.push(recorded);
         if !send_scripted_response(&mut stream, response).await {
             return;
         }

@@ -6,20 +6,21 @@ use std::path::Path;
 /// Returns the lowest memory limit of the listed cgroups and their ancestors. `cgroups` has the format of
 /// `/proc/self/cgroup`, and `root` is where the cgroup file system is mounted.
 pub(super) fn memory_limit(cgroups: &str, root: &Path) -> Option<u64> {
-    let line_limit = |line: &str| {
-        let (controllers, group) = line.split_once(':')?.1.split_once(":/")?;
-        let names: &[&str] = match controllers {
+    let limit_for_line = |line: &str| {
+        let (controllers, cgroup_path) = line.split_once(':')?.1.split_once(":/")?;
+        let limit_file_names: &[&str] = match controllers {
             "" => &["memory.max", "memory.high"],
             "memory" => &["memory.limit_in_bytes"],
             _ => return None,
         };
-        let directories = Path::new(group).ancestors().map(|group| root.join(controllers).join(group));
-        let files = directories.flat_map(|directory| names.iter().map(move |name| directory.join(name)));
+        let directories = Path::new(cgroup_path).ancestors().map(|group| root.join(controllers).join(group));
+        let files =
+            directories.flat_map(|directory| limit_file_names.iter().map(move |name| directory.join(name)));
         // The limit file of an unlimited cgroup contains "max", which does not parse and is therefore
         // skipped.
         files.filter_map(|file| fs::read_to_string(file).ok()?.trim().parse::<u64>().ok()).min()
     };
-    cgroups.lines().filter_map(line_limit).min()
+    cgroups.lines().filter_map(limit_for_line).min()
 }
 
 #[cfg(test)]

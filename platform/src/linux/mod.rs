@@ -38,7 +38,7 @@ impl Platform for Linux {
         None
     }
 
-    fn open_direct(&self, path: &Path) -> Option<File> {
+    fn open_for_direct_io(&self, path: &Path) -> Option<File> {
         let flags = i32::try_from(OFlags::DIRECT.bits()).ok()?;
         File::options().write(true).custom_flags(flags).open(path).ok()
     }
@@ -103,8 +103,8 @@ fn read_usage() -> ProcResult<ProcessUsage> {
     Ok(ProcessUsage {
         cpu_time: from_ticks(stat.utime + stat.stime),
         resident_bytes: stat.rss * procfs::page_size(),
-        threads: u64::try_from(stat.num_threads).ok(),
-        open_files: Some(process.fd_count()? as u64),
+        thread_count: u64::try_from(stat.num_threads).ok(),
+        open_file_count: Some(process.fd_count()? as u64),
         uptime: Some(Duration::from_micros(micros_since_boot()).saturating_sub(from_ticks(stat.starttime))),
     })
 }
@@ -118,7 +118,8 @@ mod tests {
         let file = tempfile::NamedTempFile::new().expect("create file");
         // Not every file system supports direct I/O.
         let is_supported = rustix::fs::fcntl_setfl(&file, OFlags::DIRECT).is_ok();
-        let flags = Linux.open_direct(file.path()).map(|file| rustix::fs::fcntl_getfl(file).expect("flags"));
+        let flags =
+            Linux.open_for_direct_io(file.path()).map(|file| rustix::fs::fcntl_getfl(file).expect("flags"));
         assert_eq!(flags.is_some_and(|flags| flags.contains(OFlags::DIRECT)), is_supported);
     }
 }

@@ -4,7 +4,7 @@
 //! or tear unsynced writes in a simulated crash.
 
 pub mod atomic_file;
-mod direct;
+mod direct_io;
 mod real;
 mod sim;
 
@@ -16,11 +16,11 @@ pub use real::RealDisk;
 pub use sim::SimDisk;
 
 /// Source buffer for [`File::zero_fill`].
-static ZEROS: AlignedBuffer = AlignedBuffer([0; direct::WRITE_BYTES_MAX]);
+static ZEROS: AlignedBuffer = AlignedBuffer([0; direct_io::WRITE_BYTES_MAX]);
 
 /// A buffer aligned for direct I/O.
 #[repr(align(4096))]
-struct AlignedBuffer([u8; direct::WRITE_BYTES_MAX]);
+struct AlignedBuffer([u8; direct_io::WRITE_BYTES_MAX]);
 
 /// A blocking file system. A crash may lose or tear any unsynced change, in any order.
 pub trait Disk: Send + Sync + 'static {

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::{fs, io};
 
-use super::direct::DirectFile;
+use super::direct_io::DirectFile;
 use super::{Disk, File, FileLockGuard};
 
 /// The operating system's file system. Uses positional I/O, direct writes for whole blocks, `fdatasync`,
@@ -78,13 +78,13 @@ impl Disk for RealDisk {
 
 struct RealFile {
     file: fs::File,
-    direct: Option<DirectFile>,
+    direct_io_file: Option<DirectFile>,
 }
 
 impl RealFile {
     /// Wraps `file`, which must have been opened from `path`.
     fn new(file: fs::File, path: &Path) -> RealFile {
-        RealFile { file, direct: DirectFile::open(path) }
+        RealFile { file, direct_io_file: DirectFile::open(path) }
     }
 }
 
@@ -94,7 +94,7 @@ impl File for RealFile {
     }
 
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        let written = match &self.direct {
+        let written = match &self.direct_io_file {
             Some(direct) => direct.write_blocks(offset, bytes)?,
             None => 0,
         };
@@ -106,7 +106,7 @@ impl File for RealFile {
     }
 
     fn drop_cache(&self) -> io::Result<()> {
-        platform::drop_cache(&self.file)
+        platform::evict_from_page_cache(&self.file)
     }
 
     fn len(&self) -> io::Result<u64> {

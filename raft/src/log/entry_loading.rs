@@ -7,7 +7,7 @@ use bytes::Bytes;
 use primitives::ShardId;
 
 use super::record::WalRecord;
-use super::shard::{EntryLocation, EntrySource};
+use super::shard_state::{EntryLocation, EntrySource};
 use crate::types::Entry;
 
 /// The maximum size of one read that covers several neighbouring entries.
@@ -39,7 +39,7 @@ pub(super) fn load_entries(shard: ShardId, sources: Vec<EntrySource>) -> io::Res
 
 /// Reads one entry with blocking I/O.
 pub(super) fn read_entry(shard: ShardId, index: u64, location: &EntryLocation) -> io::Result<Entry> {
-    let bytes = read_bytes(location, location.offset, location.bytes)?;
+    let bytes = read_bytes(location, location.offset, location.record_bytes)?;
     decode_entry(shard, index, location, &bytes)
 }
 
@@ -48,10 +48,10 @@ fn can_coalesce(adjacent_entries: &[(u64, EntryLocation)], location: &EntryLocat
     let (Some((_, first)), Some((_, last))) = (adjacent_entries.first(), adjacent_entries.last()) else {
         return true;
     };
-    let gap = location.offset.checked_sub(last.offset + last.bytes);
+    let gap = location.offset.checked_sub(last.offset + last.record_bytes);
     Arc::ptr_eq(&last.segment, &location.segment)
         && gap.is_some_and(|gap| gap <= GAP_BYTES_MAX)
-        && location.offset + location.bytes - first.offset <= READ_BYTES_MAX
+        && location.offset + location.record_bytes - first.offset <= READ_BYTES_MAX
 }
 
 /// Loads all of `adjacent_entries` with one read, appends them to `entries` and clears `adjacent_entries`.
@@ -64,10 +64,10 @@ fn read_adjacent_entries(
         return Ok(());
     };
     let start = first.offset;
-    let bytes = read_bytes(first, start, last.offset + last.bytes - start)?;
+    let bytes = read_bytes(first, start, last.offset + last.record_bytes - start)?;
     for (index, location) in adjacent_entries.drain(..) {
         let from = (location.offset - start) as usize;
-        let record = bytes.slice(from..from + location.bytes as usize);
+        let record = bytes.slice(from..from + location.record_bytes as usize);
         entries.push(decode_entry(shard, index, &location, &record)?);
     }
     Ok(())

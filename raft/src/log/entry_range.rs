@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn leaders_survive_truncation_and_purge() {
+    fn remaining_entries_keep_their_leader_after_truncation_and_purge() {
         let mut range = range_with_entries(&[(1, 0), (1, 1), (2, 2), (2, 3), (4, 4)]);
         assert_eq!(range.last_log_id_per_leader(0, 4), [log_id(1, 1), log_id(2, 3), log_id(4, 4)]);
         range.truncate_after(Some(log_id(2, 2)));
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn gap_is_rejected_except_in_new_log() {
+    fn index_gap_is_rejected_except_in_new_log() {
         let mut range = range_with_entries(&[(1, 7)]);
         assert!(range.append(log_id(1, 9)).is_err());
         range.purge(log_id(1, 20));

@@ -56,10 +56,10 @@ pub enum Error {
     /// Each segment starts with a summary of every shard's log state (a checkpoint). Together, these
     /// checkpoints exceed their size limit.
     #[error(
-        "the checkpoint for {shards} shards is {bytes} bytes, more than a quarter of a segment; increase \
+        "the checkpoint for {shard_count} shards is {bytes} bytes, more than a quarter of a segment; increase \
          segment_bytes"
     )]
-    CheckpointTooLarge { shards: usize, bytes: usize },
+    CheckpointTooLarge { shard_count: usize, bytes: usize },
     /// A log thread panicked, or exited after reporting a failure.
     #[error("a background thread of the log in {path} has exited; see the earlier messages for the cause")]
     ThreadExited { path: PathBuf },

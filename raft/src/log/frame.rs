@@ -59,7 +59,7 @@ impl FrameHeader {
 
 /// Returns the header checksum of a frame completed by [`seal`]. It covers the whole frame, because the
 /// header contains the checksum of the body.
-pub(super) fn checksum(frame: &[u8]) -> u32 {
+pub(super) fn header_checksum(frame: &[u8]) -> u32 {
     u32::from_le_bytes(frame[28..32].try_into().expect("four bytes"))
 }
 

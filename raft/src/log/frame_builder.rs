@@ -5,9 +5,9 @@ use std::sync::Arc;
 use primitives::ShardId;
 
 use super::frame;
-use super::queue::SyncWaiter;
 use super::record::WalRecord;
-use super::shard::SharedShardState;
+use super::shard_state::SharedShardLogState;
+use super::write_queue::SyncWaiter;
 
 /// Maximum buffer capacity retained between frames.
 const RETAINED_BYTES_MAX: usize = 8 << 20;
@@ -19,22 +19,22 @@ pub(super) struct FrameBuilder {
     pub(super) record_count: u32,
     /// Whether the frame has a record that a caller requested. The log also writes records of its own:
     /// checkpoints, and entries copied from older segment files.
-    pub(super) has_requests: bool,
+    pub(super) has_caller_records: bool,
     /// Whether an older segment file may become unused once the frame is synced.
     pub(super) may_free_segments: bool,
-    pub(super) pending_locations: Vec<PendingLocation>,
-    pub(super) waiters: Vec<SyncWaiter>,
+    pub(super) pending_locations: Vec<PendingEntryLocation>,
+    pub(super) sync_waiters: Vec<SyncWaiter>,
 }
 
 /// The position that an entry will have in the segment once the frame is synced.
-pub(super) struct PendingLocation {
-    pub(super) shard: Arc<SharedShardState>,
-    pub(super) index: u64,
+pub(super) struct PendingEntryLocation {
+    pub(super) shard_state: Arc<SharedShardLogState>,
+    pub(super) log_index: u64,
     /// For a new entry, the id returned by [`super::shard::ShardLogState::append`]. `None` for an entry
     /// copied from an older segment.
     pub(super) append_id: Option<u64>,
     pub(super) offset: u32,
-    pub(super) bytes: u32,
+    pub(super) size_bytes: u32,
 }
 
 impl FrameBuilder {
@@ -42,9 +42,9 @@ impl FrameBuilder {
         self.buffer.clear();
         self.buffer.shrink_to(RETAINED_BYTES_MAX);
         self.buffer.resize(frame::HEADER_BYTES, 0);
-        (self.record_count, self.has_requests, self.may_free_segments) = (0, false, false);
+        (self.record_count, self.has_caller_records, self.may_free_segments) = (0, false, false);
         self.pending_locations.clear();
-        self.waiters.clear();
+        self.sync_waiters.clear();
     }
 
     /// Returns the frame's current size in bytes, including the header.

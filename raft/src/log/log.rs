@@ -7,19 +7,19 @@ use std::sync::Arc;
 use primitives::ShardId;
 use tokio::sync::watch;
 
-use super::allocator::SegmentAllocator;
-use super::driver::WriterDriver;
 use super::error::Error;
 use super::high_water_mark::SegmentHighWaterMark;
 use super::options::Options;
 use super::recovery::{RecoveredLog, recover};
 use super::segment::{self, Segment};
+use super::segment_allocator::SegmentAllocator;
 use super::segment_pool::SegmentPool;
 use super::shard_log::ShardLog;
-use super::shared::SharedLogState;
+use super::shared_state::SharedLogState;
 use super::shutdown_marker::CleanShutdownMarker;
 use super::stats::Stats;
 use super::writer::{ResumeState, Writer};
+use super::writer_driver::WriterDriver;
 use crate::blocking;
 use crate::disk::Disk;
 
@@ -42,42 +42,55 @@ impl Log {
         options.validate()?;
         disk.create_dir(dir).map_err(Error::io("create", dir))?;
         let recovered = recover(&*disk, dir)?;
-        let marker = CleanShutdownMarker::new(Arc::clone(&disk), dir);
-        marker.check(recovered.end, recovered.torn_at)?;
-        let RecoveredLog { mut replay, mut segments, mut preallocated, mut offset, end, torn_at } = recovered;
-        warn_if_torn(dir, torn_at);
-        let last_used_number = segments.back().map_or(0, |segment| segment.number);
-        let newest_number = |preallocated: &VecDeque<Segment>| {
-            preallocated.back().map_or(last_used_number, |segment| segment.number)
+        let shutdown_marker = CleanShutdownMarker::new(Arc::clone(&disk), dir);
+        shutdown_marker.check_log_end(recovered.end, recovered.torn_frame_position)?;
+        let RecoveredLog {
+            mut replay_state,
+            mut segments,
+            mut preallocated_segments,
+            mut next_frame_offset,
+            end,
+            torn_frame_position,
+        } = recovered;
+        warn_if_torn(dir, torn_frame_position);
+        let last_used_segment_number = segments.back().map_or(0, |segment| segment.number);
+        let newest_segment_number = |preallocated: &VecDeque<Segment>| {
+            preallocated.back().map_or(last_used_segment_number, |segment| segment.number)
         };
-        let mut high_water_mark = SegmentHighWaterMark::open(&*disk, dir, newest_number(&preallocated))?;
-        if preallocated.iter().any(|segment| segment.size_bytes != options.segment_bytes) {
-            high_water_mark.write(last_used_number)?;
-            remove_preallocated(&*disk, dir, &mut preallocated)?;
+        let mut high_water_mark =
+            SegmentHighWaterMark::open(&*disk, dir, newest_segment_number(&preallocated_segments))?;
+        if preallocated_segments.iter().any(|segment| segment.size_bytes != options.segment_bytes) {
+            high_water_mark.write(last_used_segment_number)?;
+            remove_preallocated_segments(&*disk, dir, &mut preallocated_segments)?;
         }
-        let next_number = newest_number(&preallocated) + 1;
+        let next_segment_number = newest_segment_number(&preallocated_segments) + 1;
         let mut allocator = SegmentAllocator::open(
             Arc::clone(&disk),
             dir,
             options.segment_bytes,
-            next_number,
+            next_segment_number,
             high_water_mark,
         )?;
         if segments.is_empty() {
             let _bypass = allocator.throttle_bypass().engage();
-            let first = preallocated.pop_front().map_or_else(|| allocator.allocate(), Ok)?;
+            let first = preallocated_segments.pop_front().map_or_else(|| allocator.allocate(), Ok)?;
             segments.push_back(Arc::new(first));
-            offset = segment::PAGE_BYTES;
+            next_frame_offset = segment::PAGE_BYTES;
         }
-        let shared = SharedLogState::new(options, replay.build_shards(dir)?);
+        let shared = SharedLogState::new(options, replay_state.build_shards(dir)?);
         // The marker records where the log ended at shutdown. Remove it before a write moves that end.
-        marker.remove()?;
-        let pool = SegmentPool::start(allocator, preallocated, Arc::clone(&shared))?;
-        let next_sequence = replay.next_sequence.unwrap_or(1);
-        let end = end.filter(|_| torn_at.is_none());
-        let resume_state =
-            ResumeState { segments, offset, next_sequence, end, written_states: replay.written_states };
-        let writer = Writer::new(Arc::clone(&shared), pool, marker, resume_state);
+        shutdown_marker.remove()?;
+        let pool = SegmentPool::start(allocator, preallocated_segments, Arc::clone(&shared))?;
+        let next_sequence = replay_state.next_sequence.unwrap_or(1);
+        let log_end = end.filter(|_| torn_frame_position.is_none());
+        let resume_state = ResumeState {
+            segments,
+            next_frame_offset,
+            next_sequence,
+            log_end,
+            written_states: replay_state.written_states,
+        };
+        let writer = Writer::new(Arc::clone(&shared), pool, shutdown_marker, resume_state);
         let driver = Arc::new(WriterDriver::start(shared, writer, dir)?);
         #[cfg(feature = "simulation")]
         driver.spawn_deferred_writer();
@@ -87,11 +100,11 @@ impl Log {
     /// Returns the log of shard `id`. A new shard's log is empty. Only one openraft instance at a time may
     /// write to a shard's log.
     pub fn shard(&self, id: ShardId) -> ShardLog {
-        ShardLog { shard: self.driver.shared.shard(id), driver: Arc::clone(&self.driver) }
+        ShardLog { shard: self.driver.log_state.shard(id), writer_driver: Arc::clone(&self.driver) }
     }
 
     pub fn entry_bytes_max(&self) -> usize {
-        self.driver.shared.options.entry_bytes_max()
+        self.driver.log_state.options.entry_bytes_max()
     }
 
     /// Subscribes to the error that currently prevents allocating the next segment, if any.
@@ -99,11 +112,11 @@ impl Log {
     /// While there is an error, allocation is retried every second and writes continue in the current
     /// segment. The log fails if that segment fills up.
     pub fn watch_allocation_error(&self) -> watch::Receiver<Option<Arc<str>>> {
-        self.driver.shared.watch_allocation_error()
+        self.driver.log_state.watch_allocation_error()
     }
 
     pub fn stats(&self) -> Stats {
-        self.driver.shared.stats()
+        self.driver.log_state.stats()
     }
 
     /// Writes and syncs the queued records and each shard's latest commit index, then stops the log's
@@ -126,8 +139,8 @@ impl Drop for Log {
 }
 
 fn warn_if_torn(dir: &Path, torn_at: Option<(u64, u32)>) {
-    if let Some((number, offset)) = torn_at {
-        let path = segment::file_path(dir, number);
+    if let Some((segment_number, offset)) = torn_at {
+        let path = segment::file_path(dir, segment_number);
         tracing::warn!(
             "discarding torn final frame at byte {offset} of {}; it was never acknowledged",
             path.display()
@@ -136,7 +149,7 @@ fn warn_if_torn(dir: &Path, torn_at: Option<(u64, u32)>) {
 }
 
 /// Removes unused preallocated segments, newest first, so that a crash cannot leave a gap.
-fn remove_preallocated(
+fn remove_preallocated_segments(
     disk: &dyn Disk,
     dir: &Path,
     preallocated: &mut VecDeque<Segment>,

@@ -14,10 +14,7 @@
 //! - `shutdown_marker`: where the log ended at the last clean shutdown.
 //! - `high_water_mark`: records the newest segment that must exist, so that its loss is detected.
 
-mod allocator;
 mod checkpoint;
-mod cleaner;
-mod driver;
 mod entry_loading;
 mod entry_range;
 mod error;
@@ -27,19 +24,22 @@ mod high_water_mark;
 #[expect(clippy::module_inception, reason = "the module defines the `Log` type")]
 mod log;
 mod options;
-mod queue;
 mod reader;
 mod record;
 mod recovery;
 mod replay;
 mod segment;
+mod segment_allocator;
+mod segment_cleaner;
 mod segment_pool;
-mod shard;
 mod shard_log;
-mod shared;
+mod shard_state;
+mod shared_state;
 mod shutdown_marker;
 mod stats;
+mod write_queue;
 mod writer;
+mod writer_driver;
 mod written_state;
 
 pub use error::Error;

@@ -21,7 +21,7 @@ pub struct Options {
     pub queue_bytes: u32,
     /// Size at which a frame (the records that share one sync) stops accepting records. Default: 4 MiB.
     pub frame_bytes_max: u32,
-    /// Where writes run. Default: [`WriteMode::Threads`].
+    /// Where writes run. Default: [`WriteMode::BackgroundThreads`].
     pub write_mode: WriteMode,
     /// Hook that runs once if a write or sync fails or the writer thread panics. It runs before pending
     /// callers are notified. Default: log the error and exit with code 1.
@@ -32,10 +32,10 @@ pub struct Options {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WriteMode {
     /// On a writer thread, with a second thread that allocates segments.
-    Threads,
+    BackgroundThreads,
     /// On the caller's thread, with one sync per call. Simulations use this mode so that they do not depend
     /// on thread scheduling.
-    Caller,
+    CallerThread,
     /// On a task in the runtime that opened the log, after a delay that the simulation chooses.
     #[cfg(feature = "simulation")]
     Deferred,
@@ -78,7 +78,7 @@ impl Default for Options {
             cache_bytes: 64 << 20,
             queue_bytes: 64 << 20,
             frame_bytes_max: 4 << 20,
-            write_mode: WriteMode::Threads,
+            write_mode: WriteMode::BackgroundThreads,
             on_fatal: FatalErrorHook::exit_process(),
         }
     }

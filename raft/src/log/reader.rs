@@ -10,8 +10,8 @@ use openraft::storage::RaftLogReader;
 
 use super::entry_loading;
 use super::options::WriteMode;
-use super::shard::{EntrySource, ShardLogState, entry_bytes};
 use super::shard_log::ShardLog;
+use super::shard_state::{EntrySource, ShardLogState, entry_bytes};
 use crate::blocking;
 use crate::types::{Entry, LogId, RaftTypes, Vote};
 
@@ -23,12 +23,12 @@ impl ShardLog {
     /// Reads the available entries in `from..to`, in order, up to `bytes_max` bytes. The first entry is
     /// returned even if it exceeds the limit.
     async fn read_entries(&self, from: u64, to: u64, bytes_max: usize) -> io::Result<Vec<Entry>> {
-        let sources = locate_entries(&self.shard.state(), from, to, bytes_max);
+        let sources = locate_entries(&self.shard.lock_state(), from, to, bytes_max);
         let cached_count = sources.iter().filter(|source| matches!(source, EntrySource::Cached(_))).count();
         let uncached_count = sources.len() - cached_count;
-        self.driver.shared.counters.record_rereads(uncached_count);
+        self.writer_driver.log_state.counters.record_rereads(uncached_count);
         let shard = self.shard.id;
-        if uncached_count == 0 || self.driver.shared.options.write_mode == WriteMode::Caller {
+        if uncached_count == 0 || self.writer_driver.log_state.options.write_mode == WriteMode::CallerThread {
             return entry_loading::load_entries(shard, sources);
         }
         blocking::run(move || entry_loading::load_entries(shard, sources)).await?
@@ -37,9 +37,9 @@ impl ShardLog {
     /// Reads the next batch for `entries_stream`. The batch is empty at the end of the range or of the log.
     /// The first batch skips entries that were removed from the log. For a later batch, a removed entry is an
     /// error.
-    async fn next_batch(&self, from: u64, to: u64, has_started: bool) -> io::Result<Vec<Entry>> {
+    async fn next_batch(&self, from: u64, to: u64, is_later_batch: bool) -> io::Result<Vec<Entry>> {
         let entries = self.read_entries(from, to, READ_BYTES_MAX).await?;
-        if has_started && entries.first().is_some_and(|first| first.log_id.index != from) {
+        if is_later_batch && entries.first().is_some_and(|first| first.log_id.index != from) {
             let message = format!("shard {}: entry {from} was removed during the read", self.shard.id);
             return Err(io::Error::other(message));
         }
@@ -55,7 +55,7 @@ fn locate_entries(state: &ShardLogState, from: u64, to: u64, bytes_max: usize) -
         let source = state.find_entry(index).expect("every index in the log's range has an entry");
         bytes += match &source {
             EntrySource::Cached(entry) => entry_bytes(entry),
-            EntrySource::Stored(_, location) => location.bytes as usize,
+            EntrySource::Stored(_, location) => location.record_bytes as usize,
         };
         if bytes > bytes_max && !sources.is_empty() {
             break;
@@ -91,7 +91,7 @@ impl RaftLogReader<RaftTypes> for ShardLog {
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
-        Ok(self.shard.state().vote)
+        Ok(self.shard.lock_state().vote)
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
@@ -105,8 +105,8 @@ impl RaftLogReader<RaftTypes> for ShardLog {
     {
         let (from, to) = to_half_open_bounds(&range);
         let log = self.clone();
-        let batches = stream::try_unfold((log, from, false), move |(log, next, has_started)| async move {
-            let entries = log.next_batch(next, to, has_started).await?;
+        let batches = stream::try_unfold((log, from, false), move |(log, next, is_later_batch)| async move {
+            let entries = log.next_batch(next, to, is_later_batch).await?;
             let next = entries.last().map(|last| last.log_id.index + 1);
             Ok::<_, io::Error>(next.map(|next| (entries, (log, next, true))))
         });
@@ -116,6 +116,6 @@ impl RaftLogReader<RaftTypes> for ShardLog {
     /// Needs no I/O, because the shard's in-memory state records the leader of each entry.
     async fn get_key_log_ids(&mut self, range: RangeInclusive<LogId>) -> io::Result<Vec<LogId>> {
         let (first, last) = (*range.start(), *range.end());
-        Ok(self.shard.state().entry_range.last_log_id_per_leader(first.index, last.index))
+        Ok(self.shard.lock_state().entry_range.last_log_id_per_leader(first.index, last.index))
     }
 }

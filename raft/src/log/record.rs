@@ -64,7 +64,7 @@ impl WalRecord {
     }
 
     /// Appends the encoded record to `buffer`. An entry's payload is copied once and not re-encoded.
-    pub(super) fn encode(&self, shard: ShardId, seed: u32, buffer: &mut Vec<u8>) {
+    pub(super) fn encode(&self, shard: ShardId, checksum_seed: u32, buffer: &mut Vec<u8>) {
         let start = buffer.len();
         buffer.extend_from_slice(&[self.kind(), 0]);
         buffer.extend_from_slice(&shard.0.to_le_bytes());
@@ -73,14 +73,14 @@ impl WalRecord {
         let body_len = buffer.len() - start - HEADER_BYTES;
         let body_len = u32::try_from(body_len).expect("record fits in a segment of at most 1 GiB");
         buffer[start + 4..start + 8].copy_from_slice(&body_len.to_le_bytes());
-        let crc = checksum(seed, &buffer[start..]);
+        let crc = checksum(checksum_seed, &buffer[start..]);
         buffer[start + 8..start + 12].copy_from_slice(&crc.to_le_bytes());
     }
 
     fn encode_body(&self, buffer: &mut Vec<u8>) {
         match self {
             WalRecord::Vote(vote) => {
-                encode_leader(vote.leader_id, buffer);
+                encode_leader_id(vote.leader_id, buffer);
                 buffer.push(vote.committed.into());
             }
             WalRecord::Committed(id) | WalRecord::TruncateAfter(id) => {
@@ -99,13 +99,13 @@ impl WalRecord {
     ///
     /// # Errors
     /// Returns the reason if the record is invalid. No input causes a panic.
-    pub(super) fn decode(bytes: &Bytes, seed: u32) -> Result<(ShardId, WalRecord, usize), String> {
+    pub(super) fn decode(bytes: &Bytes, checksum_seed: u32) -> Result<(ShardId, WalRecord, usize), String> {
         let header: &[u8; HEADER_BYTES] = bytes.first_chunk().ok_or("truncated record header")?;
         let len = HEADER_BYTES + u32::from_le_bytes([header[4], header[5], header[6], header[7]]) as usize;
         if len > bytes.len() {
             return Err(format!("record length is {len} bytes, but only {} remain", bytes.len()));
         }
-        if checksum(seed, &bytes[..len]).to_le_bytes() != header[8..12] {
+        if checksum(checksum_seed, &bytes[..len]).to_le_bytes() != header[8..12] {
             return Err("record checksum mismatch".to_owned());
         }
         let shard = ShardId(u16::from_le_bytes([header[2], header[3]]));
@@ -121,7 +121,7 @@ fn checksum(seed: u32, record: &[u8]) -> u32 {
 fn decode_body(kind: u8, mut body: Bytes) -> Result<WalRecord, String> {
     let record = match kind {
         KIND_VOTE => {
-            let leader_id = decode_leader(&mut body)?;
+            let leader_id = decode_leader_id(&mut body)?;
             WalRecord::Vote(Vote { leader_id, committed: take_bytes::<1>(&mut body)? == [1] })
         }
         KIND_COMMITTED => WalRecord::Committed(decode_optional_log_id(&mut body)?),
@@ -175,23 +175,23 @@ fn decode_entry(kind: u8, body: &mut Bytes) -> Result<Entry, String> {
     Ok(Entry { log_id, payload })
 }
 
-fn encode_leader(leader: LeaderId, buffer: &mut Vec<u8>) {
+fn encode_leader_id(leader: LeaderId, buffer: &mut Vec<u8>) {
     buffer.extend_from_slice(&leader.term.to_le_bytes());
     buffer.extend_from_slice(&leader.node_id.to_le_bytes());
 }
 
-fn decode_leader(body: &mut Bytes) -> Result<LeaderId, String> {
+fn decode_leader_id(body: &mut Bytes) -> Result<LeaderId, String> {
     let term = u64::from_le_bytes(take_bytes(body)?);
     Ok(LeaderId { term, node_id: u64::from_le_bytes(take_bytes(body)?) })
 }
 
 fn encode_log_id(id: LogId, buffer: &mut Vec<u8>) {
-    encode_leader(id.leader_id, buffer);
+    encode_leader_id(id.leader_id, buffer);
     buffer.extend_from_slice(&id.index.to_le_bytes());
 }
 
 fn decode_log_id(body: &mut Bytes) -> Result<LogId, String> {
-    let leader_id = decode_leader(body)?;
+    let leader_id = decode_leader_id(body)?;
     Ok(LogId { leader_id, index: u64::from_le_bytes(take_bytes(body)?) })
 }
 

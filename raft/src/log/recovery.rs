@@ -17,19 +17,19 @@ use crate::disk::Disk;
 
 /// The result of reading a log to its end.
 pub(super) struct RecoveredLog {
-    pub(super) replay: ReplayState,
+    pub(super) replay_state: ReplayState,
     /// Segments that contain frames, oldest first. Writing resumes in the last one. Empty for a new log.
     pub(super) segments: VecDeque<Arc<Segment>>,
     /// Unused segments that follow `segments`.
-    pub(super) preallocated: VecDeque<Segment>,
+    pub(super) preallocated_segments: VecDeque<Segment>,
     /// Offset of the next frame in the last of `segments`.
-    pub(super) offset: u32,
+    pub(super) next_frame_offset: u32,
     /// Position of the last intact frame, or `None` for a new log.
     pub(super) end: Option<LogEnd>,
     /// Segment number and offset of a torn final frame: its header has the next sequence number after `end`,
     /// but its body is invalid. A torn frame is forgotten if an intact frame with the same sequence number
     /// follows it, because the log was then continued after an earlier crash.
-    pub(super) torn_at: Option<(u64, u32)>,
+    pub(super) torn_frame_position: Option<(u64, u32)>,
 }
 
 /// Reads and replays the segments in `dir`.
@@ -40,33 +40,42 @@ pub(super) fn recover(disk: &dyn Disk, dir: &Path) -> Result<RecoveredLog, Error
     let segment_numbers = segment::list_numbers(disk, dir)?;
     let segments = segment_numbers.into_iter().map(|number| Segment::open(disk, dir, number).map(Arc::new));
     let segments = segments.collect::<Result<Vec<_>, Error>>()?;
-    let replay = ReplayState::default();
+    let replay_state = ReplayState::default();
     let mut scanner = SegmentScanner {
         segments: &segments,
-        replay,
+        replay_state,
         segment_index: 0,
-        offset: PAGE_BYTES,
+        next_frame_offset: PAGE_BYTES,
         end: None,
-        torn_at: None,
+        torn_frame_position: None,
     };
     scanner.read_all()?;
     disk.sync_dir(dir).map_err(Error::sync(dir))?;
-    let SegmentScanner { replay, segment_index, offset, end, torn_at, .. } = scanner;
-    let used_count = if replay.next_sequence.is_some() { segment_index + 1 } else { 0 };
+    let SegmentScanner { replay_state, segment_index, next_frame_offset, end, torn_frame_position, .. } =
+        scanner;
+    let used_segment_count = if replay_state.next_sequence.is_some() { segment_index + 1 } else { 0 };
     let mut segments = VecDeque::from(segments);
-    let preallocated = segments.split_off(used_count).into_iter().filter_map(Arc::into_inner).collect();
-    Ok(RecoveredLog { replay, segments, preallocated, offset, end, torn_at })
+    let preallocated_segments =
+        segments.split_off(used_segment_count).into_iter().filter_map(Arc::into_inner).collect();
+    Ok(RecoveredLog {
+        replay_state,
+        segments,
+        preallocated_segments,
+        next_frame_offset,
+        end,
+        torn_frame_position,
+    })
 }
 
 struct SegmentScanner<'a> {
     segments: &'a [Arc<Segment>],
-    replay: ReplayState,
+    replay_state: ReplayState,
     /// Index of the segment that contains the last frame read.
     segment_index: usize,
     /// Offset just past that frame.
-    offset: u32,
+    next_frame_offset: u32,
     end: Option<LogEnd>,
-    torn_at: Option<(u64, u32)>,
+    torn_frame_position: Option<(u64, u32)>,
 }
 
 impl SegmentScanner<'_> {
@@ -74,10 +83,10 @@ impl SegmentScanner<'_> {
         let mut bytes = Bytes::new();
         for (index, segment) in self.segments.iter().enumerate() {
             bytes = read_from_device(segment, bytes)?;
-            if verified_frame_at(segment, &bytes, PAGE_BYTES, self.replay.next_sequence).is_none() {
+            if verified_frame_at(segment, &bytes, PAGE_BYTES, self.replay_state.next_sequence).is_none() {
                 return self.check_log_ends_before_segment(index, bytes);
             }
-            (self.segment_index, self.offset) = (index, PAGE_BYTES);
+            (self.segment_index, self.next_frame_offset) = (index, PAGE_BYTES);
             self.read_segment(segment, &bytes)?;
         }
         Ok(())
@@ -85,18 +94,20 @@ impl SegmentScanner<'_> {
 
     /// Replays a segment's frames up to the first offset that has no valid frame.
     fn read_segment(&mut self, segment: &Arc<Segment>, bytes: &Bytes) -> Result<(), Error> {
-        while let Some(frame) = verified_frame_at(segment, bytes, self.offset, self.replay.next_sequence) {
-            self.replay.apply(&frame)?;
-            self.offset += u32::try_from(frame.bytes.len()).expect("frame fits in its segment");
+        while let Some(frame) =
+            verified_frame_at(segment, bytes, self.next_frame_offset, self.replay_state.next_sequence)
+        {
+            self.replay_state.apply(&frame)?;
+            self.next_frame_offset += u32::try_from(frame.bytes.len()).expect("frame fits in its segment");
             self.end = Some(LogEnd {
                 segment: segment.number,
-                offset: self.offset,
-                sequence: frame.header.sequence,
-                checksum: frame::checksum(&frame.bytes),
+                offset: self.next_frame_offset,
+                frame_sequence: frame.header.sequence,
+                frame_checksum: frame::header_checksum(&frame.bytes),
             });
-            self.torn_at = None;
+            self.torn_frame_position = None;
         }
-        self.check_no_later_frame(segment, bytes, self.offset)
+        self.check_no_later_frame(segment, bytes, self.next_frame_offset)
     }
 
     /// Checks that no frame at or after offset `from` has a higher sequence number than expected. If a header
@@ -109,7 +120,7 @@ impl SegmentScanner<'_> {
             .get(from as usize..)
             .and_then(|bytes| frame::FrameHeader::decode(bytes, segment.checksum_seed));
         if header.is_some_and(|header| header.sequence == self.expected_sequence()) {
-            self.torn_at.get_or_insert((segment.number, from));
+            self.torn_frame_position.get_or_insert((segment.number, from));
         }
         match self.first_later_frame(segment, bytes, from) {
             Some((offset, sequence)) => Err(self.corruption_error(format!(
@@ -122,7 +133,7 @@ impl SegmentScanner<'_> {
 
     /// Returns the sequence number of the next frame. A new log starts at 1.
     fn expected_sequence(&self) -> u64 {
-        self.replay.next_sequence.unwrap_or(1)
+        self.replay_state.next_sequence.unwrap_or(1)
     }
 
     fn first_later_frame(&self, segment: &Segment, bytes: &Bytes, from: u32) -> Option<(u32, u64)> {
@@ -134,27 +145,27 @@ impl SegmentScanner<'_> {
     }
 
     fn corruption_error(&self, reason: String) -> Error {
-        self.segments[self.segment_index].corruption_error(self.offset, reason)
+        self.segments[self.segment_index].corruption_error(self.next_frame_offset, reason)
     }
 
     /// Checks that the log ends before the segment at `index`: no frame in it or in a newer segment may have
     /// a higher sequence number than expected. `bytes` holds the contents of that segment.
     fn check_log_ends_before_segment(&mut self, index: usize, mut bytes: Bytes) -> Result<(), Error> {
-        let is_log_empty = self.replay.next_sequence.is_none();
+        let is_log_empty = self.replay_state.next_sequence.is_none();
         if is_log_empty && self.segments[0].number != 1 {
             return Err(
                 self.corruption_error("the oldest segment does not start with a valid frame".to_owned())
             );
         }
-        for (position, segment) in self.segments.iter().enumerate().skip(index) {
-            if position > index {
+        for (checked_index, segment) in self.segments.iter().enumerate().skip(index) {
+            if checked_index > index {
                 bytes = read_from_device(segment, bytes)?;
             }
             let later_frame = self.first_later_frame(segment, &bytes, PAGE_BYTES);
-            if position == index && later_frame.is_some_and(|(offset, _)| offset != PAGE_BYTES) {
+            if checked_index == index && later_frame.is_some_and(|(offset, _)| offset != PAGE_BYTES) {
                 // This segment has valid frame headers after an unreadable start, so report the corruption
                 // here instead of in the previous segment.
-                (self.segment_index, self.offset) = (index, PAGE_BYTES);
+                (self.segment_index, self.next_frame_offset) = (index, PAGE_BYTES);
             }
             self.check_no_later_frame(segment, &bytes, PAGE_BYTES)?;
         }
@@ -162,14 +173,14 @@ impl SegmentScanner<'_> {
     }
 }
 
-/// Reads a whole segment from the device, bypassing the page cache. Reuses the buffer `previous`, because the
+/// Reads a whole segment from the device, bypassing the page cache. Reuses the buffer `reusable_buffer`, because the
 /// page faults of a new buffer would cost more than the read.
 ///
 /// Recovery must read only durable data. The file is synced first, because a killed process may have left its
 /// last frame unsynced. Its cached pages are then dropped: after a failed sync, the kernel marks the
 /// unwritten pages as clean, so the cache may hold a frame that never reached the disk.
-fn read_from_device(segment: &Segment, previous: Bytes) -> Result<Bytes, Error> {
-    let mut bytes = Vec::from(previous);
+fn read_from_device(segment: &Segment, reusable_buffer: Bytes) -> Result<Bytes, Error> {
+    let mut bytes = Vec::from(reusable_buffer);
     if bytes.len() != segment.size_bytes as usize {
         bytes = vec![0; segment.size_bytes as usize];
     }

@@ -14,7 +14,7 @@ use super::error::Error;
 use super::frame;
 use super::record::WalRecord;
 use super::segment::{PAGE_BYTES, Segment};
-use super::shard::{EntryLocation, ShardLogState, SharedShardState};
+use super::shard_state::{EntryLocation, ShardLogState, SharedShardLogState};
 use super::written_state::WrittenShardState;
 
 /// The state produced by the frames replayed so far.
@@ -46,7 +46,7 @@ impl ReplayState {
     /// Applies the next frame. Fails if its records are inconsistent with earlier ones, which means that
     /// synced data was lost or altered.
     pub(super) fn apply(&mut self, frame: &VerifiedFrame<'_>) -> Result<(), Error> {
-        let corrupt =
+        let corruption_error =
             |pos: usize, reason: String| frame.segment.corruption_error(frame.offset + to_u32(pos), reason);
         let end = frame::HEADER_BYTES + frame.header.body_bytes as usize;
         let mut pos = frame::HEADER_BYTES;
@@ -54,32 +54,43 @@ impl ReplayState {
         for _ in 0..frame.header.record_count {
             let rest = frame.bytes.slice(pos..end);
             let (shard, record, len) = WalRecord::decode(&rest, frame.segment.checksum_seed)
-                .map_err(|reason| corrupt(pos, reason))?;
+                .map_err(|reason| corruption_error(pos, reason))?;
             match record {
                 WalRecord::Checkpoint(_) if !frame.header.is_first_in_segment => {
-                    return Err(corrupt(pos, "checkpoint outside the first frame of the segment".to_owned()));
+                    return Err(corruption_error(
+                        pos,
+                        "checkpoint outside the first frame of the segment".to_owned(),
+                    ));
                 }
                 WalRecord::Checkpoint(checkpoint) => {
                     let checkpoint_state = WrittenShardState::from_checkpoint(&checkpoint);
-                    self.apply_checkpoint(shard, checkpoint_state).map_err(|reason| corrupt(pos, reason))?;
+                    self.apply_checkpoint(shard, checkpoint_state)
+                        .map_err(|reason| corruption_error(pos, reason))?;
                     missing_checkpoints.remove(&shard);
                 }
                 record => {
                     let location = EntryLocation {
                         segment: Arc::clone(frame.segment),
                         offset: frame.offset + to_u32(pos),
-                        bytes: to_u32(len),
+                        record_bytes: to_u32(len),
                     };
-                    self.apply_record(shard, &record, location).map_err(|reason| corrupt(pos, reason))?;
+                    self.apply_record(shard, &record, location)
+                        .map_err(|reason| corruption_error(pos, reason))?;
                 }
             }
             pos += len;
         }
         if pos != end {
-            return Err(corrupt(pos, "trailing bytes after the last record of the frame".to_owned()));
+            return Err(corruption_error(
+                pos,
+                "trailing bytes after the last record of the frame".to_owned(),
+            ));
         }
         if let Some(shard) = missing_checkpoints.first() {
-            return Err(corrupt(frame::HEADER_BYTES, format!("missing checkpoint for shard {shard}")));
+            return Err(corruption_error(
+                frame::HEADER_BYTES,
+                format!("missing checkpoint for shard {shard}"),
+            ));
         }
         self.next_sequence = Some(frame.header.sequence + 1);
         Ok(())
@@ -122,7 +133,7 @@ impl ReplayState {
         location: EntryLocation,
     ) -> Result<(), String> {
         let written_state = self.written_states.entry(shard).or_default();
-        written_state.apply(record, location.segment.number, location.bytes.into())?;
+        written_state.apply(record, location.segment.number, location.record_bytes.into())?;
         let entries = self.entry_locations.entry(shard).or_default();
         if matches!(record, WalRecord::Reset) {
             entries.locations.clear();
@@ -141,16 +152,20 @@ impl ReplayState {
     pub(super) fn build_shards(
         &mut self,
         dir: &Path,
-    ) -> Result<BTreeMap<ShardId, Arc<SharedShardState>>, Error> {
+    ) -> Result<BTreeMap<ShardId, Arc<SharedShardLogState>>, Error> {
         let mut shards = BTreeMap::new();
         for (&id, written_state) in &self.written_states {
             let entries = self.entry_locations.remove(&id).unwrap_or_default();
-            let first = entries.first_index;
+            let first_index = entries.first_index;
             let locations: Option<Vec<EntryLocation>> = entries.locations.iter().cloned().collect();
             let locations = locations.ok_or_else(|| {
                 let located_count =
                     entries.locations.iter().take_while(|location| location.is_some()).count();
-                Error::MissingEntry { shard: id, index: first + located_count as u64, path: dir.to_owned() }
+                Error::MissingEntry {
+                    shard: id,
+                    index: first_index + located_count as u64,
+                    path: dir.to_owned(),
+                }
             })?;
             let state = ShardLogState::from_recovery(
                 written_state.vote,
@@ -158,7 +173,7 @@ impl ReplayState {
                 written_state.entry_range.clone(),
                 locations,
             );
-            shards.insert(id, SharedShardState::new(id, state));
+            shards.insert(id, SharedShardLogState::new(id, state));
         }
         Ok(shards)
     }

@@ -12,11 +12,11 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, TryRecvError, channel}
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use super::allocator::SegmentAllocator;
 use super::error::Error;
 use super::options::WriteMode;
 use super::segment::Segment;
-use super::shared::SharedLogState;
+use super::segment_allocator::SegmentAllocator;
+use super::shared_state::SharedLogState;
 use crate::io_throttle::{BypassGuard, ThrottleBypass};
 
 /// Interval between allocation retries while the disk is full.
@@ -38,7 +38,7 @@ enum SegmentSource {
     Inline(Box<SegmentAllocator>),
     Thread {
         requests: Option<Sender<AllocatorRequest>>,
-        allocated: Receiver<Result<Segment, Error>>,
+        segment_receiver: Receiver<Result<Segment, Error>>,
         thread: Option<JoinHandle<()>>,
     },
 }
@@ -55,10 +55,10 @@ impl SegmentPool {
     pub(super) fn start(
         allocator: SegmentAllocator,
         preallocated: VecDeque<Segment>,
-        shared: Arc<SharedLogState>,
+        log_state: Arc<SharedLogState>,
     ) -> Result<SegmentPool, Error> {
         let (dir, throttle_bypass) = (allocator.dir().to_owned(), allocator.throttle_bypass().clone());
-        if shared.options.write_mode != WriteMode::Threads {
+        if log_state.options.write_mode != WriteMode::BackgroundThreads {
             return Ok(SegmentPool {
                 preallocated,
                 dir,
@@ -68,14 +68,14 @@ impl SegmentPool {
             });
         }
         let (requests, request_receiver) = channel();
-        let (allocated_sender, allocated) = channel();
-        let worker =
-            AllocatorThread { allocator, allocated: allocated_sender, shared, has_pending_request: false };
+        let (segment_sender, segment_receiver) = channel();
+        let worker = AllocatorThread { allocator, segment_sender, log_state, has_pending_request: false };
         let thread = thread::Builder::new()
             .name("log-segments".to_owned())
             .spawn(move || worker.run(&request_receiver))
             .map_err(|source| Error::ThreadSpawn { source })?;
-        let source = SegmentSource::Thread { requests: Some(requests), allocated, thread: Some(thread) };
+        let source =
+            SegmentSource::Thread { requests: Some(requests), segment_receiver, thread: Some(thread) };
         let pool = SegmentPool { preallocated, dir, throttle_bypass, bypass_guard: None, source };
         if pool.preallocated.is_empty() {
             pool.send_to_allocator(AllocatorRequest::Allocate);
@@ -83,10 +83,10 @@ impl SegmentPool {
         Ok(pool)
     }
 
-    /// Reports that `remaining` of the current segment's `total` bytes are free. Once less than a quarter is
+    /// Reports that `remaining_bytes` of the current segment's `total_bytes` bytes are free. Once less than a quarter is
     /// free, allocation runs unthrottled, so that the next segment is ready in time even on a slow disk.
-    pub(super) fn report_remaining_bytes(&mut self, remaining: u32, total: u32) {
-        if remaining < total / 4 {
+    pub(super) fn report_remaining_bytes(&mut self, remaining_bytes: u32, total_bytes: u32) {
+        if remaining_bytes < total_bytes / 4 {
             self.bypass_guard.get_or_insert_with(|| self.throttle_bypass.engage());
         }
     }
@@ -111,13 +111,15 @@ impl SegmentPool {
         let _bypass = self.throttle_bypass.engage();
         let received = match &mut self.source {
             SegmentSource::Inline(allocator) => allocator.allocate(),
-            SegmentSource::Thread { requests, allocated, .. } => match allocated.try_recv() {
+            SegmentSource::Thread { requests, segment_receiver, .. } => match segment_receiver.try_recv() {
                 Err(TryRecvError::Empty) => {
                     // Ignore a failed send. It means that the thread has exited, so `recv` below returns an
                     // error. The thread has already reported the cause.
                     let _thread_exited =
                         requests.as_ref().map(|requests| requests.send(AllocatorRequest::AllocateNow));
-                    allocated.recv().unwrap_or_else(|_| Err(Error::ThreadExited { path: self.dir.clone() }))
+                    segment_receiver
+                        .recv()
+                        .unwrap_or_else(|_| Err(Error::ThreadExited { path: self.dir.clone() }))
                 }
                 Err(TryRecvError::Disconnected) => Err(Error::ThreadExited { path: self.dir.clone() }),
                 Ok(result) => result,
@@ -165,8 +167,8 @@ impl Drop for SegmentPool {
 
 struct AllocatorThread {
     allocator: SegmentAllocator,
-    allocated: Sender<Result<Segment, Error>>,
-    shared: Arc<SharedLogState>,
+    segment_sender: Sender<Result<Segment, Error>>,
+    log_state: Arc<SharedLogState>,
     /// Whether a requested segment has not been delivered yet.
     has_pending_request: bool,
 }
@@ -195,7 +197,7 @@ impl AllocatorThread {
                 Err(RecvTimeoutError::Disconnected) => return,
             };
             if let Err(error) = result {
-                return self.shared.fail(&error);
+                return self.log_state.fail(&error);
             }
         }
     }
@@ -209,17 +211,17 @@ impl AllocatorThread {
         }
         match self.allocator.allocate() {
             Err(error) if error.is_retryable() => {
-                self.shared.set_allocation_error(Some(&error));
+                self.log_state.set_allocation_error(Some(&error));
                 if is_writer_blocked {
-                    let _writer_dropped = self.allocated.send(Err(error));
+                    let _writer_dropped = self.segment_sender.send(Err(error));
                 }
                 Ok(())
             }
             result => {
                 let segment = result?;
                 self.has_pending_request = false;
-                self.shared.set_allocation_error(None);
-                let _writer_dropped = self.allocated.send(Ok(segment));
+                self.log_state.set_allocation_error(None);
+                let _writer_dropped = self.segment_sender.send(Ok(segment));
                 Ok(())
             }
         }
@@ -234,18 +236,18 @@ mod tests {
     use crate::disk::SimDisk;
     use crate::io_throttle::IoThrottle;
     use crate::log::Options;
-    use crate::log::allocator::tests::test_allocator;
+    use crate::log::segment_allocator::tests::test_allocator;
 
     #[test]
-    fn throttle_is_bypassed_from_last_quarter_until_rotation() {
+    fn throttle_is_bypassed_while_segment_is_nearly_full() {
         let allocator = test_allocator(&SimDisk::new());
         let throttle = IoThrottle::new(allocator.throttle_bypass());
-        let shared = SharedLogState::new(
-            Options { write_mode: WriteMode::Caller, ..Options::default() },
+        let log_state = SharedLogState::new(
+            Options { write_mode: WriteMode::CallerThread, ..Options::default() },
             BTreeMap::new(),
         );
         let mut pool =
-            SegmentPool::start(allocator, VecDeque::new(), shared).expect("caller mode spawns no thread");
+            SegmentPool::start(allocator, VecDeque::new(), log_state).expect("caller mode spawns no thread");
         pool.report_remaining_bytes(25, 100);
         assert!(throttle.is_active());
         pool.report_remaining_bytes(24, 100);

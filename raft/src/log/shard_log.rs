@@ -7,11 +7,11 @@ use openraft::OptionalSend;
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::type_config::TypeConfigExt;
 
-use super::driver::WriterDriver;
 use super::entry_range::EntryRange;
-use super::queue::{SyncWaiter, WriteRequest, closed_error};
 use super::record::WalRecord;
-use super::shard::{ShardLogState, SharedShardState, entry_bytes};
+use super::shard_state::{ShardLogState, SharedShardLogState, entry_bytes};
+use super::write_queue::{SyncWaiter, WriteRequest, closed_error};
+use super::writer_driver::WriterDriver;
 use crate::types::{Entry, LogId, RaftTypes, Vote};
 
 /// Bytes of write queue capacity to reserve for a record that holds no log entry, such as a vote.
@@ -25,33 +25,33 @@ const NON_ENTRY_BYTES: usize = 64;
 /// acknowledged.
 #[derive(Clone)]
 pub struct ShardLog {
-    pub(super) driver: Arc<WriterDriver>,
-    pub(super) shard: Arc<SharedShardState>,
+    pub(super) writer_driver: Arc<WriterDriver>,
+    pub(super) shard: Arc<SharedShardLogState>,
 }
 
 impl ShardLog {
     /// Returns this node's latest vote, which may not be synced yet. No peer learns of a vote before it is
     /// visible here.
     pub fn vote(&self) -> Option<Vote> {
-        self.shard.state().vote
+        self.shard.lock_state().vote
     }
 
     /// Returns the id of the latest membership entry appended since the node started, even if that entry has
     /// since been removed from the log.
     pub fn latest_membership(&self) -> Option<LogId> {
-        self.shard.state().latest_membership
+        self.shard.lock_state().latest_membership
     }
 
     /// Returns the id of the last entry, even if it is purged.
     pub fn last_log_id(&self) -> Option<LogId> {
-        self.shard.state().entry_range.last_log_id()
+        self.shard.lock_state().entry_range.last_log_id()
     }
 
     /// Durably removes everything but the vote, so that the log can start again at any index. No openraft
     /// group may be using the log.
     pub async fn reset(&self) -> io::Result<()> {
         let is_empty = {
-            let state = self.shard.state();
+            let state = self.shard.lock_state();
             state.entry_range == EntryRange::default() && state.committed.is_none()
         };
         if is_empty { Ok(()) } else { self.update_and_sync(WalRecord::Reset, ShardLogState::reset).await }
@@ -69,12 +69,15 @@ impl ShardLog {
         record: WalRecord,
         update: impl FnOnce(&mut ShardLogState),
     ) {
-        self.driver.shared.update_shard(&self.shard, |state| {
+        self.writer_driver.log_state.update_shard(&self.shard, |state| {
             update(state);
             let request = self.write_request(record, 0, Some(waiter));
-            self.driver.shared.queue.push(self.take_commit_request(state).into_iter().chain([request]));
+            self.writer_driver
+                .log_state
+                .queue
+                .push(self.take_commit_request(state).into_iter().chain([request]));
         });
-        self.driver.trigger_write();
+        self.writer_driver.trigger_write();
     }
 
     /// Updates the shard, queues a record that has no entry, and waits until it is synced.
@@ -104,7 +107,7 @@ impl ShardLog {
         bytes: usize,
         callback: Option<IOFlushed<RaftTypes>>,
     ) -> io::Result<SyncWaiter> {
-        match self.driver.shared.queue.reserve(bytes).await {
+        match self.writer_driver.log_state.queue.reserve(bytes).await {
             Ok(permit) => Ok(SyncWaiter::new(callback, permit)),
             Err(error) => {
                 if let Some(callback) = callback {
@@ -119,7 +122,7 @@ impl ShardLog {
     fn enqueue_entries(&self, entries: Vec<Entry>, waiter: SyncWaiter) -> io::Result<()> {
         let mut waiter = Some(waiter);
         let mut requests = Vec::with_capacity(entries.len() + 1);
-        let result = self.driver.shared.update_shard(&self.shard, |state| {
+        let result = self.writer_driver.log_state.update_shard(&self.shard, |state| {
             state.entry_range.check_contiguous(entries.iter().map(|entry| entry.log_id))?;
             requests.extend(self.take_commit_request(state));
             let last_pos = entries.len() - 1;
@@ -128,19 +131,19 @@ impl ShardLog {
                 let append_id = state.append(entry).expect("entries were checked to be contiguous");
                 requests.push(self.write_request(record, append_id, waiter.take_if(|_| pos == last_pos)));
             }
-            self.driver.shared.queue.push(requests.drain(..));
+            self.writer_driver.log_state.queue.push(requests.drain(..));
             Ok(())
         });
         match result {
             Ok(()) => {
-                self.driver.trigger_write();
+                self.writer_driver.trigger_write();
                 Ok(())
             }
-            Err(reason) => Err(self.reject(waiter, reason)),
+            Err(reason) => Err(self.reject_append(waiter, reason)),
         }
     }
 
-    fn reject(&self, waiter: Option<SyncWaiter>, reason: String) -> io::Error {
+    fn reject_append(&self, waiter: Option<SyncWaiter>, reason: String) -> io::Error {
         let error =
             || io::Error::new(io::ErrorKind::InvalidInput, format!("shard {}: {reason}", self.shard.id));
         if let Some(waiter) = waiter {
@@ -154,7 +157,7 @@ impl RaftLogStorage<RaftTypes> for ShardLog {
     type LogReader = ShardLog;
 
     async fn get_log_state(&mut self) -> io::Result<LogState<RaftTypes>> {
-        let state = self.shard.state();
+        let state = self.shard.lock_state();
         Ok(LogState {
             last_purged_log_id: state.entry_range.last_purged,
             last_log_id: state.entry_range.last_log_id(),
@@ -169,7 +172,7 @@ impl RaftLogStorage<RaftTypes> for ShardLog {
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         #[cfg(feature = "injected-bugs")]
         if primitives::injected_bugs::is_active(primitives::injected_bugs::Bug::VoteNotPersisted) {
-            self.shard.state().vote = Some(*vote);
+            self.shard.lock_state().vote = Some(*vote);
             return Ok(());
         }
         self.update_and_sync(WalRecord::Vote(*vote), |state| state.vote = Some(*vote)).await
@@ -177,14 +180,14 @@ impl RaftLogStorage<RaftTypes> for ShardLog {
 
     /// Does no I/O. The commit index is written with the shard's next record.
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
-        let mut state = self.shard.state();
+        let mut state = self.shard.lock_state();
         state.committed = committed;
         state.is_committed_dirty = true;
         Ok(())
     }
 
     async fn read_committed(&mut self) -> io::Result<Option<LogId>> {
-        Ok(self.shard.state().committed)
+        Ok(self.shard.lock_state().committed)
     }
 
     /// Makes the entries readable before returning. The log writer calls `callback` once they are synced.
@@ -201,12 +204,13 @@ impl RaftLogStorage<RaftTypes> for ShardLog {
         }
         let bytes = entries.iter().map(entry_bytes).sum();
         let waiter = self.reserve_queue_capacity(bytes, Some(callback)).await?;
-        let largest = entries.iter().map(entry_bytes).max().unwrap_or_default();
-        let limit = self.driver.shared.options.entry_bytes_max();
-        if largest > limit {
-            let reason =
-                format!("entry of {largest} bytes exceeds the limit of {limit} bytes (about half a segment)");
-            return Err(self.reject(Some(waiter), reason));
+        let largest_entry_bytes = entries.iter().map(entry_bytes).max().unwrap_or_default();
+        let limit = self.writer_driver.log_state.options.entry_bytes_max();
+        if largest_entry_bytes > limit {
+            let reason = format!(
+                "entry of {largest_entry_bytes} bytes exceeds the limit of {limit} bytes (about half a segment)"
+            );
+            return Err(self.reject_append(Some(waiter), reason));
         }
         self.enqueue_entries(entries, waiter)
     }

@@ -21,7 +21,7 @@ const FORMAT_VERSION: u32 = 1;
 const MAGIC: [u8; 8] = *b"FLASHCLO";
 const ENCODED_BYTES: usize = 40;
 const FILE_NAME: &str = "closed";
-const TEMP_NAME: &str = "closed.unfinished";
+const TEMP_FILE_NAME: &str = "closed.unfinished";
 
 /// The position and identity of a log's last frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,9 +30,9 @@ pub(super) struct LogEnd {
     pub(super) segment: u64,
     /// Offset just past the frame.
     pub(super) offset: u32,
-    pub(super) sequence: u64,
+    pub(super) frame_sequence: u64,
     /// The frame's checksum, which distinguishes it from another frame at the same position.
-    pub(super) checksum: u32,
+    pub(super) frame_checksum: u32,
 }
 
 impl LogEnd {
@@ -44,8 +44,8 @@ impl LogEnd {
         bytes.extend_from_slice(&FORMAT_VERSION.to_le_bytes());
         bytes.extend_from_slice(&self.segment.to_le_bytes());
         bytes.extend_from_slice(&self.offset.to_le_bytes());
-        bytes.extend_from_slice(&self.sequence.to_le_bytes());
-        bytes.extend_from_slice(&self.checksum.to_le_bytes());
+        bytes.extend_from_slice(&self.frame_sequence.to_le_bytes());
+        bytes.extend_from_slice(&self.frame_checksum.to_le_bytes());
         bytes.extend_from_slice(&crc32c::crc32c(&bytes).to_le_bytes());
         bytes
     }
@@ -66,8 +66,8 @@ impl LogEnd {
         Ok(LogEnd {
             segment: read_u64(12),
             offset: read_u32(20),
-            sequence: read_u64(24),
-            checksum: read_u32(32),
+            frame_sequence: read_u64(24),
+            frame_checksum: read_u32(32),
         })
     }
 }
@@ -88,32 +88,42 @@ impl CleanShutdownMarker {
     ///
     /// # Errors
     /// Fails if the log does not end where it did at shutdown, or if the marker is corrupt.
-    pub(super) fn check(&self, actual: Option<LogEnd>, torn_at: Option<(u64, u32)>) -> Result<(), Error> {
+    pub(super) fn check_log_end(
+        &self,
+        actual: Option<LogEnd>,
+        torn_at: Option<(u64, u32)>,
+    ) -> Result<(), Error> {
         let Some(expected) = self.read()? else { return Ok(()) };
-        let prefix = format!("the log was shut down cleanly after frame {}", expected.sequence);
+        let message_prefix = format!("the log was shut down cleanly after frame {}", expected.frame_sequence);
         let Some(actual) = actual else {
             return Err(self.corrupt_segment_error(
                 (expected.segment, expected.offset),
-                format!("{prefix}, but now contains no frames"),
+                format!("{message_prefix}, but now contains no frames"),
             ));
         };
         let expected_position = format!("at byte {} of segment {}", expected.offset, expected.segment);
         let (pos, reason) = match (actual, torn_at) {
             (actual, None) if actual == expected => return Ok(()),
             (actual, Some(torn_at)) if actual == expected => {
-                (torn_at, format!("{prefix}, but another frame starts here"))
+                (torn_at, format!("{message_prefix}, but another frame starts here"))
             }
-            (actual, _) if actual.sequence < expected.sequence => (
+            (actual, _) if actual.frame_sequence < expected.frame_sequence => (
                 (actual.segment, actual.offset),
-                format!("{prefix} ({expected_position}), but the last readable frame is {}", actual.sequence),
+                format!(
+                    "{message_prefix} ({expected_position}), but the last readable frame is {}",
+                    actual.frame_sequence
+                ),
             ),
-            (actual, _) if actual.sequence > expected.sequence => (
+            (actual, _) if actual.frame_sequence > expected.frame_sequence => (
                 (expected.segment, expected.offset),
-                format!("{prefix}, which ends here, but now continues to frame {}", actual.sequence),
+                format!(
+                    "{message_prefix}, which ends here, but now continues to frame {}",
+                    actual.frame_sequence
+                ),
             ),
             (actual, _) => (
                 (actual.segment, actual.offset),
-                format!("{prefix} ({expected_position}), but now ends with a different frame"),
+                format!("{message_prefix} ({expected_position}), but now ends with a different frame"),
             ),
         };
         Err(self.corrupt_segment_error(pos, reason))
@@ -141,7 +151,7 @@ impl CleanShutdownMarker {
     pub(super) fn remove(&self) -> Result<(), Error> {
         let names = self.disk.list(&self.dir).map_err(Error::io("list", &self.dir))?;
         let marker_names: Vec<String> =
-            names.into_iter().filter(|name| name == FILE_NAME || name == TEMP_NAME).collect();
+            names.into_iter().filter(|name| name == FILE_NAME || name == TEMP_FILE_NAME).collect();
         for path in marker_names.iter().map(|name| self.dir.join(name)) {
             self.disk.remove(&path).map_err(Error::io("remove", path))?;
         }
@@ -150,7 +160,7 @@ impl CleanShutdownMarker {
 
     /// Durably writes the marker. The log must not be written to afterwards.
     pub(super) fn write(&self, end: LogEnd) -> Result<(), Error> {
-        let temp_path = self.dir.join(TEMP_NAME);
+        let temp_path = self.dir.join(TEMP_FILE_NAME);
         let file = self.disk.create(&temp_path).map_err(Error::io("create", &temp_path))?;
         file.write_at(0, &end.encode()).map_err(Error::io("write", &temp_path))?;
         file.sync().map_err(Error::sync(&temp_path))?;

@@ -8,7 +8,7 @@ use telemetry::metrics::{BucketLayout, Histogram, HistogramSnapshot};
 
 /// Histogram buckets for sync latency, from a fraction of a millisecond on a healthy disk to seconds on a
 /// failing one.
-const SYNC_BUCKETS: BucketLayout = BucketLayout::micros(&[
+const SYNC_BUCKETS: BucketLayout = BucketLayout::from_micros_bounds(&[
     50, 100, 150, 200, 300, 500, 750, 1_000, 2_000, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000,
     1_000_000, 5_000_000,
 ]);
@@ -61,9 +61,9 @@ impl Default for Counters {
 }
 
 impl Counters {
-    pub(super) fn record_frame(&self, records: u32, bytes: usize, elapsed: Duration) {
+    pub(super) fn record_frame(&self, record_count: u32, bytes: usize, elapsed: Duration) {
         self.frames_written.fetch_add(1, Relaxed);
-        self.records_written.fetch_add(records.into(), Relaxed);
+        self.records_written.fetch_add(record_count.into(), Relaxed);
         self.bytes_written.fetch_add(bytes as u64, Relaxed);
         self.sync_latency.record_duration(elapsed);
     }
@@ -72,8 +72,8 @@ impl Counters {
         self.entries_relocated.fetch_add(1, Relaxed);
     }
 
-    pub(super) fn record_rereads(&self, entries: usize) {
-        self.entries_reread.fetch_add(entries as u64, Relaxed);
+    pub(super) fn record_rereads(&self, entry_count: usize) {
+        self.entries_reread.fetch_add(entry_count as u64, Relaxed);
     }
 
     pub(super) fn set_segment_count(&self, count: usize) {

@@ -12,77 +12,78 @@ use primitives::ShardId;
 
 use super::error::Error;
 use super::frame;
-use super::frame_builder::{FrameBuilder, PendingLocation};
-use super::queue::WriteRequest;
+use super::frame_builder::{FrameBuilder, PendingEntryLocation};
 use super::record::WalRecord;
 use super::segment::{PAGE_BYTES, Segment};
 use super::segment_pool::SegmentPool;
-use super::shard::EntryLocation;
-use super::shared::SharedLogState;
+use super::shard_state::EntryLocation;
+use super::shared_state::SharedLogState;
 use super::shutdown_marker::{CleanShutdownMarker, LogEnd};
+use super::write_queue::WriteRequest;
 use super::written_state::WrittenShardState;
 
 /// The log's single writer. `WriterDriver` decides which thread it runs on.
 pub(super) struct Writer {
     pub(super) shared: Arc<SharedLogState>,
-    pool: SegmentPool,
+    segment_pool: SegmentPool,
     /// Segments in use, oldest first. New frames go to the last one.
     pub(super) segments: VecDeque<Arc<Segment>>,
     /// Offset of the next frame in the last segment.
-    offset: u32,
+    next_frame_offset: u32,
     /// Sequence number of the next frame.
     next_sequence: u64,
     /// Where the last frame ends. `None` if the log is empty or a torn frame has not been overwritten yet.
-    end: Option<LogEnd>,
+    log_end: Option<LogEnd>,
     shutdown_marker: CleanShutdownMarker,
     /// Each shard's log state according to the records written so far.
     pub(super) written_states: BTreeMap<ShardId, WrittenShardState>,
     pub(super) frame_builder: FrameBuilder,
     /// Whether entries are being copied out of the oldest segment so that it can be freed (see `cleaner`).
-    pub(super) is_cleaning: bool,
+    pub(super) is_cleaning_oldest_segment: bool,
 }
 
 /// The state from which the writer resumes after recovery.
 pub(super) struct ResumeState {
     pub(super) segments: VecDeque<Arc<Segment>>,
-    pub(super) offset: u32,
+    pub(super) next_frame_offset: u32,
     pub(super) next_sequence: u64,
-    pub(super) end: Option<LogEnd>,
+    pub(super) log_end: Option<LogEnd>,
     pub(super) written_states: BTreeMap<ShardId, WrittenShardState>,
 }
 
 impl Writer {
     pub(super) fn new(
         shared: Arc<SharedLogState>,
-        pool: SegmentPool,
+        segment_pool: SegmentPool,
         shutdown_marker: CleanShutdownMarker,
         resume_state: ResumeState,
     ) -> Writer {
-        let ResumeState { segments, offset, next_sequence, end, written_states } = resume_state;
+        let ResumeState { segments, next_frame_offset, next_sequence, log_end, written_states } =
+            resume_state;
         shared.counters.set_segment_count(segments.len());
-        let (frame_builder, is_cleaning) = (FrameBuilder::default(), false);
+        let (frame_builder, is_cleaning_oldest_segment) = (FrameBuilder::default(), false);
         Writer {
             shared,
-            pool,
+            segment_pool,
             segments,
-            offset,
+            next_frame_offset,
             next_sequence,
-            end,
+            log_end,
             shutdown_marker,
             written_states,
             frame_builder,
-            is_cleaning,
+            is_cleaning_oldest_segment,
         }
     }
 
     /// Shuts down the writer and writes the clean shutdown marker. All records must have been written. The
     /// log can be opened without a marker, so a failure to write it is only logged.
     pub(super) fn close(self) {
-        let Writer { shared, pool, end, shutdown_marker, .. } = self;
+        let Writer { shared, segment_pool, log_end, shutdown_marker, .. } = self;
         // Dropping the pool joins the thread that allocates segments. Do it first, because that thread may
         // still report a disk failure.
-        drop(pool);
-        if let Some(end) = end.filter(|_| !shared.has_failed())
+        drop(segment_pool);
+        if let Some(end) = log_end.filter(|_| !shared.has_failed())
             && let Err(error) = shutdown_marker.write(end)
         {
             tracing::error!(
@@ -100,7 +101,7 @@ impl Writer {
             if let Err(error) = self.write_frame(batch) {
                 self.shared.fail(&error);
                 let rest = batch.drain(..).filter_map(|request| request.waiter);
-                for waiter in self.frame_builder.waiters.drain(..).chain(rest) {
+                for waiter in self.frame_builder.sync_waiters.drain(..).chain(rest) {
                     waiter.complete(Err(io::Error::other(error.to_string())));
                 }
                 return Err(error);
@@ -114,18 +115,18 @@ impl Writer {
         self.start_frame()?;
         while let Some(request) = batch.front() {
             let is_full = self.frame_builder.len() >= self.shared.options.frame_bytes_max as usize;
-            if is_full && self.frame_builder.has_requests {
+            if is_full && self.frame_builder.has_caller_records {
                 break;
             }
             if !self.add_request(request) {
-                if self.frame_builder.has_requests {
+                if self.frame_builder.has_caller_records {
                     break;
                 }
                 self.rotate_segment()?;
                 continue;
             }
-            self.frame_builder.has_requests = true;
-            self.frame_builder.waiters.extend(batch.pop_front().and_then(|request| request.waiter));
+            self.frame_builder.has_caller_records = true;
+            self.frame_builder.sync_waiters.extend(batch.pop_front().and_then(|request| request.waiter));
         }
         self.clean_oldest_segment();
         self.finish_frame()
@@ -136,7 +137,7 @@ impl Writer {
     }
 
     fn remaining_bytes(&self) -> usize {
-        (self.current_segment().size_bytes - self.offset) as usize
+        (self.current_segment().size_bytes - self.next_frame_offset) as usize
     }
 
     /// Starts a frame. In a new segment, first adds a summary of every shard's log state (checkpoint).
@@ -145,33 +146,33 @@ impl Writer {
         if self.remaining_bytes() == 0 {
             return self.rotate_segment();
         }
-        if self.offset != PAGE_BYTES {
+        if self.next_frame_offset != PAGE_BYTES {
             return Ok(());
         }
-        let seed = self.current_segment().checksum_seed;
+        let checksum_seed = self.current_segment().checksum_seed;
         for (shard, written_state) in &self.written_states {
-            self.frame_builder.add(*shard, &WalRecord::Checkpoint(written_state.checkpoint()), seed);
+            self.frame_builder.add(*shard, &WalRecord::Checkpoint(written_state.checkpoint()), checksum_seed);
         }
         let (shard_count, bytes) = (self.written_states.len(), self.frame_builder.len());
         if bytes > self.shared.options.checkpoint_bytes_max() {
-            return Err(Error::CheckpointTooLarge { shards: shard_count, bytes });
+            return Err(Error::CheckpointTooLarge { shard_count, bytes });
         }
         Ok(())
     }
 
     /// Switches to the next segment and starts a frame in it.
     fn rotate_segment(&mut self) -> Result<(), Error> {
-        if self.offset == PAGE_BYTES {
+        if self.next_frame_offset == PAGE_BYTES {
             // The segment is empty, so a new segment would not help. An empty segment has room for any entry
             // plus checkpoints of the allowed size, so the checkpoints must be too large.
             return Err(Error::CheckpointTooLarge {
-                shards: self.written_states.len(),
+                shard_count: self.written_states.len(),
                 bytes: self.frame_builder.len(),
             });
         }
-        let segment = self.pool.next_segment()?;
+        let segment = self.segment_pool.next_segment()?;
         self.segments.push_back(Arc::new(segment));
-        self.offset = PAGE_BYTES;
+        self.next_frame_offset = PAGE_BYTES;
         self.shared.counters.set_segment_count(self.segments.len());
         self.update_is_cleaning();
         self.start_frame()
@@ -179,14 +180,16 @@ impl Writer {
 
     /// Adds a request to the frame. Returns `false` if it does not fit in the segment.
     fn add_request(&mut self, request: &WriteRequest) -> bool {
-        let Some((offset, bytes)) = self.add_record(request.shard.id, &request.record) else { return false };
+        let Some((offset, size_bytes)) = self.add_record(request.shard.id, &request.record) else {
+            return false;
+        };
         match &request.record {
-            WalRecord::Append(entry) => self.frame_builder.pending_locations.push(PendingLocation {
-                shard: Arc::clone(&request.shard),
-                index: entry.log_id.index,
+            WalRecord::Append(entry) => self.frame_builder.pending_locations.push(PendingEntryLocation {
+                shard_state: Arc::clone(&request.shard),
+                log_index: entry.log_id.index,
                 append_id: Some(request.append_id),
                 offset,
-                bytes,
+                size_bytes,
             }),
             WalRecord::Purge(_) | WalRecord::TruncateAfter(_) | WalRecord::Reset => {
                 self.frame_builder.may_free_segments = true
@@ -198,10 +201,10 @@ impl Writer {
 
     /// Adds a record to the frame and returns its segment offset and size, or `None` if it does not fit.
     pub(super) fn add_record(&mut self, shard: ShardId, record: &WalRecord) -> Option<(u32, u32)> {
-        let (seed, segment_number, remaining_bytes) =
+        let (checksum_seed, segment_number, remaining_bytes) =
             (self.current_segment().checksum_seed, self.current_segment().number, self.remaining_bytes());
         let start = self.frame_builder.len();
-        self.frame_builder.add(shard, record, seed);
+        self.frame_builder.add(shard, record, checksum_seed);
         if self.frame_builder.len() > remaining_bytes {
             self.frame_builder.remove_last(start);
             return None;
@@ -213,17 +216,23 @@ impl Writer {
             .apply(record, segment_number, bytes as u64)
             .expect("records are validated before they are queued");
         let start = u32::try_from(start).expect("frame fits in a segment of at most 1 GiB");
-        Some((self.offset + start, u32::try_from(bytes).expect("record fits in a segment")))
+        Some((self.next_frame_offset + start, u32::try_from(bytes).expect("record fits in a segment")))
     }
 
     /// Writes and syncs the frame, then notifies its waiters.
     fn finish_frame(&mut self) -> Result<(), Error> {
         let segment = Arc::clone(self.current_segment());
-        let frame =
-            self.frame_builder.seal(self.next_sequence, self.offset == PAGE_BYTES, segment.checksum_seed);
-        let checksum = frame::checksum(frame);
+        let frame = self.frame_builder.seal(
+            self.next_sequence,
+            self.next_frame_offset == PAGE_BYTES,
+            segment.checksum_seed,
+        );
+        let frame_checksum = frame::header_checksum(frame);
         let started_at = Instant::now();
-        segment.file.write_at(self.offset.into(), frame).map_err(Error::write("write", &segment.path))?;
+        segment
+            .file
+            .write_at(self.next_frame_offset.into(), frame)
+            .map_err(Error::write("write", &segment.path))?;
         if must_sync() {
             segment.file.sync().map_err(Error::sync(&segment.path))?;
         }
@@ -232,17 +241,18 @@ impl Writer {
             self.frame_builder.len(),
             started_at.elapsed(),
         );
-        self.offset +=
+        self.next_frame_offset +=
             u32::try_from(self.frame_builder.len()).expect("frame fits in a segment of at most 1 GiB");
-        self.end = Some(LogEnd {
+        self.log_end = Some(LogEnd {
             segment: segment.number,
-            offset: self.offset,
-            sequence: self.next_sequence,
-            checksum,
+            offset: self.next_frame_offset,
+            frame_sequence: self.next_sequence,
+            frame_checksum,
         });
         self.next_sequence += 1;
         self.publish_synced_frame(&segment);
-        self.pool.report_remaining_bytes(segment.size_bytes - self.offset, segment.size_bytes);
+        self.segment_pool
+            .report_remaining_bytes(segment.size_bytes - self.next_frame_offset, segment.size_bytes);
         if self.frame_builder.may_free_segments {
             self.free_segments()?;
         }
@@ -254,15 +264,18 @@ impl Writer {
     /// from the cache only once its location is known.
     fn publish_synced_frame(&mut self, segment: &Arc<Segment>) {
         for pending in self.frame_builder.pending_locations.drain(..) {
-            let location =
-                EntryLocation { segment: Arc::clone(segment), offset: pending.offset, bytes: pending.bytes };
-            let mut state = pending.shard.state();
+            let location = EntryLocation {
+                segment: Arc::clone(segment),
+                offset: pending.offset,
+                record_bytes: pending.size_bytes,
+            };
+            let mut state = pending.shard_state.lock_state();
             match pending.append_id {
-                Some(append_id) => state.mark_stored(pending.index, append_id, location),
-                None => state.mark_relocated(pending.index, location),
+                Some(append_id) => state.mark_stored(pending.log_index, append_id, location),
+                None => state.mark_relocated(pending.log_index, location),
             }
         }
-        for waiter in self.frame_builder.waiters.drain(..) {
+        for waiter in self.frame_builder.sync_waiters.drain(..) {
             waiter.complete(Ok(()));
         }
     }
@@ -280,7 +293,7 @@ impl Writer {
         while let Some(oldest) =
             self.segments.pop_front_if(|oldest| oldest.number < oldest_needed.min(current))
         {
-            self.pool.free(oldest)?;
+            self.segment_pool.free(oldest)?;
         }
         self.shared.counters.set_segment_count(self.segments.len());
         self.update_is_cleaning();
@@ -302,7 +315,7 @@ mod tests {
     use super::*;
     use crate::disk::SimDisk;
     use crate::io_throttle::IoThrottle;
-    use crate::log::allocator::tests::test_allocator;
+    use crate::log::segment_allocator::tests::test_allocator;
     use crate::log::{Options, WriteMode};
 
     #[test]
@@ -315,14 +328,19 @@ mod tests {
         );
         let segment = Arc::new(allocator.allocate().expect("allocate segment"));
         let shared = SharedLogState::new(
-            Options { write_mode: WriteMode::Caller, ..Options::default() },
+            Options { write_mode: WriteMode::CallerThread, ..Options::default() },
             BTreeMap::new(),
         );
         let pool = SegmentPool::start(allocator, VecDeque::new(), Arc::clone(&shared))
             .expect("caller mode spawns no thread");
-        let (offset, segments) = (segment.size_bytes / 4 * 3 - PAGE_BYTES, [segment].into());
-        let resume_state =
-            ResumeState { segments, offset, next_sequence: 1, end: None, written_states: BTreeMap::new() };
+        let (next_frame_offset, segments) = (segment.size_bytes / 4 * 3 - PAGE_BYTES, [segment].into());
+        let resume_state = ResumeState {
+            segments,
+            next_frame_offset,
+            next_sequence: 1,
+            log_end: None,
+            written_states: BTreeMap::new(),
+        };
         let mut writer = Writer::new(shared, pool, marker, resume_state);
         for is_throttled in [true, false] {
             writer.start_frame().and_then(|()| writer.finish_frame()).expect("write frame");

@@ -31,12 +31,12 @@ pub(super) struct SegmentSpan {
 }
 
 impl SegmentSpan {
-    fn shrink_to(&mut self, first: u64, next: u64) {
-        let (old_len, new_len) = (self.next_index - self.first_index, next - first);
+    fn shrink_to(&mut self, first_index: u64, next_index: u64) {
+        let (old_len, new_len) = (self.next_index - self.first_index, next_index - first_index);
         self.bytes = (u128::from(self.bytes) * u128::from(new_len) / u128::from(old_len.max(1)))
             .try_into()
             .expect("span only shrinks");
-        (self.first_index, self.next_index) = (first, next);
+        (self.first_index, self.next_index) = (first_index, next_index);
     }
 }
 
@@ -117,14 +117,14 @@ impl WrittenShardState {
     fn relocate(&mut self, index: u64, segment: u64, bytes: u64) {
         let mut pos = self.spans.partition_point(|span| span.next_index <= index);
         if let Some(span) = self.spans.get_mut(pos).filter(|span| span.first_index <= index) {
-            let old = *span;
-            if old.first_index < index {
-                span.shrink_to(old.first_index, index);
+            let old_span = *span;
+            if old_span.first_index < index {
+                span.shrink_to(old_span.first_index, index);
                 pos += 1;
-                self.spans.insert(pos, old);
+                self.spans.insert(pos, old_span);
             }
-            self.spans[pos].shrink_to(index + 1, old.next_index);
-            if index + 1 == old.next_index {
+            self.spans[pos].shrink_to(index + 1, old_span.next_index);
+            if index + 1 == old_span.next_index {
                 self.spans.remove(pos);
             }
         }

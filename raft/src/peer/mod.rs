@@ -3,7 +3,7 @@
 //! - `stream/`: framing, in-flight limits and the hello exchange, in which both nodes identify themselves.
 //! - `wire/`: encoding of openraft's messages.
 //! - `outgoing/`: [`PeerPool`] dials other nodes, sends requests and implements openraft's network.
-//! - `incoming/`: [`Server`] accepts connections and passes requests to a [`PeerRequestHandler`].
+//! - `incoming/`: [`PeerServer`] accepts connections and passes requests to a [`PeerRequestHandler`].
 //! - `tls/`: [`Tls`] encrypts connections and authenticates both ends.
 //!
 //! A node sends requests only on connections that it dialled, and responses return on the same connection.
@@ -14,28 +14,28 @@
 //! A [`Transport`] provides the byte streams. If mutual TLS is enabled, it wraps those streams. The hello
 //! exchange and all later traffic are generic over `AsyncRead` and `AsyncWrite`.
 
-mod counters;
 mod error;
 mod incoming;
+mod instance_registry;
 mod log_limiter;
 mod options;
 mod outgoing;
-mod registry;
 mod snapshot;
 pub(crate) mod stream;
 pub mod tls;
+mod traffic_counters;
 mod transport;
 pub(crate) mod wire;
 
-pub use counters::{Direction, TrafficCounters};
 pub use error::{Error, Refusal};
-pub use incoming::{CallResponder, IncomingCall, PeerRequestHandler, Server};
+pub use incoming::{CallResponder, IncomingCall, PeerRequestHandler, PeerServer};
+pub use instance_registry::{PeerRegistry, RecordReplacementError, RegistryReadError};
 pub use options::Options;
 pub use outgoing::{MatchIndex, NetworkFactory, PeerPool, RaftClient, RefusedDialTimes};
-pub use registry::{PeerRegistry, RecordReplacementError, RegistryReadError};
 pub use snapshot::{SnapshotSink, SnapshotSource};
 pub use stream::FrameKind;
 pub use tls::{Credentials, Tls};
+pub use traffic_counters::{Direction, TrafficCounters};
 pub use transport::{Listener, SplitStream, TcpTransport, Transport};
 
 /// Identifies the kind of an application-level RPC (a "call"). The application defines the values, and this

@@ -13,7 +13,7 @@ pub struct Options {
     pub cluster_name: String,
     pub node: NodeId,
     /// Records which data directory each peer uses, to reject a peer that has lost its data.
-    pub registry: PeerRegistry,
+    pub peer_registry: PeerRegistry,
     /// Source of connections. Defaults to TCP.
     pub transport: Arc<dyn Transport>,
     /// Mutual TLS. Disabled by default.
@@ -39,7 +39,7 @@ pub struct Options {
     /// Maximum bytes of in-flight appends and snapshot chunks per connection. At least `frame_bytes_max`.
     pub raft_bytes_max: usize,
     /// Maximum in-flight calls (application-level RPCs) per connection.
-    pub calls_max: usize,
+    pub calls_in_flight_max: usize,
     /// Maximum bytes of in-flight calls per connection. At least `frame_bytes_max`.
     pub call_bytes_max: usize,
     /// Maximum in-flight votes, pre-votes, heartbeats and leadership transfers per connection.
@@ -51,9 +51,9 @@ pub struct Options {
     pub snapshot_chunk_timeout: Duration,
     pub snapshot_install_timeout: Duration,
     /// Maximum concurrent snapshot transfers per connection.
-    pub snapshots_max: usize,
+    pub snapshot_transfers_max: usize,
     /// Maximum incoming connections in total.
-    pub connections_max: usize,
+    pub incoming_connections_max: usize,
     /// Maximum incoming connections from one source address that may be in the handshake at the same time.
     pub pending_handshakes_max: usize,
 }
@@ -65,7 +65,7 @@ impl Options {
         Self {
             cluster_name: cluster.into(),
             node,
-            registry: PeerRegistry::in_memory(node),
+            peer_registry: PeerRegistry::in_memory(node),
             transport: Arc::new(TcpTransport),
             tls: None,
             frame_bytes_max: 8 * MIB,
@@ -78,14 +78,14 @@ impl Options {
             appends_in_flight_max: 64,
             raft_requests_max: 4096,
             raft_bytes_max: 64 * MIB,
-            calls_max: 1024,
+            calls_in_flight_max: 1024,
             call_bytes_max: 16 * MIB,
             urgent_requests_max: 4096,
             snapshot_chunk_bytes: MIB / 4,
             snapshot_chunk_timeout: Duration::from_secs(5),
             snapshot_install_timeout: Duration::from_secs(60),
-            snapshots_max: 4,
-            connections_max: 256,
+            snapshot_transfers_max: 4,
+            incoming_connections_max: 256,
             pending_handshakes_max: 32,
         }
     }

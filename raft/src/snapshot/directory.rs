@@ -72,22 +72,25 @@ impl SnapshotDirectory {
     /// snapshot exists.
     pub(super) fn publish(&self, shard: ShardId, path: &Path, file: &SnapshotFile) -> Result<bool, Error> {
         self.current_snapshot(shard)?;
-        let mut cached = lock(&self.current_snapshots);
-        if cached.get(&shard).is_some_and(|cached| cached.meta().last_log_id > file.meta().last_log_id) {
+        let mut current_snapshots = lock(&self.current_snapshots);
+        if current_snapshots
+            .get(&shard)
+            .is_some_and(|cached| cached.meta().last_log_id > file.meta().last_log_id)
+        {
             return Ok(false);
         }
         self.disk.rename(path, &self.current_path(shard)).map_err(Error::io("rename", path))?;
         self.disk.sync_dir(&self.path).map_err(Error::sync(&self.path))?;
-        cached.insert(shard, file.clone());
+        current_snapshots.insert(shard, file.clone());
         Ok(true)
     }
 
     /// Removes the current and temporary files of `shard`.
-    pub(super) fn remove(&self, shard: ShardId) -> Result<(), Error> {
-        let mut cached = lock(&self.current_snapshots);
+    pub(super) fn remove_shard_files(&self, shard: ShardId) -> Result<(), Error> {
+        let mut current_snapshots = lock(&self.current_snapshots);
         // Keep the file handle until the lock is released. Closing the last handle of a removed file frees
         // its blocks, which is slow.
-        let handle = cached.remove(&shard);
+        let file_handle = current_snapshots.remove(&shard);
         let prefix = format!("shard-{:05}.", shard.0);
         let mut names = self.disk.list(&self.path).map_err(Error::io("list", &self.path))?;
         names.retain(|name| name.starts_with(&prefix));
@@ -99,8 +102,8 @@ impl SnapshotDirectory {
                 removed => removed.map_err(Error::io("remove", &path))?,
             }
         }
-        drop(cached);
-        drop(handle);
+        drop(current_snapshots);
+        drop(file_handle);
         self.disk.sync_dir(&self.path).map_err(Error::sync(&self.path))
     }
 

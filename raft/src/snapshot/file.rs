@@ -9,7 +9,9 @@ use bytes::{Bytes, BytesMut};
 use primitives::ShardId;
 
 use super::error::Error;
-use super::file_format::{self, CHECKSUM_BYTES, CHUNK_BYTES, FOOTER_BYTES, HEADER_PREFIX_BYTES, LayoutError};
+use super::file_format::{
+    self, CHECKSUM_BYTES, CHUNK_BYTES, FOOTER_BYTES, FileFormatError, HEADER_PREFIX_BYTES,
+};
 use crate::disk::{Disk, File};
 use crate::types::SnapshotMeta;
 
@@ -72,8 +74,8 @@ impl SnapshotFile {
     }
 
     /// Returns the file size in bytes, including the header, checksums and footer.
-    pub fn file_bytes(&self) -> u64 {
-        let stored = file_format::stored_bytes(self.len()).expect("stored size fits in u64");
+    pub fn file_size(&self) -> u64 {
+        let stored = file_format::len_with_checksums(self.len()).expect("stored size fits in u64");
         self.inner.chunks_offset + stored + FOOTER_BYTES as u64
     }
 
@@ -82,7 +84,7 @@ impl SnapshotFile {
     ///
     /// The bytes are not verified. A copy made from them is verified when it is opened.
     pub fn read_raw_at(&self, offset: u64, bytes_max: usize) -> Result<Bytes, Error> {
-        let remaining = self.file_bytes().saturating_sub(offset);
+        let remaining = self.file_size().saturating_sub(offset);
         let mut bytes = vec![0; usize::try_from(remaining).unwrap_or(usize::MAX).min(bytes_max)];
         self.inner.file.read_at(offset, &mut bytes).map_err(Error::io("read", &self.inner.path))?;
         Ok(bytes.into())
@@ -109,8 +111,9 @@ impl SnapshotFileInner {
         shard: ShardId,
         file_len: u64,
     ) -> Result<SnapshotFileInner, Error> {
-        let invalid = |offset: u64| move |invalid: LayoutError| from_layout_error(path, offset, invalid);
-        let corrupt = |offset, reason| from_layout_error(path, offset, LayoutError::Corrupt(reason));
+        let layout_error_at =
+            |offset: u64| move |invalid: FileFormatError| from_layout_error(path, offset, invalid);
+        let corrupt = |offset, reason| from_layout_error(path, offset, FileFormatError::Corrupt(reason));
         let read = |offset: u64, bytes: &mut [u8]| {
             let end = offset + bytes.len() as u64;
             if end > file_len {
@@ -120,13 +123,14 @@ impl SnapshotFileInner {
         };
         let mut prefix = [0; HEADER_PREFIX_BYTES];
         read(0, &mut prefix)?;
-        let header_bytes = file_format::header_bytes(&prefix).map_err(invalid(0))?;
+        let header_bytes = file_format::header_len(&prefix).map_err(layout_error_at(0))?;
         if header_bytes as u64 > file_len {
             return Err(corrupt(0, "header length exceeds the file size"));
         }
         let mut header = vec![0; header_bytes];
         read(0, &mut header)?;
-        let (file_shard, meta, header_crc) = file_format::decode_header(&header).map_err(invalid(0))?;
+        let (file_shard, meta, header_crc) =
+            file_format::decode_header(&header).map_err(layout_error_at(0))?;
         if file_shard != shard {
             return Err(corrupt(12, "snapshot of another shard"));
         }
@@ -135,8 +139,8 @@ impl SnapshotFileInner {
         let mut footer = [0; FOOTER_BYTES];
         read(footer_offset, &mut footer)?;
         let (content_bytes, _) =
-            file_format::decode_footer(header_crc, &footer).map_err(invalid(footer_offset))?;
-        if file_format::stored_bytes(content_bytes) != Some(footer_offset - chunks_offset) {
+            file_format::decode_footer(header_crc, &footer).map_err(layout_error_at(footer_offset))?;
+        if file_format::len_with_checksums(content_bytes) != Some(footer_offset - chunks_offset) {
             return Err(corrupt(footer_offset, "file size does not match the footer"));
         }
         Ok(SnapshotFileInner { file, path: path.to_owned(), meta, header_crc, chunks_offset, content_bytes })
@@ -149,7 +153,7 @@ impl SnapshotFileInner {
             total_crc = crc32c::crc32c_append(total_crc, &checksum);
         }
         let footer_offset = self.chunks_offset
-            + file_format::stored_bytes(self.content_bytes).expect("stored size fits in u64");
+            + file_format::len_with_checksums(self.content_bytes).expect("stored size fits in u64");
         let mut footer = [0; FOOTER_BYTES];
         self.file.read_at(footer_offset, &mut footer).map_err(Error::io("read", &self.path))?;
         match file_format::decode_footer(self.header_crc, &footer) {
@@ -176,17 +180,17 @@ impl SnapshotFileInner {
     }
 
     fn corruption_error(&self, offset: u64, reason: &'static str) -> Error {
-        from_layout_error(&self.path, offset, LayoutError::Corrupt(reason))
+        from_layout_error(&self.path, offset, FileFormatError::Corrupt(reason))
     }
 }
 
-fn from_layout_error(path: &Path, offset: u64, error: LayoutError) -> Error {
+fn from_layout_error(path: &Path, offset: u64, error: FileFormatError) -> Error {
     let path = path.to_owned();
     match error {
-        LayoutError::UnknownFormat(found) => {
+        FileFormatError::UnknownFormat(found) => {
             Error::UnknownFormat { path, found, supported: file_format::FORMAT_VERSION }
         }
-        LayoutError::Corrupt(reason) => Error::Corrupt { path, offset, reason: reason.to_owned() },
+        FileFormatError::Corrupt(reason) => Error::Corrupt { path, offset, reason: reason.to_owned() },
     }
 }
 

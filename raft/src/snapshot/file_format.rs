@@ -29,12 +29,12 @@ const FOOTER_MAGIC: [u8; 8] = *b"FLASHEND";
 /// Returns the encoded header and its checksum, which seeds all other checksums.
 pub(super) fn encode_header(shard: ShardId, meta: &SnapshotMeta) -> (Vec<u8>, u32) {
     let meta = codec::encode(&wire_types::SnapshotMeta::from(meta));
-    let meta_bytes = u32::try_from(meta.len()).expect("metadata is smaller than 4 GiB");
+    let meta_len = u32::try_from(meta.len()).expect("metadata is smaller than 4 GiB");
     let mut bytes = MAGIC.to_vec();
     bytes.extend_from_slice(&FORMAT_VERSION.to_le_bytes());
     bytes.extend_from_slice(&shard.0.to_le_bytes());
     bytes.extend_from_slice(&[0; 2]);
-    bytes.extend_from_slice(&meta_bytes.to_le_bytes());
+    bytes.extend_from_slice(&meta_len.to_le_bytes());
     bytes.extend_from_slice(&meta);
     let crc = crc32c::crc32c(&bytes);
     bytes.extend_from_slice(&crc.to_le_bytes());
@@ -42,39 +42,39 @@ pub(super) fn encode_header(shard: ShardId, meta: &SnapshotMeta) -> (Vec<u8>, u3
 }
 
 #[derive(Debug)]
-pub(super) enum LayoutError {
+pub(super) enum FileFormatError {
     UnknownFormat(u32),
     Corrupt(&'static str),
 }
 
 /// Returns the total header length, given its first [`HEADER_PREFIX_BYTES`] bytes.
-pub(super) fn header_bytes(prefix: &[u8; HEADER_PREFIX_BYTES]) -> Result<usize, LayoutError> {
+pub(super) fn header_len(prefix: &[u8; HEADER_PREFIX_BYTES]) -> Result<usize, FileFormatError> {
     if prefix[..8] != MAGIC {
-        return Err(LayoutError::Corrupt("not a snapshot file"));
+        return Err(FileFormatError::Corrupt("not a snapshot file"));
     }
     let read_u32 =
         |pos: usize| u32::from_le_bytes([prefix[pos], prefix[pos + 1], prefix[pos + 2], prefix[pos + 3]]);
-    let meta_bytes = read_u32(16) as usize;
+    let meta_len = read_u32(16) as usize;
     if read_u32(8) != FORMAT_VERSION {
-        return Err(LayoutError::UnknownFormat(read_u32(8)));
+        return Err(FileFormatError::UnknownFormat(read_u32(8)));
     }
-    if meta_bytes > META_BYTES_MAX {
-        return Err(LayoutError::Corrupt("header length exceeds the maximum"));
+    if meta_len > META_BYTES_MAX {
+        return Err(FileFormatError::Corrupt("header length exceeds the maximum"));
     }
-    Ok(HEADER_PREFIX_BYTES + meta_bytes + CHECKSUM_BYTES)
+    Ok(HEADER_PREFIX_BYTES + meta_len + CHECKSUM_BYTES)
 }
 
 /// Decodes a complete header into its shard, metadata and checksum.
-pub(super) fn decode_header(header: &[u8]) -> Result<(ShardId, SnapshotMeta, u32), LayoutError> {
-    let (covered, stored_crc) = header.split_at(header.len() - CHECKSUM_BYTES);
-    let crc = crc32c::crc32c(covered);
+pub(super) fn decode_header(header: &[u8]) -> Result<(ShardId, SnapshotMeta, u32), FileFormatError> {
+    let (checksummed_bytes, stored_crc) = header.split_at(header.len() - CHECKSUM_BYTES);
+    let crc = crc32c::crc32c(checksummed_bytes);
     if crc.to_le_bytes() != *stored_crc {
-        return Err(LayoutError::Corrupt("header checksum mismatch"));
+        return Err(FileFormatError::Corrupt("header checksum mismatch"));
     }
-    let shard = ShardId(u16::from_le_bytes([covered[12], covered[13]]));
-    let decoded: wire_types::SnapshotMeta = codec::decode(&covered[HEADER_PREFIX_BYTES..])
-        .map_err(|_| LayoutError::Corrupt("cannot decode metadata"))?;
-    let meta = decoded.try_into().map_err(|_| LayoutError::Corrupt("invalid membership"))?;
+    let shard = ShardId(u16::from_le_bytes([checksummed_bytes[12], checksummed_bytes[13]]));
+    let decoded: wire_types::SnapshotMeta = codec::decode(&checksummed_bytes[HEADER_PREFIX_BYTES..])
+        .map_err(|_| FileFormatError::Corrupt("cannot decode metadata"))?;
+    let meta = decoded.try_into().map_err(|_| FileFormatError::Corrupt("invalid membership"))?;
     Ok((shard, meta, crc))
 }
 
@@ -91,10 +91,13 @@ pub(super) fn encode_footer(header_crc: u32, content_bytes: u64, all_chunks_crc:
 }
 
 /// Decodes a footer into the content length and the checksum of all chunk checksums.
-pub(super) fn decode_footer(header_crc: u32, footer: &[u8; FOOTER_BYTES]) -> Result<(u64, u32), LayoutError> {
+pub(super) fn decode_footer(
+    header_crc: u32,
+    footer: &[u8; FOOTER_BYTES],
+) -> Result<(u64, u32), FileFormatError> {
     let checksum = crc32c::crc32c_append(header_crc, &footer[..20]);
     if footer[..8] != FOOTER_MAGIC || checksum.to_le_bytes() != footer[20..] {
-        return Err(LayoutError::Corrupt("footer checksum mismatch"));
+        return Err(FileFormatError::Corrupt("footer checksum mismatch"));
     }
     let content_bytes = u64::from_le_bytes(footer[8..16].try_into().expect("eight bytes"));
     let all_chunks_crc = u32::from_le_bytes(footer[16..20].try_into().expect("four bytes"));
@@ -102,9 +105,9 @@ pub(super) fn decode_footer(header_crc: u32, footer: &[u8; FOOTER_BYTES]) -> Res
 }
 
 /// Returns the size of `content_bytes` of content plus its chunk checksums, or `None` on overflow.
-pub(super) fn stored_bytes(content_bytes: u64) -> Option<u64> {
-    let chunks = content_bytes.div_ceil(CHUNK_BYTES as u64);
-    content_bytes.checked_add(chunks.checked_mul(CHECKSUM_BYTES as u64)?)
+pub(super) fn len_with_checksums(content_bytes: u64) -> Option<u64> {
+    let chunk_count = content_bytes.div_ceil(CHUNK_BYTES as u64);
+    content_bytes.checked_add(chunk_count.checked_mul(CHECKSUM_BYTES as u64)?)
 }
 
 /// Returns the offset of chunk `chunk_number` relative to the first chunk.

@@ -61,6 +61,6 @@ impl SnapshotStore {
     /// Durably removes the snapshot of `shard`. Snapshots of that shard that are being written will fail to
     /// finish.
     pub fn remove(&self, shard: ShardId) -> Result<(), Error> {
-        self.directory.remove(shard)
+        self.directory.remove_shard_files(shard)
     }
 }

@@ -29,7 +29,7 @@ pub struct SnapshotWriter {
     temp_path: PathBuf,
     meta: SnapshotMeta,
     header_crc: u32,
-    chunks_offset: u64,
+    first_chunk_offset: u64,
     /// Bytes written to the file so far, excluding `buffer`.
     written_bytes: u64,
     buffer: Vec<u8>,
@@ -50,7 +50,7 @@ impl SnapshotWriter {
     ) -> Result<SnapshotWriter, Error> {
         let (file, temp_path) = directory.create_temp(shard)?;
         let (mut buffer, header_crc) = file_format::encode_header(shard, &meta);
-        let chunks_offset = buffer.len() as u64;
+        let first_chunk_offset = buffer.len() as u64;
         buffer.reserve(FLUSH_THRESHOLD_BYTES + CHUNK_BYTES);
         Ok(SnapshotWriter {
             directory,
@@ -59,7 +59,7 @@ impl SnapshotWriter {
             temp_path,
             meta,
             header_crc,
-            chunks_offset,
+            first_chunk_offset,
             written_bytes: 0,
             buffer,
             chunk_crc: file_format::chunk_checksum(header_crc, 0, &[]),
@@ -124,7 +124,7 @@ impl SnapshotWriter {
             path: self.directory.current_path(self.shard),
             meta: self.meta.clone(),
             header_crc: self.header_crc,
-            chunks_offset: self.chunks_offset,
+            chunks_offset: self.first_chunk_offset,
             content_bytes: self.content_bytes,
         };
         Ok(SnapshotFile::new(inner))
@@ -146,14 +146,14 @@ impl SnapshotWriter {
     /// Writes buffered data in multiples of 64 KiB and keeps the remainder. Calling this often lowers
     /// throughput, but the smaller writes delay other disk I/O less.
     pub fn flush_blocks(&mut self) -> Result<(), Error> {
-        let bytes = self.buffer.len() / WRITE_UNIT_BYTES * WRITE_UNIT_BYTES;
-        if bytes == 0 {
+        let flush_bytes = self.buffer.len() / WRITE_UNIT_BYTES * WRITE_UNIT_BYTES;
+        if flush_bytes == 0 {
             return Ok(());
         }
-        self.write_at(self.written_bytes, &self.buffer[..bytes])?;
-        self.buffer.drain(..bytes);
-        self.written_bytes += bytes as u64;
-        self.unsynced_bytes += bytes as u64;
+        self.write_at(self.written_bytes, &self.buffer[..flush_bytes])?;
+        self.buffer.drain(..flush_bytes);
+        self.written_bytes += flush_bytes as u64;
+        self.unsynced_bytes += flush_bytes as u64;
         if self.unsynced_bytes >= SYNC_EVERY_BYTES {
             self.file.sync().map_err(Error::sync(&self.temp_path))?;
             self.unsynced_bytes = 0;

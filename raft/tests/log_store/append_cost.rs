@@ -11,11 +11,11 @@ use crate::support::*;
 
 async fn measure_append_cost(shard_count: u16, appends_per_shard: u64, entry_bytes: usize) {
     let dir = tempfile::tempdir().unwrap();
-    let options = Options { write_mode: WriteMode::Threads, ..Options::default() };
+    let options = Options { write_mode: WriteMode::BackgroundThreads, ..Options::default() };
     let log = Log::open(Arc::new(RealDisk), &dir.path().join("log"), options).unwrap();
     let started_at = Instant::now();
-    let tasks = (0..shard_count).map(|number| {
-        let mut shard = shard_log(&log, number);
+    let tasks = (0..shard_count).map(|shard_number| {
+        let mut shard = shard_log(&log, shard_number);
         tokio::spawn(async move {
             let mut shard_latencies_micros = Vec::new();
             for index in 0..appends_per_shard {
@@ -34,13 +34,13 @@ async fn measure_append_cost(shard_count: u16, appends_per_shard: u64, entry_byt
     let (elapsed, stats) = (started_at.elapsed(), log.stats());
     latencies_micros.sort_unstable();
     let [p50, p99] = [50, 99].map(|percent| latencies_micros[(latencies_micros.len() - 1) * percent / 100]);
-    let per_second =
+    let appends_per_second =
         u128::from(appends_per_shard) * u128::from(shard_count) * 1_000_000 / elapsed.as_micros();
-    let per_frame = stats.records_written / stats.frames_written;
-    let sync_micros = stats.sync_latency.sum() / stats.frames_written;
+    let records_per_frame = stats.records_written / stats.frames_written;
+    let mean_sync_micros = stats.sync_latency.sum() / stats.frames_written;
     eprintln!(
-        "{shard_count:3} shards, {entry_bytes:6} bytes: {per_second:7} appends/s, p50 {p50} µs, p99 {p99} µs; \
-         {} frames, {per_frame} records each, write and sync {sync_micros} µs",
+        "{shard_count:3} shards, {entry_bytes:6} bytes: {appends_per_second:7} appends/s, p50 {p50} µs, p99 {p99} µs; \
+         {} frames, {records_per_frame} records each, write and sync {mean_sync_micros} µs",
         stats.frames_written
     );
     log.close().await;

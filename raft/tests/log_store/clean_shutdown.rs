@@ -13,7 +13,7 @@ fn marker_path() -> PathBuf {
 }
 
 fn has_marker(disk: &SimDisk) -> bool {
-    disk.files().contains(&marker_path())
+    disk.file_paths().contains(&marker_path())
 }
 
 async fn disk_with_closed_log() -> SimDisk {
@@ -33,10 +33,10 @@ fn overwrite(disk: &SimDisk, path: &std::path::Path, offset: usize, bytes: &[u8]
 
 /// Returns the segment path, offset and length of the last frame.
 fn last_frame(disk: &SimDisk) -> (PathBuf, usize, usize) {
-    let used =
+    let last_used_segment =
         segment_paths(disk).into_iter().rfind(|segment| !frame_positions(disk, segment).is_empty()).unwrap();
-    let (start, len) = *frame_positions(disk, &used).last().unwrap();
-    (used, start, len)
+    let (start, len) = *frame_positions(disk, &last_used_segment).last().unwrap();
+    (last_used_segment, start, len)
 }
 
 async fn entry_count(log: &Log) -> usize {
@@ -45,7 +45,7 @@ async fn entry_count(log: &Log) -> usize {
 
 #[tokio::test]
 async fn marker_exists_only_between_clean_shutdown_and_reopen() {
-    for write_mode in [WriteMode::Threads, WriteMode::Caller] {
+    for write_mode in [WriteMode::BackgroundThreads, WriteMode::CallerThread] {
         let disk = disk_with_closed_log().await;
         let log = open_log(&disk, write_mode).unwrap();
         assert_eq!(entry_count(&log).await, 40);
@@ -66,7 +66,7 @@ async fn marker_exists_only_between_clean_shutdown_and_reopen() {
 #[tokio::test]
 async fn empty_log_writes_no_marker() {
     let disk = SimDisk::new();
-    open_log(&disk, WriteMode::Caller).unwrap().close().await;
+    open_log(&disk, WriteMode::CallerThread).unwrap().close().await;
     assert!(!has_marker(&disk));
 }
 
@@ -74,9 +74,9 @@ async fn empty_log_writes_no_marker() {
 async fn lost_page_in_last_frame_is_reported() {
     let (segment, start, len) = last_frame(&disk_with_closed_log().await);
     assert!(len > PAGE_BYTES);
-    for page in (start..start + len).step_by(PAGE_BYTES) {
+    for page_offset in (start..start + len).step_by(PAGE_BYTES) {
         let disk = disk_with_closed_log().await;
-        overwrite(&disk, &segment, page, &[0; PAGE_BYTES]);
+        overwrite(&disk, &segment, page_offset, &[0; PAGE_BYTES]);
         let error = expect_open_error(&disk);
         let Error::Corrupt { path, offset, reason } = &error else { panic!("{error}") };
         assert_eq!((path, *offset), (&segment, start as u64), "{error}");
@@ -111,7 +111,7 @@ async fn open_fails_if_frames_follow_marked_end() {
         let disk = disk_with_closed_log().await;
         let (segment, start, len) = last_frame(&disk);
         let marker_bytes = disk.contents(&marker_path());
-        let log = open_log(&disk, WriteMode::Caller).unwrap();
+        let log = open_log(&disk, WriteMode::CallerThread).unwrap();
         append_and_sync(&mut shard_log(&log, 1), entries(1, 40..41, 10)).await.unwrap();
         disk.kill();
         drop(log);
@@ -146,52 +146,55 @@ async fn corrupt_or_truncated_marker_is_detected() {
 
 #[tokio::test]
 async fn marker_write_is_crash_atomic() {
-    let (mut with_marker, mut without_marker) = (0, 0);
-    for operations in 0..8 {
+    let (mut runs_with_marker, mut runs_without_marker) = (0, 0);
+    for operation_count in 0..8 {
         for seed in 0..8 {
             let (disk, log) = log_with_several_segments().await;
-            disk.cut_power_after(operations);
+            disk.cut_power_after(operation_count);
             log.close().await;
             disk.crash(seed);
             if has_marker(&disk) {
-                with_marker += 1
+                runs_with_marker += 1
             } else {
-                without_marker += 1
+                runs_without_marker += 1
             }
-            let log = open_log(&disk, WriteMode::Caller)
-                .unwrap_or_else(|error| panic!("{operations} operations, seed {seed}: {error}"));
-            assert_eq!(entry_count(&log).await, 40, "{operations} operations, seed {seed}");
+            let log = open_log(&disk, WriteMode::CallerThread)
+                .unwrap_or_else(|error| panic!("{operation_count} operations, seed {seed}: {error}"));
+            assert_eq!(entry_count(&log).await, 40, "{operation_count} operations, seed {seed}");
         }
     }
-    assert!(with_marker > 0 && without_marker > 0, "{with_marker} {without_marker}");
+    assert!(runs_with_marker > 0 && runs_without_marker > 0, "{runs_with_marker} {runs_without_marker}");
 }
 
 #[tokio::test]
 async fn crash_after_reopen_leaves_no_stale_marker() {
-    let mut written = 0;
-    for operations in 0..20 {
+    let mut written_entry_count = 0;
+    for operation_count in 0..20 {
         for seed in 0..8 {
             let disk = disk_with_closed_log().await;
-            disk.cut_power_after(operations);
-            let mut expected = 40;
-            if let Ok(log) = open_log(&disk, WriteMode::Caller) {
+            disk.cut_power_after(operation_count);
+            let mut expected_entry_count = 40;
+            if let Ok(log) = open_log(&disk, WriteMode::CallerThread) {
                 for index in 40..42 {
                     if append_and_sync(&mut shard_log(&log, 1), entries(1, index..index + 1, 5000))
                         .await
                         .is_ok()
                     {
-                        expected += 1;
-                        written += 1;
+                        expected_entry_count += 1;
+                        written_entry_count += 1;
                     }
                 }
             }
             disk.crash(seed);
-            let log = open_log(&disk, WriteMode::Caller)
-                .unwrap_or_else(|error| panic!("{operations} operations, seed {seed}: {error}"));
-            assert!(entry_count(&log).await >= expected, "{operations} operations, seed {seed}");
+            let log = open_log(&disk, WriteMode::CallerThread)
+                .unwrap_or_else(|error| panic!("{operation_count} operations, seed {seed}: {error}"));
+            assert!(
+                entry_count(&log).await >= expected_entry_count,
+                "{operation_count} operations, seed {seed}"
+            );
         }
     }
-    assert!(written > 0);
+    assert!(written_entry_count > 0);
 }
 
 #[tokio::test]
@@ -201,12 +204,12 @@ async fn discarded_torn_frame_does_not_fail_later_open() {
     drop(log);
     let (segment, start, _) = last_frame(&disk);
     disk.flip_bit(&segment, start + 100, 1);
-    open_log(&disk, WriteMode::Caller).unwrap().close().await;
+    open_log(&disk, WriteMode::CallerThread).unwrap().close().await;
     assert!(!has_marker(&disk), "no marker may be written while the torn frame remains");
-    let log = open_log(&disk, WriteMode::Caller).unwrap();
+    let log = open_log(&disk, WriteMode::CallerThread).unwrap();
     assert_eq!(entry_count(&log).await, 39);
     append_and_sync(&mut shard_log(&log, 1), entries(2, 39..40, 10)).await.unwrap();
     log.close().await;
     assert!(has_marker(&disk));
-    assert_eq!(entry_count(&open_log(&disk, WriteMode::Caller).unwrap()).await, 40);
+    assert_eq!(entry_count(&open_log(&disk, WriteMode::CallerThread).unwrap()).await, 40);
 }

@@ -15,7 +15,7 @@ async fn disk_after_process_kill() -> SimDisk {
 }
 
 async fn recovered_entry_count(disk: &SimDisk) -> usize {
-    let log = open_log(disk, WriteMode::Caller).unwrap();
+    let log = open_log(disk, WriteMode::CallerThread).unwrap();
     read_all_entries(&mut shard_log(&log, 1)).await.len()
 }
 
@@ -26,8 +26,9 @@ async fn bit_flip_before_last_frame_is_reported() {
     let mut rng = SeededRng(1);
     for (index, segment) in segments.iter().enumerate() {
         let frames = frame_positions(&intact, segment);
-        let checked = if index + 1 == segments.len() { &frames[..frames.len() - 1] } else { &frames[..] };
-        for &(start, len) in [(0, PAGE_BYTES)].iter().chain(checked) {
+        let frames_to_corrupt =
+            if index + 1 == segments.len() { &frames[..frames.len() - 1] } else { &frames[..] };
+        for &(start, len) in [(0, PAGE_BYTES)].iter().chain(frames_to_corrupt) {
             for offset in [
                 start,
                 start + 20,
@@ -36,7 +37,7 @@ async fn bit_flip_before_last_frame_is_reported() {
             ] {
                 let disk = disk_after_process_kill().await;
                 disk.flip_bit(segment, offset, 3);
-                let error = open_log(&disk, WriteMode::Caller)
+                let error = open_log(&disk, WriteMode::CallerThread)
                     .err()
                     .unwrap_or_else(|| panic!("{segment:?} at {offset}"));
                 let Error::Corrupt { path, offset: reported, .. } = &error else {
@@ -63,7 +64,7 @@ async fn corrupt_last_frame_is_discarded() {
         disk.flip_bit(segment, offset, 0);
         assert_eq!(recovered_entry_count(&disk).await, 39, "{offset}");
         // The next append overwrites the damaged frame. The new frame must survive when the log is reopened.
-        let log = open_log(&disk, WriteMode::Caller).unwrap();
+        let log = open_log(&disk, WriteMode::CallerThread).unwrap();
         append_and_sync(&mut shard_log(&log, 1), entries(2, 39..40, 10)).await.unwrap();
         drop(log);
         assert_eq!(recovered_entry_count(&disk).await, 40, "{offset}");
@@ -76,7 +77,7 @@ async fn opening_fails_if_a_segment_is_missing() {
     for (index, missing) in segments.iter().enumerate() {
         let disk = disk_after_process_kill().await;
         disk.remove(missing).unwrap();
-        let error = open_log(&disk, WriteMode::Caller).err().unwrap_or_else(|| panic!("{missing:?}"));
+        let error = open_log(&disk, WriteMode::CallerThread).err().unwrap_or_else(|| panic!("{missing:?}"));
         match (&error, index) {
             (Error::MissingEntry { index: 0, .. }, 0) => {}
             (Error::MissingSegment { path }, _) if path == missing => {}
@@ -89,11 +90,11 @@ async fn opening_fails_if_a_segment_is_missing() {
 /// The log opens if one copy is corrupt, but not if both are.
 #[tokio::test]
 async fn high_water_mark_survives_one_corrupt_slot_but_not_two() {
-    let high_water_mark = log_dir().join("made");
+    let high_water_mark_path = log_dir().join("made");
     for corrupt_slots in [&[0][..], &[PAGE_BYTES][..], &[0, PAGE_BYTES][..]] {
         let disk = disk_after_process_kill().await;
-        corrupt_slots.iter().for_each(|slot| disk.flip_bit(&high_water_mark, slot + 9, 1));
-        match open_log(&disk, WriteMode::Caller) {
+        corrupt_slots.iter().for_each(|slot| disk.flip_bit(&high_water_mark_path, slot + 9, 1));
+        match open_log(&disk, WriteMode::CallerThread) {
             Ok(log) => {
                 assert_eq!(corrupt_slots.len(), 1);
                 disk.kill();
@@ -106,7 +107,7 @@ async fn high_water_mark_survives_one_corrupt_slot_but_not_two() {
             }
             Err(error) => assert!(
                 corrupt_slots.len() == 2
-                    && matches!(&error, Error::CorruptMarker { path, .. } if *path == high_water_mark),
+                    && matches!(&error, Error::CorruptMarker { path, .. } if *path == high_water_mark_path),
                 "{corrupt_slots:?}: {error}"
             ),
         }
@@ -138,7 +139,7 @@ async fn opening_fails_if_a_segment_is_renamed() {
 #[tokio::test]
 async fn reading_fails_if_an_entry_is_corrupted_while_the_log_is_open() {
     let (disk, _log, mut shard1) =
-        new_log(Options { cache_bytes: 0, ..small_log_options(WriteMode::Caller) });
+        new_log(Options { cache_bytes: 0, ..small_log_options(WriteMode::CallerThread) });
     append_and_sync(&mut shard1, entries(1, 0..3, 1000)).await.unwrap();
     let segment = &segment_paths(&disk)[0];
     disk.flip_bit(segment, frame_positions(&disk, segment)[0].0 + 500, 1);

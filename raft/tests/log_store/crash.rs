@@ -16,7 +16,7 @@ use raft::types::{Entry, LogId, Vote};
 use crate::support::*;
 
 const SHARD_COUNT: u16 = 3;
-const FIRST_SEGMENT: &str = "00000000000000000001.log";
+const FIRST_SEGMENT_FILE_NAME: &str = "00000000000000000001.log";
 
 #[derive(Clone, Default, PartialEq)]
 struct ShardModel {
@@ -104,7 +104,7 @@ struct CrashTestRun {
     write_mode: WriteMode,
     rng: SeededRng,
     term: u64,
-    shards: BTreeMap<u16, ShardHistory>,
+    shard_histories: BTreeMap<u16, ShardHistory>,
     fatal_errors: FatalErrors,
     coverage: Coverage,
 }
@@ -112,8 +112,8 @@ struct CrashTestRun {
 /// Counts of the events that the runs must trigger for the test to be meaningful.
 #[derive(Debug, Default)]
 struct Coverage {
-    fatal_errors: usize,
-    power_cuts: usize,
+    fatal_error_count: usize,
+    power_cut_count: usize,
     entries_relocated: u64,
     entries_reread: u64,
     /// Number of times that the log's first segment was found to have been freed.
@@ -128,7 +128,7 @@ impl CrashTestRun {
             write_mode,
             rng,
             term: 1,
-            shards: BTreeMap::new(),
+            shard_histories: BTreeMap::new(),
             fatal_errors,
             coverage: Coverage::default(),
         }
@@ -146,17 +146,17 @@ impl CrashTestRun {
 
     fn record_coverage(&mut self, log: &Log) {
         let stats = log.stats();
-        self.coverage.power_cuts += usize::from(self.disk.is_powered_off());
+        self.coverage.power_cut_count += usize::from(self.disk.is_powered_off());
         self.coverage.entries_relocated += stats.entries_relocated;
         self.coverage.entries_reread += stats.entries_reread;
-        self.coverage.fatal_errors = self.fatal_errors.messages().len();
+        self.coverage.fatal_error_count = self.fatal_errors.messages().len();
         let first = segment_paths(&self.disk).first().cloned();
         self.coverage.first_segment_freed_count +=
-            usize::from(first.is_some_and(|first| !first.ends_with(FIRST_SEGMENT)));
+            usize::from(first.is_some_and(|first| !first.ends_with(FIRST_SEGMENT_FILE_NAME)));
     }
 
     /// Opens the log, sometimes after crashing during earlier attempts, and checks it against the model.
-    async fn open(&mut self) -> Result<Log, String> {
+    async fn open_and_check_log(&mut self) -> Result<Log, String> {
         while self.rng.next_below(4) == 0 {
             self.disk.cut_power_after(self.rng.next_below(12));
             drop(open_log_with_options(&self.disk, self.options()));
@@ -166,8 +166,8 @@ impl CrashTestRun {
         for shard_id in 0..SHARD_COUNT {
             let recovered =
                 read_state(&mut shard_log(&log, shard_id)).await.map_err(|error| error.to_string())?;
-            let accepted = self.shards.entry(shard_id).or_default().check_recovered(recovered);
-            accepted.map_err(|reason| format!("shard {shard_id}: {reason}"))?;
+            let check_result = self.shard_histories.entry(shard_id).or_default().check_recovered(recovered);
+            check_result.map_err(|reason| format!("shard {shard_id}: {reason}"))?;
         }
         Ok(log)
     }
@@ -184,7 +184,7 @@ impl CrashTestRun {
     }
 
     async fn run_random_operation(&mut self, shard_id: u16, log: &mut ShardLog) -> io::Result<()> {
-        let history = self.shards.entry(shard_id).or_default();
+        let history = self.shard_histories.entry(shard_id).or_default();
         let state = history.current();
         match self.rng.next_below(12) {
             0 => {
@@ -208,11 +208,12 @@ impl CrashTestRun {
                 log.purge(last_purged).await?;
             }
             4 if !state.entries.is_empty() => {
-                let last_kept = usize::try_from(self.rng.next_below(state.entries.len() as u64)).unwrap();
-                let after = state.entries.get(last_kept).map(|entry| entry.log_id);
-                history.record_step(|model| model.entries.truncate(last_kept + 1));
+                let last_kept_position =
+                    usize::try_from(self.rng.next_below(state.entries.len() as u64)).unwrap();
+                let last_kept_id = state.entries.get(last_kept_position).map(|entry| entry.log_id);
+                history.record_step(|model| model.entries.truncate(last_kept_position + 1));
                 self.term += 1;
-                log.truncate_after(after).await?;
+                log.truncate_after(last_kept_id).await?;
             }
             5 => {
                 history.record_step(|model| model.entries.clear());
@@ -225,18 +226,18 @@ impl CrashTestRun {
     }
 
     async fn append(&mut self, shard_id: u16, log: &mut ShardLog) -> io::Result<()> {
-        let history = self.shards.entry(shard_id).or_default();
+        let history = self.shard_histories.entry(shard_id).or_default();
         let next_index = history.current().next_index();
         let count = 1 + self.rng.next_below(6);
-        let bytes = usize::try_from(self.rng.next_below(4000)).unwrap();
-        let new_entries = entries(self.term, next_index..next_index + count, bytes);
+        let entry_bytes = usize::try_from(self.rng.next_below(4000)).unwrap();
+        let new_entries = entries(self.term, next_index..next_index + count, entry_bytes);
         for entry in &new_entries {
             history.record_step(|model| model.entries.push(entry.clone()));
         }
         let waits_for_sync = self.rng.next_below(3) > 0;
-        let synced = start_append(log, new_entries).await?;
+        let sync_result = start_append(log, new_entries).await?;
         if waits_for_sync {
-            synced.await.expect("sync callback always runs")?;
+            sync_result.await.expect("sync callback always runs")?;
             history.acknowledge();
         }
         Ok(())
@@ -254,7 +255,7 @@ impl CrashTestRun {
     /// Records that closing the log may have written each shard's commit index. The new state does not count
     /// as acknowledged, because a log that has failed writes nothing on close.
     fn record_close(&mut self) {
-        for history in self.shards.values_mut() {
+        for history in self.shard_histories.values_mut() {
             history.record_step(|_| {});
         }
     }
@@ -270,7 +271,7 @@ async fn read_state(log: &mut ShardLog) -> io::Result<ShardModel> {
 async fn run_seed(seed: u64, write_mode: WriteMode) -> Result<Coverage, String> {
     let mut run = CrashTestRun::new(seed, write_mode);
     for _ in 0..6 {
-        let log = run.open().await?;
+        let log = run.open_and_check_log().await?;
         match run.rng.next_below(4) {
             0 => run.disk.cut_power_after(run.rng.next_below(80)),
             1 => run.disk.fail_sync_after(run.rng.next_below(40)),
@@ -296,11 +297,11 @@ async fn run_seed(seed: u64, write_mode: WriteMode) -> Result<Coverage, String> 
         // Sometimes recover and then lose power at once. The recovered state must survive, which shows that
         // recovery relied on the disk and not on the page cache.
         if run.rng.next_below(2) == 0 {
-            drop(run.open().await?);
+            drop(run.open_and_check_log().await?);
             run.disk.crash(run.rng.next_below(u64::MAX));
         }
     }
-    run.open().await?;
+    run.open_and_check_log().await?;
     Ok(run.coverage)
 }
 
@@ -316,17 +317,22 @@ async fn run_seeds(seeds: std::ops::Range<u64>, write_mode: WriteMode) {
     for seed in seeds {
         let coverage =
             run_seed(seed, write_mode).await.unwrap_or_else(|reason| panic!("seed {seed}: {reason}"));
-        total.fatal_errors += coverage.fatal_errors;
-        total.power_cuts += coverage.power_cuts;
+        total.fatal_error_count += coverage.fatal_error_count;
+        total.power_cut_count += coverage.power_cut_count;
         total.entries_relocated += coverage.entries_relocated;
         total.entries_reread += coverage.entries_reread;
         total.first_segment_freed_count += coverage.first_segment_freed_count;
     }
-    let Coverage { fatal_errors, power_cuts, entries_relocated, entries_reread, first_segment_freed_count } =
-        total;
+    let Coverage {
+        fatal_error_count,
+        power_cut_count,
+        entries_relocated,
+        entries_reread,
+        first_segment_freed_count,
+    } = total;
     assert!(
-        fatal_errors > 0
-            && power_cuts > 0
+        fatal_error_count > 0
+            && power_cut_count > 0
             && entries_relocated > 0
             && entries_reread > 0
             && first_segment_freed_count > 0,
@@ -336,10 +342,10 @@ async fn run_seeds(seeds: std::ops::Range<u64>, write_mode: WriteMode) {
 
 #[tokio::test]
 async fn recovery_matches_model() {
-    run_seeds(seed_range(0..300), WriteMode::Caller).await;
+    run_seeds(seed_range(0..300), WriteMode::CallerThread).await;
 }
 
 #[tokio::test]
 async fn recovery_matches_model_with_threads() {
-    run_seeds(seed_range(1_000..1_060), WriteMode::Threads).await;
+    run_seeds(seed_range(1_000..1_060), WriteMode::BackgroundThreads).await;
 }

@@ -22,16 +22,16 @@ fn owner(cluster: &str, node: u64) -> DataDirOwner {
 fn shard_count_mismatch_is_rejected() {
     let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
     DataDir::open(&disk, data_dir_path(), &owner("shop", 3)).unwrap();
-    let other = DataDirOwner { shard_count: 4, ..owner("shop", 3) };
-    let message = DataDir::open(&disk, data_dir_path(), &other).err().unwrap().to_string();
+    let other_owner = DataDirOwner { shard_count: 4, ..owner("shop", 3) };
+    let message = DataDir::open(&disk, data_dir_path(), &other_owner).err().unwrap().to_string();
     assert!(message.contains("with 3 shards") && message.contains("with 4 shards"), "{message}");
 }
 
 #[test]
 fn reopening_keeps_instance_id_and_rejects_other_owners() {
     let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
-    let created = DataDir::open(&disk, data_dir_path(), &owner("shop", 3)).unwrap().instance_id();
-    assert_eq!(DataDir::open(&disk, data_dir_path(), &owner("shop", 3)).unwrap().instance_id(), created);
+    let instance_id = DataDir::open(&disk, data_dir_path(), &owner("shop", 3)).unwrap().instance_id();
+    assert_eq!(DataDir::open(&disk, data_dir_path(), &owner("shop", 3)).unwrap().instance_id(), instance_id);
     for (cluster, node) in [("shop", 4), ("other", 3)] {
         let error = DataDir::open(&disk, data_dir_path(), &owner(cluster, node)).err().unwrap();
         let message = error.to_string();
@@ -44,15 +44,15 @@ fn reopening_keeps_instance_id_and_rejects_other_owners() {
 #[test]
 fn creation_is_crash_atomic() {
     for seed in 0..200 {
-        let sim = SimDisk::new();
-        let disk: Arc<dyn Disk> = Arc::new(sim.clone());
-        sim.cut_power_after(SeededRng(seed).next_below(8));
-        let created =
+        let sim_disk = SimDisk::new();
+        let disk: Arc<dyn Disk> = Arc::new(sim_disk.clone());
+        sim_disk.cut_power_after(SeededRng(seed).next_below(8));
+        let created_id =
             DataDir::open(&disk, data_dir_path(), &owner("shop", 3)).ok().map(|dir| dir.instance_id());
-        sim.crash(seed);
+        sim_disk.crash(seed);
         let reopened = DataDir::open(&disk, data_dir_path(), &owner("shop", 3))
             .unwrap_or_else(|error| panic!("seed {seed}: {error}"));
-        if let Some(created) = created {
+        if let Some(created) = created_id {
             assert_eq!(reopened.instance_id(), created, "seed {seed}");
         }
     }
@@ -62,32 +62,32 @@ fn creation_is_crash_atomic() {
 fn directory_lock_is_exclusive() {
     let dir = tempfile::tempdir().unwrap();
     for disk in [Arc::new(RealDisk) as Arc<dyn Disk>, Arc::new(SimDisk::new())] {
-        let guard = DataDir::open(&disk, dir.path(), &owner("shop", 1)).unwrap();
+        let open_dir = DataDir::open(&disk, dir.path(), &owner("shop", 1)).unwrap();
         let error = DataDir::open(&disk, dir.path(), &owner("shop", 1)).err().unwrap();
         assert!(matches!(error, Error::InUse { .. }), "{error}");
         assert_eq!(error.to_string().lines().count(), 1);
-        drop(guard);
+        drop(open_dir);
         DataDir::open(&disk, dir.path(), &owner("shop", 1)).unwrap();
     }
 }
 
 #[test]
 fn open_fails_if_identity_file_is_corrupt_or_missing() {
-    let sim = SimDisk::new();
-    let disk: Arc<dyn Disk> = Arc::new(sim.clone());
+    let sim_disk = SimDisk::new();
+    let disk: Arc<dyn Disk> = Arc::new(sim_disk.clone());
     let dir = DataDir::open(&disk, data_dir_path(), &owner("shop", 1)).unwrap();
     assert!(dir.log_dir().starts_with(data_dir_path()) && dir.snapshot_dir().starts_with(data_dir_path()));
     disk.create_dir(&dir.log_dir()).unwrap();
     disk.create(&dir.log_dir().join("00000000000000000001.log")).unwrap();
     drop(dir);
-    let identity = data_dir_path().join("identity");
-    for bit in 0..sim.contents(&identity).len() * 8 {
-        sim.flip_bit(&identity, bit / 8, u8::try_from(bit % 8).unwrap());
+    let identity_path = data_dir_path().join("identity");
+    for bit in 0..sim_disk.contents(&identity_path).len() * 8 {
+        sim_disk.flip_bit(&identity_path, bit / 8, u8::try_from(bit % 8).unwrap());
         let error = DataDir::open(&disk, data_dir_path(), &owner("shop", 1)).err().unwrap();
         assert!(matches!(error, Error::Corrupt { .. }), "bit {bit}: {error}");
-        sim.flip_bit(&identity, bit / 8, u8::try_from(bit % 8).unwrap());
+        sim_disk.flip_bit(&identity_path, bit / 8, u8::try_from(bit % 8).unwrap());
     }
-    disk.remove(&identity).unwrap();
+    disk.remove(&identity_path).unwrap();
     let error = DataDir::open(&disk, data_dir_path(), &owner("shop", 1)).err().unwrap();
     assert!(matches!(error, Error::MissingIdentity { found: "a log", .. }), "{error}");
 }

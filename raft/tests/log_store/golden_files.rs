@@ -12,7 +12,7 @@ use raft::types::{Entry, Payload};
 
 use crate::support::*;
 
-fn sample_path() -> PathBuf {
+fn golden_log_path() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/samples/log-format-1.bin")
 }
 
@@ -37,22 +37,22 @@ fn expected_entries() -> Vec<Entry> {
 fn golden_shutdown_marker(disk: &SimDisk) -> Vec<u8> {
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/samples/closed-format-1.bin");
     if !path.exists() && std::env::var_os("WRITE_SAMPLES").is_some() {
-        drop(open_log(disk, WriteMode::Caller).unwrap());
+        drop(open_log(disk, WriteMode::CallerThread).unwrap());
         fs::write(&path, disk.contents(&log_dir().join("closed"))).unwrap();
     }
     fs::read(path).unwrap()
 }
 
-fn install_sample_log(disk: &SimDisk) {
+fn install_golden_log(disk: &SimDisk) {
     disk.create_dir(&log_dir()).unwrap();
     // The sample omits the segment's trailing zeros.
-    let mut bytes = fs::read(sample_path()).unwrap();
+    let mut bytes = fs::read(golden_log_path()).unwrap();
     bytes.resize(SEGMENT_BYTES as usize, 0);
     disk.create(&log_dir().join("00000000000000000001.log")).unwrap().write_at(0, &bytes).unwrap();
 }
 
-async fn assert_sample_contents(disk: &SimDisk) {
-    let log = open_log(disk, WriteMode::Caller).unwrap();
+async fn assert_golden_log_contents(disk: &SimDisk) {
+    let log = open_log(disk, WriteMode::CallerThread).unwrap();
     let mut shard7 = shard_log(&log, 7);
     assert_eq!(read_all_entries(&mut shard7).await, expected_entries());
     assert_eq!(shard7.read_vote().await.unwrap(), Some(vote(4)));
@@ -63,34 +63,38 @@ async fn assert_sample_contents(disk: &SimDisk) {
 #[tokio::test]
 async fn format_1_log_is_readable() {
     let disk = SimDisk::new();
-    install_sample_log(&disk);
-    assert_sample_contents(&disk).await;
+    install_golden_log(&disk);
+    assert_golden_log_contents(&disk).await;
 }
 
 #[tokio::test]
 async fn format_1_shutdown_marker_is_readable_and_exposes_log_damage() {
     let disk = SimDisk::new();
-    install_sample_log(&disk);
+    install_golden_log(&disk);
     let marker_path = log_dir().join("closed");
-    let golden = golden_shutdown_marker(&disk);
-    disk.create(&marker_path).unwrap().write_at(0, &golden).unwrap();
-    assert_sample_contents(&disk).await;
-    assert_eq!(disk.contents(&marker_path), golden, "the same log end must produce the same marker bytes");
+    let golden_marker = golden_shutdown_marker(&disk);
+    disk.create(&marker_path).unwrap().write_at(0, &golden_marker).unwrap();
+    assert_golden_log_contents(&disk).await;
+    assert_eq!(
+        disk.contents(&marker_path),
+        golden_marker,
+        "the same log end must produce the same marker bytes"
+    );
     disk.flip_bit(
         &segment_paths(&disk)[0],
         frame_positions(&disk, &segment_paths(&disk)[0]).last().unwrap().0,
         0,
     );
-    assert!(open_log(&disk, WriteMode::Caller).is_err());
+    assert!(open_log(&disk, WriteMode::CallerThread).is_err());
 }
 
 /// Writes the golden log file. To add a format, increment the format version, change the file name in
-/// `sample_path`, and run this test manually.
+/// `golden_log_path`, and run this test manually.
 #[tokio::test]
 #[ignore = "writes a sample into the source tree"]
-async fn write_sample() {
+async fn write_golden_log() {
     let disk = SimDisk::new();
-    let log = open_log(&disk, WriteMode::Caller).unwrap();
+    let log = open_log(&disk, WriteMode::CallerThread).unwrap();
     let mut shard7 = shard_log(&log, 7);
     shard7.save_vote(&vote(4)).await.unwrap();
     append_and_sync(&mut shard7, entries(1, 0..2, 50)).await.unwrap();
@@ -104,6 +108,6 @@ async fn write_sample() {
     let mut bytes = disk.contents(&segment_paths(&disk)[0]);
     let used_len = bytes.iter().rposition(|byte| *byte != 0).unwrap() + 1;
     bytes.truncate(used_len);
-    fs::write(sample_path(), bytes).unwrap();
-    assert_sample_contents(&disk).await;
+    fs::write(golden_log_path(), bytes).unwrap();
+    assert_golden_log_contents(&disk).await;
 }

@@ -2,14 +2,14 @@
 #![allow(clippy::unwrap_used, reason = "tests may panic")]
 
 mod append_cost;
-mod basics;
+mod basic_operations;
 mod clean_shutdown;
 mod corruption;
 mod crash;
 mod data_dir;
-mod disk;
-mod faults;
+mod disk_faults;
 mod golden_files;
 mod openraft_suite;
 mod segment_lifecycle;
+mod simulated_disk;
 mod support;

@@ -120,15 +120,15 @@ impl StoreBuilder<RaftTypes, ShardLog, StubStateMachine, Log> for TestStoreBuild
 
 #[tokio::test(start_paused = true)]
 async fn openraft_suite_passes_on_real_disk() {
-    Suite::test_all(TestStoreBuilder::new(RealDisk, WriteMode::Threads, false)).await.unwrap();
+    Suite::test_all(TestStoreBuilder::new(RealDisk, WriteMode::BackgroundThreads, false)).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
 async fn openraft_suite_passes_after_reopen() {
-    Suite::test_all(TestStoreBuilder::new(RealDisk, WriteMode::Threads, true)).await.unwrap();
+    Suite::test_all(TestStoreBuilder::new(RealDisk, WriteMode::BackgroundThreads, true)).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
 async fn openraft_suite_passes_without_threads() {
-    Suite::test_all(TestStoreBuilder::new(SimDisk::new(), WriteMode::Caller, true)).await.unwrap();
+    Suite::test_all(TestStoreBuilder::new(SimDisk::new(), WriteMode::CallerThread, true)).await.unwrap();
 }

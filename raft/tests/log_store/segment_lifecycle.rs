@@ -12,7 +12,7 @@ use crate::support::*;
 
 #[tokio::test]
 async fn purge_frees_and_recycles_segments() {
-    for write_mode in [WriteMode::Threads, WriteMode::Caller] {
+    for write_mode in [WriteMode::BackgroundThreads, WriteMode::CallerThread] {
         let (disk, log, mut shard1) = new_log(small_log_options(write_mode));
         for index in 0..300 {
             append_and_sync(&mut shard1, entries(1, index..index + 1, 5000)).await.unwrap();
@@ -22,7 +22,7 @@ async fn purge_frees_and_recycles_segments() {
         }
         assert!(log.stats().segment_count <= 4, "{:?}", log.stats());
         log.close().await;
-        assert!(disk.files().len() <= 7, "{:?}", disk.files());
+        assert!(disk.file_paths().len() <= 7, "{:?}", disk.file_paths());
         assert!(segment_paths(&disk)[0].to_str().unwrap() > "/node/log/00000000000000000020.log");
 
         disk.crash(1);
@@ -35,7 +35,7 @@ async fn purge_frees_and_recycles_segments() {
 async fn log_on_real_disk_frees_segments_and_detects_corruption() {
     let temp_dir = tempfile::tempdir().unwrap();
     let dir = temp_dir.path().join("node/log");
-    let open = || Log::open(Arc::new(RealDisk), &dir, small_log_options(WriteMode::Threads));
+    let open = || Log::open(Arc::new(RealDisk), &dir, small_log_options(WriteMode::BackgroundThreads));
     let log = open().unwrap();
     let mut shard1 = shard_log(&log, 1);
     for index in 0..60 {
@@ -47,62 +47,66 @@ async fn log_on_real_disk_frees_segments_and_detects_corruption() {
     assert_eq!(read_all_entries(&mut shard_log(&log, 1)).await, entries(1, 40..60, 5000));
     log.close().await;
 
-    let oldest = RealDisk.list(&dir).unwrap().into_iter().find(|name| name.ends_with(".log")).unwrap();
-    assert_ne!(oldest, "00000000000000000001.log");
+    let oldest_segment_name =
+        RealDisk.list(&dir).unwrap().into_iter().find(|name| name.ends_with(".log")).unwrap();
+    assert_ne!(oldest_segment_name, "00000000000000000001.log");
     // Damage the segment's first frame (batch of records), which starts at byte 4096. That frame may be only
     // 4 KiB long, if it holds just a purge record, so the offset must be below 8192.
-    RealDisk.open(&dir.join(&oldest)).unwrap().write_at(5000, b"damage").unwrap();
+    RealDisk.open(&dir.join(&oldest_segment_name)).unwrap().write_at(5000, b"damage").unwrap();
     let error = open().err().unwrap().to_string();
-    assert!(error.contains(&oldest) && error.contains("byte 4096"), "{error}");
+    assert!(error.contains(&oldest_segment_name) && error.contains("byte 4096"), "{error}");
 }
 
 #[tokio::test]
 async fn stale_frames_in_recycled_segment_are_ignored() {
-    let (disk, log, mut shard1) = new_log(small_log_options(WriteMode::Caller));
+    let (disk, log, mut shard1) = new_log(small_log_options(WriteMode::CallerThread));
     for index in 0..100 {
         append_and_sync(&mut shard1, entries(1, index..index + 1, 5000)).await.unwrap();
         shard1.purge(log_id(1, index)).await.unwrap();
     }
-    let recycled = segment_paths(&disk).into_iter().next_back().unwrap();
-    assert!(frame_positions(&disk, &recycled).len() > 1, "segment file should have been recycled");
+    let recycled_segment_path = segment_paths(&disk).into_iter().next_back().unwrap();
+    assert!(
+        frame_positions(&disk, &recycled_segment_path).len() > 1,
+        "segment file should have been recycled"
+    );
     let write_count_before = disk.write_count();
     drop(log);
     assert_eq!(disk.write_count(), write_count_before + 1, "closing should write only the shutdown marker");
-    let log = open_log(&disk, WriteMode::Caller).unwrap();
+    let log = open_log(&disk, WriteMode::CallerThread).unwrap();
     assert_eq!(read_all_entries(&mut shard_log(&log, 1)).await, []);
     assert_eq!(last_log_id(&mut shard_log(&log, 1)).await, Some(log_id(1, 99)));
 }
 
 #[tokio::test]
 async fn idle_shards_do_not_pin_segments() {
-    for (write_mode, cache_bytes) in [(WriteMode::Threads, 1 << 20), (WriteMode::Caller, 0)] {
+    for (write_mode, cache_bytes) in [(WriteMode::BackgroundThreads, 1 << 20), (WriteMode::CallerThread, 0)] {
         let disk = SimDisk::new();
         let log =
             open_log_with_options(&disk, Options { cache_bytes, ..small_log_options(write_mode) }).unwrap();
         for shard_id in 2..12 {
-            let mut idle = shard_log(&log, shard_id);
-            idle.save_vote(&vote(u64::from(shard_id))).await.unwrap();
-            append_and_sync(&mut idle, entries(u64::from(shard_id), 5..8, 700)).await.unwrap();
+            let mut idle_shard = shard_log(&log, shard_id);
+            idle_shard.save_vote(&vote(u64::from(shard_id))).await.unwrap();
+            append_and_sync(&mut idle_shard, entries(u64::from(shard_id), 5..8, 700)).await.unwrap();
         }
-        let mut busy = shard_log(&log, 1);
+        let mut busy_shard = shard_log(&log, 1);
         for index in 0..400 {
-            append_and_sync(&mut busy, entries(1, index..index + 1, 3000)).await.unwrap();
-            busy.purge(log_id(1, index)).await.unwrap();
+            append_and_sync(&mut busy_shard, entries(1, index..index + 1, 3000)).await.unwrap();
+            busy_shard.purge(log_id(1, index)).await.unwrap();
         }
         assert!(log.stats().segment_count <= 6, "{:?}", log.stats());
         assert!(log.stats().entries_relocated >= 30, "{:?}", log.stats());
-        let mut idle = shard_log(&log, 7);
-        assert_eq!(read_all_entries(&mut idle).await, entries(7, 5..8, 700));
-        append_and_sync(&mut idle, entries(7, 8..9, 700)).await.unwrap();
+        let mut idle_shard = shard_log(&log, 7);
+        assert_eq!(read_all_entries(&mut idle_shard).await, entries(7, 5..8, 700));
+        append_and_sync(&mut idle_shard, entries(7, 8..9, 700)).await.unwrap();
         disk.crash(9);
         drop(log);
 
         let log = open_log(&disk, write_mode).unwrap();
         for shard_id in 2..12_u16 {
-            let mut idle = shard_log(&log, shard_id);
+            let mut idle_shard = shard_log(&log, shard_id);
             let end = if shard_id == 7 { 9 } else { 8 };
-            assert_eq!(read_all_entries(&mut idle).await, entries(u64::from(shard_id), 5..end, 700));
-            assert_eq!(idle.read_vote().await.unwrap(), Some(vote(u64::from(shard_id))));
+            assert_eq!(read_all_entries(&mut idle_shard).await, entries(u64::from(shard_id), 5..end, 700));
+            assert_eq!(idle_shard.read_vote().await.unwrap(), Some(vote(u64::from(shard_id))));
         }
     }
 }
@@ -110,32 +114,35 @@ async fn idle_shards_do_not_pin_segments() {
 #[tokio::test]
 async fn large_idle_shard_does_not_pin_segments() {
     let disk = SimDisk::new();
-    let log =
-        open_log_with_options(&disk, Options { cache_bytes: 0, ..small_log_options(WriteMode::Caller) })
-            .unwrap();
-    let mut idle = shard_log(&log, 2);
-    append_and_sync(&mut idle, entries(2, 0..50, 1000)).await.unwrap();
-    let mut busy = shard_log(&log, 1);
+    let log = open_log_with_options(
+        &disk,
+        Options { cache_bytes: 0, ..small_log_options(WriteMode::CallerThread) },
+    )
+    .unwrap();
+    let mut idle_shard = shard_log(&log, 2);
+    append_and_sync(&mut idle_shard, entries(2, 0..50, 1000)).await.unwrap();
+    let mut busy_shard = shard_log(&log, 1);
     for index in 0..600 {
-        append_and_sync(&mut busy, entries(1, index..index + 1, 3000)).await.unwrap();
-        busy.purge(log_id(1, index)).await.unwrap();
+        append_and_sync(&mut busy_shard, entries(1, index..index + 1, 3000)).await.unwrap();
+        busy_shard.purge(log_id(1, index)).await.unwrap();
     }
     assert!(log.stats().segment_count <= 8, "{:?}", log.stats());
-    assert_eq!(read_all_entries(&mut idle).await, entries(2, 0..50, 1000));
+    assert_eq!(read_all_entries(&mut idle_shard).await, entries(2, 0..50, 1000));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn reads_are_consistent_during_segment_recycling() {
-    let (_, _log, mut shard1) = new_log(Options { cache_bytes: 0, ..small_log_options(WriteMode::Threads) });
+    let (_, _log, mut shard1) =
+        new_log(Options { cache_bytes: 0, ..small_log_options(WriteMode::BackgroundThreads) });
     append_and_sync(&mut shard1, entries(1, 0..10, 3000)).await.unwrap();
     let (mut reader, completed_read_count) = (shard1.clone(), Arc::new(AtomicU64::new(0)));
     let task_read_count = Arc::clone(&completed_read_count);
     let reader_task = tokio::spawn(async move {
         loop {
-            let read = reader.try_get_log_entries(..).await.unwrap();
-            let Some(first) = read.first() else { return };
+            let read_entries = reader.try_get_log_entries(..).await.unwrap();
+            let Some(first) = read_entries.first() else { return };
             let first = first.log_id.index;
-            assert_eq!(read, entries(1, first..first + read.len() as u64, 3000));
+            assert_eq!(read_entries, entries(1, first..first + read_entries.len() as u64, 3000));
             task_read_count.fetch_add(1, Ordering::Relaxed);
         }
     });
@@ -152,30 +159,30 @@ async fn reads_are_consistent_during_segment_recycling() {
 #[tokio::test]
 async fn new_segment_size_applies_to_next_segment() {
     let disk = SimDisk::new();
-    let log = open_log(&disk, WriteMode::Threads).unwrap();
+    let log = open_log(&disk, WriteMode::BackgroundThreads).unwrap();
     append_and_sync(&mut shard_log(&log, 1), entries(1, 0..3, 1000)).await.unwrap();
     log.close().await;
 
     let log = open_log_with_options(
         &disk,
-        Options { segment_bytes: 4 * SEGMENT_BYTES, ..small_log_options(WriteMode::Threads) },
+        Options { segment_bytes: 4 * SEGMENT_BYTES, ..small_log_options(WriteMode::BackgroundThreads) },
     )
     .unwrap();
     append_and_sync(&mut shard_log(&log, 1), entries(1, 3..60, 4000)).await.unwrap();
     append_and_sync(&mut shard_log(&log, 1), entries(1, 60..61, 100_000)).await.unwrap();
     log.close().await;
-    let log = open_log(&disk, WriteMode::Threads).unwrap();
+    let log = open_log(&disk, WriteMode::BackgroundThreads).unwrap();
     assert_eq!(read_all_entries(&mut shard_log(&log, 1)).await.len(), 61);
 }
 
 #[tokio::test]
 async fn open_removes_temp_files_and_keeps_unrelated_files() {
     let disk = SimDisk::new();
-    drop(open_log(&disk, WriteMode::Caller).unwrap());
+    drop(open_log(&disk, WriteMode::CallerThread).unwrap());
     for name in ["unfinished", "spare", "notes.txt"] {
         disk.create(&log_dir().join(name)).unwrap();
     }
-    drop(open_log(&disk, WriteMode::Caller).unwrap());
+    drop(open_log(&disk, WriteMode::CallerThread).unwrap());
     let names = disk.list(&log_dir()).unwrap();
     assert_eq!(names, ["00000000000000000001.log", "made", "notes.txt"]);
 }

@@ -95,10 +95,10 @@ pub(crate) fn entry(term: u64, index: u64, payload: impl Into<Bytes>) -> Entry {
 }
 
 /// Returns entries of `term` at `indexes`, each with a distinct payload padded to `bytes` bytes.
-pub(crate) fn entries(term: u64, indexes: std::ops::Range<u64>, bytes: usize) -> Vec<Entry> {
+pub(crate) fn entries(term: u64, indexes: std::ops::Range<u64>, payload_bytes: usize) -> Vec<Entry> {
     let payload = |index: u64| {
         let mut payload = format!("{term}.{index}.").into_bytes();
-        payload.resize(bytes.max(payload.len()), b'x');
+        payload.resize(payload_bytes.max(payload.len()), b'x');
         payload
     };
     indexes.map(|index| entry(term, index, payload(index))).collect()
@@ -129,7 +129,7 @@ pub(crate) async fn wait_until(description: &str, mut condition: impl FnMut() ->
 /// Creates a log with 40 entries across several segments. Its last frame (batch of records) spans several
 /// pages.
 pub(crate) async fn log_with_several_segments() -> (SimDisk, Log) {
-    let (disk, log, mut shard1) = new_log(small_log_options(WriteMode::Caller));
+    let (disk, log, mut shard1) = new_log(small_log_options(WriteMode::CallerThread));
     for index in 0..40 {
         append_and_sync(&mut shard1, entries(1, index..index + 1, 8000)).await.unwrap();
     }
@@ -151,12 +151,15 @@ pub(crate) async fn last_purged_log_id(log: &mut ShardLog) -> Option<LogId> {
 
 #[track_caller]
 pub(crate) fn expect_open_error(disk: &SimDisk) -> Error {
-    open_log(disk, WriteMode::Caller).err().expect("corrupt log must not open")
+    open_log(disk, WriteMode::CallerThread).err().expect("corrupt log must not open")
 }
 
 /// Returns the segment files, oldest first.
 pub(crate) fn segment_paths(disk: &SimDisk) -> Vec<PathBuf> {
-    disk.files().into_iter().filter(|path| path.extension().is_some_and(|suffix| suffix == "log")).collect()
+    disk.file_paths()
+        .into_iter()
+        .filter(|path| path.extension().is_some_and(|suffix| suffix == "log"))
+        .collect()
 }
 
 /// Returns the offset and length of every frame in a segment. Finds frames by their magic bytes, without

@@ -18,7 +18,7 @@ use crate::support::follower_fixture::{
     AppendInputStream, FOLLOWER, FollowerFixture, LEADER, append_request, entry, log_id, open_ended_stream,
     rpc_option, send_appends_and_collect, single_append_stream,
 };
-use crate::support::handler::HOSTED_SHARD;
+use crate::support::request_handler::HOSTED_SHARD;
 use crate::support::state_machine::MemorySnapshot;
 use crate::support::{TEST_TIMEOUT, peer_options, wait_until};
 
@@ -52,18 +52,18 @@ async fn wait_for_unanswered_appends(
 async fn appends_are_pipelined_up_to_limit_and_acknowledged_in_order() {
     let fixture = FollowerFixture::start().await;
     let mut network = fixture.raft_client().await;
-    fixture.node.storage.log.pause_flushes();
+    fixture.follower_node.storage.log.pause_flushes();
     let requests = open_ended_stream((0..100).map(|index| append_request(index..index + 1, 10)).collect());
     let mut responses = network.stream_append(requests, rpc_option()).await.unwrap();
     wait_for_unanswered_appends(&fixture, &mut responses, 64).await;
     assert!(timeout(Duration::from_millis(100), responses.next()).await.is_err());
     assert_eq!(fixture.received_frame_count(FrameKind::Append), 64, "at most 64 appends are in flight");
-    fixture.node.storage.log.resume_flushes();
+    fixture.follower_node.storage.log.resume_flushes();
     for index in 0..100 {
         assert_eq!(next_response(&mut responses).await, Ok(Some(log_id(index))));
     }
     let written: Vec<u64> =
-        fixture.node.storage.log.entries().iter().map(|entry| entry.log_id.index).collect();
+        fixture.follower_node.storage.log.entries().iter().map(|entry| entry.log_id.index).collect();
     assert_eq!(written, (0..100).collect::<Vec<u64>>());
     drop(responses);
     fixture.stop().await;
@@ -81,7 +81,7 @@ fn commit_only_append() -> AppendEntriesRequest<RaftTypes> {
 async fn response_waits_for_later_append_with_same_last_entry() {
     let fixture = FollowerFixture::start().await;
     let mut network = fixture.raft_client().await;
-    fixture.node.storage.log.pause_flushes();
+    fixture.follower_node.storage.log.pause_flushes();
     let (append_sender, input) = append_channel();
     let mut responses = network.stream_append(input, rpc_option()).await.unwrap();
     append_sender.send(append_request(0..1, 10)).unwrap();
@@ -91,7 +91,7 @@ async fn response_waits_for_later_append_with_same_last_entry() {
     append_sender.send(commit_only_append()).unwrap();
     append_sender.send(append_request(1..2, 10)).unwrap();
     wait_for_unanswered_appends(&fixture, &mut responses, 3).await;
-    fixture.node.storage.log.resume_flushes();
+    fixture.follower_node.storage.log.resume_flushes();
     assert_eq!(next_response(&mut responses).await, Ok(Some(log_id(0))));
     let next = next_response(&mut responses).await;
     assert_eq!(next, Ok(Some(log_id(1))), "one response covered the first two appends");
@@ -121,7 +121,7 @@ async fn commit_index_is_sent_with_next_entries_or_after_delay() {
 }
 
 #[tokio::test]
-async fn deferred_commit_is_sent_after_earlier_response() {
+async fn commit_only_append_is_sent_after_previous_append_is_answered() {
     let fixture = FollowerFixture::start().await;
     let mut network = fixture.raft_client().await;
     let requests = open_ended_stream(vec![append_request(0..1, 10), commit_only_append()]);
@@ -144,9 +144,10 @@ async fn appends_to_follower_outside_quorum_are_delayed() {
     // `HOSTED_SHARD` it picks node 3, so it may delay appends to `FOLLOWER` (node 2).
     let members = [LEADER, FOLLOWER, FOLLOWER + 1].map(|node| (node, String::new()));
     let membership = SharedMembership::new(Members::from_config(members.into()));
-    let mut network = NetworkFactory::<MemorySnapshot>::new(fixture.peers.clone(), HOSTED_SHARD, membership)
-        .new_client(FOLLOWER, &BasicNode::default())
-        .await;
+    let mut network =
+        NetworkFactory::<MemorySnapshot>::new(fixture.leader_peer_pool.clone(), HOSTED_SHARD, membership)
+            .new_client(FOLLOWER, &BasicNode::default())
+            .await;
     network.append_entries(append_request(0..1, 10), rpc_option()).await.unwrap();
     let started_at = Instant::now();
     let already_committed =
@@ -168,10 +169,10 @@ async fn appends_to_follower_outside_quorum_are_delayed() {
 }
 
 #[tokio::test]
-async fn conflict_refuses_pipelined_appends_and_new_stream_recovers() {
+async fn appends_after_a_conflict_are_refused_until_a_new_stream_opens() {
     let fixture = FollowerFixture::start().await;
     let mut network = fixture.raft_client().await;
-    fixture.node.storage.log.pause_flushes();
+    fixture.follower_node.storage.log.pause_flushes();
     let valid_append = append_request(0..1, 10);
     let conflicting = append_request(50..51, 10);
     let requests = open_ended_stream(vec![
@@ -182,13 +183,16 @@ async fn conflict_refuses_pipelined_appends_and_new_stream_recovers() {
     ]);
     let mut responses = network.stream_append(requests, rpc_option()).await.unwrap();
     wait_for_unanswered_appends(&fixture, &mut responses, 4).await;
-    fixture.node.storage.log.resume_flushes();
+    fixture.follower_node.storage.log.resume_flushes();
     assert_eq!(next_response(&mut responses).await, Ok(Some(log_id(0))));
     let conflict = next_response(&mut responses).await;
     assert_eq!(conflict, Err(StreamAppendError::Conflict(log_id(49))));
     assert!(responses.next().await.is_none(), "the stream has ended");
     drop(responses);
-    wait_until("both later appends are refused", async || fixture.peers.counters().refusals() == 2).await;
+    wait_until("both later appends are refused", async || {
+        fixture.leader_peer_pool.counters().refusals() == 2
+    })
+    .await;
 
     assert_eq!(
         send_appends_and_collect(&mut network, single_append_stream(append_request(1..3, 10))).await,
@@ -201,7 +205,7 @@ async fn conflict_refuses_pipelined_appends_and_new_stream_recovers() {
 async fn dropped_stream_does_not_affect_next_stream() {
     let fixture = FollowerFixture::start().await;
     let mut network = fixture.raft_client().await;
-    fixture.node.storage.log.pause_flushes();
+    fixture.follower_node.storage.log.pause_flushes();
     let mut dropped_responses =
         network.stream_append(open_ended_stream(vec![append_request(0..1, 10)]), rpc_option()).await.unwrap();
     wait_for_unanswered_appends(&fixture, &mut dropped_responses, 1).await;
@@ -209,7 +213,7 @@ async fn dropped_stream_does_not_affect_next_stream() {
     let mut responses =
         network.stream_append(open_ended_stream(vec![append_request(1..2, 10)]), rpc_option()).await.unwrap();
     wait_for_unanswered_appends(&fixture, &mut responses, 2).await;
-    fixture.node.storage.log.resume_flushes();
+    fixture.follower_node.storage.log.resume_flushes();
     assert_eq!(next_response(&mut responses).await, Ok(Some(log_id(1))));
     drop(responses);
     fixture.stop().await;
@@ -228,7 +232,7 @@ async fn oversized_append_is_trimmed() {
     assert_eq!(partial, AppendEntriesResponse::PartialSuccess(Some(log_id(5))));
     assert!(
         fixture
-            .node
+            .follower_node
             .storage
             .log
             .entries()
@@ -247,7 +251,7 @@ async fn oversized_append_is_trimmed() {
 /// Opening the stream must fail only after a pause. openraft retries at once, so an immediate failure would
 /// cause a busy loop.
 #[tokio::test(start_paused = true)]
-async fn stream_to_retired_follower_fails_after_a_pause() {
+async fn stream_to_removed_follower_fails_after_a_pause() {
     let peers = PeerPool::new(peer_options(LEADER), []);
     let mut factory =
         NetworkFactory::<MemorySnapshot>::new(peers.clone(), HOSTED_SHARD, SharedMembership::default());

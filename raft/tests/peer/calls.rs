@@ -6,19 +6,21 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
-use raft::peer::{CallKind, Direction, Error, FrameKind, Options, PeerPool, PeerRegistry, Refusal, Server};
+use raft::peer::{
+    CallKind, Direction, Error, FrameKind, Options, PeerPool, PeerRegistry, PeerServer, Refusal,
+};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
 
-use crate::support::handler::{
+use crate::support::node::{ANY_PORT, call_node_2, client_for_node, listen, start_server};
+use crate::support::request_handler::{
     ECHO_CALL, HOSTED_SHARD, INLINE_CALL, JOINING_NODE, NEVER_ANSWERED_CALL, OVERSIZED_RESPONSE_CALL,
     PANICKING_CALL, TestHandler,
 };
-use crate::support::node::{ANY_PORT, call_node_2, client_for_node, listen, start_server};
 use crate::support::{CALL_TIMEOUT_MS, TEST_TIMEOUT, deadline_in_ms, peer_options, wait_until};
 
 /// Starts node 2's server and node 1's client.
-async fn start_server_and_client() -> (Server, Arc<TestHandler>, PeerPool) {
+async fn start_server_and_client() -> (PeerServer, Arc<TestHandler>, PeerPool) {
     let (server, handler) = start_server(peer_options(2), ANY_PORT).await;
     let peers = client_for_node(peer_options(1), 2, server.address());
     (server, handler, peers)
@@ -76,13 +78,13 @@ async fn deadline_cancels_caller_and_handler() {
         Error::Timeout { node: 2, .. } | Error::Refused { refusal: Refusal::Expired, .. }
     ));
     assert!(error.is_outcome_unknown());
-    wait_until("the handler was dropped", async || handler.running_calls() == 0).await;
+    wait_until("the handler was dropped", async || handler.running_call_count() == 0).await;
     peers.shutdown().await;
     server.shutdown().await;
 }
 
 #[tokio::test]
-async fn inline_call_is_answered_through_responder() {
+async fn call_handled_without_own_task_is_answered_or_refused() {
     let (server, _, peers) = start_server_and_client().await;
     let call = async |body: &'static str| {
         peers.call(2, 0, INLINE_CALL, body.into(), deadline_in_ms(CALL_TIMEOUT_MS)).await
@@ -98,9 +100,9 @@ async fn inline_call_is_answered_through_responder() {
 #[tokio::test]
 async fn errors_indicate_whether_call_may_have_run() {
     let (server, _, peers) = start_server_and_client().await;
-    let unknown = call_node_2(&peers, CallKind(99)).await.unwrap_err();
-    assert_eq!(unknown, Error::Refused { node: 2, refusal: Refusal::UnknownCallKind });
-    assert!(!unknown.is_outcome_unknown());
+    let unknown_kind_error = call_node_2(&peers, CallKind(99)).await.unwrap_err();
+    assert_eq!(unknown_kind_error, Error::Refused { node: 2, refusal: Refusal::UnknownCallKind });
+    assert!(!unknown_kind_error.is_outcome_unknown());
     let panicked = call_node_2(&peers, PANICKING_CALL).await.unwrap_err();
     assert_eq!(panicked, Error::Refused { node: 2, refusal: Refusal::Abandoned });
     assert!(panicked.is_outcome_unknown());
@@ -132,9 +134,9 @@ async fn oversized_request_is_not_sent() {
 #[tokio::test]
 async fn calls_over_client_limit_wait_then_fail_unsent() {
     let (server, handler) = start_server(peer_options(2), ANY_PORT).await;
-    let peers = client_for_node(Options { calls_max: 2, ..peer_options(1) }, 2, server.address());
+    let peers = client_for_node(Options { calls_in_flight_max: 2, ..peer_options(1) }, 2, server.address());
     let unanswered_calls = [(); 2].map(|()| spawn_unanswered_call(&peers, 60_000));
-    wait_until("both calls are running", async || handler.running_calls() == 2).await;
+    wait_until("both calls are running", async || handler.running_call_count() == 2).await;
     let mut queued = pin!(call_node_2(&peers, ECHO_CALL));
     assert_eq!(queued.as_mut().now_or_never(), None);
     let error = peers.call(2, 0, ECHO_CALL, Bytes::new(), deadline_in_ms(50)).await.unwrap_err();
@@ -151,10 +153,11 @@ async fn calls_over_client_limit_wait_then_fail_unsent() {
 
 #[tokio::test]
 async fn server_limits_calls_per_connection() {
-    let (server, handler) = start_server(Options { calls_max: 2, ..peer_options(2) }, ANY_PORT).await;
+    let (server, handler) =
+        start_server(Options { calls_in_flight_max: 2, ..peer_options(2) }, ANY_PORT).await;
     let peers = client_for_node(peer_options(1), 2, server.address());
     let unanswered_calls = [(); 2].map(|()| spawn_unanswered_call(&peers, CALL_TIMEOUT_MS));
-    wait_until("both calls are running", async || handler.running_calls() == 2).await;
+    wait_until("both calls are running", async || handler.running_call_count() == 2).await;
     let error = call_node_2(&peers, ECHO_CALL).await.unwrap_err();
     assert_eq!(error, Error::Refused { node: 2, refusal: Refusal::Busy });
     peers.shutdown().await;
@@ -167,14 +170,15 @@ async fn server_limits_calls_per_connection() {
 
 #[tokio::test]
 async fn calls_fail_fast_while_node_is_down_then_recover() {
-    let (first, _) = start_server(peer_options(2), ANY_PORT).await;
-    let address = first.address();
+    let (original_server, _) = start_server(peer_options(2), ANY_PORT).await;
+    let address = original_server.address();
     let peers = client_for_node(peer_options(1), 2, address);
     assert!(call_node_2(&peers, ECHO_CALL).await.is_ok());
-    let lost = spawn_unanswered_call(&peers, CALL_TIMEOUT_MS);
-    wait_until("the call has arrived", async || first.counters().calls(NEVER_ANSWERED_CALL) == 1).await;
-    first.shutdown().await;
-    let error = lost.await.unwrap().unwrap_err();
+    let lost_call = spawn_unanswered_call(&peers, CALL_TIMEOUT_MS);
+    wait_until("the call has arrived", async || original_server.counters().calls(NEVER_ANSWERED_CALL) == 1)
+        .await;
+    original_server.shutdown().await;
+    let error = lost_call.await.unwrap().unwrap_err();
     assert!(matches!(error, Error::ConnectionLost { node: 2, .. }) && error.is_outcome_unknown(), "{error}");
 
     wait_until("the node is known to be down", async || {
@@ -194,7 +198,7 @@ async fn calls_fail_fast_while_node_is_down_then_recover() {
         started_at.elapsed()
     );
 
-    let (second, _) = start_server(peer_options(2), &address.to_string()).await;
+    let (restarted_server, _) = start_server(peer_options(2), &address.to_string()).await;
     let restarted_at = Instant::now();
     wait_until("the node is reachable again", async || call_node_2(&peers, ECHO_CALL).await.is_ok()).await;
     assert!(
@@ -203,27 +207,28 @@ async fn calls_fail_fast_while_node_is_down_then_recover() {
         restarted_at.elapsed()
     );
     peers.shutdown().await;
-    second.shutdown().await;
+    restarted_server.shutdown().await;
 }
 
 #[tokio::test]
 async fn silent_connection_is_closed() {
     let listener = listen(ANY_PORT).await;
-    let (relay, target) = (listener.local_addr().unwrap(), start_server(peer_options(2), ANY_PORT).await);
+    let (relay_address, server_and_handler) =
+        (listener.local_addr().unwrap(), start_server(peer_options(2), ANY_PORT).await);
     let stall_channel = tokio::sync::watch::channel(false);
     let mut stall_receiver = stall_channel.1.clone();
     let relay_task = tokio::spawn(async move {
         let (mut client_side, _) = listener.accept().await.unwrap();
-        let mut server_side = tokio::net::TcpStream::connect(target.0.address()).await.unwrap();
+        let mut server_side = tokio::net::TcpStream::connect(server_and_handler.0.address()).await.unwrap();
         tokio::select! {
             _ = tokio::io::copy_bidirectional(&mut client_side, &mut server_side) => {}
             _ = stall_receiver.changed() => {}
         }
         // Keep both connections open without forwarding data.
         std::future::pending::<()>().await;
-        drop((client_side, server_side, target));
+        drop((client_side, server_side, server_and_handler));
     });
-    let peers = client_for_node(peer_options(1), 2, relay);
+    let peers = client_for_node(peer_options(1), 2, relay_address);
     assert!(call_node_2(&peers, ECHO_CALL).await.is_ok());
     stall_channel.0.send(true).unwrap();
     let started_at = Instant::now();
@@ -245,10 +250,12 @@ async fn handshake_mismatch_error_names_expected_and_actual_peer() {
         (peer_options(1), 5, ["dialled node 5", "reached node 2"]),
         (peer_options(2), 2, ["node 2 dialled itself", "has its id"]),
     ];
-    for (options, to, fragments) in cases {
-        let peers = client_for_node(options, to, server.address());
-        let error =
-            peers.call(to, 0, ECHO_CALL, Bytes::new(), deadline_in_ms(CALL_TIMEOUT_MS)).await.unwrap_err();
+    for (options, dialled_node, fragments) in cases {
+        let peers = client_for_node(options, dialled_node, server.address());
+        let error = peers
+            .call(dialled_node, 0, ECHO_CALL, Bytes::new(), deadline_in_ms(CALL_TIMEOUT_MS))
+            .await
+            .unwrap_err();
         assert!(!error.is_outcome_unknown());
         assert!(fragments.iter().all(|fragment| error.to_string().contains(fragment)), "{error}");
         peers.shutdown().await;
@@ -259,19 +266,19 @@ async fn handshake_mismatch_error_names_expected_and_actual_peer() {
 
 #[tokio::test]
 async fn address_change_reconnects() {
-    let (old, _) = start_server(peer_options(2), ANY_PORT).await;
-    let (new, _) = start_server(peer_options(2), ANY_PORT).await;
-    let peers = client_for_node(peer_options(1), 2, old.address());
+    let (old_server, _) = start_server(peer_options(2), ANY_PORT).await;
+    let (new_server, _) = start_server(peer_options(2), ANY_PORT).await;
+    let peers = client_for_node(peer_options(1), 2, old_server.address());
     assert!(call_node_2(&peers, ECHO_CALL).await.is_ok());
-    peers.set_address(2, &new.address().to_string());
+    peers.set_address(2, &new_server.address().to_string());
     wait_until("calls go to the new address", async || {
         let answered = call_node_2(&peers, ECHO_CALL).await.is_ok();
-        answered && new.counters().calls(ECHO_CALL) > 0
+        answered && new_server.counters().calls(ECHO_CALL) > 0
     })
     .await;
     peers.shutdown().await;
-    old.shutdown().await;
-    new.shutdown().await;
+    old_server.shutdown().await;
+    new_server.shutdown().await;
 }
 
 #[tokio::test]
@@ -279,17 +286,17 @@ async fn shutdown_stops_calls_and_listener() {
     let (server, handler) = start_server(peer_options(2), ANY_PORT).await;
     let address = server.address();
     let peers = client_for_node(peer_options(1), 2, address);
-    let waiting = spawn_unanswered_call(&peers, 60_000);
-    wait_until("the call is running", async || handler.running_calls() == 1).await;
+    let unanswered_call = spawn_unanswered_call(&peers, 60_000);
+    wait_until("the call is running", async || handler.running_call_count() == 1).await;
     server.shutdown().await;
-    assert_eq!(handler.running_calls(), 0, "shutdown waits for running handlers");
-    assert!(waiting.await.unwrap().is_err());
+    assert_eq!(handler.running_call_count(), 0, "shutdown waits for running handlers");
+    assert!(unanswered_call.await.unwrap().is_err());
     peers.shutdown().await;
     let error = call_node_2(&peers, ECHO_CALL).await.unwrap_err();
     assert!(matches!(error, Error::Unreachable { .. }));
     assert!(tokio::net::TcpStream::connect(address).await.is_err());
-    let idle = PeerPool::new(peer_options(1), []);
-    timeout(TEST_TIMEOUT, idle.shutdown()).await.unwrap();
+    let idle_pool = PeerPool::new(peer_options(1), []);
+    timeout(TEST_TIMEOUT, idle_pool.shutdown()).await.unwrap();
 }
 
 /// Two clusters have the same name, and each has a node 1. Node 1 of the first cluster calls node 2 of the
@@ -300,7 +307,7 @@ async fn shutdown_stops_calls_and_listener() {
 async fn temporary_connection_to_another_cluster_has_no_effect() {
     let (server, _) = start_server(peer_options(2), ANY_PORT).await;
     let (own_options, address) = (peer_options(1), server.address().to_string());
-    let (registry, peers) = (own_options.registry.clone(), PeerPool::new(own_options, []));
+    let (registry, peers) = (own_options.peer_registry.clone(), PeerPool::new(own_options, []));
     let probe_node_2 = || {
         peers.call_via_temporary_connection(
             2,
@@ -313,7 +320,7 @@ async fn temporary_connection_to_another_cluster_has_no_effect() {
     probe_node_2().await.expect("node 2 has not met its own node 1 yet");
 
     let other_node_1 = client_for_node(
-        Options { registry: PeerRegistry::in_memory(99), ..peer_options(1) },
+        Options { peer_registry: PeerRegistry::in_memory(99), ..peer_options(1) },
         2,
         server.address(),
     );
@@ -330,17 +337,17 @@ async fn temporary_connection_to_another_cluster_has_no_effect() {
 #[tokio::test]
 async fn joining_node_is_registered_at_its_first_raft_message() {
     let (server, _) = start_server(peer_options(2), ANY_PORT).await;
-    let [first, second, third] = [11, 12, 13].map(|instance| {
-        let registry = PeerRegistry::in_memory(instance);
-        client_for_node(Options { registry, ..peer_options(JOINING_NODE) }, 2, server.address())
+    let [first_client, second_client, third_client] = [11, 12, 13].map(|data_directory_id| {
+        let peer_registry = PeerRegistry::in_memory(data_directory_id);
+        client_for_node(Options { peer_registry, ..peer_options(JOINING_NODE) }, 2, server.address())
     });
-    call_node_2(&first, ECHO_CALL).await.expect("a waiting node can make calls");
-    first.shutdown().await;
-    let vote = second.fetch_vote(2, HOSTED_SHARD, deadline_in_ms(CALL_TIMEOUT_MS)).await;
+    call_node_2(&first_client, ECHO_CALL).await.expect("a waiting node can make calls");
+    first_client.shutdown().await;
+    let vote = second_client.fetch_vote(2, HOSTED_SHARD, deadline_in_ms(CALL_TIMEOUT_MS)).await;
     vote.expect("the first directory was not registered");
-    let error = call_node_2(&third, ECHO_CALL).await.expect_err("the second directory was registered");
+    let error = call_node_2(&third_client, ECHO_CALL).await.expect_err("the second directory was registered");
     assert!(error.to_string().contains("different data directory"), "{error}");
-    second.shutdown().await;
-    third.shutdown().await;
+    second_client.shutdown().await;
+    third_client.shutdown().await;
     server.shutdown().await;
 }

@@ -51,8 +51,8 @@ impl Cluster {
         cluster
     }
 
-    async fn start_node(&mut self, id: NodeId, disk: PersistentState) {
-        let node = TestNode::start(id, &self.addresses[&id], disk, &self.addresses).await;
+    async fn start_node(&mut self, id: NodeId, persistent_state: PersistentState) {
+        let node = TestNode::start(id, &self.addresses[&id], persistent_state, &self.addresses).await;
         self.nodes.insert(id, node);
     }
 
@@ -154,24 +154,24 @@ async fn stale_pre_vote_is_denied_without_election() {
     let mut cluster = Cluster::start().await;
     cluster.write(&payload("one")).await;
     let leader = cluster.wait_for_leader().await;
-    let stale = (1..=3).find(|&node| node != leader).unwrap();
-    let disk = cluster.stop_node(stale).await;
+    let stale_node = (1..=3).find(|&node| node != leader).unwrap();
+    let persistent_state = cluster.stop_node(stale_node).await;
     cluster.write(&payload("two")).await;
     let term = cluster.nodes[&leader].raft.metrics().borrow_watched().current_term;
 
     // Send the pre-vote that the stale node would send, with its outdated last log id.
-    let last = disk.log.entries().last().unwrap().log_id;
-    let peers = PeerPool::new(peer_options(stale), cluster.addresses.clone());
+    let last_log_id = persistent_state.log.entries().last().unwrap().log_id;
+    let peers = PeerPool::new(peer_options(stale_node), cluster.addresses.clone());
     let mut factory = network_factory(&peers);
-    let voter = (1..=3).find(|&node| node != leader && node != stale).unwrap();
+    let voter = (1..=3).find(|&node| node != leader && node != stale_node).unwrap();
     let mut network = factory.new_client(voter, &BasicNode::default()).await;
-    let request = VoteRequest::new(Vote::new(term + 1, stale), Some(last));
+    let request = VoteRequest::new(Vote::new(term + 1, stale_node), Some(last_log_id));
     let response = network.pre_vote(request.clone(), RPCOption::new(Duration::from_secs(5))).await.unwrap();
     assert!(!response.vote_granted, "{response}");
     peers.shutdown().await;
 
-    cluster.start_node(stale, disk).await;
-    cluster.wait_until_applied(stale, &[payload("one"), payload("two")]).await;
+    cluster.start_node(stale_node, persistent_state).await;
+    cluster.wait_until_applied(stale_node, &[payload("one"), payload("two")]).await;
     sleep(QUIET_PERIOD).await;
     for node in cluster.nodes.values() {
         assert_eq!(node.raft.metrics().borrow_watched().current_term, term, "no election was started");
@@ -185,36 +185,36 @@ async fn lagging_node_receives_chunked_snapshot() {
     let mut payloads = vec![payload("small")];
     cluster.write(&payloads[0]).await;
     let leader = cluster.wait_for_leader().await;
-    let lagging = (1..=3).find(|&node| node != leader).unwrap();
-    let disk = cluster.stop_node(lagging).await;
+    let lagging_node = (1..=3).find(|&node| node != leader).unwrap();
+    let persistent_state = cluster.stop_node(lagging_node).await;
     for letter in ['a', 'b', 'c', 'd'] {
         payloads.push(payload(&letter.to_string().repeat(700_000)));
         cluster.write(payloads.last().unwrap()).await;
     }
     let leader = cluster.wait_for_leader().await;
     let raft = &cluster.nodes[&leader].raft;
-    let last = raft.metrics().borrow_watched().last_applied.unwrap().index;
+    let last_applied_index = raft.metrics().borrow_watched().last_applied.unwrap().index;
     raft.trigger().snapshot().await.unwrap();
     wait_until("the snapshot is built", async || {
-        raft.metrics().borrow_watched().snapshot.is_some_and(|snapshot| snapshot.index >= last)
+        raft.metrics().borrow_watched().snapshot.is_some_and(|snapshot| snapshot.index >= last_applied_index)
     })
     .await;
-    raft.trigger().purge_log(last).await.unwrap();
+    raft.trigger().purge_log(last_applied_index).await.unwrap();
     let log = &cluster.nodes[&leader].storage.log;
     wait_until("the log is purged", async || log.first_index().is_none_or(|first| first > 3)).await;
 
-    cluster.start_node(lagging, disk).await;
-    cluster.wait_until_applied(lagging, &payloads).await;
-    assert_eq!(cluster.nodes[&lagging].storage.state_machine.snapshots_installed(), 1);
-    let counters = cluster.nodes[&lagging].server.counters();
+    cluster.start_node(lagging_node, persistent_state).await;
+    cluster.wait_until_applied(lagging_node, &payloads).await;
+    assert_eq!(cluster.nodes[&lagging_node].storage.state_machine.snapshots_installed(), 1);
+    let counters = cluster.nodes[&lagging_node].server.counters();
     assert!(
         counters.frames(Direction::In, FrameKind::SnapshotChunk) >= 10,
         "2.8 MB requires at least ten chunks"
     );
-    assert_eq!(cluster.nodes[&lagging].handler.active_transfers(), 0);
+    assert_eq!(cluster.nodes[&lagging_node].handler.snapshot_transfer_count(), 0);
     payloads.push(payload("afterwards"));
     cluster.write(payloads.last().unwrap()).await;
-    cluster.wait_until_applied(lagging, &payloads).await;
+    cluster.wait_until_applied(lagging_node, &payloads).await;
     cluster.stop_all().await;
 }
 
@@ -224,10 +224,10 @@ async fn cluster_survives_repeated_leader_loss() {
     let mut payloads = Vec::new();
     for round in 0..4_u64 {
         let victim = cluster.wait_for_leader().await;
-        let disk = cluster.stop_node(victim).await;
+        let persistent_state = cluster.stop_node(victim).await;
         payloads.push(payload(&format!("without {round}")));
         cluster.write(payloads.last().unwrap()).await;
-        cluster.start_node(victim, disk).await;
+        cluster.start_node(victim, persistent_state).await;
         payloads.push(payload(&format!("with {round}")));
         cluster.write(payloads.last().unwrap()).await;
         cluster.wait_until_applied(victim, &payloads).await;

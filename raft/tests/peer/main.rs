@@ -6,7 +6,7 @@
 mod appends;
 mod calls;
 mod cluster;
-mod hostile;
+mod hostile_peers;
 mod replication;
 mod support;
 mod tls;

@@ -21,8 +21,8 @@ use crate::support::follower_fixture::{
     FOLLOWER, FollowerFixture, LEADER, TERM, append_request, leader_vote, log_id, rpc_option,
     send_appends_and_collect, single_append_stream,
 };
-use crate::support::handler::HOSTED_SHARD;
 use crate::support::node::{TestNode, network_factory};
+use crate::support::request_handler::HOSTED_SHARD;
 use crate::support::state_machine::MemorySnapshot;
 use crate::support::wait_until;
 
@@ -31,13 +31,14 @@ async fn raft_rpcs_return_openraft_responses() {
     let fixture = FollowerFixture::start().await;
     let mut network = fixture.raft_client().await;
     network.append_entries(append_request(0..3, 10), rpc_option()).await.unwrap();
-    let mut heartbeats =
-        network_factory(&fixture.peers).new_heartbeat_client(FOLLOWER, &BasicNode::default()).await;
+    let mut heartbeat_client = network_factory(&fixture.leader_peer_pool)
+        .new_heartbeat_client(FOLLOWER, &BasicNode::default())
+        .await;
     let heartbeat = single_append_stream(AppendEntriesRequest {
         prev_log_id: Some(log_id(2)),
         ..append_request(0..0, 0)
     });
-    assert_eq!(send_appends_and_collect(&mut heartbeats, heartbeat).await, [Ok(Some(log_id(2)))]);
+    assert_eq!(send_appends_and_collect(&mut heartbeat_client, heartbeat).await, [Ok(Some(log_id(2)))]);
     assert_eq!(
         (fixture.received_frame_count(FrameKind::Heartbeat), fixture.received_frame_count(FrameKind::Append)),
         (1, 1)
@@ -98,19 +99,19 @@ async fn append_on_behalf_of_another_node_is_rejected() {
     let error = network.append_entries(forged, rpc_option()).await.unwrap_err();
     assert!(matches!(error, RPCError::Network(_)), "the connection is closed: {error}");
     wait_until("the malformed frame is counted", async || {
-        fixture.node.server.counters().protocol_violations() == 1
+        fixture.follower_node.server.counters().protocol_violations() == 1
     })
     .await;
-    assert!(fixture.node.storage.log.entries().is_empty());
+    assert!(fixture.follower_node.storage.log.entries().is_empty());
     fixture.stop().await;
 }
 
 #[tokio::test]
 async fn append_stream_backs_off_while_node_is_down_then_recovers() {
-    let FollowerFixture { node, peers } = FollowerFixture::start().await;
-    let address = node.server.address().to_string();
-    let disk = node.stop().await;
-    let mut network = network_factory(&peers).new_client(FOLLOWER, &BasicNode::default()).await;
+    let FollowerFixture { follower_node, leader_peer_pool } = FollowerFixture::start().await;
+    let address = follower_node.server.address().to_string();
+    let persistent_state = follower_node.stop().await;
+    let mut network = network_factory(&leader_peer_pool).new_client(FOLLOWER, &BasicNode::default()).await;
     let started_at = Instant::now();
     for _ in 0..4 {
         // openraft retries as soon as this returns.
@@ -126,7 +127,7 @@ async fn append_stream_backs_off_while_node_is_down_then_recovers() {
     assert!(matches!(vote, Err(RPCError::Unreachable(_))), "other requests fail immediately");
     assert!(started_at.elapsed() < elapsed + Duration::from_millis(50));
 
-    let node = TestNode::start(FOLLOWER, &address, disk, &[].into()).await;
+    let node = TestNode::start(FOLLOWER, &address, persistent_state, &[].into()).await;
     let mut attempts = 0;
     wait_until("appends succeed again", async || {
         attempts += 1;
@@ -136,7 +137,7 @@ async fn append_stream_backs_off_while_node_is_down_then_recovers() {
     // Each attempt waits for up to 100 ms. Count attempts instead of elapsed time, so that a pause of this
     // process cannot fail the test.
     assert!(attempts <= 5, "reconnected after {attempts} attempts");
-    peers.shutdown().await;
+    leader_peer_pool.shutdown().await;
     node.stop().await;
 }
 
@@ -184,26 +185,30 @@ async fn cancelled_snapshot_is_discarded_by_receiver() {
             fixture.received_frame_count(FrameKind::SnapshotChunk) == 1
         })
         .await;
-        assert_eq!(fixture.node.handler.active_transfers(), 1);
+        assert_eq!(fixture.follower_node.handler.snapshot_transfer_count(), 1);
         cancel.send(()).unwrap();
     };
     let (sent, ()) = tokio::join!(sending, cancelling);
     assert!(matches!(sent, Err(StreamingError::Closed(_))), "{sent:?}");
-    wait_until("the receiver discards the transfer", async || fixture.node.handler.active_transfers() == 0)
-        .await;
-    assert_eq!(fixture.node.storage.state_machine.snapshots_installed(), 0);
+    wait_until("the receiver discards the transfer", async || {
+        fixture.follower_node.handler.snapshot_transfer_count() == 0
+    })
+    .await;
+    assert_eq!(fixture.follower_node.storage.state_machine.snapshots_installed(), 0);
     fixture.stop().await;
 }
 
 #[tokio::test]
-async fn unreadable_snapshot_is_storage_error_and_discarded() {
+async fn unreadable_snapshot_fails_with_storage_error_and_is_discarded() {
     let fixture = FollowerFixture::start().await;
     let mut network: RaftClient<UnreadableSnapshot> = fixture.raft_client_for_shard(HOSTED_SHARD).await;
     let snapshot = Snapshot { meta: snapshot_meta(), snapshot: UnreadableSnapshot };
     let sent = network.full_snapshot(leader_vote(TERM), snapshot, pending(), rpc_option()).await;
     assert!(matches!(sent, Err(StreamingError::StorageError(_))), "{sent:?}");
-    wait_until("the receiver discards the transfer", async || fixture.node.handler.active_transfers() == 0)
-        .await;
+    wait_until("the receiver discards the transfer", async || {
+        fixture.follower_node.handler.snapshot_transfer_count() == 0
+    })
+    .await;
     fixture.stop().await;
 }
 
@@ -220,7 +225,7 @@ async fn snapshot_is_installed_unless_leader_is_stale() {
     assert_eq!(installed.vote, leader_vote(TERM));
     assert_eq!(fixture.received_frame_count(FrameKind::SnapshotChunk), 2);
     wait_until("the snapshot is installed", async || {
-        fixture.node.storage.state_machine.payloads() == [Bytes::from(vec![7; 300_000])]
+        fixture.follower_node.storage.state_machine.payloads() == [Bytes::from(vec![7; 300_000])]
     })
     .await;
 
@@ -229,6 +234,6 @@ async fn snapshot_is_installed_unless_leader_is_stale() {
     let outdated =
         network.full_snapshot(leader_vote(TERM), snapshot(), pending(), rpc_option()).await.unwrap();
     assert_eq!(outdated.vote, leader_vote(TERM + 4));
-    assert_eq!(fixture.node.storage.state_machine.snapshots_installed(), 1);
+    assert_eq!(fixture.follower_node.storage.state_machine.snapshots_installed(), 1);
     fixture.stop().await;
 }

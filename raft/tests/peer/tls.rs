@@ -12,9 +12,9 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::support::certificate_authority::TestCa;
-use crate::support::handler::ECHO_CALL;
 use crate::support::node::{ANY_PORT, client_for_node, listen, start_server};
 use crate::support::raw_frames::{capture_hello_bytes, write_and_await_close};
+use crate::support::request_handler::ECHO_CALL;
 use crate::support::tls_probe::{probe_as_client, probe_as_server};
 use crate::support::{CALL_TIMEOUT_MS, deadline_in_ms, peer_options, wait_until};
 
@@ -51,12 +51,16 @@ async fn traffic_between_nodes_is_encrypted() {
     let (server, _) = start_server(ca.tls_peer_options(2), ANY_PORT).await;
     let (listener, target) = (listen(ANY_PORT).await, server.address());
     let (relay_address, captured) = (listener.local_addr().unwrap(), Arc::<Mutex<Vec<u8>>>::default());
-    let recorder = Arc::clone(&captured);
+    let relay_capture = Arc::clone(&captured);
     let relay_task = tokio::spawn(async move {
-        let (near, _) = listener.accept().await.unwrap();
-        let far = TcpStream::connect(target).await.unwrap();
-        let ((near_in, near_out), (far_in, far_out)) = (near.into_split(), far.into_split());
-        tokio::join!(relay(near_in, far_out, &recorder), relay(far_in, near_out, &recorder));
+        let (client_stream, _) = listener.accept().await.unwrap();
+        let server_stream = TcpStream::connect(target).await.unwrap();
+        let ((from_client, to_client), (from_server, to_server)) =
+            (client_stream.into_split(), server_stream.into_split());
+        tokio::join!(
+            relay(from_client, to_server, &relay_capture),
+            relay(from_server, to_client, &relay_capture)
+        );
     });
     let peers = client_for_node(ca.tls_peer_options(1), 2, relay_address);
     assert_eq!(call_echo(&peers, 2).await, Ok(()));
@@ -84,7 +88,7 @@ async fn client_with_wrong_certificate_receives_nothing() {
         ("another cluster", Some(ca.issue(&tls::node_uri("stage", 1), 4000))),
         ("not a node URI", Some(ca.issue("https://node-1.test", 4000))),
     ];
-    let count = cases.len() as u64;
+    let case_count = cases.len() as u64;
     for (case, identity) in cases {
         assert_eq!(probe_as_client(server.address(), identity, &hello).await, b"", "{case}");
     }
@@ -94,8 +98,10 @@ async fn client_with_wrong_certificate_receives_nothing() {
         received.len() <= 7 && !received.starts_with(&hello[..1]),
         "expected at most a TLS alert: {received:?}"
     );
-    wait_until("all connections are rejected", async || server.counters().connect_failures() == count + 1)
-        .await;
+    wait_until("all connections are rejected", async || {
+        server.counters().connect_failures() == case_count + 1
+    })
+    .await;
     assert_eq!(server.counters().connects(), 0);
     // The same hello is accepted with the right certificate.
     let welcome = probe_as_client(server.address(), Some(ca.issue_for_node(1)), &hello).await;
@@ -139,8 +145,8 @@ async fn rejected_certificate_is_reported_to_client() {
     let (server, _) = start_server(ca.tls_peer_options(2), ANY_PORT).await;
     // Node 1 trusts node 2, but node 2 does not trust node 1.
     let credentials = watch::Sender::new(other_ca.credentials(1, &[&ca]));
-    let untrusted = Options { tls: Some(Tls::new(credentials.subscribe())), ..peer_options(1) };
-    let peers = client_for_node(untrusted, 2, server.address());
+    let untrusted_options = Options { tls: Some(Tls::new(credentials.subscribe())), ..peer_options(1) };
+    let peers = client_for_node(untrusted_options, 2, server.address());
     let error = call_echo(&peers, 2).await.unwrap_err();
     assert!(error.contains("rejected this node's certificate"), "{error}");
     peers.shutdown().await;
@@ -163,8 +169,8 @@ async fn stalled_handshakes_do_not_block_other_sources() {
     let (server, _) = start_server(server_options, ANY_PORT).await;
     let address = server.address();
     let silent_connections = [connect_from_other_ip(address).await, connect_from_other_ip(address).await];
-    let mut third = connect_from_other_ip(address).await;
-    assert_eq!(write_and_await_close(&mut third, &[]).await, b"");
+    let mut excess_connection = connect_from_other_ip(address).await;
+    assert_eq!(write_and_await_close(&mut excess_connection, &[]).await, b"");
     let (started_at, peers) = (Instant::now(), client_for_node(ca.tls_peer_options(1), 2, address));
     assert_eq!(call_echo(&peers, 2).await, Ok(()));
     assert!(started_at.elapsed() < Duration::from_secs(CALL_TIMEOUT_MS / 1000));
@@ -177,29 +183,29 @@ async fn stalled_handshakes_do_not_block_other_sources() {
 #[tokio::test]
 async fn ca_is_rotated_without_downtime() {
     let (old_ca, new_ca) = (TestCa::new("old"), TestCa::new("new"));
-    let senders = [1, 2].map(|node| watch::Sender::new(old_ca.credentials(node, &[])));
-    let options = |node: usize| Options {
-        tls: Some(Tls::new(senders[node - 1].subscribe())),
+    let credential_senders = [1, 2].map(|node| watch::Sender::new(old_ca.credentials(node, &[])));
+    let options_for_node = |node: usize| Options {
+        tls: Some(Tls::new(credential_senders[node - 1].subscribe())),
         ..peer_options(node as u64)
     };
-    let (server, _) = start_server(options(2), ANY_PORT).await;
-    let long_lived_client = client_for_node(options(1), 2, server.address());
+    let (server, _) = start_server(options_for_node(2), ANY_PORT).await;
+    let long_lived_client = client_for_node(options_for_node(1), 2, server.address());
     let steps: [RotationStep; 3] = [
         |old, new, node| old.credentials(node, &[new]),
         |old, new, node| new.credentials(node, &[old]),
         |_, new, node| new.credentials(node, &[]),
     ];
-    for (step, credentials) in steps.into_iter().enumerate() {
+    for (step, credentials_for_step) in steps.into_iter().enumerate() {
         for node in [2, 1] {
-            senders[node - 1].send_replace(credentials(&old_ca, &new_ca, node as u64));
-            let fresh_client = client_for_node(options(1), 2, server.address());
+            credential_senders[node - 1].send_replace(credentials_for_step(&old_ca, &new_ca, node as u64));
+            let fresh_client = client_for_node(options_for_node(1), 2, server.address());
             assert_eq!(call_echo(&fresh_client, 2).await, Ok(()), "step {step}, node {node}");
             assert_eq!(call_echo(&long_lived_client, 2).await, Ok(()), "step {step}, node {node}");
             fresh_client.shutdown().await;
         }
     }
-    senders[0].send_replace(old_ca.credentials(1, &[&new_ca]));
-    let old_ca_client = client_for_node(options(1), 2, server.address());
+    credential_senders[0].send_replace(old_ca.credentials(1, &[&new_ca]));
+    let old_ca_client = client_for_node(options_for_node(1), 2, server.address());
     assert!(call_echo(&old_ca_client, 2).await.is_err(), "the old CA is no longer trusted");
     assert_eq!(server.counters().connects(), 7, "the first connection stayed open");
     old_ca_client.shutdown().await;

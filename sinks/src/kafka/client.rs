@@ -137,14 +137,14 @@ impl ProducerContext for CallbackContext {
     type DeliveryOpaque = Box<(usize, mpsc::Sender<DeliveryReport>)>;
 
     fn delivery(&self, result: &DeliveryResult<'_>, opaque: Self::DeliveryOpaque) {
-        let (index, reports) = *opaque;
+        let (index, report_sender) = *opaque;
         let error =
             result.as_ref().err().map(|(error, _)| error.rdkafka_error_code().unwrap_or(Code::Unknown));
         if error.is_none() {
             *self.connection_error() = None;
         }
         // The channel has room for every report, so this fails only if the receiver was dropped.
-        let _ = reports.try_send((index, error));
+        let _ = report_sender.try_send((index, error));
     }
 }
 

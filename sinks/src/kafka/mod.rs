@@ -15,4 +15,4 @@ pub use options::{
 pub use producer::{Message, Producer, SendError};
 
 /// Whether this build has the `kafka` feature.
-pub const IS_AVAILABLE: bool = cfg!(feature = "kafka");
+pub const IS_COMPILED_IN: bool = cfg!(feature = "kafka");

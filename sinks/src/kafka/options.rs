@@ -176,11 +176,11 @@ fn check_address(address: &str) -> Result<(), String> {
         Some(parts) if !address.ends_with(']') => parts,
         _ => (address, "9092"),
     };
-    let is_host = match host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
+    let is_valid_host = match host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
         Some(ip) => ip.parse::<Ipv6Addr>().is_ok(),
         None => is_valid_name(host),
     };
-    if is_host && port.parse::<u16>().is_ok_and(|port| port > 0) {
+    if is_valid_host && port.parse::<u16>().is_ok_and(|port| port > 0) {
         return Ok(());
     }
     Err(format!(
@@ -251,18 +251,18 @@ mod tests {
 
     #[test]
     fn credentials_must_be_complete_and_are_never_printed() {
-        let tls = |tls| Options { tls: Some(tls), ..options("kafka") };
+        let options_with_tls = |tls| Options { tls: Some(tls), ..options("kafka") };
         assert_eq!(
-            invalid_key(&tls(TlsFiles { certificate: Some("a".into()), ..TlsFiles::default() })),
+            invalid_key(&options_with_tls(TlsFiles { certificate: Some("a".into()), ..TlsFiles::default() })),
             "key"
         );
         assert_eq!(
-            invalid_key(&tls(TlsFiles { key: Some("a".into()), ..TlsFiles::default() })),
+            invalid_key(&options_with_tls(TlsFiles { key: Some("a".into()), ..TlsFiles::default() })),
             "certificate"
         );
 
         let mechanism = "scram_sha_512".parse().expect("case and separators do not matter");
-        let sasl = |password: &str| Options {
+        let options_with_password = |password: &str| Options {
             sasl: Some(SaslCredentials {
                 mechanism,
                 username: "shop".to_owned(),
@@ -270,8 +270,8 @@ mod tests {
             }),
             ..options("kafka")
         };
-        assert_eq!(invalid_key(&sasl("")), "sasl_password");
-        assert!(!format!("{:?}", sasl("hunter2")).contains("hunter2"));
+        assert_eq!(invalid_key(&options_with_password("")), "sasl_password");
+        assert!(!format!("{:?}", options_with_password("hunter2")).contains("hunter2"));
         let error = options("shop:hunter2@kafka:9092").validate().expect_err("a broker has no credentials");
         assert!(!error.message.contains("hunter2"));
         assert_eq!("GSSAPI".parse::<SaslMechanism>(), Err(UnknownSaslMechanism));

@@ -18,7 +18,7 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(10);
 /// Interval between retries while librdkafka's queue is full. librdkafka does not signal free space.
 const QUEUE_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Timeout of each blocking call in [`Producer::check_connection`].
-const CHECK_CALL_TIMEOUT: Duration = Duration::from_millis(200);
+const CONNECTION_CHECK_CALL_TIMEOUT: Duration = Duration::from_millis(200);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -74,37 +74,37 @@ impl SharedProducerState {
 
 impl Producer {
     pub fn new(client_id: String, options: Options) -> Producer {
-        let (keep_open_sender, closed) = std::sync::mpsc::channel();
+        let (keep_open_sender, all_closed_rx) = std::sync::mpsc::channel();
         let shared = Arc::new(SharedProducerState {
             client_id,
             options,
             current_connection: Mutex::default(),
             keep_open_sender,
         });
-        Producer { shared, _close_guard: WaitForCloseGuard(Mutex::new(closed)) }
+        Producer { shared, _close_guard: WaitForCloseGuard(Mutex::new(all_closed_rx)) }
     }
 
-    /// Sends the messages whose index is not in `stored`. Adds a message's index to `stored` once all in-sync
-    /// replicas have stored it. To retry after an error, pass the same `messages` and `stored`.
+    /// Sends the messages whose index is not in `stored_indexes`. Adds a message's index to `stored_indexes` once all in-sync
+    /// replicas have stored it. To retry after an error, pass the same `messages` and `stored_indexes`.
     pub async fn send(
         &self,
         messages: &[Message<'_>],
-        stored: &mut BTreeSet<usize>,
+        stored_indexes: &mut BTreeSet<usize>,
     ) -> Result<(), SendError> {
         // To keep the order, send the first message of each key, and send the rest only after those have
         // succeeded. The broker normally keeps the order itself: after it refuses a record batch, it refuses
         // all later ones. But it does so only in a partition that already has a message from this client.
-        let mut keys = HashSet::new();
-        let (first, rest): (Vec<usize>, Vec<usize>) = (0..messages.len())
-            .filter(|index| !stored.contains(index))
-            .partition(|&index| keys.insert((messages[index].topic, messages[index].key)));
-        if first.is_empty() {
+        let mut seen_keys = HashSet::new();
+        let (first_of_each_key, later_messages): (Vec<usize>, Vec<usize>) = (0..messages.len())
+            .filter(|index| !stored_indexes.contains(index))
+            .partition(|&index| seen_keys.insert((messages[index].topic, messages[index].key)));
+        if first_of_each_key.is_empty() {
             return Ok(());
         }
         let mut attempt = self.begin_attempt().await?;
         let deadline = Instant::now() + SEND_TIMEOUT;
-        for indexes in [first, rest] {
-            send_all(attempt.connection.client(), messages, &indexes, stored, deadline).await?;
+        for indexes in [first_of_each_key, later_messages] {
+            send_all(attempt.connection.client(), messages, &indexes, stored_indexes, deadline).await?;
         }
         attempt.has_succeeded = true;
         Ok(())
@@ -117,8 +117,9 @@ impl Producer {
         while Instant::now() < deadline {
             // Wait in short steps, because a blocking call cannot be cancelled at shutdown.
             let connection = Arc::clone(&attempt.connection);
-            let is_connected =
-                move || connection.client().client().fetch_cluster_id(CHECK_CALL_TIMEOUT).is_some();
+            let is_connected = move || {
+                connection.client().client().fetch_cluster_id(CONNECTION_CHECK_CALL_TIMEOUT).is_some()
+            };
             if tokio::task::spawn_blocking(is_connected).await.unwrap_or(false) {
                 attempt.has_succeeded = true;
                 return Ok(());
@@ -145,38 +146,38 @@ async fn send_all(
     client: &KafkaClient,
     messages: &[Message<'_>],
     indexes: &[usize],
-    stored: &mut BTreeSet<usize>,
+    stored_indexes: &mut BTreeSet<usize>,
     deadline: Instant,
 ) -> Result<(), SendError> {
-    let (sender, mut reports) = mpsc::channel(indexes.len().max(1));
-    let (mut failures, mut unqueued) = (Vec::new(), None);
+    let (report_tx, mut delivery_reports) = mpsc::channel(indexes.len().max(1));
+    let (mut failures, mut enqueue_failure) = (Vec::new(), None);
     let enqueue_all = async {
-        let sender = sender;
+        let report_tx = report_tx;
         for &index in indexes {
-            if let Err(code) = enqueue(client, &messages[index], Box::new((index, sender.clone()))).await {
-                unqueued = Some((index, code));
+            if let Err(code) = enqueue(client, &messages[index], Box::new((index, report_tx.clone()))).await {
+                enqueue_failure = Some((index, code));
                 break;
             }
         }
     };
     // This ends once `enqueue_all` and every queued message have dropped their senders.
     let collect_reports = async {
-        while let Some((index, error)) = reports.recv().await {
+        while let Some((index, error)) = delivery_reports.recv().await {
             match error {
                 Some(code) => failures.push((index, code)),
-                None => _ = stored.insert(index),
+                None => _ = stored_indexes.insert(index),
             }
         }
     };
-    // A timeout needs no handling here: the check of `stored` below finds the unconfirmed messages.
+    // A timeout needs no handling here: the check of `stored_indexes` below finds the unconfirmed messages.
     let _ = timeout_at(deadline, futures_util::future::join(enqueue_all, collect_reports)).await;
-    failures.extend(unqueued);
+    failures.extend(enqueue_failure);
     if let Some((index, code)) =
         failures.into_iter().min_by_key(|&(index, code)| (client::is_caused_by_earlier_failure(code), index))
     {
         return Err(client::refusal_error(client, &messages[index], code));
     }
-    match indexes.iter().find(|index| !stored.contains(index)) {
+    match indexes.iter().find(|index| !stored_indexes.contains(index)) {
         Some(&index) => Err(client::timeout_error(client, &messages[index])),
         None => Ok(()),
     }
@@ -186,10 +187,10 @@ async fn send_all(
 async fn enqueue(
     client: &KafkaClient,
     message: &Message<'_>,
-    report_to: Box<(usize, mpsc::Sender<client::DeliveryReport>)>,
+    index_and_report_tx: Box<(usize, mpsc::Sender<client::DeliveryReport>)>,
 ) -> Result<(), Code> {
     let headers = message.headers.iter().map(|(key, value)| Header { key, value: Some(value) });
-    let mut record = BaseRecord::with_opaque_to(message.topic, report_to)
+    let mut record = BaseRecord::with_opaque_to(message.topic, index_and_report_tx)
         .key(message.key)
         .payload(&message.value)
         .headers(headers.fold(OwnedHeaders::new_with_capacity(message.headers.len()), OwnedHeaders::insert));
@@ -231,9 +232,10 @@ impl Connection {
 
 impl Drop for Connection {
     fn drop(&mut self) {
-        let parts = self.0.take();
+        let client_and_sender = self.0.take();
         // If no thread can start, the closure is dropped here, which also closes the client.
-        let _ = std::thread::Builder::new().name("kafka-close".to_owned()).spawn(move || drop(parts));
+        let _ =
+            std::thread::Builder::new().name("kafka-close".to_owned()).spawn(move || drop(client_and_sender));
     }
 }
 
@@ -243,8 +245,8 @@ struct WaitForCloseGuard(Mutex<std::sync::mpsc::Receiver<Infallible>>);
 
 impl Drop for WaitForCloseGuard {
     fn drop(&mut self) {
-        if let Ok(closed) = self.0.get_mut() {
-            let _ = closed.recv_timeout(CLOSE_TIMEOUT);
+        if let Ok(all_closed_rx) = self.0.get_mut() {
+            let _ = all_closed_rx.recv_timeout(CLOSE_TIMEOUT);
         }
     }
 }

@@ -44,24 +44,24 @@ pub(super) async fn run(
     let transaction = database.begin().await?;
     let stored_cursor = ShardCursor::lock(&transaction, writer, shard).await?.ok_or(Error::CursorMoved)?;
     stored_cursor.check_not_ahead_of(replica.snapshot().await?.event_sequence())?;
-    let id = transaction.execute(&Statement::new("SELECT txid_current()")).await?[0].get(0);
-    ShardCursor { sequence: None, backfill_id: Some(id), ..stored_cursor }
+    let backfill_id = transaction.execute(&Statement::new("SELECT txid_current()")).await?[0].get(0);
+    ShardCursor { last_written_sequence: None, backfill_id: Some(backfill_id), ..stored_cursor }
         .store(&transaction, writer, shard)
         .await?;
     transaction.commit().await?;
     debug!(sink = writer.sink_name, %shard, "backfilling PostgreSQL");
 
-    let backfill = Backfill { database, writer, shard, id };
+    let backfill = Backfill { database, writer, shard, id: backfill_id };
     let snapshot = backfill.copy_archive(replica).await?;
     let (sequence, erasures) = (snapshot.event_sequence(), snapshot.erased_buyers());
     backfill.copy_in_memory_state(snapshot).await?;
-    for table in rows::BUYER_TABLES.into_iter().filter(|_| !erasures.is_empty()) {
+    for table in rows::TABLES_WITH_BUYER_DATA.into_iter().filter(|_| !erasures.is_empty()) {
         backfill.apply_missed_erasures(table, sequence, &erasures).await?;
     }
     backfill.finalize_missed_reservations(sequence).await?;
 
-    let (transaction, stored) = backfill.begin_transaction(sequence).await?;
-    ShardCursor { sequence: Some(sequence), backfill_id: None, ..stored }
+    let (transaction, latest_cursor) = backfill.begin_transaction(sequence).await?;
+    ShardCursor { last_written_sequence: Some(sequence), backfill_id: None, ..latest_cursor }
         .store(&transaction, writer, shard)
         .await?;
     transaction.commit().await?;
@@ -117,12 +117,16 @@ impl Backfill<'_> {
                     }
                     Err(error) => return Err(error),
                 };
-                let (cluster, shard) = (self.writer.cluster_name.clone(), self.shard);
+                let (cluster_name, shard) = (self.writer.cluster_name.clone(), self.shard);
                 let statements = spawn_blocking(move || {
                     let refunds = orders.iter().flat_map(ArchivedOrder::refund_views);
-                    let orders =
-                        upsert_statements(&cluster, shard, sequence, orders.iter().map(ArchivedOrder::view));
-                    Vec::from_iter(orders.chain(upsert_statements(&cluster, shard, sequence, refunds)))
+                    let orders = upsert_statements(
+                        &cluster_name,
+                        shard,
+                        sequence,
+                        orders.iter().map(ArchivedOrder::view),
+                    );
+                    Vec::from_iter(orders.chain(upsert_statements(&cluster_name, shard, sequence, refunds)))
                 });
                 self.write(sequence, &statements.await.map_err(interrupted_error)?).await?;
                 copied_file_numbers.insert(number);
@@ -132,7 +136,7 @@ impl Backfill<'_> {
     }
 
     async fn copy_in_memory_state(&self, snapshot: StateSnapshot) -> Result<(), Error> {
-        let (cluster, shard, sequence) =
+        let (cluster_name, shard, sequence) =
             (self.writer.cluster_name.clone(), self.shard, snapshot.event_sequence());
         let (sender, mut receiver) = mpsc::channel(1);
         // The thread ends early if the receiver is dropped.
@@ -142,10 +146,10 @@ impl Backfill<'_> {
             // shard writes the product's row.
             let products =
                 snapshot.product_views().filter_map(|view| engine::lanes::merge_lane_views([&view]));
-            upsert_statements(&cluster, shard, sequence, products)
-                .chain(upsert_statements(&cluster, shard, sequence, snapshot.order_views()))
-                .chain(upsert_statements(&cluster, shard, sequence, snapshot.refund_views()))
-                .chain(upsert_statements(&cluster, shard, sequence, snapshot.reservation_views()))
+            upsert_statements(&cluster_name, shard, sequence, products)
+                .chain(upsert_statements(&cluster_name, shard, sequence, snapshot.order_views()))
+                .chain(upsert_statements(&cluster_name, shard, sequence, snapshot.refund_views()))
+                .chain(upsert_statements(&cluster_name, shard, sequence, snapshot.reservation_views()))
                 .all(|statement| sender.blocking_send(statement).is_ok());
         });
         while let Some(statement) = receiver.recv().await {
@@ -163,7 +167,7 @@ impl Backfill<'_> {
         sequence: u64,
         erasures: &ErasedBuyers,
     ) -> Result<(), Error> {
-        let (cluster, mut after) =
+        let (cluster_name, mut after_id) =
             (&self.writer.cluster_name, "00000000-0000-0000-0000-000000000000".to_owned());
         loop {
             let scan = Statement::new(format!(
@@ -174,19 +178,25 @@ impl Backfill<'_> {
                 SELECT (SELECT id FROM page ORDER BY id OFFSET {ROWS_PER_SCAN} - 1)::text,
                     ARRAY(SELECT buyer_id FROM page WHERE is_old)"
             ));
-            let scan =
-                scan.bind_text(&after).bind_number(self.shard.0).bind_number(sequence).bind_text(cluster);
+            let scan = scan
+                .bind_text(&after_id)
+                .bind_number(self.shard.0)
+                .bind_number(sequence)
+                .bind_text(cluster_name);
             let (transaction, _) = self.begin_transaction(sequence).await?;
             let page = transaction.execute(&scan).await?.remove(0);
-            let erased: BTreeMap<&str, u64> = (page.get::<_, Vec<&str>>(1).into_iter())
+            let erasure_sequence_by_buyer: BTreeMap<&str, u64> = (page.get::<_, Vec<&str>>(1).into_iter())
                 .filter_map(|buyer| Some((buyer, erasures.erasure_sequence(&BuyerId::new(buyer).ok()?)?)))
                 .collect();
             transaction
-                .execute_all(rows::erasure_statement(table, cluster, self.shard, &erased).as_slice())
+                .execute_all(
+                    rows::erasure_statement(table, cluster_name, self.shard, &erasure_sequence_by_buyer)
+                        .as_slice(),
+                )
                 .await?;
             transaction.commit().await?;
             let Some(last_id) = page.get(0) else { return Ok(()) };
-            after = last_id;
+            after_id = last_id;
         }
     }
 
@@ -210,9 +220,9 @@ impl Backfill<'_> {
             update.bind_number(self.shard.0).bind_number(sequence).bind_text(&self.writer.cluster_name);
         loop {
             let (transaction, _) = self.begin_transaction(sequence).await?;
-            let count = transaction.execute(&update).await?.len();
+            let updated_count = transaction.execute(&update).await?.len();
             transaction.commit().await?;
-            if count < ROWS_PER_TRANSACTION {
+            if updated_count < ROWS_PER_TRANSACTION {
                 return Ok(());
             }
         }
@@ -221,14 +231,14 @@ impl Backfill<'_> {
 
 /// Lazily turns `views` into upsert statements of up to [`ROWS_PER_TRANSACTION`] rows each.
 fn upsert_statements<R: TableRow>(
-    cluster: &str,
+    cluster_name: &str,
     shard: ShardId,
     sequence: u64,
     mut views: impl Iterator<Item = R>,
 ) -> impl Iterator<Item = Statement> {
     std::iter::from_fn(move || {
         let chunk: Vec<R> = views.by_ref().take(ROWS_PER_TRANSACTION).collect();
-        rows::upsert_statement(cluster, shard, chunk.iter().map(|view| (sequence, view)))
+        rows::upsert_statement(cluster_name, shard, chunk.iter().map(|view| (sequence, view)))
     })
 }
 

@@ -16,20 +16,20 @@ use super::{ConnectionOptions, Error, tls};
 
 const CONNECTIONS_MAX: usize = 4;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// The time after which the client gives up on a transaction. The `30s` values in [`BEGIN_TRANSACTION`] and
-/// [`END_ABANDONED_TRANSACTIONS`] must equal it.
+/// The time after which the client gives up on a transaction. The `30s` values in [`BEGIN_TRANSACTION_SQL`] and
+/// [`END_ABANDONED_TRANSACTIONS_SQL`] must equal it.
 const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(30);
 /// Begins a transaction and sets its timeouts. Each shard's Raft leader writes that shard's events to the
 /// database, and may freeze while it holds locks. The idle timeout is shorter than the lock timeout, so
 /// PostgreSQL ends a frozen leader's transaction before the next leader gives up waiting for the locks.
-const BEGIN_TRANSACTION: &str = "BEGIN ISOLATION LEVEL READ COMMITTED;
+const BEGIN_TRANSACTION_SQL: &str = "BEGIN ISOLATION LEVEL READ COMMITTED;
     SET LOCAL application_name = 'flashsale sink';
     SET LOCAL idle_in_transaction_session_timeout = '5s';
     SET LOCAL lock_timeout = '8s';
     SET LOCAL statement_timeout = '30s'";
 /// Ends the sink's sessions whose transaction has outlasted [`TRANSACTION_TIMEOUT`]. This is needed because
 /// no server timeout applies to a client that froze while it was sending a statement.
-const END_ABANDONED_TRANSACTIONS: &str = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity
+const END_ABANDONED_TRANSACTIONS_SQL: &str = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity
     WHERE application_name = 'flashsale sink' AND usename = current_user AND datname = current_database()
         AND xact_start < now() - interval '30s'";
 
@@ -72,7 +72,7 @@ pub(super) struct Database {
 
 impl Database {
     pub(super) fn new(options: &ConnectionOptions) -> Result<Database, Error> {
-        let mut config = (*options.config).clone();
+        let mut config = (*options.driver_config).clone();
         if config.get_connect_timeout().is_none() {
             config.connect_timeout(CONNECT_TIMEOUT);
         }
@@ -93,7 +93,7 @@ impl Database {
         };
         let deadline = Instant::now() + TRANSACTION_TIMEOUT;
         let transaction = Transaction { database: self, client: Some(client), deadline };
-        transaction.execute_script(BEGIN_TRANSACTION).await?;
+        transaction.execute_script(BEGIN_TRANSACTION_SQL).await?;
         Ok(transaction)
     }
 }
@@ -116,7 +116,7 @@ impl Transaction<'_> {
         if matches!(result, Err(Error::Locked)) {
             // End the abandoned transactions that may hold the lock. If that fails, the caller's retry hits
             // the lock again and repeats this cleanup.
-            let _ = self.execute_script(&format!("ROLLBACK; {END_ABANDONED_TRANSACTIONS}")).await;
+            let _ = self.execute_script(&format!("ROLLBACK; {END_ABANDONED_TRANSACTIONS_SQL}")).await;
         }
         result
     }

@@ -69,7 +69,7 @@ impl WriterIdentity {
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct ShardCursor {
     /// The last event written. `None` until a backfill (a full copy of the shard's state) is complete.
-    pub(super) sequence: Option<u64>,
+    pub(super) last_written_sequence: Option<u64>,
     /// The newest event that any row reflects. Replaying older events does not lower it.
     pub(super) newest_sequence: u64,
     pub(super) replay_count: u32,
@@ -94,7 +94,7 @@ impl ShardCursor {
         let Some(row) = transaction.execute(&select).await?.pop() else { return Ok(None) };
         schema::check_version(row.get(4))?;
         Ok(Some(ShardCursor {
-            sequence: row.get::<_, Option<i64>>(0).map(i64::cast_unsigned),
+            last_written_sequence: row.get::<_, Option<i64>>(0).map(i64::cast_unsigned),
             newest_sequence: row.get::<_, i64>(1).cast_unsigned(),
             replay_count: u32::try_from(row.get::<_, i64>(2)).unwrap_or(u32::MAX),
             backfill_id: row.get(3),
@@ -114,7 +114,7 @@ impl ShardCursor {
         )
         .bind_number(shard.0)
         .bind_text(&writer.cursor_owner_id())
-        .bind(self.sequence.map(to_bigint), Type::INT8)
+        .bind(self.last_written_sequence.map(to_bigint), Type::INT8)
         .bind_number(self.newest_sequence)
         .bind_number(self.replay_count)
         .bind(self.backfill_id, Type::INT8);
@@ -122,7 +122,7 @@ impl ShardCursor {
     }
 
     pub(super) fn is_at(&self, position: EventPosition) -> bool {
-        (self.sequence, self.replay_count) == (Some(position.sequence), position.replay_count)
+        (self.last_written_sequence, self.replay_count) == (Some(position.sequence), position.replay_count)
     }
 
     /// Fails if the database has events after `sequence`, the last event that the local replica has applied.

@@ -56,28 +56,28 @@ impl Sink {
     }
 
     /// Prepares to write a shard's events, and returns the sequence number after which to continue. Migrates
-    /// the schema, and backfills the shard (copies its whole state) if necessary. `acknowledged` is the
+    /// the schema, and backfills the shard (copies its whole state) if necessary. `acknowledged_position` is the
     /// position up to which the cluster has recorded the events as delivered.
     pub async fn resume(
         &self,
         writer: &WriterIdentity,
-        acknowledged: EventPosition,
+        acknowledged_position: EventPosition,
         replica: &impl ReplicaReader,
     ) -> Result<u64, Error> {
-        let EventPosition { shard, sequence, replay_count } = acknowledged;
+        let EventPosition { shard, sequence, replay_count } = acknowledged_position;
         let transaction = self.database.begin().await?;
         let is_full_replay = sequence == 0 && replay_count > 0;
         schema::lock_and_migrate(&transaction, is_full_replay).await?;
         writer.claim_schema(&transaction).await?;
-        let stored = ShardCursor::lock(&transaction, writer, shard).await?.unwrap_or_default();
-        stored.check_not_ahead_of(replica.snapshot().await?.event_sequence())?;
-        let resume_after = match stored.sequence {
+        let stored_cursor = ShardCursor::lock(&transaction, writer, shard).await?.unwrap_or_default();
+        stored_cursor.check_not_ahead_of(replica.snapshot().await?.event_sequence())?;
+        let resume_after = match stored_cursor.last_written_sequence {
             // The database is behind, because an operator skipped events or commits were lost. Backfill it.
             Some(applied) if applied < sequence => None,
-            applied if stored.replay_count == replay_count => applied,
+            applied if stored_cursor.replay_count == replay_count => applied,
             applied => applied.and(Some(sequence)).filter(|_| !is_full_replay),
         };
-        let cursor = ShardCursor { sequence: resume_after, replay_count, ..stored };
+        let cursor = ShardCursor { last_written_sequence: resume_after, replay_count, ..stored_cursor };
         cursor.store(&transaction, writer, shard).await?;
         transaction.commit().await?;
         match resume_after {
@@ -91,15 +91,15 @@ impl Sink {
 
     /// Applies consecutive `events` and advances the cursor, in one transaction.
     ///
-    /// If `events` is empty or does not directly follow `after`, some events were missed. Then nothing is
+    /// If `events` is empty or does not directly follow `start_position`, some events were missed. Then nothing is
     /// applied, and the next [`Sink::resume`] backfills the shard.
     pub async fn write(
         &self,
         writer: &WriterIdentity,
-        after: EventPosition,
+        start_position: EventPosition,
         events: &[Event],
     ) -> Result<(), Error> {
-        let result = self.try_write(writer, after, events).await;
+        let result = self.try_write(writer, start_position, events).await;
         if let Err(Error::MissingTable(_)) = result {
             // A table is missing. If the whole schema was dropped, re-create it, and return `CursorMoved` so
             // that the caller starts again with `resume`. Otherwise return the error that names the table.
@@ -119,33 +119,42 @@ impl Sink {
         position: EventPosition,
     ) -> Result<(), Error> {
         let transaction = self.database.begin().await?;
-        let stored = ShardCursor::lock(&transaction, writer, position.shard).await?.unwrap_or_default();
+        let stored_cursor =
+            ShardCursor::lock(&transaction, writer, position.shard).await?.unwrap_or_default();
         transaction.commit().await?;
-        if stored.is_at(position) { Ok(()) } else { Err(Error::CursorMoved) }
+        if stored_cursor.is_at(position) { Ok(()) } else { Err(Error::CursorMoved) }
     }
 
     async fn try_write(
         &self,
         writer: &WriterIdentity,
-        after: EventPosition,
+        start_position: EventPosition,
         events: &[Event],
     ) -> Result<(), Error> {
-        let statements = rows::statements_for_events(&writer.cluster_name, after.shard, events);
+        let statements = rows::statements_for_events(&writer.cluster_name, start_position.shard, events);
         let transaction = self.database.begin().await?;
-        let stored = ShardCursor::lock(&transaction, writer, after.shard).await?.unwrap_or_default();
-        if !stored.is_at(after) {
+        let stored_cursor =
+            ShardCursor::lock(&transaction, writer, start_position.shard).await?.unwrap_or_default();
+        if !stored_cursor.is_at(start_position) {
             transaction.commit().await?;
             return Err(Error::CursorMoved);
         }
-        let Some(last) = events.last().filter(|_| events[0].sequence == after.sequence + 1) else {
-            ShardCursor { sequence: None, ..stored }.store(&transaction, writer, after.shard).await?;
+        let Some(last_event) = events.last().filter(|_| events[0].sequence == start_position.sequence + 1)
+        else {
+            ShardCursor { last_written_sequence: None, ..stored_cursor }
+                .store(&transaction, writer, start_position.shard)
+                .await?;
             transaction.commit().await?;
             return Err(Error::CursorMoved);
         };
         transaction.execute_all(&statements).await?;
-        let newest_sequence = stored.newest_sequence.max(last.sequence);
-        let cursor = ShardCursor { sequence: Some(last.sequence), newest_sequence, ..stored };
-        cursor.store(&transaction, writer, after.shard).await?;
+        let newest_sequence = stored_cursor.newest_sequence.max(last_event.sequence);
+        let cursor = ShardCursor {
+            last_written_sequence: Some(last_event.sequence),
+            newest_sequence,
+            ..stored_cursor
+        };
+        cursor.store(&transaction, writer, start_position.shard).await?;
         transaction.commit().await
     }
 }

@@ -31,7 +31,7 @@ const IGNORED_PARAMETERS: [&str; 5] = ["pgbouncer", "supa", "connection_limit", 
 /// A parsed connection string, given either as a URL or as `key=value` pairs.
 #[derive(Clone)]
 pub struct ConnectionOptions {
-    pub(super) config: Box<Config>,
+    pub(super) driver_config: Box<Config>,
     pub(super) cert_verification: CertVerification,
     /// The trusted CA certificates. `None` means those of the operating system.
     pub(super) root_certificates: Option<PathBuf>,
@@ -66,8 +66,8 @@ fn syntax_error() -> InvalidConnectionString {
 impl ConnectionOptions {
     /// Returns the hosts and ports, for use in log and error messages.
     pub(super) fn address(&self) -> String {
-        let ports = self.config.get_ports();
-        let addresses = self.config.get_hosts().iter().enumerate().map(|(index, host)| {
+        let ports = self.driver_config.get_ports();
+        let addresses = self.driver_config.get_hosts().iter().enumerate().map(|(index, host)| {
             let port = ports.get(index).or(ports.first()).unwrap_or(&5432);
             match host {
                 Host::Tcp(name) if name.contains(':') => format!("[{name}]:{port}"),
@@ -93,7 +93,7 @@ impl FromStr for ConnectionOptions {
         let url = ["postgres://", "postgresql://"].iter().find_map(|scheme| text.strip_prefix(scheme));
         let parameters = url.map_or_else(|| split_pairs(text), split_url).ok_or_else(syntax_error)?;
         // As in libpq, the last occurrence of a parameter applies.
-        let find = |name: &str| {
+        let parameter_value = |name: &str| {
             let (_, value) = parameters.iter().rfind(|(key, _)| key == name)?;
             Some(value.as_str()).filter(|value| !value.is_empty())
         };
@@ -111,14 +111,14 @@ impl FromStr for ConnectionOptions {
 
         // Accept `schema=public`, because URLs made for the Prisma ORM contain it. It has no effect: the
         // tables are always created in the schema `flashsale`.
-        if find("schema").is_some_and(|schema| !["public", "flashsale"].contains(&schema)) {
+        if parameter_value("schema").is_some_and(|schema| !["public", "flashsale"].contains(&schema)) {
             return Err(InvalidConnectionString(
                 "the tables are always in the schema flashsale; remove `schema`".to_owned(),
             ));
         }
 
-        let mut pairs = String::new();
-        for (key, value) in DRIVER_PARAMETERS.iter().filter_map(|key| Some((key, find(key)?))) {
+        let mut driver_parameters = String::new();
+        for (key, value) in DRIVER_PARAMETERS.iter().filter_map(|key| Some((key, parameter_value(key)?))) {
             let pair = format!("{key}='{}' ", value.replace('\\', "\\\\").replace('\'', "\\'"));
             if pair.parse::<Config>().is_err() {
                 return Err(InvalidConnectionString(format!(
@@ -126,16 +126,17 @@ impl FromStr for ConnectionOptions {
                     syntax_error()
                 )));
             }
-            pairs += &pair;
+            driver_parameters += &pair;
         }
-        let mut config: Config = pairs.parse().map_err(|_| syntax_error())?;
+        let mut config: Config = driver_parameters.parse().map_err(|_| syntax_error())?;
         if config.get_hosts().is_empty() {
             return Err(InvalidConnectionString(format!("the host is missing; {}", syntax_error())));
         }
 
-        let has_system_roots = find("sslrootcert") == Some("system");
-        let root_certificates = find("sslrootcert").filter(|_| !has_system_roots).map(PathBuf::from);
-        let default_mode = match find("ssl") {
+        let has_system_roots = parameter_value("sslrootcert") == Some("system");
+        let root_certificates =
+            parameter_value("sslrootcert").filter(|_| !has_system_roots).map(PathBuf::from);
+        let default_mode = match parameter_value("ssl") {
             _ if has_system_roots => "verify-full",
             None | Some("false") => "prefer",
             Some("true") => "require",
@@ -143,36 +144,37 @@ impl FromStr for ConnectionOptions {
                 return Err(connection_string_error("`ssl` must be true or false; see also `sslmode`"));
             }
         };
-        let (mode, cert_verification) = match (find("sslmode").unwrap_or(default_mode), &root_certificates) {
-            ("verify-full", _) => (SslMode::Require, CertVerification::IssuerAndHost),
-            _ if has_system_roots => {
-                return Err(connection_string_error("sslrootcert=system needs sslmode=verify-full"));
-            }
-            ("disable", _) => (SslMode::Disable, CertVerification::None),
-            ("allow" | "prefer", _) => (SslMode::Prefer, CertVerification::None),
-            ("require", None) => (SslMode::Require, CertVerification::None),
-            ("require" | "verify-ca", Some(_)) => (SslMode::Require, CertVerification::Issuer),
-            ("verify-ca", None) => {
-                return Err(connection_string_error(
-                    "sslmode=verify-ca needs sslrootcert=PATH, the CA's certificate",
-                ));
-            }
-            _ => {
-                return Err(connection_string_error(
-                    "sslmode must be disable, prefer, require, verify-ca or verify-full",
-                ));
-            }
-        };
+        let (mode, cert_verification) =
+            match (parameter_value("sslmode").unwrap_or(default_mode), &root_certificates) {
+                ("verify-full", _) => (SslMode::Require, CertVerification::IssuerAndHost),
+                _ if has_system_roots => {
+                    return Err(connection_string_error("sslrootcert=system needs sslmode=verify-full"));
+                }
+                ("disable", _) => (SslMode::Disable, CertVerification::None),
+                ("allow" | "prefer", _) => (SslMode::Prefer, CertVerification::None),
+                ("require", None) => (SslMode::Require, CertVerification::None),
+                ("require" | "verify-ca", Some(_)) => (SslMode::Require, CertVerification::Issuer),
+                ("verify-ca", None) => {
+                    return Err(connection_string_error(
+                        "sslmode=verify-ca needs sslrootcert=PATH, the CA's certificate",
+                    ));
+                }
+                _ => {
+                    return Err(connection_string_error(
+                        "sslmode must be disable, prefer, require, verify-ca or verify-full",
+                    ));
+                }
+            };
         // PostgreSQL has no TLS on Unix sockets, so libpq ignores the mode there.
-        let is_local = config.get_hosts().iter().all(|host| matches!(host, Host::Unix(_)));
-        config.ssl_mode(if is_local { SslMode::Disable } else { mode });
-        let client_identity = match (find("sslcert"), find("sslkey")) {
+        let uses_only_unix_sockets = config.get_hosts().iter().all(|host| matches!(host, Host::Unix(_)));
+        config.ssl_mode(if uses_only_unix_sockets { SslMode::Disable } else { mode });
+        let client_identity = match (parameter_value("sslcert"), parameter_value("sslkey")) {
             (Some(certificate), Some(key)) => Some((certificate.into(), key.into())),
             (None, None) => None,
             _ => return Err(connection_string_error("set both sslcert and sslkey, or neither")),
         };
         Ok(ConnectionOptions {
-            config: Box::new(config),
+            driver_config: Box::new(config),
             cert_verification,
             root_certificates,
             client_identity,
@@ -260,8 +262,8 @@ mod tests {
         ] {
             let options = parse(text);
             assert_eq!(options.address(), address);
-            assert_eq!(options.config.get_user(), Some(user));
-            assert_eq!(options.config.get_password(), Some(password.as_bytes()));
+            assert_eq!(options.driver_config.get_user(), Some(user));
+            assert_eq!(options.driver_config.get_password(), Some(password.as_bytes()));
         }
     }
 
@@ -278,7 +280,7 @@ mod tests {
         ] {
             let options = parse(&format!("postgres://db?{query}"));
             assert_eq!(
-                (options.config.get_ssl_mode(), options.cert_verification),
+                (options.driver_config.get_ssl_mode(), options.cert_verification),
                 (mode, verification),
                 "{query}"
             );
@@ -317,7 +319,7 @@ mod tests {
         fn any_percent_encoded_password_round_trips(password in ".{1,20}") {
             let encoded: String = password.bytes().map(|byte| format!("%{byte:02X}")).collect();
             let options = parse(&format!("postgres://u:{encoded}@db"));
-            prop_assert_eq!(options.config.get_password(), Some(password.as_bytes()));
+            prop_assert_eq!(options.driver_config.get_password(), Some(password.as_bytes()));
         }
     }
 }

@@ -14,21 +14,23 @@ use super::connection::{Statement, to_bigint};
 use super::tables::{Column, TableRow};
 
 /// The tables whose rows contain a buyer's id and metadata.
-pub(super) const BUYER_TABLES: [&str; 2] = ["reservations", "orders"];
+pub(super) const TABLES_WITH_BUYER_DATA: [&str; 2] = ["reservations", "orders"];
 /// The latest time that is stored: the end of the year 9999. Later times are clamped to it, because
 /// PostgreSQL cannot represent the largest `UnixMillis` values.
 const TIME_MAX: UnixMillis = UnixMillis(253_402_300_799_999);
 
 /// Returns the statements that apply `events`, in order.
-pub(super) fn statements_for_events(cluster: &str, shard: ShardId, events: &[Event]) -> Vec<Statement> {
+pub(super) fn statements_for_events(cluster_name: &str, shard: ShardId, events: &[Event]) -> Vec<Statement> {
     // An event carries the whole state of its object, so only the last event for each row is written.
     let (mut products, mut reservations) = (BTreeMap::new(), BTreeMap::new());
     let (mut orders, mut refunds) = (BTreeMap::new(), BTreeMap::new());
-    let (mut totals, mut erasures) = (BTreeMap::<&str, _>::new(), BTreeMap::<&str, _>::new());
+    let (mut stock_totals, mut erasures) = (BTreeMap::<&str, _>::new(), BTreeMap::<&str, _>::new());
     for &Event { sequence, ref payload, .. } in events {
         match payload {
             EventPayload::Product(view) => _ = products.insert(&view.id, (sequence, &**view)),
-            EventPayload::Adjustment(view) => _ = totals.insert(&view.product, (sequence, view.stock.total)),
+            EventPayload::Adjustment(view) => {
+                _ = stock_totals.insert(&view.product, (sequence, view.stock.total))
+            }
             EventPayload::Reservation(view) => _ = reservations.insert(view.id, (sequence, &**view)),
             EventPayload::Order(view) => _ = orders.insert(view.id, (sequence, &**view)),
             EventPayload::Dispute(view) => _ = orders.insert(view.order.id, (sequence, &view.order)),
@@ -40,22 +42,23 @@ pub(super) fn statements_for_events(cluster: &str, shard: ShardId, events: &[Eve
             EventPayload::WaitingList(_) => {}
         }
     }
-    let writes = [
-        upsert_statement(cluster, shard, products.into_values()),
-        total_stock_statement(&totals),
-        upsert_statement(cluster, shard, reservations.into_values()),
-        upsert_statement(cluster, shard, orders.into_values()),
-        upsert_statement(cluster, shard, refunds.into_values()),
+    let write_statements = [
+        upsert_statement(cluster_name, shard, products.into_values()),
+        total_stock_statement(&stock_totals),
+        upsert_statement(cluster_name, shard, reservations.into_values()),
+        upsert_statement(cluster_name, shard, orders.into_values()),
+        upsert_statement(cluster_name, shard, refunds.into_values()),
     ];
-    let erasures = BUYER_TABLES.map(|table| erasure_statement(table, cluster, shard, &erasures));
-    writes.into_iter().chain(erasures).flatten().collect()
+    let erasure_statements =
+        TABLES_WITH_BUYER_DATA.map(|table| erasure_statement(table, cluster_name, shard, &erasures));
+    write_statements.into_iter().chain(erasure_statements).flatten().collect()
 }
 
 /// Returns a statement that writes `rows`, or `None` if there are no rows. Each item is an event's sequence
 /// number and the object's state after that event. The objects must have distinct ids. A stored row from a
 /// later event is kept, so that replaying old events cannot overwrite it.
 pub(super) fn upsert_statement<'a, R: TableRow>(
-    cluster: &str,
+    cluster_name: &str,
     shard: ShardId,
     rows: impl Iterator<Item = (u64, &'a R)>,
 ) -> Option<Statement> {
@@ -65,7 +68,7 @@ pub(super) fn upsert_statement<'a, R: TableRow>(
         return None;
     }
     let mut statement = Statement::new(upsert_sql::<R>())
-        .bind_text(cluster)
+        .bind_text(cluster_name)
         .bind_number(shard.0)
         .bind(sequences, Type::INT8_ARRAY);
     for column in R::COLUMNS {
@@ -97,7 +100,9 @@ fn upsert_sql<R: TableRow>() -> String {
         values += &format!(", unnest(${parameter}){cast}");
         // Never overwrite the data of an erased buyer. A cluster that was restored from an older backup may
         // not know of the erasure, and would otherwise write the buyer's data back.
-        updates += &if BUYER_TABLES.contains(&R::TABLE) && matches!(name, "buyer_id" | "metadata") {
+        updates += &if TABLES_WITH_BUYER_DATA.contains(&R::TABLE_NAME)
+            && matches!(name, "buyer_id" | "metadata")
+        {
             let erased = BuyerId::erased();
             format!(
                 ", {name} = CASE stored.buyer_id WHEN '{erased}' THEN stored.{name} ELSE excluded.{name} END"
@@ -110,22 +115,25 @@ fn upsert_sql<R: TableRow>() -> String {
         "INSERT INTO flashsale.{} AS stored (cluster, shard, sequence{names}) SELECT $1, $2, unnest($3){values}
         ON CONFLICT (id) DO UPDATE SET cluster = $1, shard = $2, sequence = excluded.sequence{updates}
         WHERE stored.sequence <= excluded.sequence OR stored.cluster <> $1",
-        R::TABLE
+        R::TABLE_NAME
     )
 }
 
-/// Returns a statement that updates the total stock of products. `totals` maps each product id to the
+/// Returns a statement that updates the total stock of products. `stock_totals` maps each product id to the
 /// sequence number of its last stock adjustment and the total after that adjustment.
-fn total_stock_statement(totals: &BTreeMap<&str, (u64, u64)>) -> Option<Statement> {
+fn total_stock_statement(stock_totals: &BTreeMap<&str, (u64, u64)>) -> Option<Statement> {
     let update =
         "UPDATE flashsale.products AS stored SET total_stock = adjusted.total, sequence = adjusted.sequence
         FROM unnest($1, $2, $3) AS adjusted (id, sequence, total)
         WHERE stored.id = adjusted.id AND stored.sequence <= adjusted.sequence";
-    (!totals.is_empty()).then(|| {
+    (!stock_totals.is_empty()).then(|| {
         Statement::new(update)
-            .bind(Vec::from_iter(totals.keys().map(|&id| id.to_owned())), Type::TEXT_ARRAY)
-            .bind(Vec::from_iter(totals.values().map(|&(sequence, _)| to_bigint(sequence))), Type::INT8_ARRAY)
-            .bind(Vec::from_iter(totals.values().map(|&(_, total)| to_bigint(total))), Type::INT8_ARRAY)
+            .bind(Vec::from_iter(stock_totals.keys().map(|&id| id.to_owned())), Type::TEXT_ARRAY)
+            .bind(
+                Vec::from_iter(stock_totals.values().map(|&(sequence, _)| to_bigint(sequence))),
+                Type::INT8_ARRAY,
+            )
+            .bind(Vec::from_iter(stock_totals.values().map(|&(_, total)| to_bigint(total))), Type::INT8_ARRAY)
     })
 }
 
@@ -135,7 +143,7 @@ fn total_stock_statement(totals: &BTreeMap<&str, (u64, u64)>) -> Option<Statemen
 /// so it always counts as earlier.
 pub(super) fn erasure_statement(
     table: &str,
-    cluster: &str,
+    cluster_name: &str,
     shard: ShardId,
     erasures: &BTreeMap<&str, u64>,
 ) -> Option<Statement> {
@@ -148,7 +156,7 @@ pub(super) fn erasure_statement(
                 AND (stored.sequence < erasure.sequence OR stored.cluster <> $1)",
             BuyerId::erased()
         ))
-        .bind_text(cluster)
+        .bind_text(cluster_name)
         .bind_number(shard.0)
         .bind(Vec::from_iter(erasures.keys().map(|&buyer| buyer.to_owned())), Type::TEXT_ARRAY)
         .bind(Vec::from_iter(erasures.values().copied().map(to_bigint)), Type::INT8_ARRAY)

@@ -16,9 +16,12 @@ const CREATE_MIGRATIONS_TABLE: &str = "CREATE TABLE flashsale.migrations (
 pub(super) const SELECT_VERSION: &str = "SELECT coalesce(max(version), 0) FROM flashsale.migrations";
 
 /// Locks the schema until the transaction ends, applies pending migrations, and returns whether there were
-/// any. A dropped table is re-created only if `may_repair` is set, because the operator may prefer to restore
+/// any. A dropped table is re-created only if `may_recreate_tables` is set, because the operator may prefer to restore
 /// the table from a backup.
-pub(super) async fn lock_and_migrate(transaction: &Transaction<'_>, may_repair: bool) -> Result<bool, Error> {
+pub(super) async fn lock_and_migrate(
+    transaction: &Transaction<'_>,
+    may_recreate_tables: bool,
+) -> Result<bool, Error> {
     transaction
         .execute(&Statement::new(format!("SELECT pg_advisory_xact_lock({ADVISORY_LOCK_KEY})")))
         .await?;
@@ -40,18 +43,19 @@ pub(super) async fn lock_and_migrate(transaction: &Transaction<'_>, may_repair: 
         transaction.execute_script(CREATE_MIGRATIONS_TABLE).await?;
     }
     let mut version = check_version(transaction.execute(&Statement::new(SELECT_VERSION)).await?[0].get(0))?;
-    let missing = TABLES.into_iter().find(|table| is_missing(table));
-    if let Some(table) = missing.filter(|_| version == MIGRATIONS.len()) {
-        if !may_repair {
+    let missing_table = TABLES.into_iter().find(|table| is_missing(table));
+    if let Some(table) = missing_table.filter(|_| version == MIGRATIONS.len()) {
+        if !may_recreate_tables {
             return Err(Error::MissingTable(format!("flashsale.{table}")));
         }
         version = 0;
     }
     for (number, sql) in (1..).zip(MIGRATIONS).skip(version) {
-        let record = format!("INSERT INTO flashsale.migrations VALUES ({number}) ON CONFLICT DO NOTHING");
-        transaction.execute_script(&format!("{sql}\n{record}")).await?;
+        let record_migration_sql =
+            format!("INSERT INTO flashsale.migrations VALUES ({number}) ON CONFLICT DO NOTHING");
+        transaction.execute_script(&format!("{sql}\n{record_migration_sql}")).await?;
     }
-    if missing.is_some() {
+    if missing_table.is_some() {
         // The re-created table is empty, so every shard must copy all its existing records again (a
         // backfill). Clearing each shard's export position starts a backfill, or restarts one that is
         // running.

@@ -5,7 +5,7 @@ use engine::view::{
     CaptureStatus, OrderStatus, OrderView, ProductView, RefundStatus, RefundView, ReservationStatus,
     ReservationView,
 };
-use engine::{ChargeKind, ChargeLine, Metadata, PaymentMode, ProductStatus, UnixMillis};
+use engine::{ExtraChargeKind, ExtraChargeLine, Metadata, PaymentMode, ProductStatus, UnixMillis};
 use serde_json::{Value, json};
 
 use self::Column::{Cast, Number, Text, Time};
@@ -21,12 +21,12 @@ pub(super) enum Column<V> {
 
 /// A record that is stored as one row. The row's primary key is the column `id`.
 pub(super) trait TableRow: Sized + 'static {
-    const TABLE: &str;
+    const TABLE_NAME: &str;
     const COLUMNS: &[Column<Self>];
 }
 
 impl TableRow for ProductView {
-    const TABLE: &str = "products";
+    const TABLE_NAME: &str = "products";
     const COLUMNS: &[Column<Self>] = &[
         Text("id", |product| Some(&product.id)),
         Text("group_id", |product| Some(product.id.group())),
@@ -70,7 +70,7 @@ impl TableRow for ProductView {
 }
 
 impl TableRow for ReservationView {
-    const TABLE: &str = "reservations";
+    const TABLE_NAME: &str = "reservations";
     const COLUMNS: &[Column<Self>] = &[
         Cast("id", "uuid", |hold| Some(hold.id.to_string())),
         Text("product_id", |hold| Some(&hold.product)),
@@ -97,7 +97,7 @@ impl TableRow for ReservationView {
 }
 
 impl TableRow for OrderView {
-    const TABLE: &str = "orders";
+    const TABLE_NAME: &str = "orders";
     const COLUMNS: &[Column<Self>] = &[
         Cast("id", "uuid", |order| Some(order.id.to_string())),
         Cast("reservation_id", "uuid", |order| Some(order.reservation.to_string())),
@@ -143,7 +143,7 @@ impl TableRow for OrderView {
 }
 
 impl TableRow for RefundView {
-    const TABLE: &str = "refunds";
+    const TABLE_NAME: &str = "refunds";
     const COLUMNS: &[Column<Self>] = &[
         Cast("id", "uuid", |refund| Some(refund.id.to_string())),
         Cast("order_id", "uuid", |refund| Some(refund.order.to_string())),
@@ -167,13 +167,13 @@ fn metadata_json(metadata: &Metadata) -> String {
     metadata.iter().collect::<Value>().to_string()
 }
 
-fn charges_json(charges: &[ChargeLine]) -> String {
+fn charges_json(charges: &[ExtraChargeLine]) -> String {
     let lines = charges.iter().map(|charge| {
         let kind = match charge.kind {
-            ChargeKind::Shipping => "shipping",
-            ChargeKind::Tax => "tax",
-            ChargeKind::Fee => "fee",
-            ChargeKind::Discount => "discount",
+            ExtraChargeKind::Shipping => "shipping",
+            ExtraChargeKind::Tax => "tax",
+            ExtraChargeKind::Fee => "fee",
+            ExtraChargeKind::Discount => "discount",
         };
         json!({ "type": kind, "amount": charge.amount })
     });

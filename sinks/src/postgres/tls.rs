@@ -24,20 +24,22 @@ pub(super) fn client_config(options: &ConnectionOptions) -> Result<ClientConfig,
     if roots.is_empty() && options.cert_verification != CertVerification::None {
         return Err("no trusted root certificates found; set sslrootcert to the CA's PEM file".to_owned());
     }
-    let provider = Arc::new(ring::default_provider());
-    let algorithms = provider.signature_verification_algorithms;
+    let crypto_provider = Arc::new(ring::default_provider());
+    let algorithms = crypto_provider.signature_verification_algorithms;
     let verifier =
         SslModeVerifier { verification: options.cert_verification, trusted_certificates, roots, algorithms };
-    let builder = ClientConfig::builder_with_provider(provider)
+    let builder = ClientConfig::builder_with_provider(crypto_provider)
         .with_safe_default_protocol_versions()
         .expect("ring supports the default versions")
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier));
-    let Some((certificate, key)) = &options.client_identity else { return Ok(builder.with_no_client_auth()) };
-    let key =
-        PrivateKeyDer::from_pem_file(key).map_err(|error| unreadable_file_message("sslkey", key, &error))?;
+    let Some((certificate_path, key_path)) = &options.client_identity else {
+        return Ok(builder.with_no_client_auth());
+    };
+    let key = PrivateKeyDer::from_pem_file(key_path)
+        .map_err(|error| unreadable_file_message("sslkey", key_path, &error))?;
     builder
-        .with_client_auth_cert(read_certificates("sslcert", certificate)?, key)
+        .with_client_auth_cert(read_certificates("sslcert", certificate_path)?, key)
         .map_err(|error| format!("cannot use sslcert with sslkey ({error}); check that they belong together"))
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use engine::lane::LaneView;
-use engine::lanes::{CutError, check_consistent_cut, lane_shard};
+use engine::lanes::{InconsistentLanesError, check_lane_consistency, lane_shard};
 use engine::{CommandResult, ProductId, Query, Refusal, ShardId, ShardResponse};
 use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
@@ -23,35 +23,38 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const RECOUNTS_MAX: u32 = 3;
 /// Time allowed for rereading lanes whose audits disagree because a stock transfer ran between the audits.
 const LANE_REREAD_TIMEOUT: Duration = Duration::from_secs(5);
-const CONCURRENT_PRODUCTS_MAX: usize = 16;
+const CONCURRENT_LANE_CHECKS_MAX: usize = 16;
 
 /// Audits one product, or all products.
 pub(in crate::serve) async fn run(node: &Node, product: Option<&ProductId>) -> AuditReport {
     let shard_count = node.config().shard_count;
-    let shards = match product {
+    let shard_reports = match product {
         None => audit_shards(node, (0..shard_count).map(ShardId).collect(), None).await,
         // Audit the first lane to learn the number of lanes. This node's product cache may not know that
         // number yet.
         Some(product) => {
-            let mut shards = vec![audit_shard(node, product.shard(shard_count), Some(product)).await];
-            let count =
-                lanes::group_by_product(&shards).get(product).map_or(1, |lanes| lanes::lane_count(lanes));
-            let others = (1..count).map(|lane| lane_shard(product, lane, shard_count)).collect();
-            shards.extend(audit_shards(node, others, Some(product)).await);
-            shards
+            let mut shard_reports = vec![audit_shard(node, product.shard(shard_count), Some(product)).await];
+            let lane_count = lanes::group_by_product(&shard_reports)
+                .get(product)
+                .map_or(1, |lanes| lanes::lane_count(lanes));
+            let other_lane_shards =
+                (1..lane_count).map(|lane| lane_shard(product, lane, shard_count)).collect();
+            shard_reports.extend(audit_shards(node, other_lane_shards, Some(product)).await);
+            shard_reports
         }
     };
-    let mut report = build_report(&shards);
+    let mut report = build_report(&shard_reports);
     let deadline = Instant::now() + LANE_REREAD_TIMEOUT;
     let mut checks = Vec::new();
-    for (product, audited) in lanes::group_by_product(&shards) {
-        let views = audited.iter().map(|lane| lane.view.clone()).collect();
-        checks.push(check_lane_totals(node, product, lanes::lane_count(&audited), views, deadline));
+    for (product, audited_lanes) in lanes::group_by_product(&shard_reports) {
+        let views = audited_lanes.iter().map(|lane| lane.view.clone()).collect();
+        checks.push(check_lane_totals(node, product, lanes::lane_count(&audited_lanes), views, deadline));
     }
-    let violations: Vec<_> = stream::iter(checks).buffered(CONCURRENT_PRODUCTS_MAX).collect().await;
+    let violations: Vec<_> = stream::iter(checks).buffered(CONCURRENT_LANE_CHECKS_MAX).collect().await;
     report.violations.extend(violations.into_iter().flatten());
-    let archives: Vec<_> = shards.iter().map(|audited| node.audit_archive(audited.shard, product)).collect();
-    report.violations.extend(join_all(archives).await.concat());
+    let archive_audits: Vec<_> =
+        shard_reports.iter().map(|audited| node.audit_archive(audited.shard, product)).collect();
+    report.violations.extend(join_all(archive_audits).await.concat());
     report.ok &= report.violations.is_empty();
     report
 }
@@ -69,25 +72,25 @@ async fn audit_shards(
 /// an index. An audit is slow, so this first polls the replicas' status until they have caught up.
 async fn audit_shard(node: &Node, shard: ShardId, product: Option<&ProductId>) -> ShardReports {
     for _ in 1..POLLS_MAX {
-        if can_compare_hashes(&voter_reports(node, shard, false, None).await.reports) {
+        if can_compare_hashes(&fetch_voter_reports(node, shard, false, None).await.reports) {
             break;
         }
         sleep(POLL_INTERVAL).await;
     }
-    let mut audited = voter_reports(node, shard, true, product).await;
+    let mut shard_reports = fetch_voter_reports(node, shard, true, product).await;
     for _ in 1..RECOUNTS_MAX {
-        if can_compare_hashes(&audited.reports) {
+        if can_compare_hashes(&shard_reports.reports) {
             break;
         }
         sleep(POLL_INTERVAL).await;
-        audited = voter_reports(node, shard, true, product).await;
+        shard_reports = fetch_voter_reports(node, shard, true, product).await;
     }
-    audited
+    shard_reports
 }
 
 /// Fetches the reports of the shard's voters. Learners are left out, because they are too far behind to
 /// compare while they copy the shard.
-async fn voter_reports(
+async fn fetch_voter_reports(
     node: &Node,
     shard: ShardId,
     include_audit: bool,
@@ -120,8 +123,8 @@ async fn check_lane_totals(
     let mut previous: Option<Vec<LaneView>> = None;
     let mut is_linearizable = false;
     loop {
-        let error = check_consistent_cut(&views).err()?;
-        if matches!(error, CutError::TotalMismatch { .. })
+        let error = check_lane_consistency(&views).err()?;
+        if matches!(error, InconsistentLanesError::TotalMismatch { .. })
             || previous.is_some_and(|previous| is_unchanged(&previous, &views))
         {
             return Some(format!("product {product}: {error}"));
@@ -136,7 +139,9 @@ async fn check_lane_totals(
 }
 
 fn is_unchanged(before: &[LaneView], after: &[LaneView]) -> bool {
-    let is_same = |(a, b): (&LaneView, &LaneView)| (a.terms_version, &a.links) == (b.terms_version, &b.links);
+    let is_same = |(a, b): (&LaneView, &LaneView)| {
+        (a.sync_version, &a.transfer_states) == (b.sync_version, &b.transfer_states)
+    };
     before.len() == after.len() && before.iter().zip(after).all(is_same)
 }
 

@@ -34,25 +34,25 @@ pub(super) struct KafkaDestination {
 /// A batch that Kafka stored only in part. A retry skips the stored messages, so that they are not
 /// duplicated.
 struct FailedBatch {
-    after: ConsumerPosition,
+    start_position: ConsumerPosition,
     /// The number of events just before the batch that were deleted before they could be delivered.
-    missed: u64,
+    missed_event_count: u64,
     /// Indexes of the stored messages within the batch's messages.
-    stored: BTreeSet<usize>,
+    stored_indexes: BTreeSet<usize>,
 }
 
 impl KafkaDestination {
     pub(super) fn new(
-        name: &str,
+        sink_name: &str,
         options: &Options,
-        cluster: &str,
+        cluster_name: &str,
         node: Weak<Node>,
     ) -> Result<Self, String> {
         options.validate().map_err(|error| error.to_string())?;
         Ok(KafkaDestination {
-            producer: Producer::new(format!("flashsale-{name}"), options.clone()),
+            producer: Producer::new(format!("flashsale-{sink_name}"), options.clone()),
             topics: EVENT_TYPES.into_iter().filter_map(|kind| Some((kind, options.topic(kind)?))).collect(),
-            source: format!("/flashsale/{cluster}"),
+            source: format!("/flashsale/{cluster_name}"),
             node,
             failed_batches: Mutex::default(),
         })
@@ -64,7 +64,7 @@ impl KafkaDestination {
 
     /// Looks up the product of each order that is refunded in `batch`. The product is the message's key, but
     /// a refund event does not contain it.
-    async fn refunded_products(
+    async fn fetch_refunded_products(
         &self,
         batch: &EventBatch,
     ) -> Result<HashMap<OrderId, ProductId>, DeliveryError> {
@@ -89,35 +89,35 @@ impl KafkaDestination {
         order: OrderId,
         deadline: Instant,
     ) -> Result<ProductId, DeliveryError> {
-        let failed = |cause: &str| {
+        let lookup_error = |cause: &str| {
             DeliveryError::Unreachable(format!(
                 "cannot read order {order} to find its refund's product ({cause}); check `flashsale cluster status`"
             ))
         };
-        let node = self.node.upgrade().ok_or_else(|| failed("the node is stopping"))?;
+        let node = self.node.upgrade().ok_or_else(|| lookup_error("the node is stopping"))?;
         match node.request_with_archive(shard, ShardOp::Query(Query::Order(order, None)), deadline).await {
             Ok(CommandResult::Done { response: ShardResponse::Order(order), .. }) => Ok(order.product),
-            Ok(_) => Err(failed("it was not found")),
-            Err(error) => Err(failed(&error.to_string())),
+            Ok(_) => Err(lookup_error("it was not found")),
+            Err(error) => Err(lookup_error(&error.to_string())),
         }
     }
 
     /// Builds the messages of `batch`. A retried batch may have more events at its end. Their messages come
     /// last, so the indexes in a [`FailedBatch`] stay valid.
-    fn messages<'a>(
+    fn build_messages<'a>(
         &'a self,
         batch: &'a EventBatch,
         product_by_order: &'a HashMap<OrderId, ProductId>,
     ) -> Vec<Message<'a>> {
         let mut messages = Vec::new();
-        let mut holds = HashSet::new();
+        let mut seen_hold_ids = HashSet::new();
         for event in &batch.events {
             if let Some(kind) = EventType::from_payload(&event.payload) {
                 let id = event.id(batch.shard).to_string();
-                messages.extend(self.message(kind.as_str(), id, batch.shard, event, product_by_order));
+                messages.extend(self.build_message(kind.as_str(), id, batch.shard, event, product_by_order));
             }
-            if let Some(hold) = created_hold_id(event).filter(|&hold| holds.insert(hold)) {
-                messages.extend(self.message(
+            if let Some(hold) = created_hold_id(event).filter(|&hold| seen_hold_ids.insert(hold)) {
+                messages.extend(self.build_message(
                     INVENTORY_RESERVED,
                     hold.to_string(),
                     batch.shard,
@@ -130,7 +130,7 @@ impl KafkaDestination {
     }
 
     /// Returns the message of type `kind` for `event`, or `None` if it is not sent.
-    fn message<'a>(
+    fn build_message<'a>(
         &'a self,
         kind: &str,
         id: String,
@@ -195,21 +195,25 @@ impl EventDestination for KafkaDestination {
     }
 
     /// Connects to Kafka, so that wrong settings are reported before the first event.
-    async fn resume(&self, _: ShardId, position: ConsumerPosition) -> Result<u64, DeliveryError> {
+    async fn resume_cursor(&self, _: ShardId, position: ConsumerPosition) -> Result<u64, DeliveryError> {
         self.producer.check_connection().await.map(|()| position.cursor).map_err(delivery_error)
     }
 
     async fn deliver(&self, batch: &EventBatch) -> Result<(), DeliveryError> {
-        let product_by_order = self.refunded_products(batch).await?;
-        let EventBatch { shard, start_position: after, missed_count: missed, .. } = *batch;
-        let failed = self.failed_batches().remove(&shard);
-        let retried = failed.filter(|failed| (failed.after, failed.missed) == (after, missed));
-        let mut stored = retried.map(|failed| failed.stored).unwrap_or_default();
-        let Err(error) = self.producer.send(&self.messages(batch, &product_by_order), &mut stored).await
+        let product_by_order = self.fetch_refunded_products(batch).await?;
+        let EventBatch { shard, start_position, missed_count: missed_event_count, .. } = *batch;
+        let failed_batch = self.failed_batches().remove(&shard);
+        let retried_batch = failed_batch.filter(|failed| {
+            (failed.start_position, failed.missed_event_count) == (start_position, missed_event_count)
+        });
+        let mut stored_indexes = retried_batch.map(|failed| failed.stored_indexes).unwrap_or_default();
+        let Err(error) =
+            self.producer.send(&self.build_messages(batch, &product_by_order), &mut stored_indexes).await
         else {
             return Ok(());
         };
-        self.failed_batches().insert(shard, FailedBatch { after, missed, stored });
+        self.failed_batches()
+            .insert(shard, FailedBatch { start_position, missed_event_count, stored_indexes });
         Err(delivery_error(error))
     }
 
@@ -219,7 +223,7 @@ impl EventDestination for KafkaDestination {
         &self,
         _: ShardId,
         _: ConsumerPosition,
-        _missed: u64,
+        _missed_event_count: u64,
     ) -> Result<bool, DeliveryError> {
         Ok(true)
     }

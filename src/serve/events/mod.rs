@@ -17,10 +17,10 @@ use futures_util::FutureExt;
 use gateway::backend_api::SinkAdmin;
 use node::Node;
 use node::delivery::{
-    self, Consumer, ConsumerKind, ConsumerPosition, DeliveryError, DeliveryPolicy, EventBatch,
+    self, Consumer, ConsumerKind, ConsumerPosition, DeliveryError, DeliveryTiming, EventBatch,
     EventDestination,
 };
-use node::journal::EVENT_FEED_CONSUMER;
+use node::event_journal::EVENT_FEED_CONSUMER;
 use prometheus_client::registry::Registry;
 use reqwest::Client;
 use sink_admin::NodeSinkAdmin;
@@ -40,7 +40,7 @@ const SINK_BACKOFF_MAX: Duration = Duration::from_secs(15);
 
 pub(super) fn webhook_client(config: &Config) -> Result<Client, Error> {
     let urls = config.webhooks.iter().map(|webhook| &webhook.endpoint.url);
-    outbound_http::external_client(urls, config.outbound.proxy.as_ref()).map_err(Error::WebhookClient)
+    outbound_http::external_client(urls, config.outbound_http.proxy.as_ref()).map_err(Error::WebhookClient)
 }
 
 /// One delivery task per webhook or sink, and one task that subscribes them to each shard's events. Stop the
@@ -49,7 +49,7 @@ pub(super) struct EventDeliveryTasks {
     node: Arc<Node>,
     consumers: Vec<Consumer>,
     runtime: Handle,
-    stop: CancellationToken,
+    stop_token: CancellationToken,
     tasks: TaskTracker,
 }
 
@@ -60,24 +60,26 @@ impl EventDeliveryTasks {
         node: &Arc<Node>,
         registry: &mut Registry,
         runtime: Handle,
-        client: Client,
+        webhook_http_client: Client,
     ) -> EventDeliveryTasks {
         metrics::event_delivery::register(registry, node);
-        let (stop, tasks) = (CancellationToken::new(), TaskTracker::new());
+        let (stop_token, tasks) = (CancellationToken::new(), TaskTracker::new());
         let mut delivery_tasks =
-            EventDeliveryTasks { node: Arc::clone(node), consumers: Vec::new(), runtime, stop, tasks };
+            EventDeliveryTasks { node: Arc::clone(node), consumers: Vec::new(), runtime, stop_token, tasks };
         for webhook in &config.webhooks {
-            let (name, host) = (webhook.endpoint.name.clone(), Some(webhook.endpoint.address().to_owned()));
-            let destination = WebhookDestination { config: webhook.clone(), client: client.clone() };
+            let (name, host) =
+                (webhook.endpoint.name.clone(), Some(webhook.endpoint.host_and_port().to_owned()));
+            let destination =
+                WebhookDestination { config: webhook.clone(), client: webhook_http_client.clone() };
             let consumer = Consumer { name, kind: ConsumerKind::Webhook, host };
-            delivery_tasks.spawn_delivery(consumer, destination, DeliveryPolicy::default());
+            delivery_tasks.spawn_delivery(consumer, destination, DeliveryTiming::default());
         }
-        config.sinks.iter().for_each(|sink| delivery_tasks.start_sink(sink));
+        config.event_sinks.iter().for_each(|sink| delivery_tasks.start_sink(sink));
         let event_feed_consumer =
             config.cluster.keep_events.then(|| EVENT_FEED_CONSUMER.parse().expect("a valid name"));
         let consumer_names: BTreeSet<_> =
             delivery_tasks.consumers.iter().map(Consumer::cursor_name).chain(event_feed_consumer).collect();
-        let (node, stop) = (Arc::clone(node), delivery_tasks.stop.clone());
+        let (node, stop) = (Arc::clone(node), delivery_tasks.stop_token.clone());
         delivery_tasks.tasks.spawn(async move {
             stop.run_until_cancelled(delivery::sync_subscriptions(&node, &consumer_names)).await
         });
@@ -91,13 +93,14 @@ impl EventDeliveryTasks {
         let _context = runtime.enter();
         match kind {
             SinkKind::Postgres(options) => {
-                let created = postgres::PostgresDestination::new(name, options, node);
-                self.spawn_sink(name, ConsumerKind::Postgres, created);
+                let destination_result = postgres::PostgresDestination::new(name, options, node);
+                self.spawn_sink(name, ConsumerKind::Postgres, destination_result);
             }
             #[cfg(feature = "kafka")]
             SinkKind::Kafka(options) => {
-                let created = kafka::KafkaDestination::new(name, options, &self.node.config().cluster, node);
-                self.spawn_sink(name, ConsumerKind::Kafka, created);
+                let destination_result =
+                    kafka::KafkaDestination::new(name, options, &self.node.config().cluster_name, node);
+                self.spawn_sink(name, ConsumerKind::Kafka, destination_result);
             }
             #[cfg(not(feature = "kafka"))]
             SinkKind::Kafka(_) => unreachable!("a build without Kafka refuses this configuration"),
@@ -111,7 +114,7 @@ impl EventDeliveryTasks {
         destination_result: Result<impl EventDestination, String>,
     ) {
         let consumer = Consumer { name: name.to_owned(), kind, host: None };
-        let policy = DeliveryPolicy { backoff_max: SINK_BACKOFF_MAX, ..DeliveryPolicy::default() };
+        let policy = DeliveryTiming { backoff_max: SINK_BACKOFF_MAX, ..DeliveryTiming::default() };
         match destination_result {
             Ok(destination) => self.spawn_delivery(consumer, destination, policy),
             Err(reason) => {
@@ -126,10 +129,10 @@ impl EventDeliveryTasks {
         &mut self,
         consumer: Consumer,
         destination: impl EventDestination,
-        policy: DeliveryPolicy,
+        policy: DeliveryTiming,
     ) {
         self.consumers.push(consumer.clone());
-        let (node, stop) = (Arc::clone(&self.node), self.stop.clone());
+        let (node, stop) = (Arc::clone(&self.node), self.stop_token.clone());
         let run = async move {
             // A panic in a destination's client library must not stop the node, so catch it and restart the
             // delivery after a delay.
@@ -149,7 +152,7 @@ impl EventDeliveryTasks {
 
     /// Stops all tasks and waits for them. Each shard's next leader delivers any unacknowledged events.
     pub(super) async fn shutdown(self) {
-        self.stop.cancel();
+        self.stop_token.cancel();
         self.tasks.close();
         self.tasks.wait().await;
     }
@@ -164,7 +167,7 @@ impl EventDestination for UnusableSink {
         1
     }
 
-    async fn resume(&self, _: ShardId, _: ConsumerPosition) -> Result<u64, DeliveryError> {
+    async fn resume_cursor(&self, _: ShardId, _: ConsumerPosition) -> Result<u64, DeliveryError> {
         Err(self.0.clone())
     }
 

@@ -11,7 +11,7 @@ use sinks::postgres::{self, ConnectionOptions, Error, ReplicaReader, Sink, Write
 use tokio::sync::OnceCell;
 
 pub(super) struct PostgresDestination {
-    name: String,
+    sink_name: String,
     sink: Sink,
     node: Weak<Node>,
     /// Identifies this cluster and sink to the database. It is derived from a secret in shard 0, so it is
@@ -23,7 +23,7 @@ impl PostgresDestination {
     /// Does not connect, so that a node starts while the database is down.
     pub(super) fn new(name: &str, options: &ConnectionOptions, node: Weak<Node>) -> Result<Self, String> {
         let sink = Sink::new(options).map_err(|error| error.to_string())?;
-        Ok(PostgresDestination { name: name.to_owned(), sink, node, writer_identity: OnceCell::new() })
+        Ok(PostgresDestination { sink_name: name.to_owned(), sink, node, writer_identity: OnceCell::new() })
     }
 
     /// Returns the identity under which this cluster writes rows.
@@ -32,24 +32,29 @@ impl PostgresDestination {
     /// database tell clusters apart: a re-created cluster has a different secret, and a cluster that was
     /// restored from a backup has a different name.
     async fn writer_identity(&self) -> Result<&WriterIdentity, DeliveryError> {
-        let identify = async {
-            let node = upgrade_node(&self.node)?;
+        let derive_identity = async {
+            let node = strong_node_ref(&self.node)?;
             let key = node.derive_key(ShardId(0), "origin of PostgreSQL rows").ok_or_else(not_ready_error)?;
             let cluster_origin_id = key[..16].iter().map(|byte| format!("{byte:02x}")).collect();
             Ok(WriterIdentity {
                 cluster_origin_id,
-                cluster_name: node.config().cluster.clone(),
-                sink_name: self.name.clone(),
+                cluster_name: node.config().cluster_name.clone(),
+                sink_name: self.sink_name.clone(),
             })
         };
-        self.writer_identity.get_or_try_init(|| identify).await.map_err(|error| self.delivery_error(error))
+        self.writer_identity
+            .get_or_try_init(|| derive_identity)
+            .await
+            .map_err(|error| self.delivery_error(error))
     }
 
     fn delivery_error(&self, error: Error) -> DeliveryError {
         match error {
             Error::CursorMoved => DeliveryError::CursorMoved,
             Error::Unreachable(message) => DeliveryError::Unreachable(message),
-            Error::MissingTable(_) => DeliveryError::Refused(error.to_string().replace("NAME", &self.name)),
+            Error::MissingTable(_) => {
+                DeliveryError::Refused(error.to_string().replace("NAME", &self.sink_name))
+            }
             Error::Refused(_) | Error::Locked => DeliveryError::Refused(error.to_string()),
         }
     }
@@ -60,7 +65,7 @@ impl EventDestination for PostgresDestination {
         postgres::BATCH_EVENTS_MAX
     }
 
-    async fn resume(&self, shard: ShardId, position: ConsumerPosition) -> Result<u64, DeliveryError> {
+    async fn resume_cursor(&self, shard: ShardId, position: ConsumerPosition) -> Result<u64, DeliveryError> {
         let (writer, replica) = (self.writer_identity().await?, LocalReplica { node: &self.node, shard });
         Box::pin(self.sink.resume(writer, sink_position(shard, position), &replica))
             .await
@@ -74,9 +79,9 @@ impl EventDestination for PostgresDestination {
     }
 
     async fn deliver(&self, batch: &EventBatch) -> Result<(), DeliveryError> {
-        let (writer, after) =
+        let (writer, start_position) =
             (self.writer_identity().await?, sink_position(batch.shard, batch.start_position));
-        Box::pin(self.sink.write(writer, after, &batch.events))
+        Box::pin(self.sink.write(writer, start_position, &batch.events))
             .await
             .map_err(|error| self.delivery_error(error))
     }
@@ -84,11 +89,11 @@ impl EventDestination for PostgresDestination {
     async fn report_missed(
         &self,
         shard: ShardId,
-        after: ConsumerPosition,
-        _missed: u64,
+        position: ConsumerPosition,
+        _missed_count: u64,
     ) -> Result<bool, DeliveryError> {
         // An empty write signals missed events, so the next `resume` copies the shard's state instead.
-        let write = self.sink.write(self.writer_identity().await?, sink_position(shard, after), &[]);
+        let write = self.sink.write(self.writer_identity().await?, sink_position(shard, position), &[]);
         Box::pin(write).await.map(|()| false).map_err(|error| self.delivery_error(error))
     }
 }
@@ -100,7 +105,7 @@ struct LocalReplica<'a> {
 
 impl ReplicaReader for LocalReplica<'_> {
     async fn snapshot(&self) -> Result<StateSnapshot, Error> {
-        upgrade_node(self.node)?.state_snapshot(self.shard).await.ok_or_else(not_ready_error)
+        strong_node_ref(self.node)?.state_snapshot(self.shard).await.ok_or_else(not_ready_error)
     }
 
     async fn read_archive_file(
@@ -108,7 +113,7 @@ impl ReplicaReader for LocalReplica<'_> {
         file: &ArchiveFile,
         erasures: &ErasedBuyers,
     ) -> Result<Vec<ArchivedOrder>, Error> {
-        let orders = upgrade_node(self.node)?.read_archive_file(self.shard, file, erasures).await;
+        let orders = strong_node_ref(self.node)?.read_archive_file(self.shard, file, erasures).await;
         orders.map_err(|error| Error::Unreachable(format!("the backfill cannot read the archive: {error}")))
     }
 }
@@ -117,7 +122,7 @@ fn sink_position(shard: ShardId, position: ConsumerPosition) -> postgres::EventP
     postgres::EventPosition { shard, sequence: position.cursor, replay_count: position.replay_count }
 }
 
-fn upgrade_node(node: &Weak<Node>) -> Result<Arc<Node>, Error> {
+fn strong_node_ref(node: &Weak<Node>) -> Result<Arc<Node>, Error> {
     node.upgrade().ok_or_else(not_ready_error)
 }
 

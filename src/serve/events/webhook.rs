@@ -23,21 +23,25 @@ impl EventDestination for WebhookDestination {
 
     fn wants(&self, event: &Event) -> bool {
         EventType::from_payload(&event.payload)
-            .is_some_and(|event_type| self.config.events.contains(&event_type))
+            .is_some_and(|event_type| self.config.event_types.contains(&event_type))
     }
 
     async fn deliver(&self, batch: &EventBatch) -> Result<(), DeliveryError> {
-        let Some(last) = batch.events.last() else { return Ok(()) };
+        let Some(last_event) = batch.events.last() else { return Ok(()) };
         let subscribed_events: Vec<&Event> = batch.events.iter().filter(|event| self.wants(event)).collect();
         // Build the delivery id from the last event's id and the number of events. Two deliveries then share
         // an id only if they have the same events, even if the configured batch size changes.
         let id = delivery_id(
-            format!("{}_{}", last.id(batch.shard), subscribed_events.len()),
+            format!("{}_{}", last_event.id(batch.shard), subscribed_events.len()),
             batch.start_position,
             batch.missed_count,
         );
-        let body =
-            gateway::webhook_body(batch.shard, &subscribed_events, batch.missed_count, last.occurred_at);
+        let body = gateway::webhook_body(
+            batch.shard,
+            &subscribed_events,
+            batch.missed_count,
+            last_event.occurred_at,
+        );
         self.config.endpoint.post(&self.client, &id, body, RESPONSE_TIMEOUT).await
     }
 

@@ -15,9 +15,9 @@ pub(super) fn write_journal_metrics(writer: &mut MetricWriter<'_, '_>, node: &No
         help,
         series_by_shard(&stats_by_shard, |stats| stats.bytes),
     )?;
-    let bytes = series_by_shard(&stats_by_shard, |stats| stats.unacknowledged_bytes);
+    let unacknowledged_bytes = series_by_shard(&stats_by_shard, |stats| stats.unacknowledged_bytes);
     let help = "Bytes of the event journal that a webhook or sink has not acknowledged";
-    writer.write_labeled_gauge("flashsale_journal_unacknowledged_bytes", help, bytes)?;
+    writer.write_labeled_gauge("flashsale_journal_unacknowledged_bytes", help, unacknowledged_bytes)?;
     let help = "Size of the journals of all shards above which the oldest events are dropped";
     writer.write_gauge("flashsale_journal_limit_bytes", help, node.config().journal_retention.max_bytes)?;
     let help = "Events that this node lacks and has not fetched from a peer yet";
@@ -26,11 +26,11 @@ pub(super) fn write_journal_metrics(writer: &mut MetricWriter<'_, '_>, node: &No
         help,
         series_by_shard(&stats_by_shard, |stats| stats.missing_events),
     )?;
-    let damaged = series_by_shard(&stats_by_shard, |stats| stats.damaged_segments);
+    let damaged_segments = series_by_shard(&stats_by_shard, |stats| stats.damaged_segments);
     writer.write_labeled_counter(
         "flashsale_journal_damaged_segments",
         "Damaged journal segments found",
-        damaged,
+        damaged_segments,
     )?;
     let is_failing = series_by_shard(&stats_by_shard, |stats| stats.is_write_failing.into());
     writer.write_labeled_gauge(

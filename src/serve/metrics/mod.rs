@@ -24,7 +24,7 @@ use writer::{MetricWriter, WriteResult};
 /// Registers the node's metrics. Must be called on the node's main thread.
 pub(super) fn register(registry: &mut Registry, node: &Arc<Node>) {
     let config = node.config();
-    let identity = Info::new([("cluster", config.cluster.clone()), ("node", config.node.to_string())]);
+    let identity = Info::new([("cluster", config.cluster_name.clone()), ("node", config.node.to_string())]);
     registry.register("flashsale_node", "Cluster name and node id", identity);
     registry.register_collector(Box::new(NodeMetrics(Arc::downgrade(node), Handle::current().metrics())));
 }
@@ -77,42 +77,52 @@ mod tests {
     /// The test stops one of three nodes, so that the leader has a replication lag to report.
     #[tokio::test(flavor = "local")]
     async fn commands_update_stage_duration_and_replication_lag_metrics() {
-        let data = tempfile::tempdir().expect("a directory");
-        let mut nodes = start_cluster(3, data.path()).await;
+        let data_dir = tempfile::tempdir().expect("a directory");
+        let mut nodes = start_cluster(3, data_dir.path()).await;
         // The product does not exist, but the command still goes through the log, which is all that this test
         // needs.
         let pause = Command::PauseProduct("nothing".parse().expect("valid product id"));
         let deadline = Instant::now() + Duration::from_secs(60);
-        let third = nodes.pop().expect("three were started");
-        let result = third.request(ShardId(0), ShardOp::Command(pause.clone(), None), deadline).await;
+        let third_node = nodes.pop().expect("three were started");
+        let result = third_node.request(ShardId(0), ShardOp::Command(pause.clone(), None), deadline).await;
         assert!(result.is_ok(), "the cluster bootstraps once all nodes are up: {result:?}");
-        Arc::into_inner(third).expect("no other references").stop().await;
+        Arc::into_inner(third_node).expect("no other references").stop().await;
         for node in &nodes {
             let result = node.request(ShardId(0), ShardOp::Command(pause.clone(), None), deadline).await;
             assert!(result.is_ok(), "{result:?}");
         }
-        let texts: Vec<String> = nodes.iter().map(scrape).collect();
+        let scrapes: Vec<String> = nodes.iter().map(scrape).collect();
         let is_leader = |text: &&String| metric_value(text, "flashsale_raft_is_leader{shard=\"0\"}") == 1.0;
-        let leader = texts.iter().find(is_leader).expect("one node is the leader");
-        let follower = texts.iter().find(|text| !is_leader(text)).expect("one node is a follower");
+        let leader_metrics = scrapes.iter().find(is_leader).expect("one node is the leader");
+        let follower_metrics = scrapes.iter().find(|text| !is_leader(text)).expect("one node is a follower");
         for stage in ["queue", "commit"] {
-            let count = format!("flashsale_stage_duration_seconds_count{{shard=\"0\",stage=\"{stage}\"}}");
+            let count_metric =
+                format!("flashsale_stage_duration_seconds_count{{shard=\"0\",stage=\"{stage}\"}}");
             let inf_bucket = format!(
                 "flashsale_stage_duration_seconds_bucket{{le=\"+Inf\",shard=\"0\",stage=\"{stage}\"}}"
             );
-            assert!(metric_value(leader, &count) >= 2.0, "{stage}");
-            assert_eq!(metric_value(leader, &inf_bucket), metric_value(leader, &count), "{stage}");
+            assert!(metric_value(leader_metrics, &count_metric) >= 2.0, "{stage}");
+            assert_eq!(
+                metric_value(leader_metrics, &inf_bucket),
+                metric_value(leader_metrics, &count_metric),
+                "{stage}"
+            );
         }
         assert!(
-            metric_value(follower, "flashsale_stage_duration_seconds_count{shard=\"0\",stage=\"forward\"}")
-                >= 1.0
+            metric_value(
+                follower_metrics,
+                "flashsale_stage_duration_seconds_count{shard=\"0\",stage=\"forward\"}"
+            ) >= 1.0
         );
-        assert!(metric_value(leader, "flashsale_raft_replication_lag_entries{shard=\"0\",node=\"3\"}") > 0.0);
         assert!(
-            !follower.contains("flashsale_raft_replication_lag_entries{"),
+            metric_value(leader_metrics, "flashsale_raft_replication_lag_entries{shard=\"0\",node=\"3\"}")
+                > 0.0
+        );
+        assert!(
+            !follower_metrics.contains("flashsale_raft_replication_lag_entries{"),
             "only the leader reports replication lag"
         );
-        assert!(leader.contains("flashsale_log_sync_duration_seconds_bucket{le=\"+Inf\"}"));
+        assert!(leader_metrics.contains("flashsale_log_sync_duration_seconds_bucket{le=\"+Inf\"}"));
         for node in nodes {
             Arc::into_inner(node).expect("no other references").stop().await;
         }

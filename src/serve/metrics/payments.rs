@@ -28,7 +28,7 @@ impl Collector for PaymentMetrics {
 fn write_payment_metrics(writer: &mut MetricWriter<'_, '_>, worker: &PaymentWorker) -> WriteResult {
     let (metrics, saga_stats) = (worker.provider_handle.provider.metrics(), worker.saga.stats());
     let calls = metrics
-        .calls
+        .call_counts
         .iter()
         .map(|((endpoint, result), &count)| ([("endpoint", endpoint.name()), ("result", *result)], count));
     let help = "Calls to the payment provider, by endpoint and result";
@@ -39,12 +39,12 @@ fn write_payment_metrics(writer: &mut MetricWriter<'_, '_>, worker: &PaymentWork
         .map(|(endpoint, latencies)| ([("endpoint", endpoint.name())], latencies));
     let help = "Latency of calls to the payment provider";
     writer.write_labeled_histogram("flashsale_payment_call_duration_seconds", help, latencies)?;
-    let waiting = metrics
-        .waiting_calls
+    let waiting_calls = metrics
+        .waiting_call_counts
         .iter()
         .map(|(account, &count)| ([("account", account.to_string())], count as u64));
     let help = "Calls queued by the payment provider's rate limit";
-    writer.write_labeled_gauge("flashsale_payment_waiting_calls", help, waiting)?;
+    writer.write_labeled_gauge("flashsale_payment_waiting_calls", help, waiting_calls)?;
     let help = "Pending payment tasks of the shards that this node leads";
     writer.write_gauge("flashsale_payment_tasks", help, saga_stats.pending_task_count as u64)?;
     let age = |phase| worker.saga.oldest_task_age(phase).as_secs_f64();
@@ -60,7 +60,11 @@ fn write_payment_metrics(writer: &mut MetricWriter<'_, '_>, worker: &PaymentWork
     let help = "Results from the payment provider, by whether they were recorded in the log";
     writer.write_labeled_counter("flashsale_payment_reports", help, reports)?;
     let help = "Payment requests that the provider refused because of the request or the shop's account";
-    writer.write_counter("flashsale_payment_request_failures", help, saga_stats.failed_request_count)?;
+    writer.write_counter(
+        "flashsale_payment_request_failures",
+        help,
+        saga_stats.rejected_payment_request_count,
+    )?;
     let PollerStats { completed_polls, failed_polls } = worker.event_poller.stats();
     let polls = [([("result", "completed")], completed_polls), ([("result", "failed")], failed_polls)];
     let help = "Polls of one provider account's refund and dispute events, by result";

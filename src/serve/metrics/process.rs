@@ -21,8 +21,8 @@ pub(super) fn write_process_metrics(
     let help = "Resident memory of this process";
     writer.write_gauge("process_resident_memory_bytes", help, usage.resident_bytes)?;
     for (name, help, count) in [
-        ("process_threads", "Number of threads in this process", usage.threads),
-        ("process_open_fds", "Number of open file descriptors", usage.open_files),
+        ("process_threads", "Number of threads in this process", usage.thread_count),
+        ("process_open_fds", "Number of open file descriptors", usage.open_file_count),
         ("process_max_fds", "Maximum number of open file descriptors", getrlimit(Resource::Nofile).current),
     ] {
         count.map_or(Ok(()), |count| writer.write_gauge(name, help, count))?;

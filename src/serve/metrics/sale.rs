@@ -105,7 +105,8 @@ fn collect_product_metrics(
     shard_count: u16,
     overflow_label: String,
 ) -> Vec<ProductMetrics> {
-    let (labeled, others) = split_labeled(products_of_led_shards(cache, led_shards, shard_count));
+    let (labeled, others) =
+        split_labeled_from_overflow(products_of_led_shards(cache, led_shards, shard_count));
     let stats = |view: &ProductView| cache.sales_stats(&view.id).unwrap_or_default();
     let row = |view: &Arc<ProductView>| ProductMetrics {
         product: view.id.to_string(),
@@ -145,7 +146,9 @@ fn products_of_led_shards(
 ///
 /// Products on sale rank first, then those with the most stock changes, so that a product keeps its label
 /// while its sale is active.
-fn split_labeled(mut products: Vec<Arc<ProductView>>) -> (Vec<Arc<ProductView>>, Vec<Arc<ProductView>>) {
+fn split_labeled_from_overflow(
+    mut products: Vec<Arc<ProductView>>,
+) -> (Vec<Arc<ProductView>>, Vec<Arc<ProductView>>) {
     let rank = |view: &Arc<ProductView>| {
         let is_on_sale = !matches!(
             view.status,
@@ -164,14 +167,14 @@ mod tests {
     use engine::UnixMillis;
 
     use super::*;
-    use crate::serve::test_node::sale_terms;
+    use crate::serve::test_node::sample_sale_terms;
 
     fn product(id: &str, status: ProductStatus, version: u64) -> Arc<ProductView> {
         let stock = Stock { total: 10, available: 10, version, ..Stock::default() };
         let id = id.parse().expect("an id");
         Arc::new(ProductView {
             id,
-            terms: sale_terms(),
+            terms: sample_sale_terms(),
             details: Default::default(),
             revision: 1,
             lane: Default::default(),
@@ -188,7 +191,7 @@ mod tests {
             busy.map(|(id, version)| product(&id, ProductStatus::SoldOut, version)).collect();
         products.push(product("closed", ProductStatus::Closed, 1_000_000));
         products.push(product("hot", ProductStatus::Open, 2_000));
-        let (labeled, others) = split_labeled(products);
+        let (labeled, others) = split_labeled_from_overflow(products);
         let ids =
             |views: &[Arc<ProductView>]| views.iter().map(|view| view.id.to_string()).collect::<Vec<_>>();
         assert_eq!(

@@ -32,14 +32,14 @@ pub(super) fn write_request_metrics(writer: &mut MetricWriter<'_, '_>, node: &No
     });
     let help = "Time spent in each stage of request processing";
     writer.write_labeled_histogram("flashsale_stage_duration_seconds", help, stages)?;
-    let backlogs = series_by_shard(node, |stats| stats.backlog());
+    let backlogs = series_by_shard(node, |stats| stats.unproposed_command_count());
     let help = "Attempts waiting to be proposed or for in-flight proposals to finish";
     writer.write_labeled_gauge("flashsale_waiting_attempts", help, backlogs)?;
-    let batches = series_by_shard(node, |stats| stats.batch_commands.snapshot());
+    let batch_sizes = series_by_shard(node, |stats| stats.commands_per_batch.snapshot());
     writer.write_labeled_histogram(
         "flashsale_batch_commands",
         "Commands per log entry proposed by this node",
-        batches,
+        batch_sizes,
     )?;
     let spreads = series_by_shard(node, |stats| stats.clock_spread().0 as f64 / 1e3);
     let help = "Spread between the nodes' wall clocks, as measured by the shard's leader";
@@ -51,7 +51,7 @@ pub(super) fn write_request_metrics(writer: &mut MetricWriter<'_, '_>, node: &No
     writer.write_labeled_gauge("flashsale_frozen_products", help, frozen)?;
     let alarms = local_shards(node).flat_map(|(shard, stats)| {
         let AlarmCounts { unsettled, compensating, capture_failed, refund_returned, disputed: _ } =
-            stats.alarms();
+            stats.payment_alarm_counts();
         let kinds = [
             ("unsettled", unsettled),
             ("compensating", compensating),
@@ -64,7 +64,7 @@ pub(super) fn write_request_metrics(writer: &mut MetricWriter<'_, '_>, node: &No
     writer.write_labeled_gauge("flashsale_payment_alarms", help, alarms)?;
     // Disputes have their own metric, because `flashsale_payment_alarms` triggers an alert that pages an
     // operator. A dispute normally stays open for weeks, and must not keep that alert firing.
-    let disputes = series_by_shard(node, |stats| *stats.alarms().disputed);
+    let disputes = series_by_shard(node, |stats| *stats.payment_alarm_counts().disputed);
     writer.write_labeled_gauge("flashsale_disputes_open", "Orders with an open dispute", disputes)
 }
 
@@ -88,13 +88,13 @@ pub(super) fn write_replication_metrics(writer: &mut MetricWriter<'_, '_>, node:
         node.raft_group_statuses().map(|(shard, group)| (shard_label(shard), u64::from(group.is_leader)));
     let help = "1 if this node is the shard's leader, confirmed by a quorum";
     writer.write_labeled_gauge("flashsale_raft_is_leader", help, is_leader)?;
-    let voters = node
+    let voter_counts = node
         .shard_stats()
         .map(|(shard, _)| (shard_label(shard), node.members(shard).target_voters().len() as u64));
     writer.write_labeled_gauge(
         "flashsale_raft_voters",
         "Voting replicas of the shard, on any node",
-        voters,
+        voter_counts,
     )?;
     let terms = node.raft_group_statuses().map(|(shard, group)| (shard_label(shard), group.term));
     writer.write_labeled_gauge(
@@ -119,7 +119,7 @@ pub(super) fn write_replication_metrics(writer: &mut MetricWriter<'_, '_>, node:
         "Active rules (state machine) version",
         active_state_machine_version,
     )?;
-    let compared_indexes = series_by_shard(node, |stats| stats.compared_index());
+    let compared_indexes = series_by_shard(node, |stats| stats.last_compared_log_index());
     let help = "Log index of the last state hash comparison with other replicas";
     writer.write_labeled_gauge("flashsale_raft_compared_index", help, compared_indexes)?;
     let differing_counts = series_by_shard(node, |stats| stats.differing_replica_count());

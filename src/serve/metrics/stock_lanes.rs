@@ -18,13 +18,17 @@ pub(super) fn write(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResu
         "Transfers of units between lanes",
         transfers.map(outcome_series),
     )?;
-    let units = stats.transferred_units.load(Ordering::Relaxed);
-    writer.write_counter("flashsale_lane_transferred_units", "Units moved between lanes", units)?;
-    let checks = [
+    let transferred_units = stats.transferred_units.load(Ordering::Relaxed);
+    writer.write_counter(
+        "flashsale_lane_transferred_units",
+        "Units moved between lanes",
+        transferred_units,
+    )?;
+    let sold_out_checks = [
         ("sold_out", &stats.sold_out_checks),
         ("in_stock", &stats.in_stock_checks),
         ("inconclusive", &stats.inconclusive_checks),
     ];
     let help = "Reads of all lanes for requests that wait for units";
-    writer.write_labeled_counter("flashsale_lane_sold_out_checks", help, checks.map(outcome_series))
+    writer.write_labeled_counter("flashsale_lane_sold_out_checks", help, sold_out_checks.map(outcome_series))
 }

@@ -25,12 +25,13 @@ const DRAW_PHASE_LABELS: [(&str, DrawPhase); 6] = [
 type Labels = Vec<(&'static str, String)>;
 
 pub(super) fn write_waiting_list_metrics(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResult {
-    let shards = node.raft_group_statuses().filter(|(_, raft_status)| raft_status.is_leader);
-    let shards: Vec<_> =
-        shards.map(|(shard, _)| (node.waiting_lists_views(shard), node.log_time(shard))).collect();
-    let groups =
-        shards.iter().flat_map(|(views, now)| views.iter().map(|view| ProductGroup { view, now: *now }));
-    let groups = RankedGroups::new(groups.collect(), overflow_label(node));
+    let led_shards = node.raft_group_statuses().filter(|(_, raft_status)| raft_status.is_leader);
+    let views_and_times: Vec<_> =
+        led_shards.map(|(shard, _)| (node.waiting_lists_views(shard), node.log_clock_time(shard))).collect();
+    let groups = views_and_times
+        .iter()
+        .flat_map(|(views, now)| views.iter().map(|view| GroupWaitingLists { view, now: *now }));
+    let groups = RankedProductGroups::new(groups.collect(), overflow_label(node));
     write_queues(writer, &groups)?;
     let waitlisted = groups.series(|group| Some(group.view.waitlisted_count), u64::add);
     writer.write_labeled_gauge(
@@ -45,23 +46,24 @@ pub(super) fn write_waiting_list_metrics(writer: &mut MetricWriter<'_, '_>, node
     writer.write_labeled_counter("flashsale_beacon_fetches", "Requests to beacon relays by outcome", fetches)
 }
 
-fn write_queues(writer: &mut MetricWriter<'_, '_>, groups: &RankedGroups<'_>) -> WriteResult {
-    let sums = |value: fn(&QueueView) -> u64| groups.series(|group| group.queue().map(value), u64::add);
-    let waiting = sums(|queue| queue.waiting_count.into());
+fn write_queues(writer: &mut MetricWriter<'_, '_>, groups: &RankedProductGroups<'_>) -> WriteResult {
+    let sum_by_group =
+        |value: fn(&QueueView) -> u64| groups.series(|group| group.queue().map(value), u64::add);
+    let waiting = sum_by_group(|queue| queue.waiting_count.into());
     writer.write_labeled_gauge("flashsale_queue_waiting_buyers", "Buyers who wait in a queue", waiting)?;
-    let active = sums(|queue| queue.active_count.into());
+    let active = sum_by_group(|queue| queue.active_count.into());
     writer.write_labeled_gauge(
         "flashsale_queue_active_buyers",
         "Admitted buyers who have a slot of a queue",
         active,
     )?;
-    let admissions = sums(|queue| queue.admitted_total);
+    let admissions = sum_by_group(|queue| queue.admitted_total);
     writer.write_labeled_gauge(
         "flashsale_queue_admissions",
         "Buyers admitted from a queue so far",
         admissions,
     )?;
-    let no_shows = sums(|queue| queue.no_show_total);
+    let no_shows = sum_by_group(|queue| queue.no_show_total);
     writer.write_labeled_gauge(
         "flashsale_queue_no_shows",
         "Admissions that ended without a hold or an order",
@@ -77,7 +79,7 @@ fn write_queues(writer: &mut MetricWriter<'_, '_>, groups: &RankedGroups<'_>) ->
     )
 }
 
-fn write_draws(writer: &mut MetricWriter<'_, '_>, groups: &RankedGroups<'_>) -> WriteResult {
+fn write_draws(writer: &mut MetricWriter<'_, '_>, groups: &RankedProductGroups<'_>) -> WriteResult {
     let entries = groups.series(|group| Some(u64::from(group.draw()?.entry_count)), u64::add);
     writer.write_labeled_gauge("flashsale_draw_entries", "Entries of a group's latest draw", entries)?;
     let phases = DRAW_PHASE_LABELS.into_iter().flat_map(|(name, phase)| {
@@ -104,13 +106,13 @@ fn with_label(mut series: Vec<(Labels, u64)>, name: &'static str, value: &str) -
     series
 }
 
-struct ProductGroup<'a> {
+struct GroupWaitingLists<'a> {
     view: &'a WaitingListsView,
     /// The current time on the clock of the shard that stores this product group.
     now: UnixMillis,
 }
 
-impl ProductGroup<'_> {
+impl GroupWaitingLists<'_> {
     fn queue(&self) -> Option<&QueueView> {
         self.view.queue.as_ref()
     }
@@ -124,7 +126,8 @@ impl ProductGroup<'_> {
     /// randomness beacon's value, from the time when that is due. Returns `None` if there is no draw.
     fn wait_seconds(&self, phase: DrawPhase) -> Option<u64> {
         let DrawView { settings, progress, .. } = self.draw()?;
-        let since = if phase == DrawPhase::Closed { settings.closes_at } else { settings.beacon.due_at };
+        let since =
+            if phase == DrawPhase::Closed { settings.closes_at } else { settings.beacon_round.due_at };
         Some(if progress.phase == phase { self.now.since(since).0 / 1_000 } else { 0 })
     }
 }
@@ -132,27 +135,27 @@ impl ProductGroup<'_> {
 /// Product groups in order of priority for a metric label. The first [`DISTINCT_LABELS_MAX`] get their own
 /// label, and the rest share `overflow_label`. Groups with an undecided draw come first, then the groups with
 /// the most waiting buyers.
-struct RankedGroups<'a> {
-    groups: Vec<ProductGroup<'a>>,
+struct RankedProductGroups<'a> {
+    groups: Vec<GroupWaitingLists<'a>>,
     overflow_label: String,
 }
 
-impl<'a> RankedGroups<'a> {
-    fn new(mut groups: Vec<ProductGroup<'a>>, overflow_label: String) -> RankedGroups<'a> {
+impl<'a> RankedProductGroups<'a> {
+    fn new(mut groups: Vec<GroupWaitingLists<'a>>, overflow_label: String) -> RankedProductGroups<'a> {
         groups.sort_unstable_by_key(|group| {
-            let is_undecided = group.draw().is_some_and(|draw| draw.progress.phase < DrawPhase::Done);
+            let has_undecided_draw = group.draw().is_some_and(|draw| draw.progress.phase < DrawPhase::Done);
             let waiting =
                 group.view.waitlisted_count + group.queue().map_or(0, |queue| queue.waiting_count.into());
-            (Reverse((is_undecided, waiting)), &group.view.group)
+            (Reverse((has_undecided_draw, waiting)), &group.view.group)
         });
-        RankedGroups { groups, overflow_label }
+        RankedProductGroups { groups, overflow_label }
     }
 
     /// Returns a series for each labeled group that has a `value`, and one series that combines the other
     /// groups.
     fn series<V>(
         &self,
-        value: impl Fn(&ProductGroup<'a>) -> Option<V>,
+        value: impl Fn(&GroupWaitingLists<'a>) -> Option<V>,
         combine: fn(V, V) -> V,
     ) -> Vec<(Labels, V)> {
         let (labeled, others) = self.groups.split_at(self.groups.len().min(DISTINCT_LABELS_MAX));
@@ -179,8 +182,8 @@ mod tests {
             WaitingListsView { group, mode: SaleModeKind::Open, queue: None, draw: None, waitlisted_count }
         };
         let views: Vec<_> = (1..).take(DISTINCT_LABELS_MAX + 3).map(view).collect();
-        let groups = views.iter().map(|view| ProductGroup { view, now: UnixMillis(0) }).collect();
-        let series = RankedGroups::new(groups, "other".to_owned())
+        let groups = views.iter().map(|view| GroupWaitingLists { view, now: UnixMillis(0) }).collect();
+        let series = RankedProductGroups::new(groups, "other".to_owned())
             .series(|group| Some(group.view.waitlisted_count), u64::add);
         let row = |group: &str, value| (vec![("group", group.to_owned())], value);
         assert_eq!(series[DISTINCT_LABELS_MAX - 1..], [row("g4", 4), row("other", 1 + 2 + 3)]);

@@ -1,22 +1,22 @@
 //! Computes live sale statistics for the HTTP gateway. They are computed only when a client polls, and each
 //! result is cached for all clients.
 
-mod cached;
-mod scan;
+mod cached_value;
+mod product_scan;
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use cached::CachedValue;
+use cached_value::CachedValue;
 use engine::view::AlarmCounts;
 use engine::{GroupId, ProductFilter, ProductId, Query, ShardId, ShardResponse, UnixMillis};
 use futures_util::future::BoxFuture;
 use gateway::AttemptCounters;
 use gateway::backend_api::{
-    AttemptCounts, ClusterAttemptCounts, GroupTotals, LiveStats, SaleTotals, StatsSource,
+    AttemptCounts, ClusterAttemptCounts, LiveStats, ProductGroupTotals, SaleTotals, StatsSource,
 };
-use node::{Node, attempt_counts};
+use node::{Node, reservation_attempt_counts};
 use tokio::task::spawn_blocking;
 
 /// Minimum time for which a result is cached. It is shorter than the usual poll interval of one second, so
@@ -27,33 +27,38 @@ const CACHE_TTL_MIN: Duration = Duration::from_millis(400);
 const CACHE_TTL_PER_PRODUCT: Duration = Duration::from_micros(100);
 const CACHED_GROUPS_MAX: usize = 256;
 
-pub(super) struct NodeStatistics {
+pub(super) struct SaleStatsReader {
     node: Arc<Node>,
     attempt_counts: CachedValue<Arc<ClusterAttemptCounts>>,
-    all_products: CachedValue<(SaleTotals, Arc<[GroupTotals]>)>,
+    all_product_totals: CachedValue<(SaleTotals, Arc<[ProductGroupTotals]>)>,
     /// The cached totals of each requested product group. Groups without products get no entry.
-    groups: Mutex<HashMap<GroupId, Arc<CachedValue<SaleTotals>>>>,
+    totals_by_product_group: Mutex<HashMap<GroupId, Arc<CachedValue<SaleTotals>>>>,
 }
 
 /// Lets this node and its peers read the gateway's counts of reservation requests.
 pub(super) fn share_attempt_counters(node: &Node, counters: AttemptCounters) {
     node.set_attempt_counts_reader(move || {
-        let AttemptCounts { started_at, outcomes, latency_buckets } = counters.read();
-        attempt_counts::AttemptCounts { started_at, outcomes, latency_buckets }
+        let AttemptCounts { started_at, outcomes: counts_by_outcome, latency_buckets } = counters.read();
+        reservation_attempt_counts::AttemptCounts { started_at, counts_by_outcome, latency_buckets }
     });
 }
 
-impl NodeStatistics {
-    pub(super) fn new(node: &Arc<Node>) -> NodeStatistics {
-        let (attempt_counts, all_products, groups) = Default::default();
-        NodeStatistics { node: Arc::clone(node), attempt_counts, all_products, groups }
+impl SaleStatsReader {
+    pub(super) fn new(node: &Arc<Node>) -> SaleStatsReader {
+        let (attempt_counts, all_product_totals, totals_by_product_group) = Default::default();
+        SaleStatsReader {
+            node: Arc::clone(node),
+            attempt_counts,
+            all_product_totals,
+            totals_by_product_group,
+        }
     }
 
     /// Returns the cache entry of `group`, or `None` if the group has no products.
     fn group_cache(&self, group: &GroupId) -> Option<Arc<CachedValue<SaleTotals>>> {
         let filter = ProductFilter { sku: None, group: Some(group.clone()) };
         self.node.product_cache().search(&filter, None, 1).first()?;
-        let mut groups = self.groups.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut groups = self.totals_by_product_group.lock().unwrap_or_else(PoisonError::into_inner);
         if groups.len() >= CACHED_GROUPS_MAX {
             groups.clear();
         }
@@ -68,25 +73,26 @@ impl NodeStatistics {
         };
         let read_group_totals = async {
             let (cached, group) = cache_and_group?;
-            Some(cached.get_or_refresh(read_group(node(), group)).await)
+            Some(cached.get_or_refresh(read_product_group_totals(node(), group)).await)
         };
-        let (attempts, (overall_totals, groups), group_totals) = tokio::join!(
+        let (attempt_counts, (overall_totals, most_active_groups), group_totals) = tokio::join!(
             self.attempt_counts.get_or_refresh(read_attempt_counts(node())),
-            self.all_products.get_or_refresh(read_all_products(node())),
+            self.all_product_totals.get_or_refresh(read_all_product_totals(node())),
             read_group_totals
         );
-        let alarms = (0..self.node.config().shard_count).map(|shard| self.node.alarms(ShardId(shard)));
+        let alarms =
+            (0..self.node.config().shard_count).map(|shard| self.node.payment_alarm_counts(ShardId(shard)));
         Some(LiveStats {
             responding_node: self.node.config().node,
-            attempts,
+            attempt_counts,
             sale: group_totals.unwrap_or(overall_totals),
-            groups,
-            alarms: alarms.fold(AlarmCounts::default(), AlarmCounts::saturating_add),
+            most_active_groups,
+            payment_alarm_counts: alarms.fold(AlarmCounts::default(), AlarmCounts::saturating_add),
         })
     }
 }
 
-impl StatsSource for NodeStatistics {
+impl StatsSource for SaleStatsReader {
     fn read<'a>(&'a self, group: Option<&'a GroupId>) -> BoxFuture<'a, Option<LiveStats>> {
         Box::pin(self.stats(group))
     }
@@ -94,37 +100,42 @@ impl StatsSource for NodeStatistics {
 
 async fn read_attempt_counts(node: Arc<Node>) -> (Arc<ClusterAttemptCounts>, Duration) {
     let convert = |counts| {
-        let attempt_counts::AttemptCounts { started_at, outcomes, latency_buckets } = counts;
-        AttemptCounts { started_at, outcomes, latency_buckets }
+        let reservation_attempt_counts::AttemptCounts { started_at, counts_by_outcome, latency_buckets } =
+            counts;
+        AttemptCounts { started_at, outcomes: counts_by_outcome, latency_buckets }
     };
     let read_at = now();
     let nodes = node.attempt_counts().await.into_iter().map(|(id, counts)| (id, counts.map(convert)));
     (Arc::new(ClusterAttemptCounts { read_at, nodes: nodes.collect() }), CACHE_TTL_MIN)
 }
 
-async fn read_all_products(node: Arc<Node>) -> ((SaleTotals, Arc<[GroupTotals]>), Duration) {
+async fn read_all_product_totals(node: Arc<Node>) -> ((SaleTotals, Arc<[ProductGroupTotals]>), Duration) {
     node.update_waiting_lists_views().await;
     let waiting_list_views: Vec<_> =
         (0..node.config().shard_count).map(|shard| node.waiting_lists_views(ShardId(shard))).collect();
-    let scan = spawn_blocking(move || scan::sum_all_products(node.product_cache(), &waiting_list_views));
+    let scan =
+        spawn_blocking(move || product_scan::sum_all_products(node.product_cache(), &waiting_list_views));
     let (totals, groups) = scan.await.expect("a scan does not panic");
     let ttl = cache_ttl(&totals);
     ((totals, groups.into()), ttl)
 }
 
-async fn read_group(node: Arc<Node>, group: GroupId) -> (SaleTotals, Duration) {
-    let (shard, name) = (ProductId::from(&group).shard(node.config().shard_count), group.clone());
+async fn read_product_group_totals(node: Arc<Node>, group: GroupId) -> (SaleTotals, Duration) {
+    let (shard, queried_group) = (ProductId::from(&group).shard(node.config().shard_count), group.clone());
     let waiting_list_view = if node.serves_shard(shard) {
-        node.inspect(shard, move |engine| engine.group_waiting_lists(&name).ok()).await.flatten()
+        node.inspect_shard(shard, move |engine| engine.group_waiting_lists(&queried_group).ok())
+            .await
+            .flatten()
     } else if let Some(Ok(ShardResponse::WaitingLists(waiting_lists))) =
-        node.local_query(shard, Query::WaitingLists(name)).await
+        node.local_query(shard, Query::WaitingLists(queried_group)).await
     {
         Some(*waiting_lists)
     } else {
         None
     };
-    let scan =
-        spawn_blocking(move || scan::sum_group(node.product_cache(), group, waiting_list_view.as_ref()));
+    let scan = spawn_blocking(move || {
+        product_scan::sum_group(node.product_cache(), group, waiting_list_view.as_ref())
+    });
     let totals = scan.await.expect("a scan does not panic");
     let ttl = cache_ttl(&totals);
     (totals, ttl)

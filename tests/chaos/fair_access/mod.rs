@@ -12,13 +12,13 @@ use std::time::{Duration, SystemTime};
 
 use cluster::invariants::check_cluster_state;
 use cluster::{
-    Api, ApiRequest, ApiResponse, Cluster, ClusterSettings, NODE_IDS, Product, TestBeacon, TestRng,
-    by_test_run_length, env_number, let_time_pass, wait_until_empty,
+    Api, ApiRequest, ApiResponse, Cluster, ClusterSettings, NODE_IDS, Product, TestRandomnessBeacon, TestRng,
+    env_number, if_short_run_else, let_time_pass, wait_until_empty,
 };
 use reqwest::Method;
 use serde_json::Value;
 
-use lottery::DrawSale;
+use lottery::LotterySale;
 use queue::QueueSale;
 use waitlist::WaitlistSale;
 
@@ -35,56 +35,64 @@ const KILL_DELAY_MS_MAX: u64 = 40;
 
 #[tokio::test]
 async fn queues_waitlists_and_draws_survive_leader_kills() {
-    let beacon = TestBeacon::start();
-    let mut cluster =
-        Cluster::start(ClusterSettings { beacon: Some(beacon.clone()), ..ClusterSettings::with_small_log() })
-            .await;
-    for number in 0..env_number("FLASHSALE_SALES").unwrap_or(by_test_run_length(1, 5)) {
-        let kills = run_sale(&mut cluster, &beacon, number).await;
-        eprintln!("sale {number}: {kills} kills");
+    let beacon = TestRandomnessBeacon::start();
+    let mut cluster = Cluster::start(ClusterSettings {
+        randomness_beacon: Some(beacon.clone()),
+        ..ClusterSettings::with_small_log()
+    })
+    .await;
+    for sale_number in 0..env_number("FLASHSALE_SALES").unwrap_or(if_short_run_else(1, 5)) {
+        let kill_count = run_sale(&mut cluster, &beacon, sale_number).await;
+        eprintln!("sale {sale_number}: {kill_count} kills");
     }
 }
 
 /// Runs and checks one sale. Returns the number of kills.
-async fn run_sale(cluster: &mut Cluster, beacon: &TestBeacon, number: u16) -> u32 {
-    let client = &SaleClient { api: cluster.api.clone(), seed: cluster.seed + u64::from(number) };
-    let product = |name| Product::on_shard(number % 3, &format!("{name}{number}"), 0);
+async fn run_sale(cluster: &mut Cluster, beacon: &TestRandomnessBeacon, sale_number: u16) -> u32 {
+    let client = &SaleClient { api: cluster.api.clone(), seed: cluster.seed + u64::from(sale_number) };
+    let product = |name| Product::on_shard(sale_number % 3, &format!("{name}{sale_number}"), 0);
     let feed_start_page = client.call_as_admin(ApiRequest::get("/v1/events?after=now")).await;
     let opens_at = SystemTime::now() + JOIN_PERIOD;
     let queue = QueueSale::create(client, product("queue"), opens_at).await;
-    let draw = DrawSale::create(client, product("draw"), opens_at, beacon).await;
+    let draw = LotterySale::create(client, product("draw"), opens_at, beacon).await;
     let waitlist = WaitlistSale::create(client, product("waitlist")).await;
 
-    let (mut rng, is_over) = (client.rng(u64::MAX), Cell::new(false));
+    let (mut rng, are_buyers_done) = (client.rng(u64::MAX), Cell::new(false));
     let buyers = async {
-        let records = tokio::join!(queue.run(), waitlist.run(), draw.run());
-        is_over.set(true);
-        records
+        let buyer_observations = tokio::join!(queue.run(), waitlist.run(), draw.run());
+        are_buyers_done.set(true);
+        buyer_observations
     };
     let killer = async {
-        let mut scheduled = [opens_at - JOIN_PERIOD * 3 / 4, opens_at, draw.round_due_at].into_iter();
-        let mut kills = 0;
-        while scheduled.len() > 0 || !is_over.get() {
+        let mut scheduled_kill_times =
+            [opens_at - JOIN_PERIOD * 3 / 4, opens_at, draw.beacon_round_due_at].into_iter();
+        let mut kill_count = 0;
+        while scheduled_kill_times.len() > 0 || !are_buyers_done.get() {
             // After the scheduled kills, each leader gets some time to make progress.
-            let random_time = SystemTime::now() + Duration::from_millis(500 + rng.below(1_000));
-            let time = scheduled.next().unwrap_or(random_time);
+            let random_time = SystemTime::now() + Duration::from_millis(500 + rng.next_below(1_000));
+            let time = scheduled_kill_times.next().unwrap_or(random_time);
             kill_leader(cluster, &draw.product, time, &mut rng).await;
-            kills += 1;
+            kill_count += 1;
         }
-        kills
+        kill_count
     };
-    let ((queue_entries, waitlist_entries, draw_observations), kills) =
+    let ((queue_entries, waitlist_entries, draw_observations), kill_count) =
         tokio::join!(Box::pin(buyers), Box::pin(killer));
 
     check_cluster_state(cluster, &[]).await;
     let ranking = draw.check_proof_and_results(&draw_observations).await;
     wait_until_empty("the events agree with what the buyers saw", Duration::from_secs(10), || async {
         let events = client.read_events(feed_start_page["next_cursor"].as_str().expect("a cursor")).await;
-        let queue = queue.violations(&queue_entries, &events);
-        [queue, waitlist.violations(&waitlist_entries, &events), draw.violations(&ranking, &events)].concat()
+        let queue_violations = queue.violations(&queue_entries, &events);
+        [
+            queue_violations,
+            waitlist.violations(&waitlist_entries, &events),
+            draw.event_violations(&ranking, &events),
+        ]
+        .concat()
     })
     .await;
-    kills
+    kill_count
 }
 
 /// Kills the leader of the product's shard just after `time`, and restarts it.
@@ -93,9 +101,9 @@ async fn kill_leader(cluster: &mut Cluster, product: &str, time: SystemTime, rng
     // Start looking for the leader shortly before `time`, because that takes several requests.
     let_time_pass(remaining(time - Duration::from_millis(100))).await;
     let leader = cluster.leader_of(product).await;
-    let_time_pass(remaining(time + Duration::from_millis(rng.below(KILL_DELAY_MS_MAX)))).await;
+    let_time_pass(remaining(time + Duration::from_millis(rng.next_below(KILL_DELAY_MS_MAX)))).await;
     cluster.kill(&[leader]);
-    let_time_pass(Duration::from_millis(rng.below(300))).await;
+    let_time_pass(Duration::from_millis(rng.next_below(300))).await;
     cluster.start_and_wait(&[leader]).await;
 }
 
@@ -106,8 +114,8 @@ struct SaleClient {
 }
 
 impl SaleClient {
-    fn rng(&self, stream: u64) -> TestRng {
-        TestRng::new(self.seed, stream)
+    fn rng(&self, rng_stream: u64) -> TestRng {
+        TestRng::new(self.seed, rng_stream)
     }
 
     /// Sends `request`, trying a random node first.
@@ -135,8 +143,8 @@ impl SaleClient {
         .await
     }
 
-    async fn read_events(&self, after: &str) -> Vec<Value> {
-        let (mut events, mut cursor) = (Vec::new(), after.to_owned());
+    async fn read_events(&self, start_cursor: &str) -> Vec<Value> {
+        let (mut events, mut cursor) = (Vec::new(), start_cursor.to_owned());
         loop {
             let types = "reservation,admission,offer,draw_win,draw_loss";
             let path = format!("/v1/events?limit=100&types={types}&after={cursor}");

@@ -10,7 +10,9 @@ use std::collections::BTreeSet;
 use std::future::ready;
 use std::time::{Duration, Instant, SystemTime};
 
-use cluster::{ApiRequest, Product, ReservationRequest, TestRng, confirm_request, let_time_pass, wait_until};
+use cluster::{
+    ApiRequest, Product, ReservationRequest, TestRng, confirm_payment_request, let_time_pass, wait_until,
+};
 use futures_util::future::join_all;
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -54,7 +56,7 @@ impl<'a> QueueSale<'a> {
 
     /// Runs all buyers, and waits until the queue is empty and no admission is active.
     pub(super) async fn run(&self) -> Vec<AcknowledgedEntry> {
-        let resume = async {
+        let resume_queue = async {
             wait_until("the queue is shuffled", TIMEOUT, || {
                 ready(self.buyers_with_position.get() == EARLY_BUYER_COUNT)
             })
@@ -64,30 +66,32 @@ impl<'a> QueueSale<'a> {
                 .await;
         };
         let (entries, ()) =
-            tokio::join!(join_all((0..BUYER_COUNT).map(|number| self.run_buyer(number))), resume);
-        let queue = async || {
+            tokio::join!(join_all((0..BUYER_COUNT).map(|number| self.run_buyer(number))), resume_queue);
+        let fetch_queue_state = async || {
             self.client.call_sale_mode_endpoint(Method::GET, &self.product_id, None).await["queue"].take()
         };
-        wait_until("every slot is free", TIMEOUT, || async { queue().await["active"] == 0 }).await;
-        let queue = queue().await;
-        assert!(queue["waiting"] == 0 && queue["admitted_total"] == BUYER_COUNT, "{queue}");
-        assert!(queue["seed"].is_string() && self.order_count.get() > 0, "{queue}");
+        wait_until("every slot is free", TIMEOUT, || async { fetch_queue_state().await["active"] == 0 })
+            .await;
+        let queue_state = fetch_queue_state().await;
+        assert!(queue_state["waiting"] == 0 && queue_state["admitted_total"] == BUYER_COUNT, "{queue_state}");
+        assert!(queue_state["seed"].is_string() && self.order_count.get() > 0, "{queue_state}");
         entries
     }
 
     async fn run_buyer(&self, number: u64) -> AcknowledgedEntry {
         let (client, rng, buyer) = (self.client, &mut self.client.rng(number), format!("buyer-{number}"));
-        let request = |method| {
+        let queue_request = |method| {
             ApiRequest::new(method, format!("/v1/groups/{}/queue", self.product_id)).buyer(buyer.clone())
         };
         let is_early = number < EARLY_BUYER_COUNT;
         wait_until("the queue opens", TIMEOUT, || ready(is_early || self.buyers_with_position.get() > 0))
             .await;
-        let_time_pass(Duration::from_millis(rng.below(ARRIVAL_WINDOW_MS))).await;
+        let_time_pass(Duration::from_millis(rng.next_below(ARRIVAL_WINDOW_MS))).await;
         let sent_at = (!is_early).then(Instant::now);
-        let mut place = client.call_expecting_success(rng, &request(Method::POST)).await;
+        let mut place = client.call_expecting_success(rng, &queue_request(Method::POST)).await;
         let (acknowledged_at, mut initial_positions) = (Instant::now(), BTreeSet::new());
-        let reserve_request = ReservationRequest::new(&self.product_id, &buyer, &self.product_id).request();
+        let reserve_request =
+            ReservationRequest::new(&self.product_id, &buyer, &self.product_id).to_api_request();
         while place["status"] == "waiting" {
             assert!(acknowledged_at.elapsed() < TIMEOUT, "{buyer} is still waiting: {place}");
             if let Some(ahead) = place["ahead"].as_u64().filter(|_| place["state"] == "paused") {
@@ -97,7 +101,7 @@ impl<'a> QueueSale<'a> {
                 initial_positions.insert(ahead);
             }
             let_time_pass(POLL_INTERVAL).await;
-            if rng.below(10) == 0 {
+            if rng.next_below(10) == 0 {
                 // Try to reserve while still waiting. If this succeeds, the buyer must have just been
                 // admitted. [`Self::violations`] checks that in the server's events.
                 let response = client.call(rng, &reserve_request).await;
@@ -108,16 +112,19 @@ impl<'a> QueueSale<'a> {
             }
             // Joining again must return the same place. Test this only before admissions start: a buyer whose
             // admission has expired would get a new place by joining again.
-            let joins_again = self.buyers_with_position.get() == 0 && rng.below(4) == 0;
+            let joins_again = self.buyers_with_position.get() == 0 && rng.next_below(4) == 0;
             place = client
-                .call_expecting_success(rng, &request(if joins_again { Method::POST } else { Method::GET }))
+                .call_expecting_success(
+                    rng,
+                    &queue_request(if joins_again { Method::POST } else { Method::GET }),
+                )
                 .await;
         }
         match number % 8 {
             0 => {}
             1 => {
                 // 404 is possible: the retry of an interrupted request finds that the buyer has already left.
-                let response = client.call(rng, &request(Method::DELETE)).await;
+                let response = client.call(rng, &queue_request(Method::DELETE)).await;
                 assert!(matches!(response.status, 204 | 404), "{response:?}");
             }
             _ => self.buy(rng, &buyer, &reserve_request).await,
@@ -129,7 +136,10 @@ impl<'a> QueueSale<'a> {
         let response = self.client.call(rng, reserve_request).await;
         if response.status == 201 {
             self.client
-                .call_expecting_success(rng, &confirm_request(expect_str(&response.body["id"]), buyer))
+                .call_expecting_success(
+                    rng,
+                    &confirm_payment_request(expect_str(&response.body["id"]), buyer),
+                )
                 .await;
             self.order_count.set(self.order_count.get() + 1);
         } else {
@@ -146,8 +156,8 @@ impl<'a> QueueSale<'a> {
 
     pub(super) fn violations(&self, entries: &[AcknowledgedEntry], events: &[Value]) -> Vec<String> {
         let (mut admitted, mut violations) = (Vec::new(), Vec::new());
-        for (kind, buyer) in event_types_and_buyers(events, &self.product_id) {
-            if kind == "admission" {
+        for (event_type, buyer) in event_types_and_buyers(events, &self.product_id) {
+            if event_type == "admission" {
                 admitted.push(buyer);
             } else if !admitted.contains(&buyer) {
                 violations.push(format!("{buyer} got units without an admission"));

@@ -6,7 +6,8 @@ use std::future::ready;
 use std::time::{Duration, Instant};
 
 use cluster::{
-    ApiRequest, Product, ReservationRequest, cancel_request, confirm_request, let_time_pass, wait_until,
+    ApiRequest, Product, ReservationRequest, cancel_reservation_request, confirm_payment_request,
+    let_time_pass, wait_until,
 };
 use futures_util::future::join_all;
 use serde_json::{Value, json};
@@ -53,7 +54,7 @@ impl<'a> WaitlistSale<'a> {
                 .idempotency_key(&key)
                 .body(json!({ "delta": UNITS_PER_RESTOCK, "reason": "delivery" }));
             let reserve_request =
-                ReservationRequest::new(&self.product_id, format!("outsider-{number}"), key).request();
+                ReservationRequest::new(&self.product_id, format!("outsider-{number}"), key).to_api_request();
             tokio::join!(self.client.call_as_admin(restock), self.client.call(rng, &reserve_request));
         }
     }
@@ -62,10 +63,10 @@ impl<'a> WaitlistSale<'a> {
         let (client, rng) = (self.client, &mut self.client.rng(1_001 + number));
         let (buyer, path) =
             (format!("waiter-{number}"), format!("/v1/products/{}/waitlist", self.product_id));
-        let_time_pass(Duration::from_millis(rng.below(ARRIVAL_WINDOW_MS))).await;
+        let_time_pass(Duration::from_millis(rng.next_below(ARRIVAL_WINDOW_MS))).await;
         let sent_at = Some(Instant::now());
         let mut entry = client.call_expecting_success(rng, &ApiRequest::post(&path).buyer(&buyer)).await;
-        let (acknowledged_at, ahead) = (Instant::now(), entry["ahead"].as_u64().expect("a position"));
+        let (acknowledged_at, buyers_ahead) = (Instant::now(), entry["ahead"].as_u64().expect("a position"));
         self.joined_count.set(self.joined_count.get() + 1);
         while entry["status"] == "waiting" {
             assert!(acknowledged_at.elapsed() < TIMEOUT, "{buyer} is still waiting: {entry}");
@@ -73,11 +74,12 @@ impl<'a> WaitlistSale<'a> {
             entry = client.call_expecting_success(rng, &ApiRequest::get(&path).buyer(&buyer)).await;
         }
         assert_eq!(entry["status"], "offered", "{entry}");
-        let answer_request = if number.is_multiple_of(6) { cancel_request } else { confirm_request };
+        let build_offer_response =
+            if number.is_multiple_of(6) { cancel_reservation_request } else { confirm_payment_request };
         client
-            .call_expecting_success(rng, &answer_request(expect_str(&entry["reservation_id"]), &buyer))
+            .call_expecting_success(rng, &build_offer_response(expect_str(&entry["reservation_id"]), &buyer))
             .await;
-        AcknowledgedEntry { buyer, sent_at, acknowledged_at, initial_positions: [ahead].into() }
+        AcknowledgedEntry { buyer, sent_at, acknowledged_at, initial_positions: [buyers_ahead].into() }
     }
 
     pub(super) fn violations(&self, entries: &[AcknowledgedEntry], events: &[Value]) -> Vec<String> {

@@ -12,25 +12,34 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(10);
 async fn status_lists_unreachable_nodes_and_no_leader_without_quorum() {
     let mut cluster = Cluster::start(ClusterSettings::light_load()).await;
     let api = cluster.api.clone();
-    let all_shards = async |predicate: fn(&ShardState) -> bool| {
+    let all_shards_satisfy = async |predicate: fn(&ShardState) -> bool| {
         api.shards(1).await.is_some_and(|shards| !shards.is_empty() && shards.iter().all(predicate))
     };
-    let all_up = api.audit(1).await.expect("an audit");
-    assert_eq!((&all_up["ok"], &all_up["not_reached"]), (&json!(true), &json!([])), "{all_up}");
+    let audit_with_all_up = api.fetch_audit(1).await.expect("an audit");
+    assert_eq!(
+        (&audit_with_all_up["ok"], &audit_with_all_up["not_reached"]),
+        (&json!(true), &json!([])),
+        "{audit_with_all_up}"
+    );
 
     cluster.kill(&[3]);
-    let has_failed_over = || all_shards(|shard| shard.leader.is_some_and(|leader| leader != 3));
+    let has_failed_over = || all_shards_satisfy(|shard| shard.leader.is_some_and(|leader| leader != 3));
     wait_until("the others lead all shards", WAIT_TIMEOUT, has_failed_over).await;
-    let two_up = api.audit(1).await.expect("an audit");
+    let audit_with_two_up = api.fetch_audit(1).await.expect("an audit");
     assert_eq!(
-        (&two_up["ok"], &two_up["reached"], &two_up["not_reached"]),
+        (&audit_with_two_up["ok"], &audit_with_two_up["reached"], &audit_with_two_up["not_reached"]),
         (&json!(true), &json!([1, 2]), &json!([3]))
     );
 
     cluster.kill(&[2]);
-    wait_until("no leader is reported", WAIT_TIMEOUT, || all_shards(|shard| shard.leader.is_none())).await;
-    let one_up = api.audit(1).await.expect("an audit");
-    assert_eq!((&one_up["ok"], &one_up["not_reached"]), (&json!(false), &json!([2, 3])), "{one_up}");
+    wait_until("no leader is reported", WAIT_TIMEOUT, || all_shards_satisfy(|shard| shard.leader.is_none()))
+        .await;
+    let audit_with_one_up = api.fetch_audit(1).await.expect("an audit");
+    assert_eq!(
+        (&audit_with_one_up["ok"], &audit_with_one_up["not_reached"]),
+        (&json!(false), &json!([2, 3])),
+        "{audit_with_one_up}"
+    );
 }
 
 #[tokio::test]

@@ -5,17 +5,17 @@ use std::time::{Duration, Instant};
 use cluster::invariants::{check_cluster_state, grant_order};
 use cluster::{
     AvailabilityProbe, BuyerLoad, Cluster, ClusterSettings, LoadProfile, NODE_IDS, Product,
-    assert_no_violations, by_test_run_length, count_ambiguous, count_granted, is_full_test_run,
+    assert_no_violations, count_granted, count_unknown_outcomes, if_short_run_else, is_full_test_run,
 };
 
 /// Units per product, in the tests whose load creates a new product whenever one sells out.
-const STOCK: u64 = 150;
+const UNITS_PER_PRODUCT: u64 = 150;
 /// An election timeout so long that a test can tell whether a failover waited for it.
 const LONG_ELECTION_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Returns a load profile that keeps many requests in flight at the time of a kill.
 fn high_concurrency_profile() -> LoadProfile {
-    LoadProfile { buyer_count: 64, pause: Duration::from_millis(1), ..LoadProfile::default() }
+    LoadProfile { buyer_count: 64, delay_between_buyers: Duration::from_millis(1), ..LoadProfile::default() }
 }
 
 #[tokio::test]
@@ -24,30 +24,30 @@ async fn acknowledged_writes_survive_killing_all_nodes() {
     let mut probe = AvailabilityProbe::start(&cluster).await;
     let load = BuyerLoad::start_with_stock_sampling(
         &cluster,
-        Product::new("shoe", STOCK),
+        Product::new("shoe", UNITS_PER_PRODUCT),
         high_concurrency_profile(),
     )
     .await;
     for _ in 0..2 {
         load.wait_for_reserved_units(300).await;
         cluster.kill(&NODE_IDS);
-        let healed_at = Instant::now();
+        let restarted_at = Instant::now();
         NODE_IDS.into_iter().for_each(|node| cluster.start_node(node));
-        probe.assert_recovers(healed_at).await;
+        probe.assert_recovers(restarted_at).await;
         cluster.wait_until_ready().await;
         if !is_full_test_run() && load.had_unknown_outcome() {
             break;
         }
     }
     load.wait_for_reserved_units(1).await;
-    let records = load.stop_and_check(&cluster).await;
-    assert!(count_ambiguous(&records) > 0, "no kill interrupted a request");
+    let request_records = load.stop_and_check(&cluster).await;
+    assert!(count_unknown_outcomes(&request_records) > 0, "no kill interrupted a request");
 }
 
 #[tokio::test]
 async fn sale_survives_repeated_leader_kills() {
     // The stock must last until the last kill.
-    let (kill_count, stock) = by_test_run_length((2, 1_100), (4, 2_000));
+    let (kill_count, stock) = if_short_run_else((2, 1_100), (4, 2_000));
     let mut cluster = Cluster::start(ClusterSettings::default()).await;
     let mut probe = AvailabilityProbe::start(&cluster).await;
     // No cancellations, so a sold-out product stays sold out.
@@ -62,11 +62,11 @@ async fn sale_survives_repeated_leader_kills() {
         load.wait_for_reserved_units(1).await;
         cluster.start_and_wait(&[leader]).await;
     }
-    load.disable_pauses();
+    load.disable_delay_between_buyers();
     load.wait_for_total_reserved_units(stock).await;
-    let records = load.stop_and_check(&cluster).await;
-    assert_eq!(count_granted(&records), stock, "grants must equal the stock");
-    assert_no_violations(&grant_order::violations(&records));
+    let request_records = load.stop_and_check(&cluster).await;
+    assert_eq!(count_granted(&request_records), stock, "grants must equal the stock");
+    assert_no_violations(&grant_order::violations(&request_records));
 }
 
 #[tokio::test]
@@ -94,18 +94,21 @@ async fn killed_leader_is_replaced_before_election_timeout() {
 async fn five_nodes_keep_selling_after_two_leaders_are_killed() {
     let mut cluster =
         Cluster::start(ClusterSettings { storage_node_count: 5, ..ClusterSettings::default() }).await;
-    let load =
-        BuyerLoad::start_with_stock_sampling(&cluster, Product::new("shoe", STOCK), LoadProfile::default())
-            .await;
-    let mut killed = Vec::new();
+    let load = BuyerLoad::start_with_stock_sampling(
+        &cluster,
+        Product::new("shoe", UNITS_PER_PRODUCT),
+        LoadProfile::default(),
+    )
+    .await;
+    let mut killed_nodes = Vec::new();
     for _ in 0..2 {
         load.wait_for_reserved_units(40).await;
         let leader = cluster.leader_of("shoe").await;
         cluster.kill(&[leader]);
-        killed.push(leader);
+        killed_nodes.push(leader);
     }
-    load.wait_for_reserved_units(STOCK).await;
-    cluster.start_and_wait(&killed).await;
+    load.wait_for_reserved_units(UNITS_PER_PRODUCT).await;
+    cluster.start_and_wait(&killed_nodes).await;
     load.stop_and_check(&cluster).await;
 }
 
@@ -115,7 +118,7 @@ async fn one_node_keeps_every_acknowledged_write_across_kills() {
         Cluster::start(ClusterSettings { storage_node_count: 1, ..ClusterSettings::with_small_log() }).await;
     let load = BuyerLoad::start_with_stock_sampling(
         &cluster,
-        Product::new("shoe", STOCK),
+        Product::new("shoe", UNITS_PER_PRODUCT),
         high_concurrency_profile(),
     )
     .await;

@@ -18,20 +18,30 @@ async fn paused_node_rejects_request_whose_retry_was_refused() {
     cluster.api.put_product(&Product::new("shoe", 1)).await;
     let leader = cluster.leader_of("shoe").await;
     let [paused_node, other_node] = cluster.other_nodes(leader);
-    let held = cluster.api.call(leader, &ReservationRequest::new("shoe", "first", "first").request()).await;
+    let first_buyer_hold =
+        cluster.api.call(leader, &ReservationRequest::new("shoe", "first", "first").to_api_request()).await;
 
     cluster.pause(paused_node);
-    let unread_connection = send_reservation(cluster.ports.http(paused_node)).await;
+    let unread_connection = send_reservation(cluster.ports.http_address(paused_node)).await;
     let_time_pass(CLIENT_TIMEOUT).await;
-    let refused = read_response(send_reservation(cluster.ports.http(other_node)).await).await;
-    assert!(refused.starts_with("HTTP/1.1 409") && refused.contains("sold_out"), "{refused}");
-    let cancelled = cluster.api.call(leader, &cluster::cancel_request(held.str_field("id"), "first")).await;
+    let retry_response = read_response(send_reservation(cluster.ports.http_address(other_node)).await).await;
+    assert!(
+        retry_response.starts_with("HTTP/1.1 409") && retry_response.contains("sold_out"),
+        "{retry_response}"
+    );
+    let cancelled = cluster
+        .api
+        .call(leader, &cluster::cancel_reservation_request(first_buyer_hold.str_field("id"), "first"))
+        .await;
     assert_eq!(cancelled.status, 200, "{cancelled:?}");
     cluster.resume(paused_node);
 
-    let late = read_response(unread_connection).await;
-    assert!(late.starts_with("HTTP/1.1 503") && late.contains("unavailable"), "{late}");
-    let stock = cluster.api.stock(leader, "shoe").await.expect("node responds");
+    let delayed_response = read_response(unread_connection).await;
+    assert!(
+        delayed_response.starts_with("HTTP/1.1 503") && delayed_response.contains("unavailable"),
+        "{delayed_response}"
+    );
+    let stock = cluster.api.fetch_stock(leader, "shoe").await.expect("node responds");
     assert_eq!(stock["held"], 0, "no unacknowledged hold may exist: {stock}");
 }
 

@@ -18,14 +18,17 @@ const SEGMENT_FILL_TIMEOUT: Duration = Duration::from_secs(60);
 const MISSED_HOLD_COUNT: u32 = 100;
 /// Number of holds that fills more than two 2 MiB segments. Each hold is its own log entry and takes at least
 /// one 4 KiB page.
-const HOLDS_MAX: u64 = 1_100;
+const HOLDS_TO_FILL_TWO_SEGMENTS: u64 = 1_100;
 
 #[tokio::test]
 async fn full_disk_transfers_leadership_then_exits_without_data_loss() {
     // The log must run out of segments. Even without a snapshot, it can free a segment by copying the entries
     // that are still needed. Small segments quickly fill with such entries and cannot be freed.
-    let profile =
-        LoadProfile { buyer_count: 48, pause: Duration::from_millis(150), ..LoadProfile::default() };
+    let profile = LoadProfile {
+        buyer_count: 48,
+        delay_between_buyers: Duration::from_millis(150),
+        ..LoadProfile::default()
+    };
     let (mut cluster, disk, product) = start_with_small_disk(1 << 20).await;
     let load = BuyerLoad::start(&cluster, product, profile).await;
     load.wait_for_reserved_units(20).await;
@@ -57,7 +60,7 @@ async fn full_disk_transfers_leadership_then_exits_without_data_loss() {
     assert!(cluster.api.is_ready(1).await);
 
     cluster.timeline.record("fill the disk of 1 until it exits");
-    load.disable_pauses();
+    load.disable_delay_between_buyers();
     disk.fill();
     let status = loop {
         load.wait_for_reserved_units(50).await;
@@ -87,7 +90,7 @@ async fn node_with_full_disk_leads_when_no_other_can() {
     disk.fill();
     while low_disk_gauge(&cluster).await != Some(1) {
         assert!(
-            hold_count < HOLDS_MAX,
+            hold_count < HOLDS_TO_FILL_TWO_SEGMENTS,
             "node 1 has not reported low disk space after {hold_count} holds (over two segments)"
         );
         create_hold(&cluster, &product_id, &mut hold_count, 1).await;
@@ -96,22 +99,22 @@ async fn node_with_full_disk_leads_when_no_other_can() {
         .await;
 
     let leader = cluster.leader_of(&product_id).await;
-    let lagging = if leader == 2 { 3 } else { 2 };
-    cluster.pause(lagging);
+    let lagging_node = if leader == 2 { 3 } else { 2 };
+    cluster.pause(lagging_node);
     for _ in 0..MISSED_HOLD_COUNT {
         create_hold(&cluster, &product_id, &mut hold_count, leader).await;
     }
     cluster.kill(&[leader]);
-    cluster.resume(lagging);
+    cluster.resume(lagging_node);
     // Only node 1 has the latest entries, so it must lead first.
-    create_hold(&cluster, &product_id, &mut hold_count, lagging).await;
+    create_hold(&cluster, &product_id, &mut hold_count, lagging_node).await;
     wait_until("the node with disk space leads", WAIT_TIMEOUT, || async {
-        cluster.leader_of(&product_id).await == lagging
+        cluster.leader_of(&product_id).await == lagging_node
     })
     .await;
-    create_hold(&cluster, &product_id, &mut hold_count, lagging).await;
+    create_hold(&cluster, &product_id, &mut hold_count, lagging_node).await;
     wait_until("node 1 has every hold", WAIT_TIMEOUT, || async {
-        cluster.api.stock(1, &product_id).await.is_some_and(|stock| stock["held"] == hold_count)
+        cluster.api.fetch_stock(1, &product_id).await.is_some_and(|stock| stock["held"] == hold_count)
     })
     .await;
 }
@@ -121,7 +124,7 @@ async fn start_with_small_disk(segment_bytes: u32) -> (Cluster, SmallDisk, Produ
     let mut cluster = Cluster::prepare(ClusterSettings { segment_bytes, ..ClusterSettings::default() });
     // The disk is large enough that the load alone does not fill it while a test waits for free space.
     let disk = SmallDisk::mount(&cluster.data_dir(1), "256m");
-    cluster.node(1).set_launcher(disk.wrapper_command());
+    cluster.node(1).set_wrapper_command(disk.wrapper_command());
     cluster.start_all().await;
     let product = Product::on_shard(SHARD, "shoe", 100_000);
     wait_until("node 1 leads", WAIT_TIMEOUT, || async { cluster.leader_of(&product.id).await == 1 }).await;
@@ -129,10 +132,10 @@ async fn start_with_small_disk(segment_bytes: u32) -> (Cluster, SmallDisk, Produ
 }
 
 /// Reserves one unit for a new buyer and increments `hold_count`.
-async fn create_hold(cluster: &Cluster, product: &str, hold_count: &mut u64, first_node: u64) {
+async fn create_hold(cluster: &Cluster, product: &str, hold_count: &mut u64, first_node_to_try: u64) {
     *hold_count += 1;
     let attempt = ReservationRequest::new(product, format!("buyer-{hold_count}"), "hold");
-    let response = cluster.api.call(first_node, &attempt.request()).await;
+    let response = cluster.api.call(first_node_to_try, &attempt.to_api_request()).await;
     assert!(response.is_success(), "{response:?}");
 }
 

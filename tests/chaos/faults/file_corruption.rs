@@ -20,14 +20,18 @@ use raft::log::{Log, Options};
 /// four, and never in the last frame, where damage would count as a torn write.
 const CORRUPT_BYTE_OFFSET: u64 = 3 * 4_096 + 1_000;
 /// The shard for which `append_torn_frame` writes a partial frame.
-const SHARD: u16 = 0;
+const TORN_FRAME_SHARD: u16 = 0;
 
 #[tokio::test]
 async fn node_with_corrupt_file_refuses_to_start() {
     let mut cluster = Cluster::start(ClusterSettings::with_small_log()).await;
     let mut probe = AvailabilityProbe::start(&cluster).await;
-    let profile =
-        LoadProfile { buyer_count: 64, pause: Duration::ZERO, cancel_percent: 90, ..LoadProfile::default() };
+    let profile = LoadProfile {
+        buyer_count: 64,
+        delay_between_buyers: Duration::ZERO,
+        cancel_percent: 90,
+        ..LoadProfile::default()
+    };
     let load = BuyerLoad::start(&cluster, Product::new("shoe", 1_000_000), profile).await;
     wait_until("every node has a snapshot", Duration::from_secs(90), || async {
         let shard = cluster.api.shard(1, shard_of("shoe")).await;
@@ -41,25 +45,28 @@ async fn node_with_corrupt_file_refuses_to_start() {
     cluster.kill(&[victim]);
     let killed_at = Instant::now();
     let oldest_segment = files_with_suffix(&cluster.data_dir(victim).join("log"), ".log").remove(0);
-    let offset = start_with_corruption(&mut cluster, victim, &oldest_segment, CORRUPT_BYTE_OFFSET).await;
+    let offset = start_with_corrupt_byte(&mut cluster, victim, &oldest_segment, CORRUPT_BYTE_OFFSET).await;
     assert!(
         offset <= CORRUPT_BYTE_OFFSET,
         "the frame containing byte {CORRUPT_BYTE_OFFSET} is reported to start at {offset}"
     );
 
-    let name = format!("shard-{:05}.snapshot", shard_of("shoe"));
-    let snapshot = cluster.data_dir(victim).join("snapshots").join(name);
-    let middle = std::fs::metadata(&snapshot).expect("file exists").len() / 2;
-    let offset = start_with_corruption(&mut cluster, victim, &snapshot, middle).await;
-    assert!(offset <= middle, "the chunk containing byte {middle} is reported to start at {offset}");
+    let snapshot_file_name = format!("shard-{:05}.snapshot", shard_of("shoe"));
+    let snapshot_path = cluster.data_dir(victim).join("snapshots").join(snapshot_file_name);
+    let middle_offset = std::fs::metadata(&snapshot_path).expect("file exists").len() / 2;
+    let offset = start_with_corrupt_byte(&mut cluster, victim, &snapshot_path, middle_offset).await;
+    assert!(
+        offset <= middle_offset,
+        "the chunk containing byte {middle_offset} is reported to start at {offset}"
+    );
 
-    let moved = snapshot.with_extension("elsewhere");
-    cluster.timeline.record(format!("move {} away", snapshot.display()));
-    std::fs::rename(&snapshot, &moved).expect("rename succeeds");
+    let moved_snapshot_path = snapshot_path.with_extension("elsewhere");
+    cluster.timeline.record(format!("move {} away", snapshot_path.display()));
+    std::fs::rename(&snapshot_path, &moved_snapshot_path).expect("rename succeeds");
     let exit = cluster.start_expecting_exit(victim).await;
-    let directory = snapshot.parent().expect("path has a parent").display().to_string();
+    let directory = snapshot_path.parent().expect("path has a parent").display().to_string();
     exit.assert_last_stderr_line(1, &["a snapshot file is missing", &directory]);
-    std::fs::rename(&moved, &snapshot).expect("rename succeeds");
+    std::fs::rename(&moved_snapshot_path, &snapshot_path).expect("rename succeeds");
 
     probe.measure_recovery(killed_at).await;
     load.wait_for_reserved_units(1).await;
@@ -69,7 +76,7 @@ async fn node_with_corrupt_file_refuses_to_start() {
 
 /// Corrupts one byte, expects the node to refuse to start, and restores the byte. Returns the offset that the
 /// error message reports.
-async fn start_with_corruption(cluster: &mut Cluster, node: u64, file: &Path, offset: u64) -> u64 {
+async fn start_with_corrupt_byte(cluster: &mut Cluster, node: u64, file: &Path, offset: u64) -> u64 {
     cluster.timeline.record(format!("flip byte {offset} of {}", file.display()));
     flip_bit(file, offset);
     let exit = cluster.start_expecting_exit(node).await;
@@ -108,7 +115,8 @@ fn reported_offset(exit: &CliOutput, file: &Path) -> u64 {
 async fn torn_frame_is_discarded_on_restart() {
     let mut cluster = Cluster::start(ClusterSettings::default()).await;
     let load =
-        BuyerLoad::start(&cluster, Product::on_shard(SHARD, "shoe", 400), LoadProfile::default()).await;
+        BuyerLoad::start(&cluster, Product::on_shard(TORN_FRAME_SHARD, "shoe", 400), LoadProfile::default())
+            .await;
     load.wait_for_reserved_units(20).await;
     let leader = cluster.leader_of(&load.current_product()).await;
     for victim in [leader, cluster.other_nodes(leader)[0]] {
@@ -125,26 +133,26 @@ async fn torn_frame_is_discarded_on_restart() {
 async fn append_torn_frame(directory: &Path) {
     const TORN_BYTES: usize = 40;
     // Write a complete frame to a copy of the log, then transfer only its first bytes.
-    let copy = directory.with_extension("whole");
-    std::fs::create_dir(&copy).expect("directory is created");
+    let log_copy_dir = directory.with_extension("whole");
+    std::fs::create_dir(&log_copy_dir).expect("directory is created");
     for file in files_with_suffix(directory, "") {
-        std::fs::copy(&file, copy.join(file.file_name().expect("a file"))).expect("file is copied");
+        std::fs::copy(&file, log_copy_dir.join(file.file_name().expect("a file"))).expect("file is copied");
     }
     let options = Options { segment_bytes: ClusterSettings::default().segment_bytes, ..Options::default() };
-    let log = Log::open(Arc::new(RealDisk), &copy, options).expect("log of a killed node opens");
-    let mut shard = log.shard(ShardId(SHARD));
-    let vote = shard.read_vote().await.expect("vote is readable").expect("log has a vote");
-    shard.save_vote(&vote).await.expect("vote is saved");
-    drop(shard);
+    let log = Log::open(Arc::new(RealDisk), &log_copy_dir, options).expect("log of a killed node opens");
+    let mut shard_log = log.shard(ShardId(TORN_FRAME_SHARD));
+    let vote = shard_log.read_vote().await.expect("vote is readable").expect("log has a vote");
+    shard_log.save_vote(&vote).await.expect("vote is saved");
+    drop(shard_log);
     log.close().await;
-    let torn = files_with_suffix(directory, ".log").into_iter().find_map(|file| {
-        let written = std::fs::read(copy.join(file.file_name()?)).ok()?;
+    let torn_write = files_with_suffix(directory, ".log").into_iter().find_map(|file| {
+        let written = std::fs::read(log_copy_dir.join(file.file_name()?)).ok()?;
         let before = std::fs::read(&file).expect("file exists");
         let offset = before.iter().zip(&written).position(|(before, written)| before != written)?;
         Some((file, offset, written[offset..offset + TORN_BYTES].to_vec()))
     });
-    let (file, offset, bytes) = torn.expect("saving the vote changed a segment");
+    let (file, offset, bytes) = torn_write.expect("saving the vote changed a segment");
     let file = std::fs::File::options().write(true).open(file).expect("file exists");
     file.write_all_at(&bytes, offset as u64).expect("file is written");
-    std::fs::remove_dir_all(copy).expect("directory is removed");
+    std::fs::remove_dir_all(log_copy_dir).expect("directory is removed");
 }

@@ -7,24 +7,27 @@ use std::time::{Duration, Instant};
 use cluster::invariants::{check_all_invariants, check_cluster_state};
 use cluster::{
     AttemptRecord, AvailabilityProbe, BuyerLoad, Cluster, ClusterSettings, LinkState, LoadProfile, Product,
-    ReplicaState, by_test_run_length, wait_until,
+    ReplicaState, if_short_run_else, wait_until,
 };
 
-const STOCK: u64 = 5_000;
+const INITIAL_STOCK: u64 = 5_000;
 const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[tokio::test]
 async fn killed_follower_catches_up_from_log() {
     let mut cluster = Cluster::start(ClusterSettings::default()).await;
-    let mut probe = AvailabilityProbe::start(&cluster).await;
-    let load =
-        BuyerLoad::start_with_stock_sampling(&cluster, Product::new("shoe", STOCK), LoadProfile::default())
-            .await;
+    let mut availability_probe = AvailabilityProbe::start(&cluster).await;
+    let load = BuyerLoad::start_with_stock_sampling(
+        &cluster,
+        Product::new("shoe", INITIAL_STOCK),
+        LoadProfile::default(),
+    )
+    .await;
     load.wait_for_total_reserved_units(50).await;
     let leader = cluster.leader_of("shoe").await;
     let follower = cluster.other_nodes(leader)[0];
     cluster.kill(&[follower]);
-    probe.assert_recovers(Instant::now()).await;
+    availability_probe.assert_recovers(Instant::now()).await;
     load.wait_for_total_reserved_units(200).await;
     cluster.start_and_wait(&[follower]).await;
     load.stop_and_check(&cluster).await;
@@ -35,23 +38,28 @@ async fn killed_follower_catches_up_from_log() {
 #[tokio::test]
 async fn follower_behind_purge_point_catches_up_from_snapshot() {
     let mut cluster = Cluster::start(ClusterSettings::with_small_log()).await;
-    let mut probe = AvailabilityProbe::start(&cluster).await;
+    let mut availability_probe = AvailabilityProbe::start(&cluster).await;
     // Buyers never pause and cancel most reservations, so the log grows fast while few reservations stay
     // open.
-    let profile =
-        LoadProfile { buyer_count: 64, pause: Duration::ZERO, cancel_percent: 90, ..LoadProfile::default() };
-    let load = BuyerLoad::start_with_stock_sampling(&cluster, Product::new("shoe", STOCK), profile).await;
+    let profile = LoadProfile {
+        buyer_count: 64,
+        delay_between_buyers: Duration::ZERO,
+        cancel_percent: 90,
+        ..LoadProfile::default()
+    };
+    let load =
+        BuyerLoad::start_with_stock_sampling(&cluster, Product::new("shoe", INITIAL_STOCK), profile).await;
     load.wait_for_total_reserved_units(50).await;
     let leader = cluster.leader_of("shoe").await;
     let follower = cluster.other_nodes(leader)[0];
     let stale_replica = replica_state(&cluster, leader, follower).await;
     cluster.kill(&[follower]);
-    probe.assert_recovers(Instant::now()).await;
-    let records = sell_until_purged(&mut cluster, load, leader, stale_replica).await;
+    availability_probe.assert_recovers(Instant::now()).await;
+    let request_history = sell_until_purged(&mut cluster, load, leader, stale_replica).await;
     let leader_replica = replica_state(&cluster, leader, leader).await;
     cluster.timeline.record(format!("behind: {stale_replica:?}; purged: {leader_replica:?}"));
     cluster.start_and_wait(&[follower]).await;
-    check_all_invariants(&cluster, &records).await;
+    check_all_invariants(&cluster, &request_history).await;
     let installed_index = assert_has_leaders_snapshot(&cluster, leader, follower).await;
     assert!(
         installed_index >= leader_replica.snapshot_index,
@@ -62,15 +70,19 @@ async fn follower_behind_purge_point_catches_up_from_snapshot() {
 #[tokio::test]
 async fn follower_killed_during_snapshot_transfer_recovers() {
     let mut cluster = Cluster::start_with_proxies(ClusterSettings::with_small_log()).await;
-    let profile =
-        LoadProfile { buyer_count: 64, pause: Duration::ZERO, cancel_percent: 60, ..LoadProfile::default() };
-    let load = BuyerLoad::start(&cluster, Product::new("shoe", STOCK), profile).await;
+    let profile = LoadProfile {
+        buyer_count: 64,
+        delay_between_buyers: Duration::ZERO,
+        cancel_percent: 60,
+        ..LoadProfile::default()
+    };
+    let load = BuyerLoad::start(&cluster, Product::new("shoe", INITIAL_STOCK), profile).await;
     load.wait_for_total_reserved_units(20).await;
     let leader = cluster.leader_of("shoe").await;
     let follower = cluster.other_nodes(leader)[0];
     let stale_replica = replica_state(&cluster, leader, follower).await;
     cluster.kill(&[follower]);
-    let records = sell_until_purged(&mut cluster, load, leader, stale_replica).await;
+    let request_history = sell_until_purged(&mut cluster, load, leader, stale_replica).await;
 
     let snapshot_dir = cluster.data_dir(follower).join("snapshots");
     let has_partial_snapshot = || {
@@ -80,7 +92,7 @@ async fn follower_killed_during_snapshot_transfer_recovers() {
     // The leader sends a snapshot chunk only after the previous chunk is acknowledged. Delaying the link
     // therefore leaves time to kill the follower mid-transfer.
     cluster.set_link(leader, follower, LinkState::Delayed(Duration::from_millis(80)));
-    for _ in 0..by_test_run_length(2, 3) {
+    for _ in 0..if_short_run_else(2, 3) {
         cluster.start_node(follower);
         wait_until("the partial snapshot is removed", WAIT_TIMEOUT, || ready(!has_partial_snapshot())).await;
         wait_until("a snapshot transfer has started", WAIT_TIMEOUT, || ready(has_partial_snapshot())).await;
@@ -89,7 +101,7 @@ async fn follower_killed_during_snapshot_transfer_recovers() {
     }
     cluster.set_link(leader, follower, LinkState::Healthy);
     cluster.start_and_wait(&[follower]).await;
-    check_cluster_state(&cluster, &records).await;
+    check_cluster_state(&cluster, &request_history).await;
     assert!(!has_partial_snapshot(), "the partial snapshot must be removed");
     assert_has_leaders_snapshot(&cluster, leader, follower).await;
 }
@@ -106,17 +118,17 @@ async fn sell_until_purged(
     leader: u64,
     stale_replica: ReplicaState,
 ) -> Vec<AttemptRecord> {
-    let snapshot_index_min = stale_replica.last_log_index + node::Config::RETAINED_ENTRIES;
+    let snapshot_index_min = stale_replica.last_log_index + node::Config::DEFAULT_RETAINED_ENTRY_COUNT;
     wait_until("the leader's snapshot is far ahead of the follower", WAIT_TIMEOUT, || async {
         let shard = cluster.shard_state(leader, "shoe").await;
         shard.replica(leader).is_some_and(|leader| leader.snapshot_index > snapshot_index_min)
     })
     .await;
-    let records = load.stop().await;
+    let request_history = load.stop().await;
     // A snapshot does not prove that the log is purged: the leader may postpone the purge until a send to the
     // dead follower fails.
     cluster.node(leader).wait_for_log("purge log").await;
-    records
+    request_history
 }
 
 /// Asserts that the follower has the leader's newest snapshot, and returns its index. A snapshot that the

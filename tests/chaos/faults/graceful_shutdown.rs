@@ -6,13 +6,13 @@ use std::time::{Duration, Instant};
 
 use cluster::{
     ApiRequest, AvailabilityProbe, BuyerLoad, Cluster, ClusterSettings, LoadProfile, Product,
-    by_test_run_length, wait_until,
+    if_short_run_else, wait_until,
 };
 use rustix::process::Signal;
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Message that a leader logs when it hands a shard back to the node that normally leads it.
-const TRANSFER_MESSAGE: &str = "transferring leadership to the preferred leader";
+const LEADERSHIP_TRANSFER_MESSAGE: &str = "transferring leadership to the preferred leader";
 /// Time allowed for a node without a quorum to stop. It is shorter than the leadership transfer timeout, so
 /// the test fails if the node waits for a transfer.
 const SHUTDOWN_TIME_MAX: Duration = Duration::from_millis(1_500);
@@ -26,14 +26,16 @@ async fn node_fails_readiness_before_closing_and_logs_stop_last() {
     // not hand leadership back to it. Four seconds is long enough for that mistake to show.
     let limits_toml = "drain_notice = \"4s\"\n";
     let mut cluster =
-        Cluster::start(ClusterSettings { limits_toml, ..ClusterSettings::whole_machine() }).await;
+        Cluster::start(ClusterSettings { limits_toml, ..ClusterSettings::with_exclusive_machine_use() })
+            .await;
     let client = cluster.api.client.clone();
-    let address = cluster.ports.http(1);
+    let address = cluster.ports.http_address(1);
     for (shard, node) in [(0, 1), (1, 2), (2, 3)] {
         cluster.leader_among(shard, &[node]).await;
     }
     let transfer_count = |cluster: &mut Cluster| {
-        cluster.node(2).count_in_log(TRANSFER_MESSAGE) + cluster.node(3).count_in_log(TRANSFER_MESSAGE)
+        cluster.node(2).count_in_log(LEADERSHIP_TRANSFER_MESSAGE)
+            + cluster.node(3).count_in_log(LEADERSHIP_TRANSFER_MESSAGE)
     };
     let transfers_before = transfer_count(&mut cluster);
     cluster.node(1).signal(Signal::TERM);
@@ -43,8 +45,8 @@ async fn node_fails_readiness_before_closing_and_logs_stop_last() {
     wait_until("node 1 reports not ready", WAIT_TIMEOUT, is_unready).await;
     assert!(TcpStream::connect(address).is_ok(), "connections are accepted during the drain notice");
     assert_eq!(cluster.node(1).count_in_log("node has stopped"), 0);
-    let status = cluster.node(1).wait_for_exit().await;
-    assert_eq!(status.code(), Some(0), "graceful shutdown failed: {status}");
+    let exit_status = cluster.node(1).wait_for_exit().await;
+    assert_eq!(exit_status.code(), Some(0), "graceful shutdown failed: {exit_status}");
     let last_line = cluster.node(1).log_tail(1);
     assert!(last_line.contains("node has stopped"), "{last_line}");
     assert_eq!(
@@ -55,14 +57,14 @@ async fn node_fails_readiness_before_closing_and_logs_stop_last() {
 }
 
 #[tokio::test]
-async fn last_node_stops_without_waiting_for_transfer() {
-    let mut cluster = Cluster::start(ClusterSettings::whole_machine()).await;
+async fn last_node_stops_without_waiting_for_leadership_transfer() {
+    let mut cluster = Cluster::start(ClusterSettings::with_exclusive_machine_use()).await;
     let api = cluster.api.clone();
     cluster.kill(&[1, 2]);
     wait_until("node 3 detects the loss of quorum", WAIT_TIMEOUT, async || !api.is_ready(3).await).await;
     let signalled_at = Instant::now();
-    let status = cluster.stop(3).await;
-    assert_eq!(status.code(), Some(0), "graceful shutdown failed: {status}");
+    let exit_status = cluster.stop(3).await;
+    assert_eq!(exit_status.code(), Some(0), "graceful shutdown failed: {exit_status}");
     assert!(signalled_at.elapsed() < SHUTDOWN_TIME_MAX, "shutdown took {:?}", signalled_at.elapsed());
 }
 
@@ -73,13 +75,13 @@ async fn graceful_leader_shutdown_loses_no_response() {
     let load =
         BuyerLoad::start_with_stock_sampling(&cluster, Product::new("shoe", 400), LoadProfile::default())
             .await;
-    for _ in 0..by_test_run_length(1, 3) {
+    for _ in 0..if_short_run_else(1, 3) {
         load.wait_for_reserved_units(60).await;
         let leader = cluster.leader_of(&load.current_product()).await;
         let signalled_at = Instant::now();
-        let (status, _) = tokio::join!(cluster.stop(leader), probe.assert_recovers(signalled_at));
+        let (exit_status, _) = tokio::join!(cluster.stop(leader), probe.assert_recovers(signalled_at));
         let elapsed = signalled_at.elapsed();
-        assert_eq!(status.code(), Some(0), "graceful shutdown failed: {status}");
+        assert_eq!(exit_status.code(), Some(0), "graceful shutdown failed: {exit_status}");
         assert!(
             elapsed < HANDOVER_TIME_MAX,
             "shutdown took {elapsed:?}; requests waited for the former leader"

@@ -5,11 +5,11 @@ use std::time::{Duration, Instant};
 
 use cluster::invariants::wait_until_caught_up;
 use cluster::{
-    AvailabilityProbe, Cluster, ClusterSettings, LinkState, NODE_IDS, Product, by_test_run_length,
+    AvailabilityProbe, Cluster, ClusterSettings, LinkState, NODE_IDS, Product, if_short_run_else,
     let_time_pass,
 };
 
-use super::hold_helpers::{assert_expire_on_time, poll_until_expired, reserve_for_buyers};
+use super::reservation_helpers::{assert_expire_on_time, poll_until_expired, reserve_for_buyers};
 
 const HOLD_COUNT: u64 = 40;
 /// Time between killing the leader and the first hold's expiry. It is too short for an election to finish.
@@ -20,7 +20,7 @@ const DOWNTIME: Duration = Duration::from_millis(2_500);
 #[tokio::test]
 async fn holds_expire_on_time_across_failover() {
     let mut cluster = Cluster::start_with_proxies(ClusterSettings::default()).await;
-    let hold_duration = Duration::from_secs(by_test_run_length(2, 4));
+    let hold_duration = Duration::from_secs(if_short_run_else(2, 4));
     let mut probe = AvailabilityProbe::start(&cluster).await;
     cluster
         .api
@@ -70,7 +70,7 @@ async fn holds_expire_on_time_across_full_outage() {
 async fn assert_all_units_available(cluster: &Cluster) {
     wait_until_caught_up(cluster).await;
     for node in NODE_IDS {
-        let stock = cluster.api.stock(node, "shoe").await.expect("node responds");
+        let stock = cluster.api.fetch_stock(node, "shoe").await.expect("node responds");
         assert_eq!([&stock["available"], &stock["held"], &stock["sold"]], [HOLD_COUNT, 0, 0], "node {node}");
     }
 }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use cluster::invariants::grant_order;
 use cluster::{
     AvailabilityProbe, BuyerLoad, Cluster, ClusterSettings, LoadProfile, Product, assert_no_violations,
-    count_ambiguous, is_full_test_run, shard_of, wait_until,
+    count_unknown_outcomes, is_full_test_run, shard_of, wait_until,
 };
 
 const STOCK: u64 = 2_000;
@@ -16,11 +16,11 @@ async fn paused_leader_sells_nothing_twice() {
     let mut probe = AvailabilityProbe::start(&cluster).await;
     // With a short timeout, buyers retry on other nodes during the pause. The old leader reads their original
     // requests when it resumes.
-    let timeout = Duration::from_millis(700);
-    let pause = Duration::from_millis(40);
+    let request_timeout = Duration::from_millis(700);
+    let delay_between_buyers = Duration::from_millis(40);
     let profile = LoadProfile {
-        timeout,
-        pause,
+        request_timeout,
+        delay_between_buyers,
         cancel_percent: 0,
         replaces_sold_out_product: false,
         ..LoadProfile::default()
@@ -33,11 +33,11 @@ async fn paused_leader_sells_nothing_twice() {
             break;
         }
     }
-    load.disable_pauses();
+    load.disable_delay_between_buyers();
     load.wait_for_total_reserved_units(STOCK).await;
-    let records = load.stop_and_check(&cluster).await;
-    assert!(count_ambiguous(&records) > 0, "no pause interrupted a request");
-    assert_no_violations(&grant_order::violations(&records));
+    let reservation_attempts = load.stop_and_check(&cluster).await;
+    assert!(count_unknown_outcomes(&reservation_attempts) > 0, "no pause interrupted a request");
+    assert_no_violations(&grant_order::violations(&reservation_attempts));
 }
 
 /// Pauses the leader until a new leader grants reservations, then resumes it. Asserts that the cluster

@@ -16,25 +16,26 @@ async fn node_is_rejected_until_its_directory_is_restored() {
     let load = BuyerLoad::start(&cluster, Product::new("shoe", 200), LoadProfile::default()).await;
     load.wait_for_reserved_units(20).await;
     cluster.kill(&[2]);
-    let (data, moved) = (cluster.data_dir(2), cluster.data_dir(2).with_extension("aside"));
-    std::fs::rename(&data, &moved).expect("rename succeeds");
+    let (data_dir, moved_data_dir) = (cluster.data_dir(2), cluster.data_dir(2).with_extension("aside"));
+    std::fs::rename(&data_dir, &moved_data_dir).expect("rename succeeds");
     let exit = cluster.start_expecting_exit(2).await;
     exit.assert_last_stderr_line(1, &["node 2", "restore access to its original directory"]);
     load.wait_for_reserved_units(20).await;
 
-    std::fs::remove_dir_all(&data).expect("new directory is removed");
-    std::fs::rename(&moved, &data).expect("rename succeeds");
+    std::fs::remove_dir_all(&data_dir).expect("new directory is removed");
+    std::fs::rename(&moved_data_dir, &data_dir).expect("rename succeeds");
 
-    let (log, moved) = (data.join("log"), data.join("log-aside"));
-    std::fs::rename(&log, &moved).expect("rename succeeds");
+    let (log_dir, moved_log_dir) = (data_dir.join("log"), data_dir.join("log-aside"));
+    std::fs::rename(&log_dir, &moved_log_dir).expect("rename succeeds");
     let exit = cluster.start_expecting_exit(2).await;
-    exit.assert_last_stderr_line(1, &[&format!("{} has no segments", log.display())]);
-    std::fs::rename(&moved, &log).expect("rename succeeds");
+    exit.assert_last_stderr_line(1, &[&format!("{} has no segments", log_dir.display())]);
+    std::fs::rename(&moved_log_dir, &log_dir).expect("rename succeeds");
     cluster.start_and_wait(&[2]).await;
     let is_lagging = async || {
         let shards = cluster.api.shards(1).await.unwrap_or_default();
-        let index = |shard: &ShardState, node| shard.replica(node).map_or(0, |replica| replica.applied_index);
-        shards.iter().any(|shard| index(shard, 2) + LAG_ENTRIES_MAX < index(shard, 1))
+        let applied_index =
+            |shard: &ShardState, node| shard.replica(node).map_or(0, |replica| replica.applied_index);
+        shards.iter().any(|shard| applied_index(shard, 2) + LAG_ENTRIES_MAX < applied_index(shard, 1))
     };
     wait_until("node 2 has caught up", WAIT_TIMEOUT, || async { !is_lagging().await }).await;
     load.wait_for_reserved_units(20).await;
@@ -49,14 +50,14 @@ async fn node_with_outdated_data_exits_and_refuses_to_restart() {
     let load = BuyerLoad::start(&cluster, Product::on_shard(0, "shoe", 1_000), LoadProfile::default()).await;
     load.wait_for_reserved_units(20).await;
     cluster.kill(&[2]);
-    let (data, older) = (cluster.data_dir(2), cluster.data_dir(2).with_extension("older"));
-    copy_dir(&data, &older);
+    let (data_dir, outdated_copy) = (cluster.data_dir(2), cluster.data_dir(2).with_extension("older"));
+    copy_dir(&data_dir, &outdated_copy);
     cluster.start_and_wait(&[2]).await;
     load.wait_for_reserved_units(60).await;
 
     cluster.kill(&[2]);
-    std::fs::remove_dir_all(&data).expect("directory is removed");
-    std::fs::rename(&older, &data).expect("rename succeeds");
+    std::fs::remove_dir_all(&data_dir).expect("directory is removed");
+    std::fs::rename(&outdated_copy, &data_dir).expect("rename succeeds");
     cluster.start_expecting_exit(2).await.assert_fails(1, "lost acknowledged entries");
     cluster
         .start_expecting_exit(2)

@@ -10,13 +10,13 @@ use cluster::{CliOutput, Cluster, ClusterSettings, wait_until};
 #[tokio::test]
 async fn startup_error_is_reported_in_one_line() {
     let mut cluster = Cluster::prepare(ClusterSettings::light_load());
-    let listener = TcpListener::bind(cluster.ports.http(1)).expect("port is free");
+    let listener = TcpListener::bind(cluster.ports.http_address(1)).expect("port is free");
     let exit = cluster.start_expecting_exit(1).await;
-    assert_startup_failed(&exit, &["http", &cluster.ports.http(1).to_string(), "node.1.http.listen"]);
+    assert_startup_failed(&exit, &["http", &cluster.ports.http_address(1).to_string(), "node.1.http.listen"]);
     drop(listener);
-    let listener = TcpListener::bind(cluster.ports.peer(1)).expect("port is free");
+    let listener = TcpListener::bind(cluster.ports.peer_address(1)).expect("port is free");
     let exit = cluster.start_expecting_exit(1).await;
-    assert_startup_failed(&exit, &["peer", &cluster.ports.peer(1).to_string(), "node.1.peer.listen"]);
+    assert_startup_failed(&exit, &["peer", &cluster.ports.peer_address(1).to_string(), "node.1.peer.listen"]);
     drop(listener);
     assert!(!cluster.data_dir(1).exists(), "no data directory is created");
 
@@ -51,19 +51,19 @@ async fn prefault_failure_does_not_prevent_startup() {
         (r#"ulimit -d 1310720 && exec "$@""#, "prefaulting only 201326592 bytes"),
         (r#"MIMALLOC_PURGE_DELAY=10 exec "$@""#, "start the node with MIMALLOC_PURGE_DELAY=-1"),
     ];
-    for (count, (script, warning)) in (1..).zip(cases) {
-        cluster.node(1).set_launcher(["/bin/sh", "-c", script, "sh"].map(str::to_owned).into());
+    for (start_count, (script, warning)) in (1..).zip(cases) {
+        cluster.node(1).set_wrapper_command(["/bin/sh", "-c", script, "sh"].map(str::to_owned).into());
         cluster.start_node(1);
-        wait_until_serving(&cluster, count).await;
+        wait_until_serving(&cluster, start_count).await;
         assert_eq!(cluster.node(1).count_in_log(warning), 1, "{script}");
         cluster.kill(&[1]);
     }
 }
 
-/// Waits until node 1 has logged its startup message `count` times.
-async fn wait_until_serving(cluster: &Cluster, count: usize) {
+/// Waits until node 1 has logged its startup message `start_count` times.
+async fn wait_until_serving(cluster: &Cluster, start_count: usize) {
     wait_until("node 1 is serving", Duration::from_secs(20), || {
-        ready(cluster.nodes[0].count_in_log("serving requests") == count)
+        ready(cluster.nodes[0].count_in_log("serving requests") == start_count)
     })
     .await;
 }

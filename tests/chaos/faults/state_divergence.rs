@@ -28,11 +28,11 @@ async fn diverged_node_exits_and_refuses_to_restart() {
 
     let exit = cluster.start_expecting_exit(3).await;
     assert_eq!(exit.status, 1, "{}", exit.stderr);
-    let lines: Vec<&str> = exit.stderr.lines().filter(|line| line.contains("diverged")).collect();
+    let divergence_lines: Vec<&str> = exit.stderr.lines().filter(|line| line.contains("diverged")).collect();
     let directory = cluster.data_dir(3).display().to_string();
-    assert_eq!(lines.len(), 1, "divergence is logged once: {}", exit.stderr);
+    assert_eq!(divergence_lines.len(), 1, "divergence is logged once: {}", exit.stderr);
     for expected in ["node 3", "shard 0", "at log index", "keep", &*directory, "replace the node"] {
-        assert!(lines[0].contains(expected), "`{expected}` not found in: {}", lines[0]);
+        assert!(divergence_lines[0].contains(expected), "`{expected}` not found in: {}", divergence_lines[0]);
     }
 
     cluster
@@ -111,20 +111,23 @@ async fn corrupt_stock_in_log(cluster: &Cluster, node: u64) {
     let options = Options { segment_bytes: ClusterSettings::default().segment_bytes, ..Options::default() };
     let directory = cluster.data_dir(node).join("log");
     let log = Log::open(Arc::new(RealDisk), &directory, options).expect("log of a stopped node opens");
-    let mut shard = log.shard(ShardId(SHARD));
-    let entries = shard.try_get_log_entries(..).await.expect("entries can be read");
-    let altered =
-        entries.iter().enumerate().rev().find_map(|(index, entry)| Some((index, with_extra_unit(entry)?)));
+    let mut shard_log = log.shard(ShardId(SHARD));
+    let entries = shard_log.try_get_log_entries(..).await.expect("entries can be read");
+    let altered = entries
+        .iter()
+        .enumerate()
+        .rev()
+        .find_map(|(index, entry)| Some((index, with_extra_stock_unit(entry)?)));
     let (index, altered) = altered.expect("log has a PutProduct command");
     let new_tail: Vec<Entry> = std::iter::once(altered).chain(entries[index + 1..].iter().cloned()).collect();
-    shard.truncate_after(Some(entries[index - 1].log_id)).await.expect("truncation succeeds");
+    shard_log.truncate_after(Some(entries[index - 1].log_id)).await.expect("truncation succeeds");
     let (sender, synced) = RaftTypes::oneshot();
-    shard.append(new_tail, IOFlushed::signal(sender)).await.expect("append succeeds");
+    shard_log.append(new_tail, IOFlushed::signal(sender)).await.expect("append succeeds");
     synced.await.expect("log reports the flush").expect("sync succeeds");
     log.close().await;
 }
 
-fn with_extra_unit(entry: &Entry) -> Option<Entry> {
+fn with_extra_stock_unit(entry: &Entry) -> Option<Entry> {
     let EntryPayload::Normal(payload) = &entry.payload else { return None };
     let mut decoded = node::log_entry::decode(&payload.bytes).expect("valid entry");
     let mut commands = decoded.batch.proposals.iter_mut().map(|proposal| &mut proposal.command);

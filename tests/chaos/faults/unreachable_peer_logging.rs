@@ -19,28 +19,28 @@ async fn unreachable_node_is_logged_once() {
         surviving_nodes.map(|node| cluster.node(node).count_in_log("peer is unreachable"));
     let reconnect_counts = surviving_nodes.map(|node| cluster.node(node).count_in_log("reconnected after"));
     cluster.kill(&[3]);
-    for (node, before) in surviving_nodes.into_iter().zip(unreachable_counts) {
-        let is_logged = || ready(cluster.node(node).count_in_log("peer is unreachable") == before + 1);
+    for (node, count_before) in surviving_nodes.into_iter().zip(unreachable_counts) {
+        let is_logged = || ready(cluster.node(node).count_in_log("peer is unreachable") == count_before + 1);
         wait_until("node 3 is logged as unreachable", LOG_TIMEOUT, is_logged).await;
     }
-    let before = surviving_nodes.map(|node| cluster.node(node).log_bytes());
+    let log_bytes_before = surviving_nodes.map(|node| cluster.node(node).log_bytes());
     let_time_pass(MEASUREMENT_WINDOW).await;
-    for (node, before) in surviving_nodes.into_iter().zip(before) {
-        let new_bytes = cluster.node(node).log_bytes() - before;
+    for (node, bytes_before) in surviving_nodes.into_iter().zip(log_bytes_before) {
+        let new_bytes = cluster.node(node).log_bytes() - bytes_before;
         assert!(
             new_bytes < LOGGED_BYTES_MAX,
             "node {node} logged {new_bytes} bytes in {MEASUREMENT_WINDOW:?}"
         );
     }
     cluster.start_node(3);
-    for (node, before) in surviving_nodes.into_iter().zip(reconnect_counts) {
-        let is_logged = || ready(cluster.node(node).count_in_log("reconnected after") == before + 1);
+    for (node, count_before) in surviving_nodes.into_iter().zip(reconnect_counts) {
+        let is_logged = || ready(cluster.node(node).count_in_log("reconnected after") == count_before + 1);
         wait_until("node 3 is logged as reconnected", LOG_TIMEOUT, is_logged).await;
     }
-    for (node, before) in surviving_nodes.into_iter().zip(unreachable_counts) {
+    for (node, count_before) in surviving_nodes.into_iter().zip(unreachable_counts) {
         assert_eq!(
             cluster.node(node).count_in_log("peer is unreachable"),
-            before + 1,
+            count_before + 1,
             "the outage is logged once"
         );
     }

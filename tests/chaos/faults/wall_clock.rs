@@ -6,10 +6,12 @@ use std::time::{Duration, Instant, SystemTime};
 use cluster::invariants::wait_until_caught_up;
 use cluster::{
     AvailabilityProbe, BackgroundTask, Cluster, ClusterSettings, NODE_IDS, NodeClock, Product,
-    assert_no_violations, by_test_run_length, let_time_pass, wait_until,
+    assert_no_violations, if_short_run_else, let_time_pass, wait_until,
 };
 
-use super::hold_helpers::{GrantedHold, assert_expire_on_time, poll_until_expired, reserve_for_buyers};
+use super::reservation_helpers::{
+    GrantedHold, assert_expire_on_time, poll_until_expired, reserve_for_buyers,
+};
 
 /// The node with the skewed clock.
 const SKEWED_NODE: u64 = 2;
@@ -58,17 +60,17 @@ const SCENARIOS: [(ClockOffsetsMs, LeaderToKill); 5] = [
 
 #[tokio::test]
 async fn skewed_clock_does_not_affect_hold_expiry() {
-    let mut cluster = Cluster::prepare(ClusterSettings::whole_machine());
+    let mut cluster = Cluster::prepare(ClusterSettings::with_exclusive_machine_use());
     cluster.install_clocks();
     cluster.start_all().await;
-    let mut probe = AvailabilityProbe::start(&cluster).await;
+    let mut availability_probe = AvailabilityProbe::start(&cluster).await;
     let long_hold_products = product_per_shard("kept", LONG_HOLD_COUNT, LONG_HOLD_DURATION);
     create_and_reserve_products(&cluster, &long_hold_products, LONG_HOLD_DURATION, LONG_HOLD_COUNT).await;
     let mut short_hold_products = Vec::new();
     for (number, (skew, victim)) in SCENARIOS.into_iter().enumerate() {
         let products =
             product_per_shard(&format!("scenario-{number}"), SHORT_HOLD_COUNT, short_hold_duration());
-        run_scenario(&mut cluster, &mut probe, &products, skew, victim).await;
+        run_scenario(&mut cluster, &mut availability_probe, &products, skew, victim).await;
         short_hold_products.extend(products);
     }
     wait_until_caught_up(&cluster).await;
@@ -79,14 +81,14 @@ async fn skewed_clock_does_not_affect_hold_expiry() {
 
 /// Returns the duration of the holds that expire during the test.
 fn short_hold_duration() -> Duration {
-    Duration::from_secs(by_test_run_length(2, 3))
+    Duration::from_secs(if_short_run_else(2, 3))
 }
 
 /// Creates holds on `products` under `skew`, kills a leader just before they expire, and checks the expiry
 /// times.
 async fn run_scenario(
     cluster: &mut Cluster,
-    probe: &mut AvailabilityProbe,
+    availability_probe: &mut AvailabilityProbe,
     products: &[Product],
     skew: ClockOffsetsMs,
     victim: LeaderToKill,
@@ -106,20 +108,22 @@ async fn run_scenario(
     let holds = create_and_reserve_products(cluster, products, short_hold_duration(), SHORT_HOLD_COUNT).await;
     assert_ids_show_skew(&holds, skew);
     let first_request_at = holds.iter().map(|hold| hold.requested_at).min().expect("at least one hold");
-    let pollers = poll_until_expired(&cluster.api, holds);
+    let expiry_pollers = poll_until_expired(&cluster.api, holds);
     tokio::time::sleep_until((first_request_at + short_hold_duration() - KILL_LEAD_TIME).into()).await;
     let mut leaders = Vec::new();
     for product in products {
         leaders.push((product.id.clone(), cluster.leader_of(&product.id).await));
     }
     let is_victim = |leader: &u64| (*leader == SKEWED_NODE) == (victim == LeaderToKill::Skewed);
-    let killed = leaders.iter().map(|(_, leader)| *leader).find(is_victim).expect("each node leads a shard");
-    cluster.kill(&[killed]);
+    let killed_node =
+        leaders.iter().map(|(_, leader)| *leader).find(is_victim).expect("each node leads a shard");
+    cluster.kill(&[killed_node]);
     let killed_at = Instant::now();
-    let recovered_at = killed_at + probe.assert_recovers(killed_at).await;
-    let had_outage = |product: &str| leaders.iter().any(|(id, leader)| id == product && *leader == killed);
-    assert_expire_on_time(pollers, |product| had_outage(product).then_some(recovered_at)).await;
-    cluster.start_and_wait(&[killed]).await;
+    let recovered_at = killed_at + availability_probe.assert_recovers(killed_at).await;
+    let had_outage =
+        |product: &str| leaders.iter().any(|(id, leader)| id == product && *leader == killed_node);
+    assert_expire_on_time(expiry_pollers, |product| had_outage(product).then_some(recovered_at)).await;
+    cluster.start_and_wait(&[killed_node]).await;
     skew_task.stop().await;
 }
 
@@ -188,7 +192,7 @@ async fn stock_violations(cluster: &Cluster, products: &[Product], expected: (u6
     let mut violations = Vec::new();
     for node in NODE_IDS {
         for product in products {
-            let stock = cluster.api.stock(node, &product.id).await.expect("node responds");
+            let stock = cluster.api.fetch_stock(node, &product.id).await.expect("node responds");
             let units = (stock["available"].as_u64(), stock["held"].as_u64());
             if units != (Some(expected.0), Some(expected.1)) {
                 violations.push(format!(

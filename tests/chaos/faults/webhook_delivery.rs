@@ -54,13 +54,13 @@ fn shard_and_sequence(event: &EventId) -> (ShardId, u64) {
 }
 
 /// Reads all event ids from `node`.
-async fn read_events(cluster: &Cluster, node: u64) -> Vec<EventId> {
-    let (mut event_ids, mut after) = (Vec::new(), String::new());
+async fn read_event_ids(cluster: &Cluster, node: u64) -> Vec<EventId> {
+    let (mut event_ids, mut after_param) = (Vec::new(), String::new());
     loop {
-        let page = ApiRequest::get(format!("/v1/events?limit=100{after}")).with_admin_token();
+        let page = ApiRequest::get(format!("/v1/events?limit=100{after_param}")).with_admin_token();
         let page = cluster.api.client.send(node, &page).await.expect("node responds").body;
         event_ids.extend(parse_event_ids(&page["data"]));
-        after = format!("&after={}", page["next_cursor"].as_str().expect("every page has a cursor"));
+        after_param = format!("&after={}", page["next_cursor"].as_str().expect("every page has a cursor"));
         if page["has_more"] == false {
             return event_ids;
         }
@@ -87,12 +87,12 @@ async fn webhooks_deliver_every_event_in_order_across_failovers() {
     }
     load.stop().await;
 
-    let listed = wait_until_some("two nodes list the same events", WAIT_TIMEOUT, async || {
-        let listed = read_events(&cluster, 1).await;
-        (listed == read_events(&cluster, 2).await).then_some(listed)
+    let listed_event_ids = wait_until_some("two nodes list the same events", WAIT_TIMEOUT, async || {
+        let listed = read_event_ids(&cluster, 1).await;
+        (listed == read_event_ids(&cluster, 2).await).then_some(listed)
     })
     .await;
-    let last_sequences: BTreeMap<ShardId, u64> = listed.iter().map(shard_and_sequence).collect();
+    let last_sequences: BTreeMap<ShardId, u64> = listed_event_ids.iter().map(shard_and_sequence).collect();
     let is_delivered = async || {
         let accepted: BTreeSet<_> = endpoint
             .lock()
@@ -106,17 +106,17 @@ async fn webhooks_deliver_every_event_in_order_across_failovers() {
     wait_until("the endpoint has the last event of each shard", WAIT_TIMEOUT, is_delivered).await;
 
     let endpoint = endpoint.lock().expect("lock is not poisoned");
-    let mut newest: BTreeMap<ShardId, u64> = BTreeMap::new();
+    let mut newest_sequences: BTreeMap<ShardId, u64> = BTreeMap::new();
     for (shard, sequence) in endpoint.accepted_events.iter().map(shard_and_sequence) {
-        let previous = newest.entry(shard).or_insert(sequence - 1);
+        let previous = newest_sequences.entry(shard).or_insert(sequence - 1);
         assert!(sequence <= *previous + 1, "{shard}: gap between events {previous} and {sequence}");
         *previous = sequence.max(*previous);
     }
     let accepted: BTreeSet<&EventId> = endpoint.accepted_events.iter().collect();
-    let duplicates = endpoint.accepted_events.len() - accepted.len();
+    let duplicate_count = endpoint.accepted_events.len() - accepted.len();
     assert!(accepted.len() > 600, "expected at least one event per granted hold, got {}", accepted.len());
     cluster.timeline.record(format!(
-        "{} events in {} deliveries, {duplicates} duplicates",
+        "{} events in {} deliveries, {duplicate_count} duplicates",
         accepted.len(),
         endpoint.delivery_count
     ));

@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
-use cluster::invariants::{charged_once, check_settled_payments, unknown_outcomes};
+use cluster::invariants::{charged_once, check_settled_payments, unknown_outcome_violations};
 use cluster::{
-    AttemptRecord, CheckoutClient, Cluster, Customer, HoldState, NODE_IDS, Product, ProviderSimulator,
+    AttemptRecord, CheckoutClient, Cluster, Customer, HoldState, NODE_IDS, PaymentProviderSimulator, Product,
     TestCard, TestRng,
 };
 use tokio::task::JoinHandle;
@@ -20,11 +20,11 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(120);
 /// Each customer tries the cards of one of these sequences in order. The last card of each sequence passes
 /// 3-D Secure authentication if challenged.
 const CARD_SEQUENCES: [&[TestCard]; 5] = [
-    &[TestCard::GOOD.passing_auth()],
-    &[TestCard::GOOD.passing_auth()],
-    &[TestCard::INSUFFICIENT_FUNDS, TestCard::GOOD.passing_auth()],
+    &[TestCard::GOOD.passing_challenge()],
+    &[TestCard::GOOD.passing_challenge()],
+    &[TestCard::INSUFFICIENT_FUNDS, TestCard::GOOD.passing_challenge()],
     &[TestCard::AUTH_SUCCEEDS],
-    &[TestCard::AUTH_FAILS, TestCard::GOOD.passing_auth()],
+    &[TestCard::AUTH_FAILS, TestCard::GOOD.passing_challenge()],
 ];
 
 /// Provider faults as (kind, options, probability per request or event).
@@ -42,9 +42,9 @@ const PROVIDER_FAULTS: [(&str, &str, f64); 9] = [
 
 /// The provider simulator and the results of all card payments.
 pub(crate) struct CardPayments {
-    provider: ProviderSimulator,
+    payment_simulator: PaymentProviderSimulator,
     products: Vec<String>,
-    records: Vec<AttemptRecord>,
+    checkout_records: Vec<AttemptRecord>,
 }
 
 /// The card payments of a round in progress.
@@ -60,9 +60,9 @@ impl CardPayments {
         };
         let script: String = PROVIDER_FAULTS.into_iter().map(rule).collect();
         CardPayments {
-            provider: ProviderSimulator::start(cluster, &script).await,
+            payment_simulator: PaymentProviderSimulator::start(cluster, &script).await,
             products: Vec::new(),
-            records: Vec::new(),
+            checkout_records: Vec::new(),
         }
     }
 
@@ -74,7 +74,7 @@ impl CardPayments {
         let first_number = usize::try_from(round).expect("few rounds") * CUSTOMERS_PER_ROUND;
         let customers = (first_number..first_number + CUSTOMERS_PER_ROUND).map(|number| {
             let customer = Customer::new(&product.id, number, rng.pick(&CARD_SEQUENCES));
-            if rng.below(2) == 0 { customer.with_single_request() } else { customer }
+            if rng.next_below(2) == 0 { customer.paying_when_reserving() } else { customer }
         });
         let customers = customers.collect();
         self.products.push(product.id);
@@ -84,34 +84,45 @@ impl CardPayments {
     /// Waits for the round's customers and for their payments to settle, then checks for duplicate charges.
     /// All nodes must be running.
     pub(crate) async fn finish_round(&mut self, cluster: &Cluster, pending: PendingPayments) {
-        let records = pending.await.expect("buyer task does not panic");
-        let mut violations = unknown_outcomes(&records);
-        self.records.extend(records);
-        self.provider.wait_until_settled().await;
+        let round_records = pending.await.expect("buyer task does not panic");
+        let mut violations = unknown_outcome_violations(&round_records);
+        self.checkout_records.extend(round_records);
+        self.payment_simulator.wait_until_settled().await;
         cluster.api.wait_for_payment_tasks(&NODE_IDS, 0, SETTLE_TIMEOUT).await;
-        violations.extend(charged_once::violations(&self.provider.ledger()));
-        self.provider.assert_no_violations(&violations);
+        violations.extend(charged_once::violations(&self.payment_simulator.ledger()));
+        self.payment_simulator.assert_no_violations(&violations);
     }
 
     /// Checks the provider's ledger against every node's orders, for all rounds.
     pub(crate) async fn check_ledger_against_orders(&self, cluster: &Cluster) {
         let products: Vec<&str> = self.products.iter().map(String::as_str).collect();
-        check_settled_payments(cluster, &self.provider, &products, &self.records).await;
-        assert!(self.has_coverage(), "no payment succeeded, or no provider fault fired: {}", self.summary());
+        check_settled_payments(cluster, &self.payment_simulator, &products, &self.checkout_records).await;
+        assert!(
+            self.has_seen_payment_and_fault(),
+            "no payment succeeded, or no provider fault fired: {}",
+            self.summary()
+        );
     }
 
     /// Returns whether a payment has succeeded and a provider fault has fired.
-    pub(crate) fn has_coverage(&self) -> bool {
-        self.paid_count() > 0 && self.provider.fault_counts().iter().any(|&count| count > 0)
+    pub(crate) fn has_seen_payment_and_fault(&self) -> bool {
+        self.paid_count() > 0 && self.payment_simulator.fault_counts().iter().any(|&count| count > 0)
     }
 
     /// Formats the numbers of payments and provider faults so far.
     pub(crate) fn summary(&self) -> String {
-        let faults: u64 = self.provider.fault_counts().iter().sum();
-        format!("{} of {} paid by card, {faults} provider faults", self.paid_count(), self.records.len())
+        let faults: u64 = self.payment_simulator.fault_counts().iter().sum();
+        format!(
+            "{} of {} paid by card, {faults} provider faults",
+            self.paid_count(),
+            self.checkout_records.len()
+        )
     }
 
     fn paid_count(&self) -> usize {
-        self.records.iter().filter(|record| matches!(record.hold_state, HoldState::Paid { .. })).count()
+        self.checkout_records
+            .iter()
+            .filter(|record| matches!(record.hold_state, HoldState::Paid { .. }))
+            .count()
     }
 }

@@ -8,7 +8,7 @@ use cluster::{Cluster, LinkState, NODE_IDS, TestRng, let_time_pass};
 /// and others long after.
 const FAULT_DURATION_MS_MAX: u64 = 2_500;
 /// Clock skew magnitudes: none, 30 seconds, an hour and a day.
-const SKEWS_MS: [i64; 4] = [0, 30_000, 3_600_000, 86_400_000];
+const CLOCK_SKEWS_MS: [i64; 4] = [0, 30_000, 3_600_000, 86_400_000];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Fault {
@@ -53,11 +53,11 @@ impl Nemesis<'_> {
     /// Injects a fault and then heals it. The leader is the most likely victim. Clock skew is not healed: it
     /// persists until the next clock fault.
     pub(crate) async fn inject(&mut self, fault: Fault, leader: u64) {
-        let victim = if self.rng.below(2) == 0 { leader } else { self.rng.pick(&NODE_IDS) };
-        let [one, other] = self.cluster.other_nodes(victim);
+        let victim = if self.rng.next_below(2) == 0 { leader } else { self.rng.pick(&NODE_IDS) };
+        let [first_peer, second_peer] = self.cluster.other_nodes(victim);
         match fault {
             Fault::KillOne => self.kill_and_restart(&[victim]).await,
-            Fault::KillTwo => self.kill_and_restart(&[victim, one]).await,
+            Fault::KillTwo => self.kill_and_restart(&[victim, first_peer]).await,
             Fault::KillAll => self.kill_and_restart(&NODE_IDS).await,
             Fault::Pause => {
                 self.cluster.pause(victim);
@@ -65,35 +65,37 @@ impl Nemesis<'_> {
                 self.cluster.resume(victim);
             }
             Fault::Isolate => {
-                let link_state = self.random_partition();
+                let link_state = self.random_broken_link_state();
                 self.cluster.set_node_links(victim, link_state);
                 self.wait_and_heal().await;
             }
             Fault::OneWayPartition => {
-                let link_state = self.random_partition();
-                let (from, to) = if self.rng.below(2) == 0 { (victim, one) } else { (other, victim) };
+                let link_state = self.random_broken_link_state();
+                let (from, to) =
+                    if self.rng.next_below(2) == 0 { (victim, first_peer) } else { (second_peer, victim) };
                 self.cluster.set_link(from, to, link_state);
                 self.wait_and_heal().await;
             }
             Fault::BridgePartition => {
-                let link_state = self.random_partition();
-                self.cluster.set_links_between(victim, one, link_state);
+                let link_state = self.random_broken_link_state();
+                self.cluster.set_links_between(victim, first_peer, link_state);
                 self.wait_and_heal().await;
             }
             Fault::SlowNetwork => {
-                let delay = Duration::from_millis(5 + self.rng.below(60));
+                let delay = Duration::from_millis(5 + self.rng.next_below(60));
                 self.cluster.set_all_links(LinkState::Delayed(delay));
                 self.wait_and_heal().await;
             }
             Fault::LossyNetwork => {
-                let link_state = LinkState::Lossy { lost_percent: 20, reset_permille: self.rng.below(10) };
+                let link_state =
+                    LinkState::Lossy { lost_percent: 20, reset_permille: self.rng.next_below(10) };
                 self.cluster.set_all_links(link_state);
                 self.wait_and_heal().await;
             }
             Fault::IsolateAndKill => {
-                let link_state = self.random_partition();
-                self.cluster.set_node_links(one, link_state);
-                self.kill_and_restart(&[other]).await;
+                let link_state = self.random_broken_link_state();
+                self.cluster.set_node_links(first_peer, link_state);
+                self.kill_and_restart(&[second_peer]).await;
                 self.wait_and_heal().await;
             }
             Fault::GracefulRestart => {
@@ -112,8 +114,8 @@ impl Nemesis<'_> {
     /// not be safe, because messages with the first node's wrong timestamps could still be in flight.
     fn skew_clock(&mut self) {
         let node = NODE_IDS[usize::try_from(self.cluster.seed % 3).expect("below three")];
-        let magnitude = self.rng.pick(&SKEWS_MS);
-        let offset_ms = if self.rng.below(2) == 0 { magnitude } else { -magnitude };
+        let magnitude = self.rng.pick(&CLOCK_SKEWS_MS);
+        let offset_ms = if self.rng.next_below(2) == 0 { magnitude } else { -magnitude };
         self.cluster.timeline.record(format!("the clock of {node} is {offset_ms} ms ahead"));
         self.cluster.clock(node).set_offset_ms(offset_ms);
     }
@@ -124,12 +126,12 @@ impl Nemesis<'_> {
         victims.iter().for_each(|&victim| self.cluster.start_node(victim));
     }
 
-    fn random_partition(&mut self) -> LinkState {
+    fn random_broken_link_state(&mut self) -> LinkState {
         self.rng.pick(&[LinkState::Blackhole, LinkState::Disconnected, LinkState::OneWay])
     }
 
     async fn wait_fault_duration(&mut self) {
-        let_time_pass(Duration::from_millis(self.rng.below(FAULT_DURATION_MS_MAX))).await;
+        let_time_pass(Duration::from_millis(self.rng.next_below(FAULT_DURATION_MS_MAX))).await;
     }
 
     async fn wait_and_heal(&mut self) {

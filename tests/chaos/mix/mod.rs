@@ -15,7 +15,7 @@ use card_payments::CardPayments;
 use cluster::invariants::{check_cluster_state, check_idempotent_replays};
 use cluster::{
     AttemptRecord, AvailabilityProbe, BuyerLoad, Cluster, ClusterSettings, LoadProfile, Product, TestRng,
-    count_ambiguous, count_granted, env_number, is_full_test_run, let_time_pass,
+    count_granted, count_unknown_outcomes, env_number, is_full_test_run, let_time_pass,
 };
 use fault::{FAULTS, Fault, Nemesis};
 
@@ -38,18 +38,21 @@ async fn invariants_hold_under_random_faults() {
     while Instant::now() < deadline || fault_run.fault_counts.is_empty() {
         fault_run.run_round().await;
         fault_run.print_progress();
-        if is_short && count_ambiguous(&fault_run.records) > 0 && fault_run.payments.has_coverage() {
+        if is_short
+            && count_unknown_outcomes(&fault_run.request_records) > 0
+            && fault_run.payments.has_seen_payment_and_fault()
+        {
             break;
         }
     }
     if fault_run.round_count > 1 {
         // Writes acknowledged in earlier rounds must have survived all later faults.
-        check_cluster_state(&fault_run.cluster, &fault_run.records).await;
+        check_cluster_state(&fault_run.cluster, &fault_run.request_records).await;
     }
-    check_idempotent_replays(&fault_run.cluster, &fault_run.records).await;
+    check_idempotent_replays(&fault_run.cluster, &fault_run.request_records).await;
     fault_run.payments.check_ledger_against_orders(&fault_run.cluster).await;
     fault_run.print_progress();
-    assert!(count_ambiguous(&fault_run.records) > 0, "no fault interrupted a request");
+    assert!(count_unknown_outcomes(&fault_run.request_records) > 0, "no fault interrupted a request");
 }
 
 struct RandomFaultRun {
@@ -57,15 +60,17 @@ struct RandomFaultRun {
     probe: AvailabilityProbe,
     rng: TestRng,
     payments: CardPayments,
-    records: Vec<AttemptRecord>,
+    request_records: Vec<AttemptRecord>,
     fault_counts: BTreeMap<Fault, u64>,
     round_count: u64,
 }
 
 impl RandomFaultRun {
     async fn start() -> RandomFaultRun {
-        let mut cluster =
-            Cluster::prepare(ClusterSettings { has_provider: true, ..ClusterSettings::with_small_log() });
+        let mut cluster = Cluster::prepare(ClusterSettings {
+            has_payment_provider: true,
+            ..ClusterSettings::with_small_log()
+        });
         let payments = CardPayments::prepare(&cluster).await;
         cluster.install_proxies().await;
         cluster.install_clocks();
@@ -77,7 +82,7 @@ impl RandomFaultRun {
             probe,
             rng,
             payments,
-            records: Vec::new(),
+            request_records: Vec::new(),
             fault_counts: BTreeMap::new(),
             round_count: 0,
         }
@@ -87,14 +92,15 @@ impl RandomFaultRun {
     async fn run_round(&mut self) {
         let product = Product::new(format!("drop-{}", self.round_count), UNITS_PER_PRODUCT);
         self.round_count += 1;
-        let timeout = Duration::from_millis(1_500);
-        let pause = Duration::from_millis(10);
-        let profile = LoadProfile { buyer_count: 24, pause, timeout, ..LoadProfile::default() };
+        let request_timeout = Duration::from_millis(1_500);
+        let delay_between_buyers = Duration::from_millis(10);
+        let profile =
+            LoadProfile { buyer_count: 24, delay_between_buyers, request_timeout, ..LoadProfile::default() };
         let load = BuyerLoad::start_with_stock_sampling(&self.cluster, product, profile).await;
         let pending_payments = self.payments.start_round(&self.cluster, self.round_count).await;
         for _ in 0..FAULTS_PER_ROUND {
             load.wait_for_reserved_units(1).await;
-            let_time_pass(Duration::from_millis(self.rng.below(FAULT_DELAY_MS_MAX))).await;
+            let_time_pass(Duration::from_millis(self.rng.next_below(FAULT_DELAY_MS_MAX))).await;
             let fault = self.rng.pick(&FAULTS);
             *self.fault_counts.entry(fault).or_default() += 1;
             self.cluster.timeline.record(format!("{fault:?}"));
@@ -103,14 +109,14 @@ impl RandomFaultRun {
             Nemesis { cluster, rng }.inject(fault, leader).await;
             self.probe.assert_recovers(Instant::now()).await;
             // One time in three, inject the next fault before all nodes are ready.
-            if self.rng.below(3) > 0 {
+            if self.rng.next_below(3) > 0 {
                 self.cluster.wait_until_ready().await;
             }
         }
         self.cluster.wait_until_ready().await;
-        let records = load.stop().await;
-        check_cluster_state(&self.cluster, &records).await;
-        self.records.extend(records);
+        let round_records = load.stop().await;
+        check_cluster_state(&self.cluster, &round_records).await;
+        self.request_records.extend(round_records);
         self.payments.finish_round(&self.cluster, pending_payments).await;
     }
 
@@ -118,15 +124,16 @@ impl RandomFaultRun {
     /// test.
     fn print_progress(&self) {
         let fault_total: u64 = self.fault_counts.values().sum();
-        let (granted, ambiguous) = (count_granted(&self.records), count_ambiguous(&self.records));
-        let sends: u64 = self.records.iter().map(|record| u64::from(record.send_count)).sum();
+        let (granted, ambiguous) =
+            (count_granted(&self.request_records), count_unknown_outcomes(&self.request_records));
+        let send_count: u64 = self.request_records.iter().map(|record| u64::from(record.send_count)).sum();
         eprintln!(
-            "seed {}: {} rounds, {fault_total} faults {:?}; {} attempts in {sends} sends, {granted} granted, \
+            "seed {}: {} rounds, {fault_total} faults {:?}; {} attempts in {send_count} sends, {granted} granted, \
              {ambiguous} ambiguous; {}; 0 violations",
             self.cluster.seed,
             self.round_count,
             self.fault_counts,
-            self.records.len(),
+            self.request_records.len(),
             self.payments.summary()
         );
     }

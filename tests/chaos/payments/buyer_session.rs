@@ -20,7 +20,7 @@ const ABANDONED_TIMEOUT: Duration = Duration::from_secs(420);
 /// Result of a buyer's session.
 #[derive(Clone, Debug)]
 pub(crate) struct BuyerSession {
-    pub(crate) record: AttemptRecord,
+    pub(crate) checkout_record: AttemptRecord,
     pub(crate) refund: Option<RequestedRefund>,
     pub(crate) abandoned_payment: Option<AbandonedPayment>,
 }
@@ -53,24 +53,24 @@ pub(crate) struct AbandonedPayment {
 #[derive(Clone, Debug)]
 pub(crate) struct SessionRunner {
     pub(crate) api: Api,
-    pub(crate) checkout: CheckoutClient,
+    pub(crate) checkout_client: CheckoutClient,
     pub(crate) timeline: Timeline,
     pub(crate) seed: u64,
 }
 
 impl SessionRunner {
     /// Runs a customer's checkout, then refunds the order with a probability of `REFUND_PERCENT`.
-    pub(crate) async fn run(&self, customer: &Customer, number: usize) -> BuyerSession {
-        let mut rng = TestRng::new(self.seed, (2 << 32) + number as u64);
-        let record = self.checkout.run(customer, number as u64).await;
-        let refund = match &record.hold_state {
+    pub(crate) async fn run(&self, customer: &Customer, customer_number: usize) -> BuyerSession {
+        let mut rng = TestRng::new(self.seed, (2 << 32) + customer_number as u64);
+        let checkout_record = self.checkout_client.run(customer, customer_number as u64).await;
+        let refund = match &checkout_record.hold_state {
             // The test must include a refund that fails after its units were restocked. Few customers use the
             // card whose refunds fail, so refund every order that was paid with that card.
-            HoldState::Paid { order } if pays_with(customer, TestCard::REFUND_FAILS) => {
+            HoldState::Paid { order } if last_card_is(customer, TestCard::REFUND_FAILS) => {
                 self.request_refund(order, rng.pick(&NODE_IDS), None, true).await
             }
-            HoldState::Paid { order } if rng.below(100) < REFUND_PERCENT => {
-                let (amount, restock) = match rng.below(4) {
+            HoldState::Paid { order } if rng.next_below(100) < REFUND_PERCENT => {
+                let (amount, restock) = match rng.next_below(4) {
                     0 => (Some(UNIT_PRICE_CENTS / 4), false),
                     1 => (None, false),
                     _ => (None, true),
@@ -79,7 +79,7 @@ impl SessionRunner {
             }
             _ => None,
         };
-        BuyerSession { record, refund, abandoned_payment: None }
+        BuyerSession { checkout_record, refund, abandoned_payment: None }
     }
 
     /// Requests a refund through `node`, in full unless `amount` is given. Returns `None` if the node refuses
@@ -105,12 +105,12 @@ impl SessionRunner {
     /// Polls the session's payment until it ends, if it was abandoned.
     pub(crate) async fn poll_if_abandoned(&self, mut session: BuyerSession) -> BuyerSession {
         let (HoldState::Paying, Some(reservation)) =
-            (&session.record.hold_state, session.record.reservation())
+            (&session.checkout_record.hold_state, session.checkout_record.reservation())
         else {
             return session;
         };
         let poll_request =
-            ApiRequest::get(format!("/v1/reservations/{reservation}")).buyer(&session.record.buyer);
+            ApiRequest::get(format!("/v1/reservations/{reservation}")).buyer(&session.checkout_record.buyer);
         let started_at = SystemTime::now();
         let mut observed = AbandonedPayment { last_payable_at: started_at, last_paying_at: started_at };
         for node in NODE_IDS.into_iter().cycle() {
@@ -135,7 +135,7 @@ impl SessionRunner {
 }
 
 /// Returns whether the customer's last card has the same payment method as `card`.
-fn pays_with(customer: &Customer, card: TestCard) -> bool {
+fn last_card_is(customer: &Customer, card: TestCard) -> bool {
     customer.cards.last().is_some_and(|last| last.payment_method == card.payment_method)
 }
 
@@ -147,9 +147,9 @@ fn is_payable(reservation: &Value) -> bool {
 
 /// Returns a reservation's authorization deadline and the deadline for releasing its units.
 pub(crate) fn payment_deadlines(reservation: &Value) -> Option<(SystemTime, SystemTime)> {
-    const GRACE: Duration = Duration::from_secs(15 * 60);
+    const PAYMENT_GRACE_PERIOD: Duration = Duration::from_secs(15 * 60);
     Some((
         timestamp_field(&reservation["payment"], "pay_by")?,
-        timestamp_field(reservation, "expires_at")? + GRACE,
+        timestamp_field(reservation, "expires_at")? + PAYMENT_GRACE_PERIOD,
     ))
 }

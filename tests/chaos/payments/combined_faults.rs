@@ -12,20 +12,20 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-use cluster::invariants::{check_settled_payments, payment_deadlines, unknown_outcomes};
+use cluster::invariants::{check_settled_payments, payment_deadlines, unknown_outcome_violations};
 use cluster::{
     AvailabilityProbe, CardPaymentFixture, Cluster, ClusterSettings, Customer, KillCycle, KillTarget,
-    MachineShare, NODE_IDS, PRODUCT_ID, Product, ProviderSimulator, StockSampler, TestRng,
+    MachineShare, NODE_IDS, PRODUCT_ID, PaymentProviderSimulator, Product, StockSampler, TestRng,
     assert_no_violations, env_number, shard_of, wait_until, wait_until_empty,
 };
 use futures_util::future::join_all;
 use tokio::sync::Semaphore;
 
+use super::buyer_generator::{ProductIds, generate_customer};
 use super::buyer_session::{BuyerSession, SessionRunner};
-use super::buyers::{ProductIds, generate_customer};
-use super::coverage::{PAYMENTS_PER_KILL_CYCLE, ScenarioCoverage};
 use super::forged_webhooks::start_forging_webhooks;
 use super::provider_faults::ProviderFaults;
+use super::scenario_coverage::{PAYMENTS_PER_KILL_CYCLE, ScenarioCoverage};
 use super::settlement::{FinalPaymentState, SettlementReader};
 
 /// Default number of payments, which `FLASHSALE_PAYMENTS` overrides.
@@ -54,30 +54,33 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(300);
 async fn payments_settle_under_combined_faults() {
     let payment_count = env_number("FLASHSALE_PAYMENTS").unwrap_or(DEFAULT_PAYMENT_COUNT);
     let is_long_run = payment_count >= LONG_RUN_PAYMENTS_MIN;
-    let script = |seed| ProviderFaults::new(seed, is_long_run).script();
+    let fault_script = |seed| ProviderFaults::new(seed, is_long_run).script();
     let settings = ClusterSettings {
         refund_recheck_interval: Some(REFUND_RECHECK_INTERVAL),
         machine_share: MachineShare::Half,
-        ..ClusterSettings::with_provider()
+        ..ClusterSettings::with_payment_provider()
     };
-    let CardPaymentFixture { mut cluster, provider, checkout, sampler } =
-        CardPaymentFixture::start_with(settings, payment_count as u64, script).await;
+    let CardPaymentFixture { mut cluster, payment_simulator, checkout_client, stock_sampler } =
+        CardPaymentFixture::start_with(settings, payment_count as u64, fault_script).await;
     let started_at = Instant::now();
-    let (provider, provider_faults) = (Arc::new(provider), ProviderFaults::new(cluster.seed, is_long_run));
-    let (products, short_sampler) = create_short_hold_product(&cluster, payment_count).await;
+    let (provider, provider_faults) =
+        (Arc::new(payment_simulator), ProviderFaults::new(cluster.seed, is_long_run));
+    let (products, short_hold_stock_sampler) = create_short_hold_product(&cluster, payment_count).await;
     let forger = start_forging_webhooks(&cluster, Arc::clone(&provider));
     let runner = SessionRunner {
         api: cluster.api.clone(),
-        checkout: checkout.with_timeout(PAYMENT_TIMEOUT),
+        checkout_client: checkout_client.with_timeout(PAYMENT_TIMEOUT),
         timeline: cluster.timeline.clone(),
         seed: cluster.seed,
     };
     let customers =
         (0..payment_count).map(|number| generate_customer(cluster.seed, number, &products, is_long_run));
     let customers: Vec<Customer> = customers.collect();
-    let completed = Arc::new(AtomicU64::new(0));
-    let buyers = tokio::spawn(run_sessions(runner.clone(), customers.clone(), Arc::clone(&completed)));
-    let kill_cycles = run_kill_cycles(&mut cluster, &runner, &products, payment_count, &completed).await;
+    let completed_checkouts = Arc::new(AtomicU64::new(0));
+    let buyers =
+        tokio::spawn(run_sessions(runner.clone(), customers.clone(), Arc::clone(&completed_checkouts)));
+    let kill_cycles =
+        run_kill_cycles(&mut cluster, &runner, &products, payment_count, &completed_checkouts).await;
     let sessions = buyers.await.expect("buyer task does not panic");
     cluster.wait_until_ready().await;
     let forgery_results = forger.stop().await;
@@ -86,14 +89,14 @@ async fn payments_settle_under_combined_faults() {
         provider_faults.fire_counts(&provider)
     ));
 
-    sampler.stop_and_check().await;
-    short_sampler.stop_and_check().await;
+    stock_sampler.stop_and_check().await;
+    short_hold_stock_sampler.stop_and_check().await;
     let final_state = wait_until_settled(&cluster, &provider, &products, &sessions).await;
     check_settled_payments(
         &cluster,
         &provider,
         &[&products.long_hold, &products.short_hold],
-        &final_state.records,
+        &final_state.reservation_requests,
     )
     .await;
     check_alarms(&cluster, &final_state).await;
@@ -113,7 +116,7 @@ async fn payments_settle_under_combined_faults() {
         .filter(|((kind, _), _)| !kind.starts_with("webhook"));
     let fault_count: u64 = fired.map(|(_, times)| times).sum();
     let (elapsed, longest_outage) =
-        (started_at.elapsed(), kill_cycles.iter().map(|cycle| cycle.outage).max());
+        (started_at.elapsed(), kill_cycles.iter().map(|cycle| cycle.recovery_time).max());
     eprintln!(
         "seed {}, {fault_count} faults in {elapsed:.1?}, longest outage {longest_outage:.1?}: {coverage:?}",
         cluster.seed
@@ -139,16 +142,17 @@ async fn create_short_hold_product(cluster: &Cluster, payment_count: usize) -> (
 async fn run_sessions(
     runner: SessionRunner,
     customers: Vec<Customer>,
-    completed: Arc<AtomicU64>,
+    completed_checkouts: Arc<AtomicU64>,
 ) -> Vec<BuyerSession> {
     let semaphore = Arc::new(Semaphore::new(CONCURRENT_SESSIONS));
     let sessions = customers.into_iter().enumerate().map(|(number, customer)| {
-        let (runner, semaphore, completed) = (runner.clone(), Arc::clone(&semaphore), Arc::clone(&completed));
+        let (runner, semaphore, completed_checkouts) =
+            (runner.clone(), Arc::clone(&semaphore), Arc::clone(&completed_checkouts));
         tokio::spawn(async move {
             let permit = semaphore.acquire_owned().await.expect("semaphore is never closed");
             let session = runner.run(&customer, number).await;
             drop(permit);
-            completed.fetch_add(1, Relaxed);
+            completed_checkouts.fetch_add(1, Relaxed);
             runner.poll_if_abandoned(session).await
         })
     });
@@ -163,25 +167,27 @@ async fn run_kill_cycles(
     runner: &SessionRunner,
     products: &ProductIds,
     payment_count: usize,
-    completed: &AtomicU64,
+    completed_checkouts: &AtomicU64,
 ) -> Vec<KillCycle> {
-    let mut probe = AvailabilityProbe::start(cluster).await;
+    let mut availability_probe = AvailabilityProbe::start(cluster).await;
     let mut rng = TestRng::new(cluster.seed, u64::MAX);
     let mut kill_cycles = Vec::new();
-    let count = (payment_count / PAYMENTS_PER_KILL_CYCLE).max(1);
-    for number in 1..=count {
-        let completed_min = (payment_count * number / (count + 2)) as u64;
+    let cycle_count = (payment_count / PAYMENTS_PER_KILL_CYCLE).max(1);
+    for number in 1..=cycle_count {
+        let completed_min = (payment_count * number / (cycle_count + 2)) as u64;
         wait_until("enough checkouts are complete and others are in flight", PROGRESS_TIMEOUT, || {
             ready(
-                completed.load(Relaxed) >= completed_min
-                    && runner.checkout.payments_in_flight() >= PAYMENTS_IN_FLIGHT_MIN,
+                completed_checkouts.load(Relaxed) >= completed_min
+                    && runner.checkout_client.payments_in_flight() >= PAYMENTS_IN_FLIGHT_MIN,
             )
         })
         .await;
         let product = rng.pick(&[&products.long_hold, &products.short_hold]);
         let target = if number % 2 == 1 { KillTarget::Leader } else { KillTarget::Random };
-        let cycle = KillCycle::run(cluster, &mut probe, &mut rng, product, target).await;
-        cluster.timeline.record(format!("{cycle:?}; {} checkouts complete", completed.load(Relaxed)));
+        let cycle = KillCycle::run(cluster, &mut availability_probe, &mut rng, product, target).await;
+        cluster
+            .timeline
+            .record(format!("{cycle:?}; {} checkouts complete", completed_checkouts.load(Relaxed)));
         kill_cycles.push(cycle);
     }
     kill_cycles
@@ -190,13 +196,13 @@ async fn run_kill_cycles(
 /// Waits until all payments have settled, and returns their final state.
 async fn wait_until_settled(
     cluster: &Cluster,
-    provider: &ProviderSimulator,
-    products: &ProductIds,
+    provider: &PaymentProviderSimulator,
+    product_ids: &ProductIds,
     sessions: &[BuyerSession],
 ) -> FinalPaymentState {
-    let records: Vec<_> = sessions.iter().map(|session| session.record.clone()).collect();
-    provider.assert_no_violations(&unknown_outcomes(&records));
-    let reader = SettlementReader { api: &cluster.api, provider, products };
+    let request_records: Vec<_> = sessions.iter().map(|session| session.checkout_record.clone()).collect();
+    provider.assert_no_violations(&unknown_outcome_violations(&request_records));
+    let reader = SettlementReader { api: &cluster.api, provider, product_ids };
     wait_until_empty("all payments have settled", SETTLE_TIMEOUT, || reader.list_unsettled()).await;
     let final_state = reader.final_state(sessions).await;
     provider.assert_no_violations(&final_state.violations);
@@ -234,10 +240,13 @@ async fn check_reservation_replays(
     final_state: &FinalPaymentState,
 ) {
     let mut violations = Vec::new();
-    for (customer, record) in customers.iter().zip(&final_state.records) {
+    for (customer, record) in customers.iter().zip(&final_state.reservation_requests) {
         let Some(reservation) = record.reservation() else { continue };
         let response = cluster.api.call(1, &customer.reservation_request()).await;
-        if !(response.is_success() && response.is_replay && response.str_field("id") == reservation) {
+        if !(response.is_success()
+            && response.is_idempotent_replay
+            && response.str_field("id") == reservation)
+        {
             violations.push(format!(
                 "idempotency (I7): granted as {record:?}, but the resend returned {response:?}"
             ));
@@ -249,16 +258,16 @@ async fn check_reservation_replays(
 /// Checks that retries created no extra intents. There may be one intent per payment attempt, plus one intent
 /// for each create call that took effect but returned an error.
 fn intent_count_violations(
-    provider: &ProviderSimulator,
+    provider: &PaymentProviderSimulator,
     provider_faults: &ProviderFaults,
     final_state: &FinalPaymentState,
 ) -> Vec<String> {
     let failed_creates = provider_faults.fire_counts(provider)[&("error_after", "create")];
-    let intents = provider.ledger().len() as u64;
-    let is_within_bound = intents <= final_state.payment_attempt_count + failed_creates;
+    let intent_count = provider.ledger().len() as u64;
+    let is_within_bound = intent_count <= final_state.payment_attempt_count + failed_creates;
     let violation = (!is_within_bound).then(|| {
         format!(
-            "single charge (I4): {intents} intents for {} payment attempts and {failed_creates} failed creates",
+            "single charge (I4): {intent_count} intents for {} payment attempts and {failed_creates} failed creates",
             final_state.payment_attempt_count
         )
     });

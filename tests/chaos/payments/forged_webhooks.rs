@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::{
-    BackgroundTask, Cluster, LedgerIntent, NODE_IDS, PROVIDER_WEBHOOK_PATH, ProviderSimulator, StopSignal,
-    TestRng, http_client_builder,
+    BackgroundTask, Cluster, LedgerIntent, NODE_IDS, PROVIDER_WEBHOOK_PATH, PaymentProviderSimulator,
+    StopSignal, TestRng, http_client_builder,
 };
 use serde_json::json;
 
@@ -39,23 +39,23 @@ pub(crate) struct ForgeryResults {
 enum Forgery {
     WrongSecret,
     /// Signed correctly, but too long ago.
-    Stale,
+    StaleSignature,
     /// Signed correctly, but not necessarily true of the intent's current state.
     FalseContent,
 }
 
 pub(crate) fn start_forging_webhooks(
     cluster: &Cluster,
-    provider: Arc<ProviderSimulator>,
+    provider: Arc<PaymentProviderSimulator>,
 ) -> BackgroundTask<ForgeryResults> {
-    let addresses = NODE_IDS.map(|node| cluster.ports.http(node));
+    let addresses = NODE_IDS.map(|node| cluster.ports.http_address(node));
     let rng = TestRng::new(cluster.seed, u64::MAX - 2);
     BackgroundTask::spawn(|stop| send_forged_events(addresses, provider, rng, stop))
 }
 
 async fn send_forged_events(
     addresses: [SocketAddr; 3],
-    provider: Arc<ProviderSimulator>,
+    provider: Arc<PaymentProviderSimulator>,
     mut rng: TestRng,
     stop: StopSignal,
 ) -> ForgeryResults {
@@ -66,17 +66,18 @@ async fn send_forged_events(
             break;
         }
         tokio::time::sleep(SEND_INTERVAL).await;
-        let ledger = provider.ledger();
-        if ledger.is_empty() {
+        let provider_intents = provider.ledger();
+        if provider_intents.is_empty() {
             continue;
         }
-        let index = ledger.len()
+        let index = provider_intents.len()
             - 1
-            - usize::try_from(rng.below(ledger.len().min(20) as u64)).expect("index fits in usize");
-        let intent = &ledger[index];
-        let forgery = rng.pick(&[Forgery::WrongSecret, Forgery::Stale, Forgery::FalseContent]);
+            - usize::try_from(rng.next_below(provider_intents.len().min(20) as u64))
+                .expect("index fits in usize");
+        let intent = &provider_intents[index];
+        let forgery = rng.pick(&[Forgery::WrongSecret, Forgery::StaleSignature, Forgery::FalseContent]);
         let event = forged_event_body(number, rng.pick(&EVENT_TYPES), intent);
-        let signature = sign(&provider, intent, &event, forgery);
+        let signature = signature_header(&provider, intent, &event, forgery);
         let url = format!("http://{}{PROVIDER_WEBHOOK_PATH}", rng.pick(&addresses));
         let response = http.post(url).header("Stripe-Signature", signature).body(event.clone()).send().await;
         // Ignore a failed request, because the test may have killed the node.
@@ -86,7 +87,7 @@ async fn send_forged_events(
             // violations, because the real provider would retry.
             (_, 503 | 504) => {}
             (Forgery::FalseContent, 200) => results.accepted_count += 1,
-            (Forgery::WrongSecret | Forgery::Stale, 400) => results.rejected_count += 1,
+            (Forgery::WrongSecret | Forgery::StaleSignature, 400) => results.rejected_count += 1,
             (_, status) => {
                 results.violations.push(format!("unexpected status {status} for {forgery:?} event: {event}"))
             }
@@ -95,9 +96,9 @@ async fn send_forged_events(
     results
 }
 
-fn forged_event_body(number: u64, kind: &str, intent: &LedgerIntent) -> String {
-    let metadata = json!({ "reservation": intent.reservation });
-    let object = match kind.split_once('.') {
+fn forged_event_body(number: u64, event_type: &str, intent: &LedgerIntent) -> String {
+    let metadata = json!({ "reservation": intent.reservation_id });
+    let object = match event_type.split_once('.') {
         Some(("charge", _)) => {
             json!({ "object": "charge", "id": "ch_forged", "payment_intent": intent.id, "metadata": metadata })
         }
@@ -105,14 +106,19 @@ fn forged_event_body(number: u64, kind: &str, intent: &LedgerIntent) -> String {
             json!({ "object": "payment_intent", "id": intent.id, "status": "succeeded", "metadata": metadata })
         }
     };
-    cluster::provider_event_body(&format!("evt_forged_{number}"), kind, &object)
+    cluster::provider_event_body(&format!("evt_forged_{number}"), event_type, &object)
 }
 
-fn sign(provider: &ProviderSimulator, intent: &LedgerIntent, event: &str, forgery: Forgery) -> String {
+fn signature_header(
+    provider: &PaymentProviderSimulator,
+    intent: &LedgerIntent,
+    event: &str,
+    forgery: Forgery,
+) -> String {
     let (secret, age) = match forgery {
         Forgery::WrongSecret => ("whsec_guessed", Duration::ZERO),
-        Forgery::Stale => (provider.webhook_secret(&intent.account), STALE_SIGNATURE_AGE),
-        Forgery::FalseContent => (provider.webhook_secret(&intent.account), Duration::ZERO),
+        Forgery::StaleSignature => (provider.webhook_secret(&intent.account_id), STALE_SIGNATURE_AGE),
+        Forgery::FalseContent => (provider.webhook_secret(&intent.account_id), Duration::ZERO),
     };
     cluster::stripe_signature(secret, event, age)
 }

@@ -2,12 +2,12 @@
 //! result is committed. Others stop nodes at random times, while the provider has faults or while
 //! reservations and orders are being changed.
 
+mod buyer_generator;
 mod buyer_session;
-mod buyers;
 mod combined_faults;
-mod coverage;
 mod forged_webhooks;
 mod order_changes;
 mod provider_faults;
+mod scenario_coverage;
 mod settlement;
-mod uncommitted_result;
+mod uncommitted_provider_result;

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use cluster::{ProviderSimulator, TestRng, is_full_test_run};
+use cluster::{PaymentProviderSimulator, TestRng, is_full_test_run};
 
 /// Provider calls that change state. The number of read calls varies between runs, so `READ_STEPS` get only
 /// random faults.
@@ -77,12 +77,12 @@ impl ProviderFaults {
         let mut rng = TestRng::new(seed, u64::MAX - 1);
         for (kind, options, _) in REQUEST_FAULTS {
             for step in WRITE_STEPS {
-                let nth = 1 + rng.below(GUARANTEED_FAULT_NTH_MAX);
+                let nth = 1 + rng.next_below(GUARANTEED_FAULT_NTH_MAX);
                 faults.add(kind, step, format!("nth = {nth}\n{options}"));
             }
         }
         for (kind, options, probability) in OUTCOME_FAULTS {
-            let nth = 1 + rng.below(GUARANTEED_FAULT_NTH_MAX);
+            let nth = 1 + rng.next_below(GUARANTEED_FAULT_NTH_MAX);
             faults.add(kind, "", format!("nth = {nth}\n{options}"));
             faults.add(kind, "", format!("times_per_order = 1\nprobability = {probability}\n{options}"));
         }
@@ -100,9 +100,9 @@ impl ProviderFaults {
 
     /// Makes some authorizations expire after one second and delays their captures by three seconds.
     fn add_expired_authorizations(&mut self) {
-        let every = format!("every_order = {EXPIRE_AUTH_EVERY_NTH_ORDER}\ntimes_per_order = 1\n");
-        self.add("hold_ends", "confirm", format!("{every}seconds = 1"));
-        self.add("delay_before", "capture", format!("{every}milliseconds = 3000"));
+        let order_selector = format!("every_order = {EXPIRE_AUTH_EVERY_NTH_ORDER}\ntimes_per_order = 1\n");
+        self.add("hold_ends", "confirm", format!("{order_selector}seconds = 1"));
+        self.add("delay_before", "capture", format!("{order_selector}milliseconds = 3000"));
     }
 
     fn add_stalls(&mut self, is_long_run: bool) {
@@ -124,18 +124,18 @@ impl ProviderFaults {
 
     /// Renders the rules as a simulator fault script.
     pub(crate) fn script(&self) -> String {
-        let rule = |rule: &ScriptRule| {
+        let render_rule = |rule: &ScriptRule| {
             let ScriptRule { kind, step, options } = rule;
             let step = if step.is_empty() { String::new() } else { format!("step = \"{step}\"\n") };
             format!("[[fault]]\nkind = \"{kind}\"\n{step}{options}\n")
         };
-        self.rules.iter().map(rule).collect()
+        self.rules.iter().map(render_rule).collect()
     }
 
     /// Returns how many times each fault kind has fired on each step.
     pub(crate) fn fire_counts(
         &self,
-        provider: &ProviderSimulator,
+        provider: &PaymentProviderSimulator,
     ) -> BTreeMap<(&'static str, &'static str), u64> {
         let mut counts = BTreeMap::new();
         for (rule, count) in self.rules.iter().zip(provider.fault_counts()) {
@@ -145,7 +145,7 @@ impl ProviderFaults {
     }
 
     /// Returns a message for each fault that should have fired at least once but did not.
-    pub(crate) fn unfired_fault_messages(&self, provider: &ProviderSimulator) -> Vec<String> {
+    pub(crate) fn unfired_fault_messages(&self, provider: &PaymentProviderSimulator) -> Vec<String> {
         let fire_counts = self.fire_counts(provider);
         let request_faults =
             REQUEST_FAULTS.iter().flat_map(|(kind, _, _)| WRITE_STEPS.map(|step| (*kind, step)));

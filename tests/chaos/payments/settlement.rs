@@ -7,26 +7,26 @@ use std::time::{Duration, SystemTime};
 use cluster::invariants::order_charges;
 use cluster::invariants::payment_deadlines::PaymentTiming;
 use cluster::{
-    Api, ApiRequest, AttemptRecord, HoldState, NODE_IDS, Order, ProviderSimulator, list_orders,
+    Api, ApiRequest, AttemptRecord, HoldState, NODE_IDS, Order, PaymentProviderSimulator, list_orders,
     timestamp_field,
 };
 use serde_json::Value;
 
+use super::buyer_generator::ProductIds;
 use super::buyer_session::{BuyerSession, payment_deadlines};
-use super::buyers::ProductIds;
 
 /// Reads payment state from the cluster and from the payment provider's simulator.
 pub(crate) struct SettlementReader<'a> {
     pub(crate) api: &'a Api,
-    pub(crate) provider: &'a ProviderSimulator,
-    pub(crate) products: &'a ProductIds,
+    pub(crate) provider: &'a PaymentProviderSimulator,
+    pub(crate) product_ids: &'a ProductIds,
 }
 
 /// Final state of all payments.
 #[derive(Debug, Default)]
 pub(crate) struct FinalPaymentState {
     /// Each buyer's reservation request, updated with the final state of the reservation.
-    pub(crate) records: Vec<AttemptRecord>,
+    pub(crate) reservation_requests: Vec<AttemptRecord>,
     pub(crate) timings: Vec<PaymentTiming>,
     /// Total payment attempts across all reservations.
     pub(crate) payment_attempt_count: u64,
@@ -46,47 +46,48 @@ impl SettlementReader<'_> {
     pub(crate) async fn list_unsettled(&self) -> Vec<String> {
         let ledger = self.provider.ledger();
         let uncaptured = ledger.iter().filter(|intent| intent.is_uncaptured());
-        let mut pending: Vec<String> =
+        let mut unsettled: Vec<String> =
             uncaptured.map(|intent| format!("uncaptured authorization: {intent:?}")).collect();
         let tomorrow = SystemTime::now() + Duration::from_secs(86_400);
-        let transitions = ledger.iter().flat_map(|intent| &intent.refund_transition_times).copied();
-        let (long_running, soon): (Vec<SystemTime>, Vec<SystemTime>) =
-            transitions.partition(|time| *time > tomorrow);
-        let long_running = long_running.len() as u64;
-        if !soon.is_empty() {
-            pending.push(format!("refunds will change status at {soon:?}"));
+        let refund_change_times = ledger.iter().flat_map(|intent| &intent.refund_transition_times).copied();
+        let (distant_change_times, imminent_change_times): (Vec<SystemTime>, Vec<SystemTime>) =
+            refund_change_times.partition(|time| *time > tomorrow);
+        let slow_refund_count = distant_change_times.len() as u64;
+        if !imminent_change_times.is_empty() {
+            unsettled.push(format!("refunds will change status at {imminent_change_times:?}"));
         }
         let task_count = self.api.payment_task_count(&NODE_IDS).await;
-        if task_count != Some(long_running) {
-            pending.push(format!(
-                "{task_count:?} tasks remain, expected {long_running} for refunds that take days"
+        if task_count != Some(slow_refund_count) {
+            unsettled.push(format!(
+                "{task_count:?} tasks remain, expected {slow_refund_count} for refunds that take days"
             ));
         }
-        if !pending.is_empty() {
-            return pending;
+        if !unsettled.is_empty() {
+            return unsettled;
         }
         for node in NODE_IDS {
-            match self.orders(node).await {
-                Some(orders) => pending.extend(order_charges::violations(&ledger, &orders)),
-                None => pending.push(format!("node {node} does not list its orders")),
+            match self.fetch_orders(node).await {
+                Some(orders) => unsettled.extend(order_charges::violations(&ledger, &orders)),
+                None => unsettled.push(format!("node {node} does not list its orders")),
             }
         }
-        pending
+        unsettled
     }
 
-    async fn orders(&self, node: u64) -> Option<Vec<Order>> {
-        let mut all = list_orders(self.api, node, &self.products.long_hold).await?;
-        all.extend(list_orders(self.api, node, &self.products.short_hold).await?);
-        Some(all)
+    async fn fetch_orders(&self, node: u64) -> Option<Vec<Order>> {
+        let mut all_orders = list_orders(self.api, node, &self.product_ids.long_hold).await?;
+        all_orders.extend(list_orders(self.api, node, &self.product_ids.short_hold).await?);
+        Some(all_orders)
     }
 
     /// Collects the final state of all payments. Call this once nothing is unsettled.
     pub(crate) async fn final_state(&self, sessions: &[BuyerSession]) -> FinalPaymentState {
-        let orders = self.orders(NODE_IDS[0]).await.expect("node lists its orders");
+        let orders = self.fetch_orders(NODE_IDS[0]).await.expect("node lists its orders");
         let orders: HashMap<&str, &Order> = orders.iter().map(|order| (order.id.as_str(), order)).collect();
-        let mut intent_created_at: HashMap<String, SystemTime> = HashMap::new();
+        let mut latest_intent_time_by_reservation: HashMap<String, SystemTime> = HashMap::new();
         for intent in self.provider.ledger() {
-            let latest = intent_created_at.entry(intent.reservation).or_insert(intent.created_at);
+            let latest =
+                latest_intent_time_by_reservation.entry(intent.reservation_id).or_insert(intent.created_at);
             *latest = intent.created_at.max(*latest);
         }
         let failed_refund_reservations = self.reservations_with_failed_refund().await;
@@ -94,11 +95,15 @@ impl SettlementReader<'_> {
             refunds_failed_after_restock: failed_refund_reservations.len(),
             ..FinalPaymentState::default()
         };
-        let has_alarm = |session: &&BuyerSession| {
-            session.record.reservation().is_some_and(|id| failed_refund_reservations.contains(id))
+        let has_failed_refund_alarm = |session: &&BuyerSession| {
+            session.checkout_record.reservation().is_some_and(|id| failed_refund_reservations.contains(id))
         };
         let (restocking_count, alarm_count) = (
-            sessions.iter().filter(has_alarm).filter(|session| session.has_restocking_refund()).count(),
+            sessions
+                .iter()
+                .filter(has_failed_refund_alarm)
+                .filter(|session| session.has_restocking_refund())
+                .count(),
             failed_refund_reservations.len(),
         );
         if restocking_count != alarm_count {
@@ -107,8 +112,8 @@ impl SettlementReader<'_> {
             ));
         }
         for session in sessions {
-            let mut record = session.record.clone();
-            if let Some(reservation) = session.record.reservation() {
+            let mut record = session.checkout_record.clone();
+            if let Some(reservation) = session.checkout_record.reservation() {
                 let path = format!("/v1/reservations/{reservation}");
                 let reservation_json = self.get_json(path, Some(&record.buyer)).await;
                 state.payment_attempt_count += reservation_json["payment"]["try"].as_u64().unwrap_or(0);
@@ -128,10 +133,10 @@ impl SettlementReader<'_> {
                     session,
                     order,
                     &reservation_json,
-                    intent_created_at.get(reservation).copied(),
+                    latest_intent_time_by_reservation.get(reservation).copied(),
                 );
             }
-            state.records.push(record);
+            state.reservation_requests.push(record);
         }
         state
     }
@@ -155,9 +160,9 @@ impl SettlementReader<'_> {
     ) -> Option<HoldState> {
         let is_past_expiry = timestamp_field(reservation_json, "expires_at")
             .is_some_and(|expires_at| SystemTime::now() > expires_at);
-        match (&session.record.hold_state, reservation_json["status"].as_str()?) {
+        match (&session.checkout_record.hold_state, reservation_json["status"].as_str()?) {
             (HoldState::Paid { order: id }, "paid") => {
-                let has_failed_refund = failed_refund_reservations.contains(&order?.reservation);
+                let has_failed_refund = failed_refund_reservations.contains(&order?.reservation_id);
                 let is_reversed =
                     order?.status == "cancelled" || has_failed_refund || self.is_restocked(session).await;
                 let order = id.clone();
@@ -176,19 +181,19 @@ impl SettlementReader<'_> {
 
     /// Returns the ids of reservations whose units were restocked by a refund that later failed.
     async fn reservations_with_failed_refund(&self) -> HashSet<String> {
-        let audit = self.api.audit(NODE_IDS[0]).await.expect("node responds");
+        let audit = self.api.fetch_audit(NODE_IDS[0]).await.expect("node responds");
         let alarms = audit["payments"]["open_alarms"].as_array().cloned().unwrap_or_default();
         // A node raises the `refund_returned` alarm when a refund fails after it has restocked units.
-        let returned = alarms.iter().filter(|alarm| alarm["alarm"] == "refund_returned");
-        returned.filter_map(|alarm| Some(alarm["reservation_id"].as_str()?.to_owned())).collect()
+        let failed_refund_alarms = alarms.iter().filter(|alarm| alarm["alarm"] == "refund_returned");
+        failed_refund_alarms.filter_map(|alarm| Some(alarm["reservation_id"].as_str()?.to_owned())).collect()
     }
 
     /// Returns whether a successful refund restocked the session's units.
     async fn is_restocked(&self, session: &BuyerSession) -> bool {
-        let Some(requested) = session.refund.as_ref().filter(|requested| requested.restock) else {
+        let Some(requested_refund) = session.refund.as_ref().filter(|requested| requested.restock) else {
             return false;
         };
-        self.get_json(format!("/v1/refunds/{}", requested.id), None).await["status"] == "succeeded"
+        self.get_json(format!("/v1/refunds/{}", requested_refund.id), None).await["status"] == "succeeded"
     }
 }
 
@@ -212,7 +217,7 @@ impl FinalPaymentState {
         };
         self.late_order_count += usize::from(order.is_some_and(is_late));
         self.timings.push(PaymentTiming {
-            reservation: session.record.reservation().unwrap_or_default().to_owned(),
+            reservation: session.checkout_record.reservation().unwrap_or_default().to_owned(),
             pay_by,
             release_by,
             intent_created_at,

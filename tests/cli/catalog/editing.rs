@@ -57,17 +57,21 @@ async fn update_keeps_other_fields_and_put_reports_what_it_resets() {
     fixture.run_expecting("product update bell", 2, "nothing to update");
     fixture.run_expecting("product update bell --sku C --clear sku", 2, "conflicts");
 
-    let run = fixture.run_expecting(
+    let cli_output = fixture.run_expecting(
         &format!("product put bell {PRODUCT_FLAGS}"),
         0,
         "was scheduled for 2130-01-01T09:00:00Z and is now open",
     );
-    assert!(run.stdout.contains("changed opens_at") && !run.stdout.contains("changed sku"), "{}", run.stdout);
+    assert!(
+        cli_output.stdout.contains("changed opens_at") && !cli_output.stdout.contains("changed sku"),
+        "{}",
+        cli_output.stdout
+    );
     fixture.run_expecting(&format!("product put bell {PRODUCT_FLAGS}"), 0, "nothing changed");
 }
 
 #[tokio::test]
-async fn put_accepts_edited_output_of_show() {
+async fn product_put_accepts_edited_output_of_product_show() {
     let fixture = CliFixture::start(1).await;
     fixture.run_json(&format!("product put bell {PRODUCT_FLAGS} --sku B --paused"));
     let show = || fixture.run_json("product show bell").to_string();
@@ -83,16 +87,16 @@ async fn put_accepts_edited_output_of_show() {
         let product = fixture.run_json(&format!("product put bell --file {file}"));
         assert_eq!([&product["name"], &product["sku"], &product["status"]], [new, "B", "paused"]);
     }
-    let shown = show();
+    let product_json = show();
     fixture.run_expecting(
-        &format!("product put bell --price 1 --file {}", fixture.write_file(shown)),
+        &format!("product put bell --price 1 --file {}", fixture.write_file(product_json)),
         2,
         "cannot be used with",
     );
 }
 
 #[tokio::test]
-async fn group_flag_changes_all_its_products_and_preconditions_are_enforced() {
+async fn group_flag_changes_every_product_in_the_group_and_preconditions_are_enforced() {
     let fixture = CliFixture::start(1).await;
     let ids = ["bell.s", "bell.m", "bells"];
     for id in ids {
@@ -130,9 +134,9 @@ async fn group_flag_changes_all_its_products_and_preconditions_are_enforced() {
 #[tokio::test]
 async fn put_rejects_file_that_is_outdated_or_for_another_product() {
     let fixture = CliFixture::start(1).await;
-    let shown = fixture.run_json(&format!("product put bell {PRODUCT_FLAGS} --sku B")).to_string();
+    let product_json = fixture.run_json(&format!("product put bell {PRODUCT_FLAGS} --sku B")).to_string();
     fixture.run_json(&format!("product put horn {PRODUCT_FLAGS} --sku H"));
-    let file = fixture.write_file(&shown);
+    let file = fixture.write_file(&product_json);
     fixture.run_expecting(&format!("product put horn --file {file}"), 2, "horn already exists");
     fixture.run_expecting(&format!("product put horn --if-match 1 --file {file}"), 2, "horn already exists");
     assert_eq!(fixture.run_json("product show horn")["sku"], "H");
@@ -142,8 +146,8 @@ async fn put_rejects_file_that_is_outdated_or_for_another_product() {
     assert_eq!(fixture.run_json("product show bell")["status"], "scheduled");
     assert_eq!(fixture.run_json(&format!("product put bell --if-match * --file {file}"))["status"], "open");
 
-    let open = fixture.run_json("product show bell").to_string();
-    let file = fixture.write_file(open.replace("\"open\"", "\"paused\""));
+    let open_product_json = fixture.run_json("product show bell").to_string();
+    let file = fixture.write_file(open_product_json.replace("\"open\"", "\"paused\""));
     for id in ["bell", "copy"] {
         assert_eq!(fixture.run_json(&format!("product put {id} --file {file}"))["status"], "paused");
     }

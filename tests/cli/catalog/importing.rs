@@ -58,7 +58,7 @@ async fn an_import_validates_first_and_can_be_repeated() {
 /// and the number of times that the request has been sent. If `fault` returns a status, the proxy responds
 /// with it and does not forward the request. With 504, it still forwards, to imitate a lost response.
 async fn start_faulty_proxy(fixture: &CliFixture, fault: fn(&str, u32) -> Option<StatusCode>) -> String {
-    let node = fixture.cluster.nodes[0].http_address;
+    let node_address = fixture.cluster.nodes[0].http_address;
     let client = http_client_builder().build().expect("a client");
     let send_counts = Arc::new(Mutex::new(HashMap::new()));
     let forward = move |request: Parts, body: Bytes| async move {
@@ -69,8 +69,9 @@ async fn start_faulty_proxy(fixture: &CliFixture, fault: fn(&str, u32) -> Option
         if let Some(status) = fault.filter(|status| *status != StatusCode::GATEWAY_TIMEOUT) {
             return (status, Bytes::new());
         }
-        let request =
-            client.request(request.method, format!("http://{node}{}", request.uri)).headers(request.headers);
+        let request = client
+            .request(request.method, format!("http://{node_address}{}", request.uri))
+            .headers(request.headers);
         let response = request.body(body).send().await.expect("a response");
         (fault.unwrap_or(response.status()), response.bytes().await.expect("a body"))
     };

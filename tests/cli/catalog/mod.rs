@@ -8,7 +8,7 @@ mod selling;
 use cluster::{ADMIN_TOKEN, Cluster, ClusterSettings};
 use serde_json::Value;
 
-use crate::runner::{CliOutput, run_flashsale};
+use crate::cli_runner::{CliOutput, run_flashsale};
 
 /// Command line that imports a file with seven valid products and one invalid row: row 10 has negative stock.
 /// The path is relative to the package's directory, where tests run.
@@ -31,9 +31,9 @@ impl CliFixture {
         CliFixture { cluster, node_urls }
     }
 
-    /// Runs `flashsale` with the arguments in `line`. Text in single quotes is one argument.
-    pub(crate) fn run(&self, line: &str) -> CliOutput {
-        let parts = line.split('\'').enumerate();
+    /// Runs `flashsale` with the arguments in `command_line`. Text in single quotes is one argument.
+    pub(crate) fn run(&self, command_line: &str) -> CliOutput {
+        let parts = command_line.split('\'').enumerate();
         let args: Vec<_> = parts
             .flat_map(|(n, part)| if n % 2 == 1 { vec![part] } else { part.split_whitespace().collect() })
             .collect();
@@ -42,20 +42,20 @@ impl CliFixture {
 
     /// Runs a command, and asserts its exit status and that stdout or stderr contains `expected`.
     #[track_caller]
-    pub(crate) fn run_expecting(&self, line: &str, status: i32, expected: &str) -> CliOutput {
-        let run = self.run(line);
-        let output = format!("{}{}", run.stdout, run.stderr);
+    pub(crate) fn run_expecting(&self, command_line: &str, status: i32, expected: &str) -> CliOutput {
+        let cli_output = self.run(command_line);
+        let output = format!("{}{}", cli_output.stdout, cli_output.stderr);
         assert!(
-            run.status == status && output.contains(expected),
-            "`{line}` exited with {}:\n{output}",
-            run.status
+            cli_output.status == status && output.contains(expected),
+            "`{command_line}` exited with {}:\n{output}",
+            cli_output.status
         );
-        run
+        cli_output
     }
 
     #[track_caller]
-    pub(crate) fn run_json(&self, line: &str) -> Value {
-        self.run_expecting(&format!("{line} --json"), 0, "").json()
+    pub(crate) fn run_json(&self, command_line: &str) -> Value {
+        self.run_expecting(&format!("{command_line} --json"), 0, "").json()
     }
 
     /// Writes a file and returns its quoted path.

@@ -20,21 +20,21 @@ async fn preview_matches_the_import_command_and_enforces_limits() {
     let fixture = CliFixture::start(1).await;
     let flags = "--payment external --opens-at '2130-01-01 10:00' --timezone Europe/Berlin --skip-invalid";
     let query = "currency=EUR&payment=external&opens_at=2130-01-01+10:00&timezone=Europe/Berlin&sheet=";
-    let (status, plan) = preview(&fixture, query, SHOPIFY_CSV).await;
+    let (status, import_plan) = preview(&fixture, query, SHOPIFY_CSV).await;
     // The command reports all 7 products as created, which shows that the preview created none.
     let imported = fixture.run_json(&format!("{IMPORT_COMMAND} {flags}"));
-    assert_eq!((status, &imported["created"]), (200, &json!(7)), "{plan}");
+    assert_eq!((status, &imported["created"]), (200, &json!(7)), "{import_plan}");
     for field in ["layout", "encoding", "ignored_columns", "invalid"] {
-        assert_eq!(plan[field], imported[field]);
+        assert_eq!(import_plan[field], imported[field]);
     }
     for index in 0..7 {
         for field in ["row", "id", "sku", "action", "product"] {
-            assert_eq!(plan["products"][index][field], imported["products"][index][field]);
+            assert_eq!(import_plan["products"][index][field], imported["products"][index][field]);
         }
     }
 
-    let sheet = "sku;name;price;stock\nTrail Runner - 42;;99,50;3\nTENT/2P;;;\nnew;New;1;1\n";
-    let (_, plan) = preview(&fixture, "stock_is=on_hand", sheet).await;
+    let csv = "sku;name;price;stock\nTrail Runner - 42;;99,50;3\nTENT/2P;;;\nnew;New;1;1\n";
+    let (_, import_plan) = preview(&fixture, "stock_is=on_hand", csv).await;
     let update = json!({
         "row": 2, "id": "trail-runner.42", "sku": "Trail Runner - 42", "action": "update", "product": null,
         "revision": fixture.run_json("product show trail-runner.42")["revision"],
@@ -42,15 +42,21 @@ async fn preview_matches_the_import_command_and_enforces_limits() {
         "adjustment": { "on_hand": 3, "expected_sold": 0, "reason": "catalog import" },
         "changes": ["price: 129.00 EUR -> 99.50 EUR", "total: 20 -> 3"],
     });
-    assert_eq!((&plan["products"][0], &plan["products"][1]["action"]), (&update, &json!("unchanged")));
-    assert_eq!(plan["invalid"][0]["message"], "missing; set the `currency` option or add a currency column");
-    let (_, plan) = preview(&fixture, "currency=EUR", sheet).await;
+    assert_eq!(
+        (&import_plan["products"][0], &import_plan["products"][1]["action"]),
+        (&update, &json!("unchanged"))
+    );
+    assert_eq!(
+        import_plan["invalid"][0]["message"],
+        "missing; set the `currency` option or add a currency column"
+    );
+    let (_, import_plan) = preview(&fixture, "currency=EUR", csv).await;
     let message =
         "existing stock is left unchanged; set the `stock_is` option to total or on_hand to change it";
-    assert_eq!(plan["warnings"], json!([{ "message": message, "rows": [2] }]));
+    assert_eq!(import_plan["warnings"], json!([{ "message": message, "rows": [2] }]));
     assert!(
-        plan["invalid"][0]["message"].to_string().ends_with("`payment` option to external or none\""),
-        "{plan}"
+        import_plan["invalid"][0]["message"].to_string().ends_with("`payment` option to external or none\""),
+        "{import_plan}"
     );
 
     let variants = ",,41,1\n".repeat(40);

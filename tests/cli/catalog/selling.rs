@@ -31,12 +31,12 @@ async fn buy(api: &Api, node: u64, buyer: &str, (size, _, price): (u32, usize, u
     };
     let body =
         json!({"quantity": 1, "reference": buyer, "metadata": {"email": format!("{buyer}@shop.example")}});
-    let hold = post(format!("/v1/products/trail-runner.{size}/reservations"), body).await;
-    if !hold.is_success() {
-        return hold;
+    let reservation_response = post(format!("/v1/products/trail-runner.{size}/reservations"), body).await;
+    if !reservation_response.is_success() {
+        return reservation_response;
     }
     post(
-        format!("/v1/reservations/{}/confirm", hold.str_field("id")),
+        format!("/v1/reservations/{}/confirm", reservation_response.str_field("id")),
         json!({"payment_reference": buyer, "amount": price, "currency": "EUR"}),
     )
     .await
@@ -45,10 +45,10 @@ async fn buy(api: &Api, node: u64, buyer: &str, (size, _, price): (u32, usize, u
 async fn sell_out(node_count: u64) {
     let mut fixture = CliFixture::start(node_count).await;
     let api = &fixture.cluster.api.clone();
-    let import = format!(
+    let import_command = format!(
         "{IMPORT_COMMAND} --payment external --skip-invalid --opens-at '2130-01-01 10:00' --timezone Europe/Berlin"
     );
-    fixture.run_expecting(&import, 0, "7 created");
+    fixture.run_expecting(&import_command, 0, "7 created");
     assert_eq!(buy(api, 1, "early", VARIANTS[0]).await.str_field("code"), "sale_not_started");
 
     let soon = jiff::Timestamp::now() + Duration::from_secs(1);
@@ -64,23 +64,23 @@ async fn sell_out(node_count: u64) {
             (buy(api, 1 + n / 3 % node_count, &buyer, variant).await, buyer, variant.0)
         })
         .buffer_unordered(12);
-    let mut acknowledged = BTreeMap::new();
+    let mut acknowledged_sku_by_buyer = BTreeMap::new();
     while let Some((response, buyer, size)) = purchases.next().await {
         if !response.is_success() {
             assert_eq!(response.str_field("code"), "sold_out", "{response:?}");
             continue;
         }
-        acknowledged.insert(buyer, format!("Trail Runner - {size}"));
-        if node_count > 1 && acknowledged.len() == 10 {
+        acknowledged_sku_by_buyer.insert(buyer, format!("Trail Runner - {size}"));
+        if node_count > 1 && acknowledged_sku_by_buyer.len() == 10 {
             let leader = fixture.cluster.leader_of("trail-runner.41").await;
             fixture.cluster.kill(&[leader]);
         }
     }
 
     // Importing again must not restock or reschedule the sale.
-    fixture.run_expecting(&import, 0, "7 unchanged");
+    fixture.run_expecting(&import_command, 0, "7 unchanged");
     let export = fixture.run_expecting("order export --group trail-runner", 0, "").stdout;
-    let mut exported = BTreeMap::new();
+    let mut exported_sku_by_buyer = BTreeMap::new();
     for row in csv::Reader::from_reader(export.as_bytes()).deserialize() {
         let row: HashMap<String, String> = row.expect("a CSV row");
         assert_eq!(row["quantity"], "1");
@@ -88,14 +88,14 @@ async fn sell_out(node_count: u64) {
             row.values().any(|cell| cell.contains(&format!("{}@shop.example", row["reference"]))),
             "{row:?}"
         );
-        assert_eq!(exported.insert(row["reference"].clone(), row["sku"].clone()), None);
+        assert_eq!(exported_sku_by_buyer.insert(row["reference"].clone(), row["sku"].clone()), None);
     }
-    assert_eq!(exported, acknowledged);
+    assert_eq!(exported_sku_by_buyer, acknowledged_sku_by_buyer);
     for (size, stock, _) in VARIANTS {
         let product = fixture.run_json(&format!("product show trail-runner.{size}"));
         assert_eq!(product["status"], "sold_out");
         assert_eq!(product["current_stock"]["sold"], stock);
-        assert_eq!(exported.values().filter(|sku| product["sku"] == **sku).count(), stock);
+        assert_eq!(exported_sku_by_buyer.values().filter(|sku| product["sku"] == **sku).count(), stock);
     }
     assert_eq!(fixture.run_json("product show camp-mug")["status"], "scheduled");
 }

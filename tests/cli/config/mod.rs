@@ -1,16 +1,16 @@
 //! Tests configuration parsing, validation errors and warnings.
 
-mod draw;
-mod encodings;
 mod environment;
+mod event_sinks;
 mod jwt;
-mod outbound;
+mod lottery_draw;
+mod outbound_proxy;
 mod payment;
-mod placement;
+mod replica_placement;
 mod reverse_proxy;
 mod sale_page;
 mod single_node;
-mod sinks;
+mod text_encodings;
 mod webhooks;
 
 use std::path::PathBuf;
@@ -18,7 +18,7 @@ use std::path::PathBuf;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::runner::{CliOutput, assert_usage_error, path_str, run_flashsale};
+use crate::cli_runner::{CliOutput, assert_usage_error, path_str, run_flashsale};
 
 /// A valid configuration. The tests depend on its line numbers.
 const VALID_CONFIG: &str = r#"[cluster]
@@ -335,19 +335,23 @@ fn errors_report_line_and_expected_value() {
 
 #[test]
 fn url_passwords_are_never_printed() {
-    let verifier = |url: &str| {
+    let captcha_verifier_config = |url: &str| {
         config_with_limits(&format!("verifier = {{ url = {url}, site_key = \"k\", secret = \"s\" }}"))
     };
-    let webhook = |url: &str| config_with_section("[[webhook]]", &format!("name = \"books\"\nurl = {url}"));
+    let webhook_config =
+        |url: &str| config_with_section("[[webhook]]", &format!("name = \"books\"\nurl = {url}"));
     for (url, expected) in [
         (r#""http://me:hidden@shop.example/""#, "a URL with credentials"),
         (r#""https://me:hidden word@shop.example/""#, "a URL with credentials"),
         (r#""ftp://me:hidden/word@shop.example/""#, "a URL with credentials"),
         (r#"["https://me:hidden@shop.example/"]"#, "the given value"),
     ] {
-        assert_rejected(&[(verifier(url), &[expected]), (webhook(url), &[expected])], &["hidden"]);
+        assert_rejected(
+            &[(captcha_verifier_config(url), &[expected]), (webhook_config(url), &[expected])],
+            &["hidden"],
+        );
     }
-    let report = config_report(&verifier(r#""https://me:hidden@shop.example/""#), &[]);
+    let report = config_report(&captcha_verifier_config(r#""https://me:hidden@shop.example/""#), &[]);
     assert_eq!(find_setting(&report, "limits.verifier.url")["value"], "(secret)");
 }
 

@@ -3,10 +3,10 @@
 
 use super::*;
 
-/// Returns the TOML settings of a Stripe account whose API keys have the prefixes `secret` and `publishable`.
-fn account_settings(name: &str, secret: &str, publishable: &str) -> String {
+/// Returns the TOML settings of a Stripe account whose API keys have the prefixes `secret_key_prefix` and `publishable_key_prefix`.
+fn account_settings(name: &str, secret_key_prefix: &str, publishable_key_prefix: &str) -> String {
     format!(
-        "name = \"{name}\"\nsecret_key = \"{secret}_{name}\"\npublishable_key = \"{publishable}_{name}\"\n\
+        "name = \"{name}\"\nsecret_key = \"{secret_key_prefix}_{name}\"\npublishable_key = \"{publishable_key_prefix}_{name}\"\n\
          webhook_secrets = [\"whsec_1\"]\n"
     )
 }
@@ -52,12 +52,15 @@ fn mixed_test_and_live_keys_cause_a_warning() {
 
 #[test]
 fn out_of_range_payment_durations_are_rejected() {
-    let payment = |setting| {
+    let config_with_payment_setting = |setting| {
         config_with_section("[payment]", &format!("{setting}\n[[payment.account]]\n{VALID_ACCOUNT}"))
     };
     let cases: &[(String, &[&str])] = &[
-        (payment("window = \"15m\""), &["`payment.window`", "\"5s\" to \"14m\""]),
-        (payment("event_poll = \"0s\""), &["`payment.event_poll`", "\"100ms\" to \"24h\""]),
+        (config_with_payment_setting("window = \"15m\""), &["`payment.window`", "\"5s\" to \"14m\""]),
+        (
+            config_with_payment_setting("event_poll = \"0s\""),
+            &["`payment.event_poll`", "\"100ms\" to \"24h\""],
+        ),
     ];
     assert_rejected(cases, &[]);
 }

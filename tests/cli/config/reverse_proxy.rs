@@ -21,7 +21,7 @@ fn idle_timeout_defaults_to_the_larger_of_75s_and_client_timeout() {
 
 #[test]
 fn invalid_idle_timeout_and_captcha_settings_are_rejected() {
-    let config_with_verifier = |extra: &str| {
+    let config_with_captcha_verifier = |extra: &str| {
         config_with_limits(&format!(
             "verifier = {{ url = \"https://v.example\", site_key = \"k\", secret = \"s\", {extra} }}"
         ))
@@ -29,10 +29,10 @@ fn invalid_idle_timeout_and_captcha_settings_are_rejected() {
     let cases: &[(String, &[&str])] = &[
         (config_with_limits("idle_timeout = \"0s\""), &["`limits.idle_timeout`", "\"1s\" to \"2h\""]),
         (
-            config_with_verifier("hostnames = [\"https://shop.example\"]"),
+            config_with_captcha_verifier("hostnames = [\"https://shop.example\"]"),
             &["`limits.verifier.hostnames`", "without scheme"],
         ),
-        (config_with_verifier("action = \"\""), &["`limits.verifier.action`"]),
+        (config_with_captcha_verifier("action = \"\""), &["`limits.verifier.action`"]),
     ];
     assert_rejected(cases, &[]);
 }

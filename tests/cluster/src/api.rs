@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::client::{ApiRequest, ApiResponse, ClusterClient, RequestFailure, RetryResult};
 use crate::product::{Product, UNIT_PRICE_CENTS};
-use crate::settings::PROVIDER_ACCOUNT_COUNT;
+use crate::settings::PAYMENT_ACCOUNT_COUNT;
 use crate::wait::wait_until;
 
 /// How long a request is retried. Covers several elections on a loaded machine.
@@ -56,41 +56,52 @@ impl ShardState {
 }
 
 impl ReservationRequest {
-    pub fn new(product: &str, buyer: impl Into<String>, key: impl Into<String>) -> ReservationRequest {
-        ReservationRequest { product: product.to_owned(), buyer: buyer.into(), idempotency_key: key.into() }
+    pub fn new(
+        product: &str,
+        buyer: impl Into<String>,
+        idempotency_key: impl Into<String>,
+    ) -> ReservationRequest {
+        ReservationRequest {
+            product: product.to_owned(),
+            buyer: buyer.into(),
+            idempotency_key: idempotency_key.into(),
+        }
     }
 
     /// Builds the request for one unit.
-    pub fn request(&self) -> ApiRequest {
-        self.request_with_quantity(1)
+    pub fn to_api_request(&self) -> ApiRequest {
+        self.to_api_request_with_quantity(1)
     }
 
     /// Builds the request for `quantity` units, with the same idempotency key.
-    pub fn request_with_quantity(&self, quantity: u32) -> ApiRequest {
+    pub fn to_api_request_with_quantity(&self, quantity: u32) -> ApiRequest {
         let path = format!("/v1/products/{}/reservations", self.product);
         let request = ApiRequest::post(path).buyer(&self.buyer).idempotency_key(&self.idempotency_key);
         request.body(json!({ "quantity": quantity }))
     }
 }
 
-pub fn cancel_request(reservation: &str, buyer: &str) -> ApiRequest {
+pub fn cancel_reservation_request(reservation: &str, buyer: &str) -> ApiRequest {
     ApiRequest::new(Method::DELETE, format!("/v1/reservations/{reservation}")).buyer(buyer)
 }
 
 /// Builds a request that confirms an external payment for a reservation.
-pub fn confirm_request(reservation: &str, buyer: &str) -> ApiRequest {
+pub fn confirm_payment_request(reservation: &str, buyer: &str) -> ApiRequest {
     let body = json!({ "payment_reference": format!("paid-{buyer}"), "amount": UNIT_PRICE_CENTS, "currency": "usd" });
     let request = ApiRequest::post(format!("/v1/reservations/{reservation}/confirm"));
     request.buyer(buyer).idempotency_key(format!("confirm-{reservation}")).with_service_token().body(body)
 }
 
-pub fn refund_request(order: &str, key: &str, body: Value) -> ApiRequest {
-    ApiRequest::post(format!("/v1/orders/{order}/refunds")).with_admin_token().idempotency_key(key).body(body)
+pub fn refund_request(order: &str, idempotency_key: &str, body: Value) -> ApiRequest {
+    ApiRequest::post(format!("/v1/orders/{order}/refunds"))
+        .with_admin_token()
+        .idempotency_key(idempotency_key)
+        .body(body)
 }
 
-pub fn return_units_request(order: &str, key: &str, quantity: u64) -> ApiRequest {
+pub fn return_units_request(order: &str, idempotency_key: &str, quantity: u64) -> ApiRequest {
     let request = ApiRequest::post(format!("/v1/orders/{order}/returns"));
-    request.with_admin_token().idempotency_key(key).body(json!({ "quantity": quantity }))
+    request.with_admin_token().idempotency_key(idempotency_key).body(json!({ "quantity": quantity }))
 }
 
 /// Builds a request that edits a reservation. The request has no buyer id and no token.
@@ -104,9 +115,9 @@ pub fn abandon_payment_request(reservation: &str, buyer: &str) -> ApiRequest {
 }
 
 /// Builds a request that pays for a reservation by card.
-pub fn pay_request(reservation: &str, buyer: &str, key: &str, card: &str) -> ApiRequest {
+pub fn pay_request(reservation: &str, buyer: &str, idempotency_key: &str, card: &str) -> ApiRequest {
     let request = ApiRequest::post(format!("/v1/reservations/{reservation}/payment"));
-    request.buyer(buyer).idempotency_key(key).body(json!({ "payment_method": card }))
+    request.buyer(buyer).idempotency_key(idempotency_key).body(json!({ "payment_method": card }))
 }
 
 impl Api {
@@ -146,16 +157,21 @@ impl Api {
         response.is_success().then_some(response.body)
     }
 
-    pub async fn reservation(&self, node: u64, id: &str, buyer: &str) -> Result<ApiResponse, RequestFailure> {
+    pub async fn fetch_reservation(
+        &self,
+        node: u64,
+        id: &str,
+        buyer: &str,
+    ) -> Result<ApiResponse, RequestFailure> {
         let request = ApiRequest::get(format!("/v1/reservations/{id}")).buyer(buyer);
         self.client.send(node, &request).await
     }
 
-    pub async fn stock(&self, node: u64, product: &str) -> Option<Value> {
+    pub async fn fetch_stock(&self, node: u64, product: &str) -> Option<Value> {
         self.try_fetch_json(node, &ApiRequest::get(format!("/v1/products/{product}/stock"))).await
     }
 
-    pub async fn audit(&self, node: u64) -> Option<Value> {
+    pub async fn fetch_audit(&self, node: u64) -> Option<Value> {
         self.try_fetch_json(node, &ApiRequest::get("/v1/audit").with_admin_token()).await
     }
 
@@ -173,11 +189,11 @@ impl Api {
 
     /// Returns the total number of payment tasks (pending payment provider operations) on `nodes`.
     pub async fn payment_task_count(&self, nodes: &[u64]) -> Option<u64> {
-        let mut tasks = 0;
+        let mut task_count = 0;
         for &node in nodes {
-            tasks += self.metric_sum(node, "flashsale_payment_tasks", "").await?;
+            task_count += self.metric_sum(node, "flashsale_payment_tasks", "").await?;
         }
-        Some(tasks)
+        Some(task_count)
     }
 
     /// Waits until `nodes` have `count` payment tasks in total. A leaderless shard's tasks are not counted.
@@ -197,8 +213,8 @@ impl Api {
     /// changes.
     pub async fn wait_for_first_event_poll(&self) {
         wait_until("node 1 has polled the provider's events", RETRY_TIMEOUT, || async {
-            let polls = self.metric_sum(1, "flashsale_payment_event_polls_total", "completed").await;
-            polls >= Some(u64::from(PROVIDER_ACCOUNT_COUNT))
+            let poll_count = self.metric_sum(1, "flashsale_payment_event_polls_total", "completed").await;
+            poll_count >= Some(u64::from(PAYMENT_ACCOUNT_COUNT))
                 && self.leaders(1).await.first() == Some(&Some(1))
         })
         .await;

@@ -70,7 +70,7 @@ impl AttemptRecord {
             None => AttemptOutcome::Unknown,
         };
         let ReservationRequest { product, buyer, idempotency_key } = attempt;
-        let RetryResult { started_at, finished_at, send_count, is_ambiguous, .. } = *result;
+        let RetryResult { started_at, finished_at, send_count, had_unknown_outcome, .. } = *result;
         let hold_state = HoldState::Held;
         AttemptRecord {
             product,
@@ -79,7 +79,7 @@ impl AttemptRecord {
             started_at,
             finished_at,
             send_count,
-            is_ambiguous,
+            is_ambiguous: had_unknown_outcome,
             outcome,
             hold_state,
             units: 1,
@@ -120,7 +120,7 @@ pub fn count_granted(records: &[AttemptRecord]) -> u64 {
 }
 
 /// Returns the number of requests that had a send with an unknown outcome.
-pub fn count_ambiguous(records: &[AttemptRecord]) -> usize {
+pub fn count_unknown_outcomes(records: &[AttemptRecord]) -> usize {
     records.iter().filter(|record| record.is_ambiguous).count()
 }
 

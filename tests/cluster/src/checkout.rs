@@ -14,8 +14,8 @@ use crate::client::{ApiRequest, http_client_builder};
 use crate::failure_report::Timeline;
 use crate::local_cluster::Cluster;
 use crate::order::timestamp_field;
+use crate::payment_provider::PaymentProviderSimulator;
 use crate::product::Product;
-use crate::provider::ProviderSimulator;
 use crate::rng::TestRng;
 use crate::settings::ClusterSettings;
 use crate::stock_sampler::StockSampler;
@@ -60,7 +60,7 @@ impl TestCard {
     }
 
     /// Makes the cardholder pass a challenge, even if the card does not normally require one.
-    pub const fn passing_auth(self) -> TestCard {
+    pub const fn passing_challenge(self) -> TestCard {
         TestCard { challenge_outcome: Some("succeed"), ..self }
     }
 
@@ -80,20 +80,20 @@ pub struct Customer {
     pub product: String,
     pub buyer: String,
     /// Whether the customer reserves and pays in one request instead of two.
-    pub is_single_request: bool,
+    pub pays_when_reserving: bool,
     pub cards: Vec<TestCard>,
 }
 
 impl Customer {
     /// Creates a customer that reserves and pays in separate requests.
-    pub fn new(product: &str, number: usize, cards: &[TestCard]) -> Customer {
-        let (product, buyer) = (product.to_owned(), format!("customer-{number}"));
-        Customer { product, buyer, is_single_request: false, cards: cards.to_vec() }
+    pub fn new(product: &str, customer_number: usize, cards: &[TestCard]) -> Customer {
+        let (product, buyer) = (product.to_owned(), format!("customer-{customer_number}"));
+        Customer { product, buyer, pays_when_reserving: false, cards: cards.to_vec() }
     }
 
     /// Makes the customer reserve and pay in one request.
-    pub fn with_single_request(self) -> Customer {
-        Customer { is_single_request: true, ..self }
+    pub fn paying_when_reserving(self) -> Customer {
+        Customer { pays_when_reserving: true, ..self }
     }
 
     fn idempotency_key(&self) -> String {
@@ -102,7 +102,7 @@ impl Customer {
 
     /// Builds the customer's reservation or purchase request.
     pub fn reservation_request(&self) -> ApiRequest {
-        let (route, mut body) = match self.cards.first().filter(|_| self.is_single_request) {
+        let (route, mut body) = match self.cards.first().filter(|_| self.pays_when_reserving) {
             Some(card) => ("purchases", card.to_json()),
             None => ("reservations", json!({})),
         };
@@ -134,7 +134,7 @@ pub struct CheckoutClient {
     api: Api,
     timeline: Timeline,
     seed: u64,
-    timeout: Duration,
+    payment_timeout: Duration,
     browser: reqwest::Client,
     in_flight_payments: Arc<AtomicU64>,
 }
@@ -146,15 +146,15 @@ impl CheckoutClient {
             api: cluster.api.clone(),
             timeline: cluster.timeline.clone(),
             seed: cluster.seed,
-            timeout: PAYMENT_TIMEOUT,
+            payment_timeout: PAYMENT_TIMEOUT,
             browser: browser.expect("HTTP client builds"),
             in_flight_payments: Arc::default(),
         }
     }
 
     /// Sets the time allowed for each payment.
-    pub fn with_timeout(self, timeout: Duration) -> CheckoutClient {
-        CheckoutClient { timeout, ..self }
+    pub fn with_timeout(self, payment_timeout: Duration) -> CheckoutClient {
+        CheckoutClient { payment_timeout, ..self }
     }
 
     /// Returns the number of payments whose result is still being polled.
@@ -173,14 +173,15 @@ impl CheckoutClient {
     }
 
     /// Reserves and pays as `customer`. `number` and the test's seed determine which nodes get the requests.
-    pub async fn run(&self, customer: &Customer, number: u64) -> AttemptRecord {
-        let mut rng = TestRng::new(self.seed, number);
+    pub async fn run(&self, customer: &Customer, customer_number: u64) -> AttemptRecord {
+        let mut rng = TestRng::new(self.seed, customer_number);
         let result = self
             .api
             .send_with_retry(rng.pick(&self.api.client.members()), &customer.reservation_request())
             .await;
-        let attempt = ReservationRequest::new(&customer.product, &customer.buyer, customer.idempotency_key());
-        let mut record = AttemptRecord::new(attempt, &result);
+        let reservation_request =
+            ReservationRequest::new(&customer.product, &customer.buyer, customer.idempotency_key());
+        let mut record = AttemptRecord::new(reservation_request, &result);
         if let Some(reservation) = record.reservation().map(str::to_owned) {
             record.hold_state = self.pay(customer, &reservation, &mut rng).await;
         }
@@ -190,7 +191,7 @@ impl CheckoutClient {
     /// Tries the customer's cards in order until one is not declined.
     pub async fn pay(&self, customer: &Customer, reservation: &str, rng: &mut TestRng) -> HoldState {
         for (card_index, &card) in customer.cards.iter().enumerate() {
-            if card_index > 0 || !customer.is_single_request {
+            if card_index > 0 || !customer.pays_when_reserving {
                 let request = customer.payment_request(reservation, card_index, card);
                 let result = self.api.send_with_retry(rng.pick(&self.api.client.members()), &request).await;
                 let status = result.response.as_ref().map(|response| response.status);
@@ -228,7 +229,7 @@ impl CheckoutClient {
         let path = format!("/v1/reservations/{reservation}");
         let poll_request = ApiRequest::get(path).buyer(&customer.buyer);
         let mut last_body = Value::Null;
-        while started_at.elapsed() < self.timeout {
+        while started_at.elapsed() < self.payment_timeout {
             tokio::time::sleep(POLL_INTERVAL).await;
             let result = self.api.send_with_retry(rng.pick(&self.api.client.members()), &poll_request).await;
             let Some(response) = result.response else { continue };
@@ -261,7 +262,8 @@ impl CheckoutClient {
             }
             last_body = response.body;
         }
-        self.timeline.record(format!("{reservation} is not paid within {:?}: {last_body}", self.timeout));
+        self.timeline
+            .record(format!("{reservation} is not paid within {:?}: {last_body}", self.payment_timeout));
         PaymentResult::Unknown
     }
 
@@ -286,16 +288,18 @@ pub const PRODUCT_ID: &str = "shoe";
 /// that samples the stock on every node.
 pub struct CardPaymentFixture {
     pub cluster: Cluster,
-    pub provider: ProviderSimulator,
-    pub checkout: CheckoutClient,
-    pub sampler: StockSampler,
+    pub payment_simulator: PaymentProviderSimulator,
+    pub checkout_client: CheckoutClient,
+    pub stock_sampler: StockSampler,
 }
 
 impl CardPaymentFixture {
     /// Starts a sale of `stock` units. `fault_script` lists the faults that the provider simulator injects.
     pub async fn start(stock: u64, fault_script: &str) -> CardPaymentFixture {
-        CardPaymentFixture::start_with(ClusterSettings::with_provider(), stock, |_| fault_script.to_owned())
-            .await
+        CardPaymentFixture::start_with(ClusterSettings::with_payment_provider(), stock, |_| {
+            fault_script.to_owned()
+        })
+        .await
     }
 
     /// Starts a sale with custom settings and a fault script derived from the test's seed.
@@ -305,11 +309,11 @@ impl CardPaymentFixture {
         fault_script: impl FnOnce(u64) -> String,
     ) -> CardPaymentFixture {
         let mut cluster = Cluster::prepare(settings);
-        let provider = ProviderSimulator::start(&cluster, &fault_script(cluster.seed)).await;
+        let payment_simulator = PaymentProviderSimulator::start(&cluster, &fault_script(cluster.seed)).await;
         cluster.start_all().await;
         cluster.api.put_product(&Product::new(PRODUCT_ID, stock).with_provider_payment()).await;
-        let sampler = StockSampler::start(&cluster.api, stock, || PRODUCT_ID.to_owned());
-        let checkout = CheckoutClient::new(&cluster);
-        CardPaymentFixture { cluster, provider, checkout, sampler }
+        let stock_sampler = StockSampler::start(&cluster.api, stock, || PRODUCT_ID.to_owned());
+        let checkout_client = CheckoutClient::new(&cluster);
+        CardPaymentFixture { cluster, payment_simulator, checkout_client, stock_sampler }
     }
 }

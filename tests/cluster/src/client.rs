@@ -37,7 +37,7 @@ pub struct ApiRequest {
 pub struct ApiResponse {
     pub node: u64,
     pub status: u16,
-    pub is_replay: bool,
+    pub is_idempotent_replay: bool,
     pub body: Value,
 }
 
@@ -55,7 +55,7 @@ pub struct RetryResult {
     /// The final response, or `None` if the deadline passed.
     pub response: Option<ApiResponse>,
     /// Whether any send may have been executed without a final response (a 504, or a lost response).
-    pub is_ambiguous: bool,
+    pub had_unknown_outcome: bool,
     pub send_count: u32,
     pub started_at: Instant,
     pub finished_at: Instant,
@@ -66,9 +66,9 @@ pub struct RetryResult {
 
 #[derive(Clone, Debug)]
 pub struct ClusterClient {
-    nodes: Vec<(u64, SocketAddr)>,
+    node_addresses: Vec<(u64, SocketAddr)>,
     /// Ids of the nodes that are currently cluster members. Clones of the client share this list.
-    members: Arc<Mutex<Vec<u64>>>,
+    member_ids: Arc<Mutex<Vec<u64>>>,
     http: reqwest::Client,
 }
 
@@ -140,27 +140,31 @@ impl ApiResponse {
 
 impl ClusterClient {
     /// Creates a client. All `nodes` are members until [`ClusterClient::set_members`] is called.
-    pub fn new(nodes: Vec<(u64, SocketAddr)>) -> ClusterClient {
-        let members = Arc::new(Mutex::new(nodes.iter().map(|&(node, _)| node).collect()));
+    pub fn new(node_addresses: Vec<(u64, SocketAddr)>) -> ClusterClient {
+        let member_ids = Arc::new(Mutex::new(node_addresses.iter().map(|&(node, _)| node).collect()));
         let http = http_client_builder().timeout(REQUEST_TIMEOUT).build().expect("HTTP client builds");
-        ClusterClient { nodes, members, http }
+        ClusterClient { node_addresses, member_ids, http }
     }
 
     pub fn with_timeout(&self, timeout: Duration) -> ClusterClient {
         let http = http_client_builder().timeout(timeout).build().expect("HTTP client builds");
-        ClusterClient { nodes: self.nodes.clone(), members: Arc::clone(&self.members), http }
+        ClusterClient {
+            node_addresses: self.node_addresses.clone(),
+            member_ids: Arc::clone(&self.member_ids),
+            http,
+        }
     }
 
     pub fn members(&self) -> Vec<u64> {
-        self.members.lock().expect("lock is not poisoned").clone()
+        self.member_ids.lock().expect("lock is not poisoned").clone()
     }
 
     pub fn set_members(&self, nodes: impl IntoIterator<Item = u64>) {
-        *self.members.lock().expect("lock is not poisoned") = nodes.into_iter().collect();
+        *self.member_ids.lock().expect("lock is not poisoned") = nodes.into_iter().collect();
     }
 
     pub fn replace_member(&self, old: u64, new: u64) {
-        let mut members = self.members.lock().expect("lock is not poisoned");
+        let mut members = self.member_ids.lock().expect("lock is not poisoned");
         *members.iter_mut().find(|node| **node == old).expect("node is in the cluster") = new;
         members.sort_unstable();
     }
@@ -169,10 +173,11 @@ impl ClusterClient {
     pub async fn send(&self, node: u64, request: &ApiRequest) -> Result<ApiResponse, RequestFailure> {
         let response = self.build_request(node, request).send().await.map_err(to_failure)?;
         let status = response.status().as_u16();
-        let is_replay = response.headers().get("idempotent-replayed").is_some_and(|value| value == "true");
+        let is_idempotent_replay =
+            response.headers().get("idempotent-replayed").is_some_and(|value| value == "true");
         let body = response.bytes().await.map_err(to_failure)?;
         let body = serde_json::from_slice(&body).unwrap_or(Value::Null);
-        Ok(ApiResponse { node, status, is_replay, body })
+        Ok(ApiResponse { node, status, is_idempotent_replay, body })
     }
 
     /// Sends a request once and returns the raw body, or `None` unless the status is 2xx.
@@ -192,15 +197,15 @@ impl ClusterClient {
         let started_at = Instant::now();
         let mut result = RetryResult {
             response: None,
-            is_ambiguous: false,
+            had_unknown_outcome: false,
             send_count: 0,
             started_at,
             finished_at: started_at,
             first_unavailable_at: None,
             failures: Vec::new(),
         };
-        let start_index = self.nodes.iter().position(|(id, _)| *id == first_node).unwrap_or(0);
-        for (node, _) in self.nodes.iter().cycle().skip(start_index) {
+        let start_index = self.node_addresses.iter().position(|(id, _)| *id == first_node).unwrap_or(0);
+        for (node, _) in self.node_addresses.iter().cycle().skip(start_index) {
             result.send_count += 1;
             match self.send(*node, request).await {
                 Ok(response) if response.is_final() => {
@@ -208,12 +213,12 @@ impl ClusterClient {
                     break;
                 }
                 Ok(response) => {
-                    result.is_ambiguous |= response.status == 504;
+                    result.had_unknown_outcome |= response.status == 504;
                     result.first_unavailable_at.get_or_insert_with(Instant::now);
                     result.failures.push(format!("{node}: {}", response.status));
                 }
                 Err(failure) => {
-                    result.is_ambiguous |= failure.may_have_executed;
+                    result.had_unknown_outcome |= failure.may_have_executed;
                     result.failures.push(format!("{node}: {}", failure.reason));
                 }
             }
@@ -227,7 +232,8 @@ impl ClusterClient {
     }
 
     fn build_request(&self, node: u64, request: &ApiRequest) -> reqwest::RequestBuilder {
-        let (_, address) = self.nodes.iter().find(|(id, _)| *id == node).expect("node is in the cluster");
+        let (_, address) =
+            self.node_addresses.iter().find(|(id, _)| *id == node).expect("node is in the cluster");
         let mut builder =
             self.http.request(request.method.clone(), format!("http://{address}{}", request.path));
         if let Some(buyer) = &request.buyer {

@@ -13,7 +13,7 @@ pub fn is_full_test_run() -> bool {
 }
 
 /// Returns `full` if [`is_full_test_run`], otherwise `short`.
-pub fn by_test_run_length<T>(short: T, full: T) -> T {
+pub fn if_short_run_else<T>(short: T, full: T) -> T {
     if is_full_test_run() { full } else { short }
 }
 
@@ -32,21 +32,21 @@ pub(crate) fn seed() -> u64 {
 pub fn flashsale_binary() -> PathBuf {
     match std::env::var_os("FLASHSALE_BIN") {
         Some(path) => std::path::absolute(path).expect("FLASHSALE_BIN is a path"),
-        None => profile_dir().join("flashsale"),
+        None => cargo_profile_dir().join("flashsale"),
     }
 }
 
 /// Returns a scratch directory in the target directory. The system's temporary directory is avoided because
 /// it may be in memory.
 pub(crate) fn scratch_dir() -> PathBuf {
-    let mut scratch = profile_dir();
+    let mut scratch = cargo_profile_dir();
     scratch.pop();
     scratch.push("tmp");
     std::fs::create_dir_all(&scratch).expect("target directory is writable");
     scratch
 }
 
-fn profile_dir() -> PathBuf {
+fn cargo_profile_dir() -> PathBuf {
     let mut directory = std::env::current_exe().expect("path of the test binary is known");
     directory.pop();
     directory.pop();

@@ -50,8 +50,8 @@ pub fn assert_no_violations(violations: &[String]) {
 /// Installs a panic hook that records each message, so that a long failure report can repeat the message at
 /// its end. Only the first call installs the hook.
 pub(crate) fn record_panics() {
-    static ONCE: Once = Once::new();
-    ONCE.call_once(|| {
+    static INSTALL_HOOK: Once = Once::new();
+    INSTALL_HOOK.call_once(|| {
         let previous_hook = std::panic::take_hook();
         std::panic::set_hook(Box::new(move |panic| {
             LAST_PANIC.set(panic.to_string().chars().take(MESSAGE_CHARS_MAX).collect());

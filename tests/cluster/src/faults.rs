@@ -14,7 +14,7 @@ use crate::settings::NODE_IDS;
 use crate::wait::wait_until_some;
 
 /// Time allowed for an election on a loaded machine.
-const ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
+const LEADER_WAIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The path of the file that holds a node's wall clock offset. All nodes share the machine's clock, so each
 /// node adds its own offset to simulate clock skew.
@@ -139,7 +139,7 @@ impl Cluster {
     /// Waits until one of `nodes` leads `shard`, and returns that node. Only `nodes` are queried. If they
     /// disagree, the answer with the highest Raft term is used.
     pub async fn leader_among(&self, shard: u16, nodes: &[u64]) -> u64 {
-        wait_until_some("the shard has a running leader", ELECTION_TIMEOUT, || async move {
+        wait_until_some("the shard has a running leader", LEADER_WAIT_TIMEOUT, || async move {
             let mut views: Vec<ShardState> = Vec::new();
             for &node in nodes {
                 views.extend(self.api.shard(node, shard).await);

@@ -19,10 +19,10 @@ impl Cluster {
         let mut roles: BTreeMap<u64, NodeRole> =
             self.api.client.members().into_iter().map(|node| (node, role_of(node))).collect();
         roles.extend(nodes.iter().map(|&node| (node, role)));
-        let text = self.settings.to_toml_with_roles(self.ports, &Vec::from_iter(roles));
+        let config_toml = self.settings.to_toml_with_roles(self.ports, &Vec::from_iter(roles));
         for &node in nodes {
             let path = self.file_path(&format!("cluster-with-{node}.toml"));
-            std::fs::write(&path, &text).expect("file is written");
+            std::fs::write(&path, &config_toml).expect("file is written");
             self.joined_nodes.insert(node, (role, path));
             self.start_node(node);
         }

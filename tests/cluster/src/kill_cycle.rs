@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use crate::availability_probe::AvailabilityProbe;
 use crate::local_cluster::Cluster;
-use crate::probe::AvailabilityProbe;
 use crate::rng::TestRng;
 use crate::settings::NODE_IDS;
 use crate::wait::let_time_pass;
@@ -27,7 +27,7 @@ pub struct KillCycle {
     /// Whether one of the killed nodes was the leader of the product's shard.
     pub killed_leader: bool,
     /// Time to recover, measured from when a quorum of nodes was running.
-    pub outage: Duration,
+    pub recovery_time: Duration,
 }
 
 impl KillCycle {
@@ -40,9 +40,9 @@ impl KillCycle {
         product: &str,
         target: KillTarget,
     ) -> KillCycle {
-        let_time_pass(Duration::from_millis(rng.below(KILL_DELAY_MS_MAX))).await;
+        let_time_pass(Duration::from_millis(rng.next_below(KILL_DELAY_MS_MAX))).await;
         let leader = cluster.leader_of(product).await;
-        let victims = match (target, rng.below(10)) {
+        let victims = match (target, rng.next_below(10)) {
             (KillTarget::Leader, _) | (_, 0..4) => vec![leader],
             (_, 4..7) => vec![rng.pick(&NODE_IDS)],
             (_, 7..9) => cluster.other_nodes(rng.pick(&NODE_IDS)).to_vec(),
@@ -50,18 +50,18 @@ impl KillCycle {
         };
         cluster.kill(&victims);
         let mut quorum_running_at = Instant::now();
-        let_time_pass(Duration::from_millis(rng.below(DOWNTIME_MS_MAX))).await;
+        let_time_pass(Duration::from_millis(rng.next_below(DOWNTIME_MS_MAX))).await;
         for &victim in &victims {
             cluster.start_node(victim);
         }
         if victims.len() > 1 {
             quorum_running_at = Instant::now();
         }
-        let outage = probe.assert_recovers(quorum_running_at).await;
+        let recovery_time = probe.assert_recovers(quorum_running_at).await;
         // One time in three, let the next kill happen before the victims are ready.
-        if rng.below(3) > 0 {
+        if rng.next_below(3) > 0 {
             cluster.wait_until_ready().await;
         }
-        KillCycle { killed_leader: victims.contains(&leader), victims, outage }
+        KillCycle { killed_leader: victims.contains(&leader), victims, recovery_time }
     }
 }

@@ -7,11 +7,11 @@ use simulator::{Account, AccountAudit, AuditedDispute, AuditedIntent, IntentStat
 /// A payment intent in the simulator's ledger (its record of all payments). Amounts are in minor units.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LedgerIntent {
-    pub account: String,
+    pub account_id: String,
     pub id: String,
     /// Sequence number across all accounts, starting at 1.
-    pub number: u64,
-    pub reservation: String,
+    pub sequence_number: u64,
+    pub reservation_id: String,
     pub status: IntentStatus,
     pub created_at: SystemTime,
     /// Number of charges, including failed ones.
@@ -37,13 +37,13 @@ impl LedgerIntent {
         account.intents.iter().map(|intent| LedgerIntent::from_audit(&account.account, intent))
     }
 
-    fn from_audit(account: &str, intent: &AuditedIntent) -> LedgerIntent {
-        let pending = intent.refunds.iter().filter(|refund| refund.status == RefundStatus::Pending);
+    fn from_audit(account_id: &str, intent: &AuditedIntent) -> LedgerIntent {
+        let pending_refunds = intent.refunds.iter().filter(|refund| refund.status == RefundStatus::Pending);
         LedgerIntent {
-            account: account.to_owned(),
+            account_id: account_id.to_owned(),
             id: intent.id.clone(),
-            number: intent.order,
-            reservation: intent.metadata.get("reservation").cloned().unwrap_or_default(),
+            sequence_number: intent.order,
+            reservation_id: intent.metadata.get("reservation").cloned().unwrap_or_default(),
             status: intent.status,
             created_at: SystemTime::UNIX_EPOCH + Duration::from_secs(intent.created.unsigned_abs()),
             charge_count: intent.charges.len(),
@@ -51,7 +51,7 @@ impl LedgerIntent {
             amount: intent.amount,
             captured_amount: intent.captured,
             refunded_amount: intent.refunded,
-            pending_refund_amount: pending.map(|refund| refund.amount).sum(),
+            pending_refund_amount: pending_refunds.map(|refund| refund.amount).sum(),
             refund_transition_times: intent
                 .refunds
                 .iter()
@@ -63,7 +63,7 @@ impl LedgerIntent {
 
     /// Returns the number of the intent's account, starting at 1.
     pub fn account_number(&self) -> u16 {
-        self.account.trim_start_matches("acct_1flashsale").parse().expect("a number")
+        self.account_id.trim_start_matches("acct_1flashsale").parse().expect("a number")
     }
 
     /// Returns the secret API key of the intent's account.
@@ -72,7 +72,7 @@ impl LedgerIntent {
     }
 
     /// Returns the captured amount minus refunds.
-    pub fn net_captured(&self) -> i64 {
+    pub fn net_captured_amount(&self) -> i64 {
         self.captured_amount - self.refunded_amount
     }
 
@@ -94,16 +94,16 @@ fn from_unix_ms(ms: i64) -> SystemTime {
 /// Builds an intent for unit tests of the payment checks.
 #[cfg(test)]
 pub(crate) fn test_intent(
-    reservation: &str,
+    reservation_id: &str,
     status: IntentStatus,
     captured_amount: i64,
     refunded_amount: i64,
 ) -> LedgerIntent {
     LedgerIntent {
-        account: "acct".to_owned(),
-        id: format!("pi-{reservation}"),
-        number: 1,
-        reservation: reservation.to_owned(),
+        account_id: "acct".to_owned(),
+        id: format!("pi-{reservation_id}"),
+        sequence_number: 1,
+        reservation_id: reservation_id.to_owned(),
         status,
         created_at: SystemTime::UNIX_EPOCH,
         charge_count: 1,

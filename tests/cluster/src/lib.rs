@@ -3,7 +3,7 @@
 
 mod api;
 mod attempt_record;
-mod beacon;
+mod availability_probe;
 mod checkout;
 mod cli;
 mod client;
@@ -21,10 +21,10 @@ mod membership_changes;
 mod network;
 mod node;
 mod order;
-mod probe;
+mod payment_provider;
+mod payment_provider_api;
 mod product;
-mod provider;
-mod provider_api;
+mod randomness_beacon;
 mod rng;
 mod settings;
 mod small_disk;
@@ -34,28 +34,28 @@ mod tls;
 mod wait;
 
 pub use api::{
-    Api, ReplicaState, ReservationRequest, ShardState, abandon_payment_request, cancel_request,
-    confirm_request, edit_reservation_request, pay_request, refund_request, return_units_request,
+    Api, ReplicaState, ReservationRequest, ShardState, abandon_payment_request, cancel_reservation_request,
+    confirm_payment_request, edit_reservation_request, pay_request, refund_request, return_units_request,
 };
-pub use attempt_record::{AttemptOutcome, AttemptRecord, HoldState, count_ambiguous, count_granted};
-pub use beacon::TestBeacon;
+pub use attempt_record::{AttemptOutcome, AttemptRecord, HoldState, count_granted, count_unknown_outcomes};
+pub use availability_probe::AvailabilityProbe;
 pub use checkout::{CardPaymentFixture, CheckoutClient, Customer, PRODUCT_ID, TestCard};
 pub use cli::{CliOutput, RunningCommand};
 pub use client::{ApiRequest, ApiResponse, ClusterClient, RequestFailure, RetryResult, http_client_builder};
-pub use environment::{by_test_run_length, env_number, flashsale_binary, is_full_test_run};
+pub use environment::{env_number, flashsale_binary, if_short_run_else, is_full_test_run};
 pub use failure_report::{Timeline, assert_no_violations};
 pub use faults::NodeClock;
 pub use kill_cycle::{KillCycle, KillTarget};
 pub use ledger_intent::LedgerIntent;
-pub use load::{BuyerLoad, LoadProfile, run_attempt};
+pub use load::{BuyerLoad, LoadProfile, run_one_buyer};
 pub use local_cluster::Cluster;
 pub use machine_share::MachineShare;
 pub use network::LinkState;
 pub use order::{Order, list_orders, timestamp_field};
-pub use probe::AvailabilityProbe;
+pub use payment_provider::PaymentProviderSimulator;
+pub use payment_provider_api::{ProviderApi, ProviderApiResponse, provider_event_body, stripe_signature};
 pub use product::{Product, UNIT_PRICE_CENTS, shard_of};
-pub use provider::ProviderSimulator;
-pub use provider_api::{ProviderApi, ProviderApiResponse, provider_event_body, stripe_signature};
+pub use randomness_beacon::TestRandomnessBeacon;
 pub use rng::TestRng;
 pub use settings::{ADMIN_TOKEN, ClusterSettings, NODE_IDS, NodeRole, PROVIDER_WEBHOOK_PATH};
 pub use small_disk::SmallDisk;

@@ -8,7 +8,9 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 
 use crate::api::{self, Api, ReservationRequest};
-use crate::attempt_record::{AttemptOutcome, AttemptRecord, HoldState, count_ambiguous, count_granted};
+use crate::attempt_record::{
+    AttemptOutcome, AttemptRecord, HoldState, count_granted, count_unknown_outcomes,
+};
 use crate::client::{ApiRequest, ApiResponse};
 use crate::invariants::check_all_invariants;
 use crate::local_cluster::Cluster;
@@ -23,9 +25,9 @@ pub struct LoadProfile {
     /// Number of concurrent buyers.
     pub buyer_count: u64,
     /// Delay between one buyer finishing and the next starting. Controls the request rate.
-    pub pause: Duration,
+    pub delay_between_buyers: Duration,
     /// Request timeout, after which a buyer retries on another node.
-    pub timeout: Duration,
+    pub request_timeout: Duration,
     /// Percentage of holds that are cancelled.
     pub cancel_percent: u64,
     /// Percentage of holds that are paid for.
@@ -38,8 +40,8 @@ impl Default for LoadProfile {
     fn default() -> LoadProfile {
         LoadProfile {
             buyer_count: 16,
-            pause: Duration::from_millis(20),
-            timeout: Duration::from_secs(6),
+            delay_between_buyers: Duration::from_millis(20),
+            request_timeout: Duration::from_secs(6),
             cancel_percent: 15,
             pay_percent: 25,
             replaces_sold_out_product: true,
@@ -58,7 +60,7 @@ const REFUSALS_PER_PRODUCT: u64 = 40;
 pub struct BuyerLoad {
     shared: Arc<LoadState>,
     buyer_tasks: Vec<JoinHandle<()>>,
-    sampler: Option<StockSampler>,
+    stock_sampler: Option<StockSampler>,
 }
 
 #[derive(Debug)]
@@ -74,18 +76,18 @@ struct LoadState {
     /// Number of sold-out products replaced so far. Locked while the next product is created.
     replacement_count: tokio::sync::Mutex<u64>,
     is_stopping: AtomicBool,
-    skip_pauses: AtomicBool,
-    next_buyer: AtomicU64,
+    skip_delay_between_buyers: AtomicBool,
+    next_buyer_number: AtomicU64,
     grant_count: AtomicU64,
-    recent_refusals: AtomicU64,
-    records: Mutex<Vec<AttemptRecord>>,
+    recent_refusal_count: AtomicU64,
+    request_records: Mutex<Vec<AttemptRecord>>,
 }
 
 impl BuyerLoad {
     pub async fn start(cluster: &Cluster, product: Product, profile: LoadProfile) -> BuyerLoad {
         cluster.api.put_product(&product).await;
         let shared = Arc::new(LoadState {
-            api: cluster.api.with_timeout(profile.timeout),
+            api: cluster.api.with_timeout(profile.request_timeout),
             admin_api: cluster.api.clone(),
             seed: cluster.seed,
             profile,
@@ -93,14 +95,14 @@ impl BuyerLoad {
             first_product: product,
             replacement_count: tokio::sync::Mutex::default(),
             is_stopping: AtomicBool::new(false),
-            skip_pauses: AtomicBool::new(false),
-            next_buyer: AtomicU64::new(0),
+            skip_delay_between_buyers: AtomicBool::new(false),
+            next_buyer_number: AtomicU64::new(0),
             grant_count: AtomicU64::new(0),
-            recent_refusals: AtomicU64::new(0),
-            records: Mutex::default(),
+            recent_refusal_count: AtomicU64::new(0),
+            request_records: Mutex::default(),
         });
         let buyers = (0..profile.buyer_count).map(|_| tokio::spawn(Arc::clone(&shared).run_buyers()));
-        BuyerLoad { buyer_tasks: buyers.collect(), shared, sampler: None }
+        BuyerLoad { buyer_tasks: buyers.collect(), shared, stock_sampler: None }
     }
 
     /// Like [`BuyerLoad::start`], but also reads the product's stock counters periodically. Stopping the load
@@ -114,7 +116,7 @@ impl BuyerLoad {
         let load = BuyerLoad::start(cluster, product, profile).await;
         let shared = Arc::clone(&load.shared);
         BuyerLoad {
-            sampler: Some(StockSampler::start(&cluster.api, stock, move || shared.current_product())),
+            stock_sampler: Some(StockSampler::start(&cluster.api, stock, move || shared.current_product())),
             ..load
         }
     }
@@ -132,12 +134,12 @@ impl BuyerLoad {
 
     /// Returns whether any request has had an unknown outcome, as an injected fault can cause.
     pub fn had_unknown_outcome(&self) -> bool {
-        count_ambiguous(&self.shared.records.lock().expect("lock is not poisoned")) > 0
+        count_unknown_outcomes(&self.shared.request_records.lock().expect("lock is not poisoned")) > 0
     }
 
     /// Removes the delay between buyers.
-    pub fn disable_pauses(&self) {
-        self.shared.skip_pauses.store(true, Relaxed);
+    pub fn disable_delay_between_buyers(&self) {
+        self.shared.skip_delay_between_buyers.store(true, Relaxed);
     }
 
     pub fn current_product(&self) -> String {
@@ -151,10 +153,10 @@ impl BuyerLoad {
         for buyer in self.buyer_tasks {
             buyer.await.expect("buyer task does not panic");
         }
-        if let Some(sampler) = self.sampler {
+        if let Some(sampler) = self.stock_sampler {
             sampler.stop_and_check().await;
         }
-        let records = std::mem::take(&mut *self.shared.records.lock().expect("lock is not poisoned"));
+        let records = std::mem::take(&mut *self.shared.request_records.lock().expect("lock is not poisoned"));
         assert!(count_granted(&records) > 0, "nothing was sold");
         records
     }
@@ -174,16 +176,17 @@ impl LoadState {
 
     async fn run_buyers(self: Arc<LoadState>) {
         while !self.is_stopping.load(Relaxed) {
-            let number = self.next_buyer.fetch_add(1, Relaxed);
+            let buyer_number = self.next_buyer_number.fetch_add(1, Relaxed);
             let product = self.current_product();
             // Buyer ids are limited to 64 characters.
-            let buyer: String = format!("buyer-{number}-of-{product}").chars().take(64).collect();
-            let attempt = ReservationRequest::new(&product, buyer, format!("visit-{number}"));
-            let mut rng = TestRng::new(self.seed, number);
-            let record = run_attempt(&self.api, attempt, self.profile, &mut rng).await;
+            let buyer: String = format!("buyer-{buyer_number}-of-{product}").chars().take(64).collect();
+            let reservation_request =
+                ReservationRequest::new(&product, buyer, format!("visit-{buyer_number}"));
+            let mut rng = TestRng::new(self.seed, buyer_number);
+            let record = run_one_buyer(&self.api, reservation_request, self.profile, &mut rng).await;
             self.add_record(record).await;
-            if !self.skip_pauses.load(Relaxed) {
-                tokio::time::sleep(self.profile.pause).await;
+            if !self.skip_delay_between_buyers.load(Relaxed) {
+                tokio::time::sleep(self.profile.delay_between_buyers).await;
             }
         }
     }
@@ -193,18 +196,18 @@ impl LoadState {
             AttemptOutcome::Granted { .. } => drop(self.grant_count.fetch_add(1, Relaxed)),
             AttemptOutcome::Refused(code) => {
                 assert_eq!(code, "sold_out", "unexpected refusal: {record:?}");
-                let refused = self.recent_refusals.fetch_add(1, Relaxed) + 1;
+                let refusal_count = self.recent_refusal_count.fetch_add(1, Relaxed) + 1;
                 if self.profile.replaces_sold_out_product
-                    && refused >= REFUSALS_PER_PRODUCT
+                    && refusal_count >= REFUSALS_PER_PRODUCT
                     && record.product == self.current_product()
                 {
                     self.replace_sold_out_product(&record.product).await;
-                    self.recent_refusals.store(0, Relaxed);
+                    self.recent_refusal_count.store(0, Relaxed);
                 }
             }
             AttemptOutcome::Unknown => {}
         }
-        self.records.lock().expect("lock is not poisoned").push(record);
+        self.request_records.lock().expect("lock is not poisoned").push(record);
     }
 
     /// Puts a new product on sale, unless another buyer has already replaced `sold_out_product`.
@@ -224,22 +227,25 @@ impl LoadState {
 }
 
 /// Runs one buyer: reserves a unit, then randomly cancels, pays for or keeps the hold.
-pub async fn run_attempt(
+pub async fn run_one_buyer(
     api: &Api,
-    attempt: ReservationRequest,
+    reservation_request: ReservationRequest,
     profile: LoadProfile,
     rng: &mut TestRng,
 ) -> AttemptRecord {
-    let result = api.send_with_retry(rng.pick(&api.client.members()), &attempt.request()).await;
-    let mut record = AttemptRecord::new(attempt, &result);
-    let roll = rng.below(100);
+    let result =
+        api.send_with_retry(rng.pick(&api.client.members()), &reservation_request.to_api_request()).await;
+    let mut record = AttemptRecord::new(reservation_request, &result);
+    let roll = rng.next_below(100);
     let Some(reservation) = record.reservation() else { return record };
     let hold_state = if roll < profile.cancel_percent {
         let response =
-            end_hold(api, &api::cancel_request(reservation, &record.buyer), "cancelled", rng).await;
+            end_hold(api, &api::cancel_reservation_request(reservation, &record.buyer), "cancelled", rng)
+                .await;
         response.map(|_| HoldState::Cancelled)
     } else if roll < profile.cancel_percent + profile.pay_percent {
-        let response = end_hold(api, &api::confirm_request(reservation, &record.buyer), "paid", rng).await;
+        let response =
+            end_hold(api, &api::confirm_payment_request(reservation, &record.buyer), "paid", rng).await;
         response.map(|response| HoldState::Paid { order: response.str_field("order_id").to_owned() })
     } else {
         Some(HoldState::Held)
@@ -250,9 +256,18 @@ pub async fn run_attempt(
 
 /// Sends a request that ends a hold, and asserts that the reservation then has `status`. Returns `None` if
 /// the retries time out with the outcome still unknown.
-async fn end_hold(api: &Api, request: &ApiRequest, status: &str, rng: &mut TestRng) -> Option<ApiResponse> {
+async fn end_hold(
+    api: &Api,
+    request: &ApiRequest,
+    expected_status: &str,
+    rng: &mut TestRng,
+) -> Option<ApiResponse> {
     let result = api.send_with_retry(rng.pick(&api.client.members()), request).await;
     let response = result.response.as_ref()?;
-    assert_eq!((response.status, response.str_field("status")), (200, status), "{request:?}: {result:?}");
+    assert_eq!(
+        (response.status, response.str_field("status")),
+        (200, expected_status),
+        "{request:?}: {result:?}"
+    );
     result.response
 }

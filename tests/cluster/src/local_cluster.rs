@@ -14,10 +14,10 @@ use crate::cli::{CliOutput, RunningCommand};
 use crate::client::ClusterClient;
 use crate::environment::{self, flashsale_binary};
 use crate::failure_report::{self, Timeline};
-use crate::machine_share::ClusterSlot;
+use crate::machine_share::ClusterPermit;
 use crate::network::ProxyNetwork;
 use crate::node::Node;
-use crate::settings::{ADMIN_TOKEN, ClusterSettings, NodeRole, Ports, TLS_DIRECTORY};
+use crate::settings::{ADMIN_TOKEN, ClusterPorts, ClusterSettings, NodeRole, TLS_DIRECTORY};
 use crate::tls::{TlsProxy, run_certs_command};
 use crate::wait::wait_until;
 
@@ -41,7 +41,7 @@ pub struct Cluster {
     pub api: Api,
     pub timeline: Timeline,
     pub nodes: Vec<Node>,
-    pub ports: Ports,
+    pub ports: ClusterPorts,
     pub(super) network: Option<ProxyNetwork>,
     /// Proxies that let plain HTTP clients reach HTTPS nodes.
     _tls_proxies: Vec<TlsProxy>,
@@ -51,7 +51,7 @@ pub struct Cluster {
     pub(super) joined_nodes: BTreeMap<u64, (NodeRole, PathBuf)>,
     // This cluster's reserved share of the machine. It is dropped last, so that a waiting test starts only
     // after this cluster is gone.
-    slot: ClusterSlot,
+    machine_slot: ClusterPermit,
 }
 
 impl Cluster {
@@ -75,7 +75,7 @@ impl Cluster {
     pub async fn install_proxies(&mut self) {
         let nodes = self.settings.initial_nodes();
         let network = ProxyNetwork::start(&nodes, self.ports, self.seed).await;
-        nodes.iter().for_each(|&node| self.node(node).add_env(network.environment(node)));
+        nodes.iter().for_each(|&node| self.node(node).add_env(network.proxy_env_vars(node)));
         self.network = Some(network);
     }
 
@@ -92,9 +92,9 @@ impl Cluster {
     }
 
     /// Starts a stopped node with its own configuration file.
-    pub fn start_node_with_config(&mut self, node: u64, config: &Path) {
-        self.timeline.record(format!("start {node} with {}", config.display()));
-        self.node(node).start(config);
+    pub fn start_node_with_config(&mut self, node: u64, config_path: &Path) {
+        self.timeline.record(format!("start {node} with {}", config_path.display()));
+        self.node(node).start(config_path);
     }
 
     /// Starts stopped nodes and waits until the cluster is ready.
@@ -111,13 +111,14 @@ impl Cluster {
     /// Creates the directory and configuration of a cluster without starting any node.
     pub fn prepare(settings: ClusterSettings) -> Cluster {
         failure_report::record_panics();
-        let slot = ClusterSlot::acquire(settings.machine_share);
+        let machine_slot = ClusterPermit::acquire(settings.machine_share);
         let directory = tempfile::tempdir_in(environment::scratch_dir()).expect("a directory");
-        let ports = Ports::find_free(slot.index);
+        let ports = ClusterPorts::find_free(machine_slot.index);
         std::fs::write(directory.path().join("cluster.toml"), settings.to_toml(ports))
             .expect("file is written");
         let ids = settings.initial_nodes().into_iter().chain(settings.spare_nodes.iter().copied());
-        let nodes = ids.map(|id| Node::new(id, ports.http(id), directory.path(), settings.extra_log_filter));
+        let nodes =
+            ids.map(|id| Node::new(id, ports.http_address(id), directory.path(), settings.extra_log_filter));
         let nodes: Vec<Node> = nodes.collect();
         let mut addresses: Vec<(u64, SocketAddr)> =
             nodes.iter().map(|node| (node.id, node.http_address)).collect();
@@ -143,7 +144,7 @@ impl Cluster {
             directory,
             settings,
             joined_nodes: BTreeMap::new(),
-            slot,
+            machine_slot,
         }
     }
 
@@ -165,7 +166,7 @@ impl Cluster {
 
     /// Rewrites the configuration with `settings` and new ports. Running nodes are unaffected.
     pub fn reconfigure_on_new_ports(&mut self, settings: &ClusterSettings) {
-        self.ports = Ports::find_free(self.slot.index);
+        self.ports = ClusterPorts::find_free(self.machine_slot.index);
         std::fs::write(self.config_path(), settings.to_toml(self.ports)).expect("file is written");
     }
 
@@ -183,9 +184,9 @@ impl Cluster {
         &self,
         name: &'static str,
         nodes: &[u64],
-        has_provider: bool,
+        has_payment_provider: bool,
     ) -> PathBuf {
-        let settings = ClusterSettings { name, has_provider, ..self.settings.clone() };
+        let settings = ClusterSettings { name, has_payment_provider, ..self.settings.clone() };
         let text = settings
             .to_toml_with_nodes(self.ports, nodes)
             .replace("data = \"nodes\"", &format!("data = \"{name}\""));
@@ -234,7 +235,7 @@ impl Cluster {
     pub fn command(&self, program: impl AsRef<Path>, nodes: &[u64]) -> Command {
         let scheme = if self.settings.has_tls { "https" } else { "http" };
         let urls: Vec<_> =
-            nodes.iter().map(|&node| format!("{scheme}://{}", self.ports.http(node))).collect();
+            nodes.iter().map(|&node| format!("{scheme}://{}", self.ports.http_address(node))).collect();
         let mut command = Command::new(program.as_ref());
         command.current_dir(self.directory.path()).env_clear();
         command.env("FLASHSALE_URL", urls.join(",")).env("FLASHSALE_TOKEN", ADMIN_TOKEN);

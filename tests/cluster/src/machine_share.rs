@@ -28,24 +28,24 @@ pub enum MachineShare {
 /// Slots are file locks, so they work across threads and test binaries and are released when the process
 /// exits.
 #[derive(Debug)]
-pub(crate) struct ClusterSlot {
+pub(crate) struct ClusterPermit {
     /// The index of one of the locked slots. It selects the cluster's port range.
     pub(crate) index: u16,
     _locks: Vec<File>,
 }
 
-impl ClusterSlot {
+impl ClusterPermit {
     /// Blocks until the caller has locked enough slots for `share`.
-    pub(crate) fn acquire(share: MachineShare) -> ClusterSlot {
-        let needed = usize::from(match share {
+    pub(crate) fn acquire(share: MachineShare) -> ClusterPermit {
+        let needed_slot_count = usize::from(match share {
             MachineShare::Quarter => SLOT_COUNT / 4,
             MachineShare::Half => SLOT_COUNT / 2,
             MachineShare::Whole => SLOT_COUNT,
         });
         // One caller collects slots at a time. Otherwise two could deadlock with some slots each, and small
         // shares could starve a large one.
-        let queue = open_lock_file("queue");
-        queue.lock().expect("queue file can be locked");
+        let queue_lock_file = open_lock_file("queue");
+        queue_lock_file.lock().expect("queue file can be locked");
         let mut locks = Vec::new();
         loop {
             for index in 0..SLOT_COUNT {
@@ -57,8 +57,8 @@ impl ClusterSlot {
                     Err(TryLockError::WouldBlock) => {}
                     Err(TryLockError::Error(error)) => panic!("cannot lock slot file: {error}"),
                 }
-                if locks.len() == needed {
-                    return ClusterSlot { index, _locks: locks };
+                if locks.len() == needed_slot_count {
+                    return ClusterPermit { index, _locks: locks };
                 }
             }
             std::thread::sleep(POLL_INTERVAL);

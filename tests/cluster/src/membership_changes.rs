@@ -11,13 +11,13 @@ use crate::local_cluster::Cluster;
 use crate::wait::{wait_until_empty, wait_until_some};
 
 /// Time allowed for a membership change, including elections, on a loaded machine.
-const CHANGE_TIMEOUT: Duration = Duration::from_secs(90);
+const MEMBERSHIP_CHANGE_TIMEOUT: Duration = Duration::from_secs(90);
 
 impl Cluster {
     /// Returns the arguments of the command that adds `nodes`.
     pub fn add_node_args(&self, nodes: &[u64]) -> String {
         let nodes: Vec<String> =
-            nodes.iter().map(|&node| format!("{node}={}", self.ports.peer(node))).collect();
+            nodes.iter().map(|&node| format!("{node}={}", self.ports.peer_address(node))).collect();
         format!("cluster add-node {}", nodes.join(" "))
     }
 
@@ -42,8 +42,10 @@ impl Cluster {
 
     /// Starts adding `nodes`, and returns the API's progress report without waiting.
     pub async fn start_adding_nodes(&self, nodes: &[u64]) -> Value {
-        let nodes: Vec<Value> =
-            nodes.iter().map(|&id| json!({ "id": id, "peer": self.ports.peer(id).to_string() })).collect();
+        let nodes: Vec<Value> = nodes
+            .iter()
+            .map(|&id| json!({ "id": id, "peer": self.ports.peer_address(id).to_string() }))
+            .collect();
         self.start_cluster_change(json!({ "type": "add_nodes", "nodes": nodes })).await
     }
 
@@ -60,7 +62,7 @@ impl Cluster {
     /// in progress, and that the cluster consists of exactly those members, all reachable.
     pub async fn wait_for_cluster_change(&self) {
         let members = self.api.client.members();
-        wait_until_empty("every node has seen the end of the change", CHANGE_TIMEOUT, || async {
+        wait_until_empty("every node has seen the end of the change", MEMBERSHIP_CHANGE_TIMEOUT, || async {
             for &node in &members {
                 let status = self
                     .api
@@ -81,19 +83,20 @@ impl Cluster {
     pub async fn voters_by_shard(&self) -> Vec<Vec<u64>> {
         let node = self.api.client.members()[0];
         let shards =
-            wait_until_some("a node reports its shards", CHANGE_TIMEOUT, || self.api.shards(node)).await;
+            wait_until_some("a node reports its shards", MEMBERSHIP_CHANGE_TIMEOUT, || self.api.shards(node))
+                .await;
         shards.into_iter().map(|shard| shard.voters).collect()
     }
 
     /// Returns all events that `node` serves, ordered by id. Returns `None` if a request fails.
     pub async fn fetch_all_events(&self, node: u64) -> Option<Vec<Value>> {
-        let (mut events, mut after) = (Vec::new(), String::new());
+        let (mut events, mut after_param) = (Vec::new(), String::new());
         loop {
             let page = self
                 .api
                 .try_fetch_json(
                     node,
-                    &ApiRequest::get(format!("/v1/events?limit=100{after}")).with_admin_token(),
+                    &ApiRequest::get(format!("/v1/events?limit=100{after_param}")).with_admin_token(),
                 )
                 .await?;
             events.extend_from_slice(page["data"].as_array()?);
@@ -101,7 +104,7 @@ impl Cluster {
                 events.sort_by_cached_key(|event| event["id"].to_string());
                 return Some(events);
             }
-            after = format!("&after={}", page["next_cursor"].as_str()?);
+            after_param = format!("&after={}", page["next_cursor"].as_str()?);
         }
     }
 }
@@ -111,9 +114,9 @@ fn is_change_complete(status: &Value, members: &[u64]) -> bool {
     let nodes = items(&status["nodes"]);
     let is_member = |node: &Value| members.iter().any(|&member| node["id"] == member);
     let is_stable = |shard: &Value| {
-        let voters = items(&shard["members"]);
-        let has_voters_only = voters.iter().all(|member| member["role"] == "voter");
-        !shard["leader"].is_null() && has_voters_only && status["replicas"] == voters.len()
+        let shard_members = items(&shard["members"]);
+        let has_voters_only = shard_members.iter().all(|member| member["role"] == "voter");
+        !shard["leader"].is_null() && has_voters_only && status["replicas"] == shard_members.len()
     };
     status["change"].is_null()
         && nodes.len() == members.len()

@@ -15,12 +15,12 @@ use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
 
 use crate::rng::TestRng;
-use crate::settings::Ports;
+use crate::settings::ClusterPorts;
 
 /// Maximum size of a forwarded chunk.
 const CHUNK_BYTES: usize = 16 << 10;
 /// Chunks buffered per connection and direction. A full buffer applies backpressure to the sender.
-const BUFFERED_CHUNKS: usize = 256;
+const BUFFERED_CHUNKS_MAX: usize = 256;
 /// Minimum extra delay of a chunk that counts as lost. Random jitter is added to it. The delay models TCP
 /// retransmission, so later chunks wait too.
 const RETRANSMIT_MS_MIN: u64 = 40;
@@ -90,7 +90,7 @@ struct LinkProxy {
 
 impl ProxyNetwork {
     /// Starts a healthy proxy for each ordered pair of nodes.
-    pub(crate) async fn start(node_ids: &[u64], ports: Ports, seed: u64) -> ProxyNetwork {
+    pub(crate) async fn start(node_ids: &[u64], ports: ClusterPorts, seed: u64) -> ProxyNetwork {
         let (mut links, fault_counts) = (Vec::new(), Arc::<LinkFaultCounts>::default());
         for &from in node_ids {
             for &to in node_ids.iter().filter(|&&to| to != from) {
@@ -100,7 +100,7 @@ impl ProxyNetwork {
                 let rng = TestRng::new(seed, 100 * from + to);
                 let shaper =
                     TrafficShaper { state: state.subscribe(), rng, fault_counts: Arc::clone(&fault_counts) };
-                let accept_loop = accept_connections(listener, ports.peer(to), shaper);
+                let accept_loop = accept_connections(listener, ports.peer_address(to), shaper);
                 links.push(LinkProxy { from, to, address, state, task: tokio::spawn(accept_loop) });
             }
         }
@@ -108,7 +108,7 @@ impl ProxyNetwork {
     }
 
     /// Returns the environment variables that make `node` connect to its peers through the proxies.
-    pub(crate) fn environment(&self, node: u64) -> Vec<(String, String)> {
+    pub(crate) fn proxy_env_vars(&self, node: u64) -> Vec<(String, String)> {
         let outgoing = self.links.iter().filter(|link| link.from == node);
         outgoing
             .map(|link| (format!("FLASHSALE__NODE__{}__PEER__ADVERTISE", link.to), link.address.to_string()))
@@ -143,7 +143,7 @@ struct TrafficShaper {
 impl TrafficShaper {
     /// Returns a copy with its own random stream.
     fn fork(&mut self) -> TrafficShaper {
-        let rng = TestRng::new(self.rng.below(u64::MAX), 0);
+        let rng = TestRng::new(self.rng.next_below(u64::MAX), 0);
         TrafficShaper { rng, ..self.clone() }
     }
 
@@ -166,13 +166,17 @@ impl TrafficShaper {
         let (now, state) = (Instant::now(), *self.state.borrow());
         match state {
             LinkState::Delayed(delay) => Some(now + delay),
-            LinkState::Lossy { reset_permille, .. } if self.rng.below(1_000) < reset_permille => {
+            LinkState::Lossy { reset_permille, .. } if self.rng.next_below(1_000) < reset_permille => {
                 self.fault_counts.resets.fetch_add(1, Relaxed);
                 None
             }
-            LinkState::Lossy { lost_percent, .. } if self.rng.below(100) < lost_percent => {
+            LinkState::Lossy { lost_percent, .. } if self.rng.next_below(100) < lost_percent => {
                 self.fault_counts.delayed_chunks.fetch_add(1, Relaxed);
-                Some(now + Duration::from_millis(RETRANSMIT_MS_MIN + self.rng.below(RETRANSMIT_JITTER_MS)))
+                Some(
+                    now + Duration::from_millis(
+                        RETRANSMIT_MS_MIN + self.rng.next_below(RETRANSMIT_JITTER_MS),
+                    ),
+                )
             }
             _ => Some(now),
         }
@@ -214,7 +218,7 @@ async fn relay(
     direction: Direction,
     mut shaper: TrafficShaper,
 ) {
-    let (sender, mut chunks) = mpsc::channel::<(Instant, Vec<u8>)>(BUFFERED_CHUNKS);
+    let (sender, mut chunks) = mpsc::channel::<(Instant, Vec<u8>)>(BUFFERED_CHUNKS_MAX);
     let mut write_shaper = shaper.clone();
     let read = async {
         let mut buffer = vec![0; CHUNK_BYTES];

@@ -32,7 +32,7 @@ pub struct Node {
     /// Log filter directives added to the defaults.
     extra_log_filter: Option<&'static str>,
     /// Wrapper command and its arguments, or empty to run the binary directly.
-    launcher: Vec<String>,
+    wrapper_command: Vec<String>,
     environment: Vec<(String, String)>,
     child: Option<(Child, ChildStdin)>,
 }
@@ -50,16 +50,16 @@ impl Node {
             http_address,
             log_path: directory.join(format!("node-{id}.log")),
             extra_log_filter,
-            launcher: Vec::new(),
+            wrapper_command: Vec::new(),
             environment: Vec::new(),
             child: None,
         }
     }
 
-    pub fn start(&mut self, config: &Path) {
+    pub fn start(&mut self, config_path: &Path) {
         assert!(self.child.is_none(), "node {} is already running", self.id);
         let log = OpenOptions::new().create(true).append(true).open(&self.log_path).expect("a log file");
-        let mut command = serve_command(&self.launcher, config, self.id, self.extra_log_filter);
+        let mut command = serve_command(&self.wrapper_command, config_path, self.id, self.extra_log_filter);
         command.envs(self.environment.iter().cloned());
         let mut child = command.stderr(log).spawn().expect("binary starts");
         let stdin = child.stdin.take().expect("stdin is piped");
@@ -67,8 +67,8 @@ impl Node {
     }
 
     /// Sets the wrapper command for later starts.
-    pub fn set_launcher(&mut self, launcher: Vec<String>) {
-        self.launcher = launcher;
+    pub fn set_wrapper_command(&mut self, wrapper_command: Vec<String>) {
+        self.wrapper_command = wrapper_command;
     }
 
     /// Adds environment variables for later starts.
@@ -126,16 +126,16 @@ impl Node {
     }
 
     /// Returns the number of minor page faults.
-    pub fn page_faults(&self) -> u64 {
+    pub fn minor_page_fault_count(&self) -> u64 {
         self.proc_stat_field(10)
     }
 
     /// Returns a field of `/proc/<pid>/stat`, numbered as in `proc_pid_stat(5)`.
-    fn proc_stat_field(&self, field: usize) -> u64 {
+    fn proc_stat_field(&self, field_number: usize) -> u64 {
         let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.pid())).expect("process exists");
         // Field 2 is the command name in parentheses, which may contain spaces.
         let (_, fields) = stat.rsplit_once(')').expect("stat has a command name");
-        fields.split_whitespace().nth(field - 3).and_then(|text| text.parse().ok()).expect("a number")
+        fields.split_whitespace().nth(field_number - 3).and_then(|text| text.parse().ok()).expect("a number")
     }
 
     pub async fn wait_for_exit(&mut self) -> ExitStatus {
@@ -148,11 +148,11 @@ impl Node {
 
     /// Starts the node and waits for it to exit on its own. Its stderr is returned instead of being appended
     /// to its log.
-    pub async fn run_until_exit(&mut self, config: &Path) -> CliOutput {
+    pub async fn run_until_exit(&mut self, config_path: &Path) -> CliOutput {
         let log_path = self.log_path.with_extension("failed-start.log");
-        let (launcher, environment) = (self.launcher.clone(), self.environment.clone());
-        let mut temporary = Node { log_path, launcher, environment, child: None, ..*self };
-        temporary.start(config);
+        let (wrapper_command, environment) = (self.wrapper_command.clone(), self.environment.clone());
+        let mut temporary = Node { log_path, wrapper_command, environment, child: None, ..*self };
+        temporary.start(config_path);
         let status = exit_code(temporary.wait_for_exit().await);
         let stderr = std::fs::read_to_string(&temporary.log_path).expect("log file is readable");
         std::fs::remove_file(&temporary.log_path).expect("log file still exists");
@@ -199,8 +199,13 @@ impl Drop for Node {
 
 /// Builds the `serve` command. It logs at the default level unless `FLASHSALE_LOG` or `extra_log_filter` is
 /// set.
-fn serve_command(launcher: &[String], config: &Path, id: u64, extra_log_filter: Option<&str>) -> Command {
-    let mut command = match launcher {
+fn serve_command(
+    wrapper_command: &[String],
+    config_path: &Path,
+    id: u64,
+    extra_log_filter: Option<&str>,
+) -> Command {
+    let mut command = match wrapper_command {
         [] => Command::new(flashsale_binary()),
         [first, rest @ ..] => {
             let mut command = Command::new(first);
@@ -208,7 +213,7 @@ fn serve_command(launcher: &[String], config: &Path, id: u64, extra_log_filter: 
             command
         }
     };
-    command.arg("serve").arg("--config").arg(config).args(["--leashed", "--node", &id.to_string()]);
+    command.arg("serve").arg("--config").arg(config_path).args(["--leashed", "--node", &id.to_string()]);
     command.stdin(Stdio::piped()).stdout(Stdio::null());
     command.env_clear().env("RUST_BACKTRACE", "1");
     let filters = [

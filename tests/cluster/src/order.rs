@@ -11,7 +11,7 @@ use crate::client::ApiRequest;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Order {
     pub id: String,
-    pub reservation: String,
+    pub reservation_id: String,
     /// Id of the payment intent.
     pub payment_id: String,
     pub amount: i64,
@@ -35,7 +35,7 @@ impl Order {
         let dispute_text = |field: &str| order["dispute"][field].as_str().map(str::to_owned);
         Order {
             id: text("id"),
-            reservation: text("reservation_id"),
+            reservation_id: text("reservation_id"),
             payment_id: text("payment_id"),
             amount: amount("amount"),
             captured_amount: order["captured_amount"].as_i64().unwrap_or(amount("amount")),
@@ -57,13 +57,13 @@ pub fn timestamp_field(object: &Value, field: &str) -> Option<SystemTime> {
 
 /// Lists all orders of a product on `node`. Returns `None` if a request fails.
 pub async fn list_orders(api: &Api, node: u64, product: &str) -> Option<Vec<Order>> {
-    let (mut orders, mut after) = (Vec::new(), String::new());
+    let (mut orders, mut cursor_param) = (Vec::new(), String::new());
     loop {
-        let path = format!("/v1/products/{product}/orders?limit=100{after}");
+        let path = format!("/v1/products/{product}/orders?limit=100{cursor_param}");
         let page = api.try_fetch_json(node, &ApiRequest::get(path).with_admin_token()).await?;
         orders.extend(page["data"].as_array()?.iter().map(Order::from_json));
         match page["next_cursor"].as_str() {
-            Some(cursor) => after = format!("&after={cursor}"),
+            Some(cursor) => cursor_param = format!("&after={cursor}"),
             None => return Some(orders),
         }
     }

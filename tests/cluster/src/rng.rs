@@ -10,7 +10,7 @@ impl TestRng {
         TestRng(seed ^ stream.wrapping_mul(0xd6e8_feb8_6659_fd93))
     }
 
-    pub fn below(&mut self, bound: u64) -> u64 {
+    pub fn next_below(&mut self, bound: u64) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.0;
         mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -19,7 +19,7 @@ impl TestRng {
     }
 
     pub fn pick<T: Copy>(&mut self, items: &[T]) -> T {
-        let index = usize::try_from(self.below(items.len() as u64)).expect("index fits in usize");
+        let index = usize::try_from(self.next_below(items.len() as u64)).expect("index fits in usize");
         items[index]
     }
 }

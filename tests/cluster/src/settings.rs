@@ -6,13 +6,13 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 
 use simulator::Account;
 
-use crate::beacon::TestBeacon;
 use crate::machine_share::{MachineShare, SLOT_COUNT};
 use crate::product::DEFAULT_SHARD_COUNT;
+use crate::randomness_beacon::TestRandomnessBeacon;
 
 /// Node ids of a cluster of the default size.
 pub const NODE_IDS: [u64; 3] = [1, 2, 3];
-pub(crate) const PROVIDER_ACCOUNT_COUNT: u16 = 4;
+pub(crate) const PAYMENT_ACCOUNT_COUNT: u16 = 4;
 /// Certificate directory, relative to the configuration file.
 pub(crate) const TLS_DIRECTORY: &str = "tls";
 
@@ -47,24 +47,24 @@ pub struct ClusterSettings {
     /// Extra lines for the `[limits]` section. That section always turns the per-client rate limits off,
     /// because tests send all their load from one address at full speed.
     pub limits_toml: &'static str,
-    /// Whether the nodes are configured to use a [`super::ProviderSimulator`].
-    pub has_provider: bool,
+    /// Whether the nodes are configured to use a [`super::PaymentProviderSimulator`].
+    pub has_payment_provider: bool,
     /// Interval for rechecking succeeded refunds, which can still fail at the bank. Defaults to one day.
     pub refund_recheck_interval: Option<&'static str>,
     /// Time allowed for a payment. Defaults to two minutes.
     pub payment_window: Option<&'static str>,
     /// Interval for polling the payment provider's events. Defaults to five minutes.
-    pub event_poll_interval: Option<&'static str>,
+    pub payment_event_poll_interval: Option<&'static str>,
     /// URL of a webhook without an event filter.
     pub webhook_url: Option<String>,
     /// URL of a webhook that subscribes only to events about payment disputes and returned goods.
-    pub opt_in_webhook_url: Option<String>,
+    pub filtered_webhook_url: Option<String>,
     /// URL of the outbound proxy. If set, the nodes address the payment simulator as `provider.invalid`
     /// instead of `127.0.0.1`, because calls to a loopback address would bypass the proxy.
     pub proxy_url: Option<String>,
     /// The source of public randomness for lottery draws. If `None`, the nodes are configured for the public
     /// drand service, but get no URLs to fetch from.
-    pub beacon: Option<TestBeacon>,
+    pub randomness_beacon: Option<TestRandomnessBeacon>,
     /// Whether the configuration must also work with the last release of flashsale. If set, the test must not
     /// run a lottery draw. That release rejects the `[draw]` section, and without the section a draw would
     /// contact the public drand servers.
@@ -95,14 +95,14 @@ impl Default for ClusterSettings {
             snapshot_log_bytes: 64 << 20,
             extra_log_filter: None,
             limits_toml: "",
-            has_provider: false,
+            has_payment_provider: false,
             refund_recheck_interval: None,
             payment_window: None,
-            event_poll_interval: None,
+            payment_event_poll_interval: None,
             webhook_url: None,
-            opt_in_webhook_url: None,
+            filtered_webhook_url: None,
             proxy_url: None,
-            beacon: None,
+            randomness_beacon: None,
             supports_released_binary: false,
             spare_nodes: &[],
             has_tls: false,
@@ -125,7 +125,7 @@ impl ClusterSettings {
     }
 
     /// Returns settings for a cluster that runs while no other test cluster does.
-    pub fn whole_machine() -> ClusterSettings {
+    pub fn with_exclusive_machine_use() -> ClusterSettings {
         ClusterSettings { machine_share: MachineShare::Whole, ..ClusterSettings::default() }
     }
 
@@ -136,8 +136,8 @@ impl ClusterSettings {
 
     /// Returns settings with a simulated payment provider. The provider's rate limits keep the load light, so
     /// the cluster reserves only a quarter of the machine.
-    pub fn with_provider() -> ClusterSettings {
-        ClusterSettings { has_provider: true, ..ClusterSettings::light_load() }
+    pub fn with_payment_provider() -> ClusterSettings {
+        ClusterSettings { has_payment_provider: true, ..ClusterSettings::light_load() }
     }
 
     /// Returns the ids of the cluster's initial nodes, including gateways.
@@ -155,30 +155,39 @@ impl ClusterSettings {
     }
 
     /// Renders `cluster.toml`.
-    pub(crate) fn to_toml(&self, ports: Ports) -> String {
+    pub(crate) fn to_toml(&self, ports: ClusterPorts) -> String {
         self.to_toml_with_nodes(ports, &self.initial_nodes())
     }
 
     /// Renders `cluster.toml` with `nodes` as the members.
-    pub fn to_toml_with_nodes(&self, ports: Ports, nodes: &[u64]) -> String {
+    pub fn to_toml_with_nodes(&self, ports: ClusterPorts, nodes: &[u64]) -> String {
         self.to_toml_with_roles(ports, &Vec::from_iter(nodes.iter().map(|&node| (node, self.role(node)))))
     }
 
-    pub(crate) fn to_toml_with_roles(&self, ports: Ports, nodes: &[(u64, NodeRole)]) -> String {
-        let ClusterSettings { name, segment_bytes, snapshot_log_bytes, limits_toml, has_provider, .. } = self;
-        let payment = if *has_provider { payment_section(self, ports) } else { String::new() };
+    pub(crate) fn to_toml_with_roles(&self, ports: ClusterPorts, nodes: &[(u64, NodeRole)]) -> String {
+        let ClusterSettings {
+            name,
+            segment_bytes,
+            snapshot_log_bytes,
+            limits_toml,
+            has_payment_provider,
+            ..
+        } = self;
+        let payment = if *has_payment_provider { payment_section(self, ports) } else { String::new() };
         let tls = format!("\n[tls]\ndirectory = \"{TLS_DIRECTORY}\"\n");
         let tls = if self.has_tls { &tls } else { "" };
         let unfiltered = self.webhook_url.iter().map(|url| webhook_section("shop", url));
-        let opt_in =
-            self.opt_in_webhook_url.iter().map(|url| webhook_section("support", url) + OPT_IN_FILTER);
-        let webhook: String = unfiltered.chain(opt_in).collect();
+        let filtered = self
+            .filtered_webhook_url
+            .iter()
+            .map(|url| webhook_section("support", url) + DISPUTE_AND_RETURN_FILTER);
+        let webhook: String = unfiltered.chain(filtered).collect();
         let proxy = self
             .proxy_url
             .as_ref()
             .map(|url| format!("\n[outbound]\nproxy = \"{url}\"\n"))
             .unwrap_or_default();
-        let draw = match &self.beacon {
+        let draw_section = match &self.randomness_beacon {
             Some(beacon) => beacon.config_section(),
             None if self.supports_released_binary => String::new(),
             None => "\n[draw]\nbeacon_urls = []\n".to_owned(),
@@ -194,7 +203,7 @@ impl ClusterSettings {
              [storage]\ndata = \"nodes\"\nsegment_bytes = {segment_bytes}\nsnapshot_log_bytes = {snapshot_log_bytes}\n\n\
              [auth]\nbuyers = \"open\"\n\n\
              [auth.tokens]\nservice = [\"{SERVICE_TOKEN}\"]\nadmin = [\"{ADMIN_TOKEN}\"]\n\n\
-             [limits]\nunlimited = [\"127.0.0.0/8\"]\nper_buyer = \"off\"\nsuspicious = \"off\"\n{limits_toml}{tls}{payment}{webhook}{proxy}{draw}{node_sections}"
+             [limits]\nunlimited = [\"127.0.0.0/8\"]\nper_buyer = \"off\"\nsuspicious = \"off\"\n{limits_toml}{tls}{payment}{webhook}{proxy}{draw_section}{node_sections}"
         )
     }
 }
@@ -206,19 +215,20 @@ pub(crate) const SERVICE_TOKEN: &str = "service-token-of-a-test";
 pub const PROVIDER_WEBHOOK_PATH: &str = "/v1/webhooks/stripe";
 
 /// Returns the `[payment]` configuration section that points the nodes at the payment provider simulator.
-fn payment_section(settings: &ClusterSettings, ports: Ports) -> String {
+fn payment_section(settings: &ClusterSettings, ports: ClusterPorts) -> String {
     let host = if settings.proxy_url.is_some() { "provider.invalid" } else { "127.0.0.1" };
-    let mut text = format!("\n[payment]\nbase_url = \"http://{host}:{}\"\n", ports.provider().port());
+    let mut text =
+        format!("\n[payment]\nbase_url = \"http://{host}:{}\"\n", ports.payment_provider_address().port());
     let durations = [
         ("refund_recheck", settings.refund_recheck_interval),
         ("window", settings.payment_window),
-        ("event_poll", settings.event_poll_interval),
+        ("event_poll", settings.payment_event_poll_interval),
     ];
     text.extend(durations.into_iter().filter_map(|(key, value)| Some(format!("{key} = \"{}\"\n", value?))));
-    for number in 1..=PROVIDER_ACCOUNT_COUNT {
+    for number in 1..=PAYMENT_ACCOUNT_COUNT {
         let account = Account::numbered(number);
         let (secret, publishable, file) =
-            (account.secret_key, account.publishable_key, webhook_secret_file(number));
+            (account.secret_key, account.publishable_key, webhook_secret_file_name(number));
         write!(
             text,
             "\n[[payment.account]]\nname = \"account-{number}\"\nsecret_key = \"{secret}\"\n\
@@ -230,19 +240,19 @@ fn payment_section(settings: &ClusterSettings, ports: Ports) -> String {
     text
 }
 
-pub(crate) fn webhook_secret_file(account: u16) -> String {
+pub(crate) fn webhook_secret_file_name(account: u16) -> String {
     format!("webhook-{account}.secret")
 }
 
-const OPT_IN_FILTER: &str = "events = [\"dispute\", \"return\"]\n";
+const DISPUTE_AND_RETURN_FILTER: &str = "events = [\"dispute\", \"return\"]\n";
 
 fn webhook_section(name: &str, url: &str) -> String {
-    let key = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
-    format!("\n[[webhook]]\nname = \"{name}\"\nurl = \"{url}\"\nsecrets = [\"{key}\"]\n")
+    let secret = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
+    format!("\n[[webhook]]\nname = \"{name}\"\nurl = \"{url}\"\nsecrets = [\"{secret}\"]\n")
 }
 
-fn node_section(settings: &ClusterSettings, ports: Ports, node: u64, role: NodeRole) -> String {
-    let (http, peer) = (ports.http(node), ports.peer(node));
+fn node_section(settings: &ClusterSettings, ports: ClusterPorts, node: u64, role: NodeRole) -> String {
+    let (http, peer) = (ports.http_address(node), ports.peer_address(node));
     let zone = if settings.has_zones {
         format!("zone = \"zone-{}\"\n", (node - 1) % ZONE_COUNT)
     } else {
@@ -255,43 +265,44 @@ fn node_section(settings: &ClusterSettings, ports: Ports, node: u64, role: NodeR
 }
 
 /// Ports per cluster: two for each possible node and one for the payment provider.
-const PORTS_PER_CLUSTER: u64 = 2 * NODES_MAX + 1;
+const PORTS_PER_CLUSTER: u64 = 2 * NODE_ID_MAX + 1;
 /// Size of each slot's port range. The machine is divided into slots, and a running test cluster locks at
 /// least one. The first slot's range starts at `PORT_MIN`.
 const PORTS_PER_SLOT: u64 = 20_000 / SLOT_COUNT as u64;
 const PORT_MIN: u64 = 10_000;
 /// Highest node id.
-const NODES_MAX: u64 = 12;
+const NODE_ID_MAX: u64 = 12;
 
 /// A cluster's range of ports, stored as its first port.
 #[derive(Clone, Copy, Debug)]
-pub struct Ports(u16);
+pub struct ClusterPorts(u16);
 
-impl Ports {
+impl ClusterPorts {
     /// Finds a range of free ports.
     ///
     /// A killed node must be able to bind its ports again, so nothing else may take them. The range therefore
     /// lies below the ephemeral ports, and does not overlap the ranges of other slots.
-    pub(crate) fn find_free(slot: u16) -> Ports {
+    pub(crate) fn find_free(slot: u16) -> ClusterPorts {
         let base = PORT_MIN + PORTS_PER_SLOT * u64::from(slot);
         let random_first_port =
             || base + RandomState::new().hash_one(0) % (PORTS_PER_SLOT - PORTS_PER_CLUSTER);
-        let mut candidates = (0..1_000).map(|_| Ports(random_first_port().try_into().expect("below 30000")));
-        let all_free = |ports: &Ports| {
+        let mut candidates =
+            (0..1_000).map(|_| ClusterPorts(random_first_port().try_into().expect("below 30000")));
+        let all_free = |ports: &ClusterPorts| {
             (0..PORTS_PER_CLUSTER).all(|offset| TcpListener::bind(ports.address(offset)).is_ok())
         };
         candidates.find(all_free).expect("there are free ports")
     }
 
-    pub fn http(self, node: u64) -> SocketAddr {
+    pub fn http_address(self, node: u64) -> SocketAddr {
         self.address(node - 1)
     }
 
-    pub fn peer(self, node: u64) -> SocketAddr {
-        self.address(NODES_MAX + node - 1)
+    pub fn peer_address(self, node: u64) -> SocketAddr {
+        self.address(NODE_ID_MAX + node - 1)
     }
 
-    pub fn provider(self) -> SocketAddr {
+    pub fn payment_provider_address(self) -> SocketAddr {
         self.address(PORTS_PER_CLUSTER - 1)
     }
 

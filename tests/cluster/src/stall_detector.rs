@@ -45,8 +45,8 @@ impl StallDetector {
 
     pub(crate) fn stall_time_between(&self, from: Instant, to: Instant) -> Duration {
         let history = self.ticker.history.lock().expect("lock is not poisoned");
-        let ongoing = (history.0, to);
-        let stalls = history.1.iter().copied().chain([ongoing]).filter(|stall| is_stall(*stall));
+        let since_last_tick = (history.0, to);
+        let stalls = history.1.iter().copied().chain([since_last_tick]).filter(|stall| is_stall(*stall));
         stalls.map(|(start, end)| end.min(to).saturating_duration_since(start.max(from))).sum()
     }
 }
@@ -68,10 +68,10 @@ impl Ticker {
                 file.rewind().and_then(|()| file.write_all(&[0; 4096])).and_then(|()| file.sync_data());
             written.expect("scratch disk is writable");
             let mut history = self.history.lock().expect("lock is not poisoned");
-            let tick = (history.0, Instant::now());
-            history.0 = tick.1;
-            if is_stall(tick) {
-                history.1.push(tick);
+            let tick_interval = (history.0, Instant::now());
+            history.0 = tick_interval.1;
+            if is_stall(tick_interval) {
+                history.1.push(tick_interval);
             }
         }
     }
@@ -93,10 +93,10 @@ mod tests {
         let history = Mutex::new((at(7_000), stalls));
         let ticker = Arc::new(Ticker { is_stopped: AtomicBool::new(false), history });
         let detector = StallDetector { ticker, thread: None };
-        let stalled = |from: u64, to: u64| detector.stall_time_between(at(from), at(to)).as_millis();
-        assert_eq!(stalled(1_100, 5_000), 0);
-        assert_eq!(stalled(600, 5_500), 1_000);
-        assert_eq!(stalled(0, 7_100), 2_000, "the last tick is recent");
-        assert_eq!(stalled(6_000, 8_000), 1_000, "the next tick is overdue");
+        let stalled_ms = |from: u64, to: u64| detector.stall_time_between(at(from), at(to)).as_millis();
+        assert_eq!(stalled_ms(1_100, 5_000), 0);
+        assert_eq!(stalled_ms(600, 5_500), 1_000);
+        assert_eq!(stalled_ms(0, 7_100), 2_000, "the last tick is recent");
+        assert_eq!(stalled_ms(6_000, 8_000), 1_000, "the next tick is overdue");
     }
 }

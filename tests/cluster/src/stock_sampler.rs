@@ -18,19 +18,19 @@ pub struct StockSampler {
 }
 
 impl StockSampler {
-    /// Starts sampling the product whose id `current_product` returns. Its total stock must be `total_units`.
+    /// Starts sampling the product whose id `current_product_id` returns. Its total stock must be `total_units`.
     pub fn start(
         api: &Api,
         total_units: u64,
-        current_product: impl Fn() -> String + Send + Sync + 'static,
+        current_product_id: impl Fn() -> String + Send + Sync + 'static,
     ) -> StockSampler {
         let api = api.with_timeout(REQUEST_TIMEOUT);
         let task = BackgroundTask::spawn(|stop| async move {
             let mut samples = Vec::new();
             while !stop.is_set() {
-                let product = current_product();
+                let product = current_product_id();
                 for node in api.client.members() {
-                    let stock = api.stock(node, &product).await;
+                    let stock = api.fetch_stock(node, &product).await;
                     samples.extend(stock.map(|stock| StockSample::from_json(node, &product, &stock)));
                 }
                 tokio::time::sleep(POLL_INTERVAL).await;

@@ -18,11 +18,11 @@ use tokio_rustls::TlsConnector;
 
 use crate::environment::flashsale_binary;
 
-pub fn run_certs_command(config: &Path, args: &[&str]) {
+pub fn run_certs_command(config_path: &Path, args: &[&str]) {
     let output = Command::new(flashsale_binary())
         .arg("certs")
         .arg("--config")
-        .arg(config)
+        .arg(config_path)
         .args(args)
         .env_clear()
         .output();
@@ -38,13 +38,13 @@ pub(super) struct TlsProxy {
 }
 
 impl TlsProxy {
-    /// Starts a proxy to `node`. The trusted certificates are read from `ca` for each connection.
-    pub(super) fn start(node: SocketAddr, ca: PathBuf) -> TlsProxy {
+    /// Starts a proxy to `node_address`. The trusted certificates are read from `ca_path` for each connection.
+    pub(super) fn start(node_address: SocketAddr, ca_path: PathBuf) -> TlsProxy {
         let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a free port");
         let address = listener.local_addr().expect("listener is bound");
         listener.set_nonblocking(true).expect("socket supports non-blocking mode");
         let listener = TcpListener::from_std(listener).expect("a runtime");
-        TlsProxy { address, task: tokio::spawn(accept_connections(listener, node, ca)) }
+        TlsProxy { address, task: tokio::spawn(accept_connections(listener, node_address, ca_path)) }
     }
 }
 
@@ -54,44 +54,50 @@ impl Drop for TlsProxy {
     }
 }
 
-async fn accept_connections(listener: TcpListener, node: SocketAddr, ca: PathBuf) {
+async fn accept_connections(listener: TcpListener, node_address: SocketAddr, ca_path: PathBuf) {
     let mut connections = JoinSet::new();
     loop {
         let (client, _) = listener.accept().await.expect("accept succeeds");
         while connections.try_join_next().is_some() {}
-        let ca = ca.clone();
+        let ca_path = ca_path.clone();
         // If the upstream connection fails, the client connection is closed too.
-        connections.spawn(async move { forward(client, node, &ca).await.ok() });
+        connections.spawn(async move { forward(client, node_address, &ca_path).await.ok() });
     }
 }
 
-async fn forward(mut client: TcpStream, node: SocketAddr, ca: &Path) -> io::Result<()> {
+async fn forward(mut client: TcpStream, node_address: SocketAddr, ca_path: &Path) -> io::Result<()> {
     client.set_nodelay(true)?;
-    let upstream = TcpStream::connect(node).await?;
+    let upstream = TcpStream::connect(node_address).await?;
     upstream.set_nodelay(true)?;
-    let connector = tls_connector(ca, None, &[b"http/1.1"]);
-    let mut upstream = connector.connect(node.ip().into(), upstream).await?;
+    let connector = tls_connector(ca_path, None, &[b"http/1.1"]);
+    let mut upstream = connector.connect(node_address.ip().into(), upstream).await?;
     copy_bidirectional(&mut client, &mut upstream).await.map(drop)
 }
 
-/// Returns a TLS connector that trusts the certificates in `ca` and offers the ALPN `protocols`. `identity`
+/// Returns a TLS connector that trusts the certificates in `ca_path` and offers the ALPN `protocols`. `client_cert_and_key`
 /// is an optional client certificate and key.
-pub fn tls_connector(ca: &Path, identity: Option<[&Path; 2]>, protocols: &[&[u8]]) -> TlsConnector {
-    let certificates = |path: &Path| {
+pub fn tls_connector(
+    ca_path: &Path,
+    client_cert_and_key: Option<[&Path; 2]>,
+    protocols: &[&[u8]],
+) -> TlsConnector {
+    let read_certificates = |path: &Path| {
         let parsed = CertificateDer::pem_file_iter(path).expect("file exists");
         parsed.map(|certificate| certificate.expect("a certificate")).collect::<Vec<_>>()
     };
     let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(certificates(ca));
+    roots.add_parsable_certificates(read_certificates(ca_path));
     let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()
         .expect("ring supports the default versions")
         .with_root_certificates(roots);
-    let mut config = match identity {
+    let mut config = match client_cert_and_key {
         None => config.with_no_client_auth(),
         Some([certificate, key]) => {
             let key = PemObject::from_pem_file(key).expect("a key");
-            config.with_client_auth_cert(certificates(certificate), key).expect("key matches the certificate")
+            config
+                .with_client_auth_cert(read_certificates(certificate), key)
+                .expect("key matches the certificate")
         }
     };
     config.alpn_protocols = protocols.iter().map(|protocol| protocol.to_vec()).collect();

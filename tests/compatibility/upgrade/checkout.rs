@@ -2,49 +2,51 @@
 //! created before the upgrade, and changed after it with commands that only the current build supports.
 
 use cluster::{
-    Api, ApiRequest, Cluster, ClusterSettings, NODE_IDS, Product, ProviderApi, ProviderSimulator, TestCard,
+    Api, ApiRequest, Cluster, ClusterSettings, NODE_IDS, PaymentProviderSimulator, Product, ProviderApi,
+    TestCard,
 };
 use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::{Build, restart_with_build, select_build, wait_for_state_machine_upgrade};
-use crate::cli;
+use crate::cli_runner;
 use crate::recorded_call::{RecordedCall, json_str, record_get, send_as_admin};
-use crate::sale::await_field;
+use crate::sample_sale::await_field;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released binary; run `.ci/extended upgrade`"]
 async fn payments_survive_upgrade_and_new_commands_need_all_nodes_upgraded() {
     let mut cluster = Cluster::prepare(ClusterSettings {
         supports_released_binary: true,
-        ..ClusterSettings::with_provider()
+        ..ClusterSettings::with_payment_provider()
     });
-    let provider = ProviderSimulator::start(&cluster, "").await;
+    let provider = PaymentProviderSimulator::start(&cluster, "").await;
     NODE_IDS.into_iter().for_each(|node| select_build(&mut cluster, node, Build::Released));
     cluster.start_all().await;
     let (api, provider_api) = (&cluster.api.clone(), ProviderApi::new(&cluster));
     api.put_product(&Product { max_per_buyer: 2, ..Product::new("shoe", 10).with_provider_payment() }).await;
-    let order = await_captured_order(api, &purchase(api, "buys", TestCard::GOOD).await).await;
-    verify_cli_reads(&cluster, &order).await;
+    let order_path = await_captured_order(api, &purchase(api, "buys", TestCard::GOOD).await).await;
+    verify_cli_reads(&cluster, &order_path).await;
     // `verify_cli_reads` refunded part of the order. Refund the rest directly at the provider, which the
     // released build does not notice.
     let intent = &provider.ledger()[0];
-    let refund = format!("payment_intent={}", intent.id);
-    provider_api.post(&intent.secret_key(), "/v1/refunds", &refund).await.assert_ok();
-    let held_reservation = create_reservation(api, "holds", "reservations", json!({"quantity": 1})).await;
-    let passing_reservation = purchase(api, "passes", TestCard::AUTH_SUCCEEDS).await;
-    let abandoned_reservation = purchase(api, "abandons", TestCard::AUTH_ABANDONED).await;
-    await_field(api, 1, &abandoned_reservation, "/payment/status", "requires_action").await;
-    await_field(api, 1, &passing_reservation, "/payment/status", "requires_action").await;
+    let refund_form = format!("payment_intent={}", intent.id);
+    provider_api.post(&intent.secret_key(), "/v1/refunds", &refund_form).await.assert_ok();
+    let held_reservation_path =
+        create_reservation(api, "holds", "reservations", json!({"quantity": 1})).await;
+    let passing_3ds_path = purchase(api, "passes", TestCard::AUTH_SUCCEEDS).await;
+    let abandoned_3ds_path = purchase(api, "abandons", TestCard::AUTH_ABANDONED).await;
+    await_field(api, 1, &abandoned_3ds_path, "/payment/status", "requires_action").await;
+    await_field(api, 1, &passing_3ds_path, "/payment/status", "requires_action").await;
     let reservation_awaiting_3ds =
-        api.call(1, &ApiRequest::get(&passing_reservation).buyer("passes")).await.body;
+        api.call(1, &ApiRequest::get(&passing_3ds_path).buyer("passes")).await.body;
 
     restart_with_build(&mut cluster, 1, Build::Current).await;
     restart_with_build(&mut cluster, 2, Build::Current).await;
-    let requests = requests_for_new_features(&held_reservation, &abandoned_reservation, &order);
+    let requests = requests_for_new_features(&held_reservation_path, &abandoned_3ds_path, &order_path);
     let read_state = async || {
         let mut state = Vec::new();
-        for path in [&held_reservation, &abandoned_reservation, &order, "/v1/products/shoe"] {
+        for path in [&held_reservation_path, &abandoned_3ds_path, &order_path, "/v1/products/shoe"] {
             let mut object = record_get(api, 1, path).await.response;
             // Ignore this URL, because it contains an access token that depends on the time of the request.
             object["stream_url"].take();
@@ -67,19 +69,19 @@ async fn payments_survive_upgrade_and_new_commands_need_all_nodes_upgraded() {
     let three_d_secure_url =
         json_str(&reservation_awaiting_3ds["payment"]["next_action"]["redirect_to_url"]["url"]);
     provider_api.post("", three_d_secure_url, "outcome=succeed").await;
-    await_captured_order(api, &passing_reservation).await;
+    await_captured_order(api, &passing_3ds_path).await;
     // The upgraded cluster polls the provider's events, and so finds the earlier refund without the `/sync`
     // request that is sent below.
-    let refunded = await_field(api, 1, &order, "/status", "refunded").await;
+    let refunded = await_field(api, 1, &order_path, "/status", "refunded").await;
     assert_eq!(refunded["returned_quantity"], 0);
     for request in requests {
         let response = send_as_admin(api, 3, request.clone()).await;
-        assert!(response.is_success() && !response.is_replay, "{request:?}: {response:?}");
+        assert!(response.is_success() && !response.is_idempotent_replay, "{request:?}: {response:?}");
     }
-    await_field(api, 1, &abandoned_reservation, "/status", "held").await;
-    await_captured_order(api, &held_reservation).await;
-    cli::run_cli(&cluster, "audit").await;
-    cli::run_cli(&cluster, "reconcile --config cluster.toml").await;
+    await_field(api, 1, &abandoned_3ds_path, "/status", "held").await;
+    await_captured_order(api, &held_reservation_path).await;
+    cli_runner::run_cli(&cluster, "audit").await;
+    cli_runner::run_cli(&cluster, "reconcile --config cluster.toml").await;
 }
 
 /// Returns one request for each checkout feature that works only after all nodes are upgraded.
@@ -105,10 +107,10 @@ fn requests_for_new_features(held_path: &str, awaiting_3ds_path: &str, order_pat
 }
 
 /// Checks that the current CLI accepts the released server's responses, which lack the fields added since.
-async fn verify_cli_reads(cluster: &Cluster, order: &str) {
-    let id = order.trim_start_matches("/v1/orders/");
-    cli::run_cli(cluster, &format!("order refund {id} --amount 100")).await;
-    await_field(&cluster.api, 1, order, "/status", "partially_refunded").await;
+async fn verify_cli_reads(cluster: &Cluster, order_path: &str) {
+    let id = order_path.trim_start_matches("/v1/orders/");
+    cli_runner::run_cli(cluster, &format!("order refund {id} --amount 100")).await;
+    await_field(&cluster.api, 1, order_path, "/status", "partially_refunded").await;
     for (args, expected) in [
         (&*format!("order show {id}"), "1.00 USD"),
         ("order list", id),
@@ -116,7 +118,7 @@ async fn verify_cli_reads(cluster: &Cluster, order: &str) {
         ("audit", "audit passed"),
         ("reconcile --config cluster.toml", "no differences: 1 orders"),
     ] {
-        let output = cli::run_cli(cluster, args).await;
+        let output = cli_runner::run_cli(cluster, args).await;
         assert!(output.contains(expected), "{args}: {output}");
     }
 }
@@ -135,9 +137,9 @@ async fn purchase(api: &Api, buyer: &str, card: TestCard) -> String {
 }
 
 /// Waits until the reservation is paid and its payment is captured. Returns the order's path.
-async fn await_captured_order(api: &Api, reservation: &str) -> String {
-    let paid = await_field(api, 1, reservation, "/status", "paid").await;
-    let order = format!("/v1/orders/{}", json_str(&paid["order_id"]));
-    await_field(api, 1, &order, "/capture", "captured").await;
-    order
+async fn await_captured_order(api: &Api, reservation_path: &str) -> String {
+    let paid = await_field(api, 1, reservation_path, "/status", "paid").await;
+    let order_path = format!("/v1/orders/{}", json_str(&paid["order_id"]));
+    await_field(api, 1, &order_path, "/capture", "captured").await;
+    order_path
 }

@@ -56,21 +56,23 @@ impl BackdatedSale {
 
     /// Reserves one unit. The reservation has the reference `cart-{key}`, and its metadata has the email
     /// address `{buyer}@example.com`.
-    pub(crate) async fn reserve(&self, product: &str, buyer: &str, key: &str) -> ApiResponse {
+    pub(crate) async fn reserve(&self, product: &str, buyer: &str, idempotency_key: &str) -> ApiResponse {
         let metadata = json!({ "email": format!("{buyer}@example.com") });
-        let body = json!({ "quantity": 1, "reference": format!("cart-{key}"), "metadata": metadata });
+        let body =
+            json!({ "quantity": 1, "reference": format!("cart-{idempotency_key}"), "metadata": metadata });
         let request = ApiRequest::post(format!("/v1/products/{product}/reservations"));
-        self.send(&request.buyer(buyer).idempotency_key(key).body(body)).await
+        self.send(&request.buyer(buyer).idempotency_key(idempotency_key).body(body)).await
     }
 
     /// Buys one unit, and returns the order's id.
-    pub(crate) async fn buy(&self, product: &str, buyer: &str, key: &str) -> String {
-        let held = self.reserve(product, buyer, key).await;
+    pub(crate) async fn buy(&self, product: &str, buyer: &str, idempotency_key: &str) -> String {
+        let held = self.reserve(product, buyer, idempotency_key).await;
         assert_eq!(held.status, 201, "{held:?}");
-        let payment =
-            json!({ "payment_reference": key, "amount": cluster::UNIT_PRICE_CENTS, "currency": "usd" });
-        self.send_expecting_success(&cluster::confirm_request(held.str_field("id"), buyer).body(payment))
-            .await;
+        let payment = json!({ "payment_reference": idempotency_key, "amount": cluster::UNIT_PRICE_CENTS, "currency": "usd" });
+        self.send_expecting_success(
+            &cluster::confirm_payment_request(held.str_field("id"), buyer).body(payment),
+        )
+        .await;
         let paid = self.get(&format!("/v1/reservations/{}", held.str_field("id"))).await;
         paid["order_id"].as_str().expect("a paid reservation has an order").to_owned()
     }

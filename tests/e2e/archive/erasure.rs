@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::backdated_sale::{BackdatedSale, TIMEOUT, files_under};
 
 /// The id of the buyer to erase. It also appears in the metadata of this buyer's orders.
-const BUYER: &str = "erika-mustermann";
+const ERASED_BUYER: &str = "erika-mustermann";
 
 #[tokio::test]
 async fn erased_buyer_is_removed_from_reads_files_and_snapshots() {
@@ -19,10 +19,10 @@ async fn erased_buyer_is_removed_from_reads_files_and_snapshots() {
     for product in ["shoe.archived", "hat", "running"] {
         sale.put_product(product, json!({})).await;
     }
-    // `BUYER`'s first order will stay in memory. The second will share an archive file with Bob's order, and
+    // `ERASED_BUYER`'s first order will stay in memory. The second will share an archive file with Bob's order, and
     // the third will be alone in its archive file.
     for product in ["shoe.closed", "shoe.archived", "hat"] {
-        sale.buy(product, BUYER, product).await;
+        sale.buy(product, ERASED_BUYER, product).await;
     }
     sale.buy("shoe.archived", "bob", "archived").await;
     sale.buy("running", "bob", "running").await;
@@ -34,23 +34,23 @@ async fn erased_buyer_is_removed_from_reads_files_and_snapshots() {
         })
         .await;
     }
-    assert!(event_feed_text(&sale, 1).await.contains(BUYER));
+    assert!(event_feed_text(&sale, 1).await.contains(ERASED_BUYER));
 
     sale.cluster.run_cli(&NODE_IDS, "buyer erase bob").await.assert_fails(1, "running sale");
     for _repeat in 0..2 {
-        sale.cluster.run_cli(&NODE_IDS, &format!("buyer erase {BUYER}")).await.assert_success();
+        sale.cluster.run_cli(&NODE_IDS, &format!("buyer erase {ERASED_BUYER}")).await.assert_success();
     }
-    for order in orders.iter_mut().filter(|order| order["buyer_id"] == BUYER) {
+    for order in orders.iter_mut().filter(|order| order["buyer_id"] == ERASED_BUYER) {
         (order["buyer_id"], order["metadata"]) = (json!("[erased]"), json!({}));
     }
     for node in NODE_IDS {
         assert_eq!(sale.all_orders(node).await, orders, "only the id and metadata change");
         assert_eq!(
-            sale.list_all_pages(node, &ApiRequest::get("/v1/orders").buyer(BUYER)).await,
+            sale.list_all_pages(node, &ApiRequest::get("/v1/orders").buyer(ERASED_BUYER)).await,
             Vec::<Value>::new()
         );
         let events = event_feed_text(&sale, node).await;
-        assert!(!events.contains(BUYER) && events.contains("bob@example.com"), "{events}");
+        assert!(!events.contains(ERASED_BUYER) && events.contains("bob@example.com"), "{events}");
     }
     for dir in ["archive", "snapshots"] {
         wait_until_empty(&format!("{dir} lacks the buyer"), TIMEOUT, || ready(files_with_buyer(&sale, dir)))
@@ -61,7 +61,7 @@ async fn erased_buyer_is_removed_from_reads_files_and_snapshots() {
     sale.cluster.kill(&NODE_IDS);
     sale.cluster.start_all().await;
     assert_eq!(sale.all_orders(2).await, orders);
-    assert!(!event_feed_text(&sale, 2).await.contains(BUYER));
+    assert!(!event_feed_text(&sale, 2).await.contains(ERASED_BUYER));
 }
 
 /// Returns the text of the whole event feed.
@@ -73,7 +73,8 @@ async fn event_feed_text(sale: &BackdatedSale, node: u64) -> String {
 
 /// Returns the files that contain the buyer's id, under `dir` in the data directory of any node.
 fn files_with_buyer(sale: &BackdatedSale, dir: &str) -> Vec<String> {
-    let has_buyer = |bytes: Vec<u8>| bytes.windows(BUYER.len()).any(|window| window == BUYER.as_bytes());
+    let has_buyer =
+        |bytes: Vec<u8>| bytes.windows(ERASED_BUYER.len()).any(|window| window == ERASED_BUYER.as_bytes());
     let files = NODE_IDS.into_iter().flat_map(|node| files_under(&sale.cluster.data_dir(node).join(dir)));
     files
         .filter(|path| std::fs::read(path).is_ok_and(has_buyer))

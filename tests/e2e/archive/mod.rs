@@ -2,6 +2,6 @@
 
 pub(crate) mod backdated_sale;
 mod erasure;
-mod late_changes;
 mod reads;
+mod refunds_and_disputes;
 mod repair;

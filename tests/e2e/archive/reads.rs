@@ -33,14 +33,14 @@ async fn order_reads_are_unchanged_by_archiving() {
         format!("/v1/orders/{}/refunds?after={}", orders[0], id_of(&newer_refund)),
         format!("/v1/refunds/{}", id_of(&older_refund)),
     ];
-    let before = read_lists_and_paths(&sale, 1, &read_paths).await;
+    let before = read_order_lists_and_paths(&sale, 1, &read_paths).await;
     assert_eq!(before[0].as_array().map(Vec::len), Some(16));
     let export = sale.cluster.run_cli(&NODE_IDS, "order export").await.stdout;
     assert_eq!(export.lines().count(), 17, "{export}");
 
     sale.archive_and_advance_clocks(&products[..3], 12).await;
     for node in NODE_IDS {
-        assert_eq!(read_lists_and_paths(&sale, node, &read_paths).await, before, "node {node}");
+        assert_eq!(read_order_lists_and_paths(&sale, node, &read_paths).await, before, "node {node}");
     }
     assert_eq!(sale.cluster.run_cli(&NODE_IDS, "order export").await.stdout, export);
     assert_eq!(sale.send(&ApiRequest::get(&read_paths[0]).buyer("ann")).await.status, 200);
@@ -48,12 +48,12 @@ async fn order_reads_are_unchanged_by_archiving() {
     // The archive's index stores only part of each order id. Change a real id outside that part, to get an
     // unknown id that the index still matches.
     let (head, tail) = orders[0].split_at(24);
-    let unknown = format!("{head}{}{}", if tail.starts_with('0') { '1' } else { '0' }, &tail[1..]);
+    let unknown_id = format!("{head}{}{}", if tail.starts_with('0') { '1' } else { '0' }, &tail[1..]);
     assert_eq!(
-        sale.send(&ApiRequest::get(format!("/v1/orders/{unknown}")).with_admin_token()).await.status,
+        sale.send(&ApiRequest::get(format!("/v1/orders/{unknown_id}")).with_admin_token()).await.status,
         404
     );
-    assert_eq!(sale.send(&cluster::refund_request(&unknown, "unknown", json!({}))).await.status, 404);
+    assert_eq!(sale.send(&cluster::refund_request(&unknown_id, "unknown", json!({}))).await.status, 404);
     sale.assert_clean_audit().await;
 
     // Paging must continue correctly if orders leave the archive between two pages. Returning a purchased
@@ -62,12 +62,12 @@ async fn order_reads_are_unchanged_by_archiving() {
     for id in &ids[5..7] {
         sale.send_expecting_success(&cluster::return_units_request(id, id, 1)).await;
     }
-    let rest = sale.get(&format!("/v1/orders?limit=100&consistent=true&after={}", ids[5])).await;
-    assert_eq!(Vec::from_iter(rest["data"].as_array().expect("JSON array").iter().map(id_of)), ids[6..]);
+    let next_page = sale.get(&format!("/v1/orders?limit=100&consistent=true&after={}", ids[5])).await;
+    assert_eq!(Vec::from_iter(next_page["data"].as_array().expect("JSON array").iter().map(id_of)), ids[6..]);
 }
 
-async fn read_lists_and_paths(sale: &BackdatedSale, node: u64, read_paths: &[String]) -> Vec<Value> {
-    let lists = [
+async fn read_order_lists_and_paths(sale: &BackdatedSale, node: u64, read_paths: &[String]) -> Vec<Value> {
+    let list_requests = [
         ApiRequest::get("/v1/orders").with_admin_token(),
         ApiRequest::get("/v1/orders").buyer("ann"),
         ApiRequest::get("/v1/orders?group=shoe").buyer("ann"),
@@ -77,7 +77,7 @@ async fn read_lists_and_paths(sale: &BackdatedSale, node: u64, read_paths: &[Str
         ApiRequest::get("/v1/products/hat/orders").with_admin_token(),
     ];
     let mut results = Vec::new();
-    for list in &lists {
+    for list in &list_requests {
         let orders = sale.list_all_pages(node, list).await;
         assert!(!orders.is_empty(), "{list:?}");
         results.push(orders.into());
@@ -117,7 +117,7 @@ async fn list_order_ids(sale: &BackdatedSale) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn archived_orders_count_against_the_group_limit() {
+async fn archived_orders_count_against_buyer_limit_of_product_group() {
     let mut sale = BackdatedSale::start(ClusterSettings::light_load()).await;
     for product in ["tour.early", "tour.late"] {
         sale.put_product(product, json!({ "max_per_buyer": 1, "max_per_buyer_in_group": 1 })).await;

@@ -12,8 +12,8 @@ use super::backdated_sale::{BackdatedSale, TIMEOUT, id_of};
 async fn start_archived_sale(settings: ClusterSettings) -> (BackdatedSale, Vec<Value>) {
     let mut sale = BackdatedSale::start(settings).await;
     sale.put_product("shoe", json!({})).await;
-    for key in ["a", "b", "c"] {
-        sale.buy("shoe", "ann", key).await;
+    for idempotency_key in ["a", "b", "c"] {
+        sale.buy("shoe", "ann", idempotency_key).await;
     }
     let orders = sale.all_orders(1).await;
     sale.archive_and_advance_clocks(&["shoe"], 3).await;
@@ -113,7 +113,8 @@ async fn replacement_node_copies_the_archive() {
         sale.cluster.api.client.send(4, &health_check).await.is_ok()
     })
     .await;
-    let replace_command = format!("cluster replace --old 2 --new 4 --peer {}", sale.cluster.ports.peer(4));
+    let replace_command =
+        format!("cluster replace --old 2 --new 4 --peer {}", sale.cluster.ports.peer_address(4));
     sale.cluster.run_cli(&[1, 3], &replace_command).await.assert_success();
     assert_eq!(sale.archive_files(4, "shoe").len(), 1, "a node has the files before it votes");
     assert_serves_orders(&sale, 4, &orders).await;

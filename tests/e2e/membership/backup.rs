@@ -14,8 +14,8 @@ use serde_json::{Value, json};
 
 const STOCK: u64 = 80;
 
-async fn restore(cluster: &Cluster, config: &str) -> CliOutput {
-    cluster.run_cli(&[1], &format!("restore --from backup --config {config}")).await
+async fn restore(cluster: &Cluster, config_file_name: &str) -> CliOutput {
+    cluster.run_cli(&[1], &format!("restore --from backup --config {config_file_name}")).await
 }
 
 /// Sends a request to the waiting-room queue of the product group `coat` for each of three buyers. Returns
@@ -40,18 +40,20 @@ fn assert_private(dir: &Path) {
 async fn check_backup_errors(cluster: &Cluster) {
     cluster.run_cli(&[1], "backup --out backup").await.assert_fails(2, "is not empty");
 
-    let interrupted = cluster.file_path("interrupted");
-    std::fs::create_dir(&interrupted).expect("create directory");
-    std::fs::write(interrupted.join("shard-00000.snapshot"), "half of it").expect("write file");
+    let interrupted_backup_dir = cluster.file_path("interrupted");
+    std::fs::create_dir(&interrupted_backup_dir).expect("create directory");
+    std::fs::write(interrupted_backup_dir.join("shard-00000.snapshot"), "half of it").expect("write file");
     cluster.run_cli(&[1], "backup --out interrupted").await.assert_fails(2, "contains an interrupted backup");
 
     // Node 4 is not running.
     let run = cluster.run_cli(&[4], "backup --out unanswered").await;
     assert!(run.status == 1 && !cluster.file_path("unanswered").exists(), "{run:?}");
 
-    let mut limited = cluster.command("/bin/sh", &[1]);
-    limited.args(["-c", r#"ulimit -f 0 && exec "$0" backup --out too-large"#]).arg(flashsale_binary());
-    RunningCommand::spawn(&mut limited).wait().await.assert_fails(1, "File too large");
+    let mut size_limited_backup = cluster.command("/bin/sh", &[1]);
+    size_limited_backup
+        .args(["-c", r#"ulimit -f 0 && exec "$0" backup --out too-large"#])
+        .arg(flashsale_binary());
+    RunningCommand::spawn(&mut size_limited_backup).wait().await.assert_fails(1, "File too large");
 }
 
 #[tokio::test]
@@ -63,11 +65,12 @@ async fn backup_under_load_restores_all_acknowledged_writes() {
     cluster.run_cli(&[2, 1, 3], "backup --out early").await.assert_success();
     let load = BuyerLoad::start(&cluster, Product::new("shoe", STOCK), LoadProfile::default()).await;
     load.wait_for_total_reserved_units(STOCK + 20).await;
-    let records = load.stop().await;
+    let request_records = load.stop().await;
     cluster.api.put_product(&Product::new("coat", STOCK)).await;
-    let queue = json!({ "mode": "queue", "max_active": 1, "admission_seconds": 3_600 });
-    let set_mode = ApiRequest::new(Method::PUT, "/v1/groups/coat/access").with_admin_token().body(queue);
-    assert_eq!(cluster.api.call(1, &set_mode).await.status, 200);
+    let queue_settings = json!({ "mode": "queue", "max_active": 1, "admission_seconds": 3_600 });
+    let enable_queue_request =
+        ApiRequest::new(Method::PUT, "/v1/groups/coat/access").with_admin_token().body(queue_settings);
+    assert_eq!(cluster.api.call(1, &enable_queue_request).await.status, 200);
     request_queue_entries(&cluster, 1, Method::POST).await;
 
     let load = BuyerLoad::start(&cluster, Product::new("boot", 10_000), LoadProfile::default()).await;
@@ -86,19 +89,19 @@ async fn backup_under_load_restores_all_acknowledged_writes() {
         let secret = format!("whsec_of_a_test_{account}");
         std::fs::write(cluster.file_path(&format!("webhook-{account}.secret")), secret).expect("write file");
     }
-    let premature = restore(&cluster, "with-provider.toml").await;
-    premature.assert_one_line_error(1, &["node 1 of cluster \"test\" is still running"]);
+    let premature_restore = restore(&cluster, "with-provider.toml").await;
+    premature_restore.assert_one_line_error(1, &["node 1 of cluster \"test\" is still running"]);
     cluster.kill(&[1, 2, 3]);
-    let restored = cluster.write_other_cluster_config("restored", &[4, 5, 6], false);
+    let restored_config_path = cluster.write_other_cluster_config("restored", &[4, 5, 6], false);
     restore(&cluster, "restored.toml").await.assert_success();
     restore(&cluster, "restored.toml").await.assert_one_line_error(1, &["node-4 already exists"]);
 
     for (old, new) in [(1, 4), (2, 5), (3, 6)] {
         cluster.api.client.replace_member(old, new);
-        cluster.start_node_with_config(new, &restored);
+        cluster.start_node_with_config(new, &restored_config_path);
     }
     cluster.wait_until_ready().await;
-    check_all_invariants(&cluster, &records).await;
+    check_all_invariants(&cluster, &request_records).await;
     let queue_entries = request_queue_entries(&cluster, 4, Method::GET).await;
     assert_eq!(queue_entries, json!([["admitted", null], ["waiting", 1], ["waiting", 2]]));
     let load = BuyerLoad::start(&cluster, Product::new("hat", STOCK), LoadProfile::default()).await;
@@ -106,12 +109,12 @@ async fn backup_under_load_restores_all_acknowledged_writes() {
     // The restored cluster survives a restart of all nodes, because its own log continues from the backup.
     cluster.kill(&[4, 5, 6]);
     for node in [4, 5, 6] {
-        cluster.start_node_with_config(node, &restored);
+        cluster.start_node_with_config(node, &restored_config_path);
     }
     cluster.wait_until_ready().await;
     load.wait_for_reserved_units(20).await;
-    let later_records = load.stop().await;
-    check_cluster_state(&cluster, &later_records).await;
+    let request_records_after_restore = load.stop().await;
+    check_cluster_state(&cluster, &request_records_after_restore).await;
 
     check_corrupt_backup(&cluster, &backup_dir).await;
 }
@@ -121,22 +124,23 @@ async fn check_corrupt_backup(cluster: &Cluster, backup_dir: &Path) {
     cluster.write_other_cluster_config("damaged", &[1, 2, 3], false);
     let assert_refused =
         async |expected: &[&str]| restore(cluster, "damaged.toml").await.assert_one_line_error(1, expected);
-    let file = backup_dir.join("shard-00001.snapshot");
-    let original = std::fs::read(&file).expect("read snapshot");
+    let snapshot_path = backup_dir.join("shard-00001.snapshot");
+    let original = std::fs::read(&snapshot_path).expect("read snapshot");
     let middle = original.len() / 2;
     let mut bytes = original.clone();
     bytes[middle] ^= 0x10;
-    std::fs::write(&file, &bytes).expect("write file");
+    std::fs::write(&snapshot_path, &bytes).expect("write file");
     assert_refused(&["backup/shard-00001.snapshot", "is corrupt at byte"]).await;
     // An intact snapshot file, but from another shard.
-    std::fs::copy(backup_dir.join("shard-00000.snapshot"), &file).expect("copy file");
+    std::fs::copy(backup_dir.join("shard-00000.snapshot"), &snapshot_path).expect("copy file");
     assert_refused(&["of another shard"]).await;
-    std::fs::write(&file, &original).expect("write file");
-    let manifest = backup_dir.join("manifest.json");
-    let text = std::fs::read_to_string(&manifest).expect("read manifest");
-    std::fs::write(&manifest, text.replacen("\"log_index\": ", "\"log_index\": 1", 1)).expect("write file");
+    std::fs::write(&snapshot_path, &original).expect("write file");
+    let manifest_path = backup_dir.join("manifest.json");
+    let text = std::fs::read_to_string(&manifest_path).expect("read manifest");
+    std::fs::write(&manifest_path, text.replacen("\"log_index\": ", "\"log_index\": 1", 1))
+        .expect("write file");
     assert_refused(&["manifest.json", "checksum mismatch"]).await;
-    std::fs::remove_file(&manifest).expect("remove file");
+    std::fs::remove_file(&manifest_path).expect("remove file");
     assert_refused(&["manifest.json"]).await;
     assert!(
         !cluster.file_path("damaged").join("node-1").exists(),

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use cluster::{
     ApiRequest, AttemptRecord, CheckoutClient, Cluster, ClusterSettings, Customer, HoldState, LedgerIntent,
-    Order, Product, ProviderSimulator, TestCard, list_orders, wait_until, wait_until_some,
+    Order, PaymentProviderSimulator, Product, TestCard, list_orders, wait_until, wait_until_some,
 };
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
@@ -68,15 +68,15 @@ fn fault_script() -> String {
 /// The state of the test after all nodes are lost.
 pub(crate) struct ClusterLossScenario {
     pub(crate) cluster: Cluster,
-    pub(crate) provider: ProviderSimulator,
+    pub(crate) payment_simulator: PaymentProviderSimulator,
     /// The results of the buyers who paid before the backup, followed by the result of `payer`'s reservation
     /// request.
-    pub(crate) records: Vec<AttemptRecord>,
+    pub(crate) buyer_results: Vec<AttemptRecord>,
     /// The buyers whose payments were in flight during the backup. They keep retrying.
     pub(crate) in_flight_buyers: JoinHandle<Vec<AttemptRecord>>,
     /// The id of the reservation that `payer` made before the backup and paid after it.
-    pub(crate) hold_id: String,
-    pub(crate) payer: Customer,
+    pub(crate) late_payer_hold_id: String,
+    pub(crate) late_payer: Customer,
     /// An order that was partially refunded after the backup.
     refunded_order: Order,
 }
@@ -86,23 +86,41 @@ impl ClusterLossScenario {
     pub(crate) async fn run() -> ClusterLossScenario {
         let mut cluster = Cluster::prepare(ClusterSettings {
             spare_nodes: &NEW_NODE_IDS,
-            ..ClusterSettings::with_provider()
+            ..ClusterSettings::with_payment_provider()
         });
-        let provider = ProviderSimulator::start(&cluster, &fault_script()).await;
+        let payment_simulator = PaymentProviderSimulator::start(&cluster, &fault_script()).await;
         cluster.start_all().await;
         cluster.api.put_product(&Product::new(PRODUCT, STOCK).with_provider_payment()).await;
         let checkout = CheckoutClient::new(&cluster);
-        let mut records = pay_in_sequence(&checkout, COMPLETED_PAYMENTS).await;
-        let payer = Customer::new(PRODUCT, 100, &[]);
-        records.push(checkout.run(&payer, 100).await);
-        let hold_id =
-            records.last().and_then(AttemptRecord::reservation).expect("reservation is granted").to_owned();
-        wait_for_captures(&cluster, &provider, COMPLETED_PAYMENTS.count()).await;
+        let mut buyer_results = pay_in_sequence(&checkout, COMPLETED_PAYMENTS).await;
+        let late_payer = Customer::new(PRODUCT, 100, &[]);
+        buyer_results.push(checkout.run(&late_payer, 100).await);
+        let late_payer_hold_id = buyer_results
+            .last()
+            .and_then(AttemptRecord::reservation)
+            .expect("reservation is granted")
+            .to_owned();
+        wait_for_captures(&cluster, &payment_simulator, COMPLETED_PAYMENTS.count()).await;
         let in_flight_buyers = spawn_payments(&checkout, IN_FLIGHT_PAYMENTS);
-        back_up(&cluster, &provider).await;
-        let refunded_order = run_after_backup(&cluster, &provider, &checkout, &payer, &hold_id).await;
-        kill_cluster(&mut cluster, &provider, &checkout).await;
-        ClusterLossScenario { cluster, provider, records, in_flight_buyers, hold_id, payer, refunded_order }
+        back_up(&cluster, &payment_simulator).await;
+        let refunded_order = pay_and_refund_after_backup(
+            &cluster,
+            &payment_simulator,
+            &checkout,
+            &late_payer,
+            &late_payer_hold_id,
+        )
+        .await;
+        kill_cluster(&mut cluster, &payment_simulator, &checkout).await;
+        ClusterLossScenario {
+            cluster,
+            payment_simulator,
+            buyer_results,
+            in_flight_buyers,
+            late_payer_hold_id,
+            late_payer,
+            refunded_order,
+        }
     }
 
     /// Restores the backup onto new nodes whose clocks are `ahead_ms` ahead.
@@ -126,22 +144,24 @@ impl ClusterLossScenario {
 
     /// Asserts that `flashsale reconcile` reports exactly the payments with these `numbers`: uncaptured ones
     /// as `held_charge` and the others as `extra_charge`.
-    pub(crate) async fn assert_reconcile_reports(&self, numbers: &[u64]) {
-        let ledger = self.provider.ledger();
-        let intents = ledger.iter().filter(|intent| numbers.contains(&intent.number));
+    pub(crate) async fn assert_reconcile_reports(&self, payment_numbers: &[u64]) {
+        let ledger = self.payment_simulator.ledger();
+        let intents = ledger.iter().filter(|intent| payment_numbers.contains(&intent.sequence_number));
         let kind =
             |intent: &LedgerIntent| if intent.is_uncaptured() { "held_charge" } else { "extra_charge" };
         let expected: BTreeSet<_> =
             intents.map(|intent| (kind(intent).to_owned(), intent.id.clone())).collect();
-        let run = self.cluster.run_cli(&NEW_NODE_IDS, "reconcile --json --config restored.toml").await;
-        let report = run.json();
+        let reconcile_output =
+            self.cluster.run_cli(&NEW_NODE_IDS, "reconcile --json --config restored.toml").await;
+        let report = reconcile_output.json();
         let listed = report["differences"].as_array().into_iter().flatten();
-        let text =
+        let string_field =
             |difference: &Value, field: &str| difference[field].as_str().unwrap_or_default().to_owned();
-        let reported: BTreeSet<_> =
-            listed.map(|difference| (text(difference, "kind"), text(difference, "payment_id"))).collect();
-        assert_eq!(reported, expected, "{run:?}");
-        assert_eq!(run.status, i32::from(!numbers.is_empty()), "{run:?}");
+        let reported: BTreeSet<_> = listed
+            .map(|difference| (string_field(difference, "kind"), string_field(difference, "payment_id")))
+            .collect();
+        assert_eq!(reported, expected, "{reconcile_output:?}");
+        assert_eq!(reconcile_output.status, i32::from(!payment_numbers.is_empty()), "{reconcile_output:?}");
     }
 
     /// Waits until a restored node lists `count` captured orders, and returns them. Also waits for the refund
@@ -160,7 +180,7 @@ impl ClusterLossScenario {
 }
 
 /// Takes the backup while all [`IN_FLIGHT_PAYMENTS`] are in progress.
-async fn back_up(cluster: &Cluster, provider: &ProviderSimulator) {
+async fn back_up(cluster: &Cluster, provider: &PaymentProviderSimulator) {
     let is_authorized = |intent: &LedgerIntent| intent.is_uncaptured();
     wait_until("all payments are in flight and 8 are authorized", PAYMENT_TIMEOUT, || {
         let ledger = provider.ledger();
@@ -197,13 +217,14 @@ fn spawn_payments(checkout: &CheckoutClient, numbers: RangeInclusive<u64>) -> Jo
 
 fn customer(number: u64) -> Customer {
     Customer::new(PRODUCT, usize::try_from(number).expect("number fits in usize"), &[TestCard::GOOD])
-        .with_single_request()
+        .paying_when_reserving()
 }
 
 /// Waits until `count` payments are captured, according to both the provider and the old cluster.
-async fn wait_for_captures(cluster: &Cluster, provider: &ProviderSimulator, count: usize) {
+async fn wait_for_captures(cluster: &Cluster, provider: &PaymentProviderSimulator, count: usize) {
     wait_until("the payments are captured", PAYMENT_TIMEOUT, || async {
-        let captured_count = provider.ledger().iter().filter(|intent| intent.net_captured() > 0).count();
+        let captured_count =
+            provider.ledger().iter().filter(|intent| intent.net_captured_amount() > 0).count();
         let listed = list_orders(&cluster.api, OLD_NODE_IDS[0], PRODUCT).await.unwrap_or_default();
         captured_count == count
             && listed.iter().filter(|order| order.capture_status == "captured").count() == count
@@ -213,9 +234,9 @@ async fn wait_for_captures(cluster: &Cluster, provider: &ProviderSimulator, coun
 
 /// Runs the activity after the backup: an existing hold is paid, new buyers pay, half of the in-flight
 /// payments complete, and one order is partially refunded. Returns that order.
-async fn run_after_backup(
+async fn pay_and_refund_after_backup(
     cluster: &Cluster,
-    provider: &ProviderSimulator,
+    provider: &PaymentProviderSimulator,
     checkout: &CheckoutClient,
     payer: &Customer,
     hold_id: &str,
@@ -232,7 +253,7 @@ async fn run_after_backup(
     let first_intent = provider
         .ledger()
         .into_iter()
-        .find(|intent| intent.number == *COMPLETED_PAYMENTS.start())
+        .find(|intent| intent.sequence_number == *COMPLETED_PAYMENTS.start())
         .expect("first intent exists");
     let orders = list_orders(&cluster.api, OLD_NODE_IDS[0], PRODUCT).await.expect("list orders");
     let order = orders
@@ -271,11 +292,11 @@ pub(crate) async fn pay(cluster: &Cluster, payer: &Customer, hold_id: &str) -> V
 }
 
 /// Kills all nodes just after the provider has authorized the [`LOST_AUTHORIZED_PAYMENTS`].
-async fn kill_cluster(cluster: &mut Cluster, provider: &ProviderSimulator, checkout: &CheckoutClient) {
+async fn kill_cluster(cluster: &mut Cluster, provider: &PaymentProviderSimulator, checkout: &CheckoutClient) {
     let interrupted = spawn_payments(checkout, LOST_AUTHORIZED_PAYMENTS);
     wait_until("the last payments are authorized", PAYMENT_TIMEOUT, || {
         let is_authorized = |intent: &LedgerIntent| {
-            LOST_AUTHORIZED_PAYMENTS.contains(&intent.number) && intent.is_uncaptured()
+            LOST_AUTHORIZED_PAYMENTS.contains(&intent.sequence_number) && intent.is_uncaptured()
         };
         ready(
             provider.ledger().iter().filter(|intent| is_authorized(intent)).count()

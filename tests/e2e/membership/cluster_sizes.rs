@@ -23,7 +23,7 @@ fn write_config_with_nodes(cluster: &Cluster, nodes: &[u64]) {
 }
 
 #[tokio::test]
-async fn single_node_leads_and_warns_about_failover() {
+async fn single_node_leads_and_warns_that_it_has_no_failover() {
     let mut cluster =
         Cluster::start(ClusterSettings { storage_node_count: 1, ..ClusterSettings::light_load() }).await;
     assert_eq!(cluster.node(1).count_in_log("no failover"), 1);
@@ -55,7 +55,7 @@ async fn status_check_fails_as_soon_as_quorum_is_lost() {
 async fn editing_configured_nodes_does_not_change_membership() {
     let mut cluster =
         Cluster::start(ClusterSettings { spare_nodes: &[4], ..ClusterSettings::default() }).await;
-    let records = run_sale(&cluster, "shoe").await;
+    let request_records = run_sale(&cluster, "shoe").await;
     for nodes in [&[1][..], &[1, 2, 3, 4, 5]] {
         cluster.kill(&[1]);
         write_config_with_nodes(&cluster, nodes);
@@ -73,7 +73,7 @@ async fn editing_configured_nodes_does_not_change_membership() {
 
     write_config_with_nodes(&cluster, &[1, 2, 3]);
     cluster.start_and_wait(&[1]).await;
-    check_cluster_state(&cluster, &records).await;
+    check_cluster_state(&cluster, &request_records).await;
 }
 
 #[tokio::test]
@@ -81,7 +81,7 @@ async fn backup_restores_into_any_cluster_size() {
     let mut cluster =
         Cluster::start(ClusterSettings { spare_nodes: &[4, 5, 6, 7], ..ClusterSettings::with_small_log() })
             .await;
-    let mut records = run_sale(&cluster, "three").await;
+    let mut request_records = run_sale(&cluster, "three").await;
     for (name, size) in [("one", 1), ("seven", 7), ("six", 6), ("five", 5)] {
         cluster.run_cli(&[1], &format!("backup --out backup-{name}")).await.assert_success();
         cluster.kill(&cluster.running_nodes());
@@ -93,9 +93,9 @@ async fn backup_restores_into_any_cluster_size() {
         cluster.api.client.set_members(1..=size);
         (1..=size).for_each(|node| cluster.start_node_with_config(node, &config));
         cluster.wait_until_ready().await;
-        records.extend(run_sale(&cluster, name).await);
+        request_records.extend(run_sale(&cluster, name).await);
     }
-    check_cluster_state(&cluster, &records).await;
+    check_cluster_state(&cluster, &request_records).await;
 }
 
 #[tokio::test]
@@ -106,13 +106,13 @@ async fn two_lost_nodes_of_five_are_replaced() {
         ..ClusterSettings::default()
     })
     .await;
-    let records = run_sale(&cluster, "shoe").await;
+    let request_records = run_sale(&cluster, "shoe").await;
     cluster.kill(&[1, 2]);
     for (old, new) in [(1, 6), (2, 7)] {
         start_replacement_node(&mut cluster, old, new).await;
         replace_node(&cluster, &[3, 4, 5], old, new).await;
     }
-    check_cluster_state(&cluster, &records).await;
+    check_cluster_state(&cluster, &request_records).await;
     cluster.kill(&[3, 4]);
     run_sale(&cluster, "boot").await;
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use cluster::{BuyerLoad, Cluster, ClusterSettings, LoadProfile, NODE_IDS, Product, wait_until};
 
 use crate::membership::replacement_helpers::{
-    replace_command_args, replace_node, shard_roles, start_and_wait_for_http, start_replacement_node,
+    fetch_shard_roles, replace_command_args, replace_node, start_and_wait_for_http, start_replacement_node,
 };
 
 const STOCK: u64 = 300;
@@ -42,7 +42,7 @@ async fn interrupted_replacement_resumes() {
         BuyerLoad::start_with_stock_sampling(&cluster, Product::new("shoe", STOCK), LoadProfile::default())
             .await;
     load.wait_for_reserved_units(40).await;
-    let mut configs = BTreeMap::from(NODE_IDS.map(|node| (node, cluster.config_path())));
+    let mut config_paths = BTreeMap::from(NODE_IDS.map(|node| (node, cluster.config_path())));
     let replacements = [
         (2, 4, Victim::Coordinator, KillStage::Learner),
         (3, 5, Victim::NewNode, KillStage::Voter),
@@ -50,12 +50,12 @@ async fn interrupted_replacement_resumes() {
         (4, 6, Victim::Both, KillStage::Learner),
     ];
     for (old, new, victim, stage) in replacements {
-        configs.insert(new, start_replacement_node(&mut cluster, old, new).await);
-        start_and_interrupt_replacement(&mut cluster, &configs, (old, new), (victim, stage)).await;
+        config_paths.insert(new, start_replacement_node(&mut cluster, old, new).await);
+        start_and_interrupt_replacement(&mut cluster, &config_paths, (old, new), (victim, stage)).await;
         load.wait_for_reserved_units(20).await;
-        let remaining: Vec<u64> =
+        let remaining_nodes: Vec<u64> =
             cluster.api.client.members().into_iter().filter(|&node| node != old).collect();
-        replace_node(&cluster, &remaining, old, new).await;
+        replace_node(&cluster, &remaining_nodes, old, new).await;
         let status = cluster.node(old).wait_for_exit().await;
         assert_eq!(status.code(), Some(1), "node {old} should exit after its removal: {status}");
         load.wait_for_reserved_units(20).await;
@@ -65,7 +65,7 @@ async fn interrupted_replacement_resumes() {
     let members = cluster.api.client.members();
     assert_eq!(members, [1, 5, 6]);
     cluster.kill(&members);
-    members.into_iter().for_each(|node| cluster.start_node_with_config(node, &configs[&node]));
+    members.into_iter().for_each(|node| cluster.start_node_with_config(node, &config_paths[&node]));
     cluster.wait_until_ready().await;
     load.wait_for_reserved_units(20).await;
     load.stop_and_check(&cluster).await;
@@ -74,12 +74,13 @@ async fn interrupted_replacement_resumes() {
 /// Starts replacing `old` with `new`, kills the victim at the given stage and restarts it.
 async fn start_and_interrupt_replacement(
     cluster: &mut Cluster,
-    configs: &BTreeMap<u64, PathBuf>,
+    config_paths: &BTreeMap<u64, PathBuf>,
     (old, new): (u64, u64),
     (victim, stage): (Victim, KillStage),
 ) {
-    let remaining: Vec<u64> = cluster.api.client.members().into_iter().filter(|&node| node != old).collect();
-    let (coordinator, observer) = (remaining[0], remaining[1]);
+    let remaining_nodes: Vec<u64> =
+        cluster.api.client.members().into_iter().filter(|&node| node != old).collect();
+    let (coordinator, observer) = (remaining_nodes[0], remaining_nodes[1]);
     let cli_process = cluster.spawn_cli(&[coordinator], &replace_command_args(cluster, old, new));
     let has_reached_stage = |roles: Vec<Option<String>>| {
         roles.into_iter().flatten().any(|role| match stage {
@@ -88,7 +89,7 @@ async fn start_and_interrupt_replacement(
         })
     };
     wait_until("the new node reaches the stage", TIMEOUT, async || {
-        has_reached_stage(shard_roles(cluster, observer, new).await)
+        has_reached_stage(fetch_shard_roles(cluster, observer, new).await)
     })
     .await;
     cluster.timeline.record(format!("killing {victim:?} at stage {stage:?}"));
@@ -101,6 +102,6 @@ async fn start_and_interrupt_replacement(
     drop(cli_process);
     // The old node is still running, so a quorum is available whichever nodes were killed.
     for victim in victims {
-        start_and_wait_for_http(cluster, victim, &configs[&victim]).await;
+        start_and_wait_for_http(cluster, victim, &config_paths[&victim]).await;
     }
 }

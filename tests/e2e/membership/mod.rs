@@ -2,7 +2,7 @@
 //! backup and restore.
 
 mod backup;
-mod backup_history;
+mod backup_events_and_archive;
 mod backup_payments;
 mod cluster_loss;
 mod cluster_sizes;

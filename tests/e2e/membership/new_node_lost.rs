@@ -7,7 +7,7 @@ use std::time::Duration;
 use cluster::{ApiRequest, BuyerLoad, Cluster, ClusterSettings, LoadProfile, Product, wait_until};
 
 use crate::membership::replacement_helpers::{
-    assert_voters, shard_roles, start_replacement_node, try_replace_node,
+    assert_voters, fetch_shard_roles, start_replacement_node, try_replace_node,
 };
 
 const STOCK: u64 = 300;
@@ -41,29 +41,30 @@ async fn run_scenario(old_node_state: OldNodeState) {
         ..ClusterSettings::with_small_log()
     })
     .await;
-    let profile = LoadProfile { pause: Duration::from_millis(80), ..LoadProfile::default() };
-    let load = BuyerLoad::start_with_stock_sampling(&cluster, Product::new("shoe", STOCK), profile).await;
-    load.wait_for_reserved_units(20).await;
-    let lost_config = start_replacement_node(&mut cluster, OLD_NODE, LOST_NODE).await;
+    let profile = LoadProfile { delay_between_buyers: Duration::from_millis(80), ..LoadProfile::default() };
+    let buyer_load =
+        BuyerLoad::start_with_stock_sampling(&cluster, Product::new("shoe", STOCK), profile).await;
+    buyer_load.wait_for_reserved_units(20).await;
+    let lost_node_config = start_replacement_node(&mut cluster, OLD_NODE, LOST_NODE).await;
     replace_partially(&cluster).await;
     destroy_node(&mut cluster, LOST_NODE);
     if old_node_state == OldNodeState::Lost {
         destroy_node(&mut cluster, OLD_NODE);
     }
-    load.wait_for_reserved_units(20).await;
+    buyer_load.wait_for_reserved_units(20).await;
 
-    let new_config = start_replacement_node(&mut cluster, OLD_NODE, NEW_NODE).await;
+    let new_node_config = start_replacement_node(&mut cluster, OLD_NODE, NEW_NODE).await;
     let premature_replacement = try_replace_node(&cluster, &[1, 2], OLD_NODE, NEW_NODE).await;
     premature_replacement
         .assert_one_line_error(1, &["node 4 is still replacing node 3", "`--old 4 --new 5`"]);
     // The CLI tries the listed nodes in order. The old node comes first, and rejects the request if it runs.
-    for removed in [LOST_NODE, OLD_NODE] {
-        try_replace_node(&cluster, &[OLD_NODE, 1, 2], removed, NEW_NODE).await.assert_success();
+    for removed_node in [LOST_NODE, OLD_NODE] {
+        try_replace_node(&cluster, &[OLD_NODE, 1, 2], removed_node, NEW_NODE).await.assert_success();
     }
     cluster.api.client.replace_member(OLD_NODE, NEW_NODE);
     assert_voters(&cluster, 1, &[NEW_NODE]).await;
-    for removed in [OLD_NODE, LOST_NODE] {
-        assert_eq!(shard_roles(&cluster, 1, removed).await, [None, None, None]);
+    for removed_node in [OLD_NODE, LOST_NODE] {
+        assert_eq!(fetch_shard_roles(&cluster, 1, removed_node).await, [None, None, None]);
     }
     if old_node_state == OldNodeState::Running {
         let status = cluster.node(OLD_NODE).wait_for_exit().await;
@@ -73,15 +74,15 @@ async fn run_scenario(old_node_state: OldNodeState) {
     reused_id_replacement.assert_fails(1, "node 4 was already replaced, and its id cannot be reused");
 
     // With node 2 down, every quorum needs the new node.
-    load.wait_for_reserved_units(20).await;
+    buyer_load.wait_for_reserved_units(20).await;
     cluster.kill(&[2]);
-    load.wait_for_reserved_units(20).await;
-    cluster.start_node_with_config(2, &new_config);
+    buyer_load.wait_for_reserved_units(20).await;
+    cluster.start_node_with_config(2, &new_node_config);
     cluster.wait_until_ready().await;
-    load.stop_and_check(&cluster).await;
+    buyer_load.stop_and_check(&cluster).await;
     if old_node_state == OldNodeState::Lost {
-        let removed = [(OLD_NODE, cluster.config_path()), (LOST_NODE, lost_config)];
-        assert_cannot_rejoin(&mut cluster, &removed).await;
+        let removed_nodes_and_configs = [(OLD_NODE, cluster.config_path()), (LOST_NODE, lost_node_config)];
+        assert_cannot_rejoin(&mut cluster, &removed_nodes_and_configs).await;
     }
 }
 
@@ -98,22 +99,26 @@ async fn replace_partially(cluster: &Cluster) {
         advance_replacement(cluster).await.iter().any(|stage| stage == "done")
     })
     .await;
-    let lost_roles = shard_roles(cluster, 1, LOST_NODE).await;
-    assert!(lost_roles.contains(&Some("voter".to_owned())), "the new node should be a voter: {lost_roles:?}");
+    let lost_node_roles = fetch_shard_roles(cluster, 1, LOST_NODE).await;
+    assert!(
+        lost_node_roles.contains(&Some("voter".to_owned())),
+        "the new node should be a voter: {lost_node_roles:?}"
+    );
 }
 
 /// Sends one request to replace the old node, and returns the replacement's stage in each shard.
 async fn advance_replacement(cluster: &Cluster) -> Vec<String> {
-    let peer = cluster.ports.peer(LOST_NODE).to_string();
+    let peer_address = cluster.ports.peer_address(LOST_NODE).to_string();
     let request = ApiRequest::new(reqwest::Method::PUT, format!("/v1/cluster/nodes/{OLD_NODE}/replacement"));
-    let request = request.with_admin_token().body(serde_json::json!({ "new": LOST_NODE, "peer": peer }));
+    let request =
+        request.with_admin_token().body(serde_json::json!({ "new": LOST_NODE, "peer": peer_address }));
     let Ok(response) = cluster.api.client.send(1, &request).await else { return Vec::new() };
     cluster.timeline.record(format!(
         "one request to replace node {OLD_NODE} with node {LOST_NODE} returned {}",
         response.body
     ));
-    let stages = response.body["shards"].as_array().cloned().unwrap_or_default();
-    stages.iter().filter_map(|shard| Some(shard["stage"].as_str()?.to_owned())).collect()
+    let shard_statuses = response.body["shards"].as_array().cloned().unwrap_or_default();
+    shard_statuses.iter().filter_map(|shard| Some(shard["stage"].as_str()?.to_owned())).collect()
 }
 
 /// Kills a node and deletes its data directory.
@@ -123,9 +128,9 @@ fn destroy_node(cluster: &mut Cluster, node: u64) {
 }
 
 /// Asserts that replaced nodes exit when they are started, even with a new data directory.
-async fn assert_cannot_rejoin(cluster: &mut Cluster, removed: &[(u64, PathBuf)]) {
-    removed.iter().for_each(|(node, config)| cluster.start_node_with_config(*node, config));
-    for (node, _) in removed {
+async fn assert_cannot_rejoin(cluster: &mut Cluster, removed_nodes_and_configs: &[(u64, PathBuf)]) {
+    removed_nodes_and_configs.iter().for_each(|(node, config)| cluster.start_node_with_config(*node, config));
+    for (node, _) in removed_nodes_and_configs {
         let status = cluster.node(*node).wait_for_exit().await;
         assert_eq!(status.code(), Some(1), "{status}");
         assert!(cluster.node(*node).count_in_log(&format!("node {node} was replaced by another node")) > 0);

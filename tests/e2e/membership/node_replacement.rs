@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use cluster::{AvailabilityProbe, BuyerLoad, Cluster, ClusterSettings, LoadProfile, Product, wait_until};
 
 use crate::membership::replacement_helpers::{
-    replace_command_args, replace_node, shard_roles, start_replacement_node,
+    fetch_shard_roles, replace_command_args, replace_node, start_replacement_node,
 };
 
 const STOCK: u64 = 300;
@@ -19,7 +19,7 @@ fn settings_with_spare_node() -> ClusterSettings {
 #[tokio::test]
 async fn lost_node_is_replaced_and_new_node_votes() {
     let mut cluster = Cluster::start(settings_with_spare_node()).await;
-    let mut probe = AvailabilityProbe::start(&cluster).await;
+    let mut availability_probe = AvailabilityProbe::start(&cluster).await;
     let load =
         BuyerLoad::start_with_stock_sampling(&cluster, Product::new("shoe", STOCK), LoadProfile::default())
             .await;
@@ -29,15 +29,15 @@ async fn lost_node_is_replaced_and_new_node_votes() {
     load.wait_for_reserved_units(40).await;
     start_replacement_node(&mut cluster, 2, 4).await;
     assert!(!cluster.api.is_ready(4).await, "node 4 must not be ready before it is a member");
-    let run = replace_node(&cluster, &[1, 3], 2, 4).await;
-    assert!(run.stderr.contains("3 of 3 shards done"), "{}", run.stderr);
-    let repeated_run =
+    let replace_output = replace_node(&cluster, &[1, 3], 2, 4).await;
+    assert!(replace_output.stderr.contains("3 of 3 shards done"), "{}", replace_output.stderr);
+    let repeated_output =
         cluster.run_cli(&[4, 1], &format!("{} --json", replace_command_args(&cluster, 2, 4))).await;
-    repeated_run.assert_success();
-    assert_eq!(repeated_run.json()["done"], true);
+    repeated_output.assert_success();
+    assert_eq!(repeated_output.json()["done"], true);
     assert!(
-        repeated_run.stderr.contains("3 of 3 shards done"),
-        "a repeated command should report completion: {repeated_run:?}"
+        repeated_output.stderr.contains("3 of 3 shards done"),
+        "a repeated command should report completion: {repeated_output:?}"
     );
     load.wait_for_reserved_units(40).await;
     wait_until("the new node is ready", TIMEOUT, || cluster.api.is_ready(4)).await;
@@ -46,7 +46,7 @@ async fn lost_node_is_replaced_and_new_node_votes() {
     let leader = cluster.leader_of(&load.current_product()).await;
     let victim = if leader == 4 { 1 } else { leader };
     cluster.kill(&[victim]);
-    probe.assert_recovers(Instant::now()).await;
+    availability_probe.assert_recovers(Instant::now()).await;
     load.wait_for_reserved_units(40).await;
     // The node restarts with its original configuration, which still lists the replaced node.
     cluster.start_and_wait(&[victim]).await;
@@ -58,7 +58,7 @@ async fn lost_node_is_replaced_and_new_node_votes() {
     let status = cluster.run_cli(&[1, 3], "cluster status").await.stdout;
     assert!(status.contains("1, 3, 4"), "{status}");
     assert!(
-        status.contains(&cluster.ports.http(4).to_string()),
+        status.contains(&cluster.ports.http_address(4).to_string()),
         "the status should show node 4's HTTP address: {status}"
     );
     load.stop_and_check(&cluster).await;
@@ -76,7 +76,7 @@ async fn running_node_is_replaced_and_exits() {
     load.wait_for_reserved_units(40).await;
     start_replacement_node(&mut cluster, 2, 4).await;
     replace_node(&cluster, &[1, 2, 3], 2, 4).await;
-    assert_eq!(shard_roles(&cluster, 3, 2).await, [None, None, None]);
+    assert_eq!(fetch_shard_roles(&cluster, 3, 2).await, [None, None, None]);
     let status = cluster.node(2).wait_for_exit().await;
     assert_eq!(status.code(), Some(1), "a replaced node should exit with status 1: {status}");
     assert_eq!(cluster.node(2).count_in_log("node 2 was replaced by another node"), 1);

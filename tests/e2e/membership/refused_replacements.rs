@@ -6,7 +6,7 @@ use std::time::Duration;
 use cluster::{Cluster, ClusterSettings, MachineShare, wait_until};
 
 use crate::membership::replacement_helpers::{
-    assert_voters, replace_node, shard_roles, start_and_wait_for_http, try_replace_node,
+    assert_voters, fetch_shard_roles, replace_node, start_and_wait_for_http, try_replace_node,
 };
 
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -32,8 +32,8 @@ async fn unsafe_replacements_are_refused() {
     assert_refused(&cluster, 2, 2, &["node 2 cannot replace itself"]).await;
     assert_refused(&cluster, 2, 3, &["node 3 is already a member"]).await;
 
-    let config = cluster.write_replacement_config(2, 4);
-    let text = std::fs::read_to_string(&config).expect("read config file");
+    let config_path = cluster.write_replacement_config(2, 4);
+    let text = std::fs::read_to_string(&config_path).expect("read config file");
     let other_config_path = cluster.file_path("foreign.toml");
     let other_config =
         text.replace("name = \"test\"", "name = \"another\"").replace("\"nodes\"", "\"others\"");
@@ -42,7 +42,7 @@ async fn unsafe_replacements_are_refused() {
     assert_refused(&cluster, 2, 4, &["node 4 cannot join", "cluster \"another\""]).await;
     cluster.kill(&[4]);
 
-    start_and_wait_for_http(&mut cluster, 4, &config).await;
+    start_and_wait_for_http(&mut cluster, 4, &config_path).await;
     assert_refused(&cluster, 7, 4, &["node 7 is not a member"]).await;
     // Node 3 is a member and node 7 is not, which is also how a finished replacement of 7 by 3 would look.
     // That replacement never happened, so the command must fail and must not mark an id as replaced.
@@ -50,7 +50,7 @@ async fn unsafe_replacements_are_refused() {
     assert_refused(&cluster, 4, 2, &["node 4 is not a member", "`flashsale cluster status`"]).await;
     cluster.kill(&[3]);
     try_replace_node(&cluster, &[1], 2, 4).await.assert_fails(1, "node 3 is not responding");
-    assert_eq!(shard_roles(&cluster, 1, 4).await, [None, None, None]);
+    assert_eq!(fetch_shard_roles(&cluster, 1, 4).await, [None, None, None]);
     cluster.start_node(3);
     wait_until("node 3 is ready", TIMEOUT, || cluster.api.is_ready(3)).await;
     replace_node(&cluster, &[1, 3], 2, 4).await;
@@ -76,14 +76,14 @@ async fn check_after_replacement(cluster: &Cluster) {
 #[tokio::test]
 async fn node_with_different_history_is_refused() {
     let mut cluster = Cluster::start(settings()).await;
-    let separate = cluster.file_path("separate.toml");
+    let separate_cluster_config = cluster.file_path("separate.toml");
     std::fs::write(
-        &separate,
+        &separate_cluster_config,
         ClusterSettings::with_small_log().to_toml_with_nodes(cluster.ports, &[4, 5, 6]),
     )
     .expect("write file");
     for node in [4, 5, 6] {
-        cluster.start_node_with_config(node, &separate);
+        cluster.start_node_with_config(node, &separate_cluster_config);
     }
     cluster.wait_until_ready().await;
     assert_refused(&cluster, 2, 4, &["node 4 already has data from a different history"]).await;

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use cluster::{
     Api, AvailabilityProbe, BackgroundTask, BuyerLoad, Cluster, ClusterSettings, LoadProfile, NODE_IDS,
-    Product, ReservationRequest, RetryResult, StopSignal, by_test_run_length,
+    Product, ReservationRequest, RetryResult, StopSignal, if_short_run_else,
 };
 
 const STOCK: u64 = 400;
@@ -18,13 +18,17 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Makes reservations until `stop` is set, and returns the result of each. Each request goes to this client's
 /// preferred node first and fails over to the others.
-async fn run_client(api: Api, product: String, number: u64, stop: StopSignal) -> Vec<RetryResult> {
+async fn run_client(api: Api, product: String, client_index: u64, stop: StopSignal) -> Vec<RetryResult> {
     let mut results = Vec::new();
     while !stop.is_set() {
-        let buyer = format!("client-{number}-{}", results.len());
-        let attempt = ReservationRequest::new(&product, &buyer, format!("of-{buyer}"));
-        let first_node = NODE_IDS[usize::try_from(number).expect("value is in range") % NODE_IDS.len()];
-        results.push(api.client.send_with_retry(first_node, &attempt.request(), RETRY_TIMEOUT).await);
+        let buyer = format!("client-{client_index}-{}", results.len());
+        let reservation_request = ReservationRequest::new(&product, &buyer, format!("of-{buyer}"));
+        let first_node = NODE_IDS[usize::try_from(client_index).expect("value is in range") % NODE_IDS.len()];
+        results.push(
+            api.client
+                .send_with_retry(first_node, &reservation_request.to_api_request(), RETRY_TIMEOUT)
+                .await,
+        );
         // Paces the load; this does not wait for any condition.
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
@@ -33,19 +37,21 @@ async fn run_client(api: Api, product: String, number: u64, stop: StopSignal) ->
 
 #[tokio::test]
 async fn retries_succeed_quickly_during_rolling_restart() {
-    let mut cluster = Cluster::start(ClusterSettings::whole_machine()).await;
+    let mut cluster = Cluster::start(ClusterSettings::with_exclusive_machine_use()).await;
     let mut probe = AvailabilityProbe::start(&cluster).await;
     let load =
         BuyerLoad::start_with_stock_sampling(&cluster, Product::new("shoe", STOCK), LoadProfile::default())
             .await;
     let mut clients = Vec::new();
-    for number in 0..CLIENT_COUNT {
-        let shard = u16::try_from(number % 3).expect("value is in range");
-        let product = Product::on_shard(shard, &format!("client{number}"), 1_000_000);
+    for client_index in 0..CLIENT_COUNT {
+        let shard = u16::try_from(client_index % 3).expect("value is in range");
+        let product = Product::on_shard(shard, &format!("client{client_index}"), 1_000_000);
         cluster.api.put_product(&product).await;
-        clients.push(BackgroundTask::spawn(|stop| run_client(cluster.api.clone(), product.id, number, stop)));
+        clients.push(BackgroundTask::spawn(|stop| {
+            run_client(cluster.api.clone(), product.id, client_index, stop)
+        }));
     }
-    for node in NODE_IDS.into_iter().cycle().take(by_test_run_length(1, 2) * NODE_IDS.len()) {
+    for node in NODE_IDS.into_iter().cycle().take(if_short_run_else(1, 2) * NODE_IDS.len()) {
         load.wait_for_reserved_units(20).await;
         let stopped_at = Instant::now();
         let (status, _) = tokio::join!(cluster.stop(node), probe.assert_recovers(stopped_at));
@@ -64,10 +70,10 @@ async fn retries_succeed_quickly_during_rolling_restart() {
             .first_unavailable_at
             .map_or(Duration::ZERO, |unavailable_at| result.finished_at - unavailable_at)
     };
-    let retry_latency_max = retried.iter().map(|result| retry_latency(result)).max();
-    let latency_max = results.iter().map(|result| result.finished_at - result.started_at).max();
+    let slowest_retry_latency = retried.iter().map(|result| retry_latency(result)).max();
+    let slowest_request_latency = results.iter().map(|result| result.finished_at - result.started_at).max();
     eprintln!(
-        "{} requests, {} retried for at most {retry_latency_max:?}; slowest {latency_max:?}",
+        "{} requests, {} retried for at most {slowest_retry_latency:?}; slowest {slowest_request_latency:?}",
         results.len(),
         retried.len()
     );

@@ -1,35 +1,35 @@
 //! Checks that the metrics after a sale match `docs/metrics.md` and have the correct values.
 
-mod exposition;
-mod reference;
+mod metrics_doc;
+mod openmetrics_parser;
 
 use std::time::Duration;
 
 use cluster::{
-    ApiRequest, CheckoutClient, Cluster, ClusterSettings, Customer, Product, ProviderSimulator, TestCard,
-    UNIT_PRICE_CENTS, list_orders, wait_until, wait_until_some,
+    ApiRequest, CheckoutClient, Cluster, ClusterSettings, Customer, PaymentProviderSimulator, Product,
+    TestCard, UNIT_PRICE_CENTS, list_orders, wait_until, wait_until_some,
 };
 use serde_json::json;
 use tokio::net::TcpSocket;
 
-use crate::metrics::exposition::MetricFamily;
+use crate::metrics::openmetrics_parser::MetricFamily;
 
 const PRODUCT: &str = "shoe";
 const STOCK: u64 = 20;
 /// The number of buyers that pay. Another `HOLDING_BUYER_COUNT` buyers reserve and never pay.
 const PAYING_BUYER_COUNT: usize = 6;
 const HOLDING_BUYER_COUNT: usize = 3;
-const TIMEOUT: Duration = Duration::from_secs(30);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 type Metrics = std::collections::BTreeMap<String, MetricFamily>;
 
 async fn scrape_metrics(cluster: &Cluster) -> Metrics {
-    let mut texts = Vec::new();
+    let mut scrapes = Vec::new();
     for node in cluster.running_nodes() {
         let request = ApiRequest::get("/metrics").with_admin_token();
-        texts.push(cluster.api.client.send_for_text(node, &request).await.expect("node responds"));
+        scrapes.push(cluster.api.client.send_for_text(node, &request).await.expect("node responds"));
     }
-    exposition::parse(&texts)
+    openmetrics_parser::parse(&scrapes)
 }
 
 /// Runs a sale in which some buyers pay (one after a declined card) and some only reserve, then partially
@@ -39,21 +39,22 @@ async fn run_sale(cluster: &Cluster) {
     let cards: &[TestCard] = &[TestCard::INSUFFICIENT_FUNDS, TestCard::GOOD];
     let customers = (0..PAYING_BUYER_COUNT)
         .map(|number| Customer::new(PRODUCT, number, &cards[usize::from(number > 0)..]));
-    let records = CheckoutClient::new(cluster).run_all(customers.collect(), 2).await;
-    assert_eq!(records.len(), PAYING_BUYER_COUNT);
+    let checkout_records = CheckoutClient::new(cluster).run_all(customers.collect(), 2).await;
+    assert_eq!(checkout_records.len(), PAYING_BUYER_COUNT);
     for number in 0..HOLDING_BUYER_COUNT {
         let buyer = Customer::new(PRODUCT, PAYING_BUYER_COUNT + number, &[]);
         let held = cluster.api.call(1, &buyer.reservation_request()).await;
         assert_eq!(held.status, 201, "{held:?}");
     }
-    let captured = wait_until_some("an order is captured", TIMEOUT, async || {
+    let captured_order = wait_until_some("an order is captured", WAIT_TIMEOUT, async || {
         list_orders(&cluster.api, 1, PRODUCT)
             .await?
             .into_iter()
             .find(|order| order.capture_status == "captured")
     })
     .await;
-    let refund = cluster::refund_request(&captured.id, "refund", json!({ "amount": 1, "restock": false }));
+    let refund =
+        cluster::refund_request(&captured_order.id, "refund", json!({ "amount": 1, "restock": false }));
     let refunded = cluster.api.call(2, &refund).await;
     assert_eq!(refunded.status, 202, "{refunded:?}");
 }
@@ -73,7 +74,7 @@ async fn create_queue_and_draw(cluster: &Cluster) {
     }
     let joined = cluster.api.call(1, &ApiRequest::post("/v1/groups/hat/queue").buyer("ann")).await;
     assert!(joined.is_success(), "{joined:?}");
-    wait_until("the queue and the draw are reported", TIMEOUT, async || {
+    wait_until("the queue and the draw are reported", WAIT_TIMEOUT, async || {
         let metrics = scrape_metrics(cluster).await;
         metrics["flashsale_queue_fill_ratio"].sum(&[("group", "hat")]) == 0.25
             && metrics["flashsale_draw_phase"].sum(&[("group", "bag"), ("phase", "open")]) == 1.0
@@ -89,14 +90,14 @@ async fn metrics_are_documented_and_correct() {
     let mut cluster = Cluster::prepare(ClusterSettings {
         has_tls: true,
         webhook_url: Some(format!("http://{}/", unlistening_socket.local_addr().expect("an address"))),
-        ..ClusterSettings::with_provider()
+        ..ClusterSettings::with_payment_provider()
     });
-    let _provider = ProviderSimulator::start(&cluster, "").await;
+    let _payment_simulator = PaymentProviderSimulator::start(&cluster, "").await;
     cluster.start_all().await;
     run_sale(&cluster).await;
     create_queue_and_draw(&cluster).await;
-    let refunds = async || scrape_metrics(&cluster).await["flashsale_refunds_minor_units"].sum(&[]);
-    wait_until("the refund is counted", TIMEOUT, async || refunds().await == 1.0).await;
+    let refunded_amount = async || scrape_metrics(&cluster).await["flashsale_refunds_minor_units"].sum(&[]);
+    wait_until("the refund is counted", WAIT_TIMEOUT, async || refunded_amount().await == 1.0).await;
 
     let metrics = scrape_metrics(&cluster).await;
     assert_matches_docs(&metrics);
@@ -105,20 +106,25 @@ async fn metrics_are_documented_and_correct() {
 
 /// Asserts that every exported metric is documented and every documented metric is exported.
 fn assert_matches_docs(metrics: &Metrics) {
-    let rows = reference::documented_metrics();
-    assert_eq!(Vec::from_iter(metrics.keys()), Vec::from_iter(rows.keys()));
-    for (name, row) in rows {
+    let documented_metrics = metrics_doc::documented_metrics();
+    assert_eq!(Vec::from_iter(metrics.keys()), Vec::from_iter(documented_metrics.keys()));
+    for (name, row) in documented_metrics {
         let metric = &metrics[&name];
-        assert_eq!(metric.kind, row.kind, "{name}");
+        assert_eq!(metric.kind, row.metric_type, "{name}");
         assert!(!metric.samples.is_empty(), "{name} has no series");
         assert_eq!(
-            metric.labels.keys().collect::<Vec<_>>(),
+            metric.values_by_label.keys().collect::<Vec<_>>(),
             row.labels.keys().collect::<Vec<_>>(),
             "the labels of {name}"
         );
         for (label, values) in row.labels {
-            let unknown = |values| metric.labels[&label].difference(&values).cloned().collect::<Vec<_>>();
-            assert_eq!(values.map(unknown).unwrap_or_default(), Vec::<String>::new(), "{label} of {name}");
+            let undocumented_values =
+                |values| metric.values_by_label[&label].difference(&values).cloned().collect::<Vec<_>>();
+            assert_eq!(
+                values.map(undocumented_values).unwrap_or_default(),
+                Vec::<String>::new(),
+                "{label} of {name}"
+            );
         }
     }
 }
@@ -140,11 +146,11 @@ fn assert_values(metrics: &Metrics) {
         paid * UNIT_PRICE_CENTS as f64
     );
     assert_eq!(sum("flashsale_queue_waiting_buyers", &[("group", "hat")]), 1.0);
-    let shard_count = metrics["flashsale_raft_is_leader"].labels["shard"].len();
+    let shard_count = metrics["flashsale_raft_is_leader"].values_by_label["shard"].len();
     assert_eq!(sum("flashsale_raft_is_leader", &[]), shard_count as f64, "one leader for each shard");
-    let confirmed =
+    let confirm_call_count =
         |result| sum("flashsale_payment_calls_total", &[("endpoint", "confirm_intent"), ("result", result)]);
-    assert_eq!((confirmed("done"), confirmed("declined")), (paid, 1.0));
+    assert_eq!((confirm_call_count("done"), confirm_call_count("declined")), (paid, 1.0));
     for stage in ["gateway", "queue", "commit", "apply"] {
         let count = sum("flashsale_stage_duration_seconds", &[("stage", stage)]);
         assert!(count >= paid + held, "{stage}: {count}");

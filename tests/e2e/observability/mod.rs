@@ -1,5 +1,5 @@
 //! Tests the log lines and trace spans that nodes emit for requests.
 
-mod buyer;
+mod buyer_client;
 mod logs;
 mod traces;

@@ -9,13 +9,13 @@ use axum::Router;
 use axum::routing::post;
 use bytes::Bytes;
 use cluster::{
-    ADMIN_TOKEN, Cluster, ClusterSettings, NODE_IDS, Product, ProviderSimulator, TestCard, wait_until,
+    ADMIN_TOKEN, Cluster, ClusterSettings, NODE_IDS, PaymentProviderSimulator, Product, TestCard, wait_until,
 };
 use engine::ReservationId;
 use reqwest::Method;
 use tokio::net::TcpListener;
 
-use crate::observability::buyer::BuyerClient;
+use crate::observability::buyer_client::BuyerClient;
 
 /// An OpenTelemetry collector that stores the span batches that it receives. Each batch comes from one node.
 #[derive(Clone, Default)]
@@ -28,12 +28,14 @@ impl FakeCollector {
         let url = format!("http://{}", listener.local_addr().expect("local address"));
         let collector = FakeCollector::default();
         let batches = Arc::clone(&collector.0);
-        let store = move |batch: Bytes| async move {
+        let store_batch = move |batch: Bytes| async move {
             batches.lock().expect("lock is not poisoned").push(batch);
             [("content-type", "application/x-protobuf")]
         };
         // The task stops with the test's runtime.
-        tokio::spawn(axum::serve(listener, Router::new().route("/v1/traces", post(store))).into_future());
+        tokio::spawn(
+            axum::serve(listener, Router::new().route("/v1/traces", post(store_batch))).into_future(),
+        );
         (collector, url)
     }
 
@@ -51,8 +53,8 @@ const TRACE_ID: u128 = 0x4bf9_2f35_77b3_4da6_a3ce_929d_0e0e_4736;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn traces_cover_leader_and_provider_calls() {
     let (collector, url) = FakeCollector::start().await;
-    let mut cluster = Cluster::prepare(ClusterSettings::with_provider());
-    let _provider = ProviderSimulator::start(&cluster, "").await;
+    let mut cluster = Cluster::prepare(ClusterSettings::with_payment_provider());
+    let _payment_simulator = PaymentProviderSimulator::start(&cluster, "").await;
     cluster.set_env("FLASHSALE__TRACES__COLLECTOR", &url);
     cluster.set_env("FLASHSALE__TRACES__ONE_IN", "1");
     cluster.set_env("OTEL_BSP_SCHEDULE_DELAY", "50");
@@ -80,22 +82,24 @@ async fn traces_cover_leader_and_provider_calls() {
 
     let parent = format!("00-{TRACE_ID:032x}-00f067aa0ba902b7-01");
     let alice = BuyerClient::new(&cluster, follower, "alice").with_header("traceparent", &parent);
-    let path = alice.buy("shoe", TestCard::GOOD.payment_method).await;
-    alice.wait_for(&path, |view| view["status"] == "paid").await;
-    let reservation: ReservationId = path.rsplit('/').next().expect("valid id").parse().expect("valid id");
+    let reservation_path = alice.buy("shoe", TestCard::GOOD.payment_method).await;
+    alice.wait_for_reservation(&reservation_path, |view| view["status"] == "paid").await;
+    let reservation: ReservationId =
+        reservation_path.rsplit('/').next().expect("valid id").parse().expect("valid id");
 
     let (follower_id, leader_id) = (follower.to_string(), leader.to_string());
     let route: &[u8] = b"POST /v1/products/{id}/reservations";
-    let spans: [(&str, &[u8], &[u8], &str); 4] = [
+    let expected_spans: [(&str, &[u8], &[u8], &str); 4] = [
         ("the request span is exported", &TRACE_ID.to_be_bytes(), route, &follower_id),
         ("the leader span is exported", &TRACE_ID.to_be_bytes(), b"lead", &leader_id),
         ("the authorization span is exported", &reservation.0, b"confirm_intent", &leader_id),
         ("the capture span is exported", &reservation.0, b"capture_intent", &leader_id),
     ];
-    for (description, trace, name, node) in spans {
+    for (description, trace, name, node) in expected_spans {
         // The protobuf encoding of the attribute `service.instance.id`, whose value is the one-digit node id.
-        let node = [b"service.instance.id\x12\x03\x0a\x01", node.as_bytes()].concat();
-        wait_until(description, TIMEOUT, || ready(collector.has_batch_with(&[trace, name, &node]))).await;
+        let node_attribute = [b"service.instance.id\x12\x03\x0a\x01", node.as_bytes()].concat();
+        wait_until(description, TIMEOUT, || ready(collector.has_batch_with(&[trace, name, &node_attribute])))
+            .await;
     }
     assert!(
         !collector.has_batch_with(&[&opted_out_trace_id.to_be_bytes()]),

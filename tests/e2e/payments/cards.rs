@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use cluster::invariants::check_payments;
 use cluster::{
-    AttemptRecord, CardPaymentFixture, Cluster, Customer, HoldState, PRODUCT_ID, ProviderSimulator, TestCard,
-    assert_no_violations, wait_until,
+    AttemptRecord, CardPaymentFixture, Cluster, Customer, HoldState, PRODUCT_ID, PaymentProviderSimulator,
+    TestCard, assert_no_violations, wait_until,
 };
 use simulator::IntentStatus;
 
@@ -30,19 +30,20 @@ const SCENARIOS: [(&[TestCard], &str); 8] = [
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_granted_reservation_is_paid() {
     let (stock, buyer_count) = (80, 100);
-    let CardPaymentFixture { cluster, provider, checkout, sampler } =
+    let CardPaymentFixture { cluster, payment_simulator, checkout_client, stock_sampler } =
         CardPaymentFixture::start(stock, "").await;
     let customer = |number| match number % 2 {
-        0 => Customer::new(PRODUCT_ID, number, &[TestCard::GOOD]).with_single_request(),
+        0 => Customer::new(PRODUCT_ID, number, &[TestCard::GOOD]).paying_when_reserving(),
         _ => Customer::new(PRODUCT_ID, number, &[TestCard::GOOD]),
     };
-    let records = checkout.run_all((0..buyer_count).map(customer).collect(), 32).await;
-    sampler.stop_and_check().await;
-    check_payments(&cluster, &provider, PRODUCT_ID, &records).await;
-    let paid = records.iter().filter(|record| matches!(record.hold_state, HoldState::Paid { .. })).count();
-    assert_eq!(paid as u64, stock, "every unit is paid");
+    let purchase_records = checkout_client.run_all((0..buyer_count).map(customer).collect(), 32).await;
+    stock_sampler.stop_and_check().await;
+    check_payments(&cluster, &payment_simulator, PRODUCT_ID, &purchase_records).await;
+    let paid_count =
+        purchase_records.iter().filter(|record| matches!(record.hold_state, HoldState::Paid { .. })).count();
+    assert_eq!(paid_count as u64, stock, "every unit is paid");
     assert_eq!(
-        provider.ledger().len() as u64,
+        payment_simulator.ledger().len() as u64,
         stock,
         "expected one intent per order and none for refused buyers"
     );
@@ -50,23 +51,25 @@ async fn every_granted_reservation_is_paid() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn card_outcome_determines_reservation_status() {
-    let CardPaymentFixture { cluster, provider, checkout, sampler } =
+    let CardPaymentFixture { cluster, payment_simulator, checkout_client, stock_sampler } =
         CardPaymentFixture::start(STOCK, "").await;
     let customers = (0..BUYERS_PER_SCENARIO * SCENARIOS.len()).map(scenario_customer).collect();
-    let records = checkout.run_all(customers, 16).await;
+    let purchase_records = checkout_client.run_all(customers, 16).await;
+    let mismatches = purchase_records
+        .iter()
+        .filter(|record| record.expected_status() != Some(scenario_final_status(record)));
     let mismatches =
-        records.iter().filter(|record| record.expected_status() != Some(expected_status(record)));
-    let mismatches = mismatches.map(|record| format!("expected {}: {record:?}", expected_status(record)));
+        mismatches.map(|record| format!("expected {}: {record:?}", scenario_final_status(record)));
     assert_no_violations(&Vec::from_iter(mismatches));
-    sampler.stop_and_check().await;
-    check_payments(&cluster, &provider, PRODUCT_ID, &records).await;
-    check_intents(&provider, &records).await;
-    check_further_payment_refused(&cluster, &records).await;
+    stock_sampler.stop_and_check().await;
+    check_payments(&cluster, &payment_simulator, PRODUCT_ID, &purchase_records).await;
+    check_intents(&payment_simulator, &purchase_records).await;
+    check_further_payment_refused(&cluster, &purchase_records).await;
 }
 
 fn scenario_customer(number: usize) -> Customer {
     let customer = Customer::new(PRODUCT_ID, number, SCENARIOS[number % SCENARIOS.len()].0);
-    if number < SCENARIOS.len() { customer } else { customer.with_single_request() }
+    if number < SCENARIOS.len() { customer } else { customer.paying_when_reserving() }
 }
 
 fn scenario_of(record: &AttemptRecord) -> &'static (&'static [TestCard], &'static str) {
@@ -74,14 +77,14 @@ fn scenario_of(record: &AttemptRecord) -> &'static (&'static [TestCard], &'stati
     &SCENARIOS[number.expect("buyer id ends with a number") % SCENARIOS.len()]
 }
 
-fn expected_status(record: &AttemptRecord) -> &'static str {
+fn scenario_final_status(record: &AttemptRecord) -> &'static str {
     scenario_of(record).1
 }
 
 /// Checks that there is one payment intent for each card that a buyer tried, and that failed intents are
 /// cancelled so that they cannot be charged later.
-async fn check_intents(provider: &ProviderSimulator, records: &[AttemptRecord]) {
-    for record in records {
+async fn check_intents(provider: &PaymentProviderSimulator, purchase_records: &[AttemptRecord]) {
+    for record in purchase_records {
         let (cards, final_status) = scenario_of(record);
         let last_status = match *final_status {
             "paid" => IntentStatus::Succeeded,
@@ -93,7 +96,7 @@ async fn check_intents(provider: &ProviderSimulator, records: &[AttemptRecord]) 
         let reservation = record.reservation().expect("reservation is granted");
         let description = format!("the intents of {reservation} are {expected:?}");
         wait_until(&description, CANCEL_TIMEOUT, || {
-            let intents = provider.ledger().into_iter().filter(|intent| intent.reservation == reservation);
+            let intents = provider.ledger().into_iter().filter(|intent| intent.reservation_id == reservation);
             ready(intents.map(|intent| intent.status).collect::<Vec<_>>() == expected)
         })
         .await;
@@ -102,9 +105,9 @@ async fn check_intents(provider: &ProviderSimulator, records: &[AttemptRecord]) 
 
 /// Checks that a reservation refuses another card if it has had three payment attempts, or if its status is
 /// `paying` or `paid`.
-async fn check_further_payment_refused(cluster: &Cluster, records: &[AttemptRecord]) {
+async fn check_further_payment_refused(cluster: &Cluster, purchase_records: &[AttemptRecord]) {
     let mut refused_count = 0;
-    for record in records {
+    for record in purchase_records {
         let (cards, final_status) = scenario_of(record);
         if cards.len() < 3 && *final_status == "held" {
             continue;
@@ -120,6 +123,7 @@ async fn check_further_payment_refused(cluster: &Cluster, records: &[AttemptReco
         );
         refused_count += 1;
     }
-    let still_held = records.iter().filter(|record| record.hold_state == HoldState::Held).count();
-    assert_eq!(refused_count, BUYERS_PER_SCENARIO * 7, "{still_held} buyers still have a hold");
+    let still_held_count =
+        purchase_records.iter().filter(|record| record.hold_state == HoldState::Held).count();
+    assert_eq!(refused_count, BUYERS_PER_SCENARIO * 7, "{still_held_count} buyers still have a hold");
 }

@@ -21,15 +21,22 @@ impl ShopClient<'_> {
 
     /// Reserves one unit and returns the reservation's id.
     pub(crate) async fn reserve(&self, buyer: &str, product: &str) -> String {
-        let held =
-            self.send(&ReservationRequest::new(product, buyer, format!("hold-{product}")).request()).await;
+        let held = self
+            .send(&ReservationRequest::new(product, buyer, format!("hold-{product}")).to_api_request())
+            .await;
         assert_eq!((held.status, held.str_field("status")), (201, "held"), "{held:?}");
         held.str_field("id").to_owned()
     }
 
     /// Starts a card payment for a reservation.
-    pub(crate) async fn pay(&self, buyer: &str, reservation: &str, key: &str, card: &str) -> ApiResponse {
-        self.send(&cluster::pay_request(reservation, buyer, key, card)).await
+    pub(crate) async fn pay(
+        &self,
+        buyer: &str,
+        reservation: &str,
+        idempotency_key: &str,
+        card: &str,
+    ) -> ApiResponse {
+        self.send(&cluster::pay_request(reservation, buyer, idempotency_key, card)).await
     }
 
     /// Returns a reservation as its buyer sees it.
@@ -61,7 +68,7 @@ impl ShopClient<'_> {
     pub(crate) async fn observable_state(&self, buyer: &str, reservation: &str) -> Value {
         let admin_get = |path: String| ApiRequest::get(path).with_admin_token();
         let product = self.send(&admin_get(format!("/v1/products/{PRODUCT_ID}"))).await.body;
-        let audit = self.cluster.api.audit(1).await.expect("node responds");
+        let audit = self.cluster.api.fetch_audit(1).await.expect("node responds");
         let mut state = [self.get_reservation(buyer, reservation).await, product, audit["payments"].clone()];
         for object in state.iter_mut().filter_map(Value::as_object_mut) {
             // This URL contains a signed token that differs on every read, so it cannot be compared.

@@ -34,14 +34,14 @@ impl WebhookReceiver {
     /// Waits until all of `expected` have arrived, and asserts that no other event has.
     async fn assert_receives(&self, expected: &[Value]) {
         let received = || self.events.lock().expect("lock is not poisoned").clone();
-        let first_missing_event = |events: &[Value], others: &[Value]| {
+        let first_event_not_in = |events: &[Value], others: &[Value]| {
             events.iter().find(|event| others.iter().all(|other| other["id"] != event["id"])).cloned()
         };
         wait_until("the endpoint has every event", PAYMENT_WAIT_TIMEOUT, || {
-            ready(first_missing_event(expected, &received()).is_none())
+            ready(first_event_not_in(expected, &received()).is_none())
         })
         .await;
-        assert_eq!(first_missing_event(&received(), expected), None, "the endpoint received another event");
+        assert_eq!(first_event_not_in(&received(), expected), None, "the endpoint received another event");
     }
 }
 
@@ -56,19 +56,23 @@ async fn polling_finds_disputes() {
 }
 
 async fn win_and_lose_disputes(detection: ChangeDetection) {
-    let (unfiltered, opted_in) = (WebhookReceiver::start().await, WebhookReceiver::start().await);
+    let (unfiltered_receiver, opted_in_receiver) =
+        (WebhookReceiver::start().await, WebhookReceiver::start().await);
     let settings = ClusterSettings {
-        webhook_url: Some(unfiltered.url.clone()),
-        opt_in_webhook_url: Some(opted_in.url.clone()),
-        ..ClusterSettings::with_provider()
+        webhook_url: Some(unfiltered_receiver.url.clone()),
+        filtered_webhook_url: Some(opted_in_receiver.url.clone()),
+        ..ClusterSettings::with_payment_provider()
     };
     let shop = TestShop::start_with(settings, detection, "").await;
-    let (won, lost) = tokio::join!(shop.buy("won", 2), shop.buy("lost", 2));
+    let (won_order, lost_order) = tokio::join!(shop.buy("won", 2), shop.buy("lost", 2));
     let events_before = shop.events("").await;
 
-    let (won_id, lost_id) = tokio::join!(open_dispute(&shop, &won), open_dispute(&shop, &lost));
+    let (won_dispute_id, lost_dispute_id) =
+        tokio::join!(open_dispute(&shop, &won_order), open_dispute(&shop, &lost_order));
     assert_open_disputes(&shop, 2).await;
-    for (order, id, status, open_count) in [(&won, &won_id, "won", 1), (&lost, &lost_id, "lost", 0)] {
+    for (order, id, status, open_count) in
+        [(&won_order, &won_dispute_id, "won", 1), (&lost_order, &lost_dispute_id, "lost", 0)]
+    {
         shop.provider_api.decide_dispute(&order.intent, id, status == "won").await;
         let dispute = json!({ "id": id, "status": status, "open": false });
         shop.wait_for(
@@ -79,7 +83,7 @@ async fn win_and_lose_disputes(detection: ChangeDetection) {
         assert_open_disputes(&shop, open_count).await;
     }
     shop.assert_units("lost", 0, 2).await;
-    let returned = shop.return_units(&lost.id, 1).await;
+    let returned = shop.return_units(&lost_order.id, 1).await;
     assert_response(&returned, 201, json!({}));
 
     assert_eq!(
@@ -89,9 +93,9 @@ async fn win_and_lose_disputes(detection: ChangeDetection) {
     );
     let opt_in_events = shop.events("&types=dispute,return").await;
     for expected in [
-        json!({ "type": "dispute", "data": { "id": won_id, "order_id": won.id, "status": "needs_response" } }),
-        json!({ "type": "dispute", "data": { "id": won_id, "status": "won", "open": false } }),
-        json!({ "type": "dispute", "data": { "id": lost_id, "status": "lost", "open": false } }),
+        json!({ "type": "dispute", "data": { "id": won_dispute_id, "order_id": won_order.id, "status": "needs_response" } }),
+        json!({ "type": "dispute", "data": { "id": won_dispute_id, "status": "won", "open": false } }),
+        json!({ "type": "dispute", "data": { "id": lost_dispute_id, "status": "lost", "open": false } }),
         json!({ "type": "return", "data": returned.body }),
     ] {
         assert_eq!(
@@ -100,15 +104,23 @@ async fn win_and_lose_disputes(detection: ChangeDetection) {
             "{expected}"
         );
     }
-    opted_in.assert_receives(&opt_in_events).await;
+    opted_in_receiver.assert_receives(&opt_in_events).await;
 
     // Check that the unfiltered webhook skipped the dispute and return events. Events arrive in order, so it
     // is enough to wait for later events. Refund both orders to emit such events.
-    let (accepted, refused) = tokio::join!(shop.refund(&won, json!({})), shop.refund(&lost, json!({})));
-    shop.wait_for(&format!("/v1/refunds/{}", accepted.str_field("id")), json!({ "status": "succeeded" }))
-        .await;
-    shop.wait_for(&format!("/v1/refunds/{}", refused.str_field("id")), json!({ "status": "failed" })).await;
-    unfiltered.assert_receives(&shop.events("").await).await;
+    let (won_order_refund, lost_order_refund) =
+        tokio::join!(shop.refund(&won_order, json!({})), shop.refund(&lost_order, json!({})));
+    shop.wait_for(
+        &format!("/v1/refunds/{}", won_order_refund.str_field("id")),
+        json!({ "status": "succeeded" }),
+    )
+    .await;
+    shop.wait_for(
+        &format!("/v1/refunds/{}", lost_order_refund.str_field("id")),
+        json!({ "status": "failed" }),
+    )
+    .await;
+    unfiltered_receiver.assert_receives(&shop.events("").await).await;
     shop.check_consistency().await;
 }
 

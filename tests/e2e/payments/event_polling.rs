@@ -45,7 +45,7 @@ struct CallLog(Arc<Mutex<Vec<ProviderCall>>>);
 
 impl CallLog {
     /// Starts the proxy and a cluster that sends its provider calls through it. The cluster gets no webhooks.
-    async fn start_shop() -> (CallLog, TestShop) {
+    async fn start_with_shop() -> (CallLog, TestShop) {
         let log = CallLog::default();
         let (calls, client) = (log.clone(), cluster::http_client_builder().build().expect("a client"));
         let forward = async move |method: Method, uri: Uri, headers: HeaderMap, body: Bytes| {
@@ -62,7 +62,7 @@ impl CallLog {
         };
         let proxy_url =
             Some(format!("http://127.0.0.1:{}", serve_on_free_port(Router::new().fallback(forward)).await));
-        let settings = ClusterSettings { proxy_url, ..ClusterSettings::with_provider() };
+        let settings = ClusterSettings { proxy_url, ..ClusterSettings::with_payment_provider() };
         (log, TestShop::start_with(settings, ChangeDetection::Polling, "").await)
     }
 
@@ -72,11 +72,13 @@ impl CallLog {
     }
 
     /// Waits for `count` further polls, and returns all calls that were made meanwhile.
-    async fn collect_calls_during_polls(&self, count: usize) -> Vec<ProviderCall> {
+    async fn collect_calls_during_polls(&self, poll_count: usize) -> Vec<ProviderCall> {
         self.take();
         wait_until("the events are polled", PAYMENT_WAIT_TIMEOUT, || {
             let calls = self.0.lock().expect("lock is not poisoned");
-            ready(calls.iter().filter_map(ProviderCall::event_lookback).count() >= count * CALLS_PER_POLL)
+            ready(
+                calls.iter().filter_map(ProviderCall::event_lookback).count() >= poll_count * CALLS_PER_POLL,
+            )
         })
         .await;
         self.take()
@@ -84,8 +86,8 @@ impl CallLog {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn idle_polls_make_no_calls_for_orders() {
-    let (log, shop) = CallLog::start_shop().await;
+async fn idle_cluster_calls_the_provider_only_to_list_events() {
+    let (log, shop) = CallLog::start_with_shop().await;
     join_all((0..24).map(async |number| {
         let order = shop.buy(&format!("product-{number}"), 1).await;
         if number % 2 == 0 {
@@ -108,7 +110,7 @@ async fn idle_polls_make_no_calls_for_orders() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn new_leader_resumes_polling_from_committed_cursor() {
-    let (log, mut shop) = CallLog::start_shop().await;
+    let (log, mut shop) = CallLog::start_with_shop().await;
     let first_lookback = log.take().iter().find_map(ProviderCall::event_lookback);
     assert!(first_lookback > Some(Duration::from_secs(29 * 86_400)), "{first_lookback:?}");
     let order = shop.buy("shoe", 1).await;
@@ -139,7 +141,7 @@ async fn new_leader_resumes_polling_from_committed_cursor() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn order_is_updated_after_its_reservation_is_purged() {
-    let settings = ClusterSettings { storage_node_count: 1, ..ClusterSettings::with_provider() };
+    let settings = ClusterSettings { storage_node_count: 1, ..ClusterSettings::with_payment_provider() };
     let mut shop = TestShop::start_with(settings, ChangeDetection::Polling, "").await;
     let order = shop.buy("shoe", 2).await;
     shop.cluster.kill(&[1]);
@@ -147,8 +149,8 @@ async fn order_is_updated_after_its_reservation_is_purged() {
     shop.cluster.start_all().await;
     // An idle shard purges the old reservation only on its next write, so make a write.
     assert_response(&shop.put_product("shoe", json!({ "name": "Shoe" })).await, 200, json!({}));
-    let reservation = format!("/v1/reservations/{}", order.intent.reservation);
-    shop.wait_for(&reservation, json!({ "code": "not_found" })).await;
+    let reservation_path = format!("/v1/reservations/{}", order.intent.reservation_id);
+    shop.wait_for(&reservation_path, json!({ "code": "not_found" })).await;
 
     // Restart the node, so that it finds the events below. Its clock is three days ahead of the provider's,
     // so new events seem three days old. Only the first poll after a start looks back that far.

@@ -32,36 +32,38 @@ const FAULT_SCRIPT: &str = r#"
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn expired_authorization_cancels_order() {
-    let CardPaymentFixture { cluster, provider, checkout, sampler } =
+    let CardPaymentFixture { cluster, payment_simulator, checkout_client, stock_sampler } =
         CardPaymentFixture::start(STOCK, FAULT_SCRIPT).await;
-    let customer = |number| Customer::new(PRODUCT_ID, number, &[TestCard::GOOD]).with_single_request();
-    let records = checkout.run_all((0..BUYER_COUNT).map(customer).collect(), BUYER_COUNT).await;
-    let unpaid = records.iter().filter(|record| !matches!(record.hold_state, HoldState::Paid { .. }));
+    let customer = |number| Customer::new(PRODUCT_ID, number, &[TestCard::GOOD]).paying_when_reserving();
+    let checkout_records =
+        checkout_client.run_all((0..BUYER_COUNT).map(customer).collect(), BUYER_COUNT).await;
+    let unpaid =
+        checkout_records.iter().filter(|record| !matches!(record.hold_state, HoldState::Paid { .. }));
     let unpaid = unpaid.map(|record| format!("an authorized payment should count as paid: {record:?}"));
     assert_no_violations(&Vec::from_iter(unpaid));
-    provider.wait_until_settled().await;
-    let ledger = provider.ledger();
-    let captured_count = ledger.iter().filter(|intent| intent.net_captured() > 0).count();
+    payment_simulator.wait_until_settled().await;
+    let ledger = payment_simulator.ledger();
+    let captured_count = ledger.iter().filter(|intent| intent.net_captured_amount() > 0).count();
     assert_eq!(
         (ledger.len(), captured_count),
         (BUYER_COUNT, BUYER_COUNT / 2),
         "half of the authorizations should expire: {ledger:#?}"
     );
-    let mut violations = [charged_once::violations(&ledger), provider.violations()].concat();
+    let mut violations = [charged_once::violations(&ledger), payment_simulator.violations()].concat();
     for node in NODE_IDS {
         wait_for_orders(&cluster, node, &ledger, captured_count).await;
-        let audit = cluster.api.audit(node).await.expect("node responds");
+        let audit = cluster.api.fetch_audit(node).await.expect("node responds");
         violations.extend(clean_audit::violations(node, &audit));
     }
     assert_no_violations(&violations);
-    sampler.stop_and_check().await;
+    stock_sampler.stop_and_check().await;
 }
 
 /// Waits until `node` reports `captured_count` confirmed orders, and has cancelled and restocked the rest.
 async fn wait_for_orders(cluster: &Cluster, node: u64, ledger: &[LedgerIntent], captured_count: usize) {
     wait_until("the node's orders and stock match the ledger", TIMEOUT, || async move {
         let orders = list_orders(&cluster.api, node, PRODUCT_ID).await.unwrap_or_default();
-        let stock = cluster.api.stock(node, PRODUCT_ID).await.unwrap_or_default();
+        let stock = cluster.api.fetch_stock(node, PRODUCT_ID).await.unwrap_or_default();
         let count = |status: &str| orders.iter().filter(|order| order.status == status).count();
         (count("confirmed"), count("cancelled")) == (captured_count, BUYER_COUNT - captured_count)
             && order_charges::violations(ledger, &orders).is_empty()

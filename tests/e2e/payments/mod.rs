@@ -2,19 +2,19 @@
 
 mod cards;
 mod client;
-mod compensation;
+mod compensating_refunds;
 mod disputes;
 mod event_polling;
 mod expired_authorizations;
 mod outbound_proxy;
 mod payment_options;
+mod product_returns;
 mod reconcile;
 mod refunds;
 mod refused_events;
 mod refused_payments;
 mod refused_products;
 mod reservation_edits;
-mod returns;
 mod shared_cluster;
 mod stripe_dashboard;
 mod stripe_js;

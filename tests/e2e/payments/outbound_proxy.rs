@@ -16,12 +16,13 @@ use crate::payments::shared_cluster::serve_on_free_port;
 /// of the requests that the proxy received.
 async fn purchase_and_list_proxied_hosts(shop_host: &str) -> Vec<String> {
     let hosts = Arc::<Mutex<Vec<String>>>::default();
-    let (seen, client) = (Arc::clone(&hosts), cluster::http_client_builder().build().expect("a client"));
+    let (proxied_hosts, client) =
+        (Arc::clone(&hosts), cluster::http_client_builder().build().expect("a client"));
     let forward = async move |method: Method, uri: Uri, mut headers: HeaderMap, body: Bytes| {
         // `shop:password` in Base64.
         assert_eq!(headers.remove("proxy-authorization").expect("credentials"), "Basic c2hvcDpwYXNzd29yZA==");
         let host = uri.host().expect("an absolute URL");
-        seen.lock().expect("lock is not poisoned").push(host.to_owned());
+        proxied_hosts.lock().expect("lock is not poisoned").push(host.to_owned());
         let request = client.request(method, uri.to_string().replacen(host, "127.0.0.1", 1));
         axum::http::Response::from(request.headers(headers).body(body).send().await.expect("a response"))
     };
@@ -33,11 +34,11 @@ async fn purchase_and_list_proxied_hosts(shop_host: &str) -> Vec<String> {
     let settings = ClusterSettings {
         proxy_url: Some(format!("http://shop:password@127.0.0.1:{proxy_port}")),
         webhook_url: Some(format!("http://{shop_host}:{shop_port}/events")),
-        ..ClusterSettings::with_provider()
+        ..ClusterSettings::with_payment_provider()
     };
     let sale = CardPaymentFixture::start_with(settings, 1, |_| String::new()).await;
-    let record = sale.checkout.run(&Customer::new(PRODUCT_ID, 0, &[TestCard::GOOD]), 0).await;
-    assert!(matches!(record.hold_state, HoldState::Paid { .. }));
+    let checkout_record = sale.checkout_client.run(&Customer::new(PRODUCT_ID, 0, &[TestCard::GOOD]), 0).await;
+    assert!(matches!(checkout_record.hold_state, HoldState::Paid { .. }));
     wait_until("the shop receives a webhook", Duration::from_secs(30), async || *has_delivered.borrow())
         .await;
     let mut hosts = hosts.lock().expect("lock is not poisoned").clone();

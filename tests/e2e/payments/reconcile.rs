@@ -21,7 +21,7 @@ async fn reports_changes_made_directly_at_provider() {
     // until it next polls the provider.
     let faults = ["refund.*", "charge.*"]
         .map(|event| format!("[[fault]]\nkind = \"webhook_drop\"\nevent = \"{event}\"\n"));
-    let CardPaymentFixture { cluster, provider, checkout, .. } =
+    let CardPaymentFixture { cluster, payment_simulator, checkout_client, .. } =
         CardPaymentFixture::start(20, &faults.concat()).await;
     let client = ShopClient { cluster: &cluster };
     let cards = [
@@ -33,20 +33,23 @@ async fn reports_changes_made_directly_at_provider() {
         TestCard::AUTH_ABANDONED,
         TestCard::AUTH_SUCCEEDS,
     ];
-    let customer = |(number, card)| Customer::new(PRODUCT_ID, number, &[card]).with_single_request();
-    checkout.run_all(cards.into_iter().enumerate().map(customer).collect(), 4).await;
-    let cancelled = client.reserve("carol", PRODUCT_ID).await;
+    let customer = |(number, card)| Customer::new(PRODUCT_ID, number, &[card]).paying_when_reserving();
+    checkout_client.run_all(cards.into_iter().enumerate().map(customer).collect(), 4).await;
+    let cancelled_reservation = client.reserve("carol", PRODUCT_ID).await;
     assert_eq!(
-        client.send(&cluster::cancel_request(&cancelled, "carol")).await.str_field("status"),
+        client
+            .send(&cluster::cancel_reservation_request(&cancelled_reservation, "carol"))
+            .await
+            .str_field("status"),
         "cancelled"
     );
-    provider.wait_until_settled().await;
+    payment_simulator.wait_until_settled().await;
     let [fully_refunded, partly_refunded, ..] = &wait_for_captures(&cluster, 4).await[..] else {
         panic!("expected four orders")
     };
     refund(&client, fully_refunded, json!({ "restock": true })).await;
     refund(&client, partly_refunded, json!({ "amount": 300 })).await;
-    provider.wait_until_settled().await;
+    payment_simulator.wait_until_settled().await;
     wait_for_refunds(&cluster, [(&fully_refunded.id, 1_000), (&partly_refunded.id, 300)]).await;
 
     let clean = reconcile(&cluster, "").await;
@@ -62,7 +65,9 @@ async fn reports_changes_made_directly_at_provider() {
     );
 
     cluster.api.wait_for_first_event_poll().await;
-    let expected = tamper_at_provider(&cluster, partly_refunded, &cancelled, &provider.ledger()).await;
+    let expected =
+        tamper_at_provider(&cluster, partly_refunded, &cancelled_reservation, &payment_simulator.ledger())
+            .await;
     let tampered = reconcile(&cluster, "--json").await;
     tampered.assert_fails(1, "reconciliation found 3 differences");
     let mut report = tampered.json();
@@ -101,17 +106,18 @@ async fn inflight_payment_is_not_a_difference() {
         kind = "webhook_drop"
         event = "*"
     "#;
-    let CardPaymentFixture { mut cluster, provider, .. } = CardPaymentFixture::start(2, faults).await;
+    let CardPaymentFixture { mut cluster, payment_simulator, .. } =
+        CardPaymentFixture::start(2, faults).await;
     let client = ShopClient { cluster: &cluster };
-    let held = client.reserve("alice", PRODUCT_ID).await;
-    assert_eq!(client.pay("alice", &held, "card", TestCard::GOOD.payment_method).await.status, 202);
+    let reservation_id = client.reserve("alice", PRODUCT_ID).await;
+    assert_eq!(client.pay("alice", &reservation_id, "card", TestCard::GOOD.payment_method).await.status, 202);
     wait_until("the payment is authorized", PAYMENT_WAIT_TIMEOUT, || {
-        std::future::ready(provider.ledger().iter().any(LedgerIntent::is_uncaptured))
+        std::future::ready(payment_simulator.ledger().iter().any(LedgerIntent::is_uncaptured))
     })
     .await;
     let in_flight = reconcile(&cluster, "").await;
     assert_eq!(
-        client.get_reservation("alice", &held).await["status"],
+        client.get_reservation("alice", &reservation_id).await["status"],
         "paying",
         "the payment should still be in flight: {in_flight:?}"
     );
@@ -127,8 +133,10 @@ async fn inflight_payment_is_not_a_difference() {
     cluster.kill(&[leader]);
     cluster.start_and_wait(&[leader]).await;
     let client = ShopClient { cluster: &cluster };
-    client.wait_for_reservation("alice", &held, |reservation| reservation["status"] == "paid").await;
-    provider.wait_until_settled().await;
+    client
+        .wait_for_reservation("alice", &reservation_id, |reservation| reservation["status"] == "paid")
+        .await;
+    payment_simulator.wait_until_settled().await;
     wait_for_captures(&cluster, 1).await;
     assert_eq!(reconcile(&cluster, "").await.status, 0);
 }
@@ -136,14 +144,19 @@ async fn inflight_payment_is_not_a_difference() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pending_refund_is_not_a_difference() {
     let faults = "[[fault]]\nkind = \"refund_pends\"\nseconds = 86400\n";
-    let CardPaymentFixture { cluster, provider, checkout, .. } = CardPaymentFixture::start(2, faults).await;
+    let CardPaymentFixture { cluster, payment_simulator, checkout_client, .. } =
+        CardPaymentFixture::start(2, faults).await;
     let client = ShopClient { cluster: &cluster };
-    checkout.run_all(vec![Customer::new(PRODUCT_ID, 0, &[TestCard::GOOD]).with_single_request()], 1).await;
-    provider.wait_until_settled().await;
+    checkout_client
+        .run_all(vec![Customer::new(PRODUCT_ID, 0, &[TestCard::GOOD]).paying_when_reserving()], 1)
+        .await;
+    payment_simulator.wait_until_settled().await;
     let [order] = &wait_for_captures(&cluster, 1).await[..] else { panic!("expected one order") };
     refund(&client, order, json!({ "amount": 300 })).await;
     wait_until("the refund is pending", PAYMENT_WAIT_TIMEOUT, || {
-        std::future::ready(provider.ledger().iter().any(|intent| intent.pending_refund_amount == 300))
+        std::future::ready(
+            payment_simulator.ledger().iter().any(|intent| intent.pending_refund_amount == 300),
+        )
     })
     .await;
     let in_flight = reconcile(&cluster, "").await;
@@ -153,10 +166,11 @@ async fn pending_refund_is_not_a_difference() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn setup_errors_have_distinct_exit_statuses() {
-    let CardPaymentFixture { cluster, provider: _provider, .. } = CardPaymentFixture::start(1, "").await;
+    let CardPaymentFixture { cluster, payment_simulator: _provider, .. } =
+        CardPaymentFixture::start(1, "").await;
     let text = std::fs::read_to_string(cluster.config_path()).expect("read config file");
-    let other_key = text.replace("sk_test_flashsale_0002", "sk_test_of_another_shop");
-    std::fs::write(cluster.file_path("other-key.toml"), other_key).expect("write file");
+    let config_with_other_key = text.replace("sk_test_flashsale_0002", "sk_test_of_another_shop");
+    std::fs::write(cluster.file_path("other-key.toml"), config_with_other_key).expect("write file");
     let refused = cluster.run_cli(&NODE_IDS, "reconcile --config other-key.toml --json").await;
     assert_eq!((refused.status, refused.stdout.as_str()), (1, ""), "{refused:?}");
     assert!(refused.stderr.contains("account-2 cannot be read") && !refused.stderr.contains("another_shop"));
@@ -171,36 +185,40 @@ async fn setup_errors_have_distinct_exit_statuses() {
 }
 
 /// Makes four changes directly at the provider: a refund of `order`, an authorization and a charge that both
-/// name the `cancelled` reservation, and an unrelated charge. Returns the differences that `reconcile` must
+/// name the `cancelled_reservation` reservation, and an unrelated charge. Returns the differences that `reconcile` must
 /// report, sorted by kind.
 async fn tamper_at_provider(
     cluster: &Cluster,
     order: &Order,
-    cancelled: &str,
+    cancelled_reservation: &str,
     ledger: &[LedgerIntent],
 ) -> [Value; 3] {
     let provider_api = ProviderApi::new(cluster);
     let intent = ledger.iter().find(|intent| intent.id == order.payment_id).expect("order has an intent");
-    let key = intent.secret_key();
+    let secret_key = intent.secret_key();
     provider_api.refund(intent, Some(200)).await.assert_ok();
     let card_form = "currency=usd&confirm=true&payment_method=pm_card_visa&payment_method_types[0]=card";
-    let form_with_reservation = format!("{card_form}&metadata[reservation]={cancelled}");
-    let held = format!("{form_with_reservation}&amount=700&capture_method=manual");
-    let held = provider_api.post(&key, "/v1/payment_intents", &held).await.assert_ok();
-    let charged = provider_api
-        .post(&key, "/v1/payment_intents", &format!("{form_with_reservation}&amount=800"))
+    let form_with_reservation = format!("{card_form}&metadata[reservation]={cancelled_reservation}");
+    let authorization_form = format!("{form_with_reservation}&amount=700&capture_method=manual");
+    let authorized_intent =
+        provider_api.post(&secret_key, "/v1/payment_intents", &authorization_form).await.assert_ok();
+    let captured_intent = provider_api
+        .post(&secret_key, "/v1/payment_intents", &format!("{form_with_reservation}&amount=800"))
         .await
         .assert_ok();
-    provider_api.post(&key, "/v1/payment_intents", &format!("{card_form}&amount=900")).await.assert_ok();
+    provider_api
+        .post(&secret_key, "/v1/payment_intents", &format!("{card_form}&amount=900"))
+        .await
+        .assert_ok();
     let account = format!("account-{}", intent.account_number());
     [
         json!({
-            "kind": "extra_charge", "account": account, "payment_id": charged.str_at("/id"),
-            "reservation_id": cancelled, "amount": 800,
+            "kind": "extra_charge", "account": account, "payment_id": captured_intent.str_at("/id"),
+            "reservation_id": cancelled_reservation, "amount": 800,
         }),
         json!({
-            "kind": "held_charge", "account": account, "payment_id": held.str_at("/id"),
-            "reservation_id": cancelled, "order_id": null, "amount": 700,
+            "kind": "held_charge", "account": account, "payment_id": authorized_intent.str_at("/id"),
+            "reservation_id": cancelled_reservation, "order_id": null, "amount": 700,
         }),
         json!({
             "kind": "wrong_refund", "order_id": order.id, "payment_id": order.payment_id,

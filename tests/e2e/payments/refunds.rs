@@ -28,20 +28,20 @@ const REFUND_FAULTS: &str = r#"
 "#;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn refund_status_follows_provider() {
-    let CardPaymentFixture { cluster, provider, checkout, sampler } =
+async fn refund_and_order_statuses_match_the_provider_outcome() {
+    let CardPaymentFixture { cluster, payment_simulator, checkout_client, stock_sampler } =
         CardPaymentFixture::start(STOCK, REFUND_FAULTS).await;
-    let customer = |number| Customer::new(PRODUCT_ID, number, &[TestCard::GOOD]).with_single_request();
-    let mut records = checkout.run_all((0..5).map(customer).collect(), 1).await;
-    records.sort_by(|a, b| a.buyer.cmp(&b.buyer));
+    let customer = |number| Customer::new(PRODUCT_ID, number, &[TestCard::GOOD]).paying_when_reserving();
+    let mut checkout_records = checkout_client.run_all((0..5).map(customer).collect(), 1).await;
+    checkout_records.sort_by(|a, b| a.buyer.cmp(&b.buyer));
     let [
         fully_refunded_order,
         split_refund_order,
         failed_refund_order,
         pending_refund_order,
         unrefunded_order,
-    ] = [0, 1, 2, 3, 4].map(|number| order_of(&records[number]));
-    provider.wait_until_settled().await;
+    ] = [0, 1, 2, 3, 4].map(|number| order_id_of(&checkout_records[number]));
+    payment_simulator.wait_until_settled().await;
 
     let refund_client = RefundClient { cluster: &cluster };
     let (full_refund, failing_refund, pending_refund) = tokio::join!(
@@ -54,7 +54,7 @@ async fn refund_status_follows_provider() {
     refund_client.wait_for_refund(&pending_refund, "succeeded").await;
     refund_client.wait_for_refund(&failing_refund, "failed").await;
 
-    provider.wait_until_settled().await;
+    payment_simulator.wait_until_settled().await;
     let expected = [
         (&fully_refunded_order, "refunded", UNIT_PRICE_CENTS),
         (&split_refund_order, "refunded", UNIT_PRICE_CENTS),
@@ -65,9 +65,9 @@ async fn refund_status_follows_provider() {
     for (order, status, refunded_amount) in expected {
         refund_client.wait_for_order(order, status, refunded_amount).await;
     }
-    check_consistency(&cluster, &provider.ledger(), &failed_refund_order).await;
-    sampler.stop_and_check().await;
-    assert_no_violations(&provider.violations());
+    check_consistency(&cluster, &payment_simulator.ledger(), &failed_refund_order).await;
+    stock_sampler.stop_and_check().await;
+    assert_no_violations(&payment_simulator.violations());
 }
 
 /// All webhook events about the refund are dropped, so only polling can detect the failure.
@@ -78,23 +78,23 @@ async fn late_refund_failure_is_detected_without_webhook() {
         events.map(|event| format!("[[fault]]\nkind = \"webhook_drop\"\nevent = \"{event}\"\n")).concat();
     let faults = faults + "[[fault]]\nkind = \"refund_fails\"\nseconds = 2\n";
     let settings =
-        ClusterSettings { refund_recheck_interval: Some("1s"), ..ClusterSettings::with_provider() };
-    let CardPaymentFixture { cluster, provider, checkout, sampler } =
+        ClusterSettings { refund_recheck_interval: Some("1s"), ..ClusterSettings::with_payment_provider() };
+    let CardPaymentFixture { cluster, payment_simulator, checkout_client, stock_sampler } =
         CardPaymentFixture::start_with(settings, STOCK, |_| faults).await;
-    let customer = Customer::new(PRODUCT_ID, 0, &[TestCard::GOOD]).with_single_request();
-    let order = order_of(&checkout.run_all(vec![customer], 1).await[0]);
-    provider.wait_until_settled().await;
+    let customer = Customer::new(PRODUCT_ID, 0, &[TestCard::GOOD]).paying_when_reserving();
+    let order = order_id_of(&checkout_client.run_all(vec![customer], 1).await[0]);
+    payment_simulator.wait_until_settled().await;
     let refund_client = RefundClient { cluster: &cluster };
     let refund = refund_client.create("silent", &order, json!({})).await;
     refund_client.wait_for_refund(&refund, "failed").await;
     refund_client.wait_for_order(&order, "confirmed", 0).await;
-    let drop_counts = &provider.fault_counts()[..events.len()];
+    let drop_counts = &payment_simulator.fault_counts()[..events.len()];
     assert!(drop_counts.iter().any(|count| *count > 0), "no webhook event was dropped");
-    sampler.stop_and_check().await;
-    assert_no_violations(&provider.violations());
+    stock_sampler.stop_and_check().await;
+    assert_no_violations(&payment_simulator.violations());
 }
 
-fn order_of(record: &AttemptRecord) -> String {
+fn order_id_of(record: &AttemptRecord) -> String {
     match &record.hold_state {
         HoldState::Paid { order } => order.clone(),
         _ => panic!("a valid card should be charged: {record:?}"),
@@ -103,30 +103,30 @@ fn order_of(record: &AttemptRecord) -> String {
 
 /// Checks on every node that the orders and the stock agree with the provider's payment intents (`ledger`).
 /// Three of the five orders were refunded with restocking, so two units stay sold. The refund of
-/// `returned_order_id` later failed, so the audit must report it as an alarm for an operator.
-async fn check_consistency(cluster: &Cluster, ledger: &[LedgerIntent], returned_order_id: &str) {
+/// `failed_refund_order_id` later failed, so the audit must report it as an alarm for an operator.
+async fn check_consistency(cluster: &Cluster, ledger: &[LedgerIntent], failed_refund_order_id: &str) {
     let mut violations = charged_once::violations(ledger);
     for node in NODE_IDS {
         wait_until("a node's lists and stock are up to date", TIMEOUT, || async move {
             let orders = list_orders(&cluster.api, node, PRODUCT_ID).await.unwrap_or_default();
-            let stock = cluster.api.stock(node, PRODUCT_ID).await.unwrap_or_default();
+            let stock = cluster.api.fetch_stock(node, PRODUCT_ID).await.unwrap_or_default();
             orders.len() == 5
                 && order_charges::violations(ledger, &orders).is_empty()
                 && (&stock["available"], &stock["held"], &stock["sold"])
                     == (&json!(STOCK - 2), &json!(0), &json!(2))
         })
         .await;
-        let audit = cluster.api.audit(node).await.expect("node responds");
+        let audit = cluster.api.fetch_audit(node).await.expect("node responds");
         let open_alarms = audit["payments"]["open_alarms"].as_array().expect("JSON array");
-        let listed = list_orders(&cluster.api, node, PRODUCT_ID).await.expect("list orders");
-        let returned_order =
-            listed.iter().find(|order| order.id == returned_order_id).expect("order is listed");
+        let listed_orders = list_orders(&cluster.api, node, PRODUCT_ID).await.expect("list orders");
+        let failed_refund_order =
+            listed_orders.iter().find(|order| order.id == failed_refund_order_id).expect("order is listed");
         let [alarm] = &open_alarms[..] else {
             panic!("expected one open alarm on node {node}: {open_alarms:?}")
         };
         assert_eq!(
             (&alarm["alarm"], &alarm["payment_id"]),
-            (&json!("refund_returned"), &json!(returned_order.payment_id))
+            (&json!("refund_returned"), &json!(failed_refund_order.payment_id))
         );
         violations.extend(clean_audit::violations(node, &audit));
     }
@@ -139,17 +139,17 @@ struct RefundClient<'c> {
 }
 
 impl RefundClient<'_> {
-    async fn post(&self, key: &str, order: &str, body: Value) -> ApiResponse {
-        self.cluster.api.call(1, &cluster::refund_request(order, key, body)).await
+    async fn post(&self, idempotency_key: &str, order: &str, body: Value) -> ApiResponse {
+        self.cluster.api.call(1, &cluster::refund_request(order, idempotency_key, body)).await
     }
 
     /// Creates a refund, checks that the same idempotency key replays it, and returns its id.
-    async fn create(&self, key: &str, order: &str, body: Value) -> String {
-        let first = self.post(key, order, body.clone()).await;
+    async fn create(&self, idempotency_key: &str, order: &str, body: Value) -> String {
+        let first = self.post(idempotency_key, order, body.clone()).await;
         assert_eq!((first.status, first.str_field("status")), (202, "pending"), "{first:?}");
-        let replay = self.post(key, order, body).await;
+        let replay = self.post(idempotency_key, order, body).await;
         assert_eq!(
-            (replay.str_field("id"), replay.is_replay),
+            (replay.str_field("id"), replay.is_idempotent_replay),
             (first.str_field("id"), true),
             "the same key should replay the refund: {replay:?}"
         );

@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use cluster::{
-    ApiRequest, CardPaymentFixture, Cluster, PRODUCT_ID, PROVIDER_WEBHOOK_PATH, ProviderSimulator, TestCard,
-    http_client_builder, provider_event_body, stripe_signature,
+    ApiRequest, CardPaymentFixture, Cluster, PRODUCT_ID, PROVIDER_WEBHOOK_PATH, PaymentProviderSimulator,
+    TestCard, http_client_builder, provider_event_body, stripe_signature,
 };
 use serde_json::{Value, json};
 
@@ -16,7 +16,7 @@ const UNKNOWN_RESERVATION: &str = "0193a0c0-7000-7a3b-8000-3f0c5a1d2e4f";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unknown_and_invalid_events_change_nothing() {
-    let CardPaymentFixture { cluster, provider, .. } = CardPaymentFixture::start(2, "").await;
+    let CardPaymentFixture { cluster, payment_simulator, .. } = CardPaymentFixture::start(2, "").await;
     let client = ShopClient { cluster: &cluster };
     let reservation_id = client.reserve("alice", PRODUCT_ID).await;
     let state_before = client.observable_state("alice", &reservation_id).await;
@@ -35,7 +35,7 @@ async fn unknown_and_invalid_events_change_nothing() {
         let event = provider_event_body(&format!("evt_{number}"), "payment_intent.succeeded", &object);
         let response = post_event(
             &cluster,
-            &stripe_signature(webhook_secret(&provider), &event, Duration::ZERO),
+            &stripe_signature(webhook_secret(&payment_simulator), &event, Duration::ZERO),
             event.clone(),
         )
         .await;
@@ -53,7 +53,7 @@ async fn unknown_and_invalid_events_change_nothing() {
     let oversized = " ".repeat(300_000);
     let (status, problem) = post_event(
         &cluster,
-        &stripe_signature(webhook_secret(&provider), &oversized, Duration::ZERO),
+        &stripe_signature(webhook_secret(&payment_simulator), &oversized, Duration::ZERO),
         oversized,
     )
     .await;
@@ -70,17 +70,17 @@ async fn unknown_and_invalid_events_change_nothing() {
     client
         .wait_for_reservation("alice", &reservation_id, |reservation| reservation["status"] == "paid")
         .await;
-    provider.wait_until_settled().await;
+    payment_simulator.wait_until_settled().await;
 }
 
 /// Returns the webhook signing secret of the first simulated Stripe account. Its events go to node 1.
-fn webhook_secret(provider: &ProviderSimulator) -> &str {
-    provider.webhook_secret(&simulator::Account::numbered(1).id)
+fn webhook_secret(payment_simulator: &PaymentProviderSimulator) -> &str {
+    payment_simulator.webhook_secret(&simulator::Account::numbered(1).id)
 }
 
 async fn post_event(cluster: &Cluster, signature: &str, event: String) -> (u16, String) {
     let http = http_client_builder().build().expect("build HTTP client");
-    let request = http.post(format!("http://{}{PROVIDER_WEBHOOK_PATH}", cluster.ports.http(1)));
+    let request = http.post(format!("http://{}{PROVIDER_WEBHOOK_PATH}", cluster.ports.http_address(1)));
     let response =
         request.header("Stripe-Signature", signature).body(event).send().await.expect("request succeeds");
     (response.status().as_u16(), response.text().await.expect("read response body"))

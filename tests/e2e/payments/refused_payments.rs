@@ -2,7 +2,8 @@
 //! error code and have no other effect.
 
 use cluster::{
-    ApiRequest, CardPaymentFixture, NODE_IDS, PRODUCT_ID, Product, ProviderSimulator, TestCard, wait_until,
+    ApiRequest, CardPaymentFixture, NODE_IDS, PRODUCT_ID, PaymentProviderSimulator, Product, TestCard,
+    wait_until,
 };
 use serde_json::{Value, json};
 
@@ -32,11 +33,12 @@ const REFUSAL_FAULTS: &str = r#"
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn request_failure_is_logged_and_does_not_count_toward_attempt_limit() {
-    let CardPaymentFixture { cluster, provider, .. } = CardPaymentFixture::start(2, REFUSAL_FAULTS).await;
+    let CardPaymentFixture { cluster, payment_simulator, .. } =
+        CardPaymentFixture::start(2, REFUSAL_FAULTS).await;
     let client = ShopClient { cluster: &cluster };
-    let held = client.reserve("alice", PRODUCT_ID).await;
+    let reservation_id = client.reserve("alice", PRODUCT_ID).await;
     let declined = |code: &str| json!({ "code": "payment_declined", "decline_code": code });
-    let tries = [
+    let cards_and_errors = [
         (TestCard::GOOD.payment_method, request_failed_error()),
         (TestCard::GOOD.payment_method, request_failed_error()),
         (TestCard::GOOD.payment_method, request_failed_error()),
@@ -44,31 +46,41 @@ async fn request_failure_is_logged_and_does_not_count_toward_attempt_limit() {
         (TestCard::INSUFFICIENT_FUNDS.payment_method, declined("insufficient_funds")),
         (TestCard::INSUFFICIENT_FUNDS.payment_method, declined("insufficient_funds")),
     ];
-    for (number, (card, error)) in (1..).zip(tries) {
-        assert_eq!(pay_expecting_failure(&client, &held, number, card).await, error, "try {number}");
+    for (number, (card, error)) in (1..).zip(cards_and_errors) {
+        assert_eq!(
+            pay_expecting_failure(&client, &reservation_id, number, card).await,
+            error,
+            "try {number}"
+        );
     }
     assert_refused(
-        &client.pay("alice", &held, "one-more", TestCard::GOOD.payment_method).await,
+        &client.pay("alice", &reservation_id, "one-more", TestCard::GOOD.payment_method).await,
         409,
         "conflict",
     );
-    assert_eq!(provider.fault_counts(), [1, 1, 1]);
-    assert!(provider.ledger().iter().all(|intent| intent.captured_amount == 0 && !intent.is_uncaptured()));
+    assert_eq!(payment_simulator.fault_counts(), [1, 1, 1]);
+    assert!(
+        payment_simulator
+            .ledger()
+            .iter()
+            .all(|intent| intent.captured_amount == 0 && !intent.is_uncaptured())
+    );
     let product = client.send(&ApiRequest::get(format!("/v1/products/{PRODUCT_ID}"))).await.body;
     assert_eq!(
         (&product["current_stock"]["held"], &product["current_stock"]["sold"]),
         (&json!(1), &json!(0))
     );
 
-    let mut failures = 0;
+    let mut failure_count = 0;
     for node in NODE_IDS {
         let count = cluster.api.metric_sum(node, "flashsale_payment_request_failures_total", "").await;
-        failures += count.expect("node responds");
+        failure_count += count.expect("node responds");
     }
-    assert_eq!(failures, 3);
+    assert_eq!(failure_count, 3);
     let logs: String = cluster.nodes.iter().map(|node| node.log_tail(usize::MAX) + "\n").collect();
     for param in ["amount", "return_url"] {
-        let parts = [&held, "status 400", &format!("param \"{param}\""), "message \"", "Request-Id \"req_"];
+        let parts =
+            [&reservation_id, "status 400", &format!("param \"{param}\""), "message \"", "Request-Id \"req_"];
         // Remove backslashes, because the log may escape the quotes.
         let has_all = |line: &str| parts.iter().all(|part| line.replace('\\', "").contains(part));
         assert!(logs.lines().any(has_all), "no log line has {parts:?}");
@@ -78,21 +90,21 @@ async fn request_failure_is_logged_and_does_not_count_toward_attempt_limit() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn payment_is_refused_after_ten_failed_provider_requests() {
     let faults = "[[fault]]\nkind = \"refuse\"\nstep = \"create\"\n";
-    let CardPaymentFixture { cluster, provider, .. } = CardPaymentFixture::start(2, faults).await;
+    let CardPaymentFixture { cluster, payment_simulator, .. } = CardPaymentFixture::start(2, faults).await;
     let client = ShopClient { cluster: &cluster };
-    let held = client.reserve("alice", PRODUCT_ID).await;
+    let reservation_id = client.reserve("alice", PRODUCT_ID).await;
     for number in 1..=10 {
         assert_eq!(
-            pay_expecting_failure(&client, &held, number, TestCard::GOOD.payment_method).await,
+            pay_expecting_failure(&client, &reservation_id, number, TestCard::GOOD.payment_method).await,
             request_failed_error()
         );
     }
     assert_refused(
-        &client.pay("alice", &held, "one-more", TestCard::GOOD.payment_method).await,
+        &client.pay("alice", &reservation_id, "one-more", TestCard::GOOD.payment_method).await,
         409,
         "conflict",
     );
-    assert_eq!(provider.fault_counts(), [10]);
+    assert_eq!(payment_simulator.fault_counts(), [10]);
 }
 
 fn request_failed_error() -> Value {
@@ -101,14 +113,19 @@ fn request_failed_error() -> Value {
 
 /// Starts Alice's payment attempt `number` for the reservation `held`. Checks that the attempt fails and that
 /// the reservation stays held, and returns the payment's error.
-async fn pay_expecting_failure(client: &ShopClient<'_>, held: &str, number: u8, card: &str) -> Value {
-    let started = client.pay("alice", held, &format!("card-{number}"), card).await;
+async fn pay_expecting_failure(
+    client: &ShopClient<'_>,
+    reservation_id: &str,
+    attempt_number: u8,
+    card: &str,
+) -> Value {
+    let started = client.pay("alice", reservation_id, &format!("card-{attempt_number}"), card).await;
     assert_eq!((started.status, started.str_field("status")), (202, "paying"), "{started:?}");
-    let view = client.wait_for_reservation("alice", held, |view| view["status"] != "paying").await;
+    let view = client.wait_for_reservation("alice", reservation_id, |view| view["status"] != "paying").await;
     let payment = &view["payment"];
     assert_eq!(
         (&view["status"], &payment["status"], &payment["try"]),
-        (&json!("held"), &json!("declined"), &json!(number)),
+        (&json!("held"), &json!("declined"), &json!(attempt_number)),
         "{view}"
     );
     payment["error"].clone()
@@ -116,31 +133,31 @@ async fn pay_expecting_failure(client: &ShopClient<'_>, held: &str, number: u8, 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn finished_or_other_buyers_reservation_cannot_be_paid() {
-    let CardPaymentFixture { cluster, provider, .. } = CardPaymentFixture::start(4, "").await;
+    let CardPaymentFixture { cluster, payment_simulator, .. } = CardPaymentFixture::start(4, "").await;
     let client = ShopClient { cluster: &cluster };
     cluster.api.put_product(&Product::new("brief", 1).with_provider_payment().with_hold_seconds(1)).await;
-    let short_lived = client.reserve("bob", "brief").await;
-    let [held, paid, cancelled] = [
+    let short_lived_id = client.reserve("bob", "brief").await;
+    let [held_id, paid_id, cancelled_id] = [
         client.reserve("alice", PRODUCT_ID).await,
         client.reserve("bob", PRODUCT_ID).await,
         client.reserve("carol", PRODUCT_ID).await,
     ];
-    assert_eq!(client.pay("bob", &paid, "card", TestCard::GOOD.payment_method).await.status, 202);
-    client.wait_for_reservation("bob", &paid, |view| view["status"] == "paid").await;
+    assert_eq!(client.pay("bob", &paid_id, "card", TestCard::GOOD.payment_method).await.status, 202);
+    client.wait_for_reservation("bob", &paid_id, |view| view["status"] == "paid").await;
     assert_eq!(
-        client.send(&cluster::cancel_request(&cancelled, "carol")).await.str_field("status"),
+        client.send(&cluster::cancel_reservation_request(&cancelled_id, "carol")).await.str_field("status"),
         "cancelled"
     );
-    client.wait_for_reservation("bob", &short_lived, |view| view["status"] == "expired").await;
-    provider.wait_until_settled().await;
-    wait_for_capture(&client, "bob", &paid).await;
+    client.wait_for_reservation("bob", &short_lived_id, |view| view["status"] == "expired").await;
+    payment_simulator.wait_until_settled().await;
+    wait_for_capture(&client, "bob", &paid_id).await;
 
     for (holder, reservation, payer, status, code, current_status) in [
-        ("alice", &held, "bob", 404, "not_found", Value::Null),
-        ("bob", &paid, "bob", 409, "conflict", json!("paid")),
-        ("bob", &paid, "alice", 404, "not_found", Value::Null),
-        ("carol", &cancelled, "carol", 409, "conflict", json!("cancelled")),
-        ("bob", &short_lived, "bob", 410, "reservation_expired", Value::Null),
+        ("alice", &held_id, "bob", 404, "not_found", Value::Null),
+        ("bob", &paid_id, "bob", 409, "conflict", json!("paid")),
+        ("bob", &paid_id, "alice", 404, "not_found", Value::Null),
+        ("carol", &cancelled_id, "carol", 409, "conflict", json!("cancelled")),
+        ("bob", &short_lived_id, "bob", 410, "reservation_expired", Value::Null),
     ] {
         let before = client.observable_state(holder, reservation).await;
         for node in NODE_IDS {
@@ -160,37 +177,38 @@ async fn finished_or_other_buyers_reservation_cannot_be_paid() {
             "{payer} pays {reservation} of {holder}"
         );
     }
-    assert_eq!(charge_counts(&provider), [1], "expected one intent with one charge");
+    assert_eq!(charge_counts(&payment_simulator), [1], "expected one intent with one charge");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_one_of_two_concurrent_payments_starts() {
     let faults = "[[fault]]\nkind = \"delay_before\"\nstep = \"confirm\"\nmilliseconds = 1000\n";
-    let CardPaymentFixture { cluster, provider, .. } = CardPaymentFixture::start(2, faults).await;
+    let CardPaymentFixture { cluster, payment_simulator, .. } = CardPaymentFixture::start(2, faults).await;
     let client = ShopClient { cluster: &cluster };
-    let held = client.reserve("alice", PRODUCT_ID).await;
-    let [first, second] =
-        ["left", "right"].map(|key| cluster::pay_request(&held, "alice", key, TestCard::GOOD.payment_method));
+    let reservation_id = client.reserve("alice", PRODUCT_ID).await;
+    let [first, second] = ["left", "right"]
+        .map(|key| cluster::pay_request(&reservation_id, "alice", key, TestCard::GOOD.payment_method));
     let (first, second) = tokio::join!(cluster.api.call(1, &first), cluster.api.call(2, &second));
     let mut responses = [first, second];
     responses.sort_by_key(|response| response.status);
     assert_eq!((responses[0].status, responses[0].str_field("status")), (202, "paying"), "{responses:?}");
     assert_refused(&responses[1], 409, "conflict");
     assert_eq!(responses[1].str_field("current_status"), "paying");
-    let paid = client.wait_for_reservation("alice", &held, |view| view["status"] == "paid").await;
-    assert_eq!(paid["payment"]["try"], 1);
-    provider.wait_until_settled().await;
-    assert_eq!(charge_counts(&provider), [1]);
+    let paid_reservation =
+        client.wait_for_reservation("alice", &reservation_id, |view| view["status"] == "paid").await;
+    assert_eq!(paid_reservation["payment"]["try"], 1);
+    payment_simulator.wait_until_settled().await;
+    assert_eq!(charge_counts(&payment_simulator), [1]);
 }
 
 /// Waits until the payment of a reservation's order is captured. The capture runs in the background and
 /// changes the order, so a test must wait for it before comparing states.
 async fn wait_for_capture(client: &ShopClient<'_>, buyer: &str, reservation: &str) {
-    let order = client.get_reservation(buyer, reservation).await["order_id"]
+    let order_id = client.get_reservation(buyer, reservation).await["order_id"]
         .as_str()
         .expect("reservation has an order")
         .to_owned();
-    let request = ApiRequest::get(format!("/v1/orders/{order}")).buyer(buyer);
+    let request = ApiRequest::get(format!("/v1/orders/{order_id}")).buyer(buyer);
     wait_until("the order is captured", PAYMENT_WAIT_TIMEOUT, || async {
         client.send(&request).await.str_field("capture") == "captured"
     })
@@ -198,6 +216,6 @@ async fn wait_for_capture(client: &ShopClient<'_>, buyer: &str, reservation: &st
 }
 
 /// Returns the number of charge attempts for each payment intent.
-fn charge_counts(provider: &ProviderSimulator) -> Vec<usize> {
+fn charge_counts(provider: &PaymentProviderSimulator) -> Vec<usize> {
     provider.ledger().iter().map(|intent| intent.charge_count).collect()
 }

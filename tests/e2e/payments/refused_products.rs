@@ -13,26 +13,31 @@ const CURRENCIES: [&str; 10] = ["usd", "gbp", "huf", "thb", "czk", "jpy", "krw",
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn price_limits_match_provider() {
-    let CardPaymentFixture { cluster, provider, .. } = CardPaymentFixture::start(1, "").await;
+    let CardPaymentFixture { cluster, payment_simulator, .. } = CardPaymentFixture::start(1, "").await;
     let client = ShopClient { cluster: &cluster };
     let provider_api = ProviderApi::new(&cluster);
-    for (number, currency) in CURRENCIES.into_iter().enumerate() {
+    for (currency_index, currency) in CURRENCIES.into_iter().enumerate() {
         let AmountLimits { min, max, step } =
             payment::amount_limits(currency.parse().expect("valid currency code"))
                 .expect("currency is supported");
         let highest = (max / step * step).min(engine::limits::UNIT_PRICE_MAX);
         // Rotate through the simulated provider's four accounts to stay below their rate limits.
-        let secret_key =
-            simulator::Account::numbered(u16::try_from(number % 4 + 1).expect("account number fits in u16"))
-                .secret_key;
+        let secret_key = simulator::Account::numbered(
+            u16::try_from(currency_index % 4 + 1).expect("account number fits in u16"),
+        )
+        .secret_key;
         for amount in [min - step, min, highest, max + 1] {
             let form = format!("amount={amount}&currency={currency}");
             let intent_response = provider_api.post(&secret_key, "/v1/payment_intents", &form).await;
             let is_valid = (min..=max).contains(&amount);
             assert_eq!(intent_response.status == 200, is_valid, "{amount} {currency}: {intent_response:?}");
             if amount <= engine::limits::UNIT_PRICE_MAX {
-                let put = put_priced_product(&client, currency, amount, currency).await;
-                assert_eq!(put.is_success(), is_valid, "{amount} {currency}: {put:?}");
+                let product_response = put_priced_product(&client, currency, amount, currency).await;
+                assert_eq!(
+                    product_response.is_success(),
+                    is_valid,
+                    "{amount} {currency}: {product_response:?}"
+                );
             }
         }
     }
@@ -46,22 +51,27 @@ async fn price_limits_match_provider() {
         let request = ApiRequest::get(format!("/v1/products/{product}"));
         assert_refused(&client.send(&request).await, 404, "not_found");
     }
-    check_minimum_price(&cluster, &client).await;
-    provider.wait_until_settled().await;
+    check_minimum_price_is_payable(&cluster, &client).await;
+    payment_simulator.wait_until_settled().await;
     assert!(
-        provider.ledger().iter().any(|intent| intent.captured_amount == 50),
+        payment_simulator.ledger().iter().any(|intent| intent.captured_amount == 50),
         "the minimum price should be captured"
     );
 }
 
 /// Checks that a product at the minimum price can be paid.
-async fn check_minimum_price(cluster: &Cluster, client: &ShopClient<'_>) {
+async fn check_minimum_price_is_payable(cluster: &Cluster, client: &ShopClient<'_>) {
     let product = put_priced_product(client, "cheapest", 50, "usd").await;
     assert_eq!(product.status, 201, "{product:?}");
-    let held = client.reserve("alice", "cheapest").await;
-    assert_eq!(client.pay("alice", &held, "card", TestCard::GOOD.payment_method).await.status, 202);
-    client.wait_for_reservation("alice", &held, |reservation| reservation["status"] == "paid").await;
-    assert!(cluster.api.audit(1).await.expect("node responds")["ok"].as_bool().unwrap_or(false));
+    let reservation_response = client.reserve("alice", "cheapest").await;
+    assert_eq!(
+        client.pay("alice", &reservation_response, "card", TestCard::GOOD.payment_method).await.status,
+        202
+    );
+    client
+        .wait_for_reservation("alice", &reservation_response, |reservation| reservation["status"] == "paid")
+        .await;
+    assert!(cluster.api.fetch_audit(1).await.expect("node responds")["ok"].as_bool().unwrap_or(false));
 }
 
 async fn put_priced_product(

@@ -78,16 +78,16 @@ async fn total_is_charged_and_refunded(shop: &TestShop) {
 async fn each_payment_attempt_keeps_its_amount(shop: &TestShop) {
     let hold = shop.create_product_and_hold("retried", json!({}), 2).await;
     hold.pay_with(TestCard::AUTH_FAILS).await;
-    let challenge = hold.wait_for_challenge_url().await;
+    let challenge_url = hold.wait_for_challenge_url().await;
     let refused = edit_as_shop(shop, &hold, json!({ "quantity": 1 })).await;
     assert_response(&refused, 409, json!({ "current_status": "paying" }));
-    shop.provider_api.post("", &challenge, "outcome=fail").await;
+    shop.provider_api.post("", &challenge_url, "outcome=fail").await;
     hold.wait_for(json!({ "status": "held" })).await;
     let edited = edit_as_shop(shop, &hold, json!({ "quantity": 1 })).await;
     assert_response(&edited, 200, json!({ "amount": 1_000, "payment": { "amount": 2_000 } }));
     hold.pay_with(TestCard::GOOD).await;
     hold.wait_for_capture().await;
-    let intents = shop.provider.ledger().into_iter().filter(|intent| intent.reservation == hold.id);
+    let intents = shop.provider.ledger().into_iter().filter(|intent| intent.reservation_id == hold.id);
     let amounts: Vec<_> = intents.map(|intent| (intent.amount, intent.captured_amount)).collect();
     assert_eq!(amounts, [(2_000, 0), (1_000, 1_000)]);
     shop.assert_units("retried", 0, 1).await;
@@ -95,27 +95,28 @@ async fn each_payment_attempt_keeps_its_amount(shop: &TestShop) {
 
 async fn buyer_can_edit_until_charges_are_set(shop: &TestShop) {
     let (forbidden, two_units) = (json!({ "code": "forbidden" }), json!({ "quantity": 2 }));
-    let fixed = shop.create_product_and_hold("fixed", json!({}), 1).await;
-    assert_response(&edit_as_buyer(shop, &fixed, two_units.clone()).await, 403, forbidden.clone());
+    let uneditable_hold = shop.create_product_and_hold("fixed", json!({}), 1).await;
+    assert_response(&edit_as_buyer(shop, &uneditable_hold, two_units.clone()).await, 403, forbidden.clone());
 
     let hold = shop.create_product_and_hold("editable", json!({ "buyer_can_edit": true }), 1).await;
-    let by_other =
+    let other_buyer_response =
         shop.send(&cluster::edit_reservation_request(&hold.id, two_units.clone()).buyer("bob")).await;
-    assert_response(&by_other, 404, json!({ "code": "not_found" }));
+    assert_response(&other_buyer_response, 404, json!({ "code": "not_found" }));
     let edit = json!({ "quantity": 3, "metadata": { "size": "42" } });
     assert_response(&edit_as_buyer(shop, &hold, edit.clone()).await, 200, edit);
-    for shop_only in
+    for shop_only_edit in
         [charge_edit_body("discount", -100), json!({ "expires_at": timestamp_after_seconds(60) })]
     {
-        assert_response(&edit_as_buyer(shop, &hold, shop_only).await, 403, forbidden.clone());
+        assert_response(&edit_as_buyer(shop, &hold, shop_only_edit).await, 403, forbidden.clone());
     }
-    let on_behalf = cluster::edit_reservation_request(&hold.id, charge_edit_body("shipping", 495))
-        .with_service_token()
-        .buyer(BUYER);
-    assert_response(&shop.send(&on_behalf).await, 200, json!({ "amount": 3_495 }));
+    let edit_on_buyers_behalf =
+        cluster::edit_reservation_request(&hold.id, charge_edit_body("shipping", 495))
+            .with_service_token()
+            .buyer(BUYER);
+    assert_response(&shop.send(&edit_on_buyers_behalf).await, 200, json!({ "amount": 3_495 }));
     assert_problem(&edit_as_buyer(shop, &hold, two_units.clone()).await, 409, "charges");
-    let unset = edit_as_shop(shop, &hold, json!({ "charges": null })).await;
-    assert_response(&unset, 200, json!({ "amount": 3_000, "charges": null }));
+    let charges_cleared = edit_as_shop(shop, &hold, json!({ "charges": null })).await;
+    assert_response(&charges_cleared, 200, json!({ "amount": 3_000, "charges": null }));
     assert_response(&edit_as_buyer(shop, &hold, two_units).await, 200, json!({ "amount": 2_000 }));
     shop.assert_units("editable", 2, 0).await;
 }
@@ -194,7 +195,9 @@ async fn bank_transfer_must_match_edited_total(shop: &TestShop) {
     assert_eq!(Some(created_at.expect("a timestamp") + FOURTEEN_DAYS), expires_at);
     let confirm = |amount: u64| {
         let body = json!({ "payment_reference": "transfer-1", "amount": amount, "currency": "usd" });
-        cluster::confirm_request(&hold.id, BUYER).idempotency_key(shop.next_idempotency_key()).body(body)
+        cluster::confirm_payment_request(&hold.id, BUYER)
+            .idempotency_key(shop.next_idempotency_key())
+            .body(body)
     };
     assert_problem(&shop.send(&confirm(1_000)).await, 400, "1495");
     let confirmed = shop.send(&confirm(1_495)).await;

@@ -7,8 +7,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use axum::Router;
 use cluster::invariants::{charged_once, clean_audit, order_charges, wait_until_caught_up};
 use cluster::{
-    ApiRequest, ApiResponse, Cluster, ClusterSettings, LedgerIntent, Order, Product, ProviderApi,
-    ProviderSimulator, ReservationRequest, TestCard, assert_no_violations, wait_until_empty,
+    ApiRequest, ApiResponse, Cluster, ClusterSettings, LedgerIntent, Order, PaymentProviderSimulator,
+    Product, ProviderApi, ReservationRequest, TestCard, assert_no_violations, wait_until_empty,
 };
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
@@ -46,7 +46,7 @@ const DISORDERED_WEBHOOK_FAULTS: &str = r#"
 
 pub(crate) struct TestShop {
     pub(crate) cluster: Cluster,
-    pub(crate) provider: ProviderSimulator,
+    pub(crate) provider: PaymentProviderSimulator,
     pub(crate) provider_api: ProviderApi,
     next_key_number: AtomicU64,
 }
@@ -66,7 +66,7 @@ pub(crate) struct PaidOrder {
 
 impl TestShop {
     pub(crate) async fn start(detection: ChangeDetection, faults: &str) -> TestShop {
-        TestShop::start_with(ClusterSettings::with_provider(), detection, faults).await
+        TestShop::start_with(ClusterSettings::with_payment_provider(), detection, faults).await
     }
 
     /// Starts the cluster and the provider simulator. The simulator's fault script is `faults`, followed by
@@ -76,14 +76,15 @@ impl TestShop {
         detection: ChangeDetection,
         faults: &str,
     ) -> TestShop {
-        let event_poll_interval = (detection == ChangeDetection::Polling).then_some("200ms");
-        let webhooks = if detection == ChangeDetection::Webhooks {
+        let payment_event_poll_interval = (detection == ChangeDetection::Polling).then_some("200ms");
+        let webhook_faults = if detection == ChangeDetection::Webhooks {
             DISORDERED_WEBHOOK_FAULTS
         } else {
             LOST_WEBHOOK_FAULTS
         };
-        let mut cluster = Cluster::prepare(ClusterSettings { event_poll_interval, ..settings });
-        let provider = ProviderSimulator::start(&cluster, &format!("{faults}\n{webhooks}")).await;
+        let mut cluster = Cluster::prepare(ClusterSettings { payment_event_poll_interval, ..settings });
+        let provider =
+            PaymentProviderSimulator::start(&cluster, &format!("{faults}\n{webhook_faults}")).await;
         cluster.start_all().await;
         cluster.api.wait_for_first_event_poll().await;
         TestShop {
@@ -128,7 +129,7 @@ impl TestShop {
     pub(crate) async fn reserve(&self, product: &str, buyer: &str, quantity: u32) -> ApiResponse {
         self.send(
             &ReservationRequest::new(product, buyer, self.next_idempotency_key())
-                .request_with_quantity(quantity),
+                .to_api_request_with_quantity(quantity),
         )
         .await
     }
@@ -191,7 +192,7 @@ impl TestShop {
     /// Checks that the orders match the provider's payment records, and that `GET /v1/audit` and
     /// `flashsale reconcile` find no violations.
     pub(crate) async fn check_consistency(&self) {
-        let members = self.cluster.api.client.members();
+        let node_ids = self.cluster.api.client.members();
         wait_until_empty("the orders match the ledger", PAYMENT_WAIT_TIMEOUT, || async {
             let listed = self.get("/v1/orders?limit=100&consistent=true").await;
             let listed = listed["data"].as_array().expect("JSON array").iter().map(Order::from_json);
@@ -204,7 +205,7 @@ impl TestShop {
         assert_no_violations(
             &[clean_audit::violations(1, &audit), charged_twice, self.provider.violations()].concat(),
         );
-        self.cluster.run_cli(&members, "reconcile --config cluster.toml").await.assert_success();
+        self.cluster.run_cli(&node_ids, "reconcile --config cluster.toml").await.assert_success();
     }
 
     /// Returns the kinds of the open payment alarms, which mark payments that need an operator's attention.

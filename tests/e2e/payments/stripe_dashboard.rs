@@ -45,9 +45,10 @@ async fn polling_finds_changes_that_precede_order() {
     let shop = TestShop::start(ChangeDetection::Polling, SLOW_AUTHORIZATION).await;
     let hold = shop.create_product_and_hold("early", json!({}), 2).await;
     hold.pay_with(TestCard::GOOD).await;
-    let is_authorized = |intent: &LedgerIntent| intent.reservation == hold.id && intent.is_uncaptured();
-    let find = || ready(shop.provider.ledger().into_iter().find(is_authorized));
-    let intent = wait_until_some("the payment is authorized", PAYMENT_WAIT_TIMEOUT, find).await;
+    let is_authorized = |intent: &LedgerIntent| intent.reservation_id == hold.id && intent.is_uncaptured();
+    let find_authorized_intent = || ready(shop.provider.ledger().into_iter().find(is_authorized));
+    let intent =
+        wait_until_some("the payment is authorized", PAYMENT_WAIT_TIMEOUT, find_authorized_intent).await;
     capture_in_dashboard(&shop, &intent, 1_800).await;
     shop.provider_api.refund(&intent, Some(300)).await.assert_ok();
     let expected =
@@ -62,7 +63,7 @@ async fn undetected_dashboard_refund_is_not_paid_twice() {
     tokio::join!(
         full_refund_is_reduced_by_undetected_dashboard_refund(&shop),
         refund_above_remainder_fails(&shop),
-        sync_repairs_order(&shop)
+        sync_request_finds_missed_refund_and_dispute(&shop)
     );
     shop.check_consistency().await;
 }
@@ -139,8 +140,8 @@ async fn remainder_is_refunded_after_dashboard_refund(shop: &TestShop) {
     let order = shop.buy("rest", 2).await;
     shop.provider_api.refund(&order.intent, Some(500)).await.assert_ok();
     shop.wait_for(&order.path, json!({ "status": "partially_refunded", "refunded_amount": 500 })).await;
-    let rest = shop.refund(&order, json!({ "restock": true })).await;
-    assert_response(&rest, 202, json!({ "amount": 1_500, "source": "api" }));
+    let remainder_refund = shop.refund(&order, json!({ "restock": true })).await;
+    assert_response(&remainder_refund, 202, json!({ "amount": 1_500, "source": "api" }));
     shop.wait_for(&order.path, json!({ "status": "refunded", "refunded_amount": 2_000 })).await;
     wait_for_refunds(shop, &order, [succeeded_refund(500, "provider"), succeeded_refund(1_500, "api")]).await;
     shop.assert_units("rest", 0, 0).await;
@@ -159,12 +160,12 @@ async fn failed_refund_is_reversed(shop: &TestShop) {
 async fn full_refund_is_reduced_by_undetected_dashboard_refund(shop: &TestShop) {
     let order = shop.buy("reduced", 2).await;
     shop.provider_api.refund(&order.intent, Some(500)).await.assert_ok();
-    let rest = shop.refund(&order, json!({ "restock": true })).await;
-    assert_response(&rest, 202, json!({ "amount": 2_000, "status": "pending" }));
+    let remainder_refund = shop.refund(&order, json!({ "restock": true })).await;
+    assert_response(&remainder_refund, 202, json!({ "amount": 2_000, "status": "pending" }));
     let expected = json!({ "status": "refunded", "refunded_amount": 2_000, "returned_quantity": 2 });
     shop.wait_for(&order.path, expected).await;
     assert_contains(
-        &shop.get(&format!("/v1/refunds/{}", rest.str_field("id"))).await,
+        &shop.get(&format!("/v1/refunds/{}", remainder_refund.str_field("id"))).await,
         succeeded_refund(1_500, "api"),
     );
     wait_for_refunds(shop, &order, [succeeded_refund(500, "provider"), succeeded_refund(1_500, "api")]).await;
@@ -181,14 +182,14 @@ async fn refund_above_remainder_fails(shop: &TestShop) {
     assert_contains(&shop.get(&order.path).await, json!({ "refunded_amount": 500 }));
 }
 
-async fn sync_repairs_order(shop: &TestShop) {
+async fn sync_request_finds_missed_refund_and_dispute(shop: &TestShop) {
     let order = shop.buy("synced", 2).await;
     shop.provider_api.refund(&order.intent, Some(700)).await.assert_ok();
     let dispute = shop.provider_api.open_dispute(&order.intent).await.assert_ok();
-    let sync = ApiRequest::post(format!("{}/sync", order.path));
-    assert_eq!(shop.send(&sync.clone().with_service_token()).await.status, 403);
+    let sync_request = ApiRequest::post(format!("{}/sync", order.path));
+    assert_eq!(shop.send(&sync_request.clone().with_service_token()).await.status, 403);
     assert_response(
-        &shop.send(&sync.with_admin_token()).await,
+        &shop.send(&sync_request.with_admin_token()).await,
         202,
         json!({ "refunded_amount": 0, "dispute": null }),
     );

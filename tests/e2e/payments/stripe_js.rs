@@ -18,32 +18,36 @@ const LOG_FILTER: &str = "flashsale=trace,gateway=trace,payment=trace,engine=tra
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stripe_js_completes_authentication_in_page() {
-    let settings = ClusterSettings { extra_log_filter: Some(LOG_FILTER), ..ClusterSettings::with_provider() };
-    let CardPaymentFixture { cluster, provider, .. } =
+    let settings =
+        ClusterSettings { extra_log_filter: Some(LOG_FILTER), ..ClusterSettings::with_payment_provider() };
+    let CardPaymentFixture { cluster, payment_simulator, .. } =
         CardPaymentFixture::start_with(settings, 2, |_| String::new()).await;
     let browser = ProviderApi::new(&cluster);
     let body = json!({ "quantity": 1, "payment_method": AUTHENTICATION_REQUIRED_CARD, "return_url": null });
-    let bought =
+    let purchase_response =
         send_as_buyer(&cluster, Method::POST, &format!("/v1/products/{PRODUCT_ID}/purchases"), Some(body))
             .await;
-    assert_eq!(bought.status, 202, "{bought:?}");
-    let path = format!("/v1/reservations/{}", bought.str_field("id"));
-    let waiting = wait_for_reservation(&cluster, &path, |reservation| {
+    assert_eq!(purchase_response.status, 202, "{purchase_response:?}");
+    let path = format!("/v1/reservations/{}", purchase_response.str_field("id"));
+    let awaiting_authentication = wait_for_reservation(&cluster, &path, |reservation| {
         reservation["payment"]["status"] == "requires_action"
     })
     .await;
-    let action = &waiting["payment"]["next_action"];
-    assert_eq!(action["type"], "use_stripe_sdk", "{waiting}");
-    let secret = action["client_secret"].as_str().expect("action has a client secret").to_owned();
-    check_secret_hidden(&cluster, &path, &secret).await;
+    let action = &awaiting_authentication["payment"]["next_action"];
+    assert_eq!(action["type"], "use_stripe_sdk", "{awaiting_authentication}");
+    let client_secret = action["client_secret"].as_str().expect("action has a client secret").to_owned();
+    check_secret_hidden(&cluster, &path, &client_secret).await;
 
-    handle_next_action(&cluster, &browser, &secret).await;
+    handle_next_action(&cluster, &browser, &client_secret).await;
     let paid = wait_for_reservation(&cluster, &path, |reservation| reservation["status"] == "paid").await;
     assert_eq!((&paid["payment"]["try"], &paid["payment"]["next_action"]), (&json!(1), &Value::Null));
-    provider.wait_until_settled().await;
-    assert_eq!(provider.ledger().iter().map(|intent| intent.captured_amount).collect::<Vec<_>>(), [1_000]);
+    payment_simulator.wait_until_settled().await;
+    assert_eq!(
+        payment_simulator.ledger().iter().map(|intent| intent.captured_amount).collect::<Vec<_>>(),
+        [1_000]
+    );
     assert!(
-        cluster.nodes.iter().all(|node| node.count_in_log(&secret) == 0),
+        cluster.nodes.iter().all(|node| node.count_in_log(&client_secret) == 0),
         "a node logged the client secret"
     );
     assert!(
@@ -53,22 +57,22 @@ async fn stripe_js_completes_authentication_in_page() {
 }
 
 /// Imitates `stripe.handleNextAction({ clientSecret })`, using only data available to the merchant's page.
-async fn handle_next_action(cluster: &Cluster, browser: &ProviderApi, secret: &str) {
+async fn handle_next_action(cluster: &Cluster, browser: &ProviderApi, client_secret: &str) {
     let config = send_as_buyer(cluster, Method::GET, "/v1/payment-config", None).await;
-    let key = config.str_field("publishable_key");
-    let (intent, _) = secret.split_once("_secret_").expect("client secret starts with the intent id");
-    let path = format!("/v1/payment_intents/{intent}?client_secret={secret}");
-    let retrieved = browser.get(key, &path).await.assert_ok();
+    let publishable_key = config.str_field("publishable_key");
+    let (intent, _) = client_secret.split_once("_secret_").expect("client secret starts with the intent id");
+    let path = format!("/v1/payment_intents/{intent}?client_secret={client_secret}");
+    let retrieved = browser.get(publishable_key, &path).await.assert_ok();
     assert_eq!(retrieved.str_at("/status"), "requires_action");
     browser
-        .post(key, retrieved.str_at("/next_action/use_stripe_sdk/stripe_js"), "outcome=succeed")
+        .post(publishable_key, retrieved.str_at("/next_action/use_stripe_sdk/stripe_js"), "outcome=succeed")
         .await
         .assert_ok();
 }
 
 /// Checks on every node that admins see the type of the payment's `next_action`, but not the data needed to
 /// complete that action.
-async fn check_secret_hidden(cluster: &Cluster, path: &str, secret: &str) {
+async fn check_secret_hidden(cluster: &Cluster, path: &str, client_secret: &str) {
     for node in NODE_IDS {
         for path in [path, "/v1/reservations", &format!("/v1/products/{PRODUCT_ID}/reservations")] {
             let request = ApiRequest::get(path).with_admin_token();
@@ -78,7 +82,10 @@ async fn check_secret_hidden(cluster: &Cluster, path: &str, secret: &str) {
                 text.contains("use_stripe_sdk").then_some(text)
             })
             .await;
-            assert!(!text.contains(secret) && !text.contains("stripe_js"), "node {node} {path}: {text}");
+            assert!(
+                !text.contains(client_secret) && !text.contains("stripe_js"),
+                "node {node} {path}: {text}"
+            );
         }
     }
 }

@@ -4,13 +4,13 @@
 use std::time::{Duration, SystemTime};
 
 use cluster::{
-    ApiRequest, Cluster, ClusterSettings, Product, ReservationRequest, UNIT_PRICE_CENTS, confirm_request,
-    wait_until, wait_until_some,
+    ApiRequest, Cluster, ClusterSettings, Product, ReservationRequest, UNIT_PRICE_CENTS,
+    confirm_payment_request, wait_until, wait_until_some,
 };
 use http::Method;
 use serde_json::{Value, json};
 
-use crate::streams::EventStream;
+use crate::event_streams::EventStream;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 const GATEWAY_NODE_ID: u64 = 4;
@@ -21,7 +21,7 @@ async fn poll_gateway_until(cluster: &Cluster, path: &str, condition: impl Fn(&V
     wait_until_some("the gateway returns the expected values", TIMEOUT, read).await
 }
 
-fn set_mode_request(group: &str, body: Value) -> ApiRequest {
+fn group_access_mode_request(group: &str, body: Value) -> ApiRequest {
     ApiRequest::new(Method::PUT, format!("/v1/groups/{group}/access")).with_admin_token().body(body)
 }
 
@@ -31,7 +31,8 @@ async fn start_draw(cluster: &Cluster) {
     cluster.api.put_product(&Product::new("cap", 1)).await;
     wait_until("the draw is created before it closes", TIMEOUT, async || {
         let closes_at = humantime::format_rfc3339_seconds(SystemTime::now() + Duration::from_secs(2));
-        let request = set_mode_request("cap", json!({ "mode": "draw", "closes_at": closes_at.to_string() }));
+        let request =
+            group_access_mode_request("cap", json!({ "mode": "draw", "closes_at": closes_at.to_string() }));
         cluster.api.call(1, &request).await.is_success()
     })
     .await;
@@ -40,28 +41,30 @@ async fn start_draw(cluster: &Cluster) {
 async fn check_queue_and_draw(cluster: &Cluster) {
     let api = &cluster.api;
     api.put_product(&Product::new("hat", 1)).await;
-    let queue = set_mode_request("hat", json!({ "mode": "queue", "max_active": 1, "paused": true }));
-    assert!(api.call(1, &queue).await.is_success());
-    for (waiting, buyer) in [(1, "ann"), (2, "bob")] {
+    let create_queue_request =
+        group_access_mode_request("hat", json!({ "mode": "queue", "max_active": 1, "paused": true }));
+    assert!(api.call(1, &create_queue_request).await.is_success());
+    for (waiting_count, buyer) in [(1, "ann"), (2, "bob")] {
         assert!(api.call(1, &ApiRequest::post("/v1/groups/hat/queue").buyer(buyer)).await.is_success());
         for path in ["/v1/stats", "/v1/stats?group=hat"] {
-            poll_gateway_until(cluster, path, |stats| stats["sale"]["queue"]["waiting"] == waiting).await;
+            poll_gateway_until(cluster, path, |stats| stats["sale"]["queue"]["waiting"] == waiting_count)
+                .await;
         }
     }
-    let place =
+    let queue_entry =
         api.try_fetch_json(GATEWAY_NODE_ID, &ApiRequest::get("/v1/groups/hat/queue").buyer("bob")).await;
-    assert_eq!(place.expect("the gateway finds the buyer")["status"], "waiting");
+    assert_eq!(queue_entry.expect("the gateway finds the buyer")["status"], "waiting");
 
     let path = "/v1/groups/cap/draw/proof";
-    let proof = poll_gateway_until(cluster, path, |_| true).await;
-    assert_eq!(api.call(1, &ApiRequest::get(path)).await.body, proof);
+    let draw_proof = poll_gateway_until(cluster, path, |_| true).await;
+    assert_eq!(api.call(1, &ApiRequest::get(path)).await.body, draw_proof);
 }
 
 #[tokio::test]
 async fn gateway_serves_cached_reads() {
     let mut cluster =
         Cluster::start(ClusterSettings { gateway_count: 1, ..ClusterSettings::light_load() }).await;
-    let (api, address) = (cluster.api.clone(), cluster.ports.http(GATEWAY_NODE_ID));
+    let (api, address) = (cluster.api.clone(), cluster.ports.http_address(GATEWAY_NODE_ID));
     start_draw(&cluster).await;
     api.put_product(&Product::new("shoe", 10)).await;
     let listed = api
@@ -77,12 +80,15 @@ async fn gateway_serves_cached_reads() {
     for node in 1..=3 {
         cluster.kill(&[node]);
         let (buyer, other_node) = (format!("buyer-{node}"), node % 3 + 1);
-        let held = api.call(other_node, &ReservationRequest::new("shoe", &buyer, "key").request()).await;
+        let held =
+            api.call(other_node, &ReservationRequest::new("shoe", &buyer, "key").to_api_request()).await;
         stock_stream.wait_for("held", 1).await;
         // The stream URL contains an access token that another node signed, and the gateway must accept it.
         let mut reservation_stream = EventStream::open(address, held.str_field("stream_url"), "").await;
         reservation_stream.wait_for("status", "held").await;
-        assert!(api.call(other_node, &confirm_request(held.str_field("id"), &buyer)).await.is_success());
+        assert!(
+            api.call(other_node, &confirm_payment_request(held.str_field("id"), &buyer)).await.is_success()
+        );
         reservation_stream.wait_for("status", "paid").await;
         stock_stream.wait_for("sold", node).await;
         cluster.start_and_wait(&[node]).await;

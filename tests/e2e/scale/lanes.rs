@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use cluster::{
     Api, ApiRequest, ApiResponse, Cluster, ClusterSettings, NODE_IDS, Product, ReservationRequest,
-    cancel_request, confirm_request, refund_request, return_units_request, wait_until,
+    cancel_reservation_request, confirm_payment_request, refund_request, return_units_request, wait_until,
 };
 use futures_util::future::{join, join_all};
 use serde_json::{Value, json};
 use tokio::sync::Notify;
 
-use crate::streams::EventStream;
+use crate::event_streams::EventStream;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -23,7 +23,7 @@ async fn create_product_with_lanes(cluster: &Cluster, stock: u64, max_per_buyer:
 }
 
 async fn reserve(api: &Api, node: u64, (buyer, key): (&str, &str), quantity: u32) -> ApiResponse {
-    api.call(node, &ReservationRequest::new("shoe", buyer, key).request_with_quantity(quantity)).await
+    api.call(node, &ReservationRequest::new("shoe", buyer, key).to_api_request_with_quantity(quantity)).await
 }
 
 async fn admin_post(api: &Api, action: &str, key: &str, body: Value) -> ApiResponse {
@@ -41,7 +41,8 @@ async fn lanes_sell_exactly_the_stock_when_the_coordinator_is_killed() {
     const STOCK: usize = 200;
     let mut cluster = Cluster::start(ClusterSettings::default()).await;
     create_product_with_lanes(&cluster, STOCK as u64, 1).await;
-    let (api, leader, selling) = (cluster.api.clone(), cluster.leader_of("shoe").await, Notify::new());
+    let (api, leader, sale_in_progress) =
+        (cluster.api.clone(), cluster.leader_of("shoe").await, Notify::new());
     // Each buyer sends one reservation request to every node, each with a different idempotency key.
     let buy = async |(node, client): (u64, u64)| {
         let mut results = Vec::new();
@@ -50,13 +51,13 @@ async fn lanes_sell_exactly_the_stock_when_the_coordinator_is_killed() {
             let response = reserve(&api, node, (&buyer, &format!("key-{node}")), 1).await;
             results.push((buyer, response));
             if number == 10 {
-                selling.notify_one();
+                sale_in_progress.notify_one();
             }
         }
         results
     };
     let kill = async {
-        selling.notified().await;
+        sale_in_progress.notified().await;
         cluster.kill(&[leader]);
     };
     let clients = NODE_IDS.into_iter().flat_map(|node| (0..4).map(move |client| (node, client)));
@@ -68,14 +69,19 @@ async fn lanes_sell_exactly_the_stock_when_the_coordinator_is_killed() {
     }
     let buyers: BTreeSet<_> = granted.iter().map(|(buyer, _)| buyer).collect();
     assert_eq!((granted.len(), buyers.len()), (STOCK, STOCK));
-    let shard = |response: &ApiResponse| {
+    let shard_of_reservation = |response: &ApiResponse| {
         response.str_field("id").parse::<engine::ReservationId>().expect("an id").shard()
     };
-    assert_eq!(granted.iter().map(|(_, response)| shard(response)).collect::<BTreeSet<_>>().len(), 3);
+    assert_eq!(
+        granted.iter().map(|(_, response)| shard_of_reservation(response)).collect::<BTreeSet<_>>().len(),
+        3
+    );
 
     for node in cluster.other_nodes(leader) {
         wait_until("the cache shows the whole stock as held", TIMEOUT, || async {
-            api.stock(node, "shoe").await.is_some_and(|stock| stock_counts(&stock) == [200, 0, 200].map(Some))
+            api.fetch_stock(node, "shoe")
+                .await
+                .is_some_and(|stock| stock_counts(&stock) == [200, 0, 200].map(Some))
         })
         .await;
     }
@@ -88,12 +94,15 @@ async fn any_buyer_can_take_all_units_and_edits_reach_every_lane() {
     let api = &cluster.api;
     create_product_with_lanes(&cluster, 9, 20).await;
     for (node, buyer) in NODE_IDS.into_iter().zip(["bob", "dora", "alice"]) {
-        let too_many = reserve(api, node, (buyer, "too-many"), 10).await;
-        assert_eq!((too_many.str_field("code"), &too_many.body["available"]), ("sold_out", &json!(9)));
+        let oversized_response = reserve(api, node, (buyer, "too-many"), 10).await;
+        assert_eq!(
+            (oversized_response.str_field("code"), &oversized_response.body["available"]),
+            ("sold_out", &json!(9))
+        );
         let hold = reserve(api, node, (buyer, "all"), 9).await;
         assert_eq!(hold.status, 201, "{hold:?}");
         assert_eq!(reserve(api, node, ("erin", buyer), 1).await.str_field("code"), "sold_out");
-        assert!(api.call(node, &cancel_request(hold.str_field("id"), buyer)).await.is_success());
+        assert!(api.call(node, &cancel_reservation_request(hold.str_field("id"), buyer)).await.is_success());
     }
     for (name, label) in [
         ("flashsale_lane_transfers_total", "completed"),
@@ -116,10 +125,11 @@ async fn any_buyer_can_take_all_units_and_edits_reach_every_lane() {
 
     // The stock stream reports the sum over all lanes. A unit that is refunded or returned in one lane can be
     // sold in a different lane.
-    let mut stream = EventStream::open(cluster.ports.http(1), "/v1/products/shoe/stock/stream", "").await;
+    let mut stream =
+        EventStream::open(cluster.ports.http_address(1), "/v1/products/shoe/stock/stream", "").await;
     stream.wait_for("held", 3).await;
     for (buyer, next_buyer, is_refund) in [("bob", "alice", true), ("alice", "bob", false)] {
-        let paid = api.call(2, &confirm_request(hold.str_field("id"), buyer)).await;
+        let paid = api.call(2, &confirm_payment_request(hold.str_field("id"), buyer)).await;
         assert!(paid.is_success(), "{paid:?}");
         stream.wait_for("sold", 1).await;
         let order = paid.str_field("order_id");
@@ -128,8 +138,8 @@ async fn any_buyer_can_take_all_units_and_edits_reach_every_lane() {
         } else {
             return_units_request(order, "return", 1)
         };
-        let freed = api.call(2, &request).await;
-        assert!(freed.is_success(), "{freed:?}");
+        let restock_response = api.call(2, &request).await;
+        assert!(restock_response.is_success(), "{restock_response:?}");
         stream.wait_for("available", 1).await;
         hold = reserve(api, 3, (next_buyer, "freed"), 1).await;
         assert_eq!(hold.status, 201, "{hold:?}");

@@ -6,7 +6,7 @@ use std::cell::Cell;
 use cluster::invariants::clean_audit;
 use cluster::{
     Api, ApiRequest, Cluster, ClusterSettings, Product, ReservationRequest, assert_no_violations,
-    cancel_request,
+    cancel_reservation_request,
 };
 use serde_json::{Value, json};
 use tokio::sync::watch;
@@ -70,24 +70,24 @@ async fn backup_during_transfers_restores_every_unit_once() {
     let move_units = async {
         for (number, buyer) in BUYERS.into_iter().cycle().enumerate().take_while(|_| !is_done.get()) {
             let attempt = ReservationRequest::new("shoe", buyer, format!("key-{number}"));
-            let hold = api.call(1, &attempt.request_with_quantity(QUANTITY)).await;
+            let hold = api.call(1, &attempt.to_api_request_with_quantity(QUANTITY)).await;
             assert_eq!(hold.status, 201, "{hold:?}");
-            assert!(api.call(1, &cancel_request(hold.str_field("id"), buyer)).await.is_success());
+            assert!(api.call(1, &cancel_reservation_request(hold.str_field("id"), buyer)).await.is_success());
             last_hold_number.send_replace(number);
         }
     };
-    let back_up = async {
-        for out in ["early", "late"] {
+    let take_backups = async {
+        for backup_name in ["early", "late"] {
             // Wait for two more reservations per buyer, so that lane 0 has sent units to the other lanes
             // since the previous backup.
-            let target = *last_hold_number.borrow() + 2 * BUYERS.len();
-            drop(last_hold_number.subscribe().wait_for(|&count| count >= target).await);
-            cluster.run_cli(&[2], &format!("backup --out {out}")).await.assert_success();
+            let target_hold_number = *last_hold_number.borrow() + 2 * BUYERS.len();
+            drop(last_hold_number.subscribe().wait_for(|&count| count >= target_hold_number).await);
+            cluster.run_cli(&[2], &format!("backup --out {backup_name}")).await.assert_success();
             check_audit(&api, 3).await;
         }
         is_done.set(true);
     };
-    tokio::join!(move_units, back_up);
+    tokio::join!(move_units, take_backups);
     cluster.kill(&[1, 2, 3]);
 
     let config = cluster.write_other_cluster_config("restored", &RESTORED_NODES, false);
@@ -106,13 +106,13 @@ async fn backup_during_transfers_restores_every_unit_once() {
         .await;
     for hold in held.body["data"].as_array().expect("JSON array") {
         let [id, buyer] = ["id", "buyer_id"].map(|field| hold[field].as_str().expect("text"));
-        assert!(api.call(6, &cancel_request(id, buyer)).await.is_success());
+        assert!(api.call(6, &cancel_reservation_request(id, buyer)).await.is_success());
     }
     let whole_stock_response =
-        api.call(7, &ReservationRequest::new("shoe", "bob", "all").request_with_quantity(STOCK)).await;
+        api.call(7, &ReservationRequest::new("shoe", "bob", "all").to_api_request_with_quantity(STOCK)).await;
     assert_eq!(whole_stock_response.status, 201, "no unit is lost: {whole_stock_response:?}");
     for buyer in BUYERS {
-        let extra = api.call(4, &ReservationRequest::new("shoe", buyer, "extra").request()).await;
+        let extra = api.call(4, &ReservationRequest::new("shoe", buyer, "extra").to_api_request()).await;
         assert_eq!(extra.str_field("code"), "sold_out", "no unit is duplicated: {extra:?}");
     }
 }

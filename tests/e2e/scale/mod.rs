@@ -1,9 +1,9 @@
 //! Tests of replica placement, of adding and removing nodes, and of splitting a product's stock into lanes
 //! (one share per shard).
 
+mod add_and_remove_nodes;
 mod cached_reads;
-mod growth;
 mod lanes;
 mod lanes_backup;
-mod placement;
-mod reads;
+mod remote_shard_reads;
+mod replica_placement;

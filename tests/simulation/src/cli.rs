@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use clap::{Args, Parser, Subcommand};
 use engine::injected_bugs;
 
-use crate::campaign::{self, CampaignArgs, RunOptions};
+use crate::parallel_seeds::{self, CampaignArgs, RunOptions};
 use crate::simulation::{self, RunReport};
 use crate::{entropy, watchdog};
 
@@ -47,7 +47,7 @@ const STACK_BYTES: usize = 8 << 20;
 
 pub(crate) fn run() -> ExitCode {
     match Cli::parse().command {
-        CliCommand::Run(args) => campaign::run(&args),
+        CliCommand::Run(args) => parallel_seeds::run(&args),
         CliCommand::Replay(args) => replay(&args),
     }
 }

@@ -43,21 +43,21 @@ impl ClusterLayout {
 
     /// Requests `count` new nodes without data, and returns their ids. Clients do not use them yet.
     pub(crate) fn request_new_nodes(&mut self, count: u64, are_gateways: bool) -> Vec<u64> {
-        let started = Vec::from_iter(self.last_node_id + 1..=self.last_node_id + count);
+        let new_nodes = Vec::from_iter(self.last_node_id + 1..=self.last_node_id + count);
         self.last_node_id += count;
         if are_gateways {
-            self.gateways.extend(&started);
+            self.gateways.extend(&new_nodes);
         }
-        let nodes = [self.nodes.as_slice(), started.as_slice()].concat();
+        let nodes = [self.nodes.as_slice(), new_nodes.as_slice()].concat();
         let configured_layout =
             Box::new(ClusterLayout { nodes, machine_requests: Vec::new(), ..self.clone() });
         self.machine_requests
-            .extend(started.iter().map(|&node| MachineRequest::Start(node, configured_layout.clone())));
-        started
+            .extend(new_nodes.iter().map(|&node| MachineRequest::Start(node, configured_layout.clone())));
+        new_nodes
     }
 
     /// Stops the clients from using `node`.
-    pub(crate) fn remove(&mut self, node: u64) {
+    pub(crate) fn remove_node(&mut self, node: u64) {
         self.nodes.retain(|&other| other != node);
     }
 }

@@ -9,10 +9,10 @@ use engine::{ConsumerName, Event, EventPayload, ShardId};
 use futures_util::future::join;
 use node::Node;
 use node::delivery::{
-    self, Consumer, ConsumerKind, ConsumerPosition, DeliveryError, DeliveryPolicy, EventBatch,
+    self, Consumer, ConsumerKind, ConsumerPosition, DeliveryError, DeliveryTiming, EventBatch,
     EventDestination,
 };
-use node::journal::EVENT_FEED_CONSUMER;
+use node::event_journal::EVENT_FEED_CONSUMER;
 use tokio::time::sleep;
 
 use crate::machine::ProcessLiveness;
@@ -20,16 +20,16 @@ use crate::rng::SimRng;
 
 /// The nodes' retry and acknowledgement timing. The maximum backoff is short, so that delivery catches up
 /// quickly at the end of a run.
-const DELIVERY_POLICY: DeliveryPolicy = DeliveryPolicy {
+const DELIVERY_POLICY: DeliveryTiming = DeliveryTiming {
     backoff_min: Duration::from_millis(100),
     backoff_max: Duration::from_secs(1),
     acknowledge_interval: Duration::from_secs(1),
-    verify_interval: Duration::from_secs(1),
+    cursor_check_interval: Duration::from_secs(1),
 };
 
 /// The receiver's randomly chosen settings for one simulation run.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ReceiverPlan {
+pub(crate) struct EventReceiverSettings {
     /// If `true`, the receiver acts as a PostgreSQL database: it wants every event and stores its own cursors
     /// (its position in each shard's events). If `false`, it acts as a webhook that wants only some event
     /// types.
@@ -40,9 +40,9 @@ pub(crate) struct ReceiverPlan {
     failure_percent: u64,
 }
 
-impl ReceiverPlan {
-    pub(crate) fn random(rng: &SimRng) -> ReceiverPlan {
-        ReceiverPlan {
+impl EventReceiverSettings {
+    pub(crate) fn random(rng: &SimRng) -> EventReceiverSettings {
+        EventReceiverSettings {
             has_own_cursors: rng.percent_chance(40),
             has_feed_readers: rng.percent_chance(50),
             batch_events_max: *rng.choose(&[20, 100, 1_000]),
@@ -59,7 +59,7 @@ impl ReceiverPlan {
         Consumer { name: "shop".to_owned(), kind, host: None }
     }
 
-    pub(crate) fn cursor_name(self) -> ConsumerName {
+    pub(crate) fn consumer_name(self) -> ConsumerName {
         self.consumer().cursor_name()
     }
 }
@@ -101,8 +101,8 @@ impl DeliveryOutcome {
 
 /// The simulated receiver. Clones share the same state.
 #[derive(Clone)]
-pub(crate) struct SimReceiver {
-    plan: ReceiverPlan,
+pub(crate) struct SimEventReceiver {
+    settings: EventReceiverSettings,
     state: Arc<Mutex<ReceiverState>>,
 }
 
@@ -110,21 +110,21 @@ struct ReceiverState {
     rng: SimRng,
     has_faults: bool,
     /// Remaining duration of the current outage.
-    outage_ms: u64,
+    outage_remaining_ms: u64,
     cursors: BTreeMap<ShardId, ConsumerPosition>,
     deliveries: Vec<Delivery>,
 }
 
-impl SimReceiver {
-    pub(crate) fn new(plan: ReceiverPlan, rng: SimRng) -> SimReceiver {
+impl SimEventReceiver {
+    pub(crate) fn new(settings: EventReceiverSettings, rng: SimRng) -> SimEventReceiver {
         let state = ReceiverState {
             rng,
             has_faults: false,
-            outage_ms: 0,
+            outage_remaining_ms: 0,
             cursors: BTreeMap::new(),
             deliveries: Vec::new(),
         };
-        SimReceiver { plan, state: Arc::new(Mutex::new(state)) }
+        SimEventReceiver { settings, state: Arc::new(Mutex::new(state)) }
     }
 
     fn state(&self) -> MutexGuard<'_, ReceiverState> {
@@ -134,22 +134,22 @@ impl SimReceiver {
     /// Enables or disables fault injection. Either way, any current outage ends.
     pub(crate) fn set_faulty(&self, has_faults: bool) {
         let mut state = self.state();
-        (state.has_faults, state.outage_ms) = (has_faults, 0);
+        (state.has_faults, state.outage_remaining_ms) = (has_faults, 0);
     }
 
     /// Advances time by one millisecond, and returns the deliveries since the last step.
     pub(crate) fn step(&self) -> Vec<Delivery> {
         let mut state = self.state();
-        state.outage_ms = state.outage_ms.saturating_sub(1);
+        state.outage_remaining_ms = state.outage_remaining_ms.saturating_sub(1);
         std::mem::take(&mut state.deliveries)
     }
 
     /// Subscribes the receiver to the events of `node`'s shards and delivers them, until the future is
     /// dropped.
     pub(crate) async fn run_delivery(self, node: Arc<Node>, liveness: Arc<ProcessLiveness>) {
-        let consumer = self.plan.consumer();
+        let consumer = self.settings.consumer();
         let feed_consumer =
-            self.plan.has_feed_readers.then(|| EVENT_FEED_CONSUMER.parse().expect("valid consumer name"));
+            self.settings.has_feed_readers.then(|| EVENT_FEED_CONSUMER.parse().expect("valid consumer name"));
         let consumer_names = feed_consumer.into_iter().chain([consumer.cursor_name()]).collect();
         let destination = SimDestination { receiver: self, node: node.config().node, liveness };
         let subscriptions = delivery::sync_subscriptions(&node, &consumer_names);
@@ -160,18 +160,19 @@ impl SimReceiver {
     fn receive(&self, node: u64, batch: &EventBatch) -> (DeliveryOutcome, Duration) {
         use DeliveryOutcome::{Accepted, CursorMoved, Down, Refused, ResponseLost, Stalled};
         let mut state = self.state();
-        let outcome = if state.outage_ms > 0 {
+        let outcome = if state.outage_remaining_ms > 0 {
             Down
-        } else if self.plan.has_own_cursors && state.cursors.get(&batch.shard) != Some(&batch.start_position)
+        } else if self.settings.has_own_cursors
+            && state.cursors.get(&batch.shard) != Some(&batch.start_position)
         {
             CursorMoved
-        } else if state.has_faults && state.rng.percent_chance(self.plan.failure_percent) {
+        } else if state.has_faults && state.rng.percent_chance(self.settings.failure_percent) {
             *state.rng.choose(&[Refused, Refused, Refused, ResponseLost, ResponseLost, Stalled, Down])
         } else {
             Accepted
         };
-        if outcome == Down && state.outage_ms == 0 {
-            state.outage_ms = state.rng.in_range(1_000..=20_000);
+        if outcome == Down && state.outage_remaining_ms == 0 {
+            state.outage_remaining_ms = state.rng.in_range(1_000..=20_000);
         }
         if let Some(last) = batch.events.last().filter(|_| outcome.is_stored()) {
             state
@@ -186,7 +187,7 @@ impl SimReceiver {
 
 /// The connection from one simulated node process to the receiver.
 struct SimDestination {
-    receiver: SimReceiver,
+    receiver: SimEventReceiver,
     node: u64,
     liveness: Arc<ProcessLiveness>,
 }
@@ -197,19 +198,19 @@ fn unreachable_error() -> DeliveryError {
 
 impl EventDestination for SimDestination {
     fn batch_events_max(&self) -> usize {
-        self.receiver.plan.batch_events_max
+        self.receiver.settings.batch_events_max
     }
 
     fn wants(&self, event: &Event) -> bool {
-        self.receiver.plan.wants(event)
+        self.receiver.settings.wants(event)
     }
 
-    async fn resume(&self, shard: ShardId, position: ConsumerPosition) -> Result<u64, DeliveryError> {
-        if !self.receiver.plan.has_own_cursors {
+    async fn resume_cursor(&self, shard: ShardId, position: ConsumerPosition) -> Result<u64, DeliveryError> {
+        if !self.receiver.settings.has_own_cursors {
             return Ok(position.cursor);
         }
         let mut state = self.receiver.state();
-        if state.outage_ms > 0 || !self.liveness.try_count_send() {
+        if state.outage_remaining_ms > 0 || !self.liveness.try_count_send() {
             return Err(unreachable_error());
         }
         let stored = state.cursors.entry(shard).or_insert(position);

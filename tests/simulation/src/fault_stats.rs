@@ -44,15 +44,15 @@ impl FaultStats {
 
     /// Returns two labelled counts for each fault name: how often it was injected, and how often it took
     /// effect.
-    pub(crate) fn counts(&self) -> Vec<(String, u64)> {
-        let map = self.lock_counts();
-        let counters = map.iter().flat_map(|(name, counts)| {
+    pub(crate) fn labelled_counts(&self) -> Vec<(String, u64)> {
+        let counts_by_fault = self.lock_counts();
+        let labelled_counts = counts_by_fault.iter().flat_map(|(name, counts)| {
             [
                 (format!("faults injected: {name}"), counts.injected),
                 (format!("faults effective: {name}"), counts.effective),
             ]
         });
-        counters.collect()
+        labelled_counts.collect()
     }
 }
 

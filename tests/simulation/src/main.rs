@@ -1,8 +1,6 @@
 //! Deterministic simulation of a whole cluster in one thread, with virtual time and faults derived from one
 //! seed.
 
-mod campaign;
-mod check;
 mod cli;
 mod clients;
 mod clock;
@@ -11,8 +9,10 @@ mod delay_queue;
 mod entropy;
 mod event_receiver;
 mod fault_stats;
+mod invariant_checks;
 mod machine;
 mod network;
+mod parallel_seeds;
 mod payment_provider;
 mod randomness_beacon;
 mod rng;

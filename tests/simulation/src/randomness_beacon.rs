@@ -5,11 +5,11 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use draw::{LocalBeacon, Signature};
+use draw::{LocalRandomnessBeacon, Signature};
 use engine::UnixMillis;
 use engine::waiting_lists::BeaconRound;
 use futures_util::future::BoxFuture;
-use node::waiting_lists::{Beacon, BeaconRelay};
+use node::waiting_lists::{BeaconRelay, RandomnessBeacon};
 use tokio::time::sleep;
 
 use crate::clock::START_UNIX_MS;
@@ -19,8 +19,8 @@ use crate::timeline::RunTimeline;
 /// Duration of a stalled response. It exceeds a node's timeout for a relay request.
 const STALL_MS: u64 = 5_000;
 
-pub(crate) struct SimBeacon {
-    pub(crate) signer: LocalBeacon,
+pub(crate) struct SimRandomnessBeacon {
+    pub(crate) signer: LocalRandomnessBeacon,
     /// How long after a round is due the relay receives its signature. `None` means that the relay never
     /// receives it, so an operator must submit the signature.
     pub(crate) relay_delay_ms: Option<u64>,
@@ -33,25 +33,25 @@ struct RelayState {
     /// The number of responses that may still be stalled or forged. It is limited so that every draw can
     /// finish.
     faults_left: u64,
-    /// The number of forged responses that [`SimBeacon::advance_time`] has not yet counted in the run's
+    /// The number of forged responses that [`SimRandomnessBeacon::advance_time`] has not yet counted in the run's
     /// timeline.
     forged_count: u64,
 }
 
-impl SimBeacon {
-    pub(crate) fn random(rng: SimRng) -> Arc<SimBeacon> {
+impl SimRandomnessBeacon {
+    pub(crate) fn random(rng: SimRng) -> Arc<SimRandomnessBeacon> {
         let relay_delay_ms = *rng.choose(&[Some(0), Some(rng.in_range(500..=4_000)), None]);
         let state = RelayState { faults_left: rng.below(4), rng, wall_ms: START_UNIX_MS, forged_count: 0 };
-        let signer = LocalBeacon::new([1; 32], START_UNIX_MS / 1_000, 1);
-        Arc::new(SimBeacon { signer, relay_delay_ms, state: Mutex::new(state) })
+        let signer = LocalRandomnessBeacon::new([1; 32], START_UNIX_MS / 1_000, 1);
+        Arc::new(SimRandomnessBeacon { signer, relay_delay_ms, state: Mutex::new(state) })
     }
 
     fn lock_state(&self) -> MutexGuard<'_, RelayState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn node_beacon(self: &Arc<SimBeacon>) -> Beacon {
-        Beacon { chain: self.signer.chain(), relays: vec![self.clone()] }
+    pub(crate) fn client_for_node(self: &Arc<SimRandomnessBeacon>) -> RandomnessBeacon {
+        RandomnessBeacon { chain: self.signer.chain(), relays: vec![self.clone()] }
     }
 
     pub(crate) fn round_at_or_after(&self, time: UnixMillis) -> BeaconRound {
@@ -88,7 +88,7 @@ impl SimBeacon {
     }
 }
 
-impl BeaconRelay for SimBeacon {
+impl BeaconRelay for SimRandomnessBeacon {
     fn fetch(&self, round: u64) -> BoxFuture<'_, Result<Signature, String>> {
         Box::pin(async move {
             let (response, delay_ms) = self.respond(round);

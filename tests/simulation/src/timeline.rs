@@ -7,7 +7,7 @@ use std::fmt::Arguments;
 use crate::clock::SimClock;
 
 /// Number of recent lines that are kept, to be shown if the run fails.
-const LINES_MAX: usize = 400;
+const RECENT_LINES_MAX: usize = 400;
 
 /// The recent events, the hash of all events, and the named counters of a simulation run.
 #[derive(Debug)]
@@ -15,7 +15,7 @@ pub(crate) struct RunTimeline {
     clock: SimClock,
     hash: Cell<u64>,
     is_verbose: bool,
-    lines: RefCell<VecDeque<String>>,
+    recent_lines: RefCell<VecDeque<String>>,
     counts: RefCell<BTreeMap<&'static str, u64>>,
 }
 
@@ -26,7 +26,7 @@ impl RunTimeline {
             clock,
             hash: Cell::new(0xcbf2_9ce4_8422_2325),
             is_verbose,
-            lines: RefCell::default(),
+            recent_lines: RefCell::default(),
             counts: RefCell::default(),
         }
     }
@@ -38,8 +38,8 @@ impl RunTimeline {
         if self.is_verbose {
             eprintln!("{text}");
         }
-        let mut lines = self.lines.borrow_mut();
-        if lines.len() == LINES_MAX {
+        let mut lines = self.recent_lines.borrow_mut();
+        if lines.len() == RECENT_LINES_MAX {
             lines.pop_front();
         }
         lines.push_back(text);
@@ -77,7 +77,7 @@ impl RunTimeline {
     }
 
     /// Returns the most recent lines.
-    pub(crate) fn lines(&self) -> Vec<String> {
-        self.lines.borrow().iter().cloned().collect()
+    pub(crate) fn recent_lines(&self) -> Vec<String> {
+        self.recent_lines.borrow().iter().cloned().collect()
     }
 }

@@ -15,20 +15,20 @@ pub(crate) struct Watchdog(Arc<AtomicU64>);
 
 impl Watchdog {
     /// Records that one simulated millisecond has passed.
-    pub(crate) fn heartbeat(&self) {
+    pub(crate) fn record_simulated_millisecond(&self) {
         self.0.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Starts a thread that exits the process with status 3 if there is no progress between two checks.
     pub(crate) fn start() -> Watchdog {
         let watchdog = Watchdog(Arc::default());
-        let heartbeats = Arc::clone(&watchdog.0);
+        let simulated_ms = Arc::clone(&watchdog.0);
         thread::spawn(move || {
-            let mut previous = None;
+            let mut previous_ms = None;
             loop {
                 thread::sleep(CHECK_INTERVAL);
-                let now_ms = heartbeats.load(Ordering::Relaxed);
-                if previous.replace(now_ms) == Some(now_ms) {
+                let now_ms = simulated_ms.load(Ordering::Relaxed);
+                if previous_ms.replace(now_ms) == Some(now_ms) {
                     eprintln!("simulation stalled at {now_ms} ms: a task never yields");
                     std::process::exit(3);
                 }

@@ -7,7 +7,7 @@ use std::process::Command;
 use serde::Deserialize;
 
 #[derive(Debug, Deserialize)]
-struct CampaignSummary {
+struct SimulationSummary {
     seeds: u64,
     violations: BTreeMap<String, String>,
 }
@@ -29,7 +29,7 @@ fn find_violations(node_count: u64, bug: &str, seeds_max: u64) -> Vec<String> {
         .args(["run", "--bug", bug, "--until-found", "--json", "--seeds", &seeds_max.to_string()])
         .args(["--nodes", &node_count.to_string(), "--from", first_seed, "--focus", focus])
         .output();
-    let summary: CampaignSummary =
+    let summary: SimulationSummary =
         serde_json::from_slice(&output.expect("failed to run the simulation").stdout)
             .expect("invalid summary");
     assert!(!summary.violations.is_empty(), "{bug} was not detected in {} seeds", summary.seeds);
@@ -142,7 +142,7 @@ fn detects_ack_before_sync_with_one_node() {
 /// With this bug, Raft log entries are purged before their events are synced to the event journal, so a crash
 /// loses events. The test uses one node, because a replica with peers would fetch the lost events from them.
 #[test]
-fn detects_log_purged_before_journal_sync_with_one_node() {
+fn detects_log_purged_before_events_are_synced_with_one_node() {
     assert_detected(1, "purge-before-journal", 40, &["delivery (I13)", "journal (I13)"]);
 }
 

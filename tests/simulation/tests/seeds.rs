@@ -28,8 +28,12 @@ struct RunReport {
 }
 
 /// Returns the number of seeds for a campaign.
-fn seed_count(default: u64, full: u64) -> u64 {
-    if std::env::var_os("FLASHSALE_FULL").is_some_and(|value| value == "1") { full } else { default }
+fn seed_count(short_run_count: u64, full_run_count: u64) -> u64 {
+    if std::env::var_os("FLASHSALE_FULL").is_some_and(|value| value == "1") {
+        full_run_count
+    } else {
+        short_run_count
+    }
 }
 
 fn run_simulation(arguments: &[&str]) -> Vec<u8> {
@@ -55,12 +59,12 @@ fn three_node_runs_keep_invariants_and_cover_every_fault() {
     assert!(summary.missing.is_empty(), "too rare: {:?} in {:#?}", summary.missing, summary.counts);
     // Leave out the fault that kills a node during joint consensus. It is too rare for the minimum below,
     // because only runs that change the membership have it. The check of `summary.missing` above covers it.
-    let is_counted =
+    let is_checked_fault =
         |kind: &str| kind.starts_with("faults effective: ") && !kind.ends_with("joint consensus");
-    let effective = summary.counts.iter().filter(|(kind, _)| is_counted(kind));
-    assert_eq!(effective.clone().count(), 21, "{:#?}", summary.counts);
+    let effective_fault_counts = summary.counts.iter().filter(|(kind, _)| is_checked_fault(kind));
+    assert_eq!(effective_fault_counts.clone().count(), 21, "{:#?}", summary.counts);
     assert!(
-        effective.map(|(_, count)| *count).all(|count| count >= total_seeds / 40),
+        effective_fault_counts.map(|(_, count)| *count).all(|count| count >= total_seeds / 40),
         "{:#?}",
         summary.counts
     );
@@ -132,10 +136,15 @@ fn three_node_runs_keep_invariants_and_cover_every_fault() {
 
 #[test]
 fn clusters_of_one_five_and_seven_nodes_keep_invariants() {
-    for (nodes, seeds) in [(1, seed_count(4, 20)), (5, seed_count(3, 12)), (7, seed_count(2, 6))] {
-        let summary = run_campaign(&["--nodes", &nodes.to_string(), "--seeds", &seeds.to_string()]);
-        assert!(summary.violations.is_empty(), "{nodes} nodes: {:#?}", summary.violations);
-        assert!(summary.counts["node starts"] > nodes * seeds, "no node restarted: {:#?}", summary.counts);
+    for (node_count, total_seeds) in [(1, seed_count(4, 20)), (5, seed_count(3, 12)), (7, seed_count(2, 6))] {
+        let summary =
+            run_campaign(&["--nodes", &node_count.to_string(), "--seeds", &total_seeds.to_string()]);
+        assert!(summary.violations.is_empty(), "{node_count} nodes: {:#?}", summary.violations);
+        assert!(
+            summary.counts["node starts"] > node_count * total_seeds,
+            "no node restarted: {:#?}",
+            summary.counts
+        );
     }
 }
 
@@ -153,7 +162,7 @@ fn regression_seeds_pass() {
 }
 
 #[test]
-fn same_seed_reproduces_trace() {
+fn same_seed_reproduces_run() {
     // Search for a seed whose run rewrites archive files. A fixed seed would not do, because any change to
     // the nodes' scheduling changes which seeds get that far.
     let (seed, first) = (13..100)
@@ -167,7 +176,7 @@ fn same_seed_reproduces_trace() {
 }
 
 #[test]
-fn same_seed_reproduces_trace_with_cluster_changes_and_lanes() {
+fn same_seed_reproduces_run_with_membership_changes_and_stock_lanes() {
     let [first, repeated] = [(); 2].map(|()| replay(&["2", "--focus=membership"]));
     assert!(first.violations.is_empty(), "{:#?}", first.violations);
     assert!(first.counts.contains_key("lanes: transfers"), "choose a seed with lanes: {:#?}", first.counts);

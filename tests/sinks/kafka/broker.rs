@@ -14,7 +14,7 @@ use tempfile::TempDir;
 
 pub(crate) const USER: &str = "shop";
 pub(crate) const PASSWORD: &str = "correct-horse";
-pub(crate) const PARTITIONS: usize = 7;
+pub(crate) const PARTITION_COUNT: usize = 7;
 
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 /// Java options that shorten startup. The last one, `-cp`, must be followed by the class path.
@@ -30,10 +30,10 @@ pub(crate) static SHARED_BROKER: LazyLock<Broker> = LazyLock::new(|| {
 /// The Java class path. Maven downloads the JAR files once for each version of `pom.xml`.
 static CLASS_PATH: LazyLock<PathBuf> = LazyLock::new(|| {
     let pom = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/sinks/kafka/pom.xml");
-    let version = format!("{:.16x}", Sha256::digest(fs::read(&pom).expect("pom.xml is readable")));
-    let jars = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("kafka-{version}"));
-    if !jars.exists() {
-        let partial = jars.with_extension("partial");
+    let pom_hash = format!("{:.16x}", Sha256::digest(fs::read(&pom).expect("pom.xml is readable")));
+    let jar_dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("kafka-{pom_hash}"));
+    if !jar_dir.exists() {
+        let partial_dir = jar_dir.with_extension("partial");
         run_command(
             Command::new("mvn")
                 .env(
@@ -43,18 +43,18 @@ static CLASS_PATH: LazyLock<PathBuf> = LazyLock::new(|| {
                 .args(["--batch-mode", "--quiet", "--file"])
                 .arg(pom)
                 .arg("org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies")
-                .arg(format!("-DoutputDirectory={}", partial.display())),
+                .arg(format!("-DoutputDirectory={}", partial_dir.display())),
         );
-        fs::rename(partial, &jars).expect("the directory is renamed");
+        fs::rename(partial_dir, &jar_dir).expect("the directory is renamed");
     }
-    jars.join("*")
+    jar_dir.join("*")
 });
 
 pub(crate) struct Broker {
-    pub(crate) plaintext: String,
-    pub(crate) sasl_ssl: String,
+    pub(crate) plaintext_address: String,
+    pub(crate) sasl_ssl_address: String,
     /// The address of a TLS listener that requires a client certificate.
-    pub(crate) mutual_tls: String,
+    pub(crate) mutual_tls_address: String,
     directory: TempDir,
     supervisor: Option<Child>,
 }
@@ -64,10 +64,13 @@ impl Broker {
     /// `server.properties`.
     pub(crate) fn prepare(settings: &str) -> Broker {
         let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
-        let [plaintext, sasl_ssl, mutual_tls, controller] = std::array::from_fn(|_| free_address());
+        let [plaintext_address, sasl_ssl_address, mutual_tls_address, controller] =
+            std::array::from_fn(|_| free_address());
         let home = directory.path().display();
-        let listeners = format!("PLAINTEXT://{plaintext},SASL_SSL://{sasl_ssl},SSL://{mutual_tls}");
-        let security = "org.apache.kafka.common.security";
+        let listeners = format!(
+            "PLAINTEXT://{plaintext_address},SASL_SSL://{sasl_ssl_address},SSL://{mutual_tls_address}"
+        );
+        let security_package = "org.apache.kafka.common.security";
         let properties = format!(
             "process.roles=broker,controller
             node.id=1
@@ -78,7 +81,7 @@ impl Broker {
             listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SASL_SSL:SASL_SSL,SSL:SSL,CONTROLLER:PLAINTEXT
             log.dirs={home}/data
             log.cleaner.enable=false
-            num.partitions={PARTITIONS}
+            num.partitions={PARTITION_COUNT}
             offsets.topic.num.partitions=1
             offsets.topic.replication.factor=1
             group.initial.rebalance.delay.ms=0
@@ -89,18 +92,19 @@ impl Broker {
             listener.name.ssl.ssl.client.auth=required
             sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512
             listener.name.sasl_ssl.plain.sasl.jaas.config=\
-                {security}.plain.PlainLoginModule required user_{USER}=\"{PASSWORD}\";
-            listener.name.sasl_ssl.scram-sha-256.sasl.jaas.config={security}.scram.ScramLoginModule required;
-            listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config={security}.scram.ScramLoginModule required;
+                {security_package}.plain.PlainLoginModule required user_{USER}=\"{PASSWORD}\";
+            listener.name.sasl_ssl.scram-sha-256.sasl.jaas.config={security_package}.scram.ScramLoginModule required;
+            listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config={security_package}.scram.ScramLoginModule required;
             {settings}"
         );
-        let broker = Broker { plaintext, sasl_ssl, mutual_tls, directory, supervisor: None };
-        fs::write(broker.file("server.properties"), properties).expect("the file is written");
+        let broker =
+            Broker { plaintext_address, sasl_ssl_address, mutual_tls_address, directory, supervisor: None };
+        fs::write(broker.file_path("server.properties"), properties).expect("the file is written");
         broker.write_certificates();
         run_command(
-            java("kafka.tools.StorageTool")
+            java_command("kafka.tools.StorageTool")
                 .args(["format", "--cluster-id", "Zmxhc2hzYWxlLXRlc3RzIQ", "--config"])
-                .arg(broker.file("server.properties"))
+                .arg(broker.file_path("server.properties"))
                 .args(
                     [256, 512].map(|bits| {
                         format!("--add-scram=SCRAM-SHA-{bits}=[name={USER},password={PASSWORD}]")
@@ -113,7 +117,8 @@ impl Broker {
     /// Writes `ca.crt`, and the broker and client certificates that this CA signs. Also writes
     /// `other-ca.crt`, which signs nothing.
     fn write_certificates(&self) {
-        let write = |name: &str, pem: String| fs::write(self.file(name), pem).expect("the file is written");
+        let write =
+            |name: &str, pem: String| fs::write(self.file_path(name), pem).expect("the file is written");
         let new_key = || KeyPair::generate().expect("a key");
         let [ca, _] = ["ca", "other-ca"].map(|name| {
             let mut params = CertificateParams::default();
@@ -133,21 +138,21 @@ impl Broker {
         }
     }
 
-    pub(crate) fn file(&self, name: &str) -> PathBuf {
+    pub(crate) fn file_path(&self, name: &str) -> PathBuf {
         self.directory.path().join(name)
     }
 
     /// Starts the broker and waits until it serves clients.
     pub(crate) fn start(&mut self) {
-        let log = fs::File::create(self.file("broker.log")).expect("the file is created");
+        let log = fs::File::create(self.file_path("broker.log")).expect("the file is created");
         // `SHARED_BROKER` is a static and is never dropped, so a shell supervises the broker. When this
         // process exits, the shell's input closes, and the shell kills the broker and removes its directory.
         let script = r#"java "$@" & read -r keep; kill -9 $!; wait; [ "$keep" ] || rm -r "$0""#;
         let supervisor = Command::new("sh")
             .args(["-c", script])
             .arg(self.directory.path())
-            .args(java("kafka.Kafka").get_args())
-            .arg(self.file("server.properties"))
+            .args(java_command("kafka.Kafka").get_args())
+            .arg(self.file_path("server.properties"))
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
             .stderr(log)
@@ -155,7 +160,7 @@ impl Broker {
         self.supervisor = Some(supervisor.expect("sh starts"));
         let deadline = Instant::now() + START_TIMEOUT;
         loop {
-            let log = fs::read_to_string(self.file("broker.log")).unwrap_or_default();
+            let log = fs::read_to_string(self.file_path("broker.log")).unwrap_or_default();
             if log.contains("Kafka Server started") {
                 return;
             }
@@ -176,20 +181,20 @@ impl Broker {
     }
 
     /// Returns the command for a tool in `org.apache.kafka.tools`, with space-separated `args`.
-    pub(crate) fn tool(&self, class: &str, args: &str) -> Command {
-        let mut command = java(&format!("org.apache.kafka.tools.{class}"));
-        command.args(["--bootstrap-server", &self.plaintext]).args(args.split_whitespace());
+    pub(crate) fn tool_command(&self, class: &str, args: &str) -> Command {
+        let mut command = java_command(&format!("org.apache.kafka.tools.{class}"));
+        command.args(["--bootstrap-server", &self.plaintext_address]).args(args.split_whitespace());
         command
     }
 
     pub(crate) fn create_topic(&self, topic: &str, args: &str) {
-        run_command(&mut self.tool("TopicCommand", &format!("--create --topic {topic} {args}")));
+        run_command(&mut self.tool_command("TopicCommand", &format!("--create --topic {topic} {args}")));
     }
 
     pub(crate) fn configure_topic(&self, topic: &str, setting: &str) {
-        run_command(java("kafka.admin.ConfigCommand").args([
+        run_command(java_command("kafka.admin.ConfigCommand").args([
             "--bootstrap-server",
-            &self.plaintext,
+            &self.plaintext_address,
             "--alter",
             "--topic",
             topic,
@@ -205,7 +210,7 @@ impl Drop for Broker {
     }
 }
 
-fn java(class: &str) -> Command {
+fn java_command(class: &str) -> Command {
     let mut command = Command::new("java");
     command.args(JAVA_OPTIONS).arg(&*CLASS_PATH).arg(class);
     command
@@ -221,10 +226,12 @@ pub(crate) fn run_command(command: &mut Command) {
 /// Returns a free loopback address. Its port is above the test clusters' ports and below the ephemeral range,
 /// so that it stays free while the broker is down.
 pub(crate) fn free_address() -> String {
-    static NEXT: AtomicU16 = AtomicU16::new(0);
-    let first = 30_000 + u16::try_from(std::process::id() % 100).expect("below 100") * 20;
-    std::iter::repeat_with(|| format!("127.0.0.1:{}", first + NEXT.fetch_add(1, Ordering::Relaxed)))
-        .take(500)
-        .find(|address| TcpListener::bind(address).is_ok())
-        .expect("a port is free")
+    static NEXT_PORT_OFFSET: AtomicU16 = AtomicU16::new(0);
+    let first_port = 30_000 + u16::try_from(std::process::id() % 100).expect("below 100") * 20;
+    std::iter::repeat_with(|| {
+        format!("127.0.0.1:{}", first_port + NEXT_PORT_OFFSET.fetch_add(1, Ordering::Relaxed))
+    })
+    .take(500)
+    .find(|address| TcpListener::bind(address).is_ok())
+    .expect("a port is free")
 }

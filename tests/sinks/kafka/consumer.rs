@@ -20,7 +20,7 @@ pub(crate) struct Record {
 }
 
 pub(crate) struct Consumer {
-    lines: Lines<BufReader<ChildStdout>>,
+    stdout_lines: Lines<BufReader<ChildStdout>>,
     _process: Child,
 }
 
@@ -31,18 +31,18 @@ impl Consumer {
             "--include {pattern} --from-beginning \
              --property print.partition=true --property print.headers=true --property print.key=true"
         );
-        let mut process = Command::from(broker.tool("consumer.ConsoleConsumer", &args))
+        let mut process = Command::from(broker.tool_command("consumer.ConsoleConsumer", &args))
             .stdout(Stdio::piped())
             .stderr(Stdio::null())
             .kill_on_drop(true)
             .spawn()
             .expect("java starts");
-        let lines = BufReader::new(process.stdout.take().expect("the output is a pipe")).lines();
-        Consumer { lines, _process: process }
+        let stdout_lines = BufReader::new(process.stdout.take().expect("the output is a pipe")).lines();
+        Consumer { stdout_lines, _process: process }
     }
 
     pub(crate) async fn next(&mut self) -> Record {
-        let line = tokio::time::timeout(RECORD_TIMEOUT, self.lines.next_line()).await;
+        let line = tokio::time::timeout(RECORD_TIMEOUT, self.stdout_lines.next_line()).await;
         let line =
             line.expect("another record arrives").expect("the output is text").expect("the consumer runs");
         let [partition, headers, key, value] = Vec::from_iter(line.splitn(4, '\t'))[..] else {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use cluster::{
     ApiRequest, BuyerLoad, Cluster, ClusterSettings, LoadProfile, NODE_IDS, Product, ReservationRequest,
-    confirm_request, edit_reservation_request, refund_request, return_units_request, wait_until,
+    confirm_payment_request, edit_reservation_request, refund_request, return_units_request, wait_until,
 };
 use serde_json::{Value, json};
 
@@ -27,20 +27,20 @@ type EventsByTypeAndKey = BTreeMap<(String, String), Vec<(String, Value)>>;
 async fn every_event_arrives_in_order_per_product_despite_a_broker_outage_and_a_leader_kill() {
     let mut broker = Broker::prepare("auto.create.topics.enable=true");
     let mut cluster = Cluster::prepare(ClusterSettings::default());
-    let sections = format!(
+    let config_sections = format!(
         "\n[history]\narchive_after = \"0s\"\n\n[[sink]]\nname = \"bus\"\ntype = \"kafka\"\nbrokers = [\"{}\"]\n",
-        broker.plaintext
+        broker.plaintext_address
     );
-    let config = fs::read_to_string(cluster.config_path()).expect("a configuration") + &sections;
+    let config = fs::read_to_string(cluster.config_path()).expect("a configuration") + &config_sections;
     fs::write(cluster.config_path(), config).expect("the file is written");
     NODE_IDS.into_iter().for_each(|node| cluster.install_clock(node).set_offset_ms(-TWO_DAYS_MS));
     cluster.start_all().await;
     // Wait until every shard has registered the sink as an event consumer. A request to replay the sink's
     // events succeeds only then, so it serves as the check.
-    let replay =
+    let replay_request =
         ApiRequest::post("/v1/sinks/bus/replay").with_admin_token().body(json!({ "from": "oldest" }));
     wait_until("the sink is subscribed", TIMEOUT, || async {
-        cluster.api.try_fetch_json(1, &replay).await.is_some()
+        cluster.api.try_fetch_json(1, &replay_request).await.is_some()
     })
     .await;
 
@@ -50,11 +50,15 @@ async fn every_event_arrives_in_order_per_product_despite_a_broker_outage_and_a_
     .await;
     broker.start();
 
-    let profile = LoadProfile { buyer_count: 4, pause: Duration::from_millis(50), ..LoadProfile::default() };
+    let profile = LoadProfile {
+        buyer_count: 4,
+        delay_between_buyers: Duration::from_millis(50),
+        ..LoadProfile::default()
+    };
     let load = BuyerLoad::start(&cluster, Product::new("busy", 100_000), profile).await;
     load.wait_for_reserved_units(100).await;
     wait_until("the sink has sent events", TIMEOUT, || async {
-        sink_shards(&cluster).await.iter().any(|shard| shard["cursor"].as_u64() > Some(50))
+        sink_status_per_shard(&cluster).await.iter().any(|shard| shard["cursor"].as_u64() > Some(50))
     })
     .await;
 
@@ -85,16 +89,16 @@ async fn every_event_arrives_in_order_per_product_despite_a_broker_outage_and_a_
     }
     broker.start();
     wait_until("the sink has caught up", TIMEOUT, || async {
-        let shards = sink_shards(&cluster).await;
+        let shards = sink_status_per_shard(&cluster).await;
         shards.len() == 3 && shards.iter().all(|shard| shard["lag_events"] == 0 && shard["error"].is_null())
     })
     .await;
 
-    let expected = expected_events_by_type_and_key(&read_feed(&cluster).await);
+    let expected = expected_events_by_type_and_key(&read_event_feed(&cluster).await);
     assert_eq!(expected.keys().filter(|(_, key)| key == "finished").count(), 7, "all types but disputes");
     let mut consumer = Consumer::start(&broker, r"flashsale\..*|inventory-reserved");
-    let (mut received, mut ids) = (EventsByTypeAndKey::new(), HashSet::new());
-    while ids.len() < expected.values().map(Vec::len).sum() {
+    let (mut received, mut seen_event_ids) = (EventsByTypeAndKey::new(), HashSet::new());
+    while seen_event_ids.len() < expected.values().map(Vec::len).sum() {
         let record = consumer.next().await;
         let event: Value = serde_json::from_str(&record.value).expect("the value is JSON");
         let header = |name: &str| record.headers[name].clone();
@@ -103,7 +107,7 @@ async fn every_event_arrives_in_order_per_product_despite_a_broker_outage_and_a_
             ["1.0", "/flashsale/test", "application/json"]
         );
         assert_eq!(event["created_at"], header("ce_time"));
-        if ids.insert(header("ce_id")) {
+        if seen_event_ids.insert(header("ce_id")) {
             received
                 .entry((header("ce_type"), record.key.clone()))
                 .or_default()
@@ -111,20 +115,23 @@ async fn every_event_arrives_in_order_per_product_despite_a_broker_outage_and_a_
         }
     }
     assert_eq!(Vec::from_iter(received.keys()), Vec::from_iter(expected.keys()));
-    for (stream, events) in &expected {
+    for (type_and_key, events) in &expected {
         assert_eq!(
-            received[stream].iter().zip(events).find(|(got, wanted)| got != wanted),
+            received[type_and_key].iter().zip(events).find(|(got, wanted)| got != wanted),
             None,
-            "{stream:?}"
+            "{type_and_key:?}"
         );
     }
 }
 
 async fn sink_reports_unreachable(cluster: &Cluster) -> bool {
-    sink_shards(cluster).await.iter().any(|shard| shard["error"].to_string().contains("cannot reach Kafka"))
+    sink_status_per_shard(cluster)
+        .await
+        .iter()
+        .any(|shard| shard["error"].to_string().contains("cannot reach Kafka"))
 }
 
-async fn sink_shards(cluster: &Cluster) -> Vec<Value> {
+async fn sink_status_per_shard(cluster: &Cluster) -> Vec<Value> {
     let sinks = cluster
         .api
         .try_fetch_json(1, &ApiRequest::get("/v1/sinks").with_admin_token())
@@ -146,36 +153,37 @@ async fn sell_refund_and_archive(cluster: &Cluster, product: &str) {
     };
     cluster.api.put_product(&Product::new(product, 5)).await;
     call(post("stock-adjustments").body(json!({ "delta": 1, "reason": "found" }))).await;
-    let hold = call(ReservationRequest::new(product, "ada", "hold").request()).await;
+    let hold = call(ReservationRequest::new(product, "ada", "hold").to_api_request()).await;
     call(
         edit_reservation_request(hold.str_field("id"), json!({ "metadata": { "size": "42" } }))
             .with_service_token()
             .idempotency_key("edit"),
     )
     .await;
-    let paid = call(confirm_request(hold.str_field("id"), "ada")).await;
+    let paid = call(confirm_payment_request(hold.str_field("id"), "ada")).await;
     call(return_units_request(paid.str_field("order_id"), "return", 1)).await;
     call(refund_request(paid.str_field("order_id"), "refund", json!({}))).await;
     call(ApiRequest::post("/v1/buyers/grace/erase").with_admin_token().idempotency_key("erase")).await;
     call(post("archive")).await;
 }
 
-async fn read_feed(cluster: &Cluster) -> Vec<Value> {
+async fn read_event_feed(cluster: &Cluster) -> Vec<Value> {
     let path = "/v1/events?limit=100&types=product,adjustment,reservation,order,refund,dispute,return";
-    let (mut events, mut after) = (Vec::new(), String::new());
+    let (mut events, mut cursor_param) = (Vec::new(), String::new());
     loop {
-        let page = cluster.api.call(1, &ApiRequest::get(format!("{path}{after}")).with_service_token()).await;
+        let page =
+            cluster.api.call(1, &ApiRequest::get(format!("{path}{cursor_param}")).with_service_token()).await;
         events.extend_from_slice(page.body["data"].as_array().expect("a list"));
         if page.body["has_more"] == false {
             return events;
         }
-        after = format!("&after={}", page.str_field("next_cursor"));
+        cursor_param = format!("&after={}", page.str_field("next_cursor"));
     }
 }
 
 fn expected_events_by_type_and_key(feed: &[Value]) -> EventsByTypeAndKey {
     let text = |value: &Value| value.as_str().expect("a string").to_owned();
-    let (mut streams, mut holds) = (EventsByTypeAndKey::new(), HashSet::new());
+    let (mut events_by_type_and_key, mut seen_reservation_ids) = (EventsByTypeAndKey::new(), HashSet::new());
     for event in feed {
         let (kind, data) = (text(&event["type"]), &event["data"]);
         let product = match kind.as_str() {
@@ -184,15 +192,15 @@ fn expected_events_by_type_and_key(feed: &[Value]) -> EventsByTypeAndKey {
             _ => text(&data["product_id"]),
         };
         let mut add = |kind: &str, id: &Value| {
-            streams
+            events_by_type_and_key
                 .entry((format!("flashsale.{kind}"), product.clone()))
                 .or_default()
                 .push((text(id), event.clone()));
         };
         add(&kind, &event["id"]);
-        if kind == "reservation" && holds.insert(text(&data["id"])) {
+        if kind == "reservation" && seen_reservation_ids.insert(text(&data["id"])) {
             add("inventory-reserved", &data["id"]);
         }
     }
-    streams
+    events_by_type_and_key
 }

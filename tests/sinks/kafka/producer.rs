@@ -9,7 +9,7 @@ use cluster::TestRng;
 use futures_util::future::join_all;
 use sinks::kafka::{Message, Options, Producer, SaslCredentials, SaslMechanism, SendError, TlsFiles};
 
-use super::broker::{PARTITIONS, PASSWORD, SHARED_BROKER, USER, free_address, run_command};
+use super::broker::{PARTITION_COUNT, PASSWORD, SHARED_BROKER, USER, free_address, run_command};
 use super::consumer::Consumer;
 
 fn options_for_broker(broker: &str) -> Options {
@@ -42,15 +42,15 @@ async fn keys_go_to_the_partitions_that_the_java_producer_chooses() {
     SHARED_BROKER.create_topic(topic, "");
     // Vary the key length, because the partitioner's hash has a separate case for each length modulo 4.
     let keys = Vec::from_iter((0..200).map(|number| format!("{}{number}", "Sku-_.".repeat(number % 9))));
-    let input = SHARED_BROKER.file("keys");
+    let input = SHARED_BROKER.file_path("keys");
     fs::write(&input, String::from_iter(keys.iter().map(|key| format!("{key}\tjava\n")))).expect("a file");
     run_command(
         SHARED_BROKER
-            .tool("ConsoleProducer", "--topic partitions --property parse.key=true")
+            .tool_command("ConsoleProducer", "--topic partitions --property parse.key=true")
             .stdin(fs::File::open(input).expect("a file")),
     );
     let messages = Vec::from_iter(keys.iter().map(|key| message(topic, key, "sink")));
-    producer(options_for_broker(&SHARED_BROKER.plaintext))
+    producer(options_for_broker(&SHARED_BROKER.plaintext_address))
         .send(&messages, &mut BTreeSet::new())
         .await
         .expect("sent");
@@ -61,17 +61,18 @@ async fn keys_go_to_the_partitions_that_the_java_producer_chooses() {
         records.map(|record| (&*record.key, record.partition)).collect()
     };
     assert_eq!(partitions("sink"), partitions("java"));
-    assert_eq!(BTreeSet::from_iter(partitions("sink").into_values()).len(), PARTITIONS);
+    assert_eq!(BTreeSet::from_iter(partitions("sink").into_values()).len(), PARTITION_COUNT);
 }
 
 #[tokio::test]
 #[ignore = "needs Java and Maven"]
 async fn a_missing_topic_and_an_oversized_message_cause_no_gap_and_no_duplicate() {
     let topic = "gaps";
-    let producer = producer(options_for_broker(&SHARED_BROKER.plaintext));
+    let producer = producer(options_for_broker(&SHARED_BROKER.plaintext_address));
     // The large value is random, so that compression does not bring it under the topic's `max.message.bytes`.
     let mut rng = TestRng::new(1, 0);
-    let large_value = String::from_iter((0..40_000).map(|_| format!("{:010}", rng.below(10_000_000_000))));
+    let large_value =
+        String::from_iter((0..40_000).map(|_| format!("{:010}", rng.next_below(10_000_000_000))));
     let values = Vec::from_iter(
         (0..3_000).map(|n| if n == 1_500 { large_value.clone() } else { format!("{n:0300}") }),
     );
@@ -103,7 +104,7 @@ async fn a_missing_topic_and_an_oversized_message_cause_no_gap_and_no_duplicate(
 #[ignore = "needs Java and Maven"]
 async fn a_send_waits_for_room_in_a_full_queue() {
     SHARED_BROKER.create_topic("full", "");
-    let producer = producer(options_for_broker(&SHARED_BROKER.plaintext));
+    let producer = producer(options_for_broker(&SHARED_BROKER.plaintext_address));
     let messages = vec![message("full", "key", &"x".repeat(900_000)); 45];
     assert_eq!(producer.send(&messages, &mut BTreeSet::new()).await, Ok(()));
 }
@@ -113,19 +114,19 @@ async fn a_send_waits_for_room_in_a_full_queue() {
 async fn tls_and_sasl_work_and_their_failures_name_the_setting() {
     let topic = "secure";
     SHARED_BROKER.create_topic(topic, "");
-    let tls = |ca: &str| TlsFiles { ca: Some(SHARED_BROKER.file(ca)), ..TlsFiles::default() };
+    let tls = |ca: &str| TlsFiles { ca: Some(SHARED_BROKER.file_path(ca)), ..TlsFiles::default() };
     let sasl_options = |mechanism, password: &str, ca: &str| Options {
         tls: Some(tls(ca)),
         sasl: Some(SaslCredentials { mechanism, username: USER.to_owned(), password: password.to_owned() }),
-        ..options_for_broker(&SHARED_BROKER.sasl_ssl)
+        ..options_for_broker(&SHARED_BROKER.sasl_ssl_address)
     };
     let mutual_tls_options =
-        |tls| Options { tls: Some(tls), ..options_for_broker(&SHARED_BROKER.mutual_tls) };
+        |tls| Options { tls: Some(tls), ..options_for_broker(&SHARED_BROKER.mutual_tls_address) };
     let send = |options| async move { send_one(&producer(options), topic).await };
 
     let identity = TlsFiles {
-        certificate: Some(SHARED_BROKER.file("client.crt")),
-        key: Some(SHARED_BROKER.file("client.key")),
+        certificate: Some(SHARED_BROKER.file_path("client.crt")),
+        key: Some(SHARED_BROKER.file_path("client.key")),
         ..tls("ca.crt")
     };
     assert_eq!(send(mutual_tls_options(identity)).await, Ok(()));
@@ -135,7 +136,7 @@ async fn tls_and_sasl_work_and_their_failures_name_the_setting() {
 
     let wrong_password = format!("{PASSWORD}!");
     // `127.1` is short for `127.0.0.1`, but the broker's certificate does not list the short form.
-    let brokers_not_in_certificate = vec![SHARED_BROKER.sasl_ssl.replace("127.0.0.1", "127.1")];
+    let brokers_not_in_certificate = vec![SHARED_BROKER.sasl_ssl_address.replace("127.0.0.1", "127.1")];
     let cases: [(Options, &[&str]); 7] = [
         (
             sasl_options(SaslMechanism::Plain, &wrong_password, "ca.crt"),
@@ -155,15 +156,16 @@ async fn tls_and_sasl_work_and_their_failures_name_the_setting() {
             &["names its address"],
         ),
         (mutual_tls_options(tls("ca.crt")), &["`certificate`"]),
-        (options_for_broker(&SHARED_BROKER.sasl_ssl), &["`tls`"]),
+        (options_for_broker(&SHARED_BROKER.sasl_ssl_address), &["`tls`"]),
     ];
     let failures =
         cases.map(|(options, expected)| async move { assert_fails(send(options).await, expected) });
     let recovery_after_ca_fix = async {
-        fs::copy(SHARED_BROKER.file("other-ca.crt"), SHARED_BROKER.file("replaced.crt")).expect("a copy");
+        fs::copy(SHARED_BROKER.file_path("other-ca.crt"), SHARED_BROKER.file_path("replaced.crt"))
+            .expect("a copy");
         let producer = producer(sasl_options(SaslMechanism::Plain, PASSWORD, "replaced.crt"));
         assert_fails(send_one(&producer, topic).await, &["certificate verify failed", "`ca`"]);
-        fs::copy(SHARED_BROKER.file("ca.crt"), SHARED_BROKER.file("replaced.crt")).expect("a copy");
+        fs::copy(SHARED_BROKER.file_path("ca.crt"), SHARED_BROKER.file_path("replaced.crt")).expect("a copy");
         assert_eq!(send_one(&producer, topic).await, Ok(()));
     };
     tokio::join!(join_all(failures), recovery_after_ca_fix);

@@ -70,18 +70,18 @@ impl Destinations {
     }
 
     pub(super) fn config_sections(&self) -> String {
-        let webhook = self.webhook_socket.as_ref().and_then(|socket| socket.local_addr().ok());
+        let webhook_address = self.webhook_socket.as_ref().and_then(|socket| socket.local_addr().ok());
         let sections = [
             format!(
                 "[[webhook]]\nname = \"webhook\"\nurl = \"http://{}/\"\nevents = [\"order\"]\n\
                  secrets = [\"whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw\"]",
-                webhook.expect("the receiver has not started")
+                webhook_address.expect("the receiver has not started")
             ),
             format!("[[sink]]\nname = \"postgres\"\ntype = \"postgres\"\nurl = \"{}\"", self.postgres.url()),
             #[cfg(feature = "kafka")]
             format!(
                 "[[sink]]\nname = \"kafka\"\ntype = \"kafka\"\nbrokers = [\"{}\"]\ntopics = [\"order=orders\"]",
-                self.kafka.lock().expect("lock is not poisoned").plaintext
+                self.kafka.lock().expect("lock is not poisoned").plaintext_address
             ),
         ];
         format!("\n{}\n", sections.join("\n\n"))
@@ -156,13 +156,13 @@ impl Destinations {
     #[cfg(feature = "kafka")]
     async fn read_kafka(&self, order_count: usize) -> Vec<DeliveredOrder> {
         let mut consumer = Consumer::start(&self.kafka.lock().expect("lock is not poisoned"), "orders");
-        let (mut delivered_orders, mut orders) = (Vec::new(), std::collections::HashSet::new());
-        while orders.len() < order_count {
+        let (mut delivered_orders, mut distinct_orders) = (Vec::new(), std::collections::HashSet::new());
+        while distinct_orders.len() < order_count {
             let record = consumer.next().await;
             let event: Value = serde_json::from_slice(record.value.as_bytes()).expect("the value is JSON");
             assert_eq!(event["data"]["product_id"], record.key);
             let delivered_order = DeliveredOrder::from_event(&event);
-            orders.insert(delivered_order.order);
+            distinct_orders.insert(delivered_order.order);
             delivered_orders.push(delivered_order);
         }
         delivered_orders

@@ -28,13 +28,13 @@ async fn backfill_copies_live_and_archived_orders_and_can_be_retried() {
         }
     }
     shard.apply(Command::EraseBuyer(parse("old-7")));
-    assert_eq!(shard.archive.len(), 2);
-    let (number, file) = shard.archive.pop_last().expect("a file");
-    assert_error(shard.resume(&sink).await, &["the file is missing"]);
+    assert_eq!(shard.orders_by_archive_file.len(), 2);
+    let (number, file) = shard.orders_by_archive_file.pop_last().expect("a file");
+    assert_error(shard.resume_delivery(&sink).await, &["the file is missing"]);
     assert_eq!(shard.deliver(&sink).await, Err(Error::CursorMoved));
 
-    shard.archive.insert(number, file);
-    assert_eq!(shard.resume(&sink).await, Ok(shard.events.len() as u64));
+    shard.orders_by_archive_file.insert(number, file);
+    assert_eq!(shard.resume_delivery(&sink).await, Ok(shard.events.len() as u64));
     shard.reserve("new", "late", "gift");
     shard.deliver(&sink).await.expect("events follow the backfill");
     let counts = "SELECT count(*), count(*) FILTER (WHERE buyer_id = '[erased]'),
@@ -49,28 +49,31 @@ async fn backfill_copies_live_and_archived_orders_and_can_be_retried() {
 async fn backfill_applies_missed_changes_and_refuses_a_stale_leader() {
     let server = PostgresServer::start().await;
     let ((mut shard, sink), admin) = (start_shard_and_sink(&server).await, server.connect_as_admin().await);
-    let mut stale = TestShard::new(0);
-    stale.put_product("shoe");
+    let mut stale_leader = TestShard::new(0);
+    stale_leader.put_product("shoe");
     // The backfill reads the stored reservations page by page to find erased buyers. Create enough
     // reservations that those of Bob and Ann are not on the first page.
-    let [_, paid] = [&mut stale, &mut shard].map(|shard| {
+    let [_, anns_reservation] = [&mut stale_leader, &mut shard].map(|shard| {
         (0..10_000).for_each(|buyer| _ = shard.reserve("shoe", &format!("buyer-{buyer}"), "gift"));
         shard.reserve("shoe", "bob", "gift");
         shard.reserve("shoe", "ann", "gift")
     });
     shard.deliver(&sink).await.expect("the holds are written");
-    stale.position = shard.position;
-    let order = shard.confirm(paid);
+    stale_leader.delivery_position = shard.delivery_position;
+    let order = shard.confirm(anns_reservation);
     shard.apply(Command::ArchiveProduct(parse("shoe")));
     shard.advance_eight_days();
     shard.apply(Command::EraseBuyer(parse("ann")));
     shard.put_product("hat");
 
     let after_gap = &shard.events[shard.events.len() - 1..];
-    assert_eq!(sink.write(&shard.writer, shard.position, after_gap).await, Err(Error::CursorMoved));
-    assert_eq!(shard.resume(&sink).await, Ok(shard.events.len() as u64));
-    assert_error(stale.resume(&sink).await, &["newer events than this node"]);
-    assert_error(stale.replay(&sink, 0).await, &["newer events than this node"]);
+    assert_eq!(
+        sink.write(&shard.writer_identity, shard.delivery_position, after_gap).await,
+        Err(Error::CursorMoved)
+    );
+    assert_eq!(shard.resume_delivery(&sink).await, Ok(shard.events.len() as u64));
+    assert_error(stale_leader.resume_delivery(&sink).await, &["newer events than this node"]);
+    assert_error(stale_leader.replay(&sink, 0).await, &["newer events than this node"]);
     let holds = "SELECT buyer_id, metadata->>'note', status, order_id FROM flashsale.reservations
         WHERE buyer_id NOT LIKE 'buyer-%' OR status <> 'expired' ORDER BY id";
     assert_eq!(
@@ -93,28 +96,34 @@ async fn backfill_applies_missed_changes_and_refuses_a_stale_leader() {
 async fn a_restored_cluster_takes_over_and_other_writers_are_refused() {
     let server = PostgresServer::start().await;
     let ((mut shard, sink), admin) = (start_shard_and_sink(&server).await, server.connect_as_admin().await);
-    let mut restored = TestShard::new(0);
-    restored.put_product("shoe");
-    restored.buy("shoe", "ann");
+    let mut restored_shard = TestShard::new(0);
+    restored_shard.put_product("shoe");
+    restored_shard.buy("shoe", "ann");
     shard.buy("shoe", "ann");
     shard.buy("shoe", "after-backup");
     shard.apply(Command::ArchiveProduct(parse("shoe")));
     shard.apply(Command::EraseBuyer(parse("ann")));
     shard.deliver(&sink).await.expect("the events are written");
 
-    let mut other = TestShard::new(1);
-    other.writer.sink_name = "second".into();
-    assert_error(other.resume(&sink).await, &["belongs to the sink reports", "its own database"]);
-    other.writer.cluster_origin_id = "second".into();
-    assert_error(other.resume(&sink).await, &["belongs to another cluster", "use another database"]);
+    let mut foreign_shard = TestShard::new(1);
+    foreign_shard.writer_identity.sink_name = "second".into();
+    assert_error(
+        foreign_shard.resume_delivery(&sink).await,
+        &["belongs to the sink reports", "its own database"],
+    );
+    foreign_shard.writer_identity.cluster_origin_id = "second".into();
+    assert_error(
+        foreign_shard.resume_delivery(&sink).await,
+        &["belongs to another cluster", "use another database"],
+    );
 
-    restored.writer.cluster_name = "restored".into();
-    assert_eq!(restored.resume(&sink).await, Ok(4));
+    restored_shard.writer_identity.cluster_name = "restored".into();
+    assert_eq!(restored_shard.resume_delivery(&sink).await, Ok(4));
     let orders = "SELECT buyer_id, metadata->>'note', cluster FROM flashsale.orders ORDER BY id";
     assert_eq!(query_as_text(&admin, orders).await, "[erased]|NULL|restored\nafter-backup|gift|main");
     let products = "SELECT status, sold FROM flashsale.products JOIN flashsale.stock ON id = product_id";
     assert_eq!(query_as_text(&admin, products).await, "open|2");
     shard.put_product("hat");
     assert_eq!(shard.deliver(&sink).await, Err(Error::CursorMoved));
-    assert_error(shard.resume(&sink).await, &["taken over by the restored cluster restored"]);
+    assert_error(shard.resume_delivery(&sink).await, &["taken over by the restored cluster restored"]);
 }

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use cluster::{
-    ApiRequest, Cluster, ClusterSettings, NODE_IDS, Product, ReservationRequest, confirm_request, wait_until,
-    wait_until_empty,
+    ApiRequest, Cluster, ClusterSettings, NODE_IDS, Product, ReservationRequest, confirm_payment_request,
+    wait_until, wait_until_empty,
 };
 use serde_json::{Value, json};
 use tokio_postgres::Client;
@@ -17,11 +17,11 @@ async fn sell(cluster: &Cluster, products: &[Product], buyers: std::ops::Range<u
     let node = cluster.running_nodes()[0];
     for buyer in buyers.map(|number| format!("buyer-{number}")) {
         for Product { id, .. } in products {
-            let request = ReservationRequest::new(id, &buyer, format!("{id}-{buyer}")).request();
+            let request = ReservationRequest::new(id, &buyer, format!("{id}-{buyer}")).to_api_request();
             let request = request.body(json!({ "quantity": 1, "metadata": { "name": buyer } }));
             let hold = cluster.api.call(node, &request).await;
             assert!(hold.is_success(), "{hold:?}");
-            let paid = cluster.api.call(node, &confirm_request(hold.str_field("id"), &buyer)).await;
+            let paid = cluster.api.call(node, &confirm_payment_request(hold.str_field("id"), &buyer)).await;
             assert!(paid.is_success(), "{paid:?}");
         }
     }
@@ -64,8 +64,8 @@ async fn sink_added_later_stays_in_sync_through_failover_erasure_and_replay() {
     let (mut cluster, db) =
         (Cluster::start(ClusterSettings::light_load()).await, server.connect_as_admin().await);
     let products = [0, 1, 2].map(|shard| Product::on_shard(shard, "shoe", 100));
-    for (product, lanes) in products.iter().zip([1, 1, 3]) {
-        let response = cluster.api.put_product_with_fields(product, json!({ "lanes": lanes })).await;
+    for (product, lane_count) in products.iter().zip([1, 1, 3]) {
+        let response = cluster.api.put_product_with_fields(product, json!({ "lanes": lane_count })).await;
         assert!(response.is_success(), "{response:?}");
     }
     let multi_lane_id = &products[2].id;
@@ -99,16 +99,19 @@ async fn sink_added_later_stays_in_sync_through_failover_erasure_and_replay() {
         cluster.run_cli(&NODE_IDS, &format!("product archive {id}")).await.assert_success();
     }
     cluster.run_cli(&NODE_IDS, "buyer erase buyer-3").await.assert_success();
-    let erased =
+    let erased_count_sql =
         "SELECT count(*) FROM flashsale.reservations WHERE buyer_id = '[erased]' AND metadata = '{}'";
-    wait_until("the buyer is erased", WAIT_TIMEOUT, async || query_as_text(&db, erased).await == "3").await;
+    wait_until("the buyer is erased", WAIT_TIMEOUT, async || {
+        query_as_text(&db, erased_count_sql).await == "3"
+    })
+    .await;
     wait_for_orders(&cluster, &db, 45).await;
 
     query_as_text(&db, "DROP TABLE flashsale.orders CASCADE").await;
     cluster.run_cli(&NODE_IDS, "sink replay reports --from oldest").await.assert_success();
     wait_for_orders(&cluster, &db, 45).await;
     wait_for_stock(&db, multi_lane_id, "110|95|15").await;
-    let traces = "SELECT count(*) FROM flashsale.orders WHERE orders::text LIKE '%\"buyer-3\"%' OR buyer_id = 'buyer-3'";
-    assert_eq!(query_as_text(&db, traces).await, "0");
+    let buyer_traces_sql = "SELECT count(*) FROM flashsale.orders WHERE orders::text LIKE '%\"buyer-3\"%' OR buyer_id = 'buyer-3'";
+    assert_eq!(query_as_text(&db, buyer_traces_sql).await, "0");
     assert!(cluster.nodes.iter().all(|node| node.count_in_log(PASSWORD) == 0));
 }

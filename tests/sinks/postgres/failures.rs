@@ -37,28 +37,28 @@ async fn recovers_from_a_stopped_server_and_a_wrong_password() {
 async fn recovers_from_a_dropped_table_or_schema() {
     let server = PostgresServer::start().await;
     let ((mut shard, sink), admin) = (start_shard_and_sink(&server).await, server.connect_as_admin().await);
-    let expected = ["flashsale.orders", "sink replay NAME --from oldest"];
+    let missing_table_error_fragments = ["flashsale.orders", "sink replay NAME --from oldest"];
     shard.buy("shoe", "ann");
     query_as_text(&admin, "ALTER TABLE flashsale.orders RENAME TO elsewhere").await;
-    assert_error(shard.deliver(&sink).await, &expected);
+    assert_error(shard.deliver(&sink).await, &missing_table_error_fragments);
     query_as_text(&admin, "ALTER TABLE flashsale.elsewhere RENAME TO orders").await;
     assert_eq!(shard.deliver(&sink).await, Ok(()));
 
     shard.buy("shoe", "bob");
     query_as_text(&admin, "DROP TABLE flashsale.orders CASCADE").await;
-    assert_error(shard.deliver(&sink).await, &expected);
-    assert_error(shard.resume(&sink).await, &expected);
+    assert_error(shard.deliver(&sink).await, &missing_table_error_fragments);
+    assert_error(shard.resume_delivery(&sink).await, &missing_table_error_fragments);
     shard.replay(&sink, 0).await.expect("the table is re-created");
     assert_eq!(query_as_text(&admin, "SELECT sold FROM flashsale.stock").await, "4");
 
-    assert_eq!(shard.verify(&sink).await, Ok(()));
+    assert_eq!(shard.verify_delivery_position(&sink).await, Ok(()));
     query_as_text(&admin, "UPDATE flashsale.cursors SET sequence = sequence - 1").await;
-    assert_eq!(shard.verify(&sink).await, Err(Error::CursorMoved));
+    assert_eq!(shard.verify_delivery_position(&sink).await, Err(Error::CursorMoved));
 
     shard.buy("shoe", "cy");
     query_as_text(&admin, "DROP SCHEMA flashsale CASCADE").await;
     assert_eq!(shard.deliver(&sink).await, Err(Error::CursorMoved));
-    shard.resume(&sink).await.expect("a backfill");
+    shard.resume_delivery(&sink).await.expect("a backfill");
     assert_eq!(query_as_text(&admin, COUNT_ORDERS_SQL).await, "3");
 }
 
@@ -86,17 +86,17 @@ async fn recovers_from_a_full_disk() {
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
-async fn sink_migrates_once_without_create_privilege_and_refuses_newer_schema() {
+async fn sink_migrates_precreated_schema_once_and_refuses_unsupported_databases() {
     let server = PostgresServer::start().await;
     let (sink, admin) = (new_sink(&server.url()), server.connect_as_admin().await);
     let mut shards = [0, 1, 2, 3].map(TestShard::new);
     query_as_text(&admin, "ALTER DATABASE shop OWNER TO admin").await;
     assert_error(
-        shards[0].resume(&sink).await,
+        shards[0].resume_delivery(&sink).await,
         &["permission denied", "CREATE SCHEMA flashsale AUTHORIZATION"],
     );
     query_as_text(&admin, "CREATE SCHEMA flashsale AUTHORIZATION shop").await;
-    try_join_all(shards.iter_mut().map(|shard| shard.resume(&sink)))
+    try_join_all(shards.iter_mut().map(|shard| shard.resume_delivery(&sink)))
         .await
         .expect("all shards resume at once");
     assert_eq!(query_as_text(&admin, "SELECT version FROM flashsale.migrations").await, "1");
@@ -104,9 +104,9 @@ async fn sink_migrates_once_without_create_privilege_and_refuses_newer_schema() 
     query_as_text(&admin, "INSERT INTO flashsale.migrations VALUES (99)").await;
     shards[0].put_product("shoe");
     assert_error(shards[0].deliver(&sink).await, &["version 99", "upgrade flashsale"]);
-    assert_error(shards[0].resume(&sink).await, &["version 99", "upgrade flashsale"]);
+    assert_error(shards[0].resume_delivery(&sink).await, &["version 99", "upgrade flashsale"]);
 
     query_as_text(&admin, "CREATE DATABASE latin OWNER shop ENCODING 'LATIN1' TEMPLATE template0").await;
     let latin1_sink = new_sink(&format!("{}?dbname=latin", server.url()));
-    assert_error(shards[0].resume(&latin1_sink).await, &["LATIN1", "ENCODING 'UTF8'"]);
+    assert_error(shards[0].resume_delivery(&latin1_sink).await, &["LATIN1", "ENCODING 'UTF8'"]);
 }

@@ -19,7 +19,7 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 async fn start_shard_and_sink(server: &server::PostgresServer) -> (TestShard, Sink) {
     let (mut shard, sink) = (TestShard::new(0), new_sink(&server.url()));
     shard.put_product("shoe");
-    shard.resume(&sink).await.expect("the sink resumes");
+    shard.resume_delivery(&sink).await.expect("the sink resumes");
     (shard, sink)
 }
 

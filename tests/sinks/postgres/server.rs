@@ -14,7 +14,7 @@ use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
 
 pub(crate) const PASSWORD: &str = "password-of-a-test";
 /// The directory in which Debian installs PostgreSQL. It is not on `PATH`.
-const DEBIAN_DIR: &str = "/usr/lib/postgresql";
+const DEBIAN_POSTGRES_DIR: &str = "/usr/lib/postgresql";
 /// A shell script that mounts a small tmpfs in a private namespace. It then enters a second namespace as a
 /// non-root user, because PostgreSQL refuses to run as root.
 const MOUNT_SMALL_DISK_SCRIPT: &str =
@@ -32,8 +32,10 @@ pub(crate) struct PostgresServer {
 impl PostgresServer {
     pub(crate) async fn start() -> PostgresServer {
         let directory = tempfile::tempdir().expect("a directory");
-        let port =
-            TcpListener::bind("127.0.0.1:0").and_then(|free| free.local_addr()).expect("a port").port();
+        let port = TcpListener::bind("127.0.0.1:0")
+            .and_then(|listener| listener.local_addr())
+            .expect("a port")
+            .port();
         let mut server = PostgresServer { port, has_small_disk: false, process: None, directory };
         std::fs::create_dir(server.path("small")).expect("a directory");
         chown_to_server_user(server.directory.path());
@@ -71,7 +73,7 @@ impl PostgresServer {
         self.process = Some(command.stderr(log).spawn().expect("the server starts"));
         // Check the log instead of connecting, so that the test never contacts another server that took the
         // port.
-        let is_ready = async || self.log().contains("ready to accept connections");
+        let is_ready = async || self.read_log().contains("ready to accept connections");
         cluster::wait_until("PostgreSQL is ready", Duration::from_secs(30), is_ready).await;
     }
 
@@ -118,7 +120,7 @@ impl PostgresServer {
         command
     }
 
-    fn log(&self) -> String {
+    fn read_log(&self) -> String {
         std::fs::read_to_string(self.path("log")).unwrap_or_default()
     }
 }
@@ -126,7 +128,7 @@ impl PostgresServer {
 impl Drop for PostgresServer {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            let log = self.log();
+            let log = self.read_log();
             eprintln!("--- PostgreSQL log, newest first:\n{:#?}", Vec::from_iter(log.lines().rev().take(20)));
         }
         self.stop();
@@ -145,10 +147,14 @@ pub(crate) async fn query_as_text(client: &Client, sql: &str) -> String {
 
 /// Finds a program in `FLASHSALE_POSTGRES_BIN`, in the newest PostgreSQL that Debian installed, or on `PATH`.
 fn find_postgres_program(name: &str) -> PathBuf {
-    let versions = std::fs::read_dir(DEBIAN_DIR).into_iter().flatten().flatten();
-    let debian =
+    let versions = std::fs::read_dir(DEBIAN_POSTGRES_DIR).into_iter().flatten().flatten();
+    let debian_bin_dir =
         versions.map(|version| version.path().join("bin")).filter(|bin| bin.join(name).exists()).max();
-    std::env::var_os("FLASHSALE_POSTGRES_BIN").map(PathBuf::from).or(debian).unwrap_or_default().join(name)
+    std::env::var_os("FLASHSALE_POSTGRES_BIN")
+        .map(PathBuf::from)
+        .or(debian_bin_dir)
+        .unwrap_or_default()
+        .join(name)
 }
 
 /// Returns the uid and gid of the `postgres` user if this process is root, because PostgreSQL refuses to run

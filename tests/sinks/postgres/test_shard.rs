@@ -7,7 +7,7 @@ use std::str::FromStr;
 use engine::archive::{ArchiveFile, ArchiveFileId, ArchiveOrders, ArchivedOrder};
 use engine::command::{Confirm, InitShard, PutProduct, Reserve, UpgradeStateMachine};
 use engine::{
-    Batch, Command, DurationMillis, ErasedBuyers, Event, Extension, MAX_STATE_MACHINE_VERSION, Metadata,
+    AddedField, Batch, Command, DurationMillis, ErasedBuyers, Event, MAX_STATE_MACHINE_VERSION, Metadata,
     Money, OrderId, Outcome, PaymentMode, Proposal, ReservationId, SaleTerms, Shard, ShardId, StateSnapshot,
     UnixMillis,
 };
@@ -17,10 +17,10 @@ use sinks::postgres::{BATCH_EVENTS_MAX, Error, EventPosition, ReplicaReader, Sin
 const START_TIME: UnixMillis = UnixMillis(1_893_456_000_123);
 
 pub(crate) struct TestShard {
-    pub(crate) writer: WriterIdentity,
-    pub(crate) position: EventPosition,
+    pub(crate) writer_identity: WriterIdentity,
+    pub(crate) delivery_position: EventPosition,
     pub(crate) events: Vec<Event>,
-    pub(crate) archive: BTreeMap<u64, Vec<ArchivedOrder>>,
+    pub(crate) orders_by_archive_file: BTreeMap<u64, Vec<ArchivedOrder>>,
     shard: Shard,
     now: UnixMillis,
     reservation_count: u64,
@@ -39,14 +39,14 @@ impl TestShard {
     /// same state, like replicas.
     pub(crate) fn new(shard: u16) -> TestShard {
         let mut test_shard = TestShard {
-            writer: WriterIdentity {
+            writer_identity: WriterIdentity {
                 cluster_origin_id: "first".into(),
                 cluster_name: "main".into(),
                 sink_name: "reports".into(),
             },
-            position: EventPosition { shard: ShardId(shard), sequence: 0, replay_count: 0 },
+            delivery_position: EventPosition { shard: ShardId(shard), sequence: 0, replay_count: 0 },
             events: Vec::new(),
-            archive: BTreeMap::new(),
+            orders_by_archive_file: BTreeMap::new(),
             shard: Shard::new(ShardId(shard)),
             now: START_TIME,
             reservation_count: 0,
@@ -103,7 +103,8 @@ impl TestShard {
     /// Reserves two units, with `note` in the metadata.
     pub(crate) fn reserve(&mut self, product: &str, buyer: &str, note: &str) -> ReservationId {
         self.reservation_count += 1;
-        let reservation = ReservationId::new(self.position.shard, self.now.0, self.reservation_count);
+        let reservation =
+            ReservationId::new(self.delivery_position.shard, self.now.0, self.reservation_count);
         let metadata = Metadata::new([("note".to_owned(), note.to_owned())].into()).expect("valid metadata");
         self.apply(Command::Reserve(Reserve {
             reservation,
@@ -111,7 +112,7 @@ impl TestShard {
             product: parse(product),
             buyer: parse(buyer),
             quantity: 2,
-            metadata: Extension(metadata),
+            metadata: AddedField(metadata),
             reference: None,
             order_immediately: false,
         }));
@@ -133,38 +134,42 @@ impl TestShard {
     /// Moves the orders of archived products from the shard into simulated archive files.
     pub(crate) fn archive_orders(&mut self) {
         for orders in self.shard.snapshot().into_archive_files(self.now) {
-            let number = self.shard.snapshot().archive_manifest().generation();
-            let file = ArchiveFileId { number, version: number, checksum: [0; 16] };
+            let file_number = self.shard.snapshot().archive_manifest().generation();
+            let file = ArchiveFileId { number: file_number, version: file_number, checksum: [0; 16] };
             self.apply(Command::ArchiveOrders(Box::new(ArchiveOrders::new(file, &orders))));
-            self.archive.insert(number, orders);
+            self.orders_by_archive_file.insert(file_number, orders);
         }
     }
 
-    pub(crate) async fn resume(&mut self, sink: &Sink) -> Result<u64, Error> {
-        self.position.sequence = sink.resume(&self.writer, self.position, self).await?;
-        Ok(self.position.sequence)
+    pub(crate) async fn resume_delivery(&mut self, sink: &Sink) -> Result<u64, Error> {
+        self.delivery_position.sequence =
+            sink.resume(&self.writer_identity, self.delivery_position, self).await?;
+        Ok(self.delivery_position.sequence)
     }
 
     /// Moves the delivery position to `sequence`, as `flashsale sink replay` does.
     pub(crate) async fn replay(&mut self, sink: &Sink, sequence: u64) -> Result<u64, Error> {
-        self.position =
-            EventPosition { sequence, replay_count: self.position.replay_count + 1, ..self.position };
-        self.resume(sink).await
+        self.delivery_position = EventPosition {
+            sequence,
+            replay_count: self.delivery_position.replay_count + 1,
+            ..self.delivery_position
+        };
+        self.resume_delivery(sink).await
     }
 
-    pub(crate) async fn verify(&self, sink: &Sink) -> Result<(), Error> {
-        sink.verify_position(&self.writer, self.position).await
+    pub(crate) async fn verify_delivery_position(&self, sink: &Sink) -> Result<(), Error> {
+        sink.verify_position(&self.writer_identity, self.delivery_position).await
     }
 
     pub(crate) fn pending_events(&self) -> &[Event] {
-        &self.events[self.events.partition_point(|event| event.sequence <= self.position.sequence)..]
+        &self.events[self.events.partition_point(|event| event.sequence <= self.delivery_position.sequence)..]
     }
 
     /// Writes all pending events to `sink`.
     pub(crate) async fn deliver(&mut self, sink: &Sink) -> Result<(), Error> {
         while let Some(batch) = self.pending_events().chunks(BATCH_EVENTS_MAX).next() {
-            sink.write(&self.writer, self.position, batch).await?;
-            self.position.sequence += batch.len() as u64;
+            sink.write(&self.writer_identity, self.delivery_position, batch).await?;
+            self.delivery_position.sequence += batch.len() as u64;
         }
         Ok(())
     }
@@ -180,7 +185,7 @@ impl ReplicaReader for TestShard {
         file: &ArchiveFile,
         erasures: &ErasedBuyers,
     ) -> Result<Vec<ArchivedOrder>, Error> {
-        let orders = self.archive.get(&file.id.number).cloned();
+        let orders = self.orders_by_archive_file.get(&file.id.number).cloned();
         let mut orders = orders.ok_or_else(|| Error::Unreachable("the file is missing".into()))?;
         orders.iter_mut().for_each(|order| erasures.redact_order(file.id.number, order));
         Ok(orders)

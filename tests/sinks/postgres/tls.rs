@@ -34,11 +34,16 @@ fn issue_certificate(
 async fn certificate_verification_follows_sslmode() {
     let mut server = PostgresServer::start().await;
     let (url, data_dir) = (server.url(), server.path("data").display().to_string());
-    let connect_with = async |query: &str| {
-        TestShard::new(0).resume(&new_sink(&format!("{url}?{}", query.replace('$', &data_dir)))).await
+    let connect_with_url_query = async |query: &str| {
+        TestShard::new(0)
+            .resume_delivery(&new_sink(&format!("{url}?{}", query.replace('$', &data_dir))))
+            .await
     };
-    assert_error(connect_with("sslmode=require").await, &["does not support TLS", "check sslmode"]);
-    assert_error(connect_with("channel_binding=require").await, &["channel binding", "channel_binding in"]);
+    assert_error(connect_with_url_query("sslmode=require").await, &["does not support TLS", "check sslmode"]);
+    assert_error(
+        connect_with_url_query("channel_binding=require").await,
+        &["channel binding", "channel_binding in"],
+    );
     let missing_root_cert_url =
         format!("{url}?sslmode=verify-ca&sslrootcert={data_dir}/none.crt").parse().expect("a valid URL");
     assert_error(Sink::new(&missing_root_cert_url).map(drop), &["cannot read sslrootcert", "none.crt"]);
@@ -52,19 +57,22 @@ async fn certificate_verification_follows_sslmode() {
     server.write_file("data/pg_hba.conf", hba_rule);
     server.restart(&["ssl=on", "ssl_cert_file=wrong.crt", "ssl_key_file=wrong.key"]).await;
     for query in ["", "sslmode=require&channel_binding=require", "sslmode=verify-ca&sslrootcert=$/ca.crt"] {
-        assert_eq!(connect_with(query).await, Ok(0), "{query}");
+        assert_eq!(connect_with_url_query(query).await, Ok(0), "{query}");
     }
-    assert_error(connect_with("sslmode=disable").await, &["no encryption", "pg_hba.conf"]);
+    assert_error(connect_with_url_query("sslmode=disable").await, &["no encryption", "pg_hba.conf"]);
     assert_error(
-        connect_with("sslmode=require&sslrootcert=$/self.crt").await,
+        connect_with_url_query("sslmode=require&sslrootcert=$/self.crt").await,
         &["UnknownIssuer", "sslrootcert"],
     );
-    assert_error(connect_with("sslmode=verify-full&sslrootcert=$/ca.crt").await, &["not valid for name"]);
+    assert_error(
+        connect_with_url_query("sslmode=verify-full&sslrootcert=$/ca.crt").await,
+        &["not valid for name"],
+    );
 
     server.restart(&["ssl=on", "ssl_cert_file=self.crt", "ssl_key_file=self.key"]).await;
-    assert_eq!(connect_with("sslmode=verify-full&sslrootcert=$/self.crt").await, Ok(0));
+    assert_eq!(connect_with_url_query("sslmode=verify-full&sslrootcert=$/self.crt").await, Ok(0));
     assert_error(
-        connect_with("sslmode=verify-full&sslrootcert=$/ca.crt").await,
+        connect_with_url_query("sslmode=verify-full&sslrootcert=$/ca.crt").await,
         &["invalid peer certificate"],
     );
 
@@ -73,10 +81,10 @@ async fn certificate_verification_follows_sslmode() {
         .restart(&["ssl=on", "ssl_cert_file=right.crt", "ssl_key_file=right.key", "ssl_ca_file=ca.crt"])
         .await;
     let verify_full_query = "sslmode=verify-full&sslrootcert=$/ca.crt";
-    assert_error(connect_with(verify_full_query).await, &["requires a valid client certificate"]);
+    assert_error(connect_with_url_query(verify_full_query).await, &["requires a valid client certificate"]);
     assert_eq!(
-        connect_with(&format!("{verify_full_query}&sslcert=$/shop.crt&sslkey=$/shop.key")).await,
+        connect_with_url_query(&format!("{verify_full_query}&sslcert=$/shop.crt&sslkey=$/shop.key")).await,
         Ok(0)
     );
-    assert_error(connect_with("sslmode=verify-full").await, &["UnknownIssuer"]);
+    assert_error(connect_with_url_query("sslmode=verify-full").await, &["UnknownIssuer"]);
 }

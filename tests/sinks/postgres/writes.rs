@@ -5,8 +5,8 @@ use engine::command::{AdjustStock, Refund, ReturnUnits};
 use engine::view::{Dispute, DisputeView};
 use engine::waiting_lists::{JoinRequest, QueueSettings, SaleMode, WaitingListCommand};
 use engine::{
-    AdjustmentId, ChargeKind, ChargeLine, Command, DurationMillis, EditReservation, Event, EventPayload,
-    Extension, Metadata, RefundId, ReturnId, UnixMillis,
+    AddedField, AdjustmentId, Command, DurationMillis, EditReservation, Event, EventPayload, ExtraChargeKind,
+    ExtraChargeLine, Metadata, RefundId, ReturnId, UnixMillis,
 };
 use sinks::postgres::Error;
 
@@ -21,7 +21,7 @@ async fn events_of_every_type_update_their_rows() {
     let ((mut shard, sink), admin) = (start_shard_and_sink(&server).await, server.connect_as_admin().await);
     let order = shard.buy("shoe", "ann");
     let reservation = shard.reserve("shoe", "o'hara\\", "'); \"\\u0000\" \u{1}\n👟");
-    let charges = Some(Some(vec![ChargeLine { kind: ChargeKind::Discount, amount: -50 }]));
+    let charges = Some(Some(vec![ExtraChargeLine { kind: ExtraChargeKind::Discount, amount: -50 }]));
     shard.apply(Command::EditReservation(Box::new(EditReservation {
         reservation,
         charges,
@@ -33,23 +33,24 @@ async fn events_of_every_type_update_their_rows() {
     shard.apply(Command::AdjustStock(AdjustStock { id, product, delta: -999_990, reason: parse("count") }));
     shard.deliver(&sink).await.expect("one batch is written");
 
-    let orders = "SELECT id, buyer_id, amount, currency, status, capture, refunded_amount, returned_quantity,
+    let orders_sql =
+        "SELECT id, buyer_id, amount, currency, status, capture, refunded_amount, returned_quantity,
         metadata, created_at AT TIME ZONE 'UTC', sequence FROM flashsale.orders";
     assert_eq!(
-        query_as_text(&admin, orders).await,
+        query_as_text(&admin, orders_sql).await,
         format!(
             r#"{order}|ann|2000|eur|partially_refunded|external|300|1|{{"note": "gift"}}|2030-01-01 00:00:00.123|9"#
         )
     );
-    let holds =
+    let reservations_sql =
         "SELECT buyer_id, status, order_id, metadata->>'note', charges->0->>'type', charges->0->'amount'
         FROM flashsale.reservations ORDER BY id";
     assert_eq!(
-        query_as_text(&admin, holds).await,
+        query_as_text(&admin, reservations_sql).await,
         format!("ann|paid|{order}|gift|NULL|NULL\no'hara\\|held|NULL|'); \"\\u0000\" \u{1}\n👟|discount|-50")
     );
-    let refunds = "SELECT order_id, amount, restock, status, source FROM flashsale.refunds";
-    assert_eq!(query_as_text(&admin, refunds).await, format!("{order}|300|f|succeeded|api"));
+    let refunds_sql = "SELECT order_id, amount, restock, status, source FROM flashsale.refunds";
+    assert_eq!(query_as_text(&admin, refunds_sql).await, format!("{order}|300|f|succeeded|api"));
     assert_eq!(query_as_text(&admin, "SELECT * FROM flashsale.stock").await, "shoe|10|7|2|1");
     // If a product's stock is split over several shards, `total_stock` can lag behind the product's
     // reservations and orders. The SQL view `flashsale.stock` must still show counts that add up.
@@ -71,13 +72,17 @@ async fn events_of_every_type_update_their_rows() {
         created_at: UnixMillis(0),
     };
     let mut order = returned.order.clone();
-    order.dispute = Extension(Some(Box::new(dispute.clone())));
+    order.dispute = AddedField(Some(Box::new(dispute.clone())));
     let payload = EventPayload::Dispute(Box::new(DisputeView { dispute, order }));
-    shard.events.push(Event { sequence: shard.position.sequence + 1, occurred_at: UnixMillis(0), payload });
+    shard.events.push(Event {
+        sequence: shard.delivery_position.sequence + 1,
+        occurred_at: UnixMillis(0),
+        payload,
+    });
     shard.deliver(&sink).await.expect("the dispute is written");
-    let disputes =
+    let disputes_sql =
         "SELECT dispute_status, dispute_amount, dispute_evidence_due_by > '9999-01-01' FROM flashsale.orders";
-    assert_eq!(query_as_text(&admin, disputes).await, "needs_response|700|t");
+    assert_eq!(query_as_text(&admin, disputes_sql).await, "needs_response|700|t");
 }
 
 #[tokio::test]
@@ -86,7 +91,7 @@ async fn cursor_advances_past_event_that_writes_no_row() {
     let server = PostgresServer::start().await;
     let (mut shard, sink) = start_shard_and_sink(&server).await;
     shard.deliver(&sink).await.expect("earlier events are written");
-    let mode = SaleMode::Queue(QueueSettings {
+    let queue_mode = SaleMode::Queue(QueueSettings {
         max_active: 1,
         admit_per_minute: None,
         admission_duration: DurationMillis::from_secs(60),
@@ -97,7 +102,7 @@ async fn cursor_advances_past_event_that_writes_no_row() {
     });
     shard.apply(Command::WaitingList(Box::new(WaitingListCommand::SetMode {
         group: parse("shoe"),
-        mode,
+        mode: queue_mode,
         force: false,
     })));
     shard.apply(Command::WaitingList(Box::new(WaitingListCommand::Join(
@@ -130,7 +135,7 @@ fn no_stored_text_can_contain_nul() {
         LongText,
         ImageUrl,
         BuyerId,
-        ShopReference,
+        MerchantReference,
         PaymentReference
     );
     assert_refuses_nul!(DeclineCode, DisputeId, DisputeCode);
@@ -142,41 +147,54 @@ async fn only_one_of_two_leaders_applies_a_batch_even_if_one_freezes() {
     let server = PostgresServer::start().await;
     let ((mut shard, old_leader_sink), new_leader_sink, admin) =
         (start_shard_and_sink(&server).await, new_sink(&server.url()), server.connect_as_admin().await);
-    let count_updates = "CREATE TABLE writes (id uuid); GRANT ALL ON writes TO shop;
+    let record_writes_sql = "CREATE TABLE writes (id uuid); GRANT ALL ON writes TO shop;
         CREATE FUNCTION record() RETURNS trigger LANGUAGE plpgsql
             AS 'BEGIN INSERT INTO writes VALUES (NEW.id); RETURN NEW; END';
         CREATE TRIGGER record AFTER INSERT OR UPDATE ON flashsale.orders FOR EACH ROW EXECUTE FUNCTION record()";
-    query_as_text(&admin, count_updates).await;
+    query_as_text(&admin, record_writes_sql).await;
     for round in 0..10 {
         shard.buy("shoe", &format!("buyer-{round}"));
-        let write =
-            |sink| sinks::postgres::Sink::write(sink, &shard.writer, shard.position, shard.pending_events());
+        let write = |sink| {
+            sinks::postgres::Sink::write(
+                sink,
+                &shard.writer_identity,
+                shard.delivery_position,
+                shard.pending_events(),
+            )
+        };
         let results = tokio::join!(write(&old_leader_sink), write(&new_leader_sink));
         assert!(matches!(results, (Ok(()), Err(Error::CursorMoved)) | (Err(Error::CursorMoved), Ok(()))));
         // Write the committed batch again, as a leader does when it never learned whether its commit
         // succeeded.
         assert_eq!(shard.deliver(&old_leader_sink).await, Err(Error::CursorMoved));
-        assert_eq!(shard.resume(&old_leader_sink).await, Ok(shard.events.len() as u64));
+        assert_eq!(shard.resume_delivery(&old_leader_sink).await, Ok(shard.events.len() as u64));
     }
 
     shard.buy("shoe", "last");
     query_as_text(&admin, "BEGIN; LOCK flashsale.orders").await;
-    let mut frozen = Box::pin(old_leader_sink.write(&shard.writer, shard.position, shard.pending_events()));
+    let mut frozen_write = Box::pin(old_leader_sink.write(
+        &shard.writer_identity,
+        shard.delivery_position,
+        shard.pending_events(),
+    ));
     let is_waiting =
         async || query_as_text(&admin, "SELECT count(*) FROM pg_locks WHERE NOT granted").await == "1";
     tokio::select! {
-        result = &mut frozen => panic!("the table is locked: {result:?}"),
+        result = &mut frozen_write => panic!("the table is locked: {result:?}"),
         () = wait_until("the old leader has locked the cursor", WAIT_TIMEOUT, is_waiting) => {}
     }
     query_as_text(&admin, "COMMIT").await;
-    assert_eq!(new_leader_sink.write(&shard.writer, shard.position, shard.pending_events()).await, Ok(()));
-    assert!(frozen.await.is_err());
+    assert_eq!(
+        new_leader_sink.write(&shard.writer_identity, shard.delivery_position, shard.pending_events()).await,
+        Ok(())
+    );
+    assert!(frozen_write.await.is_err());
     assert_eq!(query_as_text(&admin, "SELECT count(*), count(DISTINCT id) FROM writes").await, "11|11");
 }
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
-async fn an_erasure_clears_earlier_rows_and_a_replay_does_not_undo_it() {
+async fn buyer_erasure_clears_earlier_rows_and_survives_replay() {
     let server = PostgresServer::start().await;
     let ((mut shard, sink), admin) = (start_shard_and_sink(&server).await, server.connect_as_admin().await);
     shard.buy("shoe", "ann");
@@ -197,7 +215,7 @@ async fn an_erasure_clears_earlier_rows_and_a_replay_does_not_undo_it() {
         }
         assert_eq!(shard.replay(&sink, 1).await, Ok(1));
     }
-    sink.write(&shard.writer, shard.position, &shard.pending_events()[..4])
+    sink.write(&shard.writer_identity, shard.delivery_position, &shard.pending_events()[..4])
         .await
         .expect("old events are accepted");
     assert_eq!(query_as_text(&admin, "SELECT DISTINCT status FROM flashsale.reservations").await, "paid");

@@ -10,7 +10,7 @@ use crate::types::view::ReservationStatus;
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &AbandonCheckout) -> HandlerResult {
     let slot = ctx.shard.find_reservation(command.reservation, command.buyer.as_ref())?;
     let reservation = ctx.shard.reservations.at(slot);
-    let product = reservation.product;
+    let product = reservation.product_slot;
     let is_unexpired = ctx.now() < reservation.expires_at();
     ctx.check_idempotency_key_unused()?;
     ctx.check_status(slot, &[ReservationStatus::Paying])?;
@@ -18,10 +18,10 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &AbandonCheckout) -> Hand
     ctx.freeze_on_violation(product, ctx.check_hold_invariants(slot))?;
     if is_unexpired {
         ctx.set_hold_status(slot, ReservationStatus::Held);
-        return Ok(ctx.live_hold_result(slot, CommandSuccess::CheckoutAbandoned(command.reservation)));
+        return Ok(ctx.result_for_hold_retries(slot, CommandSuccess::CheckoutAbandoned(command.reservation)));
     }
-    let freed = ctx.free_held_units(slot);
-    ctx.freeze_on_violation(product, freed)?;
+    let release_result = ctx.free_held_units(slot);
+    ctx.freeze_on_violation(product, release_result)?;
     ctx.end_hold(slot, ReservationStatus::Expired);
     Ok((
         CommandSuccess::CheckoutAbandonedAndExpired(command.reservation),

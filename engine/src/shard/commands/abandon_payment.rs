@@ -8,24 +8,26 @@ use crate::types::view::{PaymentError, ReservationStatus};
 use crate::types::{ConflictState, Refusal};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &AbandonPayment) -> HandlerResult {
-    let slot = ctx.shard.find_reservation(command.reservation, command.buyer.as_ref())?;
-    let status = ctx.shard.reservations.at(slot).status;
+    let reservation_slot = ctx.shard.find_reservation(command.reservation, command.buyer.as_ref())?;
+    let status = ctx.shard.reservations.at(reservation_slot).status;
     ctx.check_idempotency_key_unused()?;
-    ctx.check_status(slot, &[ReservationStatus::Held, ReservationStatus::Paying])?;
+    ctx.check_status(reservation_slot, &[ReservationStatus::Held, ReservationStatus::Paying])?;
     let no_pending_action = Refusal::Conflict(ConflictState::NoPendingAction(status));
     let last_attempt =
         ctx.shard.sagas.find(command.reservation).and_then(|saga| saga.numbered_attempts().last());
     match last_attempt {
-        Some((attempt, payment)) if matches!(payment.stage, PaymentStage::RequiresAction(_)) => {
-            ctx.change_payment_attempt(slot, attempt, |payment| {
-                payment.fail(PaymentStage::Cancelling, PaymentError::Cancelled)
+        Some((attempt_number, payment_attempt))
+            if matches!(payment_attempt.stage, PaymentStage::RequiresAction(_)) =>
+        {
+            ctx.change_payment_attempt(reservation_slot, attempt_number, |payment_attempt| {
+                payment_attempt.fail(PaymentStage::Cancelling, PaymentError::Cancelled)
             });
-            ctx.emit_reservation_event(slot);
+            ctx.emit_reservation_event(reservation_slot);
         }
         // The payment attempt has already failed, perhaps through an earlier copy of this request, so succeed
         // without a change.
-        Some((_, payment)) if payment.error.is_some() => {}
+        Some((_, payment_attempt)) if payment_attempt.error.is_some() => {}
         _ => return Err(no_pending_action),
     }
-    Ok(ctx.full_view_result(slot))
+    Ok(ctx.full_view_result(reservation_slot))
 }

@@ -14,10 +14,10 @@ use crate::types::{CommandSuccess, EventPayload, InvalidField, Refusal, Stock};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &AdjustStock) -> HandlerResult {
     let AdjustStock { id, product, delta, reason } = command.clone();
-    let delta = StockChange::Delta(delta);
+    let stock_change = StockChange::Delta(delta);
     change_stock(
         ctx,
-        &ChangeStock { id, product, change: delta, reason, expected_sold: None, if_revision: None },
+        &ChangeStock { id, product, change: stock_change, reason, expected_sold: None, if_revision: None },
     )
 }
 
@@ -37,7 +37,7 @@ pub(super) fn change_stock(ctx: &mut ApplyContext<'_>, command: &ChangeStock) ->
         return Err(Refusal::SoldMismatch { sold: all_lanes_stock.sold });
     }
     if is_read_only {
-        return product_edit::refuse_as_conflict(ctx, slot);
+        return product_edit::refuse_with_status_conflict(ctx, slot);
     }
     if delta != 0 {
         ctx.shard.check_no_draw_in_progress(slot)?;

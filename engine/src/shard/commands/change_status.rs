@@ -7,32 +7,32 @@ use crate::types::command::StatusChange;
 
 pub(super) fn run(
     ctx: &mut ApplyContext<'_>,
-    product: &ProductId,
+    product_id: &ProductId,
     change: StatusChange,
-    if_revision: Option<u64>,
+    expected_revision: Option<u64>,
 ) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
-    let slot = product_edit::find_editable(ctx, product)?;
+    let slot = product_edit::find_editable(ctx, product_id)?;
     ctx.check_idempotency_key_unused()?;
-    product_edit::check_revision(ctx, slot, if_revision)?;
+    product_edit::check_revision(ctx, slot, expected_revision)?;
     let product = ctx.shard.products.at(slot);
-    let paused = change == StatusChange::Pause;
+    let should_pause = change == StatusChange::Pause;
     if change == StatusChange::Archive {
         // Archiving is allowed even if an invariant violation has frozen the product. Pausing and resuming
         // are not.
         if !product.archived {
             ctx.shard.check_no_draw_in_progress(slot)?;
             ctx.shard.products.clear_sale_timers(slot);
-            ctx.shard.products.mark_edited_mut(slot).archived = true;
+            ctx.shard.products.mark_for_lane_sync_mut(slot).archived = true;
             if ctx.is_state_machine_v2() {
                 ctx.shard.products.record_archive_time(slot, ctx.shard.now);
             }
             ctx.emit_product_event(slot);
         }
     } else if product.archived || product.frozen {
-        return product_edit::refuse_as_conflict(ctx, slot);
-    } else if product.paused != paused {
-        ctx.shard.products.mark_edited_mut(slot).paused = paused;
+        return product_edit::refuse_with_status_conflict(ctx, slot);
+    } else if product.paused != should_pause {
+        ctx.shard.products.mark_for_lane_sync_mut(slot).paused = should_pause;
         ctx.emit_product_event(slot);
     }
     product_edit::product_result(ctx, slot, false)

@@ -11,14 +11,14 @@ use crate::types::view::ReservationStatus;
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Checkout) -> HandlerResult {
     let slot = ctx.shard.find_reservation(command.reservation, command.buyer.as_ref())?;
     let reservation = ctx.shard.reservations.at(slot);
-    let (product, pay_by) = (reservation.product, reservation.confirm_by());
-    ctx.check_buyer_key_limit(Some(reservation.buyer))?;
+    let (product, pay_by) = (reservation.product_slot, reservation.confirm_by());
+    ctx.check_buyer_idempotency_key_limit(Some(reservation.buyer_slot))?;
     ctx.check_idempotency_key_unused()?;
     ctx.check_status(slot, &[ReservationStatus::Held])?;
     order::check_external_payment(ctx.shard, slot)?;
-    order::check_charges_set(ctx.shard, slot)?;
+    order::check_required_extra_charges_set(ctx.shard, slot)?;
     ctx.freeze_on_violation(product, ctx.check_hold_invariants(slot))?;
     ctx.set_hold_status(slot, ReservationStatus::Paying);
     let reservation = command.reservation;
-    Ok(ctx.live_hold_result(slot, CommandSuccess::CheckedOut { reservation, pay_by }))
+    Ok(ctx.result_for_hold_retries(slot, CommandSuccess::CheckedOut { reservation, pay_by }))
 }

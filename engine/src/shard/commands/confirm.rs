@@ -11,7 +11,7 @@ use crate::types::{CommandSuccess, InvalidField, Refusal};
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Confirm) -> HandlerResult {
     let slot = ctx.shard.find_reservation(command.reservation, command.buyer.as_ref())?;
     let reservation = ctx.shard.reservations.at(slot);
-    let (status, product, price) = (reservation.status, reservation.product, reservation.price());
+    let (status, product, price) = (reservation.status, reservation.product_slot, reservation.price());
     if command.paid.amount != price.amount {
         return Err(Refusal::Invalid(InvalidField::Amount { expected: price.amount }));
     }
@@ -25,16 +25,16 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Confirm) -> HandlerResul
     }
     ctx.check_status(slot, &[ReservationStatus::Held, ReservationStatus::Paying])?;
     order::check_external_payment(ctx.shard, slot)?;
-    order::check_charges_set(ctx.shard, slot)?;
+    order::check_required_extra_charges_set(ctx.shard, slot)?;
     order::check_order_id_unused(ctx.shard, command.order)?;
-    let sold = ctx.check_hold_invariants(slot).and_then(|()| ctx.sell_held_units(slot));
-    ctx.freeze_on_violation(product, sold)?;
+    let sell_result = ctx.check_hold_invariants(slot).and_then(|()| ctx.sell_held_units(slot));
+    ctx.freeze_on_violation(product, sell_result)?;
     order::create(ctx, slot, command.order, OrderPayment::External(command.payment.clone()));
     Ok(success)
 }
 
 /// Returns whether the reservation in `slot` was already paid with this command's payment reference.
 fn is_paid_by(ctx: &ApplyContext<'_>, slot: StorageSlot, command: &Confirm) -> bool {
-    let order = ctx.shard.orders.get(ctx.shard.reservations.at(slot).order);
+    let order = ctx.shard.orders.get(ctx.shard.reservations.at(slot).order_slot);
     order.is_some_and(|order| order.payment_reference.as_ref() == Some(&command.payment))
 }

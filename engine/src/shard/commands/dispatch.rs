@@ -1,10 +1,10 @@
 //! Routes each command to its handler.
 
 use super::{
-    abandon_checkout, abandon_payment, adjust_stock, archive, cancel, change_group, change_status, checkout,
-    confirm, consumers, edit_reservation, erase_buyer, init_shard, lane_transfer, lanes, pay, provider_event,
-    purchase, put_product, refund, report_task, reserve, return_units, set_cas_value, sync_order,
-    upgrade_state_machine,
+    abandon_checkout, abandon_payment, adjust_stock, archive_orders, cancel, change_product_group,
+    change_status, checkout, confirm, edit_reservation, erase_buyer, event_consumers, init_shard,
+    lane_transfer, pay, provider_event, purchase, put_product, refund, report_payment_task, reserve,
+    return_units, set_cas_value, stock_lanes, sync_order_payment, upgrade_state_machine,
 };
 use crate::shard::context::{ApplyContext, HandlerResult};
 use crate::shard::waiting_lists;
@@ -29,34 +29,34 @@ pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &Command) -> Ha
         Command::Refund(command) => refund::run(ctx, command),
         Command::Pay(command) => pay::run(ctx, command),
         Command::Purchase(command) => purchase::run(ctx, command),
-        Command::ReportTask(command) => report_task::run(ctx, command),
+        Command::ReportTask(command) => report_payment_task::run(ctx, command),
         Command::ProviderEvent(command) => provider_event::run(ctx, command),
-        Command::SyncLane(command) => lanes::sync_terms(ctx, command),
-        Command::ReportLanes(product, reports) => lanes::record_usage_reports(ctx, product, reports),
+        Command::SyncLane(command) => stock_lanes::sync_terms(ctx, command),
+        Command::ReportLanes(product, reports) => stock_lanes::record_usage_reports(ctx, product, reports),
         Command::SendUnits(transfer) => lane_transfer::send(ctx, transfer),
         Command::ReceiveUnits(transfer) => lane_transfer::receive(ctx, transfer),
         Command::SettleUnits(transfer) => lane_transfer::settle(ctx, transfer),
-        Command::Subscribe(consumer) => consumers::subscribe(ctx, consumer),
-        Command::AcknowledgeEvents(command) => consumers::acknowledge(ctx, command),
-        Command::Unsubscribe(consumer) => consumers::unsubscribe(ctx, consumer),
+        Command::Subscribe(consumer) => event_consumers::subscribe(ctx, consumer),
+        Command::AcknowledgeEvents(command) => event_consumers::acknowledge(ctx, command),
+        Command::Unsubscribe(consumer) => event_consumers::unsubscribe(ctx, consumer),
         Command::SaveProduct(command) => put_product::save(ctx, command),
         Command::ChangeStatus(command) => {
             change_status::run(ctx, &command.product, command.change, Some(command.if_revision))
         }
-        Command::ChangeGroup(command) => change_group::run(ctx, command),
+        Command::ChangeGroup(command) => change_product_group::run(ctx, command),
         Command::ChangeStock(command) => adjust_stock::change_stock(ctx, command),
         Command::EditReservation(command) => edit_reservation::run(ctx, command),
         Command::AbandonPayment(command) => abandon_payment::run(ctx, command),
         Command::ReturnUnits(command) => return_units::run(ctx, command),
-        Command::SyncOrder(order) => sync_order::run(ctx, *order),
-        Command::PaymentChanged(command) => sync_order::on_provider_event(ctx, command),
+        Command::SyncOrder(order) => sync_order_payment::on_operator_request(ctx, *order),
+        Command::PaymentChanged(command) => sync_order_payment::on_provider_event(ctx, command),
         Command::AdvanceProviderCursor(account, cursor) => {
-            sync_order::advance_provider_cursor(ctx, account, *cursor)
+            sync_order_payment::advance_provider_cursor(ctx, account, *cursor)
         }
-        Command::ReplayEvents(command) => consumers::replay(ctx, command),
-        Command::ArchiveOrders(command) => archive::archive_orders(ctx, command),
-        Command::RestoreOrder(command) => archive::restore_order(ctx, command),
-        Command::RewriteArchiveFile(file) => archive::rewrite_file(ctx, *file),
+        Command::ReplayEvents(command) => event_consumers::replay(ctx, command),
+        Command::ArchiveOrders(command) => archive_orders::archive_orders(ctx, command),
+        Command::RestoreOrder(command) => archive_orders::restore_order(ctx, command),
+        Command::RewriteArchiveFile(file) => archive_orders::rewrite_file(ctx, *file),
         Command::EraseBuyer(buyer) => erase_buyer::run(ctx, buyer),
         Command::WaitingList(command) => waiting_lists::run_command(ctx, command),
         Command::SetCasRegister(cas_value) => set_cas_value::run(ctx, cas_value),

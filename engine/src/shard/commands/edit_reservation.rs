@@ -5,25 +5,25 @@
 use super::reservation_checks;
 use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult};
-use crate::state::annotations::{Annotations, OriginalHold, ReservationEdits};
+use crate::state::optional_fields::{Annotations, OriginalHold, ReservationEdits};
 use crate::state::reservation::Reservation;
 use crate::state::stock::StockCounter;
 use crate::state::{InvariantViolation, StorageSlot};
 use crate::types::limits::{BUYER_EDITS_MAX, EXTRA_CHARGES_MAX, QUANTITY_MAX};
 use crate::types::view::ReservationStatus;
 use crate::types::{
-    ChargeLine, ConflictState, EditReservation, InvalidField, PaymentMode, Refusal, UnixMillis,
+    ConflictState, EditReservation, ExtraChargeLine, InvalidField, PaymentMode, Refusal, UnixMillis,
 };
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &EditReservation) -> HandlerResult {
     let lookup_result = ctx.shard.find_reservation(command.reservation, command.buyer.as_ref());
-    ctx.check_buyer_key_limit(
-        lookup_result.as_ref().ok().map(|&slot| ctx.shard.reservations.at(slot).buyer),
+    ctx.check_buyer_idempotency_key_limit(
+        lookup_result.as_ref().ok().map(|&slot| ctx.shard.reservations.at(slot).buyer_slot),
     )?;
     validate(command)?;
-    let slot = lookup_result?;
-    let hold = ctx.shard.reservations.at(slot);
-    let (product, buyer) = (hold.product, hold.buyer);
+    let hold_slot = lookup_result?;
+    let hold = ctx.shard.reservations.at(hold_slot);
+    let (product, buyer) = (hold.product_slot, hold.buyer_slot);
     let is_contact_only = command.is_contact_details && command.quantity.is_none();
     let is_shop_only_edit = command.expires_at.is_some()
         || command.charges.is_some()
@@ -32,7 +32,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &EditReservation) -> Hand
         return Err(Refusal::EditForbidden);
     }
     ctx.check_idempotency_key_unused()?;
-    ctx.check_status(slot, &[ReservationStatus::Held])?;
+    ctx.check_status(hold_slot, &[ReservationStatus::Held])?;
     // Once the shop has set charges, the buyer cannot edit the hold, because the charges were computed from
     // its current quantity and address.
     if command.is_from_buyer && hold.annotations.charges().is_some() {
@@ -52,13 +52,13 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &EditReservation) -> Hand
     }
     if has_changes(hold, &edited) {
         let move_result = ctx
-            .check_hold_invariants(slot)
-            .and_then(|()| move_units_for_quantity(ctx.shard, slot, edited.quantity));
+            .check_hold_invariants(hold_slot)
+            .and_then(|()| move_units_for_quantity(ctx.shard, hold_slot, edited.quantity));
         ctx.freeze_on_violation(product, move_result)?;
-        store_edited_hold(ctx.shard, slot, edited);
-        ctx.emit_reservation_event(slot);
+        store_edited_hold(ctx.shard, hold_slot, edited);
+        ctx.emit_reservation_event(hold_slot);
     }
-    Ok(ctx.full_view_result(slot))
+    Ok(ctx.full_view_result(hold_slot))
 }
 
 /// Runs the checks that do not depend on the state.
@@ -68,7 +68,7 @@ fn validate(command: &EditReservation) -> Result<(), Refusal> {
     }
     match &command.charges {
         Some(Some(charges))
-            if charges.len() > EXTRA_CHARGES_MAX || !charges.iter().all(ChargeLine::is_valid) =>
+            if charges.len() > EXTRA_CHARGES_MAX || !charges.iter().all(ExtraChargeLine::is_valid) =>
         {
             Err(Refusal::Invalid(InvalidField::Charges))
         }
@@ -112,28 +112,29 @@ fn total_amount(
     hold: &Reservation,
     command: &EditReservation,
     quantity: u32,
-    charges: Option<&[ChargeLine]>,
+    charges: Option<&[ExtraChargeLine]>,
 ) -> Result<u64, Refusal> {
     let original = hold.before_edits();
     let unit_price = original.amount / u64::from(original.quantity.max(1));
-    let units_price = i64::try_from(unit_price.saturating_mul(u64::from(quantity))).unwrap_or(i64::MAX);
-    let total = units_price.saturating_add(ChargeLine::sum(charges));
-    let is_paid_by_provider = shard.products.at(hold.product).terms.payment_mode == PaymentMode::Provider;
-    let limits = command.provider_limits.filter(|_| is_paid_by_provider);
+    let subtotal = i64::try_from(unit_price.saturating_mul(u64::from(quantity))).unwrap_or(i64::MAX);
+    let total = subtotal.saturating_add(ExtraChargeLine::sum(charges));
+    let is_paid_by_provider =
+        shard.products.at(hold.product_slot).terms.payment_mode == PaymentMode::Provider;
+    let amount_limits = command.provider_limits.filter(|_| is_paid_by_provider);
     u64::try_from(total)
         .ok()
-        .filter(|&total| total == hold.amount || limits.is_none_or(|limits| limits.allows(total)))
-        .ok_or(Refusal::Invalid(InvalidField::TotalAmount { total, limits }))
+        .filter(|&total| total == hold.amount || amount_limits.is_none_or(|limits| limits.allows(total)))
+        .ok_or(Refusal::Invalid(InvalidField::TotalAmount { total, limits: amount_limits }))
 }
 
 /// Returns the duration of a hold that ends at `expires_at`.
 fn hold_duration_ms(shard: &Shard, hold: &Reservation, expires_at: UnixMillis) -> Result<u32, Refusal> {
-    let latest =
-        hold.created_at.after(shard.products.at(hold.product).terms.payment_mode.hold_duration_max());
+    let latest_expiry =
+        hold.created_at.after(shard.products.at(hold.product_slot).terms.payment_mode.hold_duration_max());
     let duration = u32::try_from(expires_at.since(hold.created_at).0).ok();
     duration
-        .filter(|_| shard.now < expires_at && expires_at <= latest)
-        .ok_or(Refusal::Invalid(InvalidField::ExpiresAt { latest }))
+        .filter(|_| shard.now < expires_at && expires_at <= latest_expiry)
+        .ok_or(Refusal::Invalid(InvalidField::ExpiresAt { latest: latest_expiry }))
 }
 
 fn has_changes(hold: &Reservation, edited: &Reservation) -> bool {
@@ -146,34 +147,44 @@ fn has_changes(hold: &Reservation, edited: &Reservation) -> bool {
 /// against the buyer's purchase limits.
 fn move_units_for_quantity(
     shard: &mut Shard,
-    slot: StorageSlot,
+    hold_slot: StorageSlot,
     quantity: u32,
 ) -> Result<(), InvariantViolation> {
-    let Reservation { product, buyer, quantity: held, .. } = *shard.reservations.at(slot);
-    let usage_key = shard.usage_key(product);
+    let Reservation { product_slot, buyer_slot, quantity: held, .. } = *shard.reservations.at(hold_slot);
+    let buyer_limit_key = shard.purchase_limit_key(product_slot);
     if quantity > held {
-        shard.products.move_units(product, StockCounter::Available, StockCounter::Held, quantity - held)?;
-        shard.buyers.add_units(buyer, usage_key, quantity - held);
+        shard.products.move_units(
+            product_slot,
+            StockCounter::Available,
+            StockCounter::Held,
+            quantity - held,
+        )?;
+        shard.buyers.add_units(buyer_slot, buyer_limit_key, quantity - held);
     } else if quantity < held {
-        shard.products.move_units(product, StockCounter::Held, StockCounter::Available, held - quantity)?;
-        shard.buyers.remove_units(buyer, usage_key, held - quantity);
+        shard.products.move_units(
+            product_slot,
+            StockCounter::Held,
+            StockCounter::Available,
+            held - quantity,
+        )?;
+        shard.buyers.remove_units(buyer_slot, buyer_limit_key, held - quantity);
     }
     Ok(())
 }
 
 /// Stores the edited hold and reschedules its expiry timer.
-fn store_edited_hold(shard: &mut Shard, slot: StorageSlot, edited: Reservation) {
-    let hold = shard.reservations.at(slot);
+fn store_edited_hold(shard: &mut Shard, hold_slot: StorageSlot, edited: Reservation) {
+    let hold = shard.reservations.at(hold_slot);
     let (old_amount, old_deadline) = (hold.amount, hold.expires_at());
     // A payment attempt from state machine version 1 stores no amount and uses the hold's amount instead.
     // Such an attempt may still be being cancelled, so copy the old amount into it before the edit takes
     // effect.
-    shard.change_saga(slot, |saga| {
+    shard.change_saga(hold_slot, |saga| {
         for payment in &mut saga.attempts {
-            payment.terms.0.amount.get_or_insert(old_amount);
+            payment.settings.0.amount.get_or_insert(old_amount);
         }
     });
-    shard.timers.disarm(old_deadline, slot);
-    shard.timers.arm(edited.expires_at(), slot);
-    shard.change_reservation(slot, |hold| *hold = edited);
+    shard.timers.disarm(old_deadline, hold_slot);
+    shard.timers.arm(edited.expires_at(), hold_slot);
+    shard.change_reservation(hold_slot, |hold| *hold = edited);
 }

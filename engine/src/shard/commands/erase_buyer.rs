@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 
 use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
-use crate::state::erasures::{self, Tombstone};
+use crate::state::buyer_erasures::{self, Tombstone};
 use crate::state::idempotency::{IdempotencyRecord, ResultKind};
 use crate::state::product::Product;
-use crate::state::usage::ProductUsage;
+use crate::state::purchase_limit_usage::ProductUsage;
 use crate::state::{NO_SLOT, StorageSlot, hashing};
 use crate::types::view::{CaptureStatus, RefundStatus};
 use crate::types::{BuyerId, ConflictState, EventPayload, InvalidField, Refusal, UnixMillis};
@@ -22,26 +22,26 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, buyer: &BuyerId) -> HandlerResult 
     ctx.check_idempotency_key_unused()?;
     check_buyer_inactive(ctx.shard, buyer)?;
     let shard = &mut *ctx.shard;
-    let secret = shard.secret.ok_or(Refusal::NotReady)?;
+    let hash_key = shard.hash_key.ok_or(Refusal::NotReady)?;
     redact_stored_results(shard, buyer);
     shard.erase_entries(buyer);
-    if let Some(from) = shard.buyers.find(hashing::hash_text(&secret, buyer), buyer) {
-        let to = shard.buyers.find_or_add(&secret, &BuyerId::erased());
+    if let Some(buyer_slot) = shard.buyers.find(hashing::hash_text(&hash_key, buyer), buyer) {
+        let placeholder_slot = shard.buyers.find_or_add(&hash_key, &BuyerId::erased());
         // Hold an extra reference to both buyers while the reservations, orders and idempotency records move.
         // Otherwise a buyer could be removed midway, when its reference count reaches zero.
-        [from, to].into_iter().for_each(|slot| shard.buyers.add_ref(slot));
-        move_records(shard, from, to);
-        [from, to].into_iter().for_each(|slot| shard.buyers.remove_ref(slot));
+        [buyer_slot, placeholder_slot].into_iter().for_each(|slot| shard.buyers.add_ref(slot));
+        move_records(shard, buyer_slot, placeholder_slot);
+        [buyer_slot, placeholder_slot].into_iter().for_each(|slot| shard.buyers.remove_ref(slot));
     }
     // Old orders are moved to archive files in the background, and a file that is being written now could
     // contain the buyer's data. Advance the archive's generation, so that the shard refuses files that were
     // started earlier.
-    shard.archive.advance_generation(&mut shard.digest);
+    shard.archive_manifest.advance_generation(&mut shard.digest);
     ctx.emit(|_| EventPayload::Erasure(buyer.clone()));
     let tombstone = Tombstone {
-        buyer_hash: erasures::buyer_hash(&secret, buyer),
+        buyer_hash: buyer_erasures::buyer_hash(&hash_key, buyer),
         event_sequence: ctx.shard.event_sequence,
-        archive_generation: ctx.shard.archive.generation(),
+        archive_generation: ctx.shard.archive_manifest.generation(),
     };
     ctx.shard.erasure_tombstones.put(tombstone, &mut ctx.shard.digest);
     OK_NO_RESPONSE
@@ -54,11 +54,11 @@ pub(in crate::shard) fn check_erasable(shard: &Shard, buyer: &BuyerId) -> Result
 }
 
 fn validate(shard: &Shard, buyer: &BuyerId) -> Result<(), Refusal> {
-    let secret = shard.secret.as_ref().ok_or(Refusal::NotReady)?;
+    let hash_key = shard.hash_key.as_ref().ok_or(Refusal::NotReady)?;
     if buyer.is_erased() {
         return Err(Refusal::Invalid(InvalidField::Buyer));
     }
-    if !shard.erasure_tombstones.has_capacity_for(&erasures::buyer_hash(secret, buyer)) {
+    if !shard.erasure_tombstones.has_capacity_for(&buyer_erasures::buyer_hash(hash_key, buyer)) {
         return Err(Refusal::Invalid(InvalidField::Erasures));
     }
     Ok(())
@@ -66,22 +66,22 @@ fn validate(shard: &Shard, buyer: &BuyerId) -> Result<(), Refusal> {
 
 /// Refuses while the shard still needs the buyer's id.
 fn check_buyer_inactive(shard: &Shard, buyer: &BuyerId) -> Result<(), Refusal> {
-    let secret = shard.secret.as_ref().ok_or(Refusal::NotReady)?;
+    let hash_key = shard.hash_key.as_ref().ok_or(Refusal::NotReady)?;
     if shard.has_open_entry(buyer) {
         return Err(Refusal::Conflict(ConflictState::BuyerIsWaiting));
     }
-    let Some(slot) = shard.buyers.find(hashing::hash_text(secret, buyer), buyer) else { return Ok(()) };
+    let Some(slot) = shard.buyers.find(hashing::hash_text(hash_key, buyer), buyer) else { return Ok(()) };
     let usage = shard.buyers.all_usage(slot);
-    let state = if usage.iter().any(|entry| entry.live_reservations_head != NO_SLOT) {
+    let conflict = if usage.iter().any(|entry| entry.live_reservations_head != NO_SLOT) {
         ConflictState::BuyerHasOpenHold
     } else if has_open_payment(shard, slot) {
         ConflictState::BuyerHasOpenPayment
-    } else if usage.iter().any(|entry| counts_against_limit(shard, entry)) {
+    } else if usage.iter().any(|entry| counts_against_purchase_limit(shard, entry)) {
         ConflictState::BuyerCountsAgainstLimit
     } else {
         return Ok(());
     };
-    Err(Refusal::Conflict(state))
+    Err(Refusal::Conflict(conflict))
 }
 
 /// Returns whether a payment, capture or refund of the buyer is unfinished. A succeeded refund counts as
@@ -93,78 +93,91 @@ fn has_open_payment(shard: &Shard, buyer: StorageSlot) -> bool {
             || refunds.any(|refund| refund.status() == RefundStatus::Pending)
     };
     let belongs_to_buyer =
-        |id| shard.reservations.find(id).is_some_and(|slot| shard.reservations.at(slot).buyer == buyer);
-    let open_reservations = shard.pending_tasks.open_reservations(None).filter(|&id| belongs_to_buyer(id));
+        |id| shard.reservations.find(id).is_some_and(|slot| shard.reservations.at(slot).buyer_slot == buyer);
+    let open_reservations =
+        shard.pending_payment_tasks.reservations_with_tasks(None).filter(|&id| belongs_to_buyer(id));
     let mut sagas = open_reservations.filter_map(|id| shard.sagas.find(id));
     shard.orders.of_buyer(buyer).any(is_pending)
         || sagas.any(|saga| saga.open_until_times().any(|until| until == UnixMillis::NEVER))
 }
 
-fn counts_against_limit(shard: &Shard, usage: &ProductUsage) -> bool {
+fn counts_against_purchase_limit(shard: &Shard, usage: &ProductUsage) -> bool {
     let is_running = |product: &Product| {
         !product.archived && product.terms.closes_at.is_none_or(|closes_at| shard.now < closes_at)
     };
-    let has_running_limit =
-        |member: &Product| is_running(member) && member.terms.max_per_buyer_in_group.is_some();
+    let has_running_limit = |group_product: &Product| {
+        is_running(group_product) && group_product.terms.max_per_buyer_in_group.is_some()
+    };
     let product = usage.key.product;
     usage.units > 0
         && (is_running(shard.products.at(product))
             || shard.products.iter_same_group(product).any(has_running_limit))
 }
 
-fn move_records(shard: &mut Shard, from: StorageSlot, to: StorageSlot) {
-    for usage in shard.buyers.all_usage(from) {
-        shard.set_archived_units(from, usage.key.product, 0);
+fn move_records(shard: &mut Shard, buyer_slot: StorageSlot, placeholder_slot: StorageSlot) {
+    for usage in shard.buyers.all_usage(buyer_slot) {
+        shard.set_archived_units(buyer_slot, usage.key.product, 0);
     }
-    for slot in shard.orders.of_buyer(from).collect::<Vec<_>>() {
+    for slot in shard.orders.of_buyer(buyer_slot).collect::<Vec<_>>() {
         shard.change_order(slot, |order| {
-            (order.buyer, order.annotations) = (to, order.annotations.without_metadata())
+            (order.buyer, order.annotations) = (placeholder_slot, order.annotations.without_metadata())
         });
         let order = shard.orders.at(slot);
         if order.sold_units() > 0 {
-            shard.buyers.add_units(to, shard.usage_key(order.product), order.sold_units());
+            shard.buyers.add_units(
+                placeholder_slot,
+                shard.purchase_limit_key(order.product),
+                order.sold_units(),
+            );
         }
-        shard.buyers.add_ref(to);
-        shard.buyers.remove_ref(from);
+        shard.buyers.add_ref(placeholder_slot);
+        shard.buyers.remove_ref(buyer_slot);
     }
-    for slot in shard.reservations.snapshot().slots_where(|reservation| reservation.buyer == from) {
+    for slot in shard.reservations.snapshot().slots_where(|reservation| reservation.buyer_slot == buyer_slot)
+    {
         shard.change_reservation(slot, |hold| {
-            (hold.buyer, hold.annotations) = (to, hold.annotations.without_metadata())
+            (hold.buyer_slot, hold.annotations) = (placeholder_slot, hold.annotations.without_metadata())
         });
-        shard.buyers.add_ref(to);
-        shard.buyers.remove_ref(from);
+        shard.buyers.add_ref(placeholder_slot);
+        shard.buyers.remove_ref(buyer_slot);
     }
-    if shard.buyers.idempotency_key_count(from) > 0 {
-        for slot in shard.idempotency.slots_where(|record| record.owner == from) {
-            change_idempotency_record(shard, slot, |shard| shard.idempotency.set_owner(slot, to));
-            shard.buyers.add_idempotency_ref(to);
-            shard.buyers.remove_idempotency_ref(from);
+    if shard.buyers.idempotency_key_count(buyer_slot) > 0 {
+        for slot in shard.idempotency.slots_where(|record| record.owner == buyer_slot) {
+            change_idempotency_record(shard, slot, |shard| {
+                shard.idempotency.set_owner(slot, placeholder_slot)
+            });
+            shard.buyers.add_idempotency_ref(placeholder_slot);
+            shard.buyers.remove_idempotency_ref(buyer_slot);
         }
     }
 }
 
 fn redact_stored_results(shard: &mut Shard, buyer: &BuyerId) {
     let (_, results) = shard.idempotency.snapshot();
-    let mut redacted: BTreeMap<_, _> = results
+    let mut redacted_results: BTreeMap<_, _> = results
         .enumerate()
-        .filter_map(|(slot, done)| Some((slot, erasures::redacted_result(done, buyer)?)))
+        .filter_map(|(slot, result)| Some((slot, buyer_erasures::redacted_result(result, buyer)?)))
         .collect();
-    if redacted.is_empty() {
+    if redacted_results.is_empty() {
         return;
     }
     let is_affected = |record: &IdempotencyRecord| {
-        record.kind == ResultKind::Stored && redacted.contains_key(&record.subject)
+        record.kind == ResultKind::Stored && redacted_results.contains_key(&record.subject)
     };
     for slot in shard.idempotency.slots_where(is_affected) {
-        let Some((result, done)) = redacted.remove_entry(&shard.idempotency.at(slot).subject) else {
+        let Some((result_slot, redacted_result)) =
+            redacted_results.remove_entry(&shard.idempotency.record_at(slot).subject)
+        else {
             continue;
         };
-        change_idempotency_record(shard, slot, |shard| shard.idempotency.replace_result(result, done));
+        change_idempotency_record(shard, slot, |shard| {
+            shard.idempotency.replace_result(result_slot, redacted_result)
+        });
     }
 }
 
 fn change_idempotency_record(shard: &mut Shard, slot: StorageSlot, change: impl FnOnce(&mut Shard)) {
-    let old_digest = shard.idempotency_digest(shard.idempotency.at(slot));
+    let old_digest = shard.idempotency_digest(shard.idempotency.record_at(slot));
     change(shard);
-    shard.digest.replace(old_digest, shard.idempotency_digest(shard.idempotency.at(slot)));
+    shard.digest.replace(old_digest, shard.idempotency_digest(shard.idempotency.record_at(slot)));
 }

@@ -9,6 +9,6 @@ use crate::types::command::InitShard;
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &InitShard) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     ctx.check_idempotency_key_unused()?;
-    ctx.shard.secret.get_or_insert(command.secret);
+    ctx.shard.hash_key.get_or_insert(command.secret);
     OK_NO_RESPONSE
 }

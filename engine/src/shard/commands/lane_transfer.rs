@@ -8,7 +8,7 @@
 use super::product_edit;
 use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
 use crate::state::{StorageSlot, stock};
-use crate::types::lane::{LaneLink, LaneTransfer};
+use crate::types::lane::{LaneTransfer, LaneTransferState};
 use crate::types::limits::STOCK_MAX;
 use crate::types::{ConflictState, InvalidField, Refusal, Stock};
 
@@ -16,8 +16,8 @@ use crate::types::{ConflictState, InvalidField, Refusal, Stock};
 pub(super) fn send(ctx: &mut ApplyContext<'_>, transfer: &LaneTransfer) -> HandlerResult {
     let (slot, destination_link) = validate_and_find_link(ctx, transfer, transfer.from, transfer.to)?;
     if transfer.number <= destination_link.last_sent_number {
-        return if conflicts_with_pending(transfer, &destination_link) {
-            refuse_mismatch(destination_link.last_sent_number)
+        return if conflicts_with_pending_transfer(transfer, &destination_link) {
+            refuse_transfer_mismatch(destination_link.last_sent_number)
         } else {
             OK_NO_RESPONSE
         };
@@ -28,7 +28,7 @@ pub(super) fn send(ctx: &mut ApplyContext<'_>, transfer: &LaneTransfer) -> Handl
         return Err(Refusal::SoldOut { available: stock.available, may_become_available: stock.held > 0 });
     }
     if destination_link.units_in_transit > 0 || transfer.number - destination_link.last_sent_number > 1 {
-        return refuse_mismatch(destination_link.last_sent_number);
+        return refuse_transfer_mismatch(destination_link.last_sent_number);
     }
     let (available, total) = (stock.available - transfer.units, stock.total.saturating_sub(transfer.units));
     update_lane(ctx, slot, Stock { available, total, ..stock }, transfer.to, |link| {
@@ -44,7 +44,7 @@ pub(super) fn receive(ctx: &mut ApplyContext<'_>, transfer: &LaneTransfer) -> Ha
     }
     ctx.check_not_frozen(slot)?;
     if transfer.number - source_link.last_received_number > 1 {
-        return refuse_mismatch(source_link.last_received_number);
+        return refuse_transfer_mismatch(source_link.last_received_number);
     }
     let stock = ctx.shard.products.at(slot).stock;
     // The stock of all lanes together is at most `STOCK_MAX`, so units that really left another lane always
@@ -62,9 +62,9 @@ pub(super) fn receive(ctx: &mut ApplyContext<'_>, transfer: &LaneTransfer) -> Ha
 pub(super) fn settle(ctx: &mut ApplyContext<'_>, transfer: &LaneTransfer) -> HandlerResult {
     let (slot, destination_link) = validate_and_find_link(ctx, transfer, transfer.from, transfer.to)?;
     if transfer.number > destination_link.last_sent_number
-        || conflicts_with_pending(transfer, &destination_link)
+        || conflicts_with_pending_transfer(transfer, &destination_link)
     {
-        return refuse_mismatch(destination_link.last_sent_number);
+        return refuse_transfer_mismatch(destination_link.last_sent_number);
     }
     if transfer.number == destination_link.last_sent_number && destination_link.units_in_transit > 0 {
         let stock = ctx.shard.products.at(slot).stock;
@@ -76,28 +76,29 @@ pub(super) fn settle(ctx: &mut ApplyContext<'_>, transfer: &LaneTransfer) -> Han
 /// Returns whether the pending transfer has the same number as `transfer` but a different unit count. This
 /// happens when two nodes each start a transfer at the same time. Continuing with the wrong count would
 /// create or lose units. Settled transfers need no check: they cannot be received again.
-fn conflicts_with_pending(transfer: &LaneTransfer, destination_link: &LaneLink) -> bool {
+fn conflicts_with_pending_transfer(transfer: &LaneTransfer, destination_link: &LaneTransferState) -> bool {
     transfer.number == destination_link.last_sent_number
         && destination_link.units_in_transit > 0
         && transfer.units != destination_link.units_in_transit
 }
 
-/// Validates a transfer. Returns the product's storage slot, and the `local` lane's record of its transfers
-/// with the `peer` lane.
+/// Validates a transfer. Returns the product's storage slot, and the `local_lane` lane's record of its transfers
+/// with the `peer_lane` lane.
 fn validate_and_find_link(
     ctx: &ApplyContext<'_>,
     transfer: &LaneTransfer,
-    local: u16,
-    peer: u16,
-) -> Result<(StorageSlot, LaneLink), Refusal> {
+    local_lane: u16,
+    peer_lane: u16,
+) -> Result<(StorageSlot, LaneTransferState), Refusal> {
     ctx.check_operator_idempotency_key_limit()?;
     if !(1..=STOCK_MAX).contains(&transfer.units) {
         return Err(Refusal::Invalid(InvalidField::Delta));
     }
-    let slot = product_edit::find_any_lane(ctx, &transfer.product)?;
+    let slot = product_edit::find_product_in_any_lane(ctx, &transfer.product)?;
     let product = ctx.shard.products.at(slot);
-    let lane = product.lane.as_ref().filter(|lane| lane.index == local);
-    let link = lane.and_then(|lane| lane.link(peer)).ok_or(Refusal::Invalid(InvalidField::Lanes))?;
+    let lane = product.lane.as_ref().filter(|lane| lane.index == local_lane);
+    let link =
+        lane.and_then(|lane| lane.transfer_state(peer_lane)).ok_or(Refusal::Invalid(InvalidField::Lanes))?;
     ctx.check_idempotency_key_unused()?;
     Ok((slot, *link))
 }
@@ -106,8 +107,8 @@ fn update_lane(
     ctx: &mut ApplyContext<'_>,
     slot: StorageSlot,
     stock: Stock,
-    peer: u16,
-    update: impl FnOnce(&mut LaneLink),
+    peer_lane: u16,
+    update: impl FnOnce(&mut LaneTransferState),
 ) -> HandlerResult {
     let stock_check =
         stock::check_invariant(&ctx.shard.products.at(slot).stock).and(stock::check_invariant(&stock));
@@ -118,12 +119,12 @@ fn update_lane(
         lane.net_exported_units = lane.net_exported_units.saturating_add(exported_units);
     }
     product.set_stock(stock);
-    if let Some(link) = product.lane.as_mut().and_then(|lane| lane.link_mut(peer)) {
+    if let Some(link) = product.lane.as_mut().and_then(|lane| lane.transfer_state_mut(peer_lane)) {
         update(link);
     }
     OK_NO_RESPONSE
 }
 
-fn refuse_mismatch(last_number: u64) -> HandlerResult {
+fn refuse_transfer_mismatch(last_number: u64) -> HandlerResult {
     Err(Refusal::Conflict(ConflictState::TransferMismatch { last_number }))
 }

@@ -19,7 +19,7 @@ pub(in crate::shard) fn check_order_id_unused(shard: &Shard, id: OrderId) -> Res
 /// `Held` and its product must be paid through the provider.
 pub(super) fn check_external_payment(shard: &Shard, slot: StorageSlot) -> Result<(), Refusal> {
     let reservation = shard.reservations.at(slot);
-    let product = shard.products.at(reservation.product);
+    let product = shard.products.at(reservation.product_slot);
     if shard.sagas.find(reservation.id).is_some() {
         return Err(Refusal::Conflict(ConflictState::Reservation(reservation.status)));
     }
@@ -32,10 +32,10 @@ pub(super) fn check_external_payment(shard: &Shard, slot: StorageSlot) -> Result
 
 /// Refuses to start a payment if the product requires charges (added amounts, such as shipping) and the
 /// merchant has not set them on the reservation.
-pub(super) fn check_charges_set(shard: &Shard, slot: StorageSlot) -> Result<(), Refusal> {
+pub(super) fn check_required_extra_charges_set(shard: &Shard, slot: StorageSlot) -> Result<(), Refusal> {
     let hold = shard.reservations.at(slot);
-    let is_required =
-        hold.status == ReservationStatus::Held && shard.products.at(hold.product).details.require_charges;
+    let is_required = hold.status == ReservationStatus::Held
+        && shard.products.at(hold.product_slot).details.require_charges;
     if is_required && hold.annotations.charges().is_none() {
         return Err(Refusal::Conflict(ConflictState::ChargesRequired));
     }
@@ -67,15 +67,15 @@ pub(in crate::shard) fn create(
     let order = Order {
         id,
         reservation: reservation.id,
-        sku: ctx.shard.products.at(reservation.product).details.sku.clone(),
+        sku: ctx.shard.products.at(reservation.product_slot).details.sku.clone(),
         annotations: reservation.annotations.for_order(),
         payment_reference,
         created_at: ctx.now(),
         amount: reservation.amount,
         refunded_amount: 0,
         returned_units: 0,
-        product: reservation.product,
-        buyer: reservation.buyer,
+        product: reservation.product_slot,
+        buyer: reservation.buyer_slot,
         quantity: reservation.quantity,
         currency: reservation.currency,
         status: OrderStatus::Confirmed,
@@ -83,7 +83,7 @@ pub(in crate::shard) fn create(
         provider_payment,
     };
     let order = ctx.shard.add_order(order);
-    ctx.shard.reservations.at_mut(slot).order = order;
+    ctx.shard.reservations.at_mut(slot).order_slot = order;
     ctx.end_hold(slot, ReservationStatus::Paid);
     ctx.emit_order_event(order);
 }

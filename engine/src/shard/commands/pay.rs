@@ -4,7 +4,7 @@
 use super::{order, reservation_checks};
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
 use crate::state::StorageSlot;
-use crate::state::saga::{AttemptTerms, PaymentAttempt};
+use crate::state::saga::{AttemptSettings, PaymentAttempt};
 use crate::types::command::Pay;
 
 use crate::types::saga::{IntentOptions, PaymentParams};
@@ -14,42 +14,42 @@ use crate::types::{CommandSuccess, ConflictState, OrderId, PaymentMode, Refusal}
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Pay) -> HandlerResult {
     let slot = ctx.shard.find_reservation(command.reservation, command.buyer.as_ref())?;
     let reservation = ctx.shard.reservations.at(slot);
-    let product = reservation.product;
-    ctx.check_buyer_key_limit(Some(reservation.buyer))?;
+    let product_slot = reservation.product_slot;
+    ctx.check_buyer_idempotency_key_limit(Some(reservation.buyer_slot))?;
     ctx.check_idempotency_key_unused()?;
     if let Some(expected) = command.params.options.expected_amount {
         reservation_checks::check_expected_amount(expected, reservation.amount)?;
     }
     ctx.check_status(slot, &[ReservationStatus::Held])?;
-    let product_record = ctx.shard.products.at(product);
+    let product_record = ctx.shard.products.at(product_slot);
     if product_record.terms.payment_mode != PaymentMode::Provider {
         return Err(product_record.payment_mode_mismatch(ctx.now()));
     }
     if ctx.shard.sagas.find(command.reservation).is_some_and(|saga| !saga.has_attempts_left()) {
         return Err(Refusal::Conflict(ConflictState::PaymentAttemptsExhausted));
     }
-    order::check_charges_set(ctx.shard, slot)?;
+    order::check_required_extra_charges_set(ctx.shard, slot)?;
     order::check_order_id_unused(ctx.shard, command.order)?;
-    ctx.freeze_on_violation(product, ctx.check_hold_invariants(slot))?;
-    Ok(start_attempt(ctx, slot, command.order, &command.params))
+    ctx.freeze_on_violation(product_slot, ctx.check_hold_invariants(slot))?;
+    Ok(start_payment_attempt(ctx, slot, command.order, &command.params))
 }
 
 /// Starts a payment attempt for a held reservation. `slot` is the reservation's index in the shard's storage.
-pub(super) fn start_attempt(
+pub(super) fn start_payment_attempt(
     ctx: &mut ApplyContext<'_>,
     slot: StorageSlot,
     order: OrderId,
     params: &PaymentParams,
 ) -> (CommandSuccess, IdempotencyTarget) {
     let hold = ctx.shard.reservations.at(slot);
-    let reservation = hold.id;
+    let reservation_id = hold.id;
     let terms = ctx.is_state_machine_v2().then(|| {
         let intent_options = IntentOptions {
             payment: params.options.0.clone(),
             reference: hold.annotations.reference().cloned(),
             has_return_url: params.return_url.is_some(),
         };
-        AttemptTerms {
+        AttemptSettings {
             amount: Some(hold.amount),
             authorization_window: None,
             intent_options: Some(Box::new(intent_options)),
@@ -59,5 +59,5 @@ pub(super) fn start_attempt(
         .shard
         .add_payment_attempt(slot, PaymentAttempt::new(order, params, terms.unwrap_or_default(), ctx.now()));
     ctx.set_hold_status(slot, ReservationStatus::Paying);
-    ctx.live_hold_result(slot, CommandSuccess::PaymentStarted { reservation, attempt })
+    ctx.result_for_hold_retries(slot, CommandSuccess::PaymentStarted { reservation: reservation_id, attempt })
 }

@@ -9,7 +9,7 @@ use crate::types::{
 /// Finds a product to edit. A product's stock may be split across shards into shares called lanes. Only the
 /// shard that holds lane 0 accepts edits.
 pub(super) fn find_editable(ctx: &ApplyContext<'_>, product: &ProductId) -> Result<StorageSlot, Refusal> {
-    let slot = find_any_lane(ctx, product)?;
+    let slot = find_product_in_any_lane(ctx, product)?;
     if ctx.shard.products.at(slot).lane_index() == 0 {
         Ok(slot)
     } else {
@@ -17,9 +17,12 @@ pub(super) fn find_editable(ctx: &ApplyContext<'_>, product: &ProductId) -> Resu
     }
 }
 
-pub(super) fn find_any_lane(ctx: &ApplyContext<'_>, product: &ProductId) -> Result<StorageSlot, Refusal> {
-    let secret = ctx.shard.secret.as_ref().ok_or(Refusal::NotReady)?;
-    ctx.shard.products.find(secret, product).ok_or(Refusal::NotFound)
+pub(super) fn find_product_in_any_lane(
+    ctx: &ApplyContext<'_>,
+    product: &ProductId,
+) -> Result<StorageSlot, Refusal> {
+    let hash_key = ctx.shard.hash_key.as_ref().ok_or(Refusal::NotReady)?;
+    ctx.shard.products.find(hash_key, product).ok_or(Refusal::NotFound)
 }
 
 /// Refuses the command if it requires a different revision of the product.
@@ -53,7 +56,7 @@ pub(super) fn edit(
         return false;
     }
     ctx.shard.products.clear_sale_timers(slot);
-    let product = ctx.shard.products.mark_edited_mut(slot);
+    let product = ctx.shard.products.mark_for_lane_sync_mut(slot);
     product.paused = paused;
     if is_revised {
         product.revise(terms.clone(), details);
@@ -63,7 +66,7 @@ pub(super) fn edit(
     true
 }
 
-pub(super) fn refuse_as_conflict(ctx: &ApplyContext<'_>, product: StorageSlot) -> HandlerResult {
+pub(super) fn refuse_with_status_conflict(ctx: &ApplyContext<'_>, product: StorageSlot) -> HandlerResult {
     let status = ctx.shard.products.at(product).view_across_lanes(ctx.now()).status;
     Err(Refusal::Conflict(ConflictState::Product(status)))
 }

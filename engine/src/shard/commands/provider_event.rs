@@ -8,22 +8,22 @@ use crate::types::command::ProviderEvent;
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ProviderEvent) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
-    let secret = ctx.shard.secret.ok_or(Refusal::NotReady)?;
-    let event_hash = hashing::hash_text(&secret, &command.event);
+    let hash_key = ctx.shard.hash_key.ok_or(Refusal::NotReady)?;
+    let event_hash = hashing::hash_text(&hash_key, &command.event);
     if let Some(refund) = command.refund {
-        let slot = ctx.shard.refunds.find(refund).ok_or(Refusal::NotFound)?;
-        let refund = ctx.shard.refunds.at(slot);
+        let refund_slot = ctx.shard.refunds.find(refund).ok_or(Refusal::NotFound)?;
+        let refund = ctx.shard.refunds.at(refund_slot);
         let matches_reservation = ctx.shard.orders.at(refund.order).reservation == command.reservation;
-        if !matches_reservation || refund.provider.is_none() {
+        if !matches_reservation || refund.provider_refund.is_none() {
             return Err(Refusal::NotFound);
         }
         ctx.check_idempotency_key_unused()?;
-        record_for_refund(ctx, slot, event_hash);
+        record_for_refund(ctx, refund_slot, event_hash);
     } else {
-        let slot = ctx.shard.find_reservation(command.reservation, None)?;
+        let reservation_slot = ctx.shard.find_reservation(command.reservation, None)?;
         ctx.shard.sagas.find(command.reservation).ok_or(Refusal::NotFound)?;
         ctx.check_idempotency_key_unused()?;
-        record_for_payment(ctx, slot, event_hash, command);
+        record_for_payment(ctx, reservation_slot, event_hash, command);
     }
     OK_NO_RESPONSE
 }
@@ -32,26 +32,26 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ProviderEvent) -> Handle
 /// poll of that intent. If no attempt matches, or the event names no intent, the last attempt is used.
 fn record_for_payment(
     ctx: &mut ApplyContext<'_>,
-    slot: StorageSlot,
+    reservation_slot: StorageSlot,
     event_hash: u64,
     command: &ProviderEvent,
 ) {
-    ctx.shard.change_saga(slot, |saga| {
-        let matching = saga
+    ctx.shard.change_saga(reservation_slot, |saga| {
+        let matching_attempt = saga
             .numbered_attempts()
             .find(|(_, payment)| command.intent.is_some() && payment.intent == command.intent);
-        let attempt = matching.map_or(saga.last_attempt_number(), |(attempt, _)| attempt);
+        let attempt_number = matching_attempt.map_or(saga.last_attempt_number(), |(attempt, _)| attempt);
         if saga.seen_events.insert(event_hash)
-            && let Some(payment) = saga.attempt_mut(attempt)
+            && let Some(payment) = saga.attempt_mut(attempt_number)
         {
             payment.event_counter.increment();
         }
     });
 }
 
-fn record_for_refund(ctx: &mut ApplyContext<'_>, slot: StorageSlot, event_hash: u64) {
+fn record_for_refund(ctx: &mut ApplyContext<'_>, refund_slot: StorageSlot, event_hash: u64) {
     let mut is_new = false;
-    ctx.change_provider_refund(slot, |refund| {
+    ctx.change_provider_refund(refund_slot, |refund| {
         is_new = refund.seen_events.insert(event_hash);
         if is_new {
             refund.event_counter.increment();
@@ -60,9 +60,12 @@ fn record_for_refund(ctx: &mut ApplyContext<'_>, slot: StorageSlot, event_hash: 
     // Request a sync (a read of all the payment's refunds) if this shard may have reduced the refund's amount
     // or recorded it as failed. A delayed request from an earlier leader could still have created the
     // original refund at the provider. Since state machine version 2, a reduction or failure sets the order's
-    // `changes_at_provider`. Version 1 did not set that field, so also check `is_refused`.
-    let refund = ctx.shard.refunds.at(slot);
-    if is_new && (ctx.shard.orders.at(refund.order).changes_at_provider().is_some() || refund.is_refused()) {
+    // `changes_at_provider`. Version 1 did not set that field, so also check `failed_before_creation`.
+    let refund = ctx.shard.refunds.at(refund_slot);
+    if is_new
+        && (ctx.shard.orders.at(refund.order).changes_at_provider().is_some()
+            || refund.failed_before_creation())
+    {
         ctx.request_payment_sync(refund.order);
     }
 }

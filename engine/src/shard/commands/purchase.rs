@@ -8,11 +8,12 @@ use crate::types::PaymentMode;
 use crate::types::command::{Purchase, ReservationAttempt};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Purchase) -> HandlerResult {
-    let attempt = ReservationAttempt::from(command);
-    let (product, buyer) = reserve::check_request(ctx, &attempt)?;
-    if ctx.shard.products.at(product).terms.payment_mode == PaymentMode::None {
-        return reserve::order_immediately(ctx, &command.reserve, product, buyer);
+    let request = ReservationAttempt::from(command);
+    let (product_slot, buyer_lookup) = reserve::check_request(ctx, &request)?;
+    if ctx.shard.products.at(product_slot).terms.payment_mode == PaymentMode::None {
+        return reserve::order_immediately(ctx, &command.reserve, product_slot, buyer_lookup);
     }
-    let slot = reserve::insert_reservation(ctx, &command.reserve, product, buyer, StockCounter::Held)?;
-    Ok(pay::start_attempt(ctx, slot, command.reserve.order, &command.params))
+    let reservation_slot =
+        reserve::insert_reservation(ctx, &command.reserve, product_slot, buyer_lookup, StockCounter::Held)?;
+    Ok(pay::start_payment_attempt(ctx, reservation_slot, command.reserve.order, &command.params))
 }

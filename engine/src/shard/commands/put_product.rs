@@ -5,8 +5,8 @@ use super::product_edit::{self, product_result};
 use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult};
 use crate::state::StorageSlot;
-use crate::state::lane::Lane;
 use crate::state::product::Product;
+use crate::state::stock_lane::Lane;
 use crate::types::command::{PutProduct, SaveProduct};
 use crate::types::limits::{HOLD_DURATION_MIN, LANES_MAX, PRODUCTS_PER_SHARD, STOCK_MAX, UNIT_PRICE_MAX};
 use crate::types::waiting_lists::WaitingListField;
@@ -29,7 +29,7 @@ pub(super) fn save(ctx: &mut ApplyContext<'_>, command: &SaveProduct) -> Handler
 
 fn put(ctx: &mut ApplyContext<'_>, command: &PutProduct, options: SaveOptions<'_>) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
-    validate(&command.terms)?;
+    validate_terms(&command.terms)?;
     let offer_duration = options.details.and_then(|details| details.offer_duration);
     if offer_duration.is_some_and(|duration| {
         !(HOLD_DURATION_MIN..=command.terms.payment_mode.hold_duration_max()).contains(&duration)
@@ -51,12 +51,12 @@ fn create(ctx: &mut ApplyContext<'_>, command: &PutProduct, options: SaveOptions
     if command.if_revision.is_some_and(|revision| revision != 0) {
         return Err(Refusal::RevisionMismatch { revision: 0 });
     }
-    check_lanes(ctx.shard, command, options)?;
-    let secret = ctx.shard.secret.ok_or(Refusal::NotReady)?;
+    check_lane_conflicts(ctx.shard, command, options)?;
+    let hash_key = ctx.shard.hash_key.ok_or(Refusal::NotReady)?;
     let now = ctx.now();
     let details = options.details.cloned().unwrap_or_default();
     let product = Product::new(command.product.clone(), command.terms.clone(), now).with_details(details);
-    let slot = ctx.shard.products.add(&secret, Product { paused: options.paused == Some(true), ..product });
+    let slot = ctx.shard.products.add(&hash_key, Product { paused: options.paused == Some(true), ..product });
     if command.terms.lane_count > 1 {
         ctx.shard.products.set_lane(slot, Lane::new(0, command.terms.lane_count));
     }
@@ -76,11 +76,12 @@ fn update(
     let (old, new) = (&product.terms, &command.terms);
     product_edit::check_revision(ctx, slot, command.if_revision)?;
     if product.archived || product.frozen || old.stock != new.stock || old.lane_count != new.lane_count {
-        return product_edit::refuse_as_conflict(ctx, slot);
+        return product_edit::refuse_with_status_conflict(ctx, slot);
     }
-    check_lanes(ctx.shard, command, options)?;
-    let draw_terms = |terms: &SaleTerms| (terms.price, terms.max_per_buyer, terms.max_per_buyer_in_group);
-    if draw_terms(old) != draw_terms(new) {
+    check_lane_conflicts(ctx.shard, command, options)?;
+    let lottery_draw_terms =
+        |terms: &SaleTerms| (terms.price, terms.max_per_buyer, terms.max_per_buyer_in_group);
+    if lottery_draw_terms(old) != lottery_draw_terms(new) {
         ctx.shard.check_no_draw_in_progress(slot)?;
     }
     product_edit::edit(ctx, slot, new, options.details, options.paused);
@@ -89,10 +90,14 @@ fn update(
 
 /// Refuses to combine lanes with a feature that needs all units of a product or product group on one shard.
 /// Examples are a waitlist and a per-buyer limit for the whole product group.
-fn check_lanes(shard: &Shard, command: &PutProduct, options: SaveOptions<'_>) -> Result<(), Refusal> {
+fn check_lane_conflicts(
+    shard: &Shard,
+    command: &PutProduct,
+    options: SaveOptions<'_>,
+) -> Result<(), Refusal> {
     let (products, has_lanes) = (&shard.products, command.terms.lane_count > 1);
-    let member = products.oldest_in_group(command.product.group());
-    let group_has_lanes = member.is_some_and(|member| products.has_lanes_in_group_of(member));
+    let oldest_in_group = products.oldest_in_group(command.product.group());
+    let group_has_lanes = oldest_in_group.is_some_and(|member| products.has_lanes_in_group_of(member));
     let has_group_limit =
         |product: &Product| !product.archived && product.terms.max_per_buyer_in_group.is_some();
     let conflicts_with_limit = if command.terms.max_per_buyer_in_group.is_some() {
@@ -101,7 +106,7 @@ fn check_lanes(shard: &Shard, command: &PutProduct, options: SaveOptions<'_>) ->
         // Scan the product group for such limits only when its first product with lanes is added.
         has_lanes
             && !group_has_lanes
-            && member.is_some_and(|member| products.iter_same_group(member).any(has_group_limit))
+            && oldest_in_group.is_some_and(|member| products.iter_same_group(member).any(has_group_limit))
     };
     if conflicts_with_limit {
         return Err(Refusal::Conflict(ConflictState::LanesWithGroupLimit));
@@ -116,7 +121,7 @@ fn check_lanes(shard: &Shard, command: &PutProduct, options: SaveOptions<'_>) ->
 }
 
 /// If several fields are invalid, reports the one declared first in [`InvalidField`].
-pub(super) fn validate(terms: &SaleTerms) -> Result<(), Refusal> {
+pub(super) fn validate_terms(terms: &SaleTerms) -> Result<(), Refusal> {
     let SaleTerms {
         price,
         stock,

@@ -12,10 +12,10 @@ use crate::types::view::OrderStatus;
 use crate::types::{CommandSuccess, ConflictState, InvalidField, Refusal};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Refund) -> HandlerResult {
-    let slot = ctx.shard.orders.find(command.order).ok_or(Refusal::NotFound)?;
-    let order = ctx.shard.orders.at(slot);
+    let order_slot = ctx.shard.orders.find(command.order).ok_or(Refusal::NotFound)?;
+    let order = ctx.shard.orders.at(order_slot);
     let (status, product, is_unrefundable) = (order.status, order.product, has_nothing_to_refund(order));
-    ctx.check_buyer_key_limit(Some(order.buyer))?;
+    ctx.check_buyer_idempotency_key_limit(Some(order.buyer))?;
     let amount = validated_amount(order, command)?;
     ctx.check_idempotency_key_unused()?;
     if command.restock {
@@ -25,15 +25,15 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Refund) -> HandlerResult
     if is_duplicate || is_unrefundable {
         return Err(Refusal::Conflict(ConflictState::Order(status)));
     }
-    if ctx.shard.orders.at(slot).provider_payment.is_some() {
-        let refund = start_provider_refund(ctx, command, slot, amount);
+    if ctx.shard.orders.at(order_slot).provider_payment.is_some() {
+        let refund = start_provider_refund(ctx, command, order_slot, amount);
         return Ok((CommandSuccess::RefundStarted(command.id), IdempotencyTarget::Refund(refund)));
     }
     if command.restock {
-        let restocked = ctx.restock_remaining_units(slot);
-        ctx.freeze_on_violation(product, restocked)?;
+        let restock_result = ctx.restock_remaining_units(order_slot);
+        ctx.freeze_on_violation(product, restock_result)?;
     }
-    let refund = record_external_refund(ctx, command, slot, amount);
+    let refund = record_external_refund(ctx, command, order_slot, amount);
     Ok((CommandSuccess::Refunded(command.id), IdempotencyTarget::Refund(refund)))
 }
 
@@ -67,18 +67,25 @@ fn validated_amount(order: &Order, command: &Refund) -> Result<u64, Refusal> {
 fn start_provider_refund(
     ctx: &mut ApplyContext<'_>,
     command: &Refund,
-    order: StorageSlot,
+    order_slot: StorageSlot,
     amount: u64,
 ) -> StorageSlot {
-    ctx.shard.change_provider_payment(order, |payment| {
+    ctx.shard.change_provider_payment(order_slot, |payment| {
         payment.pending_refund_amount = payment.pending_refund_amount.saturating_add(amount)
     });
-    let is_remainder = command.amount.is_none() && ctx.is_state_machine_v2();
-    let origin = if is_remainder { RefundOrigin::Remainder(amount) } else { RefundOrigin::FixedAmount };
-    let provider = Some(Box::new(ProviderRefund::new(origin)));
+    let refunds_whole_remainder = command.amount.is_none() && ctx.is_state_machine_v2();
+    let origin =
+        if refunds_whole_remainder { RefundOrigin::Remainder(amount) } else { RefundOrigin::FixedAmount };
+    let provider_refund = Some(Box::new(ProviderRefund::new(origin)));
     let (id, created_at, restock) = (command.id, ctx.now(), command.restock);
-    let slot =
-        ctx.shard.add_refund(Record { id, created_at, amount, order, wants_restock: restock, provider });
+    let slot = ctx.shard.add_refund(Record {
+        id,
+        created_at,
+        amount,
+        order: order_slot,
+        wants_restock: restock,
+        provider_refund,
+    });
     ctx.emit_refund_event(slot);
     slot
 }
@@ -86,11 +93,11 @@ fn start_provider_refund(
 fn record_external_refund(
     ctx: &mut ApplyContext<'_>,
     command: &Refund,
-    order: StorageSlot,
+    order_slot: StorageSlot,
     amount: u64,
 ) -> StorageSlot {
-    ctx.shard.change_order(order, |order| {
-        order.set_refunded(order.refunded_amount.saturating_add(amount));
+    ctx.shard.change_order(order_slot, |order| {
+        order.set_refunded_amount(order.refunded_amount.saturating_add(amount));
         order.restocked |= command.restock;
     });
     let (id, created_at, restock) = (command.id, ctx.now(), command.restock);
@@ -98,11 +105,11 @@ fn record_external_refund(
         id,
         created_at,
         amount,
-        order,
+        order: order_slot,
         wants_restock: restock,
-        provider: None,
+        provider_refund: None,
     });
     ctx.emit_refund_event(slot);
-    ctx.emit_order_event(order);
+    ctx.emit_order_event(order_slot);
     slot
 }

@@ -19,11 +19,11 @@ pub(in crate::shard) struct BuyerLookup {
 /// Looks up the request's buyer. `hash` is the keyed hash of the buyer's id, if already computed.
 pub(in crate::shard) fn find_buyer(
     shard: &Shard,
-    secret: &[u8; 16],
+    hash_key: &[u8; 16],
     command: &Reserve,
     hash: Option<u64>,
 ) -> BuyerLookup {
-    let compute_hash = || hashing::hash_text(secret, &command.buyer);
+    let compute_hash = || hashing::hash_text(hash_key, &command.buyer);
     debug_assert!(
         hash.is_none_or(|hash| hash == compute_hash()),
         "the precomputed hash must match the buyer"
@@ -36,14 +36,14 @@ pub(in crate::shard) fn find_buyer(
 /// from [`check_reservable`].
 pub(in crate::shard) fn find_product(
     shard: &Shard,
-    secret: &[u8; 16],
+    hash_key: &[u8; 16],
     attempt: &ReservationAttempt<'_>,
 ) -> Result<StorageSlot, Refusal> {
     let command = attempt.reserve;
     if !(1..=QUANTITY_MAX).contains(&command.quantity) {
         return Err(Refusal::Invalid(InvalidField::Quantity));
     }
-    let slot = shard.products.find(secret, &command.product).ok_or(Refusal::NotFound)?;
+    let slot = shard.products.find(hash_key, &command.product).ok_or(Refusal::NotFound)?;
     let Product { terms, lane, .. } = shard.products.at(slot);
     // A product's stock can be split into lanes, each on a different shard. Each buyer may use only one lane,
     // the home lane, so that a single shard counts all of the buyer's units against the purchase limits.
@@ -78,7 +78,7 @@ pub(in crate::shard) fn check_reservable(
     let (allowance, group_allowance) =
         check_can_take_units(shard, product, (&attempt.reserve.buyer, buyer.slot), quantity)?;
     check_conflicts(shard, attempt, product)?;
-    let group = group_allowance.map(|_| shard.usage_key(product).group);
+    let group = group_allowance.map(|_| shard.purchase_limit_key(product).group);
     let claim = StockClaim::new(quantity, product, group, buyer.hash);
     Ok(Availability {
         available: shard.products.at(product).stock.available,
@@ -157,7 +157,7 @@ fn check_product_allowance(
     buyer: Option<StorageSlot>,
 ) -> Result<u64, Refusal> {
     let limit = shard.products.at(product).terms.max_per_buyer;
-    let usage_key = shard.usage_key(product);
+    let usage_key = shard.purchase_limit_key(product);
     let units = buyer.map_or(0, |buyer| shard.buyers.units_of_product(buyer, usage_key));
     let allowance = u64::from(limit.saturating_sub(units));
     if allowance >= u64::from(quantity) {
@@ -181,7 +181,7 @@ fn check_group_allowance(
     buyer: Option<StorageSlot>,
 ) -> Result<Option<u64>, Refusal> {
     let Some(limit) = shard.products.at(product).terms.max_per_buyer_in_group else { return Ok(None) };
-    let group = shard.usage_key(product).group;
+    let group = shard.purchase_limit_key(product).group;
     let units = buyer.map_or(0, |buyer| shard.buyers.units_of_group(buyer, group));
     let allowance = u64::from(limit).saturating_sub(units);
     if allowance >= u64::from(quantity) {
@@ -234,7 +234,7 @@ impl Shard {
     /// [`Shard::check_reservation_attempt`], it checks nothing and applies no buyer limit. Returns `None` if
     /// the product is unknown.
     pub fn stock_availability(&self, product: &str, units: u32) -> Option<Availability> {
-        let slot = self.products.find(self.secret.as_ref()?, product)?;
+        let slot = self.products.find(self.hash_key.as_ref()?, product)?;
         Some(Availability {
             available: self.products.at(slot).stock.available,
             allowance: u64::MAX,
@@ -278,13 +278,13 @@ impl StockClaim {
     /// `group` is the product group's number, or `None` if the product sets no per-buyer limit for its group.
     fn new(units: u32, product: StorageSlot, group: Option<u32>, buyer_hash: u64) -> StockClaim {
         let hash_of = |kind: u64, number: u32| hashing::hash_random_bits(kind << 32 | u64::from(number));
-        let by_buyer = |hash: u64| hashing::hash_random_bits(buyer_hash ^ hash);
+        let mix_with_buyer = |hash: u64| hashing::hash_random_bits(buyer_hash ^ hash);
         let product_hash = hash_of(1, product);
         StockClaim {
             units,
             product_hash,
-            product_buyer_hash: by_buyer(product_hash),
-            group_buyer_hash: group.map(|group| by_buyer(hash_of(2, group))),
+            product_buyer_hash: mix_with_buyer(product_hash),
+            group_buyer_hash: group.map(|group| mix_with_buyer(hash_of(2, group))),
         }
     }
 }

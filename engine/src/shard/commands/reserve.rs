@@ -2,9 +2,9 @@
 
 use super::order::{self, OrderPayment};
 use super::reservation_checks::{self, BuyerLookup};
-use crate::codec::Extension;
+use crate::codec::AddedField;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
-use crate::state::annotations::{Annotations, ReservationEdits};
+use crate::state::optional_fields::{Annotations, ReservationEdits};
 use crate::state::reservation::Reservation;
 use crate::state::stock::StockCounter;
 use crate::state::{NO_SLOT, StorageSlot};
@@ -14,11 +14,11 @@ use crate::types::view::ReservationStatus;
 use crate::types::{BuyerId, CommandSuccess, DurationMillis, OrderId, PaymentMode, Refusal, ReservationId};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Reserve) -> HandlerResult {
-    let (product, buyer) = check_request(ctx, &ReservationAttempt::from(command))?;
-    if ctx.shard.products.at(product).terms.payment_mode == PaymentMode::None {
-        return order_immediately(ctx, command, product, buyer);
+    let (product_slot, buyer_lookup) = check_request(ctx, &ReservationAttempt::from(command))?;
+    if ctx.shard.products.at(product_slot).terms.payment_mode == PaymentMode::None {
+        return order_immediately(ctx, command, product_slot, buyer_lookup);
     }
-    let slot = insert_reservation(ctx, command, product, buyer, StockCounter::Held)?;
+    let slot = insert_reservation(ctx, command, product_slot, buyer_lookup, StockCounter::Held)?;
     let expires_at = ctx.shard.reservations.at(slot).expires_at();
     ctx.shard.timers.arm(expires_at, slot);
     ctx.emit_reservation_event(slot);
@@ -28,24 +28,24 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Reserve) -> HandlerResul
 /// Checks a reservation request and its idempotency key. Returns the product's storage index and the buyer.
 pub(super) fn check_request(
     ctx: &ApplyContext<'_>,
-    attempt: &ReservationAttempt<'_>,
+    request: &ReservationAttempt<'_>,
 ) -> Result<(StorageSlot, BuyerLookup), Refusal> {
-    let secret = ctx.shard.secret.ok_or(Refusal::NotReady)?;
-    let buyer = reservation_checks::find_buyer(ctx.shard, &secret, attempt.reserve, ctx.buyer_hash);
-    ctx.check_buyer_key_limit(buyer.slot)?;
-    let product = reservation_checks::find_product(ctx.shard, &secret, attempt)?;
+    let hash_key = ctx.shard.hash_key.ok_or(Refusal::NotReady)?;
+    let buyer_lookup = reservation_checks::find_buyer(ctx.shard, &hash_key, request.reserve, ctx.buyer_hash);
+    ctx.check_buyer_idempotency_key_limit(buyer_lookup.slot)?;
+    let product_slot = reservation_checks::find_product(ctx.shard, &hash_key, request)?;
     ctx.check_idempotency_key_unused()?;
-    reservation_checks::check_reservable(ctx.shard, attempt, product, buyer)?;
-    Ok((product, buyer))
+    reservation_checks::check_reservable(ctx.shard, request, product_slot, buyer_lookup)?;
+    Ok((product_slot, buyer_lookup))
 }
 
 pub(super) fn order_immediately(
     ctx: &mut ApplyContext<'_>,
     command: &Reserve,
-    product: StorageSlot,
-    buyer: BuyerLookup,
+    product_slot: StorageSlot,
+    buyer_lookup: BuyerLookup,
 ) -> HandlerResult {
-    let slot = insert_reservation(ctx, command, product, buyer, StockCounter::Sold)?;
+    let slot = insert_reservation(ctx, command, product_slot, buyer_lookup, StockCounter::Sold)?;
     order::create(ctx, slot, command.order, OrderPayment::Free);
     Ok((CommandSuccess::Ordered(command.reservation), IdempotencyTarget::Reservation(slot)))
 }
@@ -55,40 +55,41 @@ pub(super) fn order_immediately(
 /// duration. The caller must have checked that enough stock is available.
 pub(in crate::shard) fn reserve_on_behalf(
     ctx: &mut ApplyContext<'_>,
-    product: StorageSlot,
+    product_slot: StorageSlot,
     buyer: &BuyerId,
     quantity: u32,
     duration: DurationMillis,
 ) -> Result<StorageSlot, Refusal> {
     let shard = &*ctx.shard;
-    let secret = shard.secret.ok_or(Refusal::NotReady)?;
+    let hash_key = shard.hash_key.ok_or(Refusal::NotReady)?;
     // Derive the reservation id and the order id from `event_sequence`, which differs for each reservation.
     // Hashing with the shard's secret key makes the ids unguessable.
     let candidate_ids = |attempt: u64| {
-        let hash = keyed_hash(&secret, [shard.event_sequence, attempt].map(u64::to_le_bytes).as_flattened());
+        let hash =
+            keyed_hash(&hash_key, [shard.event_sequence, attempt].map(u64::to_le_bytes).as_flattened());
         let (words, _) = hash.as_chunks();
         let [first, second] = [words[0], words[1]].map(u64::from_le_bytes);
         (ReservationId::new(shard.id, shard.now.0, first), OrderId::new(shard.id, shard.now.0, second))
     };
     let is_unused = |&(hold, order): &_| shard.reservations.find(hold).or(shard.orders.find(order)).is_none();
-    let (reservation, order) = (0..).map(candidate_ids).find(is_unused).unwrap_or_default();
+    let (reservation_id, order_id) = (0..).map(candidate_ids).find(is_unused).unwrap_or_default();
     let command = Reserve {
-        reservation,
-        order,
-        product: shard.products.at(product).id.clone(),
+        reservation: reservation_id,
+        order: order_id,
+        product: shard.products.at(product_slot).id.clone(),
         buyer: buyer.clone(),
         quantity,
-        metadata: Extension::default(),
+        metadata: AddedField::default(),
         reference: None,
         order_immediately: false,
     };
-    let buyer = reservation_checks::find_buyer(shard, &secret, &command, None);
-    if shard.products.at(product).terms.payment_mode == PaymentMode::None {
-        let slot = insert_reservation(ctx, &command, product, buyer, StockCounter::Sold)?;
-        order::create(ctx, slot, order, OrderPayment::Free);
+    let buyer_lookup = reservation_checks::find_buyer(shard, &hash_key, &command, None);
+    if shard.products.at(product_slot).terms.payment_mode == PaymentMode::None {
+        let slot = insert_reservation(ctx, &command, product_slot, buyer_lookup, StockCounter::Sold)?;
+        order::create(ctx, slot, order_id, OrderPayment::Free);
         return Ok(slot);
     }
-    let slot = insert_reservation(ctx, &command, product, buyer, StockCounter::Held)?;
+    let slot = insert_reservation(ctx, &command, product_slot, buyer_lookup, StockCounter::Held)?;
     ctx.shard.change_reservation(slot, |hold| hold.hold_ms = u32::try_from(duration.0).unwrap_or(u32::MAX));
     ctx.shard.timers.arm(ctx.shard.reservations.at(slot).expires_at(), slot);
     ctx.emit_reservation_event(slot);
@@ -100,16 +101,20 @@ pub(in crate::shard) fn reserve_on_behalf(
 pub(super) fn insert_reservation(
     ctx: &mut ApplyContext<'_>,
     command: &Reserve,
-    product: StorageSlot,
-    buyer: BuyerLookup,
+    product_slot: StorageSlot,
+    buyer_lookup: BuyerLookup,
     target_counter: StockCounter,
 ) -> Result<StorageSlot, Refusal> {
-    let move_result =
-        ctx.shard.products.move_units(product, StockCounter::Available, target_counter, command.quantity);
-    ctx.freeze_on_violation(product, move_result)?;
+    let move_result = ctx.shard.products.move_units(
+        product_slot,
+        StockCounter::Available,
+        target_counter,
+        command.quantity,
+    );
+    ctx.freeze_on_violation(product_slot, move_result)?;
     let shard = &mut *ctx.shard;
-    let buyer = buyer.slot.unwrap_or_else(|| shard.buyers.add(buyer.hash, &command.buyer));
-    let terms = &shard.products.at(product).terms;
+    let buyer_slot = buyer_lookup.slot.unwrap_or_else(|| shard.buyers.add(buyer_lookup.hash, &command.buyer));
+    let terms = &shard.products.at(product_slot).terms;
     let price = terms.price;
     let reservation = Reservation {
         id: command.reservation,
@@ -122,17 +127,17 @@ pub(super) fn insert_reservation(
             command.metadata.0.clone(),
             ReservationEdits::default(),
         ),
-        product,
-        buyer,
+        product_slot,
+        buyer_slot,
         quantity: command.quantity,
-        order: NO_SLOT,
+        order_slot: NO_SLOT,
         hold_ms: u32::try_from(terms.hold_duration.0).unwrap_or(u32::MAX),
         currency: price.currency,
         status: ReservationStatus::Held,
     };
-    let usage_key = shard.usage_key(product);
+    let usage_key = shard.purchase_limit_key(product_slot);
     let slot = shard.add_reservation(reservation);
-    shard.buyers.add_units(buyer, usage_key, command.quantity);
-    shard.buyers.link_live_reservation(buyer, usage_key, slot);
+    shard.buyers.add_units(buyer_slot, usage_key, command.quantity);
+    shard.buyers.link_live_reservation(buyer_slot, usage_key, slot);
     Ok(slot)
 }

@@ -8,8 +8,8 @@ use crate::types::{CommandSuccess, ConflictState, EventPayload, InvalidField, Re
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ReturnUnits) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
-    let slot = ctx.shard.orders.find(command.order).ok_or(Refusal::NotFound)?;
-    let order = ctx.shard.orders.at(slot);
+    let order_slot = ctx.shard.orders.find(command.order).ok_or(Refusal::NotFound)?;
+    let order = ctx.shard.orders.at(order_slot);
     let (product, returnable, quantity) = (order.product, order.sold_units(), command.quantity);
     if !(1..=returnable).contains(&quantity) {
         return Err(Refusal::Invalid(InvalidField::ReturnQuantity { returnable }));
@@ -21,14 +21,14 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ReturnUnits) -> HandlerR
     if order.capture_status() == CaptureStatus::Pending {
         return Err(Refusal::Conflict(ConflictState::CapturePending(order.status)));
     }
-    let restocked = ctx.restock_units(slot, quantity);
-    ctx.freeze_on_violation(product, restocked)?;
-    ctx.shard.change_order(slot, |order| order.returned_units += quantity);
+    let restock_result = ctx.restock_units(order_slot, quantity);
+    ctx.freeze_on_violation(product, restock_result)?;
+    ctx.shard.change_order(order_slot, |order| order.returned_units += quantity);
     let view = Box::new(ReturnView {
         id: command.id,
         quantity,
         created_at: ctx.now(),
-        order: ctx.shard.order_view(slot),
+        order: ctx.shard.order_view(order_slot),
     });
     ctx.emit(|_| EventPayload::Return(view.clone()));
     Ok((CommandSuccess::Returned(view), IdempotencyTarget::Admin))

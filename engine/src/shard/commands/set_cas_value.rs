@@ -6,16 +6,16 @@ use crate::types::command::CasRegister;
 use crate::types::limits::CAS_REGISTER_BYTES_MAX;
 use crate::types::{InvalidField, Refusal};
 
-pub(super) fn run(ctx: &mut ApplyContext<'_>, cas_value: &CasRegister) -> HandlerResult {
+pub(super) fn run(ctx: &mut ApplyContext<'_>, new_register: &CasRegister) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
-    if cas_value.value.len() > CAS_REGISTER_BYTES_MAX {
+    if new_register.value.len() > CAS_REGISTER_BYTES_MAX {
         return Err(Refusal::Invalid(InvalidField::CasRegister));
     }
     ctx.check_idempotency_key_unused()?;
-    let current = ctx.shard.cas_register.version;
-    if cas_value.version.checked_sub(1) != Some(current) {
-        return Err(Refusal::RevisionMismatch { revision: current });
+    let current_version = ctx.shard.cas_register.version;
+    if new_register.version.checked_sub(1) != Some(current_version) {
+        return Err(Refusal::RevisionMismatch { revision: current_version });
     }
-    ctx.shard.set_cas_value(cas_value.clone());
+    ctx.shard.set_cas_value(new_register.clone());
     OK_NO_RESPONSE
 }

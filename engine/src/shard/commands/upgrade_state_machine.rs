@@ -24,8 +24,10 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &UpgradeStateMachine) -> 
 /// the current time as the archiving time of products that are already archived.
 fn migrate_to_state_machine_v2(shard: &mut Shard) {
     if shard.outbox.has_consumers() {
-        let start = shard.journal_start_cursor();
-        shard.outbox.change_journal(&mut shard.digest, |journal| journal.start_sequence = start);
+        let journal_start_cursor = shard.journal_start_cursor();
+        shard
+            .outbox
+            .change_journal_state(&mut shard.digest, |journal| journal.start_sequence = journal_start_cursor);
         shard.outbox.drop_pages(&mut shard.digest);
     }
     for slot in shard.products.snapshot().slots_where(|product| product.archived) {

@@ -1,7 +1,7 @@
 //! Handles a card authorization: the reservation becomes an order as soon as its payment is authorized.
 
 use super::{InvalidTransition, TransitionResult};
-use crate::codec::Extension;
+use crate::codec::AddedField;
 use crate::shard::commands::order::{self, OrderPayment};
 use crate::shard::context::ApplyContext;
 use crate::state::StorageSlot;
@@ -13,20 +13,22 @@ use crate::types::{OrderId, UnixMillis};
 impl ApplyContext<'_> {
     pub(super) fn on_authorized(
         &mut self,
-        slot: StorageSlot,
-        attempt: u8,
+        reservation_slot: StorageSlot,
+        attempt_number: u8,
         capture_before: Option<UnixMillis>,
     ) -> TransitionResult {
-        let payment = self.payment_attempt(slot, attempt)?;
+        let payment = self.payment_attempt(reservation_slot, attempt_number)?;
         let has_intent = payment.intent.is_some();
         match payment.stage {
             PaymentStage::Created | PaymentStage::Processing | PaymentStage::RequiresAction(_) => {
-                self.change_payment_attempt(slot, attempt, |payment| payment.capture_before = capture_before);
-                self.place_order(slot, attempt, PaymentStage::Authorized, 0);
+                self.change_payment_attempt(reservation_slot, attempt_number, |payment| {
+                    payment.capture_before = capture_before
+                });
+                self.place_order(reservation_slot, attempt_number, PaymentStage::Authorized, 0);
             }
             PaymentStage::Authorized | PaymentStage::Cancelling | PaymentStage::Unsettled => {}
             PaymentStage::Declined | PaymentStage::Closed if has_intent => {
-                self.change_payment_attempt(slot, attempt, |payment| {
+                self.change_payment_attempt(reservation_slot, attempt_number, |payment| {
                     payment.set_stage(PaymentStage::Unsettled)
                 });
             }
@@ -39,60 +41,69 @@ impl ApplyContext<'_> {
     /// units cannot be sold, starts to cancel or refund the payment instead.
     pub(super) fn place_order(
         &mut self,
-        slot: StorageSlot,
-        attempt: u8,
+        reservation_slot: StorageSlot,
+        attempt_number: u8,
         stage: PaymentStage,
         uncaptured_amount: u64,
     ) {
-        let Some((id, mut provider_payment)) = self.order_id_and_provider_payment(slot, attempt) else {
+        let Some((order_id, mut provider_payment)) =
+            self.order_id_and_provider_payment(reservation_slot, attempt_number)
+        else {
             return;
         };
         let is_captured = stage == PaymentStage::Captured;
         if is_captured {
             provider_payment.set_capture(CaptureStatus::Captured, uncaptured_amount);
         }
-        if !self.try_sell_units(slot, attempt, id) {
+        if !self.try_sell_units(reservation_slot, attempt_number, order_id) {
             let cleanup_stage =
                 if is_captured { PaymentStage::Compensating } else { PaymentStage::Cancelling };
             let now = self.now();
-            return self.change_payment_attempt(slot, attempt, |payment| {
+            return self.change_payment_attempt(reservation_slot, attempt_number, |payment| {
                 payment.step_started_at = if is_captured { now } else { payment.step_started_at };
                 payment.fail(cleanup_stage, PaymentError::Cancelled);
             });
         }
-        self.change_payment_attempt(slot, attempt, |payment| payment.set_stage(stage));
-        order::create(self, slot, id, OrderPayment::Provider(Box::new(provider_payment)));
+        self.change_payment_attempt(reservation_slot, attempt_number, |payment| payment.set_stage(stage));
+        order::create(self, reservation_slot, order_id, OrderPayment::Provider(Box::new(provider_payment)));
     }
 
-    fn try_sell_units(&mut self, slot: StorageSlot, attempt: u8, order: OrderId) -> bool {
-        let product = self.shard.reservations.at(slot).product;
-        let is_id_unused = order::check_order_id_unused(self.shard, order).is_ok();
+    fn try_sell_units(
+        &mut self,
+        reservation_slot: StorageSlot,
+        attempt_number: u8,
+        order_id: OrderId,
+    ) -> bool {
+        let product = self.shard.reservations.at(reservation_slot).product_slot;
+        let is_id_unused = order::check_order_id_unused(self.shard, order_id).is_ok();
         if !is_id_unused
-            || !self.is_paying_with_attempt(slot, attempt)
+            || !self.is_paying_with_attempt(reservation_slot, attempt_number)
             || self.check_not_frozen(product).is_err()
         {
             return false;
         }
-        let sale_result = self.check_hold_invariants(slot).and_then(|()| self.sell_held_units(slot));
+        let sale_result = self
+            .check_hold_invariants(reservation_slot)
+            .and_then(|()| self.sell_held_units(reservation_slot));
         self.freeze_on_violation(product, sale_result).is_ok()
     }
 
     fn order_id_and_provider_payment(
         &self,
-        slot: StorageSlot,
-        attempt: u8,
+        reservation_slot: StorageSlot,
+        attempt_number: u8,
     ) -> Option<(OrderId, ProviderPayment)> {
-        let payment = self.payment_attempt(slot, attempt).ok()?;
-        let (changes_at_provider, capture) = (Extension(None), CaptureStatus::Pending);
+        let payment = self.payment_attempt(reservation_slot, attempt_number).ok()?;
+        let (changes_at_provider, capture_status) = (AddedField(None), CaptureStatus::Pending);
         let (account, intent) = (payment.account.clone(), payment.intent.clone()?);
         Some((
             payment.order,
             ProviderPayment {
                 account,
                 intent,
-                attempt,
+                attempt_number,
                 changes_at_provider,
-                capture,
+                capture_status,
                 pending_refund_amount: 0,
                 wants_restock: false,
             },

@@ -22,15 +22,15 @@ impl ApplyContext<'_> {
         partial_amount: Option<u64>,
     ) -> TransitionResult {
         let total = self.shard.reservations.at(slot).amount;
-        let uncaptured = partial_amount.map_or(0, |amount| total.saturating_sub(amount));
+        let uncaptured_amount = partial_amount.map_or(0, |amount| total.saturating_sub(amount));
         let payment = self.payment_attempt(slot, attempt)?;
         let has_intent = payment.intent.is_some();
         match payment.stage {
             PaymentStage::Created | PaymentStage::Processing | PaymentStage::RequiresAction(_) => {
-                self.place_order(slot, attempt, PaymentStage::Captured, uncaptured);
+                self.place_order(slot, attempt, PaymentStage::Captured, uncaptured_amount);
                 // Someone captured the payment in the provider's dashboard, and may also have refunded it
                 // there before the order existed. Read the payment again to find such refunds.
-                let order = self.shard.reservations.at(slot).order;
+                let order = self.shard.reservations.at(slot).order_slot;
                 if order != NO_SLOT {
                     self.request_payment_sync(order);
                 }
@@ -39,7 +39,7 @@ impl ApplyContext<'_> {
                 self.change_payment_attempt(slot, attempt, |payment| {
                     payment.set_stage(PaymentStage::Captured)
                 });
-                self.set_capture_status(slot, CaptureStatus::Captured, uncaptured);
+                self.set_capture_status(slot, CaptureStatus::Captured, uncaptured_amount);
             }
             PaymentStage::Captured | PaymentStage::Compensating => {}
             PaymentStage::Cancelling
@@ -85,11 +85,11 @@ impl ApplyContext<'_> {
             payment.fail(stage, PaymentError::CaptureFailed(code.clone()))
         });
         let reservation = self.shard.reservations.at(slot);
-        let (id, order, product) = (reservation.id, reservation.order, reservation.product);
+        let (id, order, product) = (reservation.id, reservation.order_slot, reservation.product_slot);
         if order != NO_SLOT {
-            let restocked = self.restock_remaining_units(order);
-            let is_restocked = self.freeze_on_violation(product, restocked).is_ok();
-            let mut refunds = self.shard.pending_tasks.open_refunds(id).collect::<Vec<_>>();
+            let restock_result = self.restock_remaining_units(order);
+            let is_restocked = self.freeze_on_violation(product, restock_result).is_ok();
+            let mut refunds = self.shard.pending_payment_tasks.open_refunds(id).collect::<Vec<_>>();
             // Sort by id so that all replicas fail the refunds in the same sequence. Storage slots can differ
             // between replicas.
             refunds.sort_unstable_by_key(|&refund| self.shard.refunds.at(refund).id);
@@ -107,12 +107,18 @@ impl ApplyContext<'_> {
         self.extend_retention(slot);
     }
 
-    fn set_capture_status(&mut self, slot: StorageSlot, capture: CaptureStatus, uncaptured: u64) {
-        let order = self.shard.reservations.at(slot).order;
+    fn set_capture_status(
+        &mut self,
+        slot: StorageSlot,
+        capture_status: CaptureStatus,
+        uncaptured_amount: u64,
+    ) {
+        let order = self.shard.reservations.at(slot).order_slot;
         if order == NO_SLOT {
             return;
         }
-        self.shard.change_provider_payment(order, |payment| payment.set_capture(capture, uncaptured));
+        self.shard
+            .change_provider_payment(order, |payment| payment.set_capture(capture_status, uncaptured_amount));
         self.emit_order_event(order);
     }
 }

@@ -12,16 +12,16 @@ impl ApplyContext<'_> {
         &mut self,
         slot: StorageSlot,
         attempt: u8,
-        refund: &ProviderRefundId,
+        refund_id: &ProviderRefundId,
     ) -> TransitionResult {
         let payment = self.payment_attempt(slot, attempt)?;
         if payment.stage != PaymentStage::Compensating
-            || payment.compensating_refund_id.as_ref().is_some_and(|recorded| recorded != refund)
+            || payment.compensating_refund_id.as_ref().is_some_and(|recorded| recorded != refund_id)
         {
             return Err(InvalidTransition);
         }
         self.change_payment_attempt(slot, attempt, |payment| {
-            payment.compensating_refund_id = Some(refund.clone())
+            payment.compensating_refund_id = Some(refund_id.clone())
         });
         Ok(())
     }

@@ -16,7 +16,7 @@ use super::{InvalidTransition, TransitionResult};
 use crate::shard::context::ApplyContext;
 use crate::state::refund::{ProviderRefund, Refund, RefundOrigin};
 use crate::state::{StorageSlot, hashing};
-use crate::types::limits::DISPUTES_MAX;
+use crate::types::limits::DISPUTES_PER_ORDER_MAX;
 use crate::types::saga::{ObservedPayment, ObservedRefund};
 use crate::types::view::{CaptureStatus, Dispute, DisputeView, RefundStatus};
 use crate::types::{EventPayload, RefundId};
@@ -25,7 +25,7 @@ use crate::types::{EventPayload, RefundId};
 struct RefundUpdate<'a> {
     observed: &'a ObservedRefund,
     /// The existing record of the refund.
-    slot: Option<StorageSlot>,
+    record_slot: Option<StorageSlot>,
     /// A failed record that has the provider id of this refund, although this refund has not failed.
     mislinked_slot: Option<StorageSlot>,
     /// The recorded or the observed status, whichever is later in the order pending, succeeded, failed.
@@ -35,9 +35,9 @@ struct RefundUpdate<'a> {
 impl ApplyContext<'_> {
     /// Requests a read of the order's payment. Does nothing under state machine version 1, which has no
     /// syncs.
-    pub(in crate::shard) fn request_payment_sync(&mut self, order: StorageSlot) {
+    pub(in crate::shard) fn request_payment_sync(&mut self, order_slot: StorageSlot) {
         if self.is_state_machine_v2() {
-            self.shard.change_provider_payment(order, |payment| {
+            self.shard.change_provider_payment(order_slot, |payment| {
                 payment.changes_at_provider_mut().sync_requests.increment()
             });
         }
@@ -47,54 +47,57 @@ impl ApplyContext<'_> {
     /// is the last one made before the read started.
     pub(in crate::shard) fn apply_payment_sync(
         &mut self,
-        slot: StorageSlot,
+        order_slot: StorageSlot,
         payment: &ObservedPayment,
         last_covered_request: u64,
     ) -> TransitionResult {
-        let order = self.shard.orders.at(slot);
+        let order = self.shard.orders.at(order_slot);
         let is_requested = order
             .changes_at_provider()
-            .is_some_and(|changes| changes.sync_requests.is_advanced_by(last_covered_request));
-        let (total, before) = (order.amount, (order.status, order.refunded_amount, order.restocked));
+            .is_some_and(|changes| changes.sync_requests.poll_covers_pending_event(last_covered_request));
+        let (order_total, order_state_before) =
+            (order.amount, (order.status, order.refunded_amount, order.restocked));
         let covers_all_requests =
             order.pending_sync_request().is_some_and(|request| last_covered_request >= request);
-        let paid = payment.captured_amount.min(total);
-        let updates = self.match_refunds(slot, &payment.refunds, covers_all_requests);
+        let captured_amount = payment.captured_amount.min(order_total);
+        let updates = self.match_refunds(order_slot, &payment.refunds, covers_all_requests);
         // Among other checks, reject a read whose refunds add up to more than was captured. The provider
         // never allows that, so the read is out of date: one of its refunds has since failed and been
         // replaced.
         if !is_requested
             || order.capture_status() != CaptureStatus::Captured
-            || paid == 0
-            || self.refunded_amount_after(slot, &updates) > paid
+            || captured_amount == 0
+            || self.refunded_amount_after(order_slot, &updates) > captured_amount
         {
             return Err(InvalidTransition);
         }
-        self.shard.change_provider_payment(slot, |stored_payment| {
+        self.shard.change_provider_payment(order_slot, |stored_payment| {
             let changes_at_provider = stored_payment.changes_at_provider_mut();
-            changes_at_provider.uncaptured_amount = total - paid;
+            changes_at_provider.uncaptured_amount = order_total - captured_amount;
             changes_at_provider.sync_requests.mark_polled(last_covered_request);
         });
         // Apply failures first. Otherwise the order could briefly appear fully refunded, which would wrongly
         // put its units back on sale.
-        let (failures, others): (Vec<_>, Vec<_>) =
+        let (failures, other_updates): (Vec<_>, Vec<_>) =
             updates.iter().partition(|update| update.status == RefundStatus::Failed);
-        let is_unrecorded = |update: &&RefundUpdate<'_>| {
-            update.slot.is_some_and(|slot| self.shard.refunds.at(slot).status() != RefundStatus::Failed)
+        let is_new_failure = |update: &&RefundUpdate<'_>| {
+            update
+                .record_slot
+                .is_some_and(|slot| self.shard.refunds.at(slot).status() != RefundStatus::Failed)
         };
-        if !covers_all_requests && failures.iter().any(is_unrecorded) {
+        if !covers_all_requests && failures.iter().any(is_new_failure) {
             // Every newly recorded failure must be followed by another read. A sync is already pending, but
             // its read may have finished before these refunds failed, so request a new one.
-            self.request_payment_sync(slot);
+            self.request_payment_sync(order_slot);
         }
-        failures.into_iter().chain(others).for_each(|update| self.update_refund(slot, update));
-        self.shard.change_order(slot, |order| order.set_refunded(order.refunded_amount));
-        self.restock_if_due(slot);
-        let order = self.shard.orders.at(slot);
-        if (order.status, order.refunded_amount, order.restocked) != before {
-            self.emit_order_event(slot);
+        failures.into_iter().chain(other_updates).for_each(|update| self.update_refund(order_slot, update));
+        self.shard.change_order(order_slot, |order| order.set_refunded_amount(order.refunded_amount));
+        self.restock_if_due(order_slot);
+        let order = self.shard.orders.at(order_slot);
+        if (order.status, order.refunded_amount, order.restocked) != order_state_before {
+            self.emit_order_event(order_slot);
         }
-        payment.disputes.iter().for_each(|dispute| self.update_dispute(slot, dispute));
+        payment.disputes.iter().for_each(|dispute| self.update_dispute(order_slot, dispute));
         Ok(())
     }
 
@@ -103,16 +106,16 @@ impl ApplyContext<'_> {
     /// started after the latest sync request, and thus after every recorded failure.
     fn match_refunds<'a>(
         &self,
-        order: StorageSlot,
+        order_slot: StorageSlot,
         observed: &'a [ObservedRefund],
         covers_all_requests: bool,
     ) -> Vec<RefundUpdate<'a>> {
         let (mut by_provider_id, mut unlinked_by_refund_id) = (BTreeMap::new(), BTreeMap::new());
-        for slot in self.shard.refunds.iter_for_order(order, None) {
+        for slot in self.shard.refunds.iter_for_order(order_slot, None) {
             let refund = self.shard.refunds.at(slot);
-            if let Some(id) = refund.provider.as_ref().and_then(|provider| provider.id.as_ref()) {
+            if let Some(id) = refund.provider_refund.as_ref().and_then(|provider| provider.id.as_ref()) {
                 by_provider_id.insert(id, slot);
-            } else if !refund.is_refused() {
+            } else if !refund.failed_before_creation() {
                 unlinked_by_refund_id.insert(refund.id, slot);
             }
         }
@@ -130,35 +133,37 @@ impl ApplyContext<'_> {
                     && refund.status() == RefundStatus::Failed
                     && refund.origin() != RefundOrigin::AtProvider
             });
-            let slot = slot.filter(|_| mislinked_slot.is_none());
-            let status = match (slot.map(|slot| self.shard.refunds.at(slot).status()), observed.status) {
+            let record_slot = slot.filter(|_| mislinked_slot.is_none());
+            let status = match (record_slot.map(|slot| self.shard.refunds.at(slot).status()), observed.status)
+            {
                 (Some(recorded @ RefundStatus::Failed), _) | (Some(recorded), RefundStatus::Pending) => {
                     recorded
                 }
                 (_, observed) => observed,
             };
-            RefundUpdate { observed, slot, mislinked_slot, status }
+            RefundUpdate { observed, record_slot, mislinked_slot, status }
         };
         distinct.map(update).collect()
     }
 
     /// Returns the order's refunded amount once `updates` are applied.
-    fn refunded_amount_after(&self, order: StorageSlot, updates: &[RefundUpdate<'_>]) -> u64 {
-        let recorded = updates.iter().filter_map(|update| Some(self.shard.refunds.at(update.slot?)));
-        let replaced =
+    fn refunded_amount_after(&self, order_slot: StorageSlot, updates: &[RefundUpdate<'_>]) -> u64 {
+        let recorded = updates.iter().filter_map(|update| Some(self.shard.refunds.at(update.record_slot?)));
+        let replaced_amounts =
             recorded.filter(|refund| refund.status() == RefundStatus::Succeeded).map(|refund| refund.amount);
         let succeeded = updates.iter().filter(|update| update.status == RefundStatus::Succeeded);
-        let others = replaced.fold(self.shard.orders.at(order).refunded_amount, u64::saturating_sub);
-        succeeded.map(|update| update.observed.amount).fold(others, u64::saturating_add)
+        let unaffected_amount =
+            replaced_amounts.fold(self.shard.orders.at(order_slot).refunded_amount, u64::saturating_sub);
+        succeeded.map(|update| update.observed.amount).fold(unaffected_amount, u64::saturating_add)
     }
 
-    fn update_refund(&mut self, order: StorageSlot, update: &RefundUpdate<'_>) {
-        let &RefundUpdate { observed, slot, mislinked_slot, status } = update;
+    fn update_refund(&mut self, order_slot: StorageSlot, update: &RefundUpdate<'_>) {
+        let &RefundUpdate { observed, record_slot, mislinked_slot, status } = update;
         if let Some(failed) = mislinked_slot {
             self.change_provider_refund(failed, |refund| refund.id = None);
         }
-        let is_new = slot.is_none();
-        let slot = slot.unwrap_or_else(|| self.add_refund_made_at_provider(order, observed));
+        let is_new = record_slot.is_none();
+        let slot = record_slot.unwrap_or_else(|| self.add_refund_made_at_provider(order_slot, observed));
         let refund = self.shard.refunds.at(slot);
         let (old_status, is_resized) = (refund.status(), refund.amount != observed.amount);
         self.change_provider_refund(slot, |refund| refund.id = Some(observed.id.clone()));
@@ -178,26 +183,37 @@ impl ApplyContext<'_> {
 
     /// Adds a pending record for a refund that was made at the provider. The record's id is derived from the
     /// provider's refund id, because a replicated state machine cannot use randomness.
-    fn add_refund_made_at_provider(&mut self, order: StorageSlot, observed: &ObservedRefund) -> StorageSlot {
+    fn add_refund_made_at_provider(
+        &mut self,
+        order_slot: StorageSlot,
+        observed: &ObservedRefund,
+    ) -> StorageSlot {
         let (created_at, amount) = (self.now(), observed.amount);
-        let hash = hashing::hash_text(&self.shard.secret.unwrap_or_default(), &observed.id);
+        let hash = hashing::hash_text(&self.shard.hash_key.unwrap_or_default(), &observed.id);
         let mut ids =
             (0..).map(|offset| RefundId::new(self.shard.id, created_at.0, hash.wrapping_add(offset)));
         let id = ids.find(|&id| self.shard.refunds.find(id).is_none()).unwrap_or_default();
-        self.shard.change_provider_payment(order, |payment| {
+        self.shard.change_provider_payment(order_slot, |payment| {
             payment.pending_refund_amount = payment.pending_refund_amount.saturating_add(amount)
         });
-        let provider = Some(Box::new(ProviderRefund::new(RefundOrigin::AtProvider)));
-        self.shard.add_refund(Refund { id, created_at, amount, order, wants_restock: false, provider })
+        let provider_refund = Some(Box::new(ProviderRefund::new(RefundOrigin::AtProvider)));
+        self.shard.add_refund(Refund {
+            id,
+            created_at,
+            amount,
+            order: order_slot,
+            wants_restock: false,
+            provider_refund,
+        })
     }
 
-    fn update_dispute(&mut self, order: StorageSlot, dispute: &Dispute) {
-        let disputes = self.shard.orders.at(order).disputes();
+    fn update_dispute(&mut self, order_slot: StorageSlot, dispute: &Dispute) {
+        let disputes = self.shard.orders.at(order_slot).disputes();
         let index = disputes.iter().position(|known| known.id == dispute.id).unwrap_or(disputes.len());
-        if disputes.get(index) == Some(dispute) || index >= DISPUTES_MAX {
+        if disputes.get(index) == Some(dispute) || index >= DISPUTES_PER_ORDER_MAX {
             return;
         }
-        self.shard.change_provider_payment(order, |payment| {
+        self.shard.change_provider_payment(order_slot, |payment| {
             let disputes = &mut payment.changes_at_provider_mut().disputes;
             match disputes.get_mut(index) {
                 Some(known) => *known = dispute.clone(),
@@ -207,7 +223,7 @@ impl ApplyContext<'_> {
         self.emit(|shard| {
             EventPayload::Dispute(Box::new(DisputeView {
                 dispute: dispute.clone(),
-                order: shard.order_view(order),
+                order: shard.order_view(order_slot),
             }))
         });
     }

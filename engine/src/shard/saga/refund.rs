@@ -18,35 +18,42 @@ impl ApplyContext<'_> {
     /// Applies a provider call's result to a refund. Refuses the result until the payment is captured.
     pub(in crate::shard) fn apply_refund_report(
         &mut self,
-        slot: StorageSlot,
+        refund_slot: StorageSlot,
         report: &PaymentTaskReport,
     ) -> TransitionResult {
-        let order = self.shard.orders.at(self.shard.refunds.at(slot).order);
-        if order.provider_payment.as_ref().is_none_or(|payment| payment.capture != CaptureStatus::Captured) {
+        let order = self.shard.orders.at(self.shard.refunds.at(refund_slot).order);
+        if order
+            .provider_payment
+            .as_ref()
+            .is_none_or(|payment| payment.capture_status != CaptureStatus::Captured)
+        {
             return Err(InvalidTransition);
         }
         match &report.result {
-            ProviderResult::RefundCreated(_, id) => self.on_refund_created(slot, id)?,
-            ProviderResult::RefundSucceeded(_) => self.on_refund_succeeded(slot)?,
-            ProviderResult::RefundFailed(_, code) => self.on_refund_failed(slot, code)?,
-            ProviderResult::RefundReduced(_, amount) => self.on_refund_reduced(slot, *amount)?,
+            ProviderResult::RefundCreated(_, id) => self.on_refund_created(refund_slot, id)?,
+            ProviderResult::RefundSucceeded(_) => self.on_refund_succeeded(refund_slot)?,
+            ProviderResult::RefundFailed(_, code) => self.on_refund_failed(refund_slot, code)?,
+            ProviderResult::RefundReduced(_, amount) => self.on_refund_reduced(refund_slot, *amount)?,
             ProviderResult::RefundUnchanged(_) => {}
             _ => return Err(InvalidTransition),
         }
-        self.change_provider_refund(slot, |refund| refund.event_counter.mark_polled(report.last_seen_event));
+        self.change_provider_refund(refund_slot, |refund| {
+            refund.event_counter.mark_polled(report.last_seen_event)
+        });
         Ok(())
     }
 
-    fn on_refund_created(&mut self, slot: StorageSlot, id: &ProviderRefundId) -> TransitionResult {
-        let provider_refund = self.shard.refunds.at(slot).provider.as_ref().ok_or(InvalidTransition)?;
+    fn on_refund_created(&mut self, refund_slot: StorageSlot, id: &ProviderRefundId) -> TransitionResult {
+        let provider_refund =
+            self.shard.refunds.at(refund_slot).provider_refund.as_ref().ok_or(InvalidTransition)?;
         match &provider_refund.id {
             Some(recorded_id) if recorded_id == id => Ok(()),
             None if provider_refund.status == RefundStatus::Pending => {
-                self.change_provider_refund(slot, |refund| refund.id = Some(id.clone()));
+                self.change_provider_refund(refund_slot, |refund| refund.id = Some(id.clone()));
                 // If the refund's amount was lowered, an earlier Raft leader may already have sent the
                 // original amount to the provider. Reread the payment from the provider to learn the real
                 // amount.
-                let refund = self.shard.refunds.at(slot);
+                let refund = self.shard.refunds.at(refund_slot);
                 if refund.is_reduced() {
                     self.request_payment_sync(refund.order);
                 }
@@ -58,59 +65,61 @@ impl ApplyContext<'_> {
 
     /// Records that a refund succeeded. Refuses a success that is reported after a failure: a failure is
     /// final at the provider, so such a report is stale.
-    fn on_refund_succeeded(&mut self, slot: StorageSlot) -> TransitionResult {
-        let refund = self.shard.refunds.at(slot);
-        let order = refund.order;
+    fn on_refund_succeeded(&mut self, refund_slot: StorageSlot) -> TransitionResult {
+        let refund = self.shard.refunds.at(refund_slot);
+        let order_slot = refund.order;
         match refund.status() {
             RefundStatus::Succeeded => return Ok(()),
             RefundStatus::Failed => return Err(InvalidTransition),
             RefundStatus::Pending => {}
         }
-        self.finish_refund(slot, RefundStatus::Succeeded, None);
-        self.emit_order_event(order);
-        let (refunded, paid) =
-            (self.shard.orders.at(order).refunded_amount, self.shard.orders.at(order).paid_amount());
+        self.finish_refund(refund_slot, RefundStatus::Succeeded, None);
+        self.emit_order_event(order_slot);
+        let (refunded, paid) = (
+            self.shard.orders.at(order_slot).refunded_amount,
+            self.shard.orders.at(order_slot).paid_amount(),
+        );
         if refunded > paid {
             // The provider never refunds more than was paid, so another refund that is recorded as succeeded
             // must have failed since. Reread the payment to find that refund.
-            self.request_payment_sync(order);
+            self.request_payment_sync(order_slot);
         }
         Ok(())
     }
 
     /// Records that a refund failed. Even a succeeded refund can fail, if the bank returns it. Units that
     /// were already restocked stay on sale.
-    fn on_refund_failed(&mut self, slot: StorageSlot, code: &DeclineCode) -> TransitionResult {
-        let refund = self.shard.refunds.at(slot);
-        let (order, status) = (refund.order, refund.status());
+    fn on_refund_failed(&mut self, refund_slot: StorageSlot, code: &DeclineCode) -> TransitionResult {
+        let refund = self.shard.refunds.at(refund_slot);
+        let (order_slot, status) = (refund.order, refund.status());
         if status == RefundStatus::Failed {
             return Ok(());
         }
-        self.finish_refund(slot, RefundStatus::Failed, Some(code));
+        self.finish_refund(refund_slot, RefundStatus::Failed, Some(code));
         if status == RefundStatus::Succeeded {
-            self.emit_order_event(order);
+            self.emit_order_event(order_slot);
         }
         // The operator asked for a restock, but the order was already fully refunded at the provider. Keep
         // the request, so that the order is restocked once that full refund is read from the provider.
         if self.is_state_machine_v2()
-            && self.shard.refunds.at(slot).wants_restock
+            && self.shard.refunds.at(refund_slot).wants_restock
             && **code == *ALREADY_REFUNDED_CODE
         {
-            self.shard.change_provider_payment(order, |payment| payment.wants_restock = true);
+            self.shard.change_provider_payment(order_slot, |payment| payment.wants_restock = true);
         }
         // Reread the payment for two reasons. The provider usually refuses because of a refund or dispute
         // that is not recorded yet. Also, the refund may exist after all: this refusal may answer an earlier
         // Raft leader's request, and a later request may have succeeded.
-        self.request_payment_sync(order);
+        self.request_payment_sync(order_slot);
         Ok(())
     }
 
     /// Lowers a refund to `amount`. This happens when the operator asked to refund everything that remains,
     /// and the provider has less left than the shard had recorded.
-    fn on_refund_reduced(&mut self, slot: StorageSlot, amount: u64) -> TransitionResult {
-        let refund = self.shard.refunds.at(slot);
+    fn on_refund_reduced(&mut self, refund_slot: StorageSlot, amount: u64) -> TransitionResult {
+        let refund = self.shard.refunds.at(refund_slot);
         let is_unsent = refund
-            .provider
+            .provider_refund
             .as_ref()
             .is_some_and(|provider| provider.status == RefundStatus::Pending && provider.id.is_none());
         let is_remainder = matches!(refund.origin(), RefundOrigin::Remainder(_));
@@ -118,24 +127,24 @@ impl ApplyContext<'_> {
             return Err(InvalidTransition);
         }
         self.request_payment_sync(refund.order);
-        self.set_refund_amount(slot, amount);
-        self.emit_refund_event(slot);
+        self.set_refund_amount(refund_slot, amount);
+        self.emit_refund_event(refund_slot);
         Ok(())
     }
 
     /// Changes a refund's amount and the order's totals.
-    pub(super) fn set_refund_amount(&mut self, slot: StorageSlot, amount: u64) {
-        let refund = self.shard.refunds.at(slot);
-        let (order, old_amount, status) = (refund.order, refund.amount, refund.status());
+    pub(super) fn set_refund_amount(&mut self, refund_slot: StorageSlot, amount: u64) {
+        let refund = self.shard.refunds.at(refund_slot);
+        let (order_slot, old_amount, status) = (refund.order, refund.amount, refund.status());
         let adjust = |sum: u64| sum.saturating_sub(old_amount).saturating_add(amount);
-        self.shard.change_refund(slot, |refund| refund.amount = amount);
+        self.shard.change_refund(refund_slot, |refund| refund.amount = amount);
         match status {
-            RefundStatus::Pending => self.shard.change_provider_payment(order, |payment| {
+            RefundStatus::Pending => self.shard.change_provider_payment(order_slot, |payment| {
                 payment.pending_refund_amount = adjust(payment.pending_refund_amount)
             }),
-            RefundStatus::Succeeded => {
-                self.shard.change_order(order, |order| order.set_refunded(adjust(order.refunded_amount)))
-            }
+            RefundStatus::Succeeded => self
+                .shard
+                .change_order(order_slot, |order| order.set_refunded_amount(adjust(order.refunded_amount))),
             RefundStatus::Failed => {}
         }
     }
@@ -143,59 +152,61 @@ impl ApplyContext<'_> {
     /// Sets or reverses a refund's final status and updates the order. The caller emits the order event.
     pub(super) fn finish_refund(
         &mut self,
-        slot: StorageSlot,
+        refund_slot: StorageSlot,
         status: RefundStatus,
         error: Option<&DeclineCode>,
     ) {
-        let refund = self.shard.refunds.at(slot);
-        let (order, amount, old_status) = (refund.order, refund.amount, refund.status());
+        let refund = self.shard.refunds.at(refund_slot);
+        let (order_slot, amount, old_status) = (refund.order, refund.amount, refund.status());
         let has_succeeded = status == RefundStatus::Succeeded;
         let wants_restock = refund.wants_restock && has_succeeded;
-        self.change_provider_refund(slot, |refund| {
+        self.change_provider_refund(refund_slot, |refund| {
             refund.status = status;
             refund.error = error.cloned();
         });
-        self.shard.change_order(order, |order| {
+        self.shard.change_order(order_slot, |order| {
             if let (RefundStatus::Pending, Some(payment)) = (old_status, &mut order.provider_payment) {
                 payment.pending_refund_amount = payment.pending_refund_amount.saturating_sub(amount);
             }
             order.provider_payment.iter_mut().for_each(|payment| payment.wants_restock |= wants_restock);
             match (old_status, status) {
                 (_, RefundStatus::Succeeded) => {
-                    order.set_refunded(order.refunded_amount.saturating_add(amount))
+                    order.set_refunded_amount(order.refunded_amount.saturating_add(amount))
                 }
                 (RefundStatus::Succeeded, _) => {
-                    order.set_refunded(order.refunded_amount.saturating_sub(amount))
+                    order.set_refunded_amount(order.refunded_amount.saturating_sub(amount))
                 }
                 _ => {}
             }
         });
         if has_succeeded {
-            self.restock_if_due(order);
+            self.restock_if_due(order_slot);
         }
-        self.emit_refund_event(slot);
+        self.emit_refund_event(refund_slot);
     }
 
     pub(in crate::shard) fn change_provider_refund(
         &mut self,
-        slot: StorageSlot,
+        refund_slot: StorageSlot,
         change: impl FnMut(&mut ProviderRefund),
     ) {
-        self.shard.change_refund(slot, |refund| refund.provider.as_deref_mut().into_iter().for_each(change));
+        self.shard.change_refund(refund_slot, |refund| {
+            refund.provider_refund.as_deref_mut().into_iter().for_each(change)
+        });
     }
 
     /// Restocks an order if it is fully refunded and one of its refunds asked for a restock. If the stock
     /// counts are inconsistent, freezes the product (takes it off sale) and leaves the units sold.
-    pub(super) fn restock_if_due(&mut self, slot: StorageSlot) {
-        let order = self.shard.orders.at(slot);
+    pub(super) fn restock_if_due(&mut self, order_slot: StorageSlot) {
+        let order = self.shard.orders.at(order_slot);
         let is_restock_requested =
             order.provider_payment.as_ref().is_some_and(|payment| payment.wants_restock);
         if !is_restock_requested || order.restocked || order.refunded_amount < order.paid_amount() {
             return;
         }
-        let product = order.product;
-        let result = self.restock_remaining_units(slot);
-        let is_restocked = self.freeze_on_violation(product, result).is_ok();
-        self.shard.change_order(slot, |order| order.restocked = is_restocked);
+        let product_slot = order.product;
+        let result = self.restock_remaining_units(order_slot);
+        let is_restocked = self.freeze_on_violation(product_slot, result).is_ok();
+        self.shard.change_order(order_slot, |order| order.restocked = is_restocked);
     }
 }

@@ -1,7 +1,7 @@
 //! Derives the pending payment tasks (calls to the payment provider) from a shard's state. A saga records one
 //! reservation's payment attempts, and counts as open while it has a task.
 
-use crate::codec::Extension;
+use crate::codec::AddedField;
 use crate::shard::Shard;
 use crate::state::StorageSlot;
 use crate::state::order::Order;
@@ -16,27 +16,30 @@ impl Shard {
     /// Iterates over the tasks of the open sagas in reservation id order, starting after `after`. A new
     /// leader loads them page by page. Cost: O(log sagas + items read).
     pub fn payment_tasks(&self, after: Option<ReservationId>) -> impl Iterator<Item = SagaTasks> {
-        self.pending_tasks.open_reservations(after).map(|reservation| self.payment_tasks_of(reservation))
+        self.pending_payment_tasks
+            .reservations_with_tasks(after)
+            .map(|reservation| self.payment_tasks_of(reservation))
     }
 
     /// Returns the pending tasks of a reservation and its order. An unknown reservation has none.
     pub fn payment_tasks_of(&self, reservation: ReservationId) -> SagaTasks {
         let saga = self.sagas.find(reservation).zip(self.reservations.find(reservation));
         let payment_tasks = saga.into_iter().flat_map(|(saga, slot)| {
-            let numbered = saga.numbered_attempts();
-            numbered.filter_map(move |(attempt, payment)| {
+            let numbered_attempts = saga.numbered_attempts();
+            numbered_attempts.filter_map(move |(attempt, payment)| {
                 self.payment_task(self.reservations.at(slot), attempt, payment)
             })
         });
-        let mut refunds = self.pending_tasks.open_refunds(reservation).collect::<Vec<_>>();
-        refunds.sort_unstable_by_key(|&slot| (self.refunds.at(slot).created_at, self.refunds.at(slot).id));
+        let mut refund_slots = self.pending_payment_tasks.open_refunds(reservation).collect::<Vec<_>>();
+        refund_slots
+            .sort_unstable_by_key(|&slot| (self.refunds.at(slot).created_at, self.refunds.at(slot).id));
         let mut orders = self
-            .pending_tasks
+            .pending_payment_tasks
             .orders_to_sync(reservation)
             .map(|slot| self.orders.at(slot))
             .collect::<Vec<_>>();
         orders.sort_unstable_by_key(|order| order.id);
-        let refund_tasks = refunds.into_iter().filter_map(|slot| self.refund_task(slot));
+        let refund_tasks = refund_slots.into_iter().filter_map(|slot| self.refund_task(slot));
         let sync_tasks = orders.into_iter().filter_map(|order| self.sync_task(order));
         SagaTasks { reservation, tasks: payment_tasks.chain(refund_tasks).chain(sync_tasks).collect() }
     }
@@ -47,14 +50,14 @@ impl Shard {
     /// Every replica must call this after it applies a batch, even a follower. Each replica keeps its own set
     /// of changed sagas, which otherwise grows by one id per saga.
     pub fn take_changed_tasks(&mut self) -> Vec<SagaTasks> {
-        let changed = self.pending_tasks.take_changed();
+        let changed = self.pending_payment_tasks.take_changed();
         changed.into_iter().map(|reservation| self.payment_tasks_of(reservation)).collect()
     }
 
     /// Counts the payments and refunds that need an operator's attention, in O(1).
     pub fn alarms(&self) -> AlarmCounts {
         AlarmCounts {
-            disputed: Extension(self.orders.disputed_count()),
+            disputed: AddedField(self.orders.disputed_count()),
             refund_returned: self.orders.failed_refund_after_restock_count(),
             ..self.sagas.alarms()
         }
@@ -63,17 +66,18 @@ impl Shard {
     fn payment_task(
         &self,
         reservation: &Reservation,
-        attempt: u8,
+        attempt_number: u8,
         payment: &PaymentAttempt,
     ) -> Option<PaymentTask> {
         let release_by = reservation.release_by();
         let (step, deadline) = match &payment.stage {
             PaymentStage::Queued => (PaymentTaskStep::Start, release_by),
-            PaymentStage::Started => {
-                (PaymentTaskStep::Create { method: payment.method.clone()? }, payment.pay_by(release_by))
-            }
+            PaymentStage::Started => (
+                PaymentTaskStep::Create { method: payment.payment_method.clone()? },
+                payment.pay_by(release_by),
+            ),
             PaymentStage::Created => {
-                let (intent, method) = (payment.intent.clone()?, payment.method.clone()?);
+                let (intent, method) = (payment.intent.clone()?, payment.payment_method.clone()?);
                 let return_url = payment.return_url.clone();
                 (PaymentTaskStep::Confirm { intent, method, return_url }, payment.pay_by(release_by))
             }
@@ -109,18 +113,18 @@ impl Shard {
         };
         Some(PaymentTask {
             reservation: reservation.id,
-            attempt,
+            attempt: attempt_number,
             account: payment.account.clone(),
-            product: self.products.at(reservation.product).id.clone(),
-            buyer: self.buyers.id(reservation.buyer).clone(),
+            product: self.products.at(reservation.product_slot).id.clone(),
+            buyer: self.buyers.id(reservation.buyer_slot).clone(),
             price: Money {
-                amount: payment.terms.amount.unwrap_or(reservation.amount),
+                amount: payment.settings.amount.unwrap_or(reservation.amount),
                 ..reservation.price()
             },
             step_started_at: payment.step_started_at,
             deadline,
             pending_event: payment.event_counter.pending_event(),
-            intent_options: payment.terms.intent_options.clone(),
+            intent_options: payment.settings.intent_options.clone(),
             step,
         })
     }
@@ -130,7 +134,7 @@ impl Shard {
     fn refund_task(&self, slot: StorageSlot) -> Option<PaymentTask> {
         let refund = self.refunds.at(slot);
         let order = self.orders.at(refund.order);
-        let (provider_state, payment) = (refund.provider.as_ref()?, order.provider_payment.as_ref()?);
+        let (provider_state, payment) = (refund.provider_refund.as_ref()?, order.provider_payment.as_ref()?);
 
         let deadline = refund.open_until().filter(|until| self.now < *until)?;
         let (intent, amount, provider_refund) =
@@ -161,11 +165,13 @@ impl Shard {
 
     /// Builds a task for an order's payment, with no deadline. Returns `None` until the payment is captured.
     fn order_task(&self, order: &Order, step: PaymentTaskStep) -> Option<PaymentTask> {
-        let payment =
-            order.provider_payment.as_ref().filter(|payment| payment.capture == CaptureStatus::Captured)?;
+        let payment = order
+            .provider_payment
+            .as_ref()
+            .filter(|payment| payment.capture_status == CaptureStatus::Captured)?;
         Some(PaymentTask {
             reservation: order.reservation,
-            attempt: payment.attempt,
+            attempt: payment.attempt_number,
             account: payment.account.clone(),
             product: self.products.at(order.product).id.clone(),
             buyer: self.buyers.id(order.buyer).clone(),

@@ -14,62 +14,79 @@ impl ApplyContext<'_> {
     pub(in crate::shard) fn on_payment_timer(
         &mut self,
         due_at: UnixMillis,
-        slot: StorageSlot,
-        hold_check: Result<(), InvariantViolation>,
+        reservation_slot: StorageSlot,
+        invariant_check: Result<(), InvariantViolation>,
     ) -> bool {
-        let reservation = self.shard.reservations.at(slot);
+        let reservation = self.shard.reservations.at(reservation_slot);
         let release_by = reservation.release_by();
         let saga = self.shard.sagas.find(reservation.id);
-        let Some(attempt) =
+        let Some(attempt_number) =
             saga.map(Saga::last_attempt_number).filter(|_| reservation.status == ReservationStatus::Paying)
         else {
             return false;
         };
         if due_at >= release_by {
-            self.change_and_rearm(slot, attempt, |payment| time_out(payment, PaymentStage::Unsettled));
-            self.expire_hold(slot, hold_check);
+            self.change_attempt_and_rearm_timer(reservation_slot, attempt_number, |payment| {
+                mark_timed_out(payment, PaymentStage::Unsettled)
+            });
+            self.expire_hold(reservation_slot, invariant_check);
             return true;
         }
-        self.change_and_rearm(slot, attempt, |payment| time_out(payment, PaymentStage::Cancelling));
-        if let Err(InvariantViolation) = hold_check {
-            self.freeze_product(self.shard.reservations.at(slot).product);
+        self.change_attempt_and_rearm_timer(reservation_slot, attempt_number, |payment| {
+            mark_timed_out(payment, PaymentStage::Cancelling)
+        });
+        if let Err(InvariantViolation) = invariant_check {
+            self.freeze_product(self.shard.reservations.at(reservation_slot).product_slot);
         }
-        let is_closed =
-            self.payment_attempt(slot, attempt).is_ok_and(|payment| payment.stage == PaymentStage::Closed);
+        let is_closed = self
+            .payment_attempt(reservation_slot, attempt_number)
+            .is_ok_and(|payment| payment.stage == PaymentStage::Closed);
         if is_closed {
-            self.revert_to_held_or_expire(slot, attempt)
+            self.revert_to_held_or_expire(reservation_slot, attempt_number)
         } else {
-            self.emit_reservation_event(slot)
+            self.emit_reservation_event(reservation_slot)
         }
         true
     }
 
     /// Starts cancelling a payment that the provider still showed as unauthorized after `pay_by`. The
     /// reservation's timer would also cancel it, but may fire later, to leave time to ask the provider.
-    pub(super) fn on_timeout_reported(&mut self, slot: StorageSlot, attempt: u8) -> TransitionResult {
-        let payment = self.payment_attempt(slot, attempt)?;
-        let is_overdue = self.now() >= payment.pay_by(self.shard.reservations.at(slot).release_by());
+    pub(super) fn on_timeout_reported(
+        &mut self,
+        reservation_slot: StorageSlot,
+        attempt_number: u8,
+    ) -> TransitionResult {
+        let payment = self.payment_attempt(reservation_slot, attempt_number)?;
+        let is_overdue =
+            self.now() >= payment.pay_by(self.shard.reservations.at(reservation_slot).release_by());
         if !is_overdue || !payment.can_be_authorized() || payment.intent.is_none() {
             return Err(InvalidTransition);
         }
-        self.change_payment_attempt(slot, attempt, |payment| time_out(payment, PaymentStage::Cancelling));
+        self.change_payment_attempt(reservation_slot, attempt_number, |payment| {
+            mark_timed_out(payment, PaymentStage::Cancelling)
+        });
         Ok(())
     }
 
-    fn change_and_rearm(&mut self, slot: StorageSlot, attempt: u8, change: impl FnOnce(&mut PaymentAttempt)) {
-        self.change_payment_attempt(slot, attempt, change);
+    fn change_attempt_and_rearm_timer(
+        &mut self,
+        reservation_slot: StorageSlot,
+        attempt_number: u8,
+        change: impl FnOnce(&mut PaymentAttempt),
+    ) {
+        self.change_payment_attempt(reservation_slot, attempt_number, change);
         // The reservation needs a timer again, but `change_payment_attempt` arms one only if the deadline
         // moved. Disarm first, so that the timer is never armed twice.
-        if let Some(deadline) = self.shard.reservation_deadline(slot) {
-            self.shard.timers.disarm(deadline, slot);
-            self.shard.timers.arm(deadline, slot);
+        if let Some(deadline) = self.shard.reservation_deadline(reservation_slot) {
+            self.shard.timers.disarm(deadline, reservation_slot);
+            self.shard.timers.arm(deadline, reservation_slot);
         }
     }
 }
 
 /// Moves a payment attempt to `cleanup_stage` if it can still be authorized or is being cancelled. An attempt
 /// without a Stripe PaymentIntent has nothing to cancel, so it is closed instead.
-fn time_out(payment: &mut PaymentAttempt, cleanup_stage: PaymentStage) {
+fn mark_timed_out(payment: &mut PaymentAttempt, cleanup_stage: PaymentStage) {
     if payment.can_be_authorized() {
         let stage = if payment.intent.is_some() { cleanup_stage } else { PaymentStage::Closed };
         payment.fail(stage, PaymentError::TimedOut);

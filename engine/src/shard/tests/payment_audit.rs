@@ -26,16 +26,16 @@ fn set_stage(shard: &mut Shard, reservation_number: u64, stage: PaymentStage) {
         .expect("the saga exists");
 }
 
-/// Corrupts the shard and asserts that the audit reports exactly `expected` for reservation `number`.
-fn assert_mismatches(corrupt: impl FnOnce(&mut Shard), number: u64, expected: &[MismatchKind]) {
+/// Corrupts the shard and asserts that the audit reports exactly `expected` for reservation `reservation_number`.
+fn assert_mismatches(corrupt: impl FnOnce(&mut Shard), reservation_number: u64, expected: &[MismatchKind]) {
     let mut shard = provider_payment_shard();
     assert!(audit(&shard).is_consistent(), "{:?}", audit(&shard));
     corrupt(&mut shard);
     let result = audit(&shard);
     assert!(!result.is_consistent());
     // Reservations 1 and 2 have no order yet.
-    let order = (number > 2).then(|| order_id(number));
-    let mismatch = |&kind| PaymentMismatch { reservation: reservation_id(number), order, kind };
+    let order = (reservation_number > 2).then(|| order_id(reservation_number));
+    let mismatch = |&kind| PaymentMismatch { reservation: reservation_id(reservation_number), order, kind };
     assert_eq!(result.mismatches.items, expected.iter().map(mismatch).collect::<Vec<_>>());
     assert_eq!(result.mismatches.count, expected.len() as u64);
     let other_product = parse_text("other");
@@ -109,7 +109,8 @@ fn detects_active_order_with_failed_capture() {
     let fail_capture = |shard: &mut Shard| {
         set_stage(shard, 3, PaymentStage::Unsettled);
         change_order(shard, 3, |order| {
-            order.provider_payment.as_mut().expect("the order has a charge").capture = CaptureStatus::Failed
+            order.provider_payment.as_mut().expect("the order has a charge").capture_status =
+                CaptureStatus::Failed
         });
     };
     assert_mismatches(fail_capture, 3, &[MismatchKind::ActiveButCaptureFailed]);
@@ -125,7 +126,7 @@ fn detects_over_refund() {
 }
 
 #[test]
-fn over_refund_is_tolerated_only_until_the_payment_is_read_again() {
+fn over_refund_is_tolerated_only_while_a_payment_sync_is_pending() {
     let over_refund = |shard: &mut Shard, has_pending_sync: bool| {
         change_order(shard, 4, |order| {
             order.refunded_amount = order.amount;
@@ -143,7 +144,7 @@ fn over_refund_is_tolerated_only_until_the_payment_is_read_again() {
 }
 
 #[test]
-fn detects_invalid_returns() {
+fn detects_invalid_returned_unit_count() {
     let expected = [MismatchKind::ReturnedUnits];
     assert_mismatches(
         |shard| change_order(shard, 4, |order| order.returned_units = order.quantity + 1),
@@ -170,7 +171,7 @@ fn detects_refund_sum_mismatch() {
 }
 
 #[test]
-fn external_refunds_are_audited() {
+fn detects_refund_mismatch_on_externally_paid_order() {
     let mut shard = external_payment_shard();
     apply(&mut shard, START_TIME, vec![refund(4)]);
     assert!(audit(&shard).is_consistent(), "{:?}", audit(&shard));
@@ -182,8 +183,8 @@ fn external_refunds_are_audited() {
 #[test]
 fn open_alarm_is_listed_but_not_a_mismatch() {
     let mut shard = provider_payment_shard();
-    let failed = task_report(3, ProviderResult::CaptureFailed(parse_text("expired")));
-    apply(&mut shard, START_TIME, vec![failed]);
+    let capture_failure_report = task_report(3, ProviderResult::CaptureFailed(parse_text("expired")));
+    apply(&mut shard, START_TIME, vec![capture_failure_report]);
     let result = audit(&shard);
     assert!(result.is_consistent());
     assert_eq!(

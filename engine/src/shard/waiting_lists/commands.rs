@@ -1,11 +1,11 @@
 //! Dispatches the commands for the three kinds of waiting list: queues, waitlists and lottery draws. Also
 //! handles a buyer's request to join or leave a list.
 
-use super::{conflict_refusal, draw, mode, queue, waitlist};
+use super::{conflict_refusal, draw, queue, sale_mode, waitlist};
 use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget, OK_NO_RESPONSE};
 use crate::state::StorageSlot;
-use crate::state::waiting_list::{EntryIds, PriorityTier, WaitingListEntry, WaitingListKind};
+use crate::state::waiting_list::{PriorityTier, TicketAndReservation, WaitingListEntry, WaitingListKind};
 use crate::types::waiting_lists::{
     EntryStatus, JoinRequest, WaitingListCommand, WaitingListConflict, WaitingListId, WaitingListName,
 };
@@ -18,13 +18,15 @@ pub(in crate::shard) fn run_command(
     ctx.check_operator_idempotency_key_limit()?;
     ctx.check_idempotency_key_unused()?;
     let product = match command {
-        WaitingListCommand::SetMode { group, mode, force } => mode::set_mode(ctx.shard, group, mode, *force)?,
-        WaitingListCommand::ChangeQueue(group, patch) => mode::change_queue(ctx.shard, group, patch)?,
+        WaitingListCommand::SetMode { group, mode, force } => {
+            sale_mode::set_sale_mode(ctx.shard, group, mode, *force)?
+        }
+        WaitingListCommand::ChangeQueue(group, patch) => sale_mode::change_queue(ctx.shard, group, patch)?,
         WaitingListCommand::Admit { group, buyers, expires_at } => {
             queue::admit_by_operator(ctx, group, buyers, *expires_at)?
         }
         WaitingListCommand::ClearWaitlist(product) => {
-            return waitlist::clear(ctx.shard, product).and(OK_NO_RESPONSE);
+            return waitlist::clear_waitlist(ctx.shard, product).and(OK_NO_RESPONSE);
         }
         WaitingListCommand::Join(buyer, request) => return join(ctx, buyer, request),
         WaitingListCommand::Leave(buyer, name) => return leave(ctx, buyer, name).and(OK_NO_RESPONSE),
@@ -49,7 +51,7 @@ pub(in crate::shard) fn run_command(
 /// What a valid request to join would do.
 pub(super) enum JoinPlan {
     /// Return the buyer's existing entry.
-    Existing(StorageSlot),
+    ExistingEntry(StorageSlot),
     New {
         /// `None` for a waitlist that does not exist yet.
         list: Option<WaitingListId>,
@@ -75,7 +77,7 @@ impl Shard {
     ) -> Option<Result<ShardResponse, Refusal>> {
         match command {
             WaitingListCommand::Join(buyer, request) => match self.plan_join(buyer, request) {
-                Ok(JoinPlan::Existing(slot)) => {
+                Ok(JoinPlan::ExistingEntry(slot)) => {
                     Some(Ok(ShardResponse::Entry(Box::new(self.entry_view(self.waiting_lists.entry(slot))))))
                 }
                 Ok(JoinPlan::New { .. }) => None,
@@ -90,17 +92,17 @@ impl Shard {
         if buyer.is_erased() {
             return Err(Refusal::Invalid(InvalidField::Buyer));
         }
-        let join = match request {
+        let plan = match request {
             JoinRequest::Queue(group) => queue::plan_join(self, group, buyer),
             JoinRequest::Waitlist { product, quantity } => {
                 waitlist::plan_join(self, product, buyer, *quantity)
             }
             JoinRequest::Draw { product, quantity, .. } => draw::plan_join(self, product, buyer, *quantity),
         }?;
-        if let JoinPlan::New { list, .. } = join {
+        if let JoinPlan::New { list, .. } = plan {
             self.check_entry_capacity(list, 1)?;
         }
-        Ok(join)
+        Ok(plan)
     }
 
     fn plan_leave(&self, buyer: &BuyerId, name: &WaitingListName) -> Result<StorageSlot, Refusal> {
@@ -121,7 +123,7 @@ impl Shard {
         buyer: &BuyerId,
         position: EntryPosition,
         (product, quantity): (StorageSlot, u32),
-        ids: Option<Box<EntryIds>>,
+        entry_ids: Option<Box<TicketAndReservation>>,
     ) -> StorageSlot {
         if let Some(ended) = self.find_entry(list, buyer) {
             self.remove_entry(ended);
@@ -139,7 +141,7 @@ impl Shard {
             deadline,
             product,
             quantity,
-            ids,
+            ticket_and_reservation: entry_ids,
         })
     }
 
@@ -154,7 +156,7 @@ impl Shard {
         let entry = self.waiting_lists.entry(slot);
         let is_same = (entry.product, entry.quantity) == (product, quantity);
         if is_same {
-            Ok(JoinPlan::Existing(slot))
+            Ok(JoinPlan::ExistingEntry(slot))
         } else {
             Err(conflict_refusal(WaitingListConflict::EntryExists))
         }
@@ -164,7 +166,7 @@ impl Shard {
 fn join(ctx: &mut ApplyContext<'_>, buyer: &BuyerId, request: &JoinRequest) -> HandlerResult {
     let shard = &mut *ctx.shard;
     let slot = match shard.plan_join(buyer, request)? {
-        JoinPlan::Existing(slot) => slot,
+        JoinPlan::ExistingEntry(slot) => slot,
         JoinPlan::New { list, product, position } => {
             let list = list.unwrap_or_else(|| shard.create_list(product, WaitingListKind::Waitlist));
             let (quantity, ticket) = match *request {
@@ -180,7 +182,7 @@ fn join(ctx: &mut ApplyContext<'_>, buyer: &BuyerId, request: &JoinRequest) -> H
                 JoinRequest::Waitlist { quantity, .. } => (quantity, None),
                 JoinRequest::Draw { quantity, ticket, .. } => (quantity, Some(ticket)),
             };
-            let ids = ticket.map(|_| Box::new(EntryIds { ticket, reservation: None }));
+            let ids = ticket.map(|_| Box::new(TicketAndReservation { ticket, reservation: None }));
             shard.add_waiting_entry(list, buyer, position, (product, quantity), ids)
         }
     };

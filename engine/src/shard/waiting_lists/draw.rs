@@ -14,7 +14,7 @@ use crate::shard::Shard;
 use crate::shard::context::ApplyContext;
 use crate::state::StorageSlot;
 use crate::state::waiting_list::{DrawRecord, PriorityTier, WaitingListEntry, WaitingListKind};
-use crate::state::waiting_lists::{ListSchedule, WaitingListIndex};
+use crate::state::waiting_list_store::{ListSchedule, WaitingListIndex};
 use crate::types::limits::{DRAW_ALLOCATION_ENTRIES_MAX, WAITING_LIST_RETENTION};
 use crate::types::waiting_lists::{DrawPhase, EntryStatus, WaitingListConflict, WaitingListId};
 use crate::types::{BuyerId, ProductId, Refusal};
@@ -26,9 +26,9 @@ pub(super) fn plan_join(
     quantity: u32,
 ) -> Result<JoinPlan, Refusal> {
     let product = shard.find_product_to_join(product, quantity)?;
-    let draw = shard.draw_of(product).filter(|(_, draw)| draw.is_current_mode);
+    let draw = shard.draw_of(product).filter(|(_, draw)| draw.is_current_sale_mode);
     let (id, draw) =
-        draw.ok_or_else(|| conflict_refusal(WaitingListConflict::Mode(shard.mode_of(product))))?;
+        draw.ok_or_else(|| conflict_refusal(WaitingListConflict::Mode(shard.sale_mode_of(product))))?;
     if let Some(slot) = shard.find_entry(id, buyer) {
         return shard.plan_repeated_join(slot, product, quantity);
     }
@@ -75,12 +75,12 @@ pub(super) fn run_due_step(shard: &mut Shard, id: WaitingListId) -> bool {
             shard.waiting_lists.change_draw(id, |draw| draw.progress.phase = DrawPhase::Open)
         }
         DrawPhase::Open => {
-            let units = |slot| {
+            let closing_stock_of = |slot| {
                 let product = shard.products.at(slot);
                 let units = if product.archived || product.frozen { 0 } else { product.stock.available };
                 (slot, (units, units))
             };
-            let stock = shard.products.group_slots(&draw.group).into_iter().map(units).collect();
+            let stock = shard.products.group_slots(&draw.group).into_iter().map(closing_stock_of).collect();
             shard
                 .waiting_lists
                 .change_draw(id, |draw| (draw.progress.phase, draw.stock) = (DrawPhase::Closed, stock));
@@ -130,30 +130,32 @@ pub(super) fn record_beacon_signature(
     shard.waiting_lists.change_draw(id, |DrawRecord { progress, .. }| {
         (progress.phase, progress.signature) = (DrawPhase::Allocating, Some(signature));
     });
-    finish_if_decided(shard, id);
+    finish_if_all_entries_decided(shard, id);
     Ok(product)
 }
 
 /// Decides whether each of the next entries in the ranking wins or loses. `entry_numbers` lists those entries
-/// in ranking order. `start` must equal the number of entries decided so far, so that none is decided twice.
+/// in ranking order. `start_rank` must equal the number of entries decided so far, so that none is decided twice.
 pub(super) fn allocate_units(
     ctx: &mut ApplyContext<'_>,
     id: WaitingListId,
-    start: u32,
+    start_rank: u32,
     entry_numbers: &[u32],
 ) -> Result<StorageSlot, Refusal> {
     let (draw, product) = require_phase(ctx.shard, id, DrawPhase::Allocating)?;
-    let is_next = start == draw.progress.decided_count
+    let is_valid_next_batch = start_rank == draw.progress.decided_count
         && entry_numbers.len() <= DRAW_ALLOCATION_ENTRIES_MAX
         && entry_numbers.iter().collect::<BTreeSet<_>>().len() == entry_numbers.len();
-    let waiting = &ctx.shard.waiting_lists.index(id).waiting;
-    let find = |&number: &u32| Some(waiting.get(PriorityTier::Early.sort_key(number.into()))?.slot);
-    let slots: Option<Vec<StorageSlot>> = is_next.then(|| entry_numbers.iter().map(find).collect()).flatten();
+    let undecided_entries = &ctx.shard.waiting_lists.index(id).waiting;
+    let find_entry_slot =
+        |&number: &u32| Some(undecided_entries.get(PriorityTier::Early.sort_key(number.into()))?.entry_slot);
+    let slots: Option<Vec<StorageSlot>> =
+        is_valid_next_batch.then(|| entry_numbers.iter().map(find_entry_slot).collect()).flatten();
     slots
         .ok_or(conflict_refusal(WaitingListConflict::Stale))?
         .into_iter()
         .for_each(|slot| decide_entry(ctx, id, slot));
-    finish_if_decided(ctx.shard, id);
+    finish_if_all_entries_decided(ctx.shard, id);
     Ok(product)
 }
 
@@ -193,7 +195,7 @@ fn decide_entry(ctx: &mut ApplyContext<'_>, id: WaitingListId, slot: StorageSlot
     }
 }
 
-fn finish_if_decided(shard: &mut Shard, id: WaitingListId) {
+fn finish_if_all_entries_decided(shard: &mut Shard, id: WaitingListId) {
     if shard.waiting_lists.index(id).waiting.len() == 0 {
         let now = shard.now;
         shard

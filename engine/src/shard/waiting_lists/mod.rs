@@ -10,8 +10,8 @@
 
 mod commands;
 mod draw;
-mod mode;
 mod queue;
+mod sale_mode;
 mod views;
 mod waitlist;
 
@@ -22,7 +22,7 @@ use super::Shard;
 use super::context::ApplyContext;
 use crate::state::StorageSlot;
 use crate::state::waiting_list::{DrawRecord, QueueRecord, WaitingList, WaitingListEntry, WaitingListKind};
-use crate::state::waiting_lists::{GroupLists, ListSchedule, StockSupply, WaitingLists};
+use crate::state::waiting_list_store::{ListSchedule, ProductGroupLists, StockSupply, WaitingLists};
 use crate::types::limits::{
     RECORD_RETENTION, WAITING_LIST_ENTRIES_MAX, WAITING_LIST_ENTRIES_PER_SHARD, WAITING_LIST_STEPS_MIN,
     WAITING_LIST_STEPS_PER_BATCH, WAITING_LIST_STEPS_PER_MS,
@@ -51,7 +51,7 @@ impl Shard {
     pub(super) fn check_admitted(&self, product: StorageSlot, buyer: &BuyerId) -> Result<(), Refusal> {
         let is_admitted =
             |entry: &WaitingListEntry| entry.status == EntryStatus::Admitted && self.now < entry.deadline;
-        match (self.mode_of(product), self.queue_of(product)) {
+        match (self.sale_mode_of(product), self.queue_of(product)) {
             (SaleModeKind::Open, _) => Ok(()),
             (_, Some((id, _))) if self.entry_of(id, buyer).is_some_and(is_admitted) => Ok(()),
             (mode, _) => Err(Refusal::NotAdmitted(mode)),
@@ -69,8 +69,8 @@ impl Shard {
     /// Refuses to split a product's stock across shards ("lanes") if the product group has a queue or a draw.
     /// A queue or a draw controls only the units on its own shard.
     pub(super) fn check_lanes_allowed(&self, group: &str) -> Result<(), Refusal> {
-        let member = self.products.oldest_in_group(group);
-        let is_open = member.is_none_or(|member| self.mode_of(member) == SaleModeKind::Open);
+        let oldest_product = self.products.oldest_in_group(group);
+        let is_open = oldest_product.is_none_or(|product| self.sale_mode_of(product) == SaleModeKind::Open);
         if is_open { Ok(()) } else { Err(conflict_refusal(WaitingListConflict::Lanes)) }
     }
 
@@ -169,9 +169,9 @@ impl Shard {
                 ListSchedule { step_at: Some(IMMEDIATELY), ..ListSchedule::default() }
             }
         };
-        let oldest =
+        let oldest_deadline =
             index.other_entries.first().map(|&(time, ..)| time).filter(|&time| time != UnixMillis::NEVER);
-        schedule.purge_at = schedule.purge_at.into_iter().chain(oldest).min();
+        schedule.purge_at = schedule.purge_at.into_iter().chain(oldest_deadline).min();
         schedule
     }
 
@@ -182,12 +182,12 @@ impl Shard {
         archived_at.or(product.terms.closes_at.filter(|&closes_at| closes_at <= self.now))
     }
 
-    fn group_lists_of(&self, product: StorageSlot) -> Option<&GroupLists> {
+    fn group_lists_of(&self, product: StorageSlot) -> Option<&ProductGroupLists> {
         self.waiting_lists.groups.get(&self.products.at(product).group_number)
     }
 
     fn supply_of_group(&self, product: StorageSlot) -> StockSupply {
-        self.group_lists_of(product).map_or(StockSupply::SaleEnded, GroupLists::best_supply)
+        self.group_lists_of(product).map_or(StockSupply::SaleEnded, ProductGroupLists::best_supply)
     }
 
     fn queue_of(&self, product: StorageSlot) -> Option<(WaitingListId, &QueueRecord)> {
@@ -204,10 +204,10 @@ impl Shard {
         self.group_lists_of(product)?.waitlists.get(&product).copied()
     }
 
-    fn mode_of(&self, product: StorageSlot) -> SaleModeKind {
+    fn sale_mode_of(&self, product: StorageSlot) -> SaleModeKind {
         if self.queue_of(product).is_some() {
             SaleModeKind::Queue
-        } else if self.draw_of(product).is_some_and(|(_, draw)| draw.is_current_mode) {
+        } else if self.draw_of(product).is_some_and(|(_, draw)| draw.is_current_sale_mode) {
             SaleModeKind::Draw
         } else {
             SaleModeKind::Open
@@ -219,7 +219,7 @@ impl Shard {
     }
 
     fn find_entry(&self, list: WaitingListId, buyer: &BuyerId) -> Option<StorageSlot> {
-        self.waiting_lists.find_entry(self.secret.as_ref()?, list, buyer)
+        self.waiting_lists.find_entry(self.hash_key.as_ref()?, list, buyer)
     }
 
     fn entry_of(&self, list: WaitingListId, buyer: &BuyerId) -> Option<&WaitingListEntry> {
@@ -274,7 +274,7 @@ impl Shard {
     }
 
     pub(crate) fn add_entry(&mut self, entry: WaitingListEntry) -> StorageSlot {
-        self.waiting_lists.add_entry(&self.secret.unwrap_or_default(), entry, &mut self.digest)
+        self.waiting_lists.add_entry(&self.hash_key.unwrap_or_default(), entry, &mut self.digest)
     }
 
     fn change_entry(&mut self, slot: StorageSlot, change: impl FnOnce(&mut WaitingListEntry)) {
@@ -283,7 +283,7 @@ impl Shard {
 
     fn remove_entry(&mut self, slot: StorageSlot) -> WaitingListEntry {
         self.release_admission_slot(slot);
-        self.waiting_lists.remove_entry(&self.secret.unwrap_or_default(), slot, &mut self.digest)
+        self.waiting_lists.remove_entry(&self.hash_key.unwrap_or_default(), slot, &mut self.digest)
     }
 
     /// Gives an entry its final status. The entry is kept for a day, so that the buyer can read that status.
@@ -301,15 +301,17 @@ impl ApplyContext<'_> {
         let steps_for_elapsed_time =
             usize::try_from(elapsed.0).unwrap_or(usize::MAX).saturating_mul(WAITING_LIST_STEPS_PER_MS);
         let budget = steps_for_elapsed_time.clamp(WAITING_LIST_STEPS_MIN, WAITING_LIST_STEPS_PER_BATCH);
-        let reserved = budget / 4;
-        self.shard.waiting_lists.step_budget = budget - reserved;
+        let reserved_budget = budget / 4;
+        self.shard.waiting_lists.step_budget = budget - reserved_budget;
         self.run_due_waiting_list_steps();
         let is_exhausted = self.shard.waiting_lists.step_budget == 0;
-        self.shard.waiting_lists.step_budget += reserved;
-        // Spend the remaining quarter of the budget on the lists in reverse order. `due_steps` returns
+        self.shard.waiting_lists.step_budget += reserved_budget;
+        // Spend the remaining quarter of the budget on the lists in reverse order. `lists_with_due_step` returns
         // waitlists first, so many busy waitlists could otherwise starve queues and draws.
         if is_exhausted {
-            self.take_due_steps(|lists, now| lists.due_steps(now).rev().take(lists.step_budget).collect());
+            self.take_due_steps(|lists, now| {
+                lists.lists_with_due_step(now).rev().take(lists.step_budget).collect()
+            });
         }
     }
 
@@ -317,7 +319,11 @@ impl ApplyContext<'_> {
     pub(super) fn run_due_waiting_list_steps(&mut self) {
         if !self.shard.waiting_lists.is_unused() {
             self.take_due_steps(|lists, now| {
-                lists.due_steps(now).chain(lists.due_purges(now)).take(lists.step_budget).collect()
+                lists
+                    .lists_with_due_step(now)
+                    .chain(lists.lists_with_due_purge(now))
+                    .take(lists.step_budget)
+                    .collect()
             });
         }
     }
@@ -385,7 +391,7 @@ impl Shard {
     fn remove_any_entry(&mut self, id: WaitingListId) -> bool {
         let index = self.waiting_lists.index(id);
         let non_waiting_slot = index.admitted.first().or(index.other_entries.first()).map(|&(.., slot)| slot);
-        let slot = index.waiting.first().map(|waiter| waiter.slot).or(non_waiting_slot);
+        let slot = index.waiting.first().map(|waiter| waiter.entry_slot).or(non_waiting_slot);
         slot.map(|slot| self.remove_entry(slot)).is_some()
     }
 

@@ -6,7 +6,7 @@ use super::{IMMEDIATELY, conflict_refusal};
 use crate::shard::Shard;
 use crate::shard::context::ApplyContext;
 use crate::state::waiting_list::{PriorityTier, QueueRecord, WaitingList};
-use crate::state::waiting_lists::{ListSchedule, StockSupply};
+use crate::state::waiting_list_store::{ListSchedule, StockSupply};
 use crate::state::{StorageSlot, hashing};
 use crate::types::idempotency::keyed_hash;
 use crate::types::limits::{ADMIT_BUYERS_MAX, WAITING_LIST_RETENTION};
@@ -19,15 +19,15 @@ use crate::types::{BuyerId, GroupId, InvalidField, Refusal, UnixMillis};
 /// How far a queue may catch up on admissions that its rate limit has already allowed. The shard admits
 /// buyers only when it applies a batch of commands, so a high rate needs several admissions in each batch.
 /// This limit bounds the resulting burst.
-const RATE_TOLERANCE_US: u64 = 100_000;
+const ADMISSION_CATCH_UP_MAX_US: u64 = 100_000;
 
 impl Shard {
     pub(super) fn require_queue(
         &self,
-        product: StorageSlot,
+        product_slot: StorageSlot,
     ) -> Result<(WaitingListId, &QueueRecord), Refusal> {
-        self.queue_of(product)
-            .ok_or_else(|| conflict_refusal(WaitingListConflict::Mode(self.mode_of(product))))
+        self.queue_of(product_slot)
+            .ok_or_else(|| conflict_refusal(WaitingListConflict::Mode(self.sale_mode_of(product_slot))))
     }
 
     pub(super) fn queue_state(&self, list: &WaitingList, queue: &QueueRecord) -> QueueState {
@@ -48,13 +48,13 @@ impl Shard {
             .index(queue)
             .waiting
             .first()
-            .is_some_and(|first| PriorityTier::Early.contains_key(first.key))
+            .is_some_and(|first| PriorityTier::Early.contains_key(first.sort_key))
     }
 
     /// Frees the admission slot, if any, of the queue entry at storage index `slot`. Call this before the
     /// admission ends.
-    pub(super) fn release_admission_slot(&mut self, slot: StorageSlot) {
-        let (entry, now) = (self.waiting_lists.entry(slot), self.now);
+    pub(super) fn release_admission_slot(&mut self, entry_slot: StorageSlot) {
+        let (entry, now) = (self.waiting_lists.entry(entry_slot), self.now);
         if entry.has_admission_slot() {
             self.waiting_lists.change_queue(entry.list, |queue| {
                 queue.admission_slots.release(now, queue.settings.max_active)
@@ -82,7 +82,7 @@ pub(super) fn plan_join(shard: &Shard, group: &GroupId, buyer: &BuyerId) -> Resu
     if let Some(slot) =
         entry_slot.filter(|&slot| shard.waiting_lists.entry(slot).status != EntryStatus::Expired)
     {
-        return Ok(JoinPlan::Existing(slot));
+        return Ok(JoinPlan::ExistingEntry(slot));
     }
     if shard.supply_of_group(product) == StockSupply::SaleEnded {
         return Err(Refusal::SaleEnded);
@@ -137,14 +137,14 @@ pub(super) fn admit_by_operator(
 
 pub(super) fn set_shuffle_seed(shard: &mut Shard, id: WaitingListId, seed: [u8; 16]) -> Result<(), Refusal> {
     let queue = shard.waiting_lists.get_list(id).and_then(WaitingList::queue);
-    if !queue.is_some_and(|queue| needs_seed(shard, id, queue)) {
+    if !queue.is_some_and(|queue| needs_shuffle_seed(shard, id, queue)) {
         return Err(conflict_refusal(WaitingListConflict::Stale));
     }
     shard.waiting_lists.change_queue(id, |queue| queue.shuffle_seed = Some(seed));
     Ok(())
 }
 
-fn needs_seed(shard: &Shard, id: WaitingListId, queue: &QueueRecord) -> bool {
+fn needs_shuffle_seed(shard: &Shard, id: WaitingListId, queue: &QueueRecord) -> bool {
     queue.has_opened && queue.shuffle_seed.is_none() && shard.has_unshuffled_entries(id)
 }
 
@@ -195,7 +195,7 @@ pub(super) fn compute_schedule(shard: &Shard, list: &WaitingList, queue: &QueueR
         // free units for its own buyers, which can also mark their queue entries as done.
         step_at: next_step(shard, list, queue).map(|(time, _)| time.max(UnixMillis(IMMEDIATELY.0 + 1))),
         purge_at: purge_time(shard, list.id, queue),
-        needs_leader_command: needs_seed(shard, list.id, queue),
+        needs_leader_command: needs_shuffle_seed(shard, list.id, queue),
     }
 }
 
@@ -208,9 +208,9 @@ pub(super) fn run_due_step(ctx: &mut ApplyContext<'_>, id: WaitingListId) -> boo
     let (now, shard) = (ctx.now(), &mut *ctx.shard);
     let list = shard.waiting_lists.list(id);
     let Some(queue) = list.queue() else { return false };
-    let first = shard.waiting_lists.index(id).waiting.first().map(|waiter| waiter.slot);
+    let first_waiting_slot = shard.waiting_lists.index(id).waiting.first().map(|waiter| waiter.entry_slot);
     let step = next_step(shard, list, queue).filter(|&(time, _)| time <= now).map(|(_, step)| step);
-    match (step, first) {
+    match (step, first_waiting_slot) {
         (Some(QueueStep::Open), _) => shard.waiting_lists.change_queue(id, |queue| queue.has_opened = true),
         (Some(QueueStep::EndAdmission(slot)), _) => end_admission(shard, slot),
         (Some(QueueStep::Shuffle(seed)), Some(slot)) => shard.change_entry(slot, |entry| {
@@ -234,11 +234,12 @@ pub(super) fn run_due_step(ctx: &mut ApplyContext<'_>, id: WaitingListId) -> boo
     true
 }
 
-fn admit(shard: &mut Shard, id: WaitingListId, slot: StorageSlot, deadline: UnixMillis) {
+fn admit(shard: &mut Shard, id: WaitingListId, entry_slot: StorageSlot, deadline: UnixMillis) {
     let now = shard.now;
-    shard.change_entry(slot, |entry| (entry.status, entry.deadline) = (EntryStatus::Admitted, deadline));
+    shard
+        .change_entry(entry_slot, |entry| (entry.status, entry.deadline) = (EntryStatus::Admitted, deadline));
     shard.waiting_lists.change_queue(id, |queue| {
-        let earliest_us = now.0.saturating_mul(1_000).saturating_sub(RATE_TOLERANCE_US);
+        let earliest_us = now.0.saturating_mul(1_000).saturating_sub(ADMISSION_CATCH_UP_MAX_US);
         queue.next_admission_us =
             queue.next_admission_us.max(earliest_us).saturating_add(admission_interval_us(&queue.settings));
         queue.admission_slots.acquire(now);
@@ -249,44 +250,50 @@ fn admit(shard: &mut Shard, id: WaitingListId, slot: StorageSlot, deadline: Unix
 /// Ends an admission whose time is up. A buyer who has an unpaid reservation has used the admission, and can
 /// still pay. A buyer who found no units to reserve waits again at the same position. This happens when a
 /// single unit goes back on sale and the queue admits many buyers for it.
-fn end_admission(shard: &mut Shard, slot: StorageSlot) {
-    let entry = shard.waiting_lists.entry(slot);
-    let hash = hashing::hash_text(&shard.secret.unwrap_or_default(), &entry.buyer);
-    let (buyer, group) = (shard.buyers.find(hash, &entry.buyer), shard.usage_key(entry.product).group);
+fn end_admission(shard: &mut Shard, entry_slot: StorageSlot) {
+    let entry = shard.waiting_lists.entry(entry_slot);
+    let buyer_hash = hashing::hash_text(&shard.hash_key.unwrap_or_default(), &entry.buyer);
+    let (buyer, group) =
+        (shard.buyers.find(buyer_hash, &entry.buyer), shard.purchase_limit_key(entry.product).group);
     let supply = shard.supply_of_group(entry.product);
     if buyer.is_some_and(|buyer| shard.buyers.live_reservations_of_group(buyer, group).next().is_some()) {
-        shard.end_entry(slot, EntryStatus::Done);
+        shard.end_entry(entry_slot, EntryStatus::Done);
     } else if !entry.has_admission_slot() || supply == StockSupply::SaleEnded {
-        shard.end_entry(slot, EntryStatus::Expired);
+        shard.end_entry(entry_slot, EntryStatus::Expired);
     } else if supply != StockSupply::Available {
-        shard.release_admission_slot(slot);
-        shard.change_entry(slot, |waiting_entry| {
+        shard.release_admission_slot(entry_slot);
+        shard.change_entry(entry_slot, |waiting_entry| {
             (waiting_entry.status, waiting_entry.deadline) = (EntryStatus::Waiting, UnixMillis::NEVER)
         });
     } else {
         shard
             .waiting_lists
             .change_queue(entry.list, |queue| queue.no_show_total = queue.no_show_total.saturating_add(1));
-        shard.end_entry(slot, EntryStatus::Expired);
+        shard.end_entry(entry_slot, EntryStatus::Expired);
     }
 }
 
 /// If the reservation was paid, ends the buyer's admission and frees its admission slot.
-pub(super) fn on_hold_ended(shard: &mut Shard, reservation: StorageSlot) {
-    let hold = shard.reservations.at(reservation);
+pub(super) fn on_hold_ended(shard: &mut Shard, reservation_slot: StorageSlot) {
+    let hold = shard.reservations.at(reservation_slot);
     if hold.status == ReservationStatus::Paid {
-        mark_entry_done(shard, hold.product, &shard.buyers.id(hold.buyer).clone(), &[EntryStatus::Admitted]);
+        mark_entry_done(
+            shard,
+            hold.product_slot,
+            &shard.buyers.id(hold.buyer_slot).clone(),
+            &[EntryStatus::Admitted],
+        );
     }
 }
 
 /// Marks the buyer's queue entry as done if it has one of `statuses`.
 pub(super) fn mark_entry_done(
     shard: &mut Shard,
-    product: StorageSlot,
+    product_slot: StorageSlot,
     buyer: &BuyerId,
     statuses: &[EntryStatus],
 ) {
-    let entry_slot = shard.queue_of(product).and_then(|(id, _)| shard.find_entry(id, buyer));
+    let entry_slot = shard.queue_of(product_slot).and_then(|(id, _)| shard.find_entry(id, buyer));
     if let Some(slot) = entry_slot.filter(|&slot| statuses.contains(&shard.waiting_lists.entry(slot).status))
     {
         shard.end_entry(slot, EntryStatus::Done);

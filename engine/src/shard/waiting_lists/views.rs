@@ -7,7 +7,7 @@ use crate::shard::Shard;
 use crate::state::StorageSlot;
 use crate::state::paged_slab::SlabSnapshot;
 use crate::state::product::Product;
-use crate::state::waiting_list::{EntryIds, WaitingList, WaitingListEntry, WaitingListKind};
+use crate::state::waiting_list::{TicketAndReservation, WaitingList, WaitingListEntry, WaitingListKind};
 use crate::types::waiting_lists::{
     DrawContents, DrawEntry, DrawView, EntryStatus, EntryView, QueueView, WaitingListConflict, WaitingListId,
     WaitingListName, WaitingListTask, WaitingListsView,
@@ -25,7 +25,7 @@ impl Shard {
     }
 
     /// Returns a view of each product group that has a queue, a draw or a waitlist, in no particular order.
-    pub fn waiting_lists_views(&self) -> Vec<WaitingListsView> {
+    pub fn all_group_waiting_lists(&self) -> Vec<WaitingListsView> {
         let lists = self.waiting_lists.groups.values().filter_map(|lists| {
             lists.queue.or(lists.draw).or_else(|| lists.waitlists.values().next().copied())
         });
@@ -63,7 +63,7 @@ impl Shard {
         let stock = draw.stock.iter().map(|(&slot, &(units, _))| (self.products.at(slot).id.clone(), units));
         Some(DrawSnapshot {
             view: self.draw_view(self.waiting_lists.list(id))?,
-            stock: stock.collect(),
+            units_at_close: stock.collect(),
             entries: self.waiting_lists.snapshot().entries,
             products: self.products.snapshot(),
         })
@@ -82,7 +82,7 @@ impl Shard {
             WaitingListName::Draw(group) => {
                 let product = self.any_product_of_group(group)?;
                 self.draw_of(product)
-                    .ok_or_else(|| conflict_refusal(WaitingListConflict::Mode(self.mode_of(product))))?
+                    .ok_or_else(|| conflict_refusal(WaitingListConflict::Mode(self.sale_mode_of(product))))?
                     .0
             }
         };
@@ -94,7 +94,7 @@ impl Shard {
     pub(super) fn waiting_lists_view(&self, product: StorageSlot) -> Option<WaitingListsView> {
         Some(WaitingListsView {
             group: GroupId::new(self.products.at(product).id.group()).ok()?,
-            mode: self.mode_of(product),
+            mode: self.sale_mode_of(product),
             queue: self.queue_of(product).and_then(|(id, _)| self.queue_view(self.waiting_lists.list(id))),
             draw: self.draw_of(product).and_then(|(id, _)| self.draw_view(self.waiting_lists.list(id))),
             waitlisted_count: self.waitlisted_count(product),
@@ -152,7 +152,7 @@ impl Shard {
             WaitingListKind::Waitlist => (is_waiting && self.sale_ended_at(entry.product).is_some(), true),
             WaitingListKind::Draw(_) | WaitingListKind::Dropped => (false, false),
         };
-        let EntryIds { ticket, reservation } = entry.ids();
+        let TicketAndReservation { ticket, reservation } = entry.ticket_and_reservation();
         let hold =
             reservation.and_then(|id| self.reservations.find(id)).map(|slot| self.reservations.at(slot));
         let hold_end = hold.filter(|hold| hold.status.is_live()).map(|hold| hold.expires_at());
@@ -176,7 +176,7 @@ impl Shard {
 /// pointer per 2,048 list entries in the shard.
 pub struct DrawSnapshot {
     pub view: DrawView,
-    stock: BTreeMap<ProductId, u64>,
+    units_at_close: BTreeMap<ProductId, u64>,
     entries: SlabSnapshot<WaitingListEntry>,
     products: SlabSnapshot<Product>,
 }
@@ -189,13 +189,13 @@ impl DrawSnapshot {
         let mut entries: Vec<DrawEntry> = entries
             .map(|entry| DrawEntry {
                 number: entry.number(),
-                ticket: entry.ids().ticket.unwrap_or_default(),
+                ticket: entry.ticket_and_reservation().ticket.unwrap_or_default(),
                 product: self.products.at(entry.product).id.clone(),
                 quantity: entry.quantity,
                 has_won: entry.status == EntryStatus::Won,
             })
             .collect();
         entries.sort_unstable_by_key(|entry| (entry.ticket, entry.number));
-        DrawContents { view: self.view, stock: self.stock, entries }
+        DrawContents { view: self.view, stock: self.units_at_close, entries }
     }
 }

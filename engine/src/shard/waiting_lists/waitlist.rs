@@ -9,9 +9,9 @@ use super::{IMMEDIATELY, conflict_refusal, queue};
 use crate::shard::Shard;
 use crate::shard::commands::{reservation_checks, reserve};
 use crate::shard::context::ApplyContext;
-use crate::state::waiters::Waiter;
+use crate::state::waiting_buyers::Waiter;
 use crate::state::waiting_list::{PriorityTier, WaitingList};
-use crate::state::waiting_lists::ListSchedule;
+use crate::state::waiting_list_store::ListSchedule;
 use crate::state::{StorageSlot, hashing};
 use crate::types::limits::{QUANTITY_MAX, WAITING_LIST_RETENTION};
 use crate::types::view::ReservationStatus;
@@ -26,9 +26,9 @@ impl Shard {
     /// backlogged, since one batch of commands makes a limited number of them.
     pub(in crate::shard) fn unclaimed_units(&self, product: StorageSlot) -> u64 {
         let available = self.products.at(product).stock.available;
-        let waiting = self.waitlist_of(product).map(|id| &self.waiting_lists.index(id).waiting);
-        let claimed = waiting.filter(|waiting| waiting.first_that_fits(available).is_some());
-        available.saturating_sub(claimed.map_or(0, |waiting| waiting.total_units()))
+        let waiters = self.waitlist_of(product).map(|id| &self.waiting_lists.index(id).waiting);
+        let claiming_waiters = waiters.filter(|waiting| waiting.first_that_fits(available).is_some());
+        available.saturating_sub(claiming_waiters.map_or(0, |waiting| waiting.total_units()))
     }
 
     pub(super) fn waitlists_of_group(&self, product: StorageSlot) -> Vec<WaitingListId> {
@@ -38,8 +38,9 @@ impl Shard {
     /// Counts the waiting entries on all waitlists of the product group. Skips products whose sale has ended.
     pub(super) fn waitlisted_count(&self, product: StorageSlot) -> u64 {
         let lists = self.waitlists_of_group(product).into_iter();
-        let running = lists.filter(|&id| self.sale_ended_at(self.waiting_lists.list(id).product).is_none());
-        running.map(|id| u64::from(self.waiting_lists.index(id).waiting.len())).sum()
+        let still_on_sale =
+            lists.filter(|&id| self.sale_ended_at(self.waiting_lists.list(id).product).is_none());
+        still_on_sale.map(|id| u64::from(self.waiting_lists.index(id).waiting.len())).sum()
     }
 
     /// Validates the product and quantity that a buyer asks to wait for, and returns the product.
@@ -55,7 +56,7 @@ impl Shard {
     }
 
     pub(super) fn find_product(&self, product: &ProductId) -> Result<StorageSlot, Refusal> {
-        self.products.find(self.secret.as_ref().ok_or(Refusal::NotReady)?, product).ok_or(Refusal::NotFound)
+        self.products.find(self.hash_key.as_ref().ok_or(Refusal::NotReady)?, product).ok_or(Refusal::NotFound)
     }
 
     /// Refuses if the sale has ended, or if `quantity` would exceed the buyer's purchase limits.
@@ -72,7 +73,7 @@ impl Shard {
     }
 
     fn find_buyer(&self, buyer: &BuyerId) -> Option<StorageSlot> {
-        self.buyers.find(hashing::hash_text(self.secret.as_ref()?, buyer), buyer)
+        self.buyers.find(hashing::hash_text(self.hash_key.as_ref()?, buyer), buyer)
     }
 
     /// Returns the phase of the product group's draw, if that draw is not done yet. The waitlist makes no
@@ -102,7 +103,7 @@ pub(super) fn plan_join(
     let position = waitlist_position(shard, product, buyer)?;
     shard.check_can_buy(product, buyer, quantity)?;
     // After a draw, the waitlist is the only way to get the remaining units.
-    let can_reserve = shard.mode_of(product) != SaleModeKind::Draw
+    let can_reserve = shard.sale_mode_of(product) != SaleModeKind::Draw
         && shard.now >= shard.products.at(product).terms.opens_at
         && shard.unclaimed_units(product) >= u64::from(quantity);
     if can_reserve {
@@ -116,8 +117,8 @@ pub(super) fn plan_join(
 /// group's queue or draw.
 fn waitlist_position(shard: &Shard, product: StorageSlot, buyer: &BuyerId) -> Result<EntryPosition, Refusal> {
     let at_end = Ok(EntryPosition::EndOfTier(PriorityTier::Last));
-    if let Some((id, queue)) = shard.queue_of(product) {
-        let is_sold_out = shard.queue_state(shard.waiting_lists.list(id), queue) == QueueState::SoldOut;
+    if let Some((queue_id, queue)) = shard.queue_of(product) {
+        let is_sold_out = shard.queue_state(shard.waiting_lists.list(queue_id), queue) == QueueState::SoldOut;
         // A buyer who waits in the queue may join if the queue is sold out, or if a buyer from further back
         // is already on the waitlist. The second case is needed because the queue stops counting as sold out
         // once an offer holds units.
@@ -126,7 +127,7 @@ fn waitlist_position(shard: &Shard, product: StorageSlot, buyer: &BuyerId) -> Re
             !PriorityTier::Early.contains_key(key)
                 && waitlist.is_some_and(|list| list.count_before(key) < list.len())
         };
-        return match shard.entry_of(id, buyer).map(|place| (place.status, place.sort_key)) {
+        return match shard.entry_of(queue_id, buyer).map(|place| (place.status, place.sort_key)) {
             Some((EntryStatus::Admitted, key)) => Ok(EntryPosition::AtSortKey(key)),
             Some((EntryStatus::Waiting, key)) if is_sold_out || would_be_overtaken(key) => {
                 Ok(EntryPosition::AtSortKey(key))
@@ -134,27 +135,27 @@ fn waitlist_position(shard: &Shard, product: StorageSlot, buyer: &BuyerId) -> Re
             // These buyers have had their turn in the queue. They join at the end, so that they do not get
             // freed units before the buyers who still wait.
             Some((EntryStatus::Done | EntryStatus::Expired, _))
-                if is_sold_out || shard.waiting_lists.index(id).waiting.len() == 0 =>
+                if is_sold_out || shard.waiting_lists.index(queue_id).waiting.len() == 0 =>
             {
                 at_end
             }
             _ => Err(Refusal::NotAdmitted(SaleModeKind::Queue)),
         };
     }
-    let Some((id, _)) = shard.draw_of(product).filter(|(_, draw)| draw.is_current_mode) else {
+    let Some((draw_list_id, _)) = shard.draw_of(product).filter(|(_, draw)| draw.is_current_sale_mode) else {
         return at_end;
     };
-    let has_won = shard.entry_of(id, buyer).is_some_and(|entry| entry.status == EntryStatus::Won);
-    let group = shard.usage_key(product).group;
+    let has_won = shard.entry_of(draw_list_id, buyer).is_some_and(|entry| entry.status == EntryStatus::Won);
+    let product_group = shard.purchase_limit_key(product).group;
     let has_units =
-        shard.find_buyer(buyer).is_some_and(|buyer| shard.buyers.units_of_group(buyer, group) > 0);
+        shard.find_buyer(buyer).is_some_and(|buyer| shard.buyers.units_of_group(buyer, product_group) > 0);
     if shard.undecided_draw_phase(product).is_some() || (has_won && has_units) {
         return Err(Refusal::NotAdmitted(SaleModeKind::Draw));
     }
     at_end
 }
 
-pub(super) fn clear(shard: &mut Shard, product: &ProductId) -> Result<(), Refusal> {
+pub(super) fn clear_waitlist(shard: &mut Shard, product: &ProductId) -> Result<(), Refusal> {
     let product = shard.find_product(product)?;
     shard.check_no_draw_in_progress(product)?;
     shard.waitlist_of(product).into_iter().for_each(|id| shard.drop_list(id));
@@ -165,7 +166,7 @@ pub(super) fn clear(shard: &mut Shard, product: &ProductId) -> Result<(), Refusa
 /// buyer is paying for that hold.
 pub(super) fn offer_to_cancel(shard: &Shard, entry: StorageSlot) -> Result<Option<StorageSlot>, Refusal> {
     let entry = shard.waiting_lists.entry(entry);
-    let offer = entry.ids().reservation.filter(|_| entry.status == EntryStatus::Offered);
+    let offer = entry.ticket_and_reservation().reservation.filter(|_| entry.status == EntryStatus::Offered);
     let Some(hold) = offer.and_then(|id| shard.reservations.find(id)) else { return Ok(None) };
     match shard.reservations.at(hold).status {
         ReservationStatus::Held => Ok(Some(hold)),
@@ -197,14 +198,14 @@ pub(super) fn compute_schedule(shard: &Shard, list: &WaitingList) -> ListSchedul
 pub(super) fn run_due_step(ctx: &mut ApplyContext<'_>, id: WaitingListId) -> bool {
     let list = ctx.shard.waiting_lists.list(id);
     let product = list.product;
-    let Some(Waiter { slot, quantity, .. }) = next_waiter_to_offer(ctx.shard, list) else {
+    let Some(Waiter { entry_slot, quantity, .. }) = next_waiter_to_offer(ctx.shard, list) else {
         let is_due = purge_time(ctx.shard, list).is_some_and(|time| time <= ctx.now());
         return is_due && ctx.shard.remove_any_entry(id);
     };
-    let buyer = ctx.shard.waiting_lists.entry(slot).buyer.clone();
+    let buyer = ctx.shard.waiting_lists.entry(entry_slot).buyer.clone();
     if ctx.shard.check_can_buy(product, &buyer, quantity).is_err() {
-        ctx.shard.end_entry(slot, EntryStatus::LimitReached);
-    } else if let Some(hold) = ctx.reserve_for_entry(slot, EntryStatus::Offered, None) {
+        ctx.shard.end_entry(entry_slot, EntryStatus::LimitReached);
+    } else if let Some(hold) = ctx.reserve_for_entry(entry_slot, EntryStatus::Offered, None) {
         // The offer counts as the buyer's turn, so end their queue entry. If they kept that entry, they could
         // decline every offer and rejoin the waitlist at the front each time.
         queue::mark_entry_done(ctx.shard, product, &buyer, &[EntryStatus::Waiting, EntryStatus::Admitted]);
@@ -218,40 +219,42 @@ impl ApplyContext<'_> {
     /// reservation. Returns `None` if an inconsistency was found, which also takes the product off sale.
     pub(super) fn reserve_for_entry(
         &mut self,
-        slot: StorageSlot,
+        entry_slot: StorageSlot,
         status: EntryStatus,
-        duration: Option<DurationMillis>,
+        hold_duration: Option<DurationMillis>,
     ) -> Option<StorageSlot> {
-        let entry = self.shard.waiting_lists.entry(slot).clone();
+        let entry = self.shard.waiting_lists.entry(entry_slot).clone();
         let product = self.shard.products.at(entry.product);
-        let duration = duration.or(product.details.offer_duration).unwrap_or(product.terms.hold_duration);
+        let duration =
+            hold_duration.or(product.details.offer_duration).unwrap_or(product.terms.hold_duration);
         let duration = duration.min(product.terms.payment_mode.hold_duration_max());
         let hold =
             reserve::reserve_on_behalf(self, entry.product, &entry.buyer, entry.quantity, duration).ok()?;
-        let id = self.shard.reservations.at(hold).id;
-        self.shard.change_entry(slot, |entry| {
+        let reservation_id = self.shard.reservations.at(hold).id;
+        self.shard.change_entry(entry_slot, |entry| {
             entry.status = status;
-            entry.set_reservation(id);
+            entry.set_reservation(reservation_id);
         });
-        self.emit_entry_event(slot);
+        self.emit_entry_event(entry_slot);
         Some(hold)
     }
 }
 
 /// If this reservation was a waitlist offer and has ended, ends the buyer's waitlist entry too.
-pub(super) fn on_hold_ended(shard: &mut Shard, reservation: StorageSlot) {
-    let hold = shard.reservations.at(reservation);
-    let status = match hold.status {
+pub(super) fn on_hold_ended(shard: &mut Shard, reservation_slot: StorageSlot) {
+    let hold = shard.reservations.at(reservation_slot);
+    let entry_status = match hold.status {
         ReservationStatus::Held | ReservationStatus::Paying => return,
         ReservationStatus::Paid => EntryStatus::Done,
         ReservationStatus::Expired => EntryStatus::Expired,
         ReservationStatus::Cancelled => EntryStatus::Declined,
     };
-    let entry =
-        shard.waitlist_of(hold.product).and_then(|id| shard.find_entry(id, shard.buyers.id(hold.buyer)));
-    if let Some(slot) =
-        entry.filter(|&slot| shard.waiting_lists.entry(slot).ids().reservation == Some(hold.id))
+    let entry = shard
+        .waitlist_of(hold.product_slot)
+        .and_then(|id| shard.find_entry(id, shard.buyers.id(hold.buyer_slot)));
+    if let Some(slot) = entry
+        .filter(|&slot| shard.waiting_lists.entry(slot).ticket_and_reservation().reservation == Some(hold.id))
     {
-        shard.end_entry(slot, status);
+        shard.end_entry(slot, entry_status);
     }
 }

@@ -3,7 +3,7 @@
 use bincode::{Decode, Encode};
 
 use super::CappedList;
-use crate::codec::Extension;
+use crate::codec::AddedField;
 use crate::state::order::Order;
 use crate::state::saga::Saga;
 use crate::types::view::AlarmCounts;
@@ -23,7 +23,7 @@ pub struct OpenAlarm {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct OpenAlarms {
     /// Orders with an open dispute.
-    pub disputed: Extension<CappedList<OpenAlarm>>,
+    pub disputed: AddedField<CappedList<OpenAlarm>>,
     /// Payments whose reserved units were released, although the provider has not confirmed that the payment
     /// intent is cancelled.
     pub unsettled: CappedList<OpenAlarm>,
@@ -38,7 +38,7 @@ pub struct OpenAlarms {
 impl OpenAlarms {
     pub fn counts(&self) -> AlarmCounts {
         AlarmCounts {
-            disputed: Extension(self.disputed.count),
+            disputed: AddedField(self.disputed.count),
             unsettled: self.unsettled.count,
             compensating: self.compensating.count,
             capture_failed: self.capture_failed.count,
@@ -56,7 +56,7 @@ impl OpenAlarms {
     }
 
     /// Adds one alarm if the order has an open dispute, and one if its refund failed after a restock.
-    pub(super) fn add_order(&mut self, order: &Order, product: &ProductId) {
+    pub(super) fn add_order_alarms(&mut self, order: &Order, product: &ProductId) {
         let Some(payment) = &order.provider_payment else { return };
         let kinds = [
             (order.has_failed_refund_after_restock(), &mut self.refund_returned),
@@ -66,16 +66,16 @@ impl OpenAlarms {
             let (product, intent) = (product.clone(), Some(payment.intent.clone()));
             alarms.add(OpenAlarm {
                 reservation: order.reservation,
-                attempt: payment.attempt,
+                attempt: payment.attempt_number,
                 product,
                 intent,
             });
         }
     }
 
-    pub(super) fn add_saga(&mut self, saga: &Saga, product: &ProductId) {
+    pub(super) fn add_saga_alarms(&mut self, saga: &Saga, product: &ProductId) {
         for (attempt, payment) in saga.numbered_attempts() {
-            // Disputes and failed refunds are left to `add_order`. They can outlast the payment saga, and the
+            // Disputes and failed refunds are left to `add_order_alarms`. They can outlast the payment saga, and the
             // order is kept longer than the saga.
             let AlarmCounts { unsettled, compensating, capture_failed, .. } = payment.alarms();
             let kinds = [

@@ -75,8 +75,8 @@ impl StateSnapshot {
         let mut add_mismatch =
             |reservation, order, kind| audit.mismatches.add(PaymentMismatch { reservation, order, kind });
         for (reservation, saga) in self.reservations_with_saga() {
-            if is_selected(reservation.product) {
-                audit.alarms.add_saga(saga, &self.products.at(reservation.product).id);
+            if is_selected(reservation.product_slot) {
+                audit.alarms.add_saga_alarms(saga, &self.products.at(reservation.product_slot).id);
                 for (attempt, payment) in saga.numbered_attempts() {
                     if self.lacks_order(reservation, attempt, payment) {
                         let order = self.order_of(reservation).map(|order| order.id);
@@ -85,14 +85,14 @@ impl StateSnapshot {
                 }
             }
         }
-        let (sagas, refunds) = (self.sagas_by_reservation(), self.refunds_by_order());
+        let (sagas, refunds) = (self.sagas_by_reservation(), self.refund_sums_by_order());
         for order in self.orders.iter().filter(|order| is_selected(order.product)) {
-            audit.alarms.add_order(order, &self.products.at(order.product).id);
-            let refunds = refunds.get(&order.id).copied().unwrap_or_default();
+            audit.alarms.add_order_alarms(order, &self.products.at(order.product).id);
+            let refund_sums = refunds.get(&order.id).copied().unwrap_or_default();
             let payment_mismatches = order.provider_payment.iter().flat_map(|order_payment| {
                 provider_payment_mismatches(order, order_payment, sagas.get(&order.reservation).copied())
             });
-            for kind in payment_mismatches.chain(refund_mismatches(order, refunds)) {
+            for kind in payment_mismatches.chain(refund_mismatches(order, refund_sums)) {
                 add_mismatch(order.reservation, Some(order.id), kind);
             }
         }
@@ -104,17 +104,17 @@ impl StateSnapshot {
     fn lacks_order(&self, reservation: &Reservation, attempt: u8, payment: &PaymentAttempt) -> bool {
         let order_payment = self.order_of(reservation).and_then(|order| order.provider_payment.as_ref());
         let is_same_payment = |recorded: &ProviderPayment| {
-            recorded.attempt == attempt && payment.intent.as_ref() == Some(&recorded.intent)
+            recorded.attempt_number == attempt && payment.intent.as_ref() == Some(&recorded.intent)
         };
         matches!(payment.stage, PaymentStage::Authorized | PaymentStage::Captured)
             && !order_payment.is_some_and(|candidate| is_same_payment(candidate))
     }
 
     fn order_of(&self, reservation: &Reservation) -> Option<&Order> {
-        (reservation.order != NO_SLOT).then(|| self.orders.at(reservation.order))
+        (reservation.order_slot != NO_SLOT).then(|| self.orders.at(reservation.order_slot))
     }
 
-    fn refunds_by_order(&self) -> BTreeMap<OrderId, RefundSums> {
+    fn refund_sums_by_order(&self) -> BTreeMap<OrderId, RefundSums> {
         let mut sums = BTreeMap::<OrderId, RefundSums>::new();
         for refund in self.refunds.iter() {
             let sum = sums.entry(self.orders.at(refund.order).id).or_default();
@@ -133,7 +133,7 @@ fn provider_payment_mismatches(
     order_payment: &ProviderPayment,
     saga: Option<&Saga>,
 ) -> impl Iterator<Item = MismatchKind> {
-    let (is_cancelled, capture) = (order.status == OrderStatus::Cancelled, order_payment.capture);
+    let (is_cancelled, capture) = (order.status == OrderStatus::Cancelled, order_payment.capture_status);
     let is_captured = capture == CaptureStatus::Captured;
     let checks = [
         (!capture_matches_saga(order_payment, saga), MismatchKind::CaptureStatus),
@@ -147,9 +147,9 @@ fn provider_payment_mismatches(
 /// Returns whether the capture status in an order's payment record matches the saga's payment attempt.
 /// Finished sagas are purged, so a missing saga is valid unless the capture is pending.
 fn capture_matches_saga(order_payment: &ProviderPayment, saga: Option<&Saga>) -> bool {
-    let Some(saga) = saga else { return order_payment.capture != CaptureStatus::Pending };
-    let stage = saga.attempt(order_payment.attempt).map(|payment| &payment.stage);
-    match order_payment.capture {
+    let Some(saga) = saga else { return order_payment.capture_status != CaptureStatus::Pending };
+    let stage = saga.attempt(order_payment.attempt_number).map(|payment| &payment.stage);
+    match order_payment.capture_status {
         CaptureStatus::Pending => matches!(stage, Some(PaymentStage::Authorized)),
         CaptureStatus::Captured => matches!(stage, Some(PaymentStage::Captured)),
         CaptureStatus::Failed => {
@@ -163,8 +163,9 @@ fn refund_mismatches(order: &Order, recounted: RefundSums) -> impl Iterator<Item
     let pending =
         order.provider_payment.as_ref().map_or(0, |order_payment| order_payment.pending_refund_amount);
     let recorded = RefundSums { succeeded: order.refunded_amount, pending };
-    let is_settled = matches!(order.capture_status(), CaptureStatus::Captured | CaptureStatus::External);
-    let has_invalid_return = order.returned_units > if is_settled { order.quantity } else { 0 };
+    let is_payment_collected =
+        matches!(order.capture_status(), CaptureStatus::Captured | CaptureStatus::External);
+    let has_invalid_return = order.returned_units > if is_payment_collected { order.quantity } else { 0 };
     let checks = [
         (is_over_refunded(order, pending), MismatchKind::OverRefunded),
         (has_invalid_return, MismatchKind::ReturnedUnits),
@@ -179,9 +180,9 @@ fn refund_mismatches(order: &Order, recounted: RefundSums) -> impl Iterator<Item
 /// then ignored, because they can exceed the refundable amount until the provider refuses them. If such an
 /// order is waiting for its payment to be read from the provider again, its amounts may be out of date, so
 /// this returns `false`.
-fn is_over_refunded(order: &Order, pending: u64) -> bool {
+fn is_over_refunded(order: &Order, pending_refund_amount: u64) -> bool {
     match order.changes_at_provider() {
-        None => order.refunded_amount.saturating_add(pending) > order.paid_amount(),
+        None => order.refunded_amount.saturating_add(pending_refund_amount) > order.paid_amount(),
         Some(_) => order.refunded_amount > order.paid_amount() && order.pending_sync_request().is_none(),
     }
 }

@@ -65,7 +65,7 @@ impl PaymentStats {
     }
 
     fn count_order(&mut self, order: &Order, payment: &ProviderPayment) {
-        match payment.capture {
+        match payment.capture_status {
             CaptureStatus::Pending => self.pending_captures += 1,
             CaptureStatus::Captured => self.captured_orders += 1,
             CaptureStatus::Failed => self.failed_captures += 1,
@@ -89,7 +89,7 @@ impl StateSnapshot {
     pub(super) fn recount_payments(&self) -> Vec<PaymentStats> {
         let mut by_product = self.products.iter().map(|_| PaymentStats::default()).collect::<Vec<_>>();
         for (reservation, saga) in self.reservations_with_saga() {
-            let payments = &mut by_product[reservation.product as usize];
+            let payments = &mut by_product[reservation.product_slot as usize];
             payments.paying_reservations += u64::from(reservation.status == ReservationStatus::Paying);
             payments.alarms = payments.alarms.saturating_add(saga.alarms());
         }
@@ -102,7 +102,7 @@ impl StateSnapshot {
             }
         }
         for refund in self.refunds.iter() {
-            if let Some(provider_refund) = &refund.provider {
+            if let Some(provider_refund) = &refund.provider_refund {
                 by_product[self.orders.at(refund.order).product as usize].count_refund(provider_refund);
             }
         }
@@ -127,7 +127,7 @@ pub struct PaymentTotals {
 impl PaymentTotals {
     fn of_order(order: &Order, payment: &ProviderPayment) -> PaymentTotals {
         let amount_if =
-            |status: CaptureStatus| if payment.capture == status { order.paid_amount() } else { 0 };
+            |status: CaptureStatus| if payment.capture_status == status { order.paid_amount() } else { 0 };
         PaymentTotals {
             currency: order.currency,
             pending: amount_if(CaptureStatus::Pending),

@@ -3,7 +3,7 @@
 use bincode::{Decode, Encode};
 
 use super::PaymentStats;
-use crate::codec::Extension;
+use crate::codec::AddedField;
 use crate::snapshot::StateSnapshot;
 use crate::types::lane::LaneView;
 use crate::types::{ProductId, Stock};
@@ -14,7 +14,7 @@ pub struct ProductAudit {
     pub product: ProductId,
     /// Set if the product's stock is split across shards. The counts then cover only this shard's share (its
     /// lane).
-    pub lane: Extension<Option<Box<LaneView>>>,
+    pub lane: AddedField<Option<Box<LaneView>>>,
     /// The recorded stock counters.
     pub stock: Stock,
     /// Units in reservations that are still active: awaiting payment, or with a payment in progress.
@@ -43,7 +43,7 @@ impl StateSnapshot {
     pub fn audit_stock(&self, product: Option<&ProductId>) -> Vec<ProductAudit> {
         let audits = self.products.iter().map(|product| ProductAudit {
             product: product.id.clone(),
-            lane: Extension(product.lane.as_ref().map(|lane| Box::new(lane.view(product.stock)))),
+            lane: AddedField(product.lane.as_ref().map(|lane| Box::new(lane.view(product.stock)))),
             stock: product.stock,
             counted_held: 0,
             counted_sold: 0,
@@ -82,7 +82,7 @@ impl StateSnapshot {
     /// product stored at index `i`. Products are never removed, so the indexes have no gaps.
     fn recount_units(&self, audits: &mut [ProductAudit]) {
         for reservation in self.reservations.iter().filter(|reservation| reservation.status.is_live()) {
-            let audit = &mut audits[reservation.product as usize];
+            let audit = &mut audits[reservation.product_slot as usize];
             audit.counted_held = audit.counted_held.saturating_add(u64::from(reservation.quantity));
         }
         for order in self.orders.iter() {

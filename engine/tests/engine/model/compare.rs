@@ -39,7 +39,7 @@ impl PreviousViews {
         self.compare_orders(model, shard, events)?;
         self.compare_refunds(model, shard, events)?;
         self.is_state_machine_v2 = model.is_state_machine_v2;
-        compare_provider_state(model, shard)
+        compare_payment_state_and_cas_value(model, shard)
     }
 
     /// Stores the model's current views as the previous views. Call it after a command that changes views
@@ -149,22 +149,24 @@ impl PreviousViews {
 /// - the numbers of orders that need an operator's attention;
 /// - the shard's compare-and-set value;
 /// - each provider account's position in the provider's event list.
-fn compare_provider_state(model: &ModelShard, shard: &Shard) -> CheckResult {
-    let mut syncs = Vec::new();
+fn compare_payment_state_and_cas_value(model: &ModelShard, shard: &Shard) -> CheckResult {
+    let mut pending_payment_syncs = Vec::new();
     for task in shard.payment_tasks(None).flat_map(|saga| saga.tasks) {
         match task.step {
-            PaymentTaskStep::Sync { order, .. } => syncs.push((order, task.pending_event.unwrap_or(0))),
+            PaymentTaskStep::Sync { order, .. } => {
+                pending_payment_syncs.push((order, task.pending_event.unwrap_or(0)))
+            }
             PaymentTaskStep::Refund { .. } | PaymentTaskStep::Recheck { .. } => {}
             _ => {
-                let record_and_payment = model.payment_attempt(task.reservation, task.attempt);
-                let amount =
-                    record_and_payment.map(|(record, payment)| payment.amount.unwrap_or(record.price.amount));
+                let reservation_and_payment = model.payment_attempt(task.reservation, task.attempt);
+                let amount = reservation_and_payment
+                    .map(|(record, payment)| payment.amount.unwrap_or(record.price.amount));
                 check_eq("amount of a payment task", &amount, &Some(task.price.amount))?;
             }
         }
     }
-    syncs.sort_unstable();
-    check_eq("pending syncs", &model.pending_syncs(), &syncs)?;
+    pending_payment_syncs.sort_unstable();
+    check_eq("pending syncs", &model.pending_syncs(), &pending_payment_syncs)?;
     let disputed = model.orders.values().filter(|order| order.newest_open_dispute().is_some());
     let unrefunded = model.orders.keys().filter(|&&id| model.is_restocked_without_full_refund(id));
     let (expected, alarms) = ((disputed.count() as u64, unrefunded.count() as u64), shard.alarms());
@@ -173,9 +175,9 @@ fn compare_provider_state(model: &ModelShard, shard: &Shard) -> CheckResult {
         &expected,
         &(*alarms.disputed, alarms.refund_returned),
     )?;
-    check_eq("register", &model.cas_value, shard.cas_register())?;
-    model.provider_cursors.iter().try_for_each(|(account, &cursor)| {
-        check_eq("provider cursor", &Some(cursor), &shard.provider_cursor(account))
+    check_eq("register", &model.compare_and_set_value, shard.cas_register())?;
+    model.payment_event_cursors.iter().try_for_each(|(account, &cursor)| {
+        check_eq("provider cursor", &Some(cursor), &shard.payment_event_cursor(account))
     })
 }
 

@@ -14,7 +14,7 @@ use super::reference::{ModelShard, Request};
 pub(crate) struct Coverage {
     /// The number of random commands, excluding the commands that set up each test case.
     pub(crate) command_count: u64,
-    pub(crate) counts: BTreeMap<String, u64>,
+    pub(crate) hits_by_label: BTreeMap<String, u64>,
     /// Set if the current command reports a result from the payment provider. The label names the payment's
     /// stage and that result.
     transition_label: Option<String>,
@@ -23,7 +23,7 @@ pub(crate) struct Coverage {
 impl Coverage {
     /// Records the situation before `request` is applied. If the request reports a payment provider's result,
     /// this includes the payment's current stage.
-    pub(crate) fn record_before(&mut self, model: &ModelShard, request: &Request) {
+    pub(crate) fn record_state_before_request(&mut self, model: &ModelShard, request: &Request) {
         if model.next_timeout().is_some_and(|(at, _)| at.0 == model.now.0 + 1) {
             self.record_hit("one millisecond before a timeout".into());
         }
@@ -60,7 +60,7 @@ impl Coverage {
     }
 
     fn record_hit(&mut self, label: String) {
-        *self.counts.entry(label).or_default() += 1;
+        *self.hits_by_label.entry(label).or_default() += 1;
     }
 }
 
@@ -69,9 +69,9 @@ impl Sum for Coverage {
         parts.fold(Coverage::default(), |mut sum, coverage| {
             sum.command_count += coverage.command_count;
             coverage
-                .counts
+                .hits_by_label
                 .into_iter()
-                .for_each(|(label, hits)| *sum.counts.entry(label).or_default() += hits);
+                .for_each(|(label, hits)| *sum.hits_by_label.entry(label).or_default() += hits);
             sum
         })
     }

@@ -14,11 +14,11 @@ const BUYER_IDS: [&str; BUYER_COUNT as usize] = ["alice", "bob", "carol", "dora"
 pub(crate) const BUYER_COUNT: u8 = 6;
 
 /// Random test steps build ids from this number upwards. Test setup builds its ids from lower numbers.
-pub(crate) const FIRST_STEP_ID: u64 = 100;
+pub(crate) const FIRST_STEP_ID_NUMBER: u64 = 100;
 
 /// The numbers of the products that exist before the first random test step.
 pub(crate) const INITIAL_PRODUCTS: [u8; 5] = [0, 1, 2, 3, 4];
-/// The numbers of the extra products for `Setup::LargeGroup`. The engine counts each buyer's units per
+/// The numbers of the extra products for `InitialState::LargeProductGroup`. The engine counts each buyer's units per
 /// product, and changes how it stores these counts above eight products. The extra products test that case.
 pub(crate) const LARGE_GROUP_PRODUCTS: std::ops::Range<u8> = 6..18;
 
@@ -52,14 +52,14 @@ pub(crate) fn product_details(number: u8) -> ProductDetails {
         buyer_can_edit: matches!(number, 1 | 3),
         require_charges: number == 2,
         has_waitlist: number >= 3,
-        offer_duration: [(4, 20_000), (5, 172_800_000), (6, 999)]
-            .into_iter()
-            .find_map(|(with_offer, millis)| (number == with_offer).then_some(DurationMillis(millis))),
+        offer_duration: [(4, 20_000), (5, 172_800_000), (6, 999)].into_iter().find_map(
+            |(details_number, millis)| (number == details_number).then_some(DurationMillis(millis)),
+        ),
         ..ProductDetails::default()
     }
 }
 
 /// Returns the number that a test stored in the random bits of an id.
-pub(crate) fn id_number(random: u64) -> u64 {
-    random & 0x3fff_ffff_ffff_ffff
+pub(crate) fn id_number(random_bits: u64) -> u64 {
+    random_bits & 0x3fff_ffff_ffff_ffff
 }

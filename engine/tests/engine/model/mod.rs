@@ -23,8 +23,8 @@ mod archiving;
 mod compare;
 mod coverage;
 mod fixtures;
+mod payment_provider_commands;
 mod payment_syncs;
-mod provider;
 mod reference;
 mod replicas;
 mod required_coverage;
@@ -47,28 +47,32 @@ use std::thread;
 use coverage::Coverage;
 use proptest::prelude::*;
 use proptest::test_runner::{RngAlgorithm, TestCaseError, TestError, TestRng, TestRunner};
-use runner::{LockstepRunner, Setup, TestCase};
+use runner::{InitialState, LockstepRunner, TestCase};
 use steps::TimePace;
 
 use crate::fixtures::env_number;
 
 /// The number of command sequences that the main test runs in a full run and in a default run.
-const FULL_CASES: u64 = 4_600;
-const SHORT_CASES: u64 = 200;
+const FULL_RUN_CASE_COUNT: u64 = 4_600;
+const DEFAULT_CASE_COUNT: u64 = 200;
 const AVERAGE_STEPS_PER_CASE: usize = 200;
 /// The minimum number of random commands in a full run.
-const COMMANDS_MIN: u64 = 200_000;
+const FULL_RUN_COMMANDS_MIN: u64 = 200_000;
 /// The number of sequences that archive orders and erase buyers, in a full run and in a default run.
-const FULL_ARCHIVE_CASES: u64 = 800;
-const SHORT_ARCHIVE_CASES: u64 = 25;
+const FULL_RUN_ARCHIVE_CASE_COUNT: u64 = 800;
+const DEFAULT_ARCHIVE_CASE_COUNT: u64 = 25;
 /// The number of sequences with queues, waitlists and draws, in a full run and in a default run.
-const FULL_WAITING_LIST_CASES: u64 = 280;
-const SHORT_WAITING_LIST_CASES: u64 = 30;
+const FULL_RUN_WAITING_LIST_CASE_COUNT: u64 = 280;
+const DEFAULT_WAITING_LIST_CASE_COUNT: u64 = 30;
 
 #[test]
 fn engine_matches_reference_model() {
-    if let Some(coverage) = run_selected_seeds("model", sale_cases, SHORT_CASES, FULL_CASES) {
-        assert!(coverage.command_count >= COMMANDS_MIN, "only {} commands were run", coverage.command_count);
+    if let Some(coverage) = run_selected_seeds("model", sale_cases, DEFAULT_CASE_COUNT, FULL_RUN_CASE_COUNT) {
+        assert!(
+            coverage.command_count >= FULL_RUN_COMMANDS_MIN,
+            "only {} commands were run",
+            coverage.command_count
+        );
         let missed = coverage.missed_situations();
         assert!(missed.is_empty(), "these situations were reached too rarely: {missed:#?}");
     }
@@ -76,9 +80,12 @@ fn engine_matches_reference_model() {
 
 #[test]
 fn archive_and_erasure_match_reference_model() {
-    if let Some(coverage) =
-        run_selected_seeds("history model", archive_cases, SHORT_ARCHIVE_CASES, FULL_ARCHIVE_CASES)
-    {
+    if let Some(coverage) = run_selected_seeds(
+        "history model",
+        archive_cases,
+        DEFAULT_ARCHIVE_CASE_COUNT,
+        FULL_RUN_ARCHIVE_CASE_COUNT,
+    ) {
         let missed = coverage.missed_in_archive_run();
         assert!(missed.is_empty(), "these situations were reached too rarely: {missed:#?}");
     }
@@ -89,8 +96,8 @@ fn queues_waitlists_and_draws_match_reference_model() {
     if let Some(coverage) = run_selected_seeds(
         "access model",
         waiting_list_cases,
-        SHORT_WAITING_LIST_CASES,
-        FULL_WAITING_LIST_CASES,
+        DEFAULT_WAITING_LIST_CASE_COUNT,
+        FULL_RUN_WAITING_LIST_CASE_COUNT,
     ) {
         let missed = coverage.missed_in_waiting_list_run();
         assert!(missed.is_empty(), "these situations were reached too rarely: {missed:#?}");
@@ -101,7 +108,7 @@ fn queues_waitlists_and_draws_match_reference_model() {
 /// run.
 fn run_selected_seeds<S: Strategy<Value = TestCase>>(
     name: &str,
-    cases: fn() -> S,
+    case_strategy: fn() -> S,
     short_count: u64,
     full_count: u64,
 ) -> Option<Coverage> {
@@ -110,18 +117,18 @@ fn run_selected_seeds<S: Strategy<Value = TestCase>>(
     let count = env_number("MODEL_CASES").unwrap_or(if first_seed.is_some() { 1 } else { default_count });
     let seeds = first_seed.unwrap_or(0)..first_seed.unwrap_or(0) + count;
     log_uncaptured(&format!("{name}: seeds {} to {}", seeds.start, seeds.end - 1));
-    let coverage = run_seeds(seeds, cases);
+    let coverage = run_seeds(seeds, case_strategy);
     log_uncaptured(&format!("{name}: {} commands", coverage.command_count));
     (count >= full_count).then_some(coverage)
 }
 
 /// Runs the sequences for `seeds` on one thread per core.
-fn run_seeds<S: Strategy<Value = TestCase>>(seeds: Range<u64>, cases: fn() -> S) -> Coverage {
+fn run_seeds<S: Strategy<Value = TestCase>>(seeds: Range<u64>, case_strategy: fn() -> S) -> Coverage {
     let next = AtomicU64::new(seeds.start);
     let worker = || {
         let coverage = RefCell::new(Coverage::default());
         let next_seed = || Some(next.fetch_add(1, Ordering::Relaxed)).filter(|seed| seeds.contains(seed));
-        std::iter::from_fn(next_seed).for_each(|seed| run_seed(seed, &cases(), &coverage));
+        std::iter::from_fn(next_seed).for_each(|seed| run_seed(seed, &case_strategy(), &coverage));
         coverage.into_inner()
     };
     let cores = thread::available_parallelism().map_or(1, usize::from);
@@ -132,14 +139,14 @@ fn run_seeds<S: Strategy<Value = TestCase>>(seeds: Range<u64>, cases: fn() -> S)
 }
 
 /// Runs the sequence for one seed. On failure, panics with a trace of the shrunk sequence.
-fn run_seed(seed: u64, cases: &impl Strategy<Value = TestCase>, coverage: &RefCell<Coverage>) {
+fn run_seed(seed: u64, case_strategy: &impl Strategy<Value = TestCase>, coverage: &RefCell<Coverage>) {
     let mut bytes = [0; 32];
     bytes[..8].copy_from_slice(&seed.to_le_bytes());
     let config = ProptestConfig { cases: 1, max_shrink_iters: 4_000, ..ProptestConfig::default() };
     let config = ProptestConfig { failure_persistence: None, ..config };
     let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &bytes);
     let result = TestRunner::new_with_rng(config, rng)
-        .run(cases, |case| LockstepRunner::new(coverage).run(&case).map_err(TestCaseError::fail));
+        .run(case_strategy, |case| LockstepRunner::new(coverage).run(&case).map_err(TestCaseError::fail));
     match result {
         Ok(()) => {}
         Err(TestError::Fail(_, case)) => {
@@ -151,26 +158,28 @@ fn run_seed(seed: u64, cases: &impl Strategy<Value = TestCase>, coverage: &RefCe
 
 fn sale_cases() -> impl Strategy<Value = TestCase> {
     let setup = prop_oneof![
-        1 => Just(Setup::Uninitialized),
-        20 => Just(Setup::Sale),
-        35 => Just(Setup::StateMachineV2),
-        5 => Just(Setup::NearKeyLimit),
-        5 => Just(Setup::LargeGroup),
+        1 => Just(InitialState::Uninitialized),
+        20 => Just(InitialState::Sale),
+        35 => Just(InitialState::StateMachineV2),
+        5 => Just(InitialState::NearIdempotencyKeyLimit),
+        5 => Just(InitialState::LargeProductGroup),
     ];
     let step_sequences = prop_oneof![
         step_generators::steps(AVERAGE_STEPS_PER_CASE, TimePace::Fast),
         step_generators::steps(AVERAGE_STEPS_PER_CASE, TimePace::Slow)
     ];
-    (setup, step_sequences).prop_map(|(setup, steps)| TestCase { setup, steps })
+    (setup, step_sequences).prop_map(|(initial_state, steps)| TestCase { initial_state, steps })
 }
 
 fn archive_cases() -> impl Strategy<Value = TestCase> {
-    let setup = prop_oneof![1 => Just(Setup::Sale), 7 => Just(Setup::StateMachineV2)];
-    (setup, step_generators::archiving_steps()).prop_map(|(setup, steps)| TestCase { setup, steps })
+    let setup = prop_oneof![1 => Just(InitialState::Sale), 7 => Just(InitialState::StateMachineV2)];
+    (setup, step_generators::archiving_steps())
+        .prop_map(|(initial_state, steps)| TestCase { initial_state, steps })
 }
 
 fn waiting_list_cases() -> impl Strategy<Value = TestCase> {
-    waiting_list_steps::waiting_list_steps().prop_map(|steps| TestCase { setup: Setup::ScarceStock, steps })
+    waiting_list_steps::waiting_list_steps()
+        .prop_map(|steps| TestCase { initial_state: InitialState::ScarceStock, steps })
 }
 
 /// Returns a step-by-step trace of a case, up to its failure.

@@ -10,9 +10,9 @@ use proptest::option;
 use proptest::prelude::*;
 use proptest::sample::select;
 
-use super::provider::provider_refund_id;
+use super::payment_provider_commands::provider_refund_id;
 use super::reference::{ModelShard, Order, OrderPayment};
-use super::steps::{TargetChoice, pick_order};
+use super::steps::{ExistingObjectChoice, pick_order};
 use crate::fixtures::{START_TIME, parse_valid, reservation_id};
 
 /// The generated result of a sync. It may describe a state that no real payment could reach.
@@ -20,7 +20,7 @@ use crate::fixtures::{START_TIME, parse_valid, reservation_id};
 pub(crate) struct SyncSpec {
     /// The number of the order's sync requests that arrived after this sync started, so that it does not
     /// satisfy them.
-    uncovered_request_count: u64,
+    late_sync_request_count: u64,
     /// The captured amount to report. `None` reports the amount that the order records.
     captured_amount: Option<u64>,
     /// One item per refund that the engine requested, newest first. `None` omits the refund. A refund can be
@@ -29,7 +29,7 @@ pub(crate) struct SyncSpec {
     own_refunds: Vec<Option<(RefundStatus, bool)>>,
     /// One status per amount in [`PROVIDER_MADE_REFUND_AMOUNTS`]. `None` omits the refund of that amount.
     provider_made_refunds: Vec<Option<RefundStatus>>,
-    disputes: Vec<Option<&'static str>>,
+    dispute_statuses: Vec<Option<&'static str>>,
 }
 
 const PROVIDER_MADE_REFUND_AMOUNTS: [u64; 3] = [30, 70, 100];
@@ -46,13 +46,19 @@ pub(crate) fn sync_spec() -> impl Strategy<Value = SyncSpec> {
         vec(option::weighted(0.25, dispute), 2),
     )
         .prop_map(
-            |(uncovered_request_count, captured_amount, own_refunds, provider_made_refunds, disputes)| {
+            |(
+                late_sync_request_count,
+                captured_amount,
+                own_refunds,
+                provider_made_refunds,
+                dispute_statuses,
+            )| {
                 SyncSpec {
-                    uncovered_request_count,
+                    late_sync_request_count,
                     captured_amount,
                     own_refunds,
                     provider_made_refunds,
-                    disputes,
+                    dispute_statuses,
                 }
             },
         )
@@ -62,25 +68,34 @@ pub(crate) fn is_provider_paid(order: &Order) -> bool {
     order.capture_status() != CaptureStatus::External
 }
 
-pub(crate) fn build_payment_changed(pick: TargetChoice, event: u8, model: &ModelShard) -> Command {
-    let order = model.orders.get(&pick_order(pick, model, is_provider_paid));
+pub(crate) fn build_payment_changed(
+    order_choice: ExistingObjectChoice,
+    event_number: u8,
+    model: &ModelShard,
+) -> Command {
+    let order = model.orders.get(&pick_order(order_choice, model, is_provider_paid));
     let intent = match order.map(|order| &order.payment) {
         Some(OrderPayment::Provider { intent, .. }) => intent.clone(),
         _ => parse_valid("pi-other"),
     };
     let reservation = order.map_or(reservation_id(0), |order| order.reservation);
     Command::PaymentChanged(Box::new(PaymentChanged {
-        event: parse_valid(&format!("evt-{event}")),
+        event: parse_valid(&format!("evt-{event_number}")),
         reservation,
         intent,
     }))
 }
 
-pub(crate) fn build_sync_report(pick: TargetChoice, spec: &SyncSpec, model: &ModelShard) -> Command {
+pub(crate) fn build_sync_report(
+    order_choice: ExistingObjectChoice,
+    spec: &SyncSpec,
+    model: &ModelShard,
+) -> Command {
     let needs_sync = |order: &Order| {
-        order.capture_status() == CaptureStatus::Captured && order.syncs_requested > order.syncs_covered
+        order.capture_status() == CaptureStatus::Captured
+            && order.sync_request_count > order.answered_sync_request_count
     };
-    let id = pick_order(pick, model, needs_sync);
+    let id = pick_order(order_choice, model, needs_sync);
     let order = model.orders.get(&id);
     let attempt = match order.map(|order| &order.payment) {
         Some(OrderPayment::Provider { attempt, .. }) => *attempt,
@@ -100,13 +115,13 @@ pub(crate) fn build_sync_report(pick: TargetChoice, spec: &SyncSpec, model: &Mod
         order: id,
         captured_amount: spec.captured_amount.or(order.map(|order| order.paid_amount)).unwrap_or(100),
         refunds: observed_refunds(id, spec, model),
-        disputes: (0..).zip(&spec.disputes).filter_map(dispute).collect(),
+        disputes: (0..).zip(&spec.dispute_statuses).filter_map(dispute).collect(),
     };
     Command::ReportTask(PaymentTaskReport {
         reservation: order.map_or(reservation_id(0), |order| order.reservation),
         attempt,
         last_seen_event: order
-            .map_or(0, |order| order.syncs_requested.saturating_sub(spec.uncovered_request_count)),
+            .map_or(0, |order| order.sync_request_count.saturating_sub(spec.late_sync_request_count)),
         result: ProviderResult::Synced(Box::new(payment)),
     })
 }
@@ -115,14 +130,14 @@ fn observed_refunds(order: OrderId, spec: &SyncSpec, model: &ModelShard) -> Vec<
     let recorded =
         model.refunds.iter().rev().filter(|(_, refund)| refund.order == order && !refund.is_made_at_provider);
     let own = recorded.zip(&spec.own_refunds).filter_map(|((&id, refund), choice)| {
-        let (status, is_second) = (*choice)?;
+        let (status, is_second_id) = (*choice)?;
         // Report the second id more often for a refund that the engine has reduced (because less remained to
         // refund). Only then does the amount first requested differ from the recorded amount. The generated
         // flag is usually false, so invert it for such a refund.
-        let is_second =
-            is_second != refund.requested_remainder.is_some_and(|original| original != refund.amount);
-        let amount = refund.requested_remainder.filter(|_| is_second).unwrap_or(refund.amount);
-        Some(observed_refund(provider_refund_id(id, is_second), Some(id), amount, status))
+        let is_second_id = is_second_id
+            != refund.initially_requested_amount.is_some_and(|original| original != refund.amount);
+        let amount = refund.initially_requested_amount.filter(|_| is_second_id).unwrap_or(refund.amount);
+        Some(observed_refund(provider_refund_id(id, is_second_id), Some(id), amount, status))
     });
     let provider_made = PROVIDER_MADE_REFUND_AMOUNTS.iter().zip(&spec.provider_made_refunds).filter_map(
         |(&amount, status)| {

@@ -136,7 +136,9 @@ fn apply_and_drain_changes(shard: &mut Shard, batch: Batch) -> ApplyOutput {
 }
 
 fn to_proposal(request: &Request) -> Proposal {
-    let key_fingerprint =
-        request.key.as_ref().map(|scope| IdempotencyFingerprint::new(&SHARD_SECRET, scope, &request.command));
+    let key_fingerprint = request
+        .idempotency_scope
+        .as_ref()
+        .map(|scope| IdempotencyFingerprint::new(&SHARD_SECRET, scope, &request.command));
     Proposal { command: request.command.clone(), key_fingerprint, not_after: request.not_after }
 }

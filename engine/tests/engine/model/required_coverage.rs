@@ -4,10 +4,10 @@
 use super::coverage::Coverage;
 
 /// The minimum number of times that each situation must occur.
-const HITS_MIN: u64 = 3;
+const OCCURRENCES_MIN: u64 = 3;
 
 /// The outcomes of each command, except a few that random runs rarely reach.
-const OUTCOMES: &[(&str, &str)] = &[
+const COMMAND_OUTCOMES: &[(&str, &str)] = &[
     ("InitShard done", "Internal"),
     ("InitShard refused", "NotReady, KeyReused"),
     ("UpgradeStateMachine done", "Internal"),
@@ -164,7 +164,7 @@ const OUTCOMES: &[(&str, &str)] = &[
 /// the payment provider must occur in every payment stage.
 const PAYMENT_STAGES: &str = "Queued, Started, Created, Processing, RequiresAction, Authorized, Captured, Cancelling, Declined, \
     Unsettled, Compensating, Closed";
-const PROVIDER_RESULTS: &str = "Started, Created, Rejected, ActionRequired, Processing, Authorized, Declined, Cancelled, Captured, \
+const PAYMENT_PROVIDER_RESULTS: &str = "Started, Created, Rejected, ActionRequired, Processing, Authorized, Declined, Cancelled, Captured, \
      CaptureFailed, CompensationCreated, Compensated, CompensationFailed, Unchanged, StartedWithWindow, \
      RequestFailed, TimedOut, PartiallyCaptured";
 
@@ -317,10 +317,10 @@ impl Coverage {
     /// Returns the required situations that occurred too rarely.
     pub(crate) fn missed_situations(&self) -> Vec<String> {
         let transitions = split_list(PAYMENT_STAGES).flat_map(|stage| {
-            split_list(PROVIDER_RESULTS).map(move |result| format!("{stage} and {result}"))
+            split_list(PAYMENT_PROVIDER_RESULTS).map(move |result| format!("{stage} and {result}"))
         });
         let edge_cases = EDGE_CASES.iter().map(|&label| label.to_owned());
-        let required = expand_labels(OUTCOMES).chain(transitions).chain(edge_cases);
+        let required = expand_labels(COMMAND_OUTCOMES).chain(transitions).chain(edge_cases);
         required.filter(|label| self.is_missed(label)).collect()
     }
 
@@ -333,7 +333,7 @@ impl Coverage {
     }
 
     fn is_missed(&self, label: &str) -> bool {
-        self.counts.get(label).is_none_or(|&count| count < HITS_MIN)
+        self.hits_by_label.get(label).is_none_or(|&count| count < OCCURRENCES_MIN)
     }
 }
 

@@ -1,8 +1,8 @@
 //! Generates random edits of unpaid reservations for property tests, and converts them to commands.
 
 use engine::{
-    AmountLimits, BuyerId, ChargeKind, ChargeLine, Command, EditReservation, Metadata, MetadataPatch,
-    ReservationId, UnixMillis,
+    AmountLimits, BuyerId, Command, EditReservation, ExtraChargeKind, ExtraChargeLine, Metadata,
+    MetadataPatch, ReservationId, UnixMillis,
 };
 use proptest::option;
 use proptest::prelude::*;
@@ -42,14 +42,14 @@ pub(crate) fn edit_spec() -> impl Strategy<Value = EditSpec> {
         4 => select(vec![30_000, 120_000, 900_000]),
         3 => select(vec![0, 86_400_000, 86_400_001, 1_209_600_000, 1_209_600_001]),
     ];
-    let limits = select(vec![1, 1, 100]).prop_map(|step| AmountLimits { min: 50, max: 500, step });
+    let amount_limits = select(vec![1, 1, 100]).prop_map(|step| AmountLimits { min: 50, max: 500, step });
     (
         prop::bool::weighted(0.8),
         option::weighted(0.6, quantity),
         option::weighted(0.3, metadata_patch()),
         option::weighted(0.2, hold_ms),
-        option::weighted(0.35, option::weighted(0.85, charges())),
-        option::of(limits),
+        option::weighted(0.35, option::weighted(0.85, extra_charge_lines())),
+        option::of(amount_limits),
     )
         .prop_map(|(is_from_buyer, quantity, metadata, expires_after_ms, charges, provider_limits)| {
             let edit = EditReservation {
@@ -83,11 +83,12 @@ fn metadata_patch() -> impl Strategy<Value = MetadataPatch> {
     ])
 }
 
-fn charges() -> impl Strategy<Value = Vec<ChargeLine>> {
-    use ChargeKind::{Discount, Fee, Shipping, Tax};
+fn extra_charge_lines() -> impl Strategy<Value = Vec<ExtraChargeLine>> {
+    use ExtraChargeKind::{Discount, Fee, Shipping, Tax};
     let valid = select(vec![(Shipping, 95), (Tax, 0), (Fee, 100), (Discount, -60), (Discount, -100)]);
     let extreme = select(vec![(Tax, -1), (Discount, 1), (Fee, 10_000_000_000_000), (Discount, i64::MIN)]);
-    let line = prop_oneof![12 => valid, 1 => extreme].prop_map(|(kind, amount)| ChargeLine { kind, amount });
-    let many = (20..22_usize).prop_map(|count| vec![ChargeLine { kind: Fee, amount: 1 }; count]);
+    let line =
+        prop_oneof![12 => valid, 1 => extreme].prop_map(|(kind, amount)| ExtraChargeLine { kind, amount });
+    let many = (20..22_usize).prop_map(|count| vec![ExtraChargeLine { kind: Fee, amount: 1 }; count]);
     prop_oneof![12 => prop::collection::vec(line, 0..4), 1 => many]
 }

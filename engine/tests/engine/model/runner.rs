@@ -22,19 +22,19 @@ use crate::fixtures::{
 /// An initial state and the steps to run from it.
 #[derive(Clone, Debug)]
 pub(crate) struct TestCase {
-    pub(crate) setup: Setup,
+    pub(crate) initial_state: InitialState,
     pub(crate) steps: Vec<TestStep>,
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Setup {
+pub(crate) enum InitialState {
     Uninitialized,
     /// Some products are on sale.
     Sale,
     /// Like `Sale`, and one buyer is close to the idempotency key limit.
-    NearKeyLimit,
+    NearIdempotencyKeyLimit,
     /// Like `Sale`, and one buyer has reserved a unit of most products in a large product group.
-    LargeGroup,
+    LargeProductGroup,
     /// Like `Sale`, with state machine version 2 active. Two products allow buyers to edit their
     /// reservations.
     StateMachineV2,
@@ -42,17 +42,17 @@ pub(crate) enum Setup {
     ScarceStock,
 }
 
-/// The number of idempotency keys that `Setup::NearKeyLimit` uses: two below the per-buyer limit.
+/// The number of idempotency keys that `InitialState::NearIdempotencyKeyLimit` uses: two below the per-buyer limit.
 const NEAR_LIMIT_KEY_COUNT: u64 = 998;
 
 pub(crate) struct LockstepRunner<'a> {
     model: ModelShard,
     replicas: Replicas,
-    resolver: ActionResolver,
+    action_resolver: ActionResolver,
     previous_views: PreviousViews,
     /// Builds and checks the commands that archive orders or erase buyers. It is set only for cases with such
     /// commands, because its checks are slow: they recount the whole state.
-    archiving: Option<ArchivingDriver>,
+    archiving_driver: Option<ArchivingDriver>,
     /// The engine's first result for each idempotency key.
     first_results: Vec<(IdempotencyScope, CommandSuccess)>,
     coverage: &'a RefCell<Coverage>,
@@ -65,9 +65,9 @@ impl<'a> LockstepRunner<'a> {
         LockstepRunner {
             model: ModelShard::default(),
             replicas: Replicas::new(),
-            resolver: ActionResolver::default(),
+            action_resolver: ActionResolver::default(),
             previous_views: PreviousViews::default(),
-            archiving: None,
+            archiving_driver: None,
             first_results: Vec::new(),
             coverage,
             trace: None,
@@ -77,8 +77,8 @@ impl<'a> LockstepRunner<'a> {
     /// Runs a case to its end or to the first mismatch.
     pub(crate) fn run(&mut self, case: &TestCase) -> CheckResult {
         let has_archiving = case.steps.iter().any(|step| matches!(step.action, Action::Archiving(_)));
-        self.archiving = has_archiving.then(ArchivingDriver::default);
-        self.set_up(case.setup)?;
+        self.archiving_driver = has_archiving.then(ArchivingDriver::default);
+        self.set_up(case.initial_state)?;
         for step in &case.steps {
             self.run_step(step)?;
         }
@@ -86,14 +86,14 @@ impl<'a> LockstepRunner<'a> {
         self.replicas.check_snapshot_round_trip(true)
     }
 
-    fn set_up(&mut self, setup: Setup) -> CheckResult {
-        if matches!(setup, Setup::Uninitialized) {
+    fn set_up(&mut self, initial_state: InitialState) -> CheckResult {
+        if matches!(initial_state, InitialState::Uninitialized) {
             return self.send(setup_request(INIT_SHARD, 0), false);
         }
         self.send(setup_request(INIT_SHARD, 1), false)?;
-        let has_large_group = matches!(setup, Setup::LargeGroup);
-        let extra = fixtures::LARGE_GROUP_PRODUCTS.filter(|_| has_large_group);
-        for number in fixtures::INITIAL_PRODUCTS.into_iter().chain(extra) {
+        let has_large_group = matches!(initial_state, InitialState::LargeProductGroup);
+        let extra_products = fixtures::LARGE_GROUP_PRODUCTS.filter(|_| has_large_group);
+        for number in fixtures::INITIAL_PRODUCTS.into_iter().chain(extra_products) {
             let product = fixtures::product_id(number);
             let mut terms = initial_terms(&product);
             if has_large_group {
@@ -101,19 +101,19 @@ impl<'a> LockstepRunner<'a> {
             }
             self.send(setup_request(put_product(&product, terms), 1), false)?;
         }
-        match setup {
-            Setup::NearKeyLimit => self.use_up_idempotency_keys(),
-            Setup::LargeGroup => self.reserve_large_group(),
-            Setup::StateMachineV2 => {
+        match initial_state {
+            InitialState::NearIdempotencyKeyLimit => self.use_up_idempotency_keys(),
+            InitialState::LargeProductGroup => self.reserve_from_large_product_group(),
+            InitialState::StateMachineV2 => {
                 self.send(setup_request(UPGRADE_STATE_MACHINE_TO_V2, 1), false)?;
                 [0, 4].into_iter().try_for_each(|product| {
                     let save = Action::SaveProduct(product, TermsChange::Nothing, None, 1, None);
-                    let command = self.resolver.build_command(&save, &self.model);
+                    let command = self.action_resolver.build_command(&save, &self.model);
                     self.send(setup_request(command, 2), false)
                 })
             }
-            Setup::ScarceStock => self.set_up_scarce_stock(),
-            Setup::Uninitialized | Setup::Sale => Ok(()),
+            InitialState::ScarceStock => self.set_up_scarce_stock(),
+            InitialState::Uninitialized | InitialState::Sale => Ok(()),
         }
     }
 
@@ -122,7 +122,7 @@ impl<'a> LockstepRunner<'a> {
         for product in fixtures::INITIAL_PRODUCTS {
             let save = Action::SaveProduct(product, TermsChange::Nothing, None, 3 + product % 2, None);
             for action in [save, Action::ChangeStock(product, StockChange::Total(2), None, None)] {
-                let command = self.resolver.build_command(&action, &self.model);
+                let command = self.action_resolver.build_command(&action, &self.model);
                 self.send(setup_request(command, 2), false)?;
             }
         }
@@ -130,7 +130,7 @@ impl<'a> LockstepRunner<'a> {
     }
 
     /// Makes one buyer reserve most products of `fixtures::LARGE_GROUP_PRODUCTS`.
-    fn reserve_large_group(&mut self) -> CheckResult {
+    fn reserve_from_large_product_group(&mut self) -> CheckResult {
         for number in fixtures::LARGE_GROUP_PRODUCTS.skip(1) {
             let reserve = reserve_one_unit(u64::from(number), &fixtures::product_id(number), "alice");
             self.send(setup_request(Command::Reserve(reserve), 1), false)?;
@@ -147,11 +147,14 @@ impl<'a> LockstepRunner<'a> {
         let cancels = (0..NEAR_LIMIT_KEY_COUNT).map(|key| {
             let cancel = setup_request(Command::Cancel(Cancel { reservation, buyer: None }), 1);
             let (principal, route) = ("alice".to_owned(), "DELETE /v1/reservations".to_owned());
-            Request { key: Some(IdempotencyScope { principal, route, key: key.to_string() }), ..cancel }
+            Request {
+                idempotency_scope: Some(IdempotencyScope { principal, route, key: key.to_string() }),
+                ..cancel
+            }
         });
         let cancels = cancels.collect::<Vec<_>>();
         let applied = self.replicas.apply(&cancels)?;
-        self.resolver.sent_requests.extend(cancels.iter().cloned());
+        self.action_resolver.sent_requests.extend(cancels.iter().cloned());
         for (request, outcome) in cancels.iter().zip(&applied.outcomes) {
             check_eq("outcome", &self.model.apply_request(request).0, outcome)?;
         }
@@ -187,9 +190,9 @@ impl<'a> LockstepRunner<'a> {
         self.compare_state(&applied)
     }
 
-    fn time_after(&self, wait: TimeChange) -> UnixMillis {
+    fn time_after(&self, time_change: TimeChange) -> UnixMillis {
         let now = self.model.now.0;
-        match wait {
+        match time_change {
             TimeChange::None => UnixMillis(now),
             TimeChange::Millis(millis) => UnixMillis(now + millis),
             TimeChange::BackdateMillis(millis) => UnixMillis(now - millis),
@@ -213,21 +216,22 @@ impl<'a> LockstepRunner<'a> {
             }
             DeadlineKind::AuthorizationDeadline => {
                 Box::new(model.reservations.values().filter_map(|record| {
-                    let last = record.attempts.last().filter(|last| {
+                    let last = record.payment_attempts.last().filter(|last| {
                         last.stage.can_be_authorized() && last.authorization_window_ms.is_some()
                     })?;
-                    Some(last.authorization_deadline(record.release_by()))
+                    Some(last.authorization_deadline(record.final_payment_deadline()))
                 }))
             }
             DeadlineKind::SaleWindow => Box::new(model.sale_window_times()),
             DeadlineKind::WaitingList => {
-                let rounds = model.waiting_lists.draws.iter().map(|draw| draw.settings.beacon.due_at);
-                Box::new(model.list_deadlines().chain(rounds.filter(|&at| at > model.now)))
+                let draw_due_times =
+                    model.waiting_lists.draws.iter().map(|draw| draw.settings.beacon_round.due_at);
+                Box::new(model.list_deadlines().chain(draw_due_times.filter(|&at| at > model.now)))
             }
-            DeadlineKind::KeyExpiry => {
+            DeadlineKind::IdempotencyKeyExpiry => {
                 Box::new(model.idempotency_records.iter().map(|record| record.expires_at()))
             }
-            DeadlineKind::Purge => {
+            DeadlineKind::ReservationPurge => {
                 let finished = model.reservations.values().filter(|record| !record.status.is_live());
                 Box::new(finished.map(|record| record.retained_until))
             }
@@ -236,18 +240,19 @@ impl<'a> LockstepRunner<'a> {
 
     fn build_request(&mut self, step: &TestStep, now: UnixMillis) -> Request {
         if let Action::Resend(past, keeps_ids) = step.action
-            && let Some(request) = self.resolver.resend(past, keeps_ids, now, &self.model)
+            && let Some(request) = self.action_resolver.resend(past, keeps_ids, now, &self.model)
         {
             return request;
         }
-        let command = match (&step.action, &mut self.archiving) {
+        let command = match (&step.action, &mut self.archiving_driver) {
             (Action::Archiving(action), Some(driver)) => {
                 driver.build_command(*action, &mut self.model, &self.replicas.unbatched)
             }
             _ => None,
         };
-        let command = command.unwrap_or_else(|| self.resolver.build_command(&step.action, &self.model));
-        let key = step.key.and_then(|key| idempotency_scope(&command, key));
+        let command =
+            command.unwrap_or_else(|| self.action_resolver.build_command(&step.action, &self.model));
+        let key = step.idempotency_key.and_then(|key| idempotency_scope(&command, key));
         let deadline = |millis: i64| UnixMillis(self.model.now.0.saturating_add_signed(millis));
         let not_after = step.deadline_ms.map_or(UnixMillis::NEVER, deadline);
         Request {
@@ -256,32 +261,34 @@ impl<'a> LockstepRunner<'a> {
                 .state_machine_version
                 .unwrap_or(self.model.active_state_machine_version()),
             command,
-            key,
+            idempotency_scope: key,
             not_after,
         }
     }
 
     /// Sends a request to the model and the engine, and compares all observable state.
     fn send(&mut self, request: Request, reloads_replica: bool) -> CheckResult {
-        self.resolver.sent_requests.push(request.clone());
+        self.action_resolver.sent_requests.push(request.clone());
         self.model.advance_time(request.now);
-        self.coverage.borrow_mut().record_before(&self.model, &request);
-        let unlogged_response = AnswerWithoutLogEntry::for_request(&request, &self.replicas.unbatched);
+        self.coverage.borrow_mut().record_state_before_request(&self.model, &request);
+        let answer_without_log_entry = AnswerWithoutLogEntry::for_request(&request, &self.replicas.unbatched);
         let applied = self.replicas.apply(std::slice::from_ref(&request))?;
         if let Some(trace) = &mut self.trace {
             trace.push(trace::format_step(&request, &applied.outcomes[0], reloads_replica));
         }
         self.coverage.borrow_mut().record_outcome(&request.command, &applied.outcomes[0]);
-        self.compare(&request, &applied)?;
-        unlogged_response
+        self.apply_to_model_and_compare(&request, &applied)?;
+        answer_without_log_entry
             .map_or(Ok(()), |answer| answer.compare(&applied.outcomes[0], &self.replicas.unbatched))?;
         self.coverage.borrow_mut().record_edge_cases(std::mem::take(&mut self.model.edge_cases));
         self.replicas.check_snapshot_round_trip(reloads_replica)?;
         let shard = &mut self.replicas.unbatched;
-        self.archiving.as_mut().map_or(Ok(()), |driver| driver.compare(&self.model, shard, reloads_replica))
+        self.archiving_driver
+            .as_mut()
+            .map_or(Ok(()), |driver| driver.compare_with_model(&self.model, shard, reloads_replica))
     }
 
-    fn compare(&mut self, request: &Request, applied: &ApplyOutput) -> CheckResult {
+    fn apply_to_model_and_compare(&mut self, request: &Request, applied: &ApplyOutput) -> CheckResult {
         self.model.engine_events = applied.events.iter().map(|event| event.payload.clone()).collect();
         let (expected, response) = self.model.apply_request(request);
         let actual = &applied.outcomes[0];
@@ -317,7 +324,7 @@ impl<'a> LockstepRunner<'a> {
             &applied.events,
         )?;
         if self.model.waiting_lists.created_count > 0 {
-            waiting_list_compare::compare_lists(&self.model, &self.replicas.unbatched)?;
+            waiting_list_compare::compare_waiting_lists(&self.model, &self.replicas.unbatched)?;
         }
         self.previous_views.compare(&self.model, &self.replicas.unbatched, &applied.events)
     }
@@ -327,21 +334,21 @@ impl<'a> LockstepRunner<'a> {
         &mut self,
         request: &Request,
         actual: &Outcome,
-        done: &CommandSuccess,
+        success: &CommandSuccess,
     ) -> CheckResult {
-        let Some(scope) = &request.key else { return Ok(()) };
-        let recorded = self.first_results.iter().position(|(recorded, _)| recorded == scope);
-        match (actual, recorded) {
+        let Some(scope) = &request.idempotency_scope else { return Ok(()) };
+        let first_result_index = self.first_results.iter().position(|(recorded, _)| recorded == scope);
+        match (actual, first_result_index) {
             (Outcome::Replayed(_), Some(index)) => {
-                check_eq("first and replayed result", &self.first_results[index].1, done)
+                check_eq("first and replayed result", &self.first_results[index].1, success)
             }
             (Outcome::Replayed(_), None) => Ok(()),
             (_, Some(index)) => {
-                self.first_results[index].1 = done.clone();
+                self.first_results[index].1 = success.clone();
                 Ok(())
             }
             (_, None) => {
-                self.first_results.push((scope.clone(), done.clone()));
+                self.first_results.push((scope.clone(), success.clone()));
                 Ok(())
             }
         }
@@ -349,32 +356,38 @@ impl<'a> LockstepRunner<'a> {
 }
 
 fn setup_request(command: Command, state_machine_version: u16) -> Request {
-    Request { now: START_TIME, state_machine_version, command, key: None, not_after: UnixMillis::NEVER }
+    Request {
+        now: START_TIME,
+        state_machine_version,
+        command,
+        idempotency_scope: None,
+        not_after: UnixMillis::NEVER,
+    }
 }
 
 /// Removes every step that the failure does not need. Proptest removes steps first and then simplifies the
 /// rest, so it misses the steps that the simplification makes unnecessary.
 pub(crate) fn shrink(mut case: TestCase) -> TestCase {
-    let mut size = case.steps.len() / 2;
-    while size > 0 {
+    let mut chunk_len = case.steps.len() / 2;
+    while chunk_len > 0 {
         let mut has_shrunk = false;
         let mut start = 0;
         while start < case.steps.len() {
-            let shorter = without_steps(&case, start, size);
+            let shorter = without_steps(&case, start, chunk_len);
             if is_failing(&shorter) {
                 (case, has_shrunk) = (shorter, true);
             } else {
-                start += size;
+                start += chunk_len;
             }
         }
-        size = if has_shrunk && size == 1 { 1 } else { size / 2 };
+        chunk_len = if has_shrunk && chunk_len == 1 { 1 } else { chunk_len / 2 };
     }
     case
 }
 
-fn without_steps(case: &TestCase, start: usize, size: usize) -> TestCase {
+fn without_steps(case: &TestCase, start: usize, chunk_len: usize) -> TestCase {
     let mut shorter = case.clone();
-    shorter.steps.drain(start..case.steps.len().min(start + size));
+    shorter.steps.drain(start..case.steps.len().min(start + chunk_len));
     shorter
 }
 

@@ -5,13 +5,14 @@ use proptest::option;
 use proptest::prelude::*;
 use proptest::sample::select;
 
-use super::archiving::archiving_action;
+use super::archiving::archiving_action_strategy;
 use super::fixtures;
 use super::payment_syncs::sync_spec;
 use super::reservation_edits::edit_spec;
 use super::steps::{
-    Action, Caller, DeadlineKind, IdChoice, KeyChoice, PaidAmount, PastRequest, RefundAmount, ReserveSpec,
-    ResultChoice, TargetChoice, TermsChange, TestStep, TimeChange, TimePace,
+    Action, Caller, DeadlineKind, ExistingObjectChoice, IdChoice, IdempotencyKeyChoice, PaidAmount,
+    PastRequestChoice, ProviderResultChoice, RefundAmount, ReserveSpec, TermsChange, TestStep, TimeChange,
+    TimePace,
 };
 
 /// Generates sequences of `average_len` steps on average.
@@ -27,14 +28,19 @@ pub(crate) fn archiving_steps() -> impl Strategy<Value = Vec<TestStep>> {
         || reserve_spec().prop_map(|spec| Action::Reserve(ReserveSpec { order_immediately: true, ..spec }));
     let refund = || {
         (target_choice(), refund_amount(), prop::bool::weighted(0.3))
-            .prop_map(|(pick, amount, restock)| Action::Refund(pick, IdChoice::Fresh, amount, restock))
+            .prop_map(|(target, amount, restock)| Action::Refund(target, IdChoice::Fresh, amount, restock))
     };
-    let confirm =
-        Action::Confirm(TargetChoice::Preferred(0), Caller::Service, IdChoice::Fresh, 0, PaidAmount::Exact);
-    let sale =
+    let confirm = Action::Confirm(
+        ExistingObjectChoice::Preferred(0),
+        Caller::Service,
+        IdChoice::Fresh,
+        0,
+        PaidAmount::Exact,
+    );
+    let sale_action =
         prop_oneof![12 => action(TimePace::Slow).boxed(), 2 => purchase(), 1 => Just(confirm), 1 => refund()];
-    let afterwards = prop_oneof![
-        12 => archiving_action().prop_map(Action::Archiving),
+    let post_sale_action = prop_oneof![
+        12 => archiving_action_strategy().prop_map(Action::Archiving),
         8 => action(TimePace::Slow).boxed(),
         2 => purchase(),
         2 => refund(),
@@ -44,8 +50,8 @@ pub(crate) fn archiving_steps() -> impl Strategy<Value = Vec<TestStep>> {
     let long_wait = prop_oneof![12 => time_change(TimePace::Fast), 1 => days];
     // Boxed, because generating the nested choices would overflow the stack.
     let phases = (
-        prop::collection::vec(step_strategy(time_change(TimePace::Slow), sale.boxed()), 1..200),
-        prop::collection::vec(step_strategy(long_wait.boxed(), afterwards.boxed()), 1..250),
+        prop::collection::vec(step_strategy(time_change(TimePace::Slow), sale_action.boxed()), 1..200),
+        prop::collection::vec(step_strategy(long_wait.boxed(), post_sale_action.boxed()), 1..250),
     );
     phases.prop_map(|(sale, afterwards)| [sale, afterwards].concat())
 }
@@ -54,17 +60,23 @@ pub(crate) fn step_strategy(
     wait: impl Strategy<Value = TimeChange>,
     action: impl Strategy<Value = Action>,
 ) -> impl Strategy<Value = TestStep> {
-    let key =
-        prop_oneof![5 => (0..4_u8).prop_map(KeyChoice::Own), 3 => (0..6_u8).prop_map(KeyChoice::Shared)];
+    let idempotency_key = prop_oneof![5 => (0..4_u8).prop_map(IdempotencyKeyChoice::Own), 3 => (0..6_u8).prop_map(IdempotencyKeyChoice::Shared)];
     let deadline_ms = option::weighted(0.06, select(vec![-1, 0, 1]));
     let version_override = prop_oneof![100 => Just(None), 1 => (0..4_u16).prop_map(Some)];
     let flags = (prop::bool::weighted(0.2), prop::bool::weighted(0.1));
-    (wait, action, option::weighted(0.45, key), deadline_ms, version_override, flags).prop_map(
-        |(time_change, action, key, deadline_ms, state_machine_version, (ends_batch, reloads_replica))| {
+    (wait, action, option::weighted(0.45, idempotency_key), deadline_ms, version_override, flags).prop_map(
+        |(
+            time_change,
+            action,
+            idempotency_key,
+            deadline_ms,
+            state_machine_version,
+            (ends_batch, reloads_replica),
+        )| {
             TestStep {
                 time_change,
                 action,
-                key,
+                idempotency_key,
                 deadline_ms,
                 state_machine_version,
                 ends_batch,
@@ -92,8 +104,8 @@ pub(crate) fn time_change(pace: TimePace) -> impl Strategy<Value = TimeChange> {
         70 => until(DeadlineKind::Timeout),
         25 => until(DeadlineKind::AuthorizationDeadline),
         30 => until(DeadlineKind::SaleWindow),
-        8 => until(DeadlineKind::KeyExpiry),
-        5 => until(DeadlineKind::Purge),
+        8 => until(DeadlineKind::IdempotencyKeyExpiry),
+        5 => until(DeadlineKind::ReservationPurge),
         10 => minutes,
         3 => days.prop_map(TimeChange::Millis),
         20 => (1..10_000_u64).prop_map(TimeChange::BackdateMillis),
@@ -101,39 +113,39 @@ pub(crate) fn time_change(pace: TimePace) -> impl Strategy<Value = TimeChange> {
 }
 
 pub(crate) fn action(pace: TimePace) -> impl Strategy<Value = Action> {
-    let report_weight = match pace {
+    let provider_action_weight = match pace {
         TimePace::Fast => 75,
         TimePace::Slow => 200,
     };
     let hold_actions = prop_oneof![
-        6 => (target_choice(), caller()).prop_map(|(pick, sender)| Action::Cancel(pick, sender)),
-        7 => (target_choice(), caller()).prop_map(|(pick, sender)| Action::Checkout(pick, sender)),
-        5 => (target_choice(), caller()).prop_map(|(pick, sender)| Action::AbandonCheckout(pick, sender)),
+        6 => (target_choice(), caller()).prop_map(|(target, sender)| Action::Cancel(target, sender)),
+        7 => (target_choice(), caller()).prop_map(|(target, sender)| Action::Checkout(target, sender)),
+        5 => (target_choice(), caller()).prop_map(|(target, sender)| Action::AbandonCheckout(target, sender)),
         9 => (target_choice(), caller(), id_choice(), 0..3_u8, paid_amount())
-            .prop_map(|(pick, sender, order, payment, paid_amount)| Action::Confirm(pick, sender, order, payment, paid_amount)),
-        14 => (target_choice(), caller(), payment_order_id(), card_choice())
-            .prop_map(|(pick, sender, order, card)| Action::Pay(pick, sender, order, card)),
+            .prop_map(|(target, sender, order, payment, paid_amount)| Action::Confirm(target, sender, order, payment, paid_amount)),
+        14 => (target_choice(), caller(), payment_order_id(), payment_params_choice())
+            .prop_map(|(target, sender, order, card)| Action::Pay(target, sender, order, card)),
         12 => (target_choice(), id_choice(), refund_amount(), prop::bool::weighted(0.4))
-            .prop_map(|(pick, refund, amount, restock)| Action::Refund(pick, refund, amount, restock)),
+            .prop_map(|(target, refund, amount, restock)| Action::Refund(target, refund, amount, restock)),
     ];
-    let saga = prop_oneof![
+    let provider_actions = prop_oneof![
         24 => (target_choice(), option::weighted(0.2, 0..8_u8), prop_oneof![2 => Just(u64::MAX), 1 => 0..3_u64], result_choice())
-            .prop_map(|(pick, attempt, last_seen_event, result)| Action::Report(pick, attempt, last_seen_event, result)),
+            .prop_map(|(target, attempt, last_seen_event, result)| Action::ReportPayment(target, attempt, last_seen_event, result)),
         3 => (target_choice(), 0..8_u8, prop::bool::weighted(0.9))
-            .prop_map(|(pick, result, is_matching)| Action::ReportRefund(pick, result, is_matching)),
+            .prop_map(|(target, result, has_correct_attempt)| Action::ReportRefund(target, result, has_correct_attempt)),
         1 => (target_choice(), 0..24_u8, option::of(any::<bool>()))
-            .prop_map(|(pick, event, intent)| Action::ProviderEvent(pick, event, intent)),
+            .prop_map(|(target, event_number, names_known_intent)| Action::ProviderEvent(target, event_number, names_known_intent)),
         1 => (target_choice(), 0..24_u8, prop::bool::weighted(0.8))
-            .prop_map(|(pick, event, is_matching)| Action::RefundEvent(pick, event, is_matching)),
+            .prop_map(|(target, event_number, has_correct_reservation)| Action::RefundEvent(target, event_number, has_correct_reservation)),
     ];
     let past_request = prop_oneof![
-        2 => prop_oneof![0..4_u8, any::<u8>()].prop_map(PastRequest::Sent),
-        1 => prop_oneof![3 => Just(0), 1 => any::<u8>()].prop_map(PastRequest::Recorded),
+        2 => prop_oneof![0..4_u8, any::<u8>()].prop_map(PastRequestChoice::Sent),
+        1 => prop_oneof![3 => Just(0), 1 => any::<u8>()].prop_map(PastRequestChoice::Recorded),
     ];
     prop_oneof![
         30 => reserve_spec().prop_map(Action::Reserve),
         53 => hold_actions,
-        report_weight => saga,
+        provider_action_weight => provider_actions,
         36 => state_machine_v2_action(),
         1 => Just(Action::UpgradeStateMachine(2)),
         9 => admin_action(),
@@ -145,20 +157,20 @@ pub(crate) fn action(pace: TimePace) -> impl Strategy<Value = Action> {
 /// Generates commands that need state machine version 2. Most of them act on reservations and orders.
 fn state_machine_v2_action() -> impl Strategy<Value = Action> {
     prop_oneof![
-        12 => (target_choice(), caller(), edit_spec()).prop_map(|(pick, sender, spec)| Action::Edit(pick, sender, spec)),
-        6 => (target_choice(), caller()).prop_map(|(pick, sender)| Action::AbandonPayment(pick, sender)),
-        4 => (target_choice(), select(vec![0, 1, 1, 1, 2, 3])).prop_map(|(pick, quantity)| Action::ReturnUnits(pick, quantity)),
-        3 => target_choice().prop_map(Action::SyncOrder),
-        4 => (target_choice(), 0..6_u8).prop_map(|(pick, event)| Action::PaymentChanged(pick, event)),
-        10 => (target_choice(), sync_spec()).prop_map(|(pick, spec)| Action::ReportSync(pick, spec)),
-        1 => (select(vec!["eu", "us"]), 0..100_000_u64).prop_map(|(account, age_ms)| Action::AdvanceCursor(account, age_ms)),
-        1 => (any::<u8>(), select(vec![0, 1, 1, 2])).prop_map(|(byte, ahead)| Action::SetCasRegister(byte, ahead)),
+        12 => (target_choice(), caller(), edit_spec()).prop_map(|(target, sender, spec)| Action::EditReservation(target, sender, spec)),
+        6 => (target_choice(), caller()).prop_map(|(target, sender)| Action::AbandonPayment(target, sender)),
+        4 => (target_choice(), select(vec![0, 1, 1, 1, 2, 3])).prop_map(|(target, quantity)| Action::ReturnUnits(target, quantity)),
+        3 => target_choice().prop_map(Action::SyncOrderPayment),
+        4 => (target_choice(), 0..6_u8).prop_map(|(target, event_number)| Action::PaymentChanged(target, event_number)),
+        10 => (target_choice(), sync_spec()).prop_map(|(target, spec)| Action::ReportPaymentSync(target, spec)),
+        1 => (select(vec!["eu", "us"]), 0..100_000_u64).prop_map(|(account, age_ms)| Action::AdvanceProviderCursor(account, age_ms)),
+        1 => (any::<u8>(), select(vec![0, 1, 1, 2])).prop_map(|(byte, version_increment)| Action::SetCasRegister(byte, version_increment)),
     ]
 }
 
 /// Picks a number that selects the payment parameters. 0 and 1 select plain cards. 2 sets every optional
 /// field, including the correct expected total. 3 sets a wrong expected total.
-fn card_choice() -> impl Strategy<Value = u8> {
+fn payment_params_choice() -> impl Strategy<Value = u8> {
     prop_oneof![16 => 0..2_u8, 2 => Just(2), 1 => Just(3)]
 }
 
@@ -173,7 +185,7 @@ fn admin_action() -> impl Strategy<Value = Action> {
         3 => product_number().prop_map(Action::Pause),
         9 => product_number().prop_map(Action::Resume),
         1 => product_number().prop_map(Action::Archive),
-        9 => (product_number(), delta).prop_map(|(product, delta)| Action::Adjust(product, delta)),
+        9 => (product_number(), delta).prop_map(|(product, delta)| Action::AdjustStock(product, delta)),
         1 => Just(Action::InitShard),
         1 => (0..4_u16).prop_map(Action::UpgradeStateMachine),
     ]
@@ -206,7 +218,7 @@ pub(crate) fn reserve_spec() -> impl Strategy<Value = ReserveSpec> {
         30 => 1..4_u32,
         1 => select(vec![0, 1_000_000, 1_000_001, u32::MAX]),
     ];
-    let payment = (prop::bool::weighted(0.15), option::weighted(0.45, card_choice()));
+    let payment = (prop::bool::weighted(0.15), option::weighted(0.45, payment_params_choice()));
     let metadata = prop_oneof![7 => Just(0), 1 => 1..3_u8];
     (
         product_to_reserve(),
@@ -223,21 +235,21 @@ pub(crate) fn reserve_spec() -> impl Strategy<Value = ReserveSpec> {
                 product,
                 buyer,
                 quantity,
-                id,
-                order,
+                reservation_id,
+                order_id,
                 (order_immediately, card),
-                has_reference,
+                has_shop_reference,
                 metadata_key_count,
             )| {
                 ReserveSpec {
                     product,
                     buyer,
                     quantity,
-                    id,
-                    order,
+                    reservation_id,
+                    order_id,
                     order_immediately,
                     card,
-                    has_reference,
+                    has_shop_reference,
                     metadata_key_count,
                 }
             },
@@ -255,24 +267,24 @@ fn product_to_reserve() -> impl Strategy<Value = u8> {
 }
 
 pub(crate) fn terms_change() -> impl Strategy<Value = TermsChange> {
-    let near_offset_ms = || prop_oneof![-5_000..20_000_i64, 20_000..200_000_i64, Just(0), Just(1)];
+    let time_offset_ms = || prop_oneof![-5_000..20_000_i64, 20_000..200_000_i64, Just(0), Just(1)];
     prop_oneof![
         2 => Just(TermsChange::Nothing),
         2 => select(vec![0, 100, 250, 5_000_000_000, 5_000_000_001]).prop_map(TermsChange::Price),
         1 => select(vec![7, 1_000_000_000, u64::MAX]).prop_map(TermsChange::Stock),
-        5 => prop_oneof![0..7_u32, Just(40)].prop_map(TermsChange::Limit),
-        5 => option::weighted(0.6, prop_oneof![0..9_u32, Just(40)]).prop_map(TermsChange::GroupLimit),
+        5 => prop_oneof![0..7_u32, Just(40)].prop_map(TermsChange::MaxPerBuyer),
+        5 => option::weighted(0.6, prop_oneof![0..9_u32, Just(40)]).prop_map(TermsChange::MaxPerBuyerInGroup),
         4 => select(vec![999, 1_000, 10_000, 60_000, 600_000, 86_400_000, 86_400_001, 1_209_600_000, 1_209_600_001]).prop_map(TermsChange::HoldDuration),
-        5 => near_offset_ms().prop_map(TermsChange::Opens),
-        7 => option::weighted(0.4, near_offset_ms()).prop_map(TermsChange::Closes),
+        5 => time_offset_ms().prop_map(TermsChange::Opens),
+        7 => option::weighted(0.4, time_offset_ms()).prop_map(TermsChange::Closes),
         4 => (0..3_u8).prop_map(TermsChange::PaymentMode),
-        1 => select(vec![0, 1, 65]).prop_map(TermsChange::Lanes),
+        1 => select(vec![0, 1, 65]).prop_map(TermsChange::StockLaneCount),
     ]
 }
 
-pub(crate) fn target_choice() -> impl Strategy<Value = TargetChoice> {
+pub(crate) fn target_choice() -> impl Strategy<Value = ExistingObjectChoice> {
     let nth = || prop_oneof![5 => Just(0), 4 => 0..4_u8, 2 => any::<u8>()];
-    prop_oneof![30 => nth().prop_map(TargetChoice::Preferred), 20 => nth().prop_map(TargetChoice::Any), 1 => Just(TargetChoice::Unknown)]
+    prop_oneof![30 => nth().prop_map(ExistingObjectChoice::Preferred), 20 => nth().prop_map(ExistingObjectChoice::Any), 1 => Just(ExistingObjectChoice::Unknown)]
 }
 
 fn id_choice() -> impl Strategy<Value = IdChoice> {
@@ -286,7 +298,7 @@ fn payment_order_id() -> impl Strategy<Value = IdChoice> {
 }
 
 fn caller() -> impl Strategy<Value = Caller> {
-    prop_oneof![12 => Just(Caller::Service), 5 => Just(Caller::Owner), 1 => Just(Caller::Other)]
+    prop_oneof![12 => Just(Caller::Service), 5 => Just(Caller::Owner), 1 => Just(Caller::OtherBuyer)]
 }
 
 fn paid_amount() -> impl Strategy<Value = PaidAmount> {
@@ -301,7 +313,7 @@ fn refund_amount() -> impl Strategy<Value = RefundAmount> {
     ]
 }
 
-fn result_choice() -> impl Strategy<Value = ResultChoice> {
+fn result_choice() -> impl Strategy<Value = ProviderResultChoice> {
     let advancing = prop_oneof![4 => Just(0), 2 => 0..3_u8, 2 => any::<u8>()];
-    prop_oneof![3 => advancing.prop_map(ResultChoice::Advancing), 2 => any::<u8>().prop_map(ResultChoice::Any)]
+    prop_oneof![3 => advancing.prop_map(ProviderResultChoice::Advancing), 2 => any::<u8>().prop_map(ProviderResultChoice::Any)]
 }

@@ -10,19 +10,20 @@ use engine::command::{
 use engine::saga::{PaymentOptions, PaymentParams};
 use engine::view::ReservationStatus;
 use engine::{
-    BuyerId, Command, DurationMillis, Extension, IdempotencyScope, OrderId, PaymentMode, RefundId,
+    AddedField, BuyerId, Command, DurationMillis, IdempotencyScope, OrderId, PaymentMode, RefundId,
     ReservationId, SaleTerms, UnixMillis,
 };
 
 use super::reference::{ModelShard, PaymentStage, Request, Reservation};
 use super::steps::{
-    Action, Caller, IdChoice, KeyChoice, PaidAmount, PastRequest, RefundAmount, ReserveSpec, TargetChoice,
-    TermsChange, nth_newest, pick_from, pick_order, pick_reservation,
+    Action, Caller, ExistingObjectChoice, IdChoice, IdempotencyKeyChoice, PaidAmount, PastRequestChoice,
+    RefundAmount, ReserveSpec, TermsChange, nth_newest_index, pick_from, pick_order, pick_reservation,
 };
 use super::waiting_list_steps::assign_admitted_buyer;
-use super::{fixtures, payment_syncs, provider};
+use super::{fixtures, payment_provider_commands, payment_syncs};
 use crate::fixtures::{
-    adjustment_id, cancel, order_id, parse_valid, refund_id, reservation_id, return_id, sale_terms, usd,
+    adjustment_id, cancel_reservation_command, order_id, parse_valid, refund_id, reservation_id, return_id,
+    sale_terms, usd,
 };
 
 /// Builds commands from actions, and remembers the requests and ids so far so that later actions can reuse
@@ -56,7 +57,7 @@ impl ActionResolver {
             Action::ChangeStatus(product, change, is_current) => {
                 let product = fixtures::product_id(*product);
                 Command::ChangeStatus(ChangeStatus {
-                    if_revision: revision_of(&product, *is_current, model),
+                    if_revision: current_or_wrong_revision(&product, *is_current, model),
                     product,
                     change: *change,
                 })
@@ -80,14 +81,15 @@ impl ActionResolver {
                     change: *change,
                     reason: parse_valid("sync"),
                     expected_sold: sold.map(|is_current| model.sold_units(&product) + u64::from(!is_current)),
-                    if_revision: revision.map(|is_current| revision_of(&product, is_current, model)),
+                    if_revision: revision
+                        .map(|is_current| current_or_wrong_revision(&product, is_current, model)),
                     product,
                 }))
             }
             Action::Pause(product) => Command::PauseProduct(fixtures::product_id(*product)),
             Action::Resume(product) => Command::ResumeProduct(fixtures::product_id(*product)),
             Action::Archive(product) => Command::ArchiveProduct(fixtures::product_id(*product)),
-            Action::Adjust(product, delta) => Command::AdjustStock(AdjustStock {
+            Action::AdjustStock(product, delta) => Command::AdjustStock(AdjustStock {
                 id: adjustment_id(self.sent_requests.len() as u64),
                 product: fixtures::product_id(*product),
                 delta: *delta,
@@ -96,20 +98,22 @@ impl ActionResolver {
             Action::Reserve(spec) => self.build_reserve(spec, model),
             Action::ReserveAdmitted(spec) => self.build_reserve(&assign_admitted_buyer(spec, model), model),
             Action::Cancel(pick, caller) => {
-                let (reservation, buyer) = pick_target(*pick, *caller, model, is_held);
+                let (reservation, buyer) = pick_reservation_and_buyer(*pick, *caller, model, is_held);
                 Command::Cancel(Cancel { reservation, buyer })
             }
             Action::Checkout(pick, caller) => {
-                let (reservation, buyer) = pick_target(*pick, *caller, model, is_held);
+                let (reservation, buyer) = pick_reservation_and_buyer(*pick, *caller, model, is_held);
                 Command::Checkout(Checkout { reservation, buyer })
             }
             Action::AbandonCheckout(pick, caller) => {
-                let (reservation, buyer) = pick_target(*pick, *caller, model, is_paying_externally);
+                let (reservation, buyer) =
+                    pick_reservation_and_buyer(*pick, *caller, model, is_paying_externally);
                 Command::AbandonCheckout(AbandonCheckout { reservation, buyer })
             }
             Action::Confirm(pick, caller, order, payment, paid_amount) => {
-                let (reservation, buyer) =
-                    pick_target(*pick, *caller, model, |record| record.attempts.is_empty());
+                let (reservation, buyer) = pick_reservation_and_buyer(*pick, *caller, model, |record| {
+                    record.payment_attempts.is_empty()
+                });
                 let price = model.reservations.get(&reservation).map_or(usd(100), |record| record.price);
                 let paid = match paid_amount {
                     PaidAmount::Exact => price,
@@ -120,7 +124,7 @@ impl ActionResolver {
                 Command::Confirm(Confirm { reservation, buyer, order, payment, paid })
             }
             Action::Pay(pick, caller, order, card) => {
-                let (reservation, buyer) = pick_target(*pick, *caller, model, is_held);
+                let (reservation, buyer) = pick_reservation_and_buyer(*pick, *caller, model, is_held);
                 let total = model.reservations.get(&reservation).map_or(0, |record| record.price.amount);
                 let (order, params) =
                     (self.choose_payment_order_id(*order, model), payment_params(*card, total));
@@ -129,24 +133,30 @@ impl ActionResolver {
             Action::Refund(pick, id, amount, restock) => {
                 self.build_refund(*pick, *id, *amount, *restock, model)
             }
-            Action::Report(pick, attempt, last_seen_event, choice) => {
-                provider::build_task_report(*pick, *attempt, *last_seen_event, *choice, model)
+            Action::ReportPayment(pick, attempt, last_seen_event, choice) => {
+                payment_provider_commands::build_task_report(
+                    *pick,
+                    *attempt,
+                    *last_seen_event,
+                    *choice,
+                    model,
+                )
             }
             Action::ReportRefund(pick, choice, is_matching) => {
-                provider::build_refund_report(*pick, *choice, *is_matching, model)
+                payment_provider_commands::build_refund_report(*pick, *choice, *is_matching, model)
             }
             Action::ProviderEvent(pick, event, intent) => {
-                provider::build_provider_event(*pick, *event, *intent, model)
+                payment_provider_commands::build_provider_event(*pick, *event, *intent, model)
             }
             Action::RefundEvent(pick, event, is_matching) => {
-                provider::build_refund_event(*pick, *event, *is_matching, model)
+                payment_provider_commands::build_refund_event(*pick, *event, *is_matching, model)
             }
-            Action::Edit(pick, caller, spec) => {
-                let (reservation, buyer) = pick_target(*pick, *caller, model, is_held);
+            Action::EditReservation(pick, caller, spec) => {
+                let (reservation, buyer) = pick_reservation_and_buyer(*pick, *caller, model, is_held);
                 spec.to_command(reservation, buyer, model)
             }
             Action::AbandonPayment(pick, caller) => {
-                let (reservation, buyer) = pick_target(*pick, *caller, model, requires_action);
+                let (reservation, buyer) = pick_reservation_and_buyer(*pick, *caller, model, requires_action);
                 Command::AbandonPayment(AbandonPayment { reservation, buyer })
             }
             Action::ReturnUnits(pick, quantity) => Command::ReturnUnits(ReturnUnits {
@@ -154,44 +164,47 @@ impl ActionResolver {
                 order: pick_order(*pick, model, |order| order.kept_units() > 0),
                 quantity: *quantity,
             }),
-            Action::SyncOrder(pick) => {
+            Action::SyncOrderPayment(pick) => {
                 Command::SyncOrder(pick_order(*pick, model, payment_syncs::is_provider_paid))
             }
             Action::PaymentChanged(pick, event) => payment_syncs::build_payment_changed(*pick, *event, model),
-            Action::ReportSync(pick, spec) => payment_syncs::build_sync_report(*pick, spec, model),
-            Action::AdvanceCursor(account, age_ms) => {
+            Action::ReportPaymentSync(pick, spec) => payment_syncs::build_sync_report(*pick, spec, model),
+            Action::AdvanceProviderCursor(account, age_ms) => {
                 Command::AdvanceProviderCursor(parse_valid(account), UnixMillis(model.now.0 - age_ms))
             }
             Action::SetCasRegister(byte, version_increment) => {
-                let version = model.cas_value.version + version_increment;
+                let version = model.compare_and_set_value.version + version_increment;
                 Command::SetCasRegister(Box::new(CasRegister { version, value: vec![*byte] }))
             }
             Action::WaitingList(action) => action.to_command(model),
-            Action::Archiving(_) | Action::Resend(..) => cancel(0),
+            Action::Archiving(_) | Action::Resend(..) => cancel_reservation_command(0),
         }
     }
 
     /// Returns a copy of an earlier request, to be resent at `now`.
     pub(crate) fn resend(
         &mut self,
-        past: PastRequest,
-        keeps_ids: bool,
+        past_request: PastRequestChoice,
+        reuses_ids: bool,
         now: UnixMillis,
         model: &ModelShard,
     ) -> Option<Request> {
-        let original = match past {
-            PastRequest::Sent(nth) => {
-                nth_newest(self.sent_requests.len(), nth).map(|index| &self.sent_requests[index])?
+        let original = match past_request {
+            PastRequestChoice::Sent(nth) => {
+                nth_newest_index(self.sent_requests.len(), nth).map(|index| &self.sent_requests[index])?
             }
-            PastRequest::Recorded(nth) => {
+            PastRequestChoice::Recorded(nth) => {
                 let record = model
                     .idempotency_records
                     .get(usize::from(nth) % model.idempotency_records.len().max(1))?;
-                self.sent_requests.iter().rev().find(|request| request.key.as_ref() == Some(&record.scope))?
+                self.sent_requests
+                    .iter()
+                    .rev()
+                    .find(|request| request.idempotency_scope.as_ref() == Some(&record.scope))?
             }
         };
         let mut request = Request { now, not_after: UnixMillis::NEVER, ..original.clone() };
-        if !keeps_ids {
+        if !reuses_ids {
             self.assign_new_ids(&mut request.command);
         }
         Some(request)
@@ -226,17 +239,17 @@ impl ActionResolver {
             model.products.contains_key(&product) || !fixtures::LARGE_GROUP_PRODUCTS.contains(&spec.product);
         let product = if exists { product } else { fixtures::product_id(spec.product % 3) };
         let reserve = Reserve {
-            reservation: self.choose_reservation_id(spec.id),
-            order: self.choose_payment_order_id(spec.order, model),
+            reservation: self.choose_reservation_id(spec.reservation_id),
+            order: self.choose_payment_order_id(spec.order_id, model),
             product,
             buyer: fixtures::buyer_id(spec.buyer),
             quantity: spec.quantity,
-            metadata: Extension(fixtures::metadata(spec.metadata_key_count)),
-            reference: spec.has_reference.then(|| parse_valid("cart-7")),
+            metadata: AddedField(fixtures::metadata(spec.metadata_key_count)),
+            reference: spec.has_shop_reference.then(|| parse_valid("cart-7")),
             order_immediately: spec.order_immediately,
         };
-        let mode = model.products.get(&reserve.product).map(|product| product.terms.payment_mode);
-        let skips_card = mode == Some(PaymentMode::External) && !spec.has_reference;
+        let payment_mode = model.products.get(&reserve.product).map(|product| product.terms.payment_mode);
+        let skips_card = payment_mode == Some(PaymentMode::External) && !spec.has_shop_reference;
         let unit_price = model.products.get(&reserve.product).map_or(0, |product| product.terms.price.amount);
         let total = unit_price.saturating_mul(u64::from(spec.quantity));
         match spec.card.filter(|_| !skips_card) {
@@ -249,7 +262,7 @@ impl ActionResolver {
 
     fn build_refund(
         &mut self,
-        pick: TargetChoice,
+        pick: ExistingObjectChoice,
         id: IdChoice,
         amount: RefundAmount,
         restock: bool,
@@ -269,19 +282,19 @@ impl ActionResolver {
         if let IdChoice::Reused(nth) = id
             && let Some(offset) = self.reservation_count.checked_sub(1 + u64::from(nth))
         {
-            return reservation_id(fixtures::FIRST_STEP_ID + offset);
+            return reservation_id(fixtures::FIRST_STEP_ID_NUMBER + offset);
         }
         self.reservation_count += 1;
-        reservation_id(fixtures::FIRST_STEP_ID + self.reservation_count - 1)
+        reservation_id(fixtures::FIRST_STEP_ID_NUMBER + self.reservation_count - 1)
     }
 
     fn choose_order_id(&mut self, id: IdChoice) -> OrderId {
         if let IdChoice::Reused(nth) = id
-            && let Some(index) = nth_newest(self.order_ids.len(), nth)
+            && let Some(index) = nth_newest_index(self.order_ids.len(), nth)
         {
             return self.order_ids[index];
         }
-        let order = order_id(fixtures::FIRST_STEP_ID + self.order_ids.len() as u64);
+        let order = order_id(fixtures::FIRST_STEP_ID_NUMBER + self.order_ids.len() as u64);
         self.order_ids.push(order);
         order
     }
@@ -289,13 +302,13 @@ impl ActionResolver {
     /// Returns the order id for a payment, which is sometimes the id that another active payment already
     /// uses.
     fn choose_payment_order_id(&mut self, id: IdChoice, model: &ModelShard) -> OrderId {
-        let attempts = model.reservations.values().flat_map(|record| &record.attempts);
+        let attempts = model.reservations.values().flat_map(|record| &record.payment_attempts);
         let orders = attempts
             .filter(|payment| payment.stage.can_be_authorized())
             .map(|payment| payment.order)
             .collect::<Vec<_>>();
         match id {
-            IdChoice::Reused(nth) if nth % 2 == 0 => pick_from(&orders, TargetChoice::Any(nth)),
+            IdChoice::Reused(nth) if nth % 2 == 0 => pick_from(&orders, ExistingObjectChoice::Any(nth)),
             _ => None,
         }
         .unwrap_or_else(|| self.choose_order_id(id))
@@ -317,16 +330,16 @@ fn is_held(record: &Reservation) -> bool {
 }
 
 fn requires_action(record: &Reservation) -> bool {
-    record.attempts.last().is_some_and(|last| last.stage == PaymentStage::RequiresAction)
+    record.payment_attempts.last().is_some_and(|last| last.stage == PaymentStage::RequiresAction)
 }
 
 fn is_paying_externally(record: &Reservation) -> bool {
-    record.status == ReservationStatus::Paying && record.attempts.is_empty()
+    record.status == ReservationStatus::Paying && record.payment_attempts.is_empty()
 }
 
 /// Picks a reservation and the buyer on whose behalf the command is sent.
-fn pick_target(
-    pick: TargetChoice,
+fn pick_reservation_and_buyer(
+    pick: ExistingObjectChoice,
     caller: Caller,
     model: &ModelShard,
     is_eligible: fn(&Reservation) -> bool,
@@ -336,18 +349,18 @@ fn pick_target(
     let buyer = match caller {
         Caller::Service => None,
         Caller::Owner => Some(owner),
-        Caller::Other => Some(fixtures::other_buyer(&owner)),
+        Caller::OtherBuyer => Some(fixtures::other_buyer(&owner)),
     };
     (id, buyer)
 }
 
 fn build_put_product(
-    product: u8,
+    product_number: u8,
     change: TermsChange,
-    revision: Option<bool>,
+    has_current_revision: Option<bool>,
     model: &ModelShard,
 ) -> PutProduct {
-    let product = fixtures::product_id(product);
+    let product = fixtures::product_id(product_number);
     let existing = model.products.get(&product);
     let mut terms = existing.map_or_else(|| initial_terms(&product), |existing| existing.terms.clone());
     let from_now = |millis: i64| UnixMillis(model.now.0.saturating_add_signed(millis));
@@ -355,22 +368,23 @@ fn build_put_product(
         TermsChange::Nothing => {}
         TermsChange::Price(amount) => terms.price = usd(amount),
         TermsChange::Stock(stock) => terms.stock = stock,
-        TermsChange::Limit(limit) => terms.max_per_buyer = limit,
-        TermsChange::GroupLimit(limit) => terms.max_per_buyer_in_group = limit,
+        TermsChange::MaxPerBuyer(limit) => terms.max_per_buyer = limit,
+        TermsChange::MaxPerBuyerInGroup(limit) => terms.max_per_buyer_in_group = limit,
         TermsChange::HoldDuration(hold) => terms.hold_duration = DurationMillis(hold),
         TermsChange::Opens(millis) => terms.opens_at = from_now(millis),
         TermsChange::Closes(millis) => terms.closes_at = millis.map(from_now),
         TermsChange::PaymentMode(0) => terms.payment_mode = PaymentMode::External,
         TermsChange::PaymentMode(1) => terms.payment_mode = PaymentMode::None,
         TermsChange::PaymentMode(_) => terms.payment_mode = PaymentMode::Provider,
-        TermsChange::Lanes(lane_count) => terms.lane_count = lane_count,
+        TermsChange::StockLaneCount(lane_count) => terms.lane_count = lane_count,
     }
-    let if_revision = revision.map(|is_current| revision_of(&product, is_current, model));
+    let if_revision =
+        has_current_revision.map(|is_current| current_or_wrong_revision(&product, is_current, model));
     PutProduct { product, terms, if_revision }
 }
 
 /// Returns the product's revision if `is_current`, otherwise a wrong revision.
-fn revision_of(product: &str, is_current: bool, model: &ModelShard) -> u64 {
+fn current_or_wrong_revision(product: &str, is_current: bool, model: &ModelShard) -> u64 {
     model.products.get(product).map_or(0, |existing| existing.revision) + u64::from(!is_current)
 }
 
@@ -389,17 +403,17 @@ pub(crate) fn initial_terms(product: &str) -> SaleTerms {
 
 /// Returns the idempotency scope (caller, route and key) with which `command` is sent. Returns `None` for
 /// queue, waitlist and lottery commands, which never have a key. Also returns `None` if the key must be
-/// scoped to the command's own API route (`KeyChoice::Own`), but no route is known for it.
-pub(crate) fn idempotency_scope(command: &Command, key: KeyChoice) -> Option<IdempotencyScope> {
+/// scoped to the command's own API route (`IdempotencyKeyChoice::Own`), but no route is known for it.
+pub(crate) fn idempotency_scope(command: &Command, key: IdempotencyKeyChoice) -> Option<IdempotencyScope> {
     let (principal, route, key) = match key {
         _ if matches!(command, Command::WaitingList(_)) => return None,
-        KeyChoice::Own(key) => (principal(command), route(command)?, key),
-        KeyChoice::Shared(key) => ("shared".to_owned(), "POST /anything".to_owned(), key),
+        IdempotencyKeyChoice::Own(key) => (principal_name(command), api_route(command)?, key),
+        IdempotencyKeyChoice::Shared(key) => ("shared".to_owned(), "POST /anything".to_owned(), key),
     };
     Some(IdempotencyScope { principal, route, key: format!("key-{key}") })
 }
 
-fn principal(command: &Command) -> String {
+fn principal_name(command: &Command) -> String {
     let principal_of =
         |buyer: &Option<BuyerId>| buyer.as_ref().map_or("service".to_owned(), |buyer| buyer.to_string());
     match command {
@@ -416,22 +430,24 @@ fn principal(command: &Command) -> String {
     }
 }
 
-fn route(command: &Command) -> Option<String> {
-    let product = |id: &str, action: &str| format!("POST /v1/products/{id}/{action}");
-    let reservation = |id: ReservationId, action: &str| format!("POST /v1/reservations/{id}/{action}");
+fn api_route(command: &Command) -> Option<String> {
+    let product_route = |id: &str, action: &str| format!("POST /v1/products/{id}/{action}");
+    let reservation_route = |id: ReservationId, action: &str| format!("POST /v1/reservations/{id}/{action}");
     let route = match command {
         Command::PutProduct(put) => format!("PUT /v1/products/{}", put.product),
-        Command::PauseProduct(id) => product(id, "pause"),
-        Command::ResumeProduct(id) => product(id, "resume"),
-        Command::ArchiveProduct(id) => product(id, "archive"),
-        Command::AdjustStock(adjust) => product(&adjust.product, "stock-adjustments"),
-        Command::Reserve(reserve) => product(&reserve.product, "reservations"),
-        Command::Purchase(purchase) => product(&purchase.reserve.product, "purchases"),
+        Command::PauseProduct(id) => product_route(id, "pause"),
+        Command::ResumeProduct(id) => product_route(id, "resume"),
+        Command::ArchiveProduct(id) => product_route(id, "archive"),
+        Command::AdjustStock(adjust) => product_route(&adjust.product, "stock-adjustments"),
+        Command::Reserve(reserve) => product_route(&reserve.product, "reservations"),
+        Command::Purchase(purchase) => product_route(&purchase.reserve.product, "purchases"),
         Command::Cancel(cancel) => format!("DELETE /v1/reservations/{}", cancel.reservation),
-        Command::Checkout(checkout) => reservation(checkout.reservation, "checkout"),
-        Command::Confirm(confirm) => reservation(confirm.reservation, "confirm"),
-        Command::AbandonCheckout(abandon_checkout) => reservation(abandon_checkout.reservation, "release"),
-        Command::Pay(pay) => reservation(pay.reservation, "payment"),
+        Command::Checkout(checkout) => reservation_route(checkout.reservation, "checkout"),
+        Command::Confirm(confirm) => reservation_route(confirm.reservation, "confirm"),
+        Command::AbandonCheckout(abandon_checkout) => {
+            reservation_route(abandon_checkout.reservation, "release")
+        }
+        Command::Pay(pay) => reservation_route(pay.reservation, "payment"),
         Command::Refund(refund) => format!("POST /v1/orders/{}/refunds", refund.order),
         Command::EditReservation(edit) => format!("PATCH /v1/reservations/{}", edit.reservation),
         Command::AbandonPayment(abandon) => {
@@ -441,7 +457,7 @@ fn route(command: &Command) -> Option<String> {
         Command::SyncOrder(order) => format!("POST /v1/orders/{order}/sync"),
         // The other commands need no route. Some are internal. Some concern stock that is split across
         // shards, which the model omits. The rest are product edits that this test sends only with
-        // `KeyChoice::Shared`.
+        // `IdempotencyKeyChoice::Shared`.
         _ => return None,
     };
     Some(route)
@@ -459,5 +475,5 @@ fn payment_params(card_choice: u8, total: u64) -> PaymentParams {
         _ => PaymentOptions::default(),
     };
     let method = ["visa", "mastercard"][usize::from(card_choice) % 2];
-    PaymentParams { options: Extension(options), ..crate::fixtures::payment_params("eu", method) }
+    PaymentParams { options: AddedField(options), ..crate::fixtures::payment_params("eu", method) }
 }

@@ -17,7 +17,7 @@ use crate::fixtures::{order_id, reservation_id};
 pub(crate) struct TestStep {
     pub(crate) time_change: TimeChange,
     pub(crate) action: Action,
-    pub(crate) key: Option<KeyChoice>,
+    pub(crate) idempotency_key: Option<IdempotencyKeyChoice>,
     /// The command's deadline, in milliseconds after the current time.
     pub(crate) deadline_ms: Option<i64>,
     /// The state machine version to send the command with. `None` means the active version.
@@ -47,23 +47,23 @@ pub(crate) enum DeadlineKind {
     /// A sale opens or closes.
     SaleWindow,
     /// An idempotency record expires.
-    KeyExpiry,
+    IdempotencyKeyExpiry,
     /// A paid, expired or cancelled reservation is deleted.
-    Purge,
+    ReservationPurge,
     /// A queue or lottery draw changes on a timer, or the public random value that decides a draw is due.
     WaitingList,
 }
 
 /// An idempotency key, scoped to the command's caller and route (`Own`) or shared by all commands.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum KeyChoice {
+pub(crate) enum IdempotencyKeyChoice {
     Own(u8),
     Shared(u8),
 }
 
 /// A choice among the existing reservations, orders or refunds, indexed from the newest.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum TargetChoice {
+pub(crate) enum ExistingObjectChoice {
     /// Prefers the reservations or orders that the action applies to. For refunds it is the same as `Any`.
     Preferred(u8),
     Any(u8),
@@ -82,7 +82,7 @@ pub(crate) enum IdChoice {
 pub(crate) enum Caller {
     Service,
     Owner,
-    Other,
+    OtherBuyer,
 }
 
 /// A command to send. In an action on a product or product group, the first `u8` is a product's number.
@@ -96,7 +96,7 @@ pub(crate) enum Action {
     Pause(u8),
     Resume(u8),
     Archive(u8),
-    Adjust(u8, i64),
+    AdjustStock(u8, i64),
     /// Like `PutProduct`, but also sets the product's details to a numbered fixture (0 means no details). The
     /// last field, if set, pauses or resumes the product.
     SaveProduct(u8, TermsChange, Option<bool>, u8, Option<bool>),
@@ -111,33 +111,33 @@ pub(crate) enum Action {
     Reserve(ReserveSpec),
     /// Like `Reserve`, but prefers a buyer whom the queue has admitted.
     ReserveAdmitted(ReserveSpec),
-    Cancel(TargetChoice, Caller),
-    Checkout(TargetChoice, Caller),
-    AbandonCheckout(TargetChoice, Caller),
-    Confirm(TargetChoice, Caller, IdChoice, u8, PaidAmount),
-    Pay(TargetChoice, Caller, IdChoice, u8),
-    Refund(TargetChoice, IdChoice, RefundAmount, bool),
+    Cancel(ExistingObjectChoice, Caller),
+    Checkout(ExistingObjectChoice, Caller),
+    AbandonCheckout(ExistingObjectChoice, Caller),
+    Confirm(ExistingObjectChoice, Caller, IdChoice, u8, PaidAmount),
+    Pay(ExistingObjectChoice, Caller, IdChoice, u8),
+    Refund(ExistingObjectChoice, IdChoice, RefundAmount, bool),
     /// Reports the payment provider's result for a payment attempt. The `Option<u8>` selects the attempt:
     /// `None` is the last one, 7 is a nonexistent one, and other indexes wrap around. The `u64` is the number
     /// of the last webhook event that the reporter has seen.
-    Report(TargetChoice, Option<u8>, u64, ResultChoice),
+    ReportPayment(ExistingObjectChoice, Option<u8>, u64, ProviderResultChoice),
     /// Reports a provider result for a refund. The flag says whether the report names the right payment
     /// attempt.
-    ReportRefund(TargetChoice, u8, bool),
+    ReportRefund(ExistingObjectChoice, u8, bool),
     /// Delivers the webhook event with this number. The flag, if set, says whether the event names the first
     /// payment attempt's intent or an unknown intent.
-    ProviderEvent(TargetChoice, u8, Option<bool>),
+    ProviderEvent(ExistingObjectChoice, u8, Option<bool>),
     /// Delivers the refund webhook event with this number. The flag says whether it names the right
     /// reservation.
-    RefundEvent(TargetChoice, u8, bool),
-    Edit(TargetChoice, Caller, EditSpec),
-    AbandonPayment(TargetChoice, Caller),
-    ReturnUnits(TargetChoice, u32),
-    SyncOrder(TargetChoice),
-    PaymentChanged(TargetChoice, u8),
-    ReportSync(TargetChoice, SyncSpec),
+    RefundEvent(ExistingObjectChoice, u8, bool),
+    EditReservation(ExistingObjectChoice, Caller, EditSpec),
+    AbandonPayment(ExistingObjectChoice, Caller),
+    ReturnUnits(ExistingObjectChoice, u32),
+    SyncOrderPayment(ExistingObjectChoice),
+    PaymentChanged(ExistingObjectChoice, u8),
+    ReportPaymentSync(ExistingObjectChoice, SyncSpec),
     /// Records that a payment provider account's events were read up to this many milliseconds before now.
-    AdvanceCursor(&'static str, u64),
+    AdvanceProviderCursor(&'static str, u64),
     /// Writes this byte to a versioned compare-and-set value that the shard stores. The write's version is
     /// the current version plus the `u64`.
     SetCasRegister(u8, u64),
@@ -146,7 +146,7 @@ pub(crate) enum Action {
     /// An action on a queue, waitlist or draw.
     WaitingList(WaitingListAction),
     /// Resends an earlier command. The flag says whether it keeps its generated ids.
-    Resend(PastRequest, bool),
+    Resend(PastRequestChoice, bool),
 }
 
 #[derive(Clone, Debug)]
@@ -154,11 +154,11 @@ pub(crate) struct ReserveSpec {
     pub(crate) product: u8,
     pub(crate) buyer: u8,
     pub(crate) quantity: u32,
-    pub(crate) id: IdChoice,
-    pub(crate) order: IdChoice,
+    pub(crate) reservation_id: IdChoice,
+    pub(crate) order_id: IdChoice,
     pub(crate) order_immediately: bool,
     pub(crate) card: Option<u8>,
-    pub(crate) has_reference: bool,
+    pub(crate) has_shop_reference: bool,
     pub(crate) metadata_key_count: u8,
 }
 
@@ -168,15 +168,15 @@ pub(crate) enum TermsChange {
     Nothing,
     Price(u64),
     Stock(u64),
-    Limit(u32),
-    GroupLimit(Option<u32>),
+    MaxPerBuyer(u32),
+    MaxPerBuyerInGroup(Option<u32>),
     HoldDuration(u64),
     /// Milliseconds from now.
     Opens(i64),
     Closes(Option<i64>),
     /// The payment mode: 0 is payment outside flashsale, 1 is no payment, 2 is the payment provider.
     PaymentMode(u8),
-    Lanes(u16),
+    StockLaneCount(u16),
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -196,13 +196,13 @@ pub(crate) enum RefundAmount {
 /// The index of a provider result, either among the results that advance the payment attempt or among all
 /// results.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum ResultChoice {
+pub(crate) enum ProviderResultChoice {
     Advancing(u8),
     Any(u8),
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum PastRequest {
+pub(crate) enum PastRequestChoice {
     /// Any earlier request, indexed from the newest.
     Sent(u8),
     /// A request with an idempotency record, indexed from the oldest.
@@ -218,10 +218,10 @@ pub(crate) enum TimePace {
     Slow,
 }
 
-/// Picks a reservation that satisfies `is_preferred`, if `pick` is `Preferred` and such a reservation exists.
+/// Picks a reservation that satisfies `is_preferred`, if `choice` is `Preferred` and such a reservation exists.
 /// Otherwise picks a reservation that satisfies `is_eligible`. Falls back to an unknown id.
 pub(crate) fn pick_reservation(
-    pick: TargetChoice,
+    choice: ExistingObjectChoice,
     model: &ModelShard,
     is_preferred: impl Fn(&Reservation) -> bool,
     is_eligible: impl Fn(&Reservation) -> bool,
@@ -231,33 +231,34 @@ pub(crate) fn pick_reservation(
         all.map(|(&id, _)| id).collect::<Vec<_>>()
     };
     let preferred =
-        if matches!(pick, TargetChoice::Preferred(_)) { ids_of(&is_preferred) } else { Vec::new() };
+        if matches!(choice, ExistingObjectChoice::Preferred(_)) { ids_of(&is_preferred) } else { Vec::new() };
     let ids = if preferred.is_empty() { ids_of(&is_eligible) } else { preferred };
-    pick_from(&ids, pick).unwrap_or(reservation_id(0))
+    pick_from(&ids, choice).unwrap_or(reservation_id(0))
 }
 
-/// Picks an order that satisfies `is_preferred`, if `pick` is `Preferred` and such an order exists. Otherwise
+/// Picks an order that satisfies `is_preferred`, if `choice` is `Preferred` and such an order exists. Otherwise
 /// picks any order. Falls back to an unknown id.
 pub(crate) fn pick_order(
-    pick: TargetChoice,
+    choice: ExistingObjectChoice,
     model: &ModelShard,
     is_preferred: impl Fn(&Order) -> bool,
 ) -> OrderId {
-    let prefers = matches!(pick, TargetChoice::Preferred(_)) && model.orders.values().any(&is_preferred);
-    let orders = model.orders.iter().filter(|(_, order)| !prefers || is_preferred(order));
-    pick_from(&orders.map(|(&id, _)| id).collect::<Vec<_>>(), pick).unwrap_or(order_id(0))
+    let picks_preferred =
+        matches!(choice, ExistingObjectChoice::Preferred(_)) && model.orders.values().any(&is_preferred);
+    let orders = model.orders.iter().filter(|(_, order)| !picks_preferred || is_preferred(order));
+    pick_from(&orders.map(|(&id, _)| id).collect::<Vec<_>>(), choice).unwrap_or(order_id(0))
 }
 
-pub(crate) fn pick_from<T: Copy>(items: &[T], pick: TargetChoice) -> Option<T> {
-    match pick {
-        TargetChoice::Preferred(nth) | TargetChoice::Any(nth) => {
-            nth_newest(items.len(), nth).map(|index| items[index])
+pub(crate) fn pick_from<T: Copy>(items: &[T], choice: ExistingObjectChoice) -> Option<T> {
+    match choice {
+        ExistingObjectChoice::Preferred(nth) | ExistingObjectChoice::Any(nth) => {
+            nth_newest_index(items.len(), nth).map(|index| items[index])
         }
-        TargetChoice::Unknown => None,
+        ExistingObjectChoice::Unknown => None,
     }
 }
 
 /// Returns the index of the n-th item from the end, wrapping around.
-pub(crate) fn nth_newest(len: usize, nth: u8) -> Option<usize> {
+pub(crate) fn nth_newest_index(len: usize, nth: u8) -> Option<usize> {
     (len > 0).then(|| len - 1 - usize::from(nth) % len)
 }

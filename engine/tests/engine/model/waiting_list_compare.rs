@@ -29,29 +29,29 @@ pub(crate) fn compare_events(expected: Vec<WaitingListEvent>, events: &[Event]) 
     check_eq("admissions, offers, wins and losses", &normalize(expected), &normalize(actual.collect()))
 }
 
-pub(crate) fn compare_lists(model: &ModelShard, shard: &Shard) -> CheckResult {
+pub(crate) fn compare_waiting_lists(model: &ModelShard, shard: &Shard) -> CheckResult {
     check_eq("leader's tasks", &model.waiting_list_tasks(), &shard.waiting_list_tasks())?;
-    let groups: BTreeSet<GroupId> = model.products.keys().map(|id| parse_valid(id.group())).collect();
-    let mut views = Vec::new();
-    for group in &groups {
+    let product_groups: BTreeSet<GroupId> = model.products.keys().map(|id| parse_valid(id.group())).collect();
+    let mut expected_views = Vec::new();
+    for group in &product_groups {
         let view = model.waiting_lists_view(group);
         let expected = view.clone().map(|view| ShardResponse::WaitingLists(Box::new(view)));
         check_eq("access", &expected, &shard.query(&Query::WaitingLists(group.clone())))?;
         if model.has_waiting_lists(group) {
-            views.extend(view);
+            expected_views.extend(view);
             compare_entries(group, model, shard)?;
         }
         let contents = shard.draw_snapshot(group).map(|draw| draw.into_contents());
         check_eq("draw", &model.draw(group).map(|draw| draw.contents()), &contents)?;
     }
-    let mut actual = shard.waiting_lists_views();
+    let mut actual = shard.all_group_waiting_lists();
     actual.sort_by(|a, b| a.group.cmp(&b.group));
-    check_eq("groups with lists", &views, &actual)
+    check_eq("groups with lists", &expected_views, &actual)
 }
 
-fn compare_entries(group: &GroupId, model: &ModelShard, shard: &Shard) -> CheckResult {
-    let products = model.products.keys().filter(|id| id.group() == &**group);
-    let lists = [WaitingListName::Queue(group.clone()), WaitingListName::Draw(group.clone())];
+fn compare_entries(product_group: &GroupId, model: &ModelShard, shard: &Shard) -> CheckResult {
+    let products = model.products.keys().filter(|id| id.group() == &**product_group);
+    let lists = [WaitingListName::Queue(product_group.clone()), WaitingListName::Draw(product_group.clone())];
     let response = |entry: EntryView| ShardResponse::Entry(Box::new(entry));
     for list in lists.into_iter().chain(products.cloned().map(WaitingListName::Waitlist)) {
         for buyer in (0..BUYER_COUNT).map(fixtures::buyer_id) {

@@ -14,14 +14,14 @@ use proptest::option;
 use proptest::prelude::*;
 use proptest::sample::select;
 
-use super::archiving::{ArchivingAction, archiving_action};
+use super::archiving::{ArchivingAction, archiving_action_strategy};
 use super::fixtures::{self, BUYER_COUNT};
 use super::reference::ModelShard;
 use super::reservation_edits::edit_spec;
 use super::step_generators::{action, reserve_spec, step_strategy, target_choice, terms_change, time_change};
 use super::steps::{
     Action, Caller, DeadlineKind, IdChoice, PaidAmount, ReserveSpec, TermsChange, TestStep, TimeChange,
-    TimePace, nth_newest,
+    TimePace, nth_newest_index,
 };
 use crate::fixtures::parse_valid;
 
@@ -45,10 +45,10 @@ enum ActionKind {
     /// The fields are the buyer's number, the quantity, and the byte that fills the lottery ticket.
     EnterDraw(u8, u32, u8),
     /// Removes the n-th entry from the end, counting the entries of all lists.
-    LeaveEntry(u8),
+    LeaveExistingEntry(u8),
     /// The fields are the buyer's number and the list (0: queue, 1: waitlist, 2: draw). The buyer need not be
     /// in that list.
-    Leave(u8, u8),
+    LeaveList(u8, u8),
     /// Sends the command for one of the leader's pending tasks, such as shuffling a queue. The fields are a
     /// random seed and the maximum number of draw entries to decide.
     RunLeaderTask(u8, usize),
@@ -104,13 +104,13 @@ impl WaitingListAction {
                     JoinRequest::Draw { product, quantity, ticket },
                 )
             }
-            ActionKind::LeaveEntry(nth) => {
+            ActionKind::LeaveExistingEntry(nth) => {
                 let mut entries = model.entries();
-                let entry = nth_newest(entries.len(), nth).map(|index| entries.swap_remove(index));
+                let entry = nth_newest_index(entries.len(), nth).map(|index| entries.swap_remove(index));
                 let (list, buyer) = entry.unwrap_or((WaitingListName::Queue(group), fixtures::buyer_id(nth)));
                 WaitingListCommand::Leave(buyer, list)
             }
-            ActionKind::Leave(buyer, list) => {
+            ActionKind::LeaveList(buyer, list) => {
                 let lists = [
                     WaitingListName::Queue(group.clone()),
                     WaitingListName::Waitlist(product),
@@ -119,13 +119,13 @@ impl WaitingListAction {
                 WaitingListCommand::Leave(fixtures::buyer_id(buyer), lists[usize::from(list)].clone())
             }
             ActionKind::RunLeaderTask(random, max_entries) => next_leader_command(random, max_entries, model)
-                .unwrap_or_else(|| fallback_join(self.0, random, model)),
+                .unwrap_or_else(|| fallback_join_command(self.0, random, model)),
             ActionKind::StaleLeaderCommand(command_number, is_wrong_list, start, entries) => {
-                let current =
+                let current_list_id =
                     model.queue(&group).map(|queue| queue.id).or(model.draw(&group).map(|draw| draw.id));
                 leader_command(
                     command_number,
-                    current.unwrap_or(0) ^ u32::from(is_wrong_list),
+                    current_list_id.unwrap_or(0) ^ u32::from(is_wrong_list),
                     0,
                     (start, entries),
                 )
@@ -144,8 +144,10 @@ impl ModeSpec {
                 SaleMode::Queue(QueueSettings { opens_at: opens.map(time), ..settings })
             }
             ModeSpec::Draw { opens_in_ms, closes_in_ms, beacon_delay_ms, offer_ms } => {
-                let current = model.draw(group).filter(|_| closes_in_ms.is_none()).map(|draw| &draw.settings);
-                let closes_at = current.map_or(time(closes_in_ms.unwrap_or(20_000)), |draw| draw.closes_at);
+                let current_settings =
+                    model.draw(group).filter(|_| closes_in_ms.is_none()).map(|draw| &draw.settings);
+                let closes_at =
+                    current_settings.map_or(time(closes_in_ms.unwrap_or(20_000)), |draw| draw.closes_at);
                 let round = BeaconRound {
                     chain_hash: [1; 32],
                     round: 1,
@@ -154,7 +156,7 @@ impl ModeSpec {
                 SaleMode::Draw(DrawSettings {
                     opens_at: opens_in_ms.map(time),
                     closes_at,
-                    beacon: current.map_or(round, |draw| draw.beacon),
+                    beacon_round: current_settings.map_or(round, |draw| draw.beacon_round),
                     offer_duration: offer_ms.map(DurationMillis),
                     message: None,
                 })
@@ -201,7 +203,7 @@ fn leader_command(
 
 /// Builds a command to join the product's waitlist, so that a test step is not wasted when the leader has no
 /// task.
-fn fallback_join(product: u8, random: u8, model: &ModelShard) -> WaitingListCommand {
+fn fallback_join_command(product: u8, random: u8, model: &ModelShard) -> WaitingListCommand {
     let product = fixtures::product_id(product);
     let available = if model.products.contains_key(&product) { model.available_units(&product) } else { 0 };
     let quantity = u32::try_from(available + 1).unwrap_or(1);
@@ -233,11 +235,11 @@ pub(crate) fn waiting_list_steps() -> impl Strategy<Value = Vec<TestStep>> {
     ]);
     (products, mode, prop::bool::weighted(0.3)).prop_flat_map(|(products, mode, has_archiving)| {
         let product = prop_oneof![30 => select(products), 1 => 0..6_u8].boxed();
-        let first = mode_spec(mode)
+        let set_mode_action = mode_spec(mode)
             .prop_map(move |spec| WaitingListAction(products[0], ActionKind::SetMode(spec, false)));
         // Several buyers join at the same instant, so that a queue shuffle or a lottery draw has entries to
         // order.
-        let arrival = (select(products), 0..BUYER_COUNT, 1..3_u32, any::<u8>()).prop_map(
+        let join_action = (select(products), 0..BUYER_COUNT, 1..3_u32, any::<u8>()).prop_map(
             move |(product, buyer, quantity, random)| {
                 let kind = match mode {
                     SaleModeKind::Open => ActionKind::JoinWaitlist(buyer, quantity + 2),
@@ -248,20 +250,20 @@ pub(crate) fn waiting_list_steps() -> impl Strategy<Value = Vec<TestStep>> {
             },
         );
         let sale = sale_action(product.clone(), mode);
-        let afterwards = prop_oneof![
+        let after_sale_action = prop_oneof![
             8 => sale.clone(),
-            3 => archiving_action().prop_map(Action::Archiving),
+            3 => archiving_action_strategy().prop_map(Action::Archiving),
             4 => (0..BUYER_COUNT).prop_map(|buyer| Action::Archiving(ArchivingAction::Erase(Some(buyer)))),
             1 => product.prop_map(Action::Archive),
         ];
         let days = select(vec![DAY_MS - 1, DAY_MS, 29 * DAY_MS, 30 * DAY_MS]).prop_map(TimeChange::Millis);
         let long_wait = prop_oneof![7 => waiting_list_time_change(), 1 => days];
         let phases = (
-            step_strategy(Just(TimeChange::None), first.prop_map(Action::WaitingList).boxed()),
-            prop::collection::vec(step_strategy(Just(TimeChange::None), arrival.boxed()), 0..8),
+            step_strategy(Just(TimeChange::None), set_mode_action.prop_map(Action::WaitingList).boxed()),
+            prop::collection::vec(step_strategy(Just(TimeChange::None), join_action.boxed()), 0..8),
             prop::collection::vec(step_strategy(waiting_list_time_change(), sale), 1..250),
             prop::collection::vec(
-                step_strategy(long_wait.boxed(), afterwards.boxed()),
+                step_strategy(long_wait.boxed(), after_sale_action.boxed()),
                 0..=usize::from(has_archiving) * 80,
             ),
         );
@@ -272,9 +274,10 @@ pub(crate) fn waiting_list_steps() -> impl Strategy<Value = Vec<TestStep>> {
 }
 
 fn waiting_list_time_change() -> BoxedStrategy<TimeChange> {
-    let until = (select(vec![0, 0, 0, 1]), select(vec![0, 0, 0, -1, 1]))
+    let until_list_deadline = (select(vec![0, 0, 0, 1]), select(vec![0, 0, 0, -1, 1]))
         .prop_map(|(nth, offset_ms)| TimeChange::Until(DeadlineKind::WaitingList, nth, offset_ms));
-    prop_oneof![10 => Just(TimeChange::None), 8 => time_change(TimePace::Fast), 1 => until].boxed()
+    prop_oneof![10 => Just(TimeChange::None), 8 => time_change(TimePace::Fast), 1 => until_list_deadline]
+        .boxed()
 }
 
 fn sale_action(product: BoxedStrategy<u8>, mode: SaleModeKind) -> BoxedStrategy<Action> {
@@ -292,13 +295,13 @@ fn sale_action(product: BoxedStrategy<u8>, mode: SaleModeKind) -> BoxedStrategy<
     });
     let terms = prop_oneof![
         3 => terms_change(),
-        2 => (1..5_u32).prop_map(TermsChange::Limit),
+        2 => (1..5_u32).prop_map(TermsChange::MaxPerBuyer),
         1 => Just(TermsChange::Closes(None)),
         1 => Just(TermsChange::Opens(3_000)),
     ];
     let details = select(vec![0, 3, 3, 3, 3, 4, 4, 4, 5, 6]);
     let product_action = prop_oneof![
-        8 => (product.clone(), select(vec![-1, 1, 1, 2, 4])).prop_map(|(id, delta)| Action::Adjust(id, delta)),
+        8 => (product.clone(), select(vec![-1, 1, 1, 2, 4])).prop_map(|(id, delta)| Action::AdjustStock(id, delta)),
         2 => (product.clone(), 0..3_u64).prop_map(|(id, units)| Action::ChangeStock(id, StockChange::OnHand(units), None, None)),
         4 => (product.clone(), terms, details).prop_map(|(id, terms, details)| Action::SaveProduct(id, terms, None, details, None)),
         1 => product.clone().prop_map(Action::Pause),
@@ -310,7 +313,7 @@ fn sale_action(product: BoxedStrategy<u8>, mode: SaleModeKind) -> BoxedStrategy<
         55 => waiting_list_action.boxed(),
         12 => reserve.boxed(),
         9 => hold_action.boxed(),
-        3 => (target_choice(), edit_spec()).prop_map(|(pick, spec)| Action::Edit(pick, Caller::Service, spec)).boxed(),
+        3 => (target_choice(), edit_spec()).prop_map(|(pick, spec)| Action::EditReservation(pick, Caller::Service, spec)).boxed(),
         10 => product_action.boxed(),
         16 => action(TimePace::Fast).boxed(),
     ]
@@ -340,8 +343,8 @@ fn action_kind(mode: SaleModeKind) -> impl Strategy<Value = ActionKind> {
         weight(SaleModeKind::Queue, 36) => buyer_or_erased().prop_map(ActionKind::JoinQueue).boxed(),
         14 + weight(SaleModeKind::Open, 20) => (buyer(), quantity()).prop_map(|(buyer, quantity)| ActionKind::JoinWaitlist(buyer, quantity)).boxed(),
         weight(SaleModeKind::Draw, 36) => (buyer(), quantity(), any::<u8>()).prop_map(|(buyer, quantity, random)| ActionKind::EnterDraw(buyer, quantity, random)).boxed(),
-        5 + weight(SaleModeKind::Queue, 5) => any::<u8>().prop_map(ActionKind::LeaveEntry).boxed(),
-        2 => (buyer(), 0..3_u8).prop_map(|(buyer, list)| ActionKind::Leave(buyer, list)).boxed(),
+        5 + weight(SaleModeKind::Queue, 5) => any::<u8>().prop_map(ActionKind::LeaveExistingEntry).boxed(),
+        2 => (buyer(), 0..3_u8).prop_map(|(buyer, list)| ActionKind::LeaveList(buyer, list)).boxed(),
         12 + weight(SaleModeKind::Draw, 12) => (any::<u8>(), 1..6_usize)
             .prop_map(|(random, max_entries)| ActionKind::RunLeaderTask(random, max_entries))
             .boxed(),

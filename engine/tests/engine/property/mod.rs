@@ -3,34 +3,34 @@
 //! A failure prints the shrunk sequence and saves its seed in `regressions.txt`. Set
 //! `PROPTEST_CASES` to run more cases.
 
-mod batches;
-mod ledger;
-mod lists;
-mod provider;
+mod command_batches;
+mod fake_payment_provider;
+mod idempotency_oracle;
+mod list_oracle;
 mod provider_side_changes;
 mod replica;
-mod responses;
 mod saga_simulation;
-mod stats;
-mod stock;
+mod sales_stats_check;
+mod single_payment_provider;
+mod stock_oracle;
 
-use batches::{TestBatch, batches_strategy};
+use command_batches::{TestBatch, batches_strategy};
 use engine::Outcome;
-use lists::ListOracle;
+use idempotency_oracle::IdempotencyOracle;
+use list_oracle::ListOracle;
 use proptest::prelude::*;
 use proptest::test_runner::FileFailurePersistence;
 use provider_side_changes::OrderSimulation;
 use replica::Replica;
-use responses::ResponseOracle;
 use saga_simulation::{SagaSimulation, actions_strategy};
-use stock::StockOracle;
+use stock_oracle::StockOracle;
 
 fn proptest_settings() -> ProptestConfig {
-    let file = FileFailurePersistence::Direct("tests/engine/property/regressions.txt");
+    let regressions_file = FileFailurePersistence::Direct("tests/engine/property/regressions.txt");
     ProptestConfig {
         cases: ProptestConfig::default().cases.max(400),
         max_shrink_iters: 4_000,
-        failure_persistence: Some(Box::new(file)),
+        failure_persistence: Some(Box::new(regressions_file)),
         ..ProptestConfig::default()
     }
 }
@@ -49,7 +49,7 @@ proptest! {
         for batch in &batches {
             let applied = batched.apply(batch);
             prop_assert_eq!(&applied, &single.apply_one_by_one(batch));
-            if batch.should_reload {
+            if batch.should_reload_from_snapshot {
                 loaded.reload_snapshot();
             }
             prop_assert_eq!(&applied, &loaded.apply(batch));
@@ -60,8 +60,8 @@ proptest! {
             prop_assert_eq!(batched.shard.state_hash(), batched.shard.recompute_state_hash());
             stock.record(&applied.events);
             stock.check(&batched.shard)?;
-            lists.record(&applied.events);
-            if batch.should_reload {
+            lists.record_ids(&applied.events);
+            if batch.should_reload_from_snapshot {
                 lists.check(&batched.shard)?;
             }
             batched.check_invariants()?;
@@ -93,13 +93,13 @@ proptest! {
     #[test]
     fn retry_returns_first_response(batches in batches_strategy(80)) {
         let mut replica = Replica::new();
-        let mut responses = ResponseOracle::default();
+        let mut idempotency_oracle = IdempotencyOracle::default();
         for batch in &batches {
             for request in &batch.requests {
                 let applied = replica.apply_requests(batch.now, std::slice::from_ref(request));
-                responses.check(&replica.shard, request, &applied.outcomes[0])?;
+                idempotency_oracle.check(&replica.shard, request, &applied.outcomes[0])?;
             }
-            if batch.should_reload {
+            if batch.should_reload_from_snapshot {
                 replica.reload_snapshot();
             }
         }

@@ -10,8 +10,8 @@ use engine::{Command, Outcome, PaymentMode, Proposal, Query, RefundId, SaleTerms
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
 
-use super::ledger::{PAYMENT_TOTAL, ProviderLedger};
 use super::replica::Replica;
+use super::single_payment_provider::{PAYMENT_TOTAL, SinglePaymentProvider};
 use crate::fixtures::{
     START_TIME, UPGRADE_STATE_MACHINE_TO_V2, apply, order_id, parse_valid, payment_params, put_product,
     refund_id, reservation_id, reserve_one_unit, return_id, sale_terms, usd,
@@ -32,19 +32,19 @@ pub(crate) enum Step {
     /// and whether to restock the units.
     RequestRefund(Option<u64>, bool),
     ReturnUnit,
-    SyncOrder,
+    SyncOrderPayment,
     DeliverEvent(Index),
     /// Runs a pending task (a call to the provider). If `is_stale` is set, picks among all past tasks
     /// instead, as a deposed leader would. If the task creates a refund, that refund gets `status`. If
     /// `is_reported` is set, the shard gets the results at once.
-    Execute {
+    ExecuteTask {
         task: Index,
         is_stale: bool,
         status: RefundStatus,
         is_reported: bool,
     },
-    /// Delivers the results of an earlier `Execute` step to the shard, late or again.
-    DeliverReports(Index),
+    /// Delivers the results of an earlier `ExecuteTask` step to the shard, late or again.
+    DeliverTaskReports(Index),
     ReloadFromSnapshot,
 }
 
@@ -59,11 +59,11 @@ pub(crate) fn steps_strategy(max_len: usize) -> impl Strategy<Value = Vec<Step>>
         2 => select(vec!["under_review", "won", "won", "won", "lost"]).prop_map(Step::SetDisputeStatus),
         12 => (prop::option::of(amount()), prop::bool::weighted(0.3)).prop_map(|(amount, restock)| Step::RequestRefund(amount, restock)),
         2 => Just(Step::ReturnUnit),
-        1 => Just(Step::SyncOrder),
+        1 => Just(Step::SyncOrderPayment),
         14 => index().prop_map(Step::DeliverEvent),
         50 => (index(), prop::bool::weighted(0.3), initial_status(), prop::bool::weighted(0.6))
-            .prop_map(|(task, is_stale, status, is_reported)| Step::Execute { task, is_stale, status, is_reported }),
-        16 => index().prop_map(Step::DeliverReports),
+            .prop_map(|(task, is_stale, status, is_reported)| Step::ExecuteTask { task, is_stale, status, is_reported }),
+        16 => index().prop_map(Step::DeliverTaskReports),
         2 => Just(Step::ReloadFromSnapshot),
     ];
     prop::collection::vec(step, 1..max_len)
@@ -71,12 +71,12 @@ pub(crate) fn steps_strategy(max_len: usize) -> impl Strategy<Value = Vec<Step>>
 
 pub(crate) struct OrderSimulation {
     replica: Replica,
-    ledger: ProviderLedger,
+    payment_provider: SinglePaymentProvider,
     past_tasks: Vec<PaymentTask>,
     /// The results of each task execution so far, as reports for the shard.
-    reports: Vec<Vec<PaymentTaskReport>>,
+    task_reports: Vec<Vec<PaymentTaskReport>>,
     /// The indexes in `ledger.events` of the provider events that the shard has accepted.
-    recorded_events: BTreeSet<usize>,
+    accepted_event_indexes: BTreeSet<usize>,
     /// The refund requests that the shard has accepted.
     refund_requests: BTreeMap<RefundId, Refund>,
     returned_units: u32,
@@ -87,10 +87,10 @@ impl OrderSimulation {
     pub(crate) fn new() -> OrderSimulation {
         let mut simulation = OrderSimulation {
             replica: Replica::new(),
-            ledger: ProviderLedger::default(),
+            payment_provider: SinglePaymentProvider::default(),
             past_tasks: Vec::new(),
-            reports: Vec::new(),
-            recorded_events: BTreeSet::new(),
+            task_reports: Vec::new(),
+            accepted_event_indexes: BTreeSet::new(),
             refund_requests: BTreeMap::new(),
             returned_units: 0,
         };
@@ -103,8 +103,8 @@ impl OrderSimulation {
             UPGRADE_STATE_MACHINE_TO_V2,
             put_product("coat", terms),
             Command::Purchase(Box::new(purchase)),
-            Command::ReportTask(report(0, ProviderResult::Started)),
-            Command::ReportTask(report(0, ProviderResult::Created(parse_valid("pi-1")))),
+            Command::ReportTask(task_report(0, ProviderResult::Started)),
+            Command::ReportTask(task_report(0, ProviderResult::Created(parse_valid("pi-1")))),
         ] {
             assert!(simulation.send(command));
         }
@@ -115,30 +115,33 @@ impl OrderSimulation {
         let pick = |index: &Index, len: usize| (len > 0).then(|| index.index(len));
         match step {
             Step::CaptureInDashboard(amount) => {
-                self.ledger.captured_amount = self.ledger.captured_amount.or(Some(*amount))
+                self.payment_provider.captured_amount =
+                    self.payment_provider.captured_amount.or(Some(*amount))
             }
-            Step::RefundInDashboard(amount, status) => self.ledger.add_refund(None, *amount, *status),
-            Step::SettleRefund(index, status) => {
-                self.ledger.settle_refund(index.index(self.ledger.refunds.len().max(1)), *status)
+            Step::RefundInDashboard(amount, status) => {
+                self.payment_provider.add_refund(None, *amount, *status)
             }
-            Step::SetDisputeStatus(status) => self.ledger.open_or_update_dispute(status),
+            Step::SettleRefund(index, status) => self
+                .payment_provider
+                .settle_refund(index.index(self.payment_provider.refunds.len().max(1)), *status),
+            Step::SetDisputeStatus(status) => self.payment_provider.open_or_update_dispute(status),
             Step::RequestRefund(amount, restock) => _ = self.request_refund(*amount, *restock),
             Step::ReturnUnit => {
                 let units = ReturnUnits { id: return_id(1), order: order_id(1), quantity: 1 };
                 self.returned_units += u32::from(self.send(Command::ReturnUnits(units)));
             }
-            Step::SyncOrder => _ = self.send(Command::SyncOrder(order_id(1))),
-            Step::DeliverEvent(index) => {
-                pick(index, self.ledger.events.len()).into_iter().for_each(|index| self.deliver_event(index))
-            }
-            Step::Execute { task, is_stale, status, is_reported } => {
-                let tasks = if *is_stale { self.past_tasks.clone() } else { self.tasks() };
+            Step::SyncOrderPayment => _ = self.send(Command::SyncOrder(order_id(1))),
+            Step::DeliverEvent(index) => pick(index, self.payment_provider.events.len())
+                .into_iter()
+                .for_each(|index| self.deliver_event(index)),
+            Step::ExecuteTask { task, is_stale, status, is_reported } => {
+                let tasks = if *is_stale { self.past_tasks.clone() } else { self.pending_tasks() };
                 if let Some(index) = pick(task, tasks.len()) {
                     self.execute(&tasks[index], *status, *is_reported);
                 }
             }
-            Step::DeliverReports(index) => {
-                pick(index, self.reports.len()).into_iter().for_each(|index| self.deliver_reports(index))
+            Step::DeliverTaskReports(index) => {
+                pick(index, self.task_reports.len()).into_iter().for_each(|index| self.deliver_reports(index))
             }
             Step::ReloadFromSnapshot => self.replica.reload_snapshot(),
         }
@@ -149,11 +152,14 @@ impl OrderSimulation {
         self.replica.check_invariants()?;
         prop_assert_eq!(self.replica.shard.state_hash(), self.replica.shard.recompute_state_hash());
         let Some(order) = self.order() else { return Ok(()) };
-        let ever_refunded = self.ledger.refunds.iter().map(|refund| refund.amount).sum::<u64>();
+        let ever_refunded = self.payment_provider.refunds.iter().map(|refund| refund.amount).sum::<u64>();
         prop_assert!(order.refunded_amount <= ever_refunded, "a refund is counted twice");
         for request in self.refund_requests.values().filter(|request| request.amount.is_some()) {
-            let provider_refunds =
-                self.ledger.refunds.iter().filter(|refund| refund.own_refund_id == Some(request.id));
+            let provider_refunds = self
+                .payment_provider
+                .refunds
+                .iter()
+                .filter(|refund| refund.own_refund_id == Some(request.id));
             let amounts = provider_refunds.map(|refund| Some(refund.amount)).collect::<Vec<_>>();
             prop_assert!(
                 amounts.is_empty() || amounts == [request.amount],
@@ -172,25 +178,25 @@ impl OrderSimulation {
     /// none is left. Also delivers lost provider events, which a real node would find by polling the
     /// provider.
     pub(crate) fn deliver_everything(&mut self) -> Result<(), TestCaseError> {
-        (0..self.reports.len()).rev().for_each(|index| self.deliver_reports(index));
+        (0..self.task_reports.len()).rev().for_each(|index| self.deliver_reports(index));
         for _ in 0..20 {
-            (0..self.ledger.refunds.len())
-                .for_each(|index| self.ledger.settle_refund(index, RefundStatus::Succeeded));
-            let mut lost_events = Vec::from_iter(0..self.ledger.events.len());
-            lost_events.retain(|index| !self.recorded_events.contains(index));
+            (0..self.payment_provider.refunds.len())
+                .for_each(|index| self.payment_provider.settle_refund(index, RefundStatus::Succeeded));
+            let mut lost_events = Vec::from_iter(0..self.payment_provider.events.len());
+            lost_events.retain(|index| !self.accepted_event_indexes.contains(index));
             lost_events.iter().for_each(|&index| self.deliver_event(index));
-            let mut tasks = self.tasks();
+            let mut tasks = self.pending_tasks();
             tasks.retain(|task| !matches!(task.step, PaymentTaskStep::Recheck { .. }));
             if tasks.is_empty() && lost_events.is_empty() {
                 return self.check_invariants();
             }
             tasks.iter().for_each(|task| self.execute(task, RefundStatus::Succeeded, true));
         }
-        Err(TestCaseError::fail(format!("tasks did not finish: {:?}", self.tasks())))
+        Err(TestCaseError::fail(format!("tasks did not finish: {:?}", self.pending_tasks())))
     }
 
     pub(crate) fn check_against_ledger(&self) -> Result<(), TestCaseError> {
-        let (order, ledger) = (self.order().expect("the payment succeeded"), &self.ledger);
+        let (order, ledger) = (self.order().expect("the payment succeeded"), &self.payment_provider);
         let recorded = self.refunds().into_iter().map(|refund| (refund.price.amount, refund.status));
         let actual = ledger.refunds.iter().map(|refund| (refund.amount, refund.status));
         prop_assert_eq!(sorted_non_failed(recorded), sorted_non_failed(actual));
@@ -215,14 +221,14 @@ impl OrderSimulation {
 
     /// Checks that a refund request can refund exactly what remains at the provider, and nothing after that.
     pub(crate) fn check_remainder_is_refundable(&mut self) -> Result<(), TestCaseError> {
-        if self.ledger.blocks_refunds() {
+        if self.payment_provider.has_dispute_blocking_refunds() {
             return Ok(());
         }
-        let remaining = self.ledger.refundable_amount();
+        let remaining = self.payment_provider.refundable_amount();
         prop_assert!(!self.request_refund(Some(remaining + 1), false));
         prop_assert_eq!(self.request_refund(None, false), remaining > 0);
         self.deliver_everything()?;
-        prop_assert_eq!(self.ledger.refundable_amount(), 0);
+        prop_assert_eq!(self.payment_provider.refundable_amount(), 0);
         prop_assert!(!self.request_refund(None, false));
         self.check_against_ledger()
     }
@@ -239,27 +245,28 @@ impl OrderSimulation {
     fn deliver_event(&mut self, index: usize) {
         let (event, reservation, intent) =
             (parse_valid(&format!("evt-{index}")), reservation_id(1), parse_valid("pi-1"));
-        let command = match self.ledger.events[index] {
+        let command = match self.payment_provider.events[index] {
             None => Command::PaymentChanged(Box::new(PaymentChanged { event, reservation, intent })),
             refund => {
                 Command::ProviderEvent(ProviderEvent { event, reservation, intent: Some(intent), refund })
             }
         };
         if self.send(command) {
-            self.recorded_events.insert(index);
+            self.accepted_event_indexes.insert(index);
         }
     }
 
     fn execute(&mut self, task: &PaymentTask, status: RefundStatus, is_reported: bool) {
-        let results = self.ledger.execute(task, status).into_iter();
-        self.reports.push(results.map(|result| report(task.pending_event.unwrap_or(0), result)).collect());
+        let results = self.payment_provider.execute(task, status).into_iter();
+        self.task_reports
+            .push(results.map(|result| task_report(task.pending_event.unwrap_or(0), result)).collect());
         if is_reported {
-            self.deliver_reports(self.reports.len() - 1);
+            self.deliver_reports(self.task_reports.len() - 1);
         }
     }
 
     fn deliver_reports(&mut self, index: usize) {
-        for report in self.reports[index].clone() {
+        for report in self.task_reports[index].clone() {
             self.send(Command::ReportTask(report));
         }
     }
@@ -267,7 +274,7 @@ impl OrderSimulation {
     /// Sends a command and returns whether it was executed.
     fn send(&mut self, command: Command) -> bool {
         let applied = apply(&mut self.replica.shard, START_TIME, [Proposal::new(command)]);
-        let mut tasks = self.tasks();
+        let mut tasks = self.pending_tasks();
         tasks.retain(|task| {
             !matches!(task.step, PaymentTaskStep::Start | PaymentTaskStep::Create { .. })
                 && !self.past_tasks.contains(task)
@@ -276,7 +283,7 @@ impl OrderSimulation {
         matches!(applied.outcomes[0], Outcome::Done(_))
     }
 
-    fn tasks(&self) -> Vec<PaymentTask> {
+    fn pending_tasks(&self) -> Vec<PaymentTask> {
         self.replica.shard.payment_tasks(None).flat_map(|saga| saga.tasks).collect()
     }
 
@@ -295,7 +302,7 @@ impl OrderSimulation {
     }
 }
 
-fn report(last_seen_event: u64, result: ProviderResult) -> PaymentTaskReport {
+fn task_report(last_seen_event: u64, result: ProviderResult) -> PaymentTaskReport {
     PaymentTaskReport { reservation: reservation_id(1), attempt: 1, last_seen_event, result }
 }
 

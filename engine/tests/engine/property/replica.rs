@@ -6,15 +6,15 @@ use engine::{
 };
 use proptest::prelude::*;
 
-use super::batches::{TestBatch, TestRequest};
-use super::stats::StatsOracle;
+use super::command_batches::{TestBatch, TestRequest};
+use super::sales_stats_check::StatsOracle;
 use crate::fixtures::{
     self, ApplyOutput, INIT_SHARD, apply, apply_batch, put_product, reload_from_snapshot, sale_terms,
 };
 
 pub(crate) struct Replica {
     pub(crate) shard: Shard,
-    stats: StatsOracle,
+    stats_oracle: StatsOracle,
 }
 
 impl Replica {
@@ -23,7 +23,7 @@ impl Replica {
         let mut shard = Shard::new(ShardId(0));
         let products = ["shoe.42", "shoe.43", "shoe.44", "slot", "card"].map(initial_product_command);
         apply(&mut shard, UnixMillis(0), [INIT_SHARD].into_iter().chain(products).map(Proposal::new));
-        Replica { shard, stats: StatsOracle::default() }
+        Replica { shard, stats_oracle: StatsOracle::default() }
     }
 
     pub(crate) fn apply(&mut self, batch: &TestBatch) -> ApplyOutput {
@@ -40,7 +40,7 @@ impl Replica {
     }
 
     pub(crate) fn apply_one_by_one(&mut self, batch: &TestBatch) -> ApplyOutput {
-        let mut applied = self.apply_requests(batch.now, &[]);
+        let mut combined_output = self.apply_requests(batch.now, &[]);
         // Give every single-command batch the original batch's state machine version. A command may activate
         // a newer version, but that must not affect the rest of the original batch.
         let state_machine_version = self.shard.state_machine_version();
@@ -48,10 +48,10 @@ impl Replica {
             let single_batch =
                 Batch { now: batch.now, state_machine_version, proposals: vec![to_proposal(request)] };
             let single_output = apply_batch(&mut self.shard, &single_batch);
-            applied.outcomes.extend(single_output.outcomes);
-            applied.events.extend(single_output.events);
+            combined_output.outcomes.extend(single_output.outcomes);
+            combined_output.events.extend(single_output.events);
         }
-        applied
+        combined_output
     }
 
     pub(crate) fn apply_requests(&mut self, now: UnixMillis, requests: &[TestRequest]) -> ApplyOutput {
@@ -63,14 +63,14 @@ impl Replica {
     /// a newer state machine version.
     pub(crate) fn precheck_reservation(&self, request: &TestRequest) -> Option<Result<(), Refusal>> {
         let attempt = request.command.reservation_attempt()?;
-        let key = to_proposal(request).key_fingerprint;
-        if key.is_some_and(|key| self.shard.lookup_idempotency_key(&key).is_some())
+        let key_fingerprint = to_proposal(request).key_fingerprint;
+        if key_fingerprint.is_some_and(|key| self.shard.lookup_idempotency_key(&key).is_some())
             || request.not_after < self.shard.now()
             || request.command.required_state_machine_version() > self.shard.state_machine_version()
         {
             return None;
         }
-        let availability = self.shard.check_reservation_attempt(attempt, key.is_some());
+        let availability = self.shard.check_reservation_attempt(attempt, key_fingerprint.is_some());
         Some(
             availability
                 .map(|availability| assert!(availability.available >= u64::from(attempt.reserve.quantity))),
@@ -80,18 +80,18 @@ impl Replica {
     /// Replaces the shard with a copy loaded from its snapshot.
     pub(crate) fn reload_snapshot(&mut self) {
         self.shard = reload_from_snapshot(&self.shard);
-        self.stats = StatsOracle::default();
+        self.stats_oracle = StatsOracle::default();
     }
 
     /// Checks the invariants that hold after every batch.
     pub(crate) fn check_invariants(&mut self) -> Result<(), TestCaseError> {
-        self.stats.check(&mut self.shard)?;
+        self.stats_oracle.check(&mut self.shard)?;
         for audit in self.shard.snapshot().audit_stock(None) {
             prop_assert!(audit.is_consistent(), "{:?}", audit);
         }
-        let payments = self.shard.snapshot().audit_payments(None);
-        prop_assert!(payments.is_consistent(), "{:?}", payments.mismatches);
-        prop_assert_eq!(payments.alarms.counts(), self.shard.alarms());
+        let payment_audit = self.shard.snapshot().audit_payments(None);
+        prop_assert!(payment_audit.is_consistent(), "{:?}", payment_audit.mismatches);
+        prop_assert_eq!(payment_audit.alarms.counts(), self.shard.alarms());
         prop_assert!(self.shard.next_deadline().is_none_or(|at| at > self.shard.now()));
         Ok(())
     }

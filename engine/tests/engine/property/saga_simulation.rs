@@ -8,14 +8,14 @@ use engine::command::{AbandonPayment, Pay, ProviderEvent, Purchase, Refund, Rese
 use engine::lists::{self, ListFilter, ShardLists};
 use engine::saga::{PaymentParams, PaymentTask, PaymentTaskReport, PaymentTaskStep};
 use engine::view::{AlarmCounts, CaptureStatus, OrderStatus, OrderView};
-use engine::{ChargeKind, ChargeLine, Command, EditReservation, Proposal, Shard, UnixMillis};
+use engine::{Command, EditReservation, ExtraChargeKind, ExtraChargeLine, Proposal, Shard, UnixMillis};
 use proptest::prelude::*;
 
-use super::provider::{FakeProvider, IntentStatus};
+use super::fake_payment_provider::{FakePaymentProvider, IntentStatus};
 use super::replica::Replica;
 use crate::fixtures::{
-    START_TIME, UPGRADE_STATE_MACHINE_TO_V2, apply, cancel, order_id, parse_valid, refund_id,
-    reload_from_snapshot, reservation_id, reserve_one_unit, return_id,
+    START_TIME, UPGRADE_STATE_MACHINE_TO_V2, apply, cancel_reservation_command, order_id, parse_valid,
+    refund_id, reload_from_snapshot, reservation_id, reserve_one_unit, return_id,
 };
 
 /// One step of the simulation. An index into the tasks or reports wraps around at the end of that list.
@@ -29,18 +29,18 @@ pub(crate) enum Action {
     ProviderEvent(u64, u8),
     UpgradeStateMachineToV2,
     /// Sets a reservation's quantity and shipping charge.
-    Edit(u64, u32, i64),
+    EditReservation(u64, u32, i64),
     AbandonPayment(u64),
     ReturnUnits(u64),
     /// Executes the pending task at an index. The `u8` selects the provider's result, and the flag says
     /// whether that result is reported to the shard.
-    Execute(usize, u8, bool),
-    /// Like `Execute`, but chooses among all tasks that were ever pending.
-    ExecuteStale(usize, u8, bool),
+    ExecuteTask(usize, u8, bool),
+    /// Like `ExecuteTask`, but chooses among all tasks that were ever pending.
+    ExecuteStaleTask(usize, u8, bool),
     /// Sends the shard the report of an earlier task, so that the report arrives late or twice.
-    Redeliver(usize),
-    Wait(u64),
-    Reload,
+    RedeliverReport(usize),
+    WaitMillis(u64),
+    ReloadFromSnapshot,
 }
 
 pub(crate) fn actions_strategy(max_len: usize) -> impl Strategy<Value = Vec<Action>> {
@@ -54,16 +54,16 @@ pub(crate) fn actions_strategy(max_len: usize) -> impl Strategy<Value = Vec<Acti
             .prop_map(|(refund, order, amount, restock)| Action::Refund(refund, order, amount, restock)),
         1 => (id(), any::<u8>()).prop_map(|(reservation, event)| Action::ProviderEvent(reservation, event)),
         2 => Just(Action::UpgradeStateMachineToV2),
-        6 => (id(), 1..4_u32, 0..100_i64).prop_map(|(reservation, quantity, shipping)| Action::Edit(reservation, quantity, shipping)),
+        6 => (id(), 1..4_u32, 0..100_i64).prop_map(|(reservation, quantity, shipping)| Action::EditReservation(reservation, quantity, shipping)),
         3 => id().prop_map(Action::AbandonPayment),
         2 => id().prop_map(Action::ReturnUnits),
         40 => (any::<usize>(), any::<u8>(), prop::bool::weighted(0.85))
-            .prop_map(|(task, roll, is_delivered)| Action::Execute(task, roll, is_delivered)),
+            .prop_map(|(task, result_choice, is_delivered)| Action::ExecuteTask(task, result_choice, is_delivered)),
         8 => (any::<usize>(), any::<u8>(), prop::bool::weighted(0.85))
-            .prop_map(|(task, roll, is_delivered)| Action::ExecuteStale(task, roll, is_delivered)),
-        6 => any::<usize>().prop_map(Action::Redeliver),
-        6 => prop_oneof![0..60_000_u64, Just(120_000), Just(900_000)].prop_map(Action::Wait),
-        1 => Just(Action::Reload),
+            .prop_map(|(task, result_choice, is_delivered)| Action::ExecuteStaleTask(task, result_choice, is_delivered)),
+        6 => any::<usize>().prop_map(Action::RedeliverReport),
+        6 => prop_oneof![0..60_000_u64, Just(120_000), Just(900_000)].prop_map(Action::WaitMillis),
+        1 => Just(Action::ReloadFromSnapshot),
     ];
     prop::collection::vec(action, 1..max_len)
 }
@@ -71,7 +71,7 @@ pub(crate) fn actions_strategy(max_len: usize) -> impl Strategy<Value = Vec<Acti
 pub(crate) struct SagaSimulation {
     shard: Shard,
     now: UnixMillis,
-    provider: FakeProvider,
+    provider: FakePaymentProvider,
     /// Every task that was ever pending.
     past_tasks: Vec<PaymentTask>,
     past_reports: Vec<PaymentTaskReport>,
@@ -83,7 +83,7 @@ impl SagaSimulation {
         SagaSimulation {
             shard,
             now,
-            provider: FakeProvider::default(),
+            provider: FakePaymentProvider::default(),
             past_tasks: Vec::new(),
             past_reports: Vec::new(),
         }
@@ -102,7 +102,7 @@ impl SagaSimulation {
                 let pay = Pay { reservation, buyer: None, order, params: payment_params() };
                 self.send(Command::Pay(Box::new(pay)));
             }
-            Action::Cancel(number) => self.send(cancel(number)),
+            Action::Cancel(number) => self.send(cancel_reservation_command(number)),
             Action::Refund(number, order_number, amount, restock) => {
                 let (id, order) = (refund_id(number), order_id(order_number));
                 self.send(Command::Refund(Refund { id, order, amount, restock }));
@@ -113,11 +113,11 @@ impl SagaSimulation {
                 self.send(Command::ProviderEvent(event));
             }
             Action::UpgradeStateMachineToV2 => self.send(UPGRADE_STATE_MACHINE_TO_V2),
-            Action::Edit(number, quantity, amount) => {
+            Action::EditReservation(number, quantity, amount) => {
                 self.send(Command::EditReservation(Box::new(EditReservation {
                     reservation: reservation_id(number),
                     quantity: Some(quantity),
-                    charges: Some(Some(vec![ChargeLine { kind: ChargeKind::Shipping, amount }])),
+                    charges: Some(Some(vec![ExtraChargeLine { kind: ExtraChargeKind::Shipping, amount }])),
                     ..EditReservation::default()
                 })))
             }
@@ -130,27 +130,27 @@ impl SagaSimulation {
                 order: order_id(number),
                 quantity: 1,
             })),
-            Action::Execute(index, roll, is_delivered) => {
+            Action::ExecuteTask(index, result_choice, is_delivered) => {
                 let pending_tasks = self.pending_tasks();
                 if let Some(task) = pending_tasks.get(index % pending_tasks.len().max(1)) {
-                    self.execute(task, roll, is_delivered);
+                    self.execute(task, result_choice, is_delivered);
                 }
             }
-            Action::ExecuteStale(index, roll, is_delivered) => {
+            Action::ExecuteStaleTask(index, result_choice, is_delivered) => {
                 if let Some(task) = self.past_tasks.get(index % self.past_tasks.len().max(1)).cloned() {
-                    self.execute(&task, roll, is_delivered);
+                    self.execute(&task, result_choice, is_delivered);
                 }
             }
-            Action::Redeliver(index) => {
+            Action::RedeliverReport(index) => {
                 if let Some(report) = self.past_reports.get(index % self.past_reports.len().max(1)).cloned() {
                     self.send(Command::ReportTask(report));
                 }
             }
-            Action::Wait(millis) => {
+            Action::WaitMillis(millis) => {
                 self.now = UnixMillis(self.now.0 + millis);
                 apply(&mut self.shard, self.now, []);
             }
-            Action::Reload => self.shard = reload_from_snapshot(&self.shard),
+            Action::ReloadFromSnapshot => self.shard = reload_from_snapshot(&self.shard),
         }
     }
 
@@ -169,7 +169,7 @@ impl SagaSimulation {
                 }
             }
             other_tasks.iter().for_each(|task| self.execute(task, 0, true));
-            self.perform(&Action::Wait(30_000));
+            self.perform(&Action::WaitMillis(30_000));
         }
         Err(TestCaseError::fail(format!("tasks did not finish: {:?}", self.pending_tasks())))
     }
@@ -181,9 +181,9 @@ impl SagaSimulation {
         for audit in self.shard.snapshot().audit_stock(None) {
             prop_assert!(audit.is_consistent(), "{:?}", audit);
         }
-        let payments = self.shard.snapshot().audit_payments(None);
-        prop_assert!(payments.is_consistent(), "{:?}", payments.mismatches);
-        prop_assert_eq!(payments.alarms.counts(), self.shard.alarms());
+        let payment_audit = self.shard.snapshot().audit_payments(None);
+        prop_assert!(payment_audit.is_consistent(), "{:?}", payment_audit.mismatches);
+        prop_assert_eq!(payment_audit.alarms.counts(), self.shard.alarms());
         let mut ordered_reservations = BTreeSet::new();
         for order in self.list_orders() {
             prop_assert!(ordered_reservations.insert(order.reservation), "one order for each reservation");
@@ -205,19 +205,20 @@ impl SagaSimulation {
             AlarmCounts { capture_failed: 0, refund_returned: 0, ..self.shard.alarms() },
             AlarmCounts::default()
         );
-        let mut expected = self.provider.intents.keys().map(|id| (id.to_string(), 0)).collect::<Vec<_>>();
-        for view in self.list_orders() {
-            let intent = view.payment.expect("every order was paid by the provider").to_string();
-            prop_assert_eq!(view.capture == CaptureStatus::Captured, view.status != OrderStatus::Cancelled);
-            let net = if view.capture == CaptureStatus::Captured {
-                view.price.amount - view.refunded_amount
+        let mut expected_net_by_intent =
+            self.provider.intents.keys().map(|id| (id.to_string(), 0)).collect::<Vec<_>>();
+        for order in self.list_orders() {
+            let intent = order.payment.expect("every order was paid by the provider").to_string();
+            prop_assert_eq!(order.capture == CaptureStatus::Captured, order.status != OrderStatus::Cancelled);
+            let net = if order.capture == CaptureStatus::Captured {
+                order.price.amount - order.refunded_amount
             } else {
                 0
             };
-            expected.retain(|(id, _)| *id != intent);
-            expected.push((intent, net));
+            expected_net_by_intent.retain(|(id, _)| *id != intent);
+            expected_net_by_intent.push((intent, net));
         }
-        for (id, net) in expected {
+        for (id, net) in expected_net_by_intent {
             let id = id.parse().expect("well formed");
             prop_assert_eq!(self.provider.net_captured(&id), net, "{}", id);
         }
@@ -237,8 +238,8 @@ impl SagaSimulation {
         self.shard.payment_tasks(None).flat_map(|saga| saga.tasks).collect()
     }
 
-    fn execute(&mut self, task: &PaymentTask, roll: u8, is_delivered: bool) {
-        let report = self.provider.execute(task, roll);
+    fn execute(&mut self, task: &PaymentTask, result_choice: u8, is_delivered: bool) {
+        let report = self.provider.execute(task, result_choice);
         self.past_reports.push(report.clone());
         if is_delivered {
             self.send(Command::ReportTask(report));
@@ -250,9 +251,9 @@ impl SagaSimulation {
     }
 }
 
-fn reserve_command(number: u64, order_number: u64) -> Reserve {
-    let quantity = 1 + u32::from(number % 2 == 1);
-    let reserve = reserve_one_unit(number, "card", &format!("buyer-{}", number % 5));
+fn reserve_command(reservation_number: u64, order_number: u64) -> Reserve {
+    let quantity = 1 + u32::from(reservation_number % 2 == 1);
+    let reserve = reserve_one_unit(reservation_number, "card", &format!("buyer-{}", reservation_number % 5));
     Reserve { order: order_id(order_number), quantity, order_immediately: true, ..reserve }
 }
 

@@ -12,7 +12,7 @@ const SLOT_COUNT: usize = 1 << 16;
 
 /// Direct-mapped cache of verified tokens. An insert overwrites the slot, so the cache never grows and needs
 /// no cleanup. An evicted token is verified again.
-pub(super) struct TokenCache {
+pub(super) struct VerifiedTokenCache {
     slots: Box<[Slot]>,
     hash_key: [u8; 16],
 }
@@ -23,11 +23,11 @@ type Slot = Mutex<Option<(TokenDigest, VerifiedClaims)>>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct TokenDigest(u64, u64);
 
-impl TokenCache {
-    pub(super) fn new() -> TokenCache {
+impl VerifiedTokenCache {
+    pub(super) fn new() -> VerifiedTokenCache {
         let hash_key =
             generate::<[u8; 16]>(&SystemRandom::new()).expect("the system RNG is available").expose();
-        TokenCache { slots: (0..SLOT_COUNT).map(|_| Mutex::default()).collect(), hash_key }
+        VerifiedTokenCache { slots: (0..SLOT_COUNT).map(|_| Mutex::default()).collect(), hash_key }
     }
 
     /// Hashes a token, at about one nanosecond per byte.

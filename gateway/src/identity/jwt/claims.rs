@@ -50,11 +50,11 @@ impl ClaimsPolicy {
         if !self.audiences.is_empty() && claim("aud").is_null() {
             let client = claim("client_id").as_str().ok_or_else(|| invalid_claim("aud"))?;
             if !self.audiences.iter().any(|audience| audience == client) {
-                return Err(JwtError::InvalidClient);
+                return Err(JwtError::InvalidClientId);
             }
         }
         if let Some(rule) = self.rules.iter().find(|rule| !rule.is_met_by(claims)) {
-            return Err(JwtError::UnmetRule(rule.name().to_owned()));
+            return Err(JwtError::UnmetClaimRequirement(rule.name().to_owned()));
         }
         let buyer = claim("sub").as_str().ok_or_else(|| invalid_claim("sub"))?;
         let not_before = match claim("nbf") {

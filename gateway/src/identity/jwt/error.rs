@@ -36,9 +36,9 @@ pub enum JwtError {
     #[error("the JWT's `aud` is not an accepted audience")]
     InvalidAudience,
     #[error("the JWT has no `aud`, and its `client_id` is not an accepted audience")]
-    InvalidClient,
+    InvalidClientId,
     #[error("the JWT's `{0}` claim does not meet this shop's requirements")]
-    UnmetRule(String),
+    UnmetClaimRequirement(String),
     #[error("the JWT expired at {}; get a new one", time::format_rfc3339(*.0))]
     Expired(UnixMillis),
     #[error("the JWT is not valid before {} (`nbf`)", time::format_rfc3339(*.0))]

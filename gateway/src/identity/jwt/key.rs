@@ -108,7 +108,7 @@ impl VerificationKey {
 /// Returns the algorithms that the key's type supports and that its `alg`, `use` and `key_ops` members allow,
 /// or `None` if there are none.
 fn allowed_algorithms(jwk: &Jwk) -> Option<&'static [Algorithm]> {
-    let implied: &[Algorithm] = match &jwk.algorithm {
+    let key_type_algorithms: &[Algorithm] = match &jwk.algorithm {
         AlgorithmParameters::OctetKey(_) => &[Algorithm::HS256],
         AlgorithmParameters::RSA(_) => &[Algorithm::RS256, Algorithm::PS256],
         AlgorithmParameters::EllipticCurve(key) if key.curve == EllipticCurve::P256 => &[Algorithm::ES256],
@@ -117,10 +117,10 @@ fn allowed_algorithms(jwk: &Jwk) -> Option<&'static [Algorithm]> {
     };
     let common = &jwk.common;
     let allowed = match common.key_algorithm {
-        None => implied,
-        Some(declared) => {
-            std::slice::from_ref(implied.iter().find(|&&implied| KeyAlgorithm::from(implied) == declared)?)
-        }
+        None => key_type_algorithms,
+        Some(declared) => std::slice::from_ref(
+            key_type_algorithms.iter().find(|&&implied| KeyAlgorithm::from(implied) == declared)?,
+        ),
     };
     let is_for_signatures = common
         .public_key_use
@@ -133,6 +133,6 @@ fn allowed_algorithms(jwk: &Jwk) -> Option<&'static [Algorithm]> {
 /// Strips leading zero bytes, which `ring` rejects. DER adds a zero byte if the high bit is set, and some JWK
 /// producers do too.
 fn strip_leading_zeros(number: &[u8]) -> &[u8] {
-    let zeros = number.iter().take_while(|&&byte| byte == 0).count();
-    &number[zeros..]
+    let zero_count = number.iter().take_while(|&&byte| byte == 0).count();
+    &number[zero_count..]
 }

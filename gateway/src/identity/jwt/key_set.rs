@@ -24,7 +24,7 @@ impl KeySet {
     ///
     /// # Errors
     /// Returns [`KeyError`] if the secret is shorter than 32 bytes or the set already has four secrets.
-    pub fn add_secret(&mut self, secret: &str) -> Result<(), KeyError> {
+    pub fn add_hs256_secret(&mut self, secret: &str) -> Result<(), KeyError> {
         self.0.push(VerificationKey::from_secret(secret.as_bytes())?);
         self.check_limits()
     }
@@ -74,16 +74,16 @@ impl KeySet {
     /// A key is only used with its own algorithms. This prevents algorithm confusion, where a public key is
     /// used as an HS256 secret.
     pub(super) fn candidate_keys(&self, header: &Header) -> Result<Vec<&VerificationKey>, JwtError> {
-        let same_algorithm: Vec<&VerificationKey> =
+        let keys_for_algorithm: Vec<&VerificationKey> =
             self.0.iter().filter(|key| key.algorithms.contains(&header.alg)).collect();
-        let with_id = |id: Option<&str>| -> Vec<&VerificationKey> {
-            same_algorithm.iter().copied().filter(|key| key.id.as_deref() == id).collect()
+        let keys_with_kid = |id: Option<&str>| -> Vec<&VerificationKey> {
+            keys_for_algorithm.iter().copied().filter(|key| key.id.as_deref() == id).collect()
         };
-        let by_kid = header.kid.as_deref().map(|id| with_id(Some(id))).unwrap_or_default();
-        let candidates = if by_kid.is_empty() { with_id(None) } else { by_kid };
-        match (same_algorithm.len(), candidates.len()) {
+        let kid_matches = header.kid.as_deref().map(|id| keys_with_kid(Some(id))).unwrap_or_default();
+        let candidates = if kid_matches.is_empty() { keys_with_kid(None) } else { kid_matches };
+        match (keys_for_algorithm.len(), candidates.len()) {
             (0, _) => Err(JwtError::NoKeyForAlgorithm),
-            (1, 0) if header.kid.is_none() => Ok(same_algorithm),
+            (1, 0) if header.kid.is_none() => Ok(keys_for_algorithm),
             (_, 0) => Err(JwtError::UnknownKey),
             _ => Ok(candidates),
         }
@@ -119,7 +119,7 @@ fn parse_keys(text: &[u8]) -> Result<ParsedKeys, KeyError> {
     match object.get("keys") {
         Some(Value::Array(keys)) => parse_jwks(keys),
         _ if object.is_empty() => Err(KeyError::UnknownFormat),
-        _ => object.iter().map(|(id, pem)| parse_named_pem(id, pem)).collect(),
+        _ => object.iter().map(|(id, pem)| parse_pem_with_kid(id, pem)).collect(),
     }
 }
 
@@ -135,7 +135,7 @@ fn parse_jwks(keys: &[Value]) -> Result<ParsedKeys, KeyError> {
 
 /// Parses one member of a `{kid: certificate}` object. Only the first certificate in `pem` is used, because
 /// any others belong to its issuers.
-fn parse_named_pem(id: &str, pem: &Value) -> Result<Result<VerificationKey, KeyError>, KeyError> {
+fn parse_pem_with_kid(id: &str, pem: &Value) -> Result<Result<VerificationKey, KeyError>, KeyError> {
     let key = parse_pem(pem.as_str().ok_or(KeyError::UnknownFormat)?.as_bytes())?.swap_remove(0);
     let key = key.map_err(|_| KeyError::Malformed(id.to_owned()));
     Ok(key.map(|key| VerificationKey { id: Some(id.to_owned()), ..key }))

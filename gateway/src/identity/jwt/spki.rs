@@ -43,8 +43,8 @@ pub(super) fn find_in_certificate(der: &[u8]) -> Option<&[u8]> {
 }
 
 fn parse_rsa(der: &[u8]) -> Option<(&'static [Algorithm], DecodingKey)> {
-    let (info, _) = split_element(der, SEQUENCE_TAG)?;
-    let (algorithm, rest) = split_element(info, SEQUENCE_TAG)?;
+    let (public_key_info, _) = split_element(der, SEQUENCE_TAG)?;
+    let (algorithm, rest) = split_element(public_key_info, SEQUENCE_TAG)?;
     let (bits, _) = split_element(rest, BIT_STRING_TAG)?;
     let (key, _) = split_element(bits.strip_prefix(b"\0")?, SEQUENCE_TAG)?;
     let (modulus, rest) = split_element(key, INTEGER_TAG)?;
@@ -60,13 +60,13 @@ fn parse_rsa(der: &[u8]) -> Option<(&'static [Algorithm], DecodingKey)> {
 /// Splits `der` into the content of its first element and the remaining bytes, if that element has `tag`.
 fn split_element(der: &[u8], tag: u8) -> Option<(&[u8], &[u8])> {
     let rest = der.strip_prefix(&[tag])?;
-    let (&first, rest) = rest.split_first()?;
+    let (&first_length_byte, rest) = rest.split_first()?;
     // DER encodes a length of 128 or more in extra bytes. Two such bytes are enough for every supported key
     // and certificate.
-    let (length, rest) = match first {
-        ..=0x7f => (usize::from(first), rest),
+    let (length, rest) = match first_length_byte {
+        ..=0x7f => (usize::from(first_length_byte), rest),
         0x81 | 0x82 => {
-            let (length, rest) = rest.split_at_checked(usize::from(first - 0x80))?;
+            let (length, rest) = rest.split_at_checked(usize::from(first_length_byte - 0x80))?;
             (length.iter().fold(0, |length, &byte| length << 8 | usize::from(byte)), rest)
         }
         _ => return None,

@@ -7,7 +7,7 @@ use std::time::Duration;
 use engine::{BuyerId, UnixMillis};
 use jsonwebtoken::{Header, decode, decode_header};
 
-use super::cache::TokenCache;
+use super::cache::VerifiedTokenCache;
 use super::claims::{Claims, ClaimsPolicy, VerifiedClaims};
 use super::crypto;
 use super::error::JwtError;
@@ -24,7 +24,7 @@ pub struct JwtVerifier(Arc<VerifierInner>);
 
 struct VerifierInner {
     policy: ClaimsPolicy,
-    state: RwLock<Arc<KeyState>>,
+    key_state: RwLock<Arc<KeyState>>,
     /// `None` if the keys do not come from an identity provider.
     fetch_schedule: Option<FetchSchedule>,
 }
@@ -32,7 +32,7 @@ struct VerifierInner {
 /// A key set and the tokens verified with it. Replacing the keys also discards the cache.
 struct KeyState {
     keys: KeySet,
-    cache: TokenCache,
+    cache: VerifiedTokenCache,
     /// Encoded headers of verified tokens, each including the dot that follows it. A header names the signing
     /// key, so a token that starts with one of these headers needs no fetch of new keys.
     known_headers: [OnceLock<Box<[u8]>>; KNOWN_HEADERS_MAX],
@@ -44,7 +44,7 @@ impl JwtVerifier {
         JwtVerifier::build(policy, keys, None)
     }
 
-    /// Like [`JwtVerifier::new`], for a verifier that gets more keys through [`JwtVerifier::run_fetches`].
+    /// Like [`JwtVerifier::new`], for a verifier that gets more keys through [`JwtVerifier::run_key_fetch_loop`].
     pub fn with_fetched_keys(policy: ClaimsPolicy, keys: KeySet) -> JwtVerifier {
         JwtVerifier::build(policy, keys, Some(FetchSchedule::new()))
     }
@@ -53,7 +53,7 @@ impl JwtVerifier {
         crypto::install_provider();
         JwtVerifier(Arc::new(VerifierInner {
             policy,
-            state: RwLock::new(KeyState::new(keys)),
+            key_state: RwLock::new(KeyState::new(keys)),
             fetch_schedule,
         }))
     }
@@ -65,7 +65,7 @@ impl JwtVerifier {
     /// Calls `fetch` at once, every `interval`, after a failure and when a token has an unknown key. `fetch`
     /// passes new keys to [`JwtVerifier::replace_keys`] and returns whether it succeeded. Runs until dropped.
     /// Returns immediately if this verifier does not fetch keys.
-    pub async fn run_fetches(&self, interval: Duration, fetch: impl AsyncFnMut() -> bool) {
+    pub async fn run_key_fetch_loop(&self, interval: Duration, fetch: impl AsyncFnMut() -> bool) {
         if let Some(schedule) = &self.0.fetch_schedule {
             schedule.run(interval, fetch).await;
         }
@@ -75,7 +75,7 @@ impl JwtVerifier {
     /// future that waits for the fetch. For a token with a known header, this costs only a few comparisons.
     pub(crate) fn fetch_missing_key(&self, token: &[u8]) -> Option<impl Future<Output = ()> + Send + use<>> {
         let schedule = self.0.fetch_schedule.as_ref()?;
-        let state = self.0.state.read().unwrap_or_else(PoisonError::into_inner);
+        let state = self.0.key_state.read().unwrap_or_else(PoisonError::into_inner);
         if state.has_known_header(token) || !state.lacks_public_key(&decode_header(token).ok()?) {
             return None;
         }
@@ -84,13 +84,13 @@ impl JwtVerifier {
 
     /// Returns whether [`JwtVerifier::verify`] would find `token` in its cache.
     pub(crate) fn is_cached(&self, token: &[u8]) -> bool {
-        let state = self.0.state.read().unwrap_or_else(PoisonError::into_inner);
+        let state = self.0.key_state.read().unwrap_or_else(PoisonError::into_inner);
         state.cache.get(state.cache.digest(token)).is_some()
     }
 
     /// Replaces all keys and clears the cache.
     pub fn replace_keys(&self, keys: KeySet) {
-        *self.0.state.write().unwrap_or_else(PoisonError::into_inner) = KeyState::new(keys);
+        *self.0.key_state.write().unwrap_or_else(PoisonError::into_inner) = KeyState::new(keys);
     }
 
     /// Verifies `token` at `now` and returns its buyer.
@@ -101,7 +101,7 @@ impl JwtVerifier {
     /// # Errors
     /// Returns a [`JwtError`] whose message is suitable for the client.
     pub fn verify(&self, token: &[u8], now: UnixMillis) -> Result<BuyerId, JwtError> {
-        let state = Arc::clone(&self.0.state.read().unwrap_or_else(PoisonError::into_inner));
+        let state = Arc::clone(&self.0.key_state.read().unwrap_or_else(PoisonError::into_inner));
         let digest = state.cache.digest(token);
         let claims = match state.cache.get(digest) {
             Some(claims) => claims,
@@ -124,7 +124,7 @@ impl JwtVerifier {
 
 impl KeyState {
     fn new(keys: KeySet) -> Arc<KeyState> {
-        Arc::new(KeyState { keys, cache: TokenCache::new(), known_headers: Default::default() })
+        Arc::new(KeyState { keys, cache: VerifiedTokenCache::new(), known_headers: Default::default() })
     }
 
     fn lacks_public_key(&self, header: &Header) -> bool {

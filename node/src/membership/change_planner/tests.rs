@@ -2,7 +2,7 @@ use raft::replacement_history::ReplacementHistory;
 
 use super::*;
 use crate::config::Role;
-use crate::membership::change::tests::members;
+use crate::membership::replica_change::tests::members;
 
 const SHARD_COUNT: u16 = 6;
 
@@ -16,11 +16,14 @@ fn layout_node(id: NodeId) -> LayoutNode {
     LayoutNode { peer_address: format!("node-{id}:9080"), ..LayoutNode::default() }
 }
 
-fn add_nodes(ids: &[NodeId], replicas: Option<u16>) -> ClusterChange {
-    ClusterChange::Add { nodes: ids.iter().map(|&id| (id, layout_node(id).peer_address)).collect(), replicas }
+fn add_nodes_request(ids: &[NodeId], replica_count: Option<u16>) -> ClusterChange {
+    ClusterChange::Add {
+        nodes: ids.iter().map(|&id| (id, layout_node(id).peer_address)).collect(),
+        replica_count,
+    }
 }
 
-fn remove_node(node: NodeId) -> ClusterChange {
+fn remove_node_request(node: NodeId) -> ClusterChange {
     ClusterChange::Remove { node }
 }
 
@@ -34,10 +37,12 @@ impl Cluster {
         let layout = ClusterLayout { replica_count, nodes, ..ClusterLayout::default() };
         let placement =
             placement::plan_initial(&layout.storage_nodes(&BTreeSet::new()), replica_count, SHARD_COUNT);
-        let empty_report =
-            NodeReport { members: vec![Members::default(); SHARD_COUNT.into()], ..NodeReport::default() };
+        let empty_report = NodeReport {
+            shard_memberships: vec![Members::default(); SHARD_COUNT.into()],
+            ..NodeReport::default()
+        };
         let cluster_report = ClusterReport {
-            members: placement.iter().map(|shard| members_with_voters(&shard.voters)).collect(),
+            shard_memberships: placement.iter().map(|shard| members_with_voters(&shard.voters)).collect(),
             replacements: ReplacementHistory::default(),
             reports: (1..=9)
                 .map(|id| (id, Ok(NodeReport { node: layout_node(id), ..empty_report.clone() })))
@@ -64,119 +69,132 @@ impl Cluster {
         self.layout =
             plan_change(&self.layout, request, &self.cluster_report).expect("the change is accepted");
         assert!(self.layout.is_in_progress(request) && !self.layout.has_completed(request));
-        let moves = self.layout.change.iter().flat_map(|change| &change.moves);
-        Vec::from_iter(BTreeSet::from_iter(moves.flat_map(|planned| planned.to.clone())))
+        let moves = self.layout.active_change.iter().flat_map(|change| &change.moves);
+        Vec::from_iter(BTreeSet::from_iter(moves.flat_map(|planned| planned.target_voters.clone())))
     }
 
     fn complete_change(&mut self) {
-        let moves = self.layout.change.iter().flat_map(|change| &change.moves);
-        self.cluster_report.members = moves.map(|planned| members_with_voters(&planned.to)).collect();
+        let moves = self.layout.active_change.iter().flat_map(|change| &change.moves);
+        self.cluster_report.shard_memberships =
+            moves.map(|planned| members_with_voters(&planned.target_voters)).collect();
         self.layout.complete_change();
     }
 
     #[track_caller]
-    fn assert_refuses(&self, request: &ClusterChange, expected: &str) {
+    fn assert_refuses(&self, request: &ClusterChange, expected_reason: &str) {
         let reason =
             plan_change(&self.layout, request, &self.cluster_report).expect_err("the change is refused");
-        assert!(reason.contains(expected), "{reason}");
+        assert!(reason.contains(expected_reason), "{reason}");
     }
 }
 
 #[test]
 fn cluster_grows_and_shrinks_one_change_at_a_time() {
     let mut cluster = Cluster::new(1, 1);
-    cluster.assert_refuses(&remove_node(1), "the only storage node");
-    cluster.assert_refuses(&add_nodes(&[2], Some(2)), "2 replicas are not supported");
-    cluster.assert_refuses(&add_nodes(&[2], Some(3)), "3 replicas need 3 storage nodes");
-    assert_eq!(cluster.start_change(&add_nodes(&[2, 3], Some(3))), [1, 2, 3]);
-    for other in [add_nodes(&[4], None), remove_node(1), ClusterChange::Rebalance { replicas: None }] {
+    cluster.assert_refuses(&remove_node_request(1), "the only storage node");
+    cluster.assert_refuses(&add_nodes_request(&[2], Some(2)), "2 replicas are not supported");
+    cluster.assert_refuses(&add_nodes_request(&[2], Some(3)), "3 replicas need 3 storage nodes");
+    assert_eq!(cluster.start_change(&add_nodes_request(&[2, 3], Some(3))), [1, 2, 3]);
+    for other in [
+        add_nodes_request(&[4], None),
+        remove_node_request(1),
+        ClusterChange::Rebalance { replica_count: None },
+    ] {
         cluster.assert_refuses(&other, "add-node 2=node-2:9080 3=node-3:9080 --replicas 3`");
     }
     cluster.complete_change();
     assert!(
-        cluster.layout.has_completed(&add_nodes(&[2, 3], Some(3)))
-            && !cluster.layout.has_completed(&add_nodes(&[1], None))
+        cluster.layout.has_completed(&add_nodes_request(&[2, 3], Some(3)))
+            && !cluster.layout.has_completed(&add_nodes_request(&[1], None))
     );
-    cluster.assert_refuses(&add_nodes(&[1], None), "already a member");
-    cluster.assert_refuses(&remove_node(3), "would leave 2 storage nodes for 3 replicas");
-    cluster.assert_refuses(&remove_node(8), "not a member");
+    cluster.assert_refuses(&add_nodes_request(&[1], None), "already a member");
+    cluster.assert_refuses(&remove_node_request(3), "would leave 2 storage nodes for 3 replicas");
+    cluster.assert_refuses(&remove_node_request(8), "not a member");
     cluster.node_report_mut(5).node.role = Role::Gateway;
-    assert_eq!(cluster.start_change(&add_nodes(&[4, 5], None)), [1, 2, 3, 4]);
+    assert_eq!(cluster.start_change(&add_nodes_request(&[4, 5], None)), [1, 2, 3, 4]);
     cluster.complete_change();
-    assert_eq!(cluster.start_change(&remove_node(3)), [1, 2, 4]);
+    assert_eq!(cluster.start_change(&remove_node_request(3)), [1, 2, 4]);
     cluster.complete_change();
-    assert!(cluster.layout.has_completed(&remove_node(3)) && cluster.layout.nodes.keys().eq(&[1, 2, 4, 5]));
-    cluster.assert_refuses(&add_nodes(&[3], None), "cannot be reused");
+    assert!(
+        cluster.layout.has_completed(&remove_node_request(3))
+            && cluster.layout.nodes.keys().eq(&[1, 2, 4, 5])
+    );
+    cluster.assert_refuses(&add_nodes_request(&[3], None), "cannot be reused");
     cluster.cluster_report.replacements = ReplacementHistory::from_pair(2, 6);
-    cluster.assert_refuses(&add_nodes(&[7], None), "--old 2 --new 6 --peer HOST:PORT`");
+    cluster.assert_refuses(&add_nodes_request(&[7], None), "--old 2 --new 6 --peer HOST:PORT`");
 }
 
 #[test]
 fn node_of_another_cluster_is_refused() {
     let mut cluster = Cluster::new(3, 3);
-    cluster.node_report_mut(4).members.pop();
-    cluster.assert_refuses(&add_nodes(&[4], None), "has 5 shards");
+    cluster.node_report_mut(4).shard_memberships.pop();
+    cluster.assert_refuses(&add_nodes_request(&[4], None), "has 5 shards");
     cluster.node_report_mut(1).connected_nodes.insert(4);
-    cluster.assert_refuses(&add_nodes(&[4], None), "an empty directory and an unused id");
-    cluster.node_report_mut(5).members[0] = members_with_voters(&[5].into());
-    cluster.node_report_mut(6).members[0] = members_with_voters(&[20].into());
+    cluster.assert_refuses(&add_nodes_request(&[4], None), "an empty directory and an unused id");
+    cluster.node_report_mut(5).shard_memberships[0] = members_with_voters(&[5].into());
+    cluster.node_report_mut(6).shard_memberships[0] = members_with_voters(&[20].into());
     cluster.node_report_mut(7).layout_version = 1;
     for id in 5..=7 {
-        cluster.assert_refuses(&add_nodes(&[id], None), "data from another cluster");
+        cluster.assert_refuses(&add_nodes_request(&[id], None), "data from another cluster");
     }
     cluster.stop_node(8);
-    cluster
-        .assert_refuses(&add_nodes(&[8], None), "cannot join: connection refused; check that node-8:9080 is");
+    cluster.assert_refuses(
+        &add_nodes_request(&[8], None),
+        "cannot join: connection refused; check that node-8:9080 is",
+    );
     // An empty node learns this cluster's memberships as soon as it connects.
-    cluster.node_report_mut(9).members[0] = members_with_voters(&[1, 2, 3].into());
-    cluster.start_change(&add_nodes(&[9], None));
+    cluster.node_report_mut(9).shard_memberships[0] = members_with_voters(&[1, 2, 3].into());
+    cluster.start_change(&add_nodes_request(&[9], None));
 }
 
 #[test]
 fn unreachable_node_blocks_changes_that_depend_on_it() {
     let mut cluster = Cluster::new(4, 3);
     cluster.stop_node(2);
-    cluster.assert_refuses(&remove_node(3), "node 2 is not responding");
-    assert_eq!(cluster.start_change(&remove_node(2)), [1, 3, 4]);
+    cluster.assert_refuses(&remove_node_request(3), "node 2 is not responding");
+    assert_eq!(cluster.start_change(&remove_node_request(2)), [1, 3, 4]);
     let mut cluster = Cluster::new(3, 3);
     cluster.stop_node(2);
-    for request in [remove_node(2), ClusterChange::Rebalance { replicas: Some(1) }] {
+    for request in [remove_node_request(2), ClusterChange::Rebalance { replica_count: Some(1) }] {
         cluster.assert_refuses(&request, "replace --old 2 --new ID --peer HOST:PORT`, or add a storage node");
     }
-    cluster.start_change(&add_nodes(&[4], None));
+    cluster.start_change(&add_nodes_request(&[4], None));
     cluster.complete_change();
-    let has_both = |members: &Members| members.contains(2) && members.contains(4);
-    assert!(!cluster.cluster_report.members.iter().any(has_both), "node 4 cannot connect to node 2");
-    let mut leaders = cluster.cluster_report.members.iter().zip(&cluster.layout.preferred_leaders);
+    let has_nodes_2_and_4 = |members: &Members| members.contains(2) && members.contains(4);
+    assert!(
+        !cluster.cluster_report.shard_memberships.iter().any(has_nodes_2_and_4),
+        "node 4 cannot connect to node 2"
+    );
+    let mut leaders = cluster.cluster_report.shard_memberships.iter().zip(&cluster.layout.preferred_leaders);
     assert!(leaders.all(|(members, &leader)| members.is_voter(leader)));
-    assert_eq!(cluster.start_change(&remove_node(2)), [1, 3, 4]);
+    assert_eq!(cluster.start_change(&remove_node_request(2)), [1, 3, 4]);
     let mut cluster = Cluster::new(3, 3);
     cluster.stop_node(2);
-    cluster.assert_refuses(&add_nodes(&[4, 5], Some(5)), "node 2 is not responding");
+    cluster.assert_refuses(&add_nodes_request(&[4, 5], Some(5)), "node 2 is not responding");
     let mut cluster = Cluster::new(3, 1);
     cluster.stop_node(2);
-    cluster.assert_refuses(&remove_node(2), "the only replica of shard 1");
-    cluster.assert_refuses(&remove_node(3), "node 2 is not responding");
+    cluster.assert_refuses(&remove_node_request(2), "the only replica of shard 1");
+    cluster.assert_refuses(&remove_node_request(3), "node 2 is not responding");
 }
 
 #[test]
 fn lost_nodes_can_be_removed_only_after_enough_nodes_are_added() {
     let mut cluster = Cluster::new(7, 7);
     (5..=7).for_each(|node| cluster.stop_node(node));
-    cluster.start_change(&add_nodes(&[8, 9], None));
+    cluster.start_change(&add_nodes_request(&[8, 9], None));
     cluster.complete_change();
-    cluster.assert_refuses(&remove_node(7), "replace --old 5 --new ID");
+    cluster.assert_refuses(&remove_node_request(7), "replace --old 5 --new ID");
 
     let mut cluster = Cluster::new(5, 5);
     (4..=5).for_each(|node| cluster.stop_node(node));
-    cluster.start_change(&add_nodes(&[6], None));
+    cluster.start_change(&add_nodes_request(&[6], None));
     cluster.complete_change();
-    cluster.assert_refuses(&remove_node(5), "replace --old 4 --new ID");
-    cluster.start_change(&add_nodes(&[7], None));
+    cluster.assert_refuses(&remove_node_request(5), "replace --old 4 --new ID");
+    cluster.start_change(&add_nodes_request(&[7], None));
     cluster.complete_change();
-    cluster.start_change(&remove_node(5));
+    cluster.start_change(&remove_node_request(5));
     assert_eq!(
-        (cluster.start_change(&remove_node(4)), cluster.layout.replica_count),
+        (cluster.start_change(&remove_node_request(4)), cluster.layout.replica_count),
         (vec![1, 2, 3, 6, 7], 5)
     );
 }
@@ -184,20 +202,23 @@ fn lost_nodes_can_be_removed_only_after_enough_nodes_are_added() {
 #[test]
 fn removal_of_a_lost_node_supersedes_any_change() {
     let mut cluster = Cluster::new(1, 1);
-    cluster.start_change(&add_nodes(&[2, 3], Some(3)));
-    assert_eq!((cluster.start_change(&remove_node(3)), cluster.layout.replica_count), (vec![1, 2], 1));
-    assert_eq!(cluster.start_change(&remove_node(2)), [1]);
+    cluster.start_change(&add_nodes_request(&[2, 3], Some(3)));
+    assert_eq!(
+        (cluster.start_change(&remove_node_request(3)), cluster.layout.replica_count),
+        (vec![1, 2], 1)
+    );
+    assert_eq!(cluster.start_change(&remove_node_request(2)), [1]);
     cluster.complete_change();
     assert_eq!((cluster.layout.removed_nodes, cluster.layout.added_nodes), ([2, 3].into(), [].into()));
 
     let mut cluster = Cluster::new(4, 3);
-    cluster.start_change(&remove_node(4));
+    cluster.start_change(&remove_node_request(4));
     cluster.stop_node(2);
-    assert_eq!(cluster.start_change(&remove_node(2)), [1, 3, 4], "node 4 is needed after all");
+    assert_eq!(cluster.start_change(&remove_node_request(2)), [1, 3, 4], "node 4 is needed after all");
 
     let mut cluster = Cluster::new(3, 3);
-    cluster.start_change(&add_nodes(&[4], None));
+    cluster.start_change(&add_nodes_request(&[4], None));
     cluster.stop_node(2);
-    assert_eq!(cluster.start_change(&remove_node(2)), [1, 3, 4]);
-    cluster.assert_refuses(&remove_node(4), "would leave 2 storage nodes");
+    assert_eq!(cluster.start_change(&remove_node_request(2)), [1, 3, 4]);
+    cluster.assert_refuses(&remove_node_request(4), "would leave 2 storage nodes");
 }

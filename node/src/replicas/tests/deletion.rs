@@ -15,14 +15,14 @@ use raft::types::{Entry, SnapshotMeta, Vote};
 
 use super::{SHARD, log_id, node_config};
 use crate::Config;
-use crate::archive::{self, Archive, IndexStorage};
+use crate::order_archive::{self, Archive, IndexStorage};
 use crate::replicas::store::ReplicaStore;
 use crate::replicas::{ReplicaSlot, Replicas};
 
 const DATA_DIR: &str = "/data";
 /// A shard whose replica the tests do not delete.
 const OTHER_SHARD: ShardId = ShardId(1);
-const REMOVAL_INDEX: u64 = 12;
+const REMOVAL_LOG_INDEX: u64 = 12;
 
 /// The storage of a node with two shards.
 struct StorageFixture {
@@ -35,29 +35,29 @@ struct StorageFixture {
 /// What a shard has on disk.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct ShardData {
-    entries: Vec<u64>,
-    committed: Option<u64>,
+    log_indexes: Vec<u64>,
+    committed_index: Option<u64>,
     has_snapshot: bool,
-    files: Vec<PathBuf>,
+    journal_and_archive_files: Vec<PathBuf>,
 }
 
 impl StorageFixture {
     /// Opens the storage, without completing interrupted deletions.
     fn open(disk: &SimDisk) -> StorageFixture {
-        let (handle, data_dir) = (disk.process_handle(), Path::new(DATA_DIR));
+        let (process_disk, data_dir) = (disk.process_handle(), Path::new(DATA_DIR));
         let options = log::Options {
             segment_bytes: 64 << 10,
-            write_mode: WriteMode::Caller,
+            write_mode: WriteMode::CallerThread,
             on_fatal: FatalErrorHook::new(|_| ()),
             ..log::Options::default()
         };
-        let log = Log::open(handle.clone(), &data_dir.join("log"), options).unwrap();
+        let log = Log::open(process_disk.clone(), &data_dir.join("log"), options).unwrap();
         let config = Config { shard_count: 2, ..node_config(1, [(1, String::new())].into(), 1, data_dir) };
         let store = ReplicaStore {
             data_dir: data_dir.to_owned(),
-            snapshots: SnapshotStore::open(handle.clone(), &data_dir.join("snapshots")).unwrap(),
-            archive: Archive::open(handle.clone(), data_dir, 2, IndexStorage::Memory).unwrap(),
-            disk: handle,
+            snapshots: SnapshotStore::open(process_disk.clone(), &data_dir.join("snapshots")).unwrap(),
+            archive: Archive::open(process_disk.clone(), data_dir, 2, IndexStorage::Memory).unwrap(),
+            disk: process_disk,
         };
         StorageFixture { disk: disk.clone(), store, replicas: Replicas::new(&config, &log), _log: log }
     }
@@ -73,10 +73,11 @@ impl StorageFixture {
             storage.store.snapshots.create(shard, meta).unwrap().finish().unwrap();
             log.save_committed(Some(log_id(2, 8))).await.unwrap();
             log.purge(log_id(2, 4)).await.unwrap();
-            log.save_vote(&vote()).await.unwrap();
+            log.save_vote(&saved_vote()).await.unwrap();
             let [journal_dir, archive_dir] = journal_and_archive_dirs(shard);
             for number in 1..=2 {
-                let name = archive::file_name(ArchiveFileId { number, version: number, checksum: [0; 16] });
+                let name =
+                    order_archive::file_name(ArchiveFileId { number, version: number, checksum: [0; 16] });
                 for (dir, name) in [(&journal_dir, format!("{number}.open")), (&archive_dir, name)] {
                     let disk = &storage.store.disk;
                     disk.create_dir(dir).unwrap();
@@ -117,13 +118,14 @@ impl StorageFixture {
     async fn shard_data(&self, shard: ShardId) -> ShardData {
         let mut log = self.slot(shard).log.clone();
         let entries = log.try_get_log_entries(..).await.unwrap();
-        let mut files = self.disk.files();
-        files.retain(|file| journal_and_archive_dirs(shard).iter().any(|dir| file.starts_with(dir)));
+        let mut journal_and_archive_files = self.disk.file_paths();
+        journal_and_archive_files
+            .retain(|file| journal_and_archive_dirs(shard).iter().any(|dir| file.starts_with(dir)));
         ShardData {
-            entries: entries.iter().map(|entry| entry.log_id.index).collect(),
-            committed: log.read_committed().await.unwrap().map(|committed| committed.index),
+            log_indexes: entries.iter().map(|entry| entry.log_id.index).collect(),
+            committed_index: log.read_committed().await.unwrap().map(|committed| committed.index),
             has_snapshot: self.store.snapshots.current(shard).unwrap().is_some(),
-            files,
+            journal_and_archive_files,
         }
     }
 }
@@ -132,12 +134,12 @@ fn journal_and_archive_dirs(shard: ShardId) -> [PathBuf; 2] {
     ["journal", "archive"].map(|name| Path::new(DATA_DIR).join(name).join(shard.0.to_string()))
 }
 
-fn vote() -> Vote {
+fn saved_vote() -> Vote {
     Vote::new_committed(3, 2)
 }
 
-fn tombstone(is_reopened: bool) -> Option<Tombstone> {
-    Some(Tombstone { last_log_id: Some(log_id(2, 9)), removal_index: REMOVAL_INDEX, is_reopened })
+fn expected_tombstone(is_reopened: bool) -> Option<Tombstone> {
+    Some(Tombstone { last_log_id: Some(log_id(2, 9)), removal_index: REMOVAL_LOG_INDEX, is_reopened })
 }
 
 #[tokio::test]
@@ -149,9 +151,12 @@ async fn crash_at_any_step_of_a_deletion_leaves_the_replica_or_its_tombstone() {
             let storage = StorageFixture::populated().await;
             let (before, other_before) =
                 (storage.shard_data(SHARD).await, storage.shard_data(OTHER_SHARD).await);
-            assert_eq!((before.entries.len(), before.has_snapshot, before.files.len()), (5, true, 4));
+            assert_eq!(
+                (before.log_indexes.len(), before.has_snapshot, before.journal_and_archive_files.len()),
+                (5, true, 4)
+            );
             storage.disk.cut_power_after(operation_count);
-            is_complete = storage.store.delete(storage.slot(SHARD), REMOVAL_INDEX).await.is_ok();
+            is_complete = storage.store.delete(storage.slot(SHARD), REMOVAL_LOG_INDEX).await.is_ok();
             let storage = storage.crash_and_reopen(seed);
             let data_after_crash = storage.shard_data(SHARD).await;
 
@@ -165,7 +170,7 @@ async fn crash_at_any_step_of_a_deletion_leaves_the_replica_or_its_tombstone() {
             if slot.has_tombstone() {
                 assert_eq!(
                     (slot.tombstone(), storage.shard_data(SHARD).await),
-                    (tombstone(false), ShardData::default()),
+                    (expected_tombstone(false), ShardData::default()),
                     "{case}"
                 );
                 assert_eq!(slot.log.last_log_id(), None, "{case}");
@@ -180,7 +185,7 @@ async fn crash_at_any_step_of_a_deletion_leaves_the_replica_or_its_tombstone() {
             );
             assert_eq!(
                 (slot.log.vote(), storage.shard_data(OTHER_SHARD).await),
-                (Some(vote()), other_before),
+                (Some(saved_vote()), other_before),
                 "{case}"
             );
         }
@@ -197,22 +202,26 @@ async fn crash_at_any_step_of_a_reopening_keeps_the_tombstone_and_the_new_entrie
         let mut is_acknowledged = false;
         for seed in 0..4 {
             let storage = StorageFixture::populated().await;
-            storage.store.delete(storage.slot(SHARD), REMOVAL_INDEX).await.unwrap();
+            storage.store.delete(storage.slot(SHARD), REMOVAL_LOG_INDEX).await.unwrap();
             storage.disk.cut_power_after(operation_count);
             is_acknowledged = storage.store.prepare_to_open(storage.slot(SHARD)).await.is_ok()
                 && storage.append(SHARD, 0..3).await.is_ok();
             let storage = storage.crash_and_reopen(seed).recover().await;
 
             let (slot, case) = (storage.slot(SHARD), format!("{operation_count} operations, seed {seed}"));
-            assert_eq!(slot.tombstone(), tombstone(!slot.is_deleted()), "{case}");
+            assert_eq!(slot.tombstone(), expected_tombstone(!slot.is_deleted()), "{case}");
             if is_acknowledged {
                 assert_eq!(
                     storage.shard_data(SHARD).await,
-                    ShardData { entries: vec![0, 1, 2], ..ShardData::default() },
+                    ShardData { log_indexes: vec![0, 1, 2], ..ShardData::default() },
                     "{case}"
                 );
-                storage.store.delete(slot, REMOVAL_INDEX).await.unwrap();
-                assert_eq!(slot.tombstone(), tombstone(false), "a shorter log does not lower the tombstone");
+                storage.store.delete(slot, REMOVAL_LOG_INDEX).await.unwrap();
+                assert_eq!(
+                    slot.tombstone(),
+                    expected_tombstone(false),
+                    "a shorter log does not lower the tombstone"
+                );
             }
         }
         if is_acknowledged {
@@ -225,7 +234,7 @@ async fn crash_at_any_step_of_a_reopening_keeps_the_tombstone_and_the_new_entrie
 async fn snapshot_in_progress_does_not_outlive_the_replica() {
     let storage = StorageFixture::populated().await;
     let writer = storage.store.snapshots.create(SHARD, SnapshotMeta::default()).unwrap();
-    storage.store.delete(storage.slot(SHARD), REMOVAL_INDEX).await.unwrap();
+    storage.store.delete(storage.slot(SHARD), REMOVAL_LOG_INDEX).await.unwrap();
     assert!(writer.finish().is_err());
     assert_eq!(storage.shard_data(SHARD).await, ShardData::default());
 }

@@ -1,7 +1,7 @@
 //! Stripe's charge endpoints. They are read-only, because charges are created by confirming a payment intent.
 
 use super::operation::{Operation, TargetIntent};
-use super::page::PageParams;
+use super::pagination::PageParams;
 use crate::expand::{ExpandPaths, ObjectKind};
 use crate::form::FormFields;
 use crate::object::ApiError;
@@ -17,8 +17,8 @@ pub(super) fn retrieve(id: String, mut fields: FormFields) -> Result<Operation, 
 }
 
 pub(super) fn list(_: String, mut fields: FormFields) -> Result<Operation, ApiError> {
-    let page = PageParams::read_with_created(&mut fields)?;
-    let intent = fields.take_text("payment_intent")?;
+    let page = PageParams::from_form_with_created_filter(&mut fields)?;
+    let intent_id_filter = fields.take_text("payment_intent")?;
     let expand = ExpandPaths::read_list(&mut fields, ObjectKind::Charge)?;
     fields.reject_unknown()?;
     Ok(Operation::new(TargetIntent::None, move |txn| {
@@ -26,7 +26,7 @@ pub(super) fn list(_: String, mut fields: FormFields) -> Result<Operation, ApiEr
             &txn.store.charges,
             "/v1/charges",
             "charge",
-            |charge| intent.as_ref().is_none_or(|intent| charge.intent == *intent),
+            |charge| intent_id_filter.as_ref().is_none_or(|intent| charge.intent == *intent),
             |charge| txn.renderer().charge(charge, &expand),
         )
     }))

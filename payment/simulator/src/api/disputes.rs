@@ -1,7 +1,7 @@
 //! Simulates Stripe's dispute endpoints, and the bank that opens and decides disputes.
 
 use super::operation::{Operation, TargetIntent};
-use super::page::PageParams;
+use super::pagination::PageParams;
 use crate::card::{CardBehavior, DisputeGrounds};
 use crate::expand::{ExpandPaths, ObjectKind};
 use crate::form::FormFields;
@@ -68,18 +68,18 @@ pub(super) fn retrieve(id: String, mut fields: FormFields) -> Result<Operation, 
 }
 
 pub(super) fn list(_: String, mut fields: FormFields) -> Result<Operation, ApiError> {
-    let page = PageParams::read_with_created(&mut fields)?;
-    let intent = fields.take_text("payment_intent")?;
-    let charge = fields.take_text("charge")?;
+    let page_params = PageParams::from_form_with_created_filter(&mut fields)?;
+    let intent_id = fields.take_text("payment_intent")?;
+    let charge_id = fields.take_text("charge")?;
     let expand = ExpandPaths::read_list(&mut fields, ObjectKind::Dispute)?;
     fields.reject_unknown()?;
-    Ok(Operation::new(intent.clone().map_or(TargetIntent::None, TargetIntent::Intent), move |txn| {
-        let matches = |dispute: &Dispute| {
-            intent.as_ref().is_none_or(|intent| dispute.intent == *intent)
-                && charge.as_ref().is_none_or(|charge| dispute.charge == *charge)
+    Ok(Operation::new(intent_id.clone().map_or(TargetIntent::None, TargetIntent::Intent), move |txn| {
+        let matches_filters = |dispute: &Dispute| {
+            intent_id.as_ref().is_none_or(|intent| dispute.intent == *intent)
+                && charge_id.as_ref().is_none_or(|charge| dispute.charge == *charge)
         };
         let to_json = |dispute: &Dispute| txn.renderer().dispute(dispute, &expand);
-        page.render_list(&txn.store.disputes, "/v1/disputes", "dispute", matches, to_json)
+        page_params.render_list(&txn.store.disputes, "/v1/disputes", "dispute", matches_filters, to_json)
     }))
 }
 

@@ -1,7 +1,7 @@
 //! Simulates Stripe's `GET /v1/events` and `GET /v1/events/{id}`.
 
 use super::operation::{Operation, TargetIntent};
-use super::page::PageParams;
+use super::pagination::PageParams;
 use crate::form::FormFields;
 use crate::object::{ApiError, Event, matches_event_type};
 use crate::store::Transaction;
@@ -21,7 +21,7 @@ pub(super) fn retrieve(id: String, fields: FormFields) -> Result<Operation, ApiE
 }
 
 pub(super) fn list(_: String, mut fields: FormFields) -> Result<Operation, ApiError> {
-    let page = PageParams::read_with_created(&mut fields)?;
+    let page_params = PageParams::from_form_with_created_filter(&mut fields)?;
     let single_type = fields.take_text("type")?;
     let type_list = fields.take_list("types", EVENT_TYPES_MAX)?;
     if single_type.is_some() && type_list.is_some() {
@@ -31,14 +31,14 @@ pub(super) fn list(_: String, mut fields: FormFields) -> Result<Operation, ApiEr
     let delivery_success = fields.take_boolean("delivery_success")?;
     fields.reject_unknown()?;
     Ok(Operation::new(TargetIntent::None, move |txn| {
-        let matches = |event: &Event| {
+        let matches_filters = |event: &Event| {
             let is_delivered = txn.store.pending_webhook_count(&event.id) == 0;
             types.as_ref().is_none_or(|types| {
                 types.iter().any(|pattern| matches_event_type(pattern, &event.event_type))
             }) && delivery_success.is_none_or(|expected| expected == is_delivered)
                 && is_retained(txn, event)
         };
-        page.render_list(&txn.store.events, "/v1/events", "event", matches, |event| {
+        page_params.render_list(&txn.store.events, "/v1/events", "event", matches_filters, |event| {
             txn.renderer().event(event)
         })
     }))

@@ -11,7 +11,7 @@ mod disputes;
 mod events;
 mod intents;
 mod operation;
-mod page;
+mod pagination;
 mod payment_methods;
 mod refunds;
 mod route;

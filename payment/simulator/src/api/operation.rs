@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use crate::object::ApiError;
-use crate::render::Renderer;
+use crate::render_json::Renderer;
 use crate::store::Transaction;
 
 /// The payment intent that an operation concerns. It lets a test inject a fault into only the operations on

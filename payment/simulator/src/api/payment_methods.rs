@@ -10,16 +10,18 @@ use crate::object::{ApiError, ErrorType, PaymentErrorDetails};
 
 pub(super) fn create(_: String, mut fields: FormFields) -> Result<Operation, ApiError> {
     fields.take_one_of("type", &["card"])?.ok_or_else(|| fields.missing_error("type"))?;
-    let mut card = fields.take_object("card")?.ok_or_else(|| fields.missing_error("card"))?;
-    let number = card.take_required_text("number")?;
+    let mut card_fields = fields.take_object("card")?.ok_or_else(|| fields.missing_error("card"))?;
+    let number = card_fields.take_required_text("number")?;
     let test_card = TestCard::by_number(&number).ok_or_else(|| {
         let message = "Your card number is incorrect. The simulator accepts only Stripe's test cards.";
         card_error("number", "incorrect_number", message)
     })?;
-    let exp_month = card.take_integer("exp_month")?.ok_or_else(|| card.missing_error("exp_month"))?;
-    let exp_year = card.take_integer("exp_year")?.ok_or_else(|| card.missing_error("exp_year"))?;
-    card.take_text_up_to("cvc", 4)?;
-    card.reject_unknown()?;
+    let exp_month =
+        card_fields.take_integer("exp_month")?.ok_or_else(|| card_fields.missing_error("exp_month"))?;
+    let exp_year =
+        card_fields.take_integer("exp_year")?.ok_or_else(|| card_fields.missing_error("exp_year"))?;
+    card_fields.take_text_up_to("cvc", 4)?;
+    card_fields.reject_unknown()?;
     fields.take_list("expand", 20)?;
     fields.reject_unknown()?;
     Ok(Operation::new(TargetIntent::None, move |txn| {

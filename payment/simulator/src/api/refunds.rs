@@ -1,7 +1,7 @@
 //! The Stripe simulator's `/v1/refunds` endpoints.
 
 use super::operation::{Operation, TargetIntent};
-use super::page::PageParams;
+use super::pagination::PageParams;
 use crate::card::CardBehavior;
 use crate::currency::format_amount;
 use crate::expand::{ExpandPaths, ObjectKind};
@@ -11,7 +11,7 @@ use crate::object::{ApiError, Charge, EventObject, Metadata, Refund, RefundStatu
 use crate::store::Transaction;
 
 /// Some test cards make a refund change its status later. This is the delay before that change.
-const TRANSITION_DELAY_MS: i64 = 5_000;
+const STATUS_CHANGE_DELAY_MS: i64 = 5_000;
 
 pub(super) fn create(_: String, mut fields: FormFields) -> Result<Operation, ApiError> {
     let intent = fields.take_text("payment_intent")?;
@@ -127,10 +127,10 @@ fn refund_status_and_transition(
     }
     match txn.store.find_test_card(&charge.payment_method).map(|card| card.behavior) {
         Some(CardBehavior::RefundsFail) => {
-            (RefundStatus::Succeeded, transition_after(TRANSITION_DELAY_MS, RefundStatus::Failed))
+            (RefundStatus::Succeeded, transition_after(STATUS_CHANGE_DELAY_MS, RefundStatus::Failed))
         }
         Some(CardBehavior::RefundsPending) => {
-            (RefundStatus::Pending, transition_after(TRANSITION_DELAY_MS, RefundStatus::Succeeded))
+            (RefundStatus::Pending, transition_after(STATUS_CHANGE_DELAY_MS, RefundStatus::Succeeded))
         }
         _ => (RefundStatus::Succeeded, None),
     }
@@ -158,18 +158,18 @@ pub(super) fn update(id: String, mut fields: FormFields) -> Result<Operation, Ap
 }
 
 pub(super) fn list(_: String, mut fields: FormFields) -> Result<Operation, ApiError> {
-    let page = PageParams::read_with_created(&mut fields)?;
+    let page = PageParams::from_form_with_created_filter(&mut fields)?;
     let intent = fields.take_text("payment_intent")?;
     let charge = fields.take_text("charge")?;
     let expand = ExpandPaths::read_list(&mut fields, ObjectKind::Refund)?;
     fields.reject_unknown()?;
     Ok(Operation::new(intent.clone().map_or(TargetIntent::None, TargetIntent::Intent), move |txn| {
-        let matches = |refund: &Refund| {
+        let matches_filters = |refund: &Refund| {
             intent.as_ref().is_none_or(|intent| refund.intent == *intent)
                 && charge.as_ref().is_none_or(|charge| refund.charge == *charge)
         };
         let to_json = |refund: &Refund| txn.renderer().refund(refund, &expand);
-        page.render_list(&txn.store.refunds, "/v1/refunds", "refund", matches, to_json)
+        page.render_list(&txn.store.refunds, "/v1/refunds", "refund", matches_filters, to_json)
     }))
 }
 

@@ -22,16 +22,16 @@ pub(crate) struct Route {
     pub(crate) call_kind: ApiCallKind,
     pub(crate) parse: ParseFn,
     /// The parser for requests with a publishable key, if the route allows them.
-    pub(crate) parse_publishable: Option<ParseFn>,
+    pub(crate) publishable_key_parser: Option<ParseFn>,
 }
 
 const fn route(method_and_path: &'static str, call_kind: ApiCallKind, parse: ParseFn) -> Route {
-    Route { method_and_path, call_kind, parse, parse_publishable: None }
+    Route { method_and_path, call_kind, parse, publishable_key_parser: None }
 }
 
 impl Route {
-    const fn with_publishable(self, parse: ParseFn) -> Route {
-        Route { parse_publishable: Some(parse), ..self }
+    const fn with_publishable_key_parser(self, parse: ParseFn) -> Route {
+        Route { publishable_key_parser: Some(parse), ..self }
     }
 }
 
@@ -39,9 +39,9 @@ impl Route {
 const ROUTES: &[Route] = &[
     route("POST /v1/payment_intents", ApiCallKind::Create, intents::create),
     route("GET /v1/payment_intents", ApiCallKind::List, intents::list),
-    route("GET /v1/payment_intents/{id}", ApiCallKind::Retrieve, intents::retrieve).with_publishable(intents::retrieve_publishable),
+    route("GET /v1/payment_intents/{id}", ApiCallKind::Retrieve, intents::retrieve).with_publishable_key_parser(intents::retrieve_with_publishable_key),
     route("POST /v1/payment_intents/{id}", ApiCallKind::Update, intents::update),
-    route("POST /v1/payment_intents/{id}/confirm", ApiCallKind::Confirm, intents::confirm),
+    route("POST /v1/payment_intents/{id}/confirm", ApiCallKind::Confirm, intents::parse_confirm_request),
     route("POST /v1/payment_intents/{id}/capture", ApiCallKind::Capture, intents::capture),
     route("POST /v1/payment_intents/{id}/cancel", ApiCallKind::Cancel, intents::cancel),
     route("POST /v1/refunds", ApiCallKind::Refund, refunds::create),
@@ -61,7 +61,7 @@ const ROUTES: &[Route] = &[
     route("GET /v1/webhook_endpoints/{id}", ApiCallKind::Other, webhook_endpoints::retrieve),
     route("POST /v1/webhook_endpoints/{id}", ApiCallKind::Other, webhook_endpoints::update),
     route("DELETE /v1/webhook_endpoints/{id}", ApiCallKind::Other, webhook_endpoints::delete),
-    route("POST /v1/payment_methods", ApiCallKind::Other, payment_methods::create).with_publishable(payment_methods::create),
+    route("POST /v1/payment_methods", ApiCallKind::Other, payment_methods::create).with_publishable_key_parser(payment_methods::create),
     route("GET /v1/payment_methods/{id}", ApiCallKind::Other, payment_methods::retrieve),
     route("POST /v1/payment_methods/{id}/attach", ApiCallKind::Other, payment_methods::attach),
     route("POST /v1/customers", ApiCallKind::Other, customers::create),

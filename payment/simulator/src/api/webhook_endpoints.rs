@@ -1,12 +1,12 @@
 //! The API for managing webhook endpoints.
 
 use super::operation::{Operation, TargetIntent};
-use super::page::PageParams;
+use super::pagination::PageParams;
+use crate::api_version::ApiVersion;
 use crate::form::{FormFields, MetadataUpdate};
 use crate::object::{ApiError, EVENT_TYPES, Metadata, SigningSecret, WebhookEndpoint};
-use crate::render;
+use crate::render_json;
 use crate::store::Transaction;
-use crate::version::ApiVersion;
 
 /// Maximum number of endpoints per account, as at Stripe.
 const ENDPOINTS_MAX: usize = 16;
@@ -114,7 +114,7 @@ pub(super) fn create(_: String, mut fields: FormFields) -> Result<Operation, Api
             ..new_endpoint(txn, url, events)
         };
         txn.put_endpoint(endpoint.clone());
-        Ok(render::webhook_endpoint(&endpoint, true))
+        Ok(render_json::webhook_endpoint(&endpoint, true))
     }))
 }
 
@@ -133,14 +133,14 @@ pub(super) fn update(id: String, mut fields: FormFields) -> Result<Operation, Ap
             endpoint.description = Some(description).filter(|text| !text.is_empty());
         }
         txn.put_endpoint(endpoint.clone());
-        Ok(render::webhook_endpoint(&endpoint, false))
+        Ok(render_json::webhook_endpoint(&endpoint, false))
     }))
 }
 
 pub(super) fn retrieve(id: String, fields: FormFields) -> Result<Operation, ApiError> {
     fields.reject_unknown()?;
     Ok(Operation::new(TargetIntent::None, move |txn| {
-        Ok(render::webhook_endpoint(&find_endpoint(txn, &id)?, false))
+        Ok(render_json::webhook_endpoint(&find_endpoint(txn, &id)?, false))
     }))
 }
 
@@ -149,16 +149,16 @@ pub(super) fn delete(id: String, fields: FormFields) -> Result<Operation, ApiErr
     Ok(Operation::new(TargetIntent::None, move |txn| {
         let endpoint = WebhookEndpoint { deleted: true, ..find_endpoint(txn, &id)? };
         txn.put_endpoint(endpoint.clone());
-        Ok(render::webhook_endpoint(&endpoint, false))
+        Ok(render_json::webhook_endpoint(&endpoint, false))
     }))
 }
 
 pub(super) fn list(_: String, mut fields: FormFields) -> Result<Operation, ApiError> {
-    let page = PageParams::read(&mut fields)?;
+    let page = PageParams::from_form(&mut fields)?;
     fields.reject_unknown()?;
     Ok(Operation::new(TargetIntent::None, move |txn| {
         let table = &txn.store.webhook_endpoints;
-        let to_json = |endpoint: &WebhookEndpoint| render::webhook_endpoint(endpoint, false);
+        let to_json = |endpoint: &WebhookEndpoint| render_json::webhook_endpoint(endpoint, false);
         page.render_list(
             table,
             "/v1/webhook_endpoints",

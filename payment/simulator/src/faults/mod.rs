@@ -9,5 +9,5 @@ mod rule;
 mod script;
 
 pub(crate) use fault::{OutcomeOverride, RequestFault, WebhookFault};
-pub(crate) use rule::{ApiCallKind, FaultInjector, RequestInfo};
+pub(crate) use rule::{ApiCallKind, FaultInjector, RequestProperties};
 pub use script::{FaultScript, ScriptError};

@@ -41,7 +41,7 @@ impl ApiCallKind {
 
 /// The properties of a request that rules match on.
 #[derive(Clone, Debug)]
-pub(crate) struct RequestInfo {
+pub(crate) struct RequestProperties {
     pub(crate) account: String,
     pub(crate) call_kind: ApiCallKind,
     /// Whether the request both creates and confirms an intent. It then matches rules for `Create` and for
@@ -123,7 +123,7 @@ impl FaultRule {
                 .is_none_or(|every| intent_number.is_some_and(|number| number.is_multiple_of(every)))
     }
 
-    fn matches_request(&self, request: &RequestInfo, fault: &RequestFault) -> bool {
+    fn matches_request(&self, request: &RequestProperties, fault: &RequestFault) -> bool {
         self.matches_account_and_intent(&request.account, request.intent_number)
             && (!request.is_replay || fault.is_transport_fault())
             && self.conditions.call_kind.is_none_or(|call_kind| {
@@ -146,7 +146,7 @@ pub(crate) struct FaultInjector {
 
 impl FaultInjector {
     /// Returns the fault of the first rule that fires for this request.
-    pub(crate) fn request_fault(&mut self, request: &RequestInfo) -> Option<RequestFault> {
+    pub(crate) fn request_fault(&mut self, request: &RequestProperties) -> Option<RequestFault> {
         let seed = self.seed;
         (1..).zip(&mut self.rules).find_map(|(rule_number, rule)| {
             let FaultEffect::Request(fault) = rule.effect.clone() else { return None };
@@ -199,7 +199,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn samples_are_uniform_and_deterministic() {
+    fn random_samples_are_uniform_and_deterministic() {
         assert!((uniform_sample(7, 1, 5) - uniform_sample(7, 1, 5)).abs() < f64::EPSILON);
         for rule in 0..4 {
             let below = (0..10_000).filter(|n| uniform_sample(7, rule, *n) < 0.3).count();

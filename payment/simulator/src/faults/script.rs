@@ -16,7 +16,7 @@ const RULES_MAX: usize = 1_000;
 const FAULT_SECONDS_MAX: i64 = 31 * 24 * 60 * 60;
 const FAULT_MILLISECONDS_MAX: u64 = 60 * 60 * 1_000;
 const WEBHOOK_COPIES_MAX: u32 = 100;
-const CODE_LENGTH_MAX: usize = 64;
+const ERROR_CODE_LENGTH_MAX: usize = 64;
 const PARAM_LENGTH_MAX: usize = 128;
 /// Default stall duration, equal to the default timeout of Stripe's official clients.
 const STALL_DEFAULT_MS: u64 = 80_000;
@@ -101,7 +101,7 @@ impl FaultScript {
 impl RawRule {
     fn into_rule(mut self) -> Result<FaultRule, String> {
         let effect = self.take_effect()?;
-        self.reject_unused()?;
+        self.reject_unused_options()?;
         let conditions = self.into_conditions(&effect)?;
         Ok(FaultRule::new(conditions, effect))
     }
@@ -118,7 +118,9 @@ impl RawRule {
             "conflict" => RequestFault::Conflict,
             "rate_limit" => RequestFault::TooManyRequests(Some(self.take_rate_limit_reason()?)),
             "lock_timeout" => RequestFault::TooManyRequests(None),
-            "refuse" => RequestFault::Refused { code: self.take_code()?, param: self.take_param()? },
+            "refuse" => {
+                RequestFault::Refused { code: self.take_error_code()?, param: self.take_error_param()? }
+            }
             "error_before" => RequestFault::ErrorBefore(self.take_should_retry()?),
             "error_after" => RequestFault::ErrorAfter(self.take_should_retry()?),
             "decline" => RequestFault::Override(OutcomeOverride::Decline(self.take_decline()?)),
@@ -183,7 +185,7 @@ impl RawRule {
     }
 
     /// Rejects options that the fault kind did not consume.
-    fn reject_unused(&self) -> Result<(), String> {
+    fn reject_unused_options(&self) -> Result<(), String> {
         let unconsumed = [
             ("milliseconds", self.milliseconds.is_some()),
             ("seconds", self.seconds.is_some()),
@@ -200,8 +202,8 @@ impl RawRule {
         }
     }
 
-    fn take_duration(&mut self, default: Option<u64>) -> Result<Duration, String> {
-        let given = self.milliseconds.take().or(default);
+    fn take_duration(&mut self, default_ms: Option<u64>) -> Result<Duration, String> {
+        let given = self.milliseconds.take().or(default_ms);
         let given = given.filter(|ms| (1..=FAULT_MILLISECONDS_MAX).contains(ms));
         given.map(Duration::from_millis).ok_or_else(|| {
             format!("kind {:?} requires `milliseconds` between 1 and {FAULT_MILLISECONDS_MAX}", self.kind)
@@ -239,9 +241,9 @@ impl RawRule {
             .ok_or_else(|| format!("`reason` must be one of {}", REASONS.join(", ")))
     }
 
-    fn take_code(&mut self) -> Result<Option<String>, String> {
+    fn take_error_code(&mut self) -> Result<Option<String>, String> {
         let is_valid = |code: &String| {
-            (1..=CODE_LENGTH_MAX).contains(&code.len())
+            (1..=ERROR_CODE_LENGTH_MAX).contains(&code.len())
                 && code.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_')
         };
         match self.code.take() {
@@ -252,7 +254,7 @@ impl RawRule {
         }
     }
 
-    fn take_param(&mut self) -> Result<Option<String>, String> {
+    fn take_error_param(&mut self) -> Result<Option<String>, String> {
         match self.param.take() {
             Some(param) if !(1..=PARAM_LENGTH_MAX).contains(&param.len()) => {
                 Err(format!("`param` must be a parameter name of 1 to {PARAM_LENGTH_MAX} bytes"))

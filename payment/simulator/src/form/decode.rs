@@ -46,7 +46,7 @@ impl DecodedForm {
                 )));
             }
             let path = split_name(&name)?;
-            insert(&mut params, &path, value.to_string(), &name)?;
+            insert_param(&mut params, &path, value.to_string(), &name)?;
             pairs.push((name.into_owned(), value.into_owned()));
         }
         Ok(DecodedForm { params, digest: hash_params(pairs) })
@@ -72,7 +72,7 @@ fn split_name(name: &str) -> Result<Vec<&str>, ApiError> {
     if path.len() > DEPTH_MAX { Err(malformed()) } else { Ok(path) }
 }
 
-fn insert(
+fn insert_param(
     object: &mut BTreeMap<String, FormValue>,
     path: &[&str],
     value: String,
@@ -95,7 +95,7 @@ fn insert(
         };
     }
     match object.entry(key).or_insert_with(|| FormValue::Object(BTreeMap::new())) {
-        FormValue::Object(inner) => insert(inner, rest, value, name),
+        FormValue::Object(inner) => insert_param(inner, rest, value, name),
         FormValue::Text(_) => Err(conflict()),
     }
 }
@@ -141,11 +141,18 @@ mod tests {
 
     #[test]
     fn rejects_malformed_or_oversized_forms() {
-        let long = format!("{}=1", "n".repeat(NAME_BYTES_MAX + 1));
-        let many = "a=1&".repeat(PARAMS_MAX + 1);
-        for bytes in
-            ["[a]=1", "a[b=1", "a[b]c=1", "a=1&a[b]=2", "a[b]=2&a=1", "a[b][c][d][e][f][g]=1", &long, &many]
-        {
+        let too_long_name = format!("{}=1", "n".repeat(NAME_BYTES_MAX + 1));
+        let too_many_params = "a=1&".repeat(PARAMS_MAX + 1);
+        for bytes in [
+            "[a]=1",
+            "a[b=1",
+            "a[b]c=1",
+            "a=1&a[b]=2",
+            "a[b]=2&a=1",
+            "a[b][c][d][e][f][g]=1",
+            &too_long_name,
+            &too_many_params,
+        ] {
             assert!(DecodedForm::decode(bytes.as_bytes()).is_err(), "{bytes}");
         }
     }

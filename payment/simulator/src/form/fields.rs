@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use super::decode::FormValue;
+use crate::api_version::ApiVersion;
 use crate::object::{ApiError, Metadata};
-use crate::version::ApiVersion;
 
 /// Default maximum length of a string, in bytes.
 const TEXT_BYTES_MAX: usize = 5_000;
@@ -18,9 +18,9 @@ const METADATA_VALUE_CHARS_MAX: usize = 500;
 /// The fields of a request, or of a nested object, that have not been read yet.
 #[derive(Debug)]
 pub(crate) struct FormFields {
-    prefix: String,
+    parent_field_name: String,
     unread: BTreeMap<String, FormValue>,
-    version: ApiVersion,
+    api_version: ApiVersion,
 }
 
 impl FormFields {
@@ -30,18 +30,22 @@ impl FormFields {
     }
 
     /// Wraps the top-level fields of a request made with `version`.
-    pub(crate) fn with_version(version: ApiVersion, root: BTreeMap<String, FormValue>) -> FormFields {
-        FormFields { prefix: String::new(), unread: root, version }
+    pub(crate) fn with_version(api_version: ApiVersion, root: BTreeMap<String, FormValue>) -> FormFields {
+        FormFields { parent_field_name: String::new(), unread: root, api_version }
     }
 
     /// Returns the API version, which determines the valid parameters.
     pub(crate) fn version(&self) -> ApiVersion {
-        self.version
+        self.api_version
     }
 
     /// Returns the name of a field as it appears in the request, such as `card[number]`.
     fn full_name(&self, name: &str) -> String {
-        if self.prefix.is_empty() { name.to_owned() } else { format!("{}[{name}]", self.prefix) }
+        if self.parent_field_name.is_empty() {
+            name.to_owned()
+        } else {
+            format!("{}[{name}]", self.parent_field_name)
+        }
     }
 
     /// Reads a string that may be empty. In Stripe's API, an empty string unsets the parameter.
@@ -94,13 +98,13 @@ impl FormFields {
 
     /// Reads an email address, or an empty string that unsets the parameter.
     pub(crate) fn take_email_or_unset(&mut self, name: &str) -> Result<Option<String>, ApiError> {
-        let is_address = |text: &str| {
+        let is_email_address = |text: &str| {
             text.rsplit_once('@').is_some_and(|(local, domain)| !local.is_empty() && !domain.is_empty())
                 && !text.contains(char::is_whitespace)
         };
         match self.take_text_or_unset(name)? {
             Some(text) if text.len() > EMAIL_BYTES_MAX => Err(self.too_long_error(name, EMAIL_BYTES_MAX)),
-            Some(text) if !text.is_empty() && !is_address(&text) => {
+            Some(text) if !text.is_empty() && !is_email_address(&text) => {
                 Err(ApiError::invalid_request(format!("Invalid email address: {text}"))
                     .with_code("email_invalid")
                     .with_param(self.full_name(name)))
@@ -155,9 +159,11 @@ impl FormFields {
     pub(crate) fn take_object(&mut self, name: &str) -> Result<Option<FormFields>, ApiError> {
         match self.unread.remove(name) {
             None => Ok(None),
-            Some(FormValue::Object(unread)) => {
-                Ok(Some(FormFields { prefix: self.full_name(name), unread, version: self.version }))
-            }
+            Some(FormValue::Object(unread)) => Ok(Some(FormFields {
+                parent_field_name: self.full_name(name),
+                unread,
+                api_version: self.api_version,
+            })),
             Some(FormValue::Text(_)) => {
                 Err(ApiError::invalid_request("Invalid object").with_param(self.full_name(name)))
             }
@@ -228,7 +234,7 @@ impl FormFields {
             }
             metadata.insert(key.clone(), value.clone());
         }
-        check_key_count(&metadata)?;
+        check_metadata_key_count(&metadata)?;
         Ok(MetadataUpdate::Merge(metadata))
     }
 
@@ -283,12 +289,12 @@ impl MetadataUpdate {
         let mut merged = metadata.clone();
         merged.extend(changes);
         merged.retain(|_, value| !value.is_empty());
-        check_key_count(&merged)?;
+        check_metadata_key_count(&merged)?;
         Ok(merged)
     }
 }
 
-fn check_key_count(metadata: &Metadata) -> Result<(), ApiError> {
+fn check_metadata_key_count(metadata: &Metadata) -> Result<(), ApiError> {
     if metadata.len() > METADATA_ENTRIES_MAX {
         return Err(ApiError::invalid_request(format!(
             "You can have up to {METADATA_ENTRIES_MAX} metadata keys."

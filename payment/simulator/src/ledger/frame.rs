@@ -5,7 +5,7 @@ use crate::store::LedgerEntry;
 
 /// Name and version of the file format.
 pub(super) const FILE_HEADER: &[u8; 8] = b"FSSIML01";
-pub(super) const FRAME_HEADER_LEN: usize = 20;
+pub(super) const FRAME_HEADER_BYTES: usize = 20;
 pub(super) const PAYLOAD_BYTES_MAX: usize = 64 << 20;
 const FRAME_MAGIC: [u8; 4] = [0xf1, 0xa5, 0x5a, 0x1e];
 
@@ -34,7 +34,7 @@ pub(super) fn has_later_frame(bytes: &[u8], number: u64) -> bool {
 }
 
 fn parse_frame(bytes: &[u8]) -> Option<(u64, &[u8])> {
-    let (header, rest) = bytes.split_at_checked(FRAME_HEADER_LEN)?;
+    let (header, rest) = bytes.split_at_checked(FRAME_HEADER_BYTES)?;
     let (magic, header) = header.split_at_checked(4)?;
     let (length, header) = header.split_first_chunk::<4>()?;
     let (number, header) = header.split_first_chunk::<8>()?;

@@ -6,7 +6,7 @@ use std::io::{Read, Seek, SeekFrom, Write};
 use std::path::Path;
 
 use super::error::LedgerError;
-use super::frame::{self, FILE_HEADER, FRAME_HEADER_LEN};
+use super::frame::{self, FILE_HEADER, FRAME_HEADER_BYTES};
 use super::writer::Ledger;
 use crate::store::LedgerEntry;
 
@@ -34,21 +34,22 @@ pub(crate) fn open(
     let mut bytes = Vec::new();
     file.read_to_end(&mut bytes).map_err(LedgerError::io("read", &path))?;
     if bytes.len() < FILE_HEADER.len() && FILE_HEADER.starts_with(&bytes) {
-        initialize(&mut file, directory, &path)?;
+        write_file_header(&mut file, directory, &path)?;
         bytes = FILE_HEADER.to_vec();
     }
     if !bytes.starts_with(FILE_HEADER) {
         return Err(LedgerError::UnknownFormat { path });
     }
-    let (valid_length, next_frame) = replay(&path, &bytes, on_entry)?;
+    let (valid_length, next_frame_number) = replay(&path, &bytes, on_entry)?;
     file.set_len(valid_length).map_err(LedgerError::io("truncate", &path))?;
     file.sync_all().map_err(LedgerError::io("sync", &path))?;
     file.seek(SeekFrom::Start(valid_length)).map_err(LedgerError::io("write to", &path))?;
-    Ledger::start(file, next_frame, path.clone()).map_err(LedgerError::io("start the writer for", &path))
+    Ledger::start(file, next_frame_number, path.clone())
+        .map_err(LedgerError::io("start the writer for", &path))
 }
 
 /// Writes the file header to a new ledger, or to a ledger whose first write was torn.
-fn initialize(file: &mut File, directory: &Path, path: &Path) -> Result<(), LedgerError> {
+fn write_file_header(file: &mut File, directory: &Path, path: &Path) -> Result<(), LedgerError> {
     file.set_len(0).map_err(LedgerError::io("truncate", path))?;
     file.seek(SeekFrom::Start(0)).map_err(LedgerError::io("write to", path))?;
     file.write_all(FILE_HEADER).map_err(LedgerError::io("write to", path))?;
@@ -68,10 +69,10 @@ fn replay(
         offset: u64::try_from(offset).unwrap_or(u64::MAX),
         reason,
     };
-    let (mut offset, mut next_frame) = (FILE_HEADER.len(), 1);
+    let (mut offset, mut next_frame_number) = (FILE_HEADER.len(), 1);
     while let Some(rest) = bytes.get(offset..).filter(|rest| !rest.is_empty()) {
-        let Some(payload) = frame::decode(rest, next_frame) else {
-            if frame::has_later_frame(rest, next_frame) {
+        let Some(payload) = frame::decode(rest, next_frame_number) else {
+            if frame::has_later_frame(rest, next_frame_number) {
                 return Err(corrupt(offset, "invalid frame followed by a valid one".into()));
             }
             tracing::warn!(path = %path.display(), offset, "truncating the ledger's torn tail, which was never acknowledged");
@@ -80,8 +81,8 @@ fn replay(
         for entry in frame::parse_entries(payload).map_err(|reason| corrupt(offset, reason))? {
             on_entry(entry)?;
         }
-        offset += FRAME_HEADER_LEN + payload.len();
-        next_frame += 1;
+        offset += FRAME_HEADER_BYTES + payload.len();
+        next_frame_number += 1;
     }
-    Ok((u64::try_from(offset).unwrap_or(u64::MAX), next_frame))
+    Ok((u64::try_from(offset).unwrap_or(u64::MAX), next_frame_number))
 }

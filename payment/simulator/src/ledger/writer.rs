@@ -31,7 +31,7 @@ struct PendingEntries {
 #[derive(Debug, Default)]
 struct WriteQueue {
     pending: Mutex<PendingEntries>,
-    ready: Condvar,
+    pending_changed: Condvar,
 }
 
 impl WriteQueue {
@@ -74,19 +74,19 @@ impl Ledger {
         pending.lines.extend_from_slice(&line);
         pending.lines.push(b'\n');
         pending.appended_count += 1;
-        queue.ready.notify_one();
+        queue.pending_changed.notify_one();
     }
 
     /// Returns the number of the last appended entry. Once that entry is durable, every change that the
     /// caller has seen so far is durable too.
-    pub(crate) fn last_appended(&self) -> u64 {
+    pub(crate) fn last_entry_number(&self) -> u64 {
         self.queue.as_ref().map_or(0, |queue| queue.lock().appended_count)
     }
 
     /// Waits until the entry with this number is on disk.
-    pub(crate) async fn wait_durable(&self, number: u64) -> Result<(), WriteFailed> {
+    pub(crate) async fn wait_durable(&self, entry_number: u64) -> Result<(), WriteFailed> {
         let mut durable = self.durable_count.clone();
-        let reached = durable.wait_for(|durable| durable.is_none_or(|durable| durable >= number)).await;
+        let reached = durable.wait_for(|durable| durable.is_none_or(|durable| durable >= entry_number)).await;
         reached.ok().and_then(|durable| *durable).map(|_| ()).ok_or(WriteFailed)
     }
 
@@ -94,7 +94,7 @@ impl Ledger {
     pub(crate) fn close(&self) {
         let Some(queue) = &self.queue else { return };
         queue.lock().is_closed = true;
-        queue.ready.notify_one();
+        queue.pending_changed.notify_one();
         let thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take();
         if thread.is_some_and(|thread| thread.join().is_err()) {
             tracing::error!("simulator ledger writer panicked");
@@ -119,7 +119,7 @@ struct Writer {
 impl Writer {
     fn run(mut self) {
         let mut frame = Vec::new();
-        while let Some((lines, last_entry)) = self.next_batch() {
+        while let Some((lines, last_entry_number)) = self.next_batch() {
             for payload in split_payloads(&lines) {
                 frame::encode(self.next_frame_number, payload, &mut frame);
                 self.next_frame_number += 1;
@@ -133,7 +133,7 @@ impl Writer {
                     return;
                 }
             }
-            let _ = self.durable_tx.send(Some(last_entry));
+            let _ = self.durable_tx.send(Some(last_entry_number));
         }
     }
 
@@ -141,8 +141,10 @@ impl Writer {
     /// once the queue is closed and empty.
     fn next_batch(&self) -> Option<(Vec<u8>, u64)> {
         let pending = self.queue.lock();
-        let wait_result =
-            self.queue.ready.wait_while(pending, |pending| pending.lines.is_empty() && !pending.is_closed);
+        let wait_result = self
+            .queue
+            .pending_changed
+            .wait_while(pending, |pending| pending.lines.is_empty() && !pending.is_closed);
         let mut pending = wait_result.unwrap_or_else(PoisonError::into_inner);
         let lines = std::mem::take(&mut pending.lines);
         (!lines.is_empty()).then_some((lines, pending.appended_count))

@@ -25,7 +25,7 @@ impl ErrorType {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PaymentErrorDetails {
     pub(crate) decline_code: Option<String>,
-    pub(crate) charge: Option<String>,
+    pub(crate) charge_id: Option<String>,
     /// The PaymentIntent in its current state, as a full object instead of an id.
     pub(crate) payment_intent: Option<Value>,
     /// The declined payment method, as a full object instead of an id.
@@ -129,7 +129,7 @@ impl ApiError {
         let slug = self.code.as_ref().map(|code| code.replace('_', "-"));
         put("doc_url", json!(slug.map(|slug| format!("https://stripe.com/docs/error-codes/{slug}"))));
         if let Some(details) = &self.details {
-            put("charge", json!(details.charge));
+            put("charge", json!(details.charge_id));
             put("decline_code", json!(details.decline_code));
             put("payment_intent", json!(details.payment_intent));
             put("payment_method", json!(details.payment_method));

@@ -17,9 +17,9 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
 use super::handler::handle;
-use crate::message::{ApiResponse, IncomingRequest, Reply};
+use crate::http_message::{ApiResponse, IncomingRequest, Reply};
 use crate::object::ApiError;
-use crate::provider::SimulatedProvider;
+use crate::shared_state::SimulatedProvider;
 
 /// Maximum number of open connections. Further connections wait in the listen backlog.
 const CONNECTIONS_MAX: usize = 1_024;

@@ -4,30 +4,30 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::execute::{AdmittedRequest, admit, execute};
-use super::parse::{parse_request, requested_version};
+use super::execute_request::{AdmittedRequest, admit, execute};
+use super::parse_request::{parse_request, requested_version};
 use crate::faults::RequestFault;
+use crate::http_message::{ApiResponse, EchoedRequestInfo, IncomingRequest, Reply};
 use crate::idempotency::key_in_use_error;
-use crate::message::{ApiResponse, IncomingRequest, Reply, RequestMeta};
 use crate::object::ApiError;
-use crate::provider::SimulatedProvider;
 use crate::rate_limit::too_many_requests_error;
-use crate::{control, id};
+use crate::shared_state::SimulatedProvider;
+use crate::{control_routes, id};
 
 pub(crate) async fn handle(provider: Arc<SimulatedProvider>, request: IncomingRequest) -> Reply {
-    if let Some(reply) = control::handle(&provider, &request).await {
+    if let Some(reply) = control_routes::handle(&provider, &request).await {
         return reply;
     }
-    let version = match requested_version(&request) {
+    let api_version = match requested_version(&request) {
         Ok(version) => version,
         Err(error) => return Reply::Respond(ApiResponse::error(&error)),
     };
-    let meta = RequestMeta {
-        version,
+    let meta = EchoedRequestInfo {
+        version: api_version,
         idempotency_key: request.header("idempotency-key").map(str::to_owned),
         request_id: id::random_request_id(),
     };
-    let parsed = parse_request(&provider, &request, version);
+    let parsed = parse_request(&provider, &request, api_version);
     match parsed.and_then(|parsed| admit(&provider, parsed, &request.path, &meta)) {
         Ok(admitted) => execute_with_fault(&provider, admitted, &meta).await,
         Err(error) => meta.error_reply(&error),
@@ -38,7 +38,7 @@ pub(crate) async fn handle(provider: Arc<SimulatedProvider>, request: IncomingRe
 async fn execute_with_fault(
     provider: &Arc<SimulatedProvider>,
     admitted: AdmittedRequest,
-    meta: &RequestMeta,
+    meta: &EchoedRequestInfo,
 ) -> Reply {
     let fault = admitted.fault.clone();
     match &fault {
@@ -64,9 +64,9 @@ async fn execute_with_fault(
         _ => {}
     }
     let is_replay = admitted.response_to_replay.is_some();
-    let (stored_response, entry_number) = execute(provider, admitted, meta);
+    let (stored_response, ledger_entry_number) = execute(provider, admitted, meta);
     // If the write fails, the change may still be on disk, so report neither success nor failure.
-    if provider.ledger.wait_durable(entry_number).await.is_err() {
+    if provider.ledger.wait_durable(ledger_entry_number).await.is_err() {
         return Reply::ResetConnection;
     }
     match fault {

@@ -33,7 +33,7 @@ pub(crate) struct AccountStore {
     pub(crate) webhook_endpoints: ObjectTable<WebhookEndpoint>,
     pub(crate) payment_methods: ObjectTable<PaymentMethod>,
     pub(crate) idempotency_keys: IdempotencyKeys,
-    pub(crate) pending_deliveries: HashMap<u64, PendingDelivery>,
+    pub(crate) pending_webhook_deliveries: HashMap<u64, PendingDelivery>,
     /// Number of pending webhook deliveries per event id.
     pending_count_by_event: HashMap<String, u64>,
     /// Timers, ordered by due time. An entry is ignored if its object no longer has that due time.
@@ -98,27 +98,27 @@ impl AccountStore {
         charge.disputes.iter().filter_map(|id| self.disputes.get(id))
     }
 
-    pub(crate) fn pending_webhook_count(&self, event: &str) -> u64 {
-        self.pending_count_by_event.get(event).copied().unwrap_or(0)
+    pub(crate) fn pending_webhook_count(&self, event_id: &str) -> u64 {
+        self.pending_count_by_event.get(event_id).copied().unwrap_or(0)
     }
 
     /// Returns when the intent's authorization expires, in milliseconds, if it is awaiting capture.
-    pub(crate) fn authorization_expiry_ms(&self, intent: &str) -> Option<i64> {
+    pub(crate) fn authorization_expiry_ms(&self, intent_id: &str) -> Option<i64> {
         let intent =
-            self.intents.get(intent).filter(|intent| intent.status == IntentStatus::RequiresCapture)?;
+            self.intents.get(intent_id).filter(|intent| intent.status == IntentStatus::RequiresCapture)?;
         Some(self.latest_charge(intent)?.capture_before?.saturating_mul(1_000))
     }
 
     fn schedule_delivery(&mut self, delivery: PendingDelivery) {
         self.delivery_queue.insert((delivery.due, delivery.serial));
         let event = delivery.event.clone();
-        if self.pending_deliveries.insert(delivery.serial, delivery).is_none() {
+        if self.pending_webhook_deliveries.insert(delivery.serial, delivery).is_none() {
             *self.pending_count_by_event.entry(event).or_default() += 1;
         }
     }
 
     fn remove_delivery(&mut self, serial: u64) {
-        let Some(delivery) = self.pending_deliveries.remove(&serial) else { return };
+        let Some(delivery) = self.pending_webhook_deliveries.remove(&serial) else { return };
         if let Some(pending) = self.pending_count_by_event.get_mut(&delivery.event) {
             *pending -= 1;
             if *pending == 0 {

@@ -8,29 +8,29 @@ use std::collections::BTreeSet;
 /// An allocator of payment intent numbers, starting at 1.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct IntentNumberAllocator {
-    last: u64,
+    highest_reserved: u64,
     reserved: BTreeSet<u64>,
-    /// Numbers up to `last` that can be reused, because the reserving request created no intent. The set's
+    /// Numbers up to `highest_reserved` that can be reused, because the reserving request created no intent. The set's
     /// size is bounded by the number of concurrent requests.
-    free: BTreeSet<u64>,
+    reusable: BTreeSet<u64>,
 }
 
 impl IntentNumberAllocator {
-    /// Creates an allocator that continues after `last`.
-    pub(crate) fn starting_after(last: u64) -> IntentNumberAllocator {
-        IntentNumberAllocator { last, ..IntentNumberAllocator::default() }
+    /// Creates an allocator that continues after `highest_reserved`.
+    pub(crate) fn starting_after(highest_reserved: u64) -> IntentNumberAllocator {
+        IntentNumberAllocator { highest_reserved, ..IntentNumberAllocator::default() }
     }
 
     /// Returns the highest number ever reserved.
     pub(crate) fn highest_reserved(&self) -> u64 {
-        self.last
+        self.highest_reserved
     }
 
     /// Reserves the lowest available number.
     pub(crate) fn reserve(&mut self) -> u64 {
-        let number = self.free.pop_first().unwrap_or_else(|| {
-            self.last += 1;
-            self.last
+        let number = self.reusable.pop_first().unwrap_or_else(|| {
+            self.highest_reserved += 1;
+            self.highest_reserved
         });
         self.reserved.insert(number);
         number
@@ -44,7 +44,7 @@ impl IntentNumberAllocator {
     /// Releases a reserved number. It becomes available again unless it was assigned.
     pub(crate) fn release(&mut self, number: u64) {
         if self.reserved.remove(&number) {
-            self.free.insert(number);
+            self.reusable.insert(number);
         }
     }
 }

@@ -4,21 +4,23 @@ use super::account::Timer;
 use super::transaction::Transaction;
 use crate::object::{EventObject, IntentStatus, RefundStatus};
 
-/// Fires a timer that was set for `due_at`. Does nothing if the authorization or refund is no longer due at
+/// Fires a timer that was set for `due_at_ms`. Does nothing if the authorization or refund is no longer due at
 /// that time.
-pub(crate) fn fire_timer(txn: &mut Transaction<'_>, due_at: i64, timer: &Timer) {
+pub(crate) fn fire_timer(txn: &mut Transaction<'_>, due_at_ms: i64, timer: &Timer) {
     match timer {
-        Timer::AuthorizationExpiry(intent) if txn.store.authorization_expiry_ms(intent) == Some(due_at) => {
-            expire_authorization(txn, intent)
+        Timer::AuthorizationExpiry(intent_id)
+            if txn.store.authorization_expiry_ms(intent_id) == Some(due_at_ms) =>
+        {
+            expire_authorization(txn, intent_id)
         }
-        Timer::RefundTransition(refund) => transition_refund(txn, due_at, refund),
+        Timer::RefundTransition(refund_id) => transition_refund(txn, due_at_ms, refund_id),
         Timer::AuthorizationExpiry(_) => {}
     }
 }
 
 /// Expires the authorization and cancels the intent, as Stripe does.
-fn expire_authorization(txn: &mut Transaction<'_>, id: &str) {
-    let Some(mut intent) = txn.store.intents.get(id).cloned() else { return };
+fn expire_authorization(txn: &mut Transaction<'_>, intent_id: &str) {
+    let Some(mut intent) = txn.store.intents.get(intent_id).cloned() else { return };
     if let Some(mut charge) = txn.store.latest_charge(&intent).cloned() {
         charge.expired = true;
         txn.put_charge(charge.clone());
@@ -32,9 +34,9 @@ fn expire_authorization(txn: &mut Transaction<'_>, id: &str) {
 }
 
 /// Moves a pending refund to succeeded or failed, or a succeeded refund to failed.
-fn transition_refund(txn: &mut Transaction<'_>, due_at: i64, id: &str) {
-    let Some(mut refund) = txn.store.refunds.get(id).cloned() else { return };
-    let Some(transition) = refund.transition.filter(|transition| transition.at == due_at) else { return };
+fn transition_refund(txn: &mut Transaction<'_>, due_at_ms: i64, refund_id: &str) {
+    let Some(mut refund) = txn.store.refunds.get(refund_id).cloned() else { return };
+    let Some(transition) = refund.transition.filter(|transition| transition.at == due_at_ms) else { return };
     refund.transition = None;
     refund.status = transition.status;
     let has_failed = transition.status == RefundStatus::Failed;
@@ -46,10 +48,10 @@ fn transition_refund(txn: &mut Transaction<'_>, due_at: i64, id: &str) {
         }
     }
     txn.put_refund(refund.clone());
-    let snapshot = || EventObject::Refund(Box::new(refund.clone()));
-    txn.emit_event("charge.refund.updated", snapshot());
-    txn.emit_event("refund.updated", snapshot());
+    let event_object = || EventObject::Refund(Box::new(refund.clone()));
+    txn.emit_event("charge.refund.updated", event_object());
+    txn.emit_event("refund.updated", event_object());
     if has_failed {
-        txn.emit_event("refund.failed", snapshot());
+        txn.emit_event("refund.failed", event_object());
     }
 }

@@ -3,11 +3,11 @@
 use super::account::AccountStore;
 use super::change::{Change, LedgerEntry, PendingDelivery};
 use super::intent_numbers::IntentNumberAllocator;
+use crate::api_version::DEFAULT_API_VERSION_NAME;
 use crate::card::PaymentMethod;
 use crate::faults::{FaultInjector, OutcomeOverride, WebhookFault};
 use crate::id;
 use crate::object::{Charge, Event, EventObject, Intent, Refund, WebhookEndpoint};
-use crate::version::API_VERSION;
 
 /// Maximum number of pending webhook deliveries per account. Beyond it, events are stored but not sent, so
 /// that an unresponsive endpoint cannot exhaust memory.
@@ -28,7 +28,7 @@ pub(crate) struct IdCounters {
 pub(crate) struct TransactionContext {
     /// Milliseconds on the simulator's clock.
     pub(crate) now_ms: i64,
-    pub(crate) seed: u64,
+    pub(crate) id_seed: u64,
     /// Request id, if an API request started the transaction.
     pub(crate) request_id: Option<String>,
     pub(crate) idempotency_key: Option<String>,
@@ -45,19 +45,19 @@ pub(crate) struct TransactionContext {
 pub(crate) struct Transaction<'a> {
     pub(crate) store: &'a mut AccountStore,
     pub(crate) context: &'a TransactionContext,
-    counters: &'a mut IdCounters,
-    faults: &'a mut FaultInjector,
+    id_counters: &'a mut IdCounters,
+    fault_injector: &'a mut FaultInjector,
     changes: Vec<Change>,
 }
 
 impl<'a> Transaction<'a> {
     pub(crate) fn new(
         store: &'a mut AccountStore,
-        counters: &'a mut IdCounters,
-        faults: &'a mut FaultInjector,
+        id_counters: &'a mut IdCounters,
+        fault_injector: &'a mut FaultInjector,
         context: &'a TransactionContext,
     ) -> Transaction<'a> {
-        Transaction { store, context, counters, faults, changes: Vec::new() }
+        Transaction { store, context, id_counters, fault_injector, changes: Vec::new() }
     }
 
     /// Returns the transaction's time in seconds since the Unix epoch.
@@ -67,19 +67,22 @@ impl<'a> Transaction<'a> {
 
     /// Issues the next serial number and returns it with its object id.
     pub(crate) fn next_id(&mut self, prefix: &str) -> (String, u64) {
-        self.counters.last_serial += 1;
-        (id::object_id(prefix, self.context.seed, self.counters.last_serial), self.counters.last_serial)
+        self.id_counters.last_serial += 1;
+        (
+            id::object_id(prefix, self.context.id_seed, self.id_counters.last_serial),
+            self.id_counters.last_serial,
+        )
     }
 
     /// Returns whether the ledger has reached its maximum number of objects.
     pub(crate) fn is_ledger_full(&self) -> bool {
-        self.counters.last_serial >= LEDGER_OBJECTS_MAX
+        self.id_counters.last_serial >= LEDGER_OBJECTS_MAX
     }
 
     /// Marks the sequence number that was reserved for the new intent as used, and returns it.
     pub(crate) fn assign_intent_number(&mut self) -> u64 {
         let number = self.context.intent_number.expect("create request has a reserved order number");
-        self.counters.intent_numbers.assign(number);
+        self.id_counters.intent_numbers.assign(number);
         number
     }
 
@@ -117,7 +120,7 @@ impl<'a> Transaction<'a> {
             serial,
             created: self.now_secs(),
             event_type: event_type.to_owned(),
-            api_version: API_VERSION.to_owned(),
+            api_version: DEFAULT_API_VERSION_NAME.to_owned(),
             request: self.context.request_id.clone(),
             idempotency_key: self.context.idempotency_key.clone(),
             object,
@@ -132,21 +135,22 @@ impl<'a> Transaction<'a> {
     }
 
     fn schedule_delivery(&mut self, event_type: &str, event: &str, endpoint: &str, intent_number: u64) {
-        let (copies, delay_ms) = match self.faults.webhook_fault(&self.store.id, event_type, intent_number) {
-            None => (1, 0),
-            Some(WebhookFault::Drop) => (0, 0),
-            Some(WebhookFault::Duplicate { copies }) => (copies, 0),
-            Some(WebhookFault::Delay { ms }) => (1, ms),
-        };
+        let (copies, delay_ms) =
+            match self.fault_injector.webhook_fault(&self.store.id, event_type, intent_number) {
+                None => (1, 0),
+                Some(WebhookFault::Drop) => (0, 0),
+                Some(WebhookFault::Duplicate { copies }) => (copies, 0),
+                Some(WebhookFault::Delay { ms }) => (1, ms),
+            };
         for _ in 0..copies {
-            if self.store.pending_deliveries.len() >= PENDING_DELIVERIES_MAX {
+            if self.store.pending_webhook_deliveries.len() >= PENDING_DELIVERIES_MAX {
                 tracing::warn!(event, endpoint, "too many pending webhook deliveries; dropping this one");
                 return;
             }
-            self.counters.last_serial += 1;
+            self.id_counters.last_serial += 1;
             let due = self.context.now_ms.saturating_add(delay_ms);
             self.put(Change::Delivery(PendingDelivery {
-                serial: self.counters.last_serial,
+                serial: self.id_counters.last_serial,
                 event: event.to_owned(),
                 endpoint: endpoint.to_owned(),
                 failures: 0,
@@ -172,8 +176,8 @@ impl<'a> Transaction<'a> {
         (!self.changes.is_empty()).then(|| LedgerEntry {
             account: self.store.id.clone(),
             at: self.context.now_ms,
-            serial: self.counters.last_serial,
-            orders: self.counters.intent_numbers.highest_reserved(),
+            serial: self.id_counters.last_serial,
+            orders: self.id_counters.intent_numbers.highest_reserved(),
             changes: self.changes,
         })
     }

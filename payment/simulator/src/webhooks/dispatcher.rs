@@ -7,7 +7,7 @@ use tokio::task::JoinSet;
 use super::send::WebhookRequest;
 use crate::clock::capped_millis;
 use crate::options::WebhookOptions;
-use crate::provider::{ProviderState, SimulatedProvider};
+use crate::shared_state::{ProviderState, SimulatedProvider};
 use crate::store::{Change, PendingDelivery};
 
 /// Maximum number of concurrent deliveries. Because it exceeds 1, delivery order is not guaranteed.
@@ -21,7 +21,7 @@ pub(crate) async fn run(provider: Arc<SimulatedProvider>, client: reqwest::Clien
             collect_due_deliveries(&provider, DELIVERIES_IN_FLIGHT_MAX - in_flight.len());
         if !requests.is_empty() {
             // Send the events only after they are on disk, so that a crash cannot lose one that was sent.
-            if provider.ledger.wait_durable(provider.ledger.last_appended()).await.is_err() {
+            if provider.ledger.wait_durable(provider.ledger.last_entry_number()).await.is_err() {
                 return;
             }
             for request in requests {
@@ -41,17 +41,17 @@ pub(crate) async fn run(provider: Arc<SimulatedProvider>, client: reqwest::Clien
     }
 }
 
-/// Fires due timers and prepares up to `capacity` due deliveries. Also returns the next time to wake up.
+/// Fires due timers and prepares up to `request_count_max` due deliveries. Also returns the next time to wake up.
 fn collect_due_deliveries(
     provider: &SimulatedProvider,
-    capacity: usize,
+    request_count_max: usize,
 ) -> (Vec<WebhookRequest>, Option<i64>) {
     let now = provider.clock.now_ms();
     let mut state = provider.lock_state();
     provider.fire_due_timers(&mut state, now);
     let mut requests = Vec::new();
     for account_index in 0..state.stores.len() {
-        while requests.len() < capacity {
+        while requests.len() < request_count_max {
             let Some(delivery) = pop_due_delivery(&mut state, account_index, now) else { break };
             let prepared = state.stores.get(account_index).and_then(|store| {
                 WebhookRequest::prepare(account_index, store, &provider.base_url, &delivery, now)
@@ -63,7 +63,7 @@ fn collect_due_deliveries(
         }
     }
     // At full capacity, wait for a delivery to finish instead of for a due time.
-    let wake_at = (requests.len() < capacity).then(|| next_due_time(&state)).flatten();
+    let wake_at = (requests.len() < request_count_max).then(|| next_due_time(&state)).flatten();
     (requests, wake_at)
 }
 
@@ -74,7 +74,7 @@ fn pop_due_delivery(state: &mut ProviderState, account_index: usize, now: i64) -
     while store.delivery_queue.first().is_some_and(|(due_at, _)| *due_at <= now) {
         let (due_at, serial) = store.delivery_queue.pop_first()?;
         if let Some(delivery) =
-            store.pending_deliveries.get(&serial).filter(|delivery| delivery.due == due_at)
+            store.pending_webhook_deliveries.get(&serial).filter(|delivery| delivery.due == due_at)
         {
             return Some(delivery.clone());
         }

@@ -16,7 +16,7 @@ use sha2::Sha256;
 use crate::clock::system_time_ms;
 use crate::error::Error;
 use crate::object::SigningSecret;
-use crate::render::Renderer;
+use crate::render_json::Renderer;
 use crate::store::{AccountStore, PendingDelivery};
 
 /// Creates a client that trusts the system root certificates, if any, and those in `ca_file`. It does not
@@ -68,21 +68,24 @@ impl WebhookRequest {
         store: &AccountStore,
         base_url: &str,
         delivery: &PendingDelivery,
-        now: i64,
+        virtual_now_ms: i64,
     ) -> Option<WebhookRequest> {
         let event = store.events.get(&delivery.event)?;
         let endpoint = store
             .webhook_endpoints
             .get(&delivery.endpoint)
             .filter(|endpoint| endpoint.is_subscribed(&event.event_type))?;
-        let version = endpoint.api_version.as_deref().unwrap_or(&event.api_version);
+        let api_version = endpoint.api_version.as_deref().unwrap_or(&event.api_version);
         let body =
-            serde_json::to_string_pretty(&Renderer { store, base_url }.event_for_version(version, event))
+            serde_json::to_string_pretty(&Renderer { store, base_url }.event_for_version(api_version, event))
                 .ok()?;
         // Sign with the system time: receivers check the timestamp against their own clock, not the
         // simulator's virtual clock.
-        let signature =
-            signature_header(&endpoint.valid_secrets(now), system_time_ms().div_euclid(1_000), &body);
+        let signature = signature_header(
+            &endpoint.valid_secrets(virtual_now_ms),
+            system_time_ms().div_euclid(1_000),
+            &body,
+        );
         Some(WebhookRequest {
             account_index,
             delivery: delivery.clone(),
@@ -143,7 +146,7 @@ mod tests {
 
     /// The expected value was computed with Python's `hmac` module.
     #[test]
-    fn signature_matches_official_clients() {
+    fn signature_header_matches_independently_computed_hmac() {
         let secret = SigningSecret("whsec_test".into());
         let header = signature_header(&[&secret, &secret], 1_700_000_000, "{\"id\":\"evt_1\"}");
         let signature = "v1=c89214b5b5da833daed6f0b8c5bb6bd58cea9022bd80ccc78230f3942d632925";

@@ -54,15 +54,20 @@ impl TestResponse {
 #[derive(Clone)]
 pub(crate) struct TestClient {
     http: reqwest::Client,
-    url: String,
+    base_url: String,
     api_key: String,
     extra_headers: Vec<(String, String)>,
 }
 
 impl TestClient {
-    pub(crate) fn new(url: &str, key: &str) -> TestClient {
+    pub(crate) fn new(base_url: &str, api_key: &str) -> TestClient {
         let http = http_builder().pool_max_idle_per_host(0).build().expect("build HTTP client");
-        TestClient { http, url: url.to_owned(), api_key: key.to_owned(), extra_headers: Vec::new() }
+        TestClient {
+            http,
+            base_url: base_url.to_owned(),
+            api_key: api_key.to_owned(),
+            extra_headers: Vec::new(),
+        }
     }
 
     pub(crate) fn with_keep_alive(&self) -> TestClient {
@@ -118,7 +123,7 @@ impl TestClient {
     }
 
     fn full_url(&self, path: &str) -> String {
-        if path.starts_with("http") { path.to_owned() } else { format!("{}{path}", self.url) }
+        if path.starts_with("http") { path.to_owned() } else { format!("{}{path}", self.base_url) }
     }
 
     async fn send(&self, mut request: reqwest::RequestBuilder) -> reqwest::Result<TestResponse> {

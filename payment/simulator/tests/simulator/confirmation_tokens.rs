@@ -5,8 +5,8 @@ use crate::fixture::{SimulatorFixture, create_intent};
 
 const INVALID_TOKEN_CODE: &str = "payment_intent_confirmation_token_invalid";
 
-async fn new_token(client: &TestClient, card: &str, extra: &[(&str, &str)]) -> String {
-    let form = [&[("payment_method", card)], extra].concat();
+async fn new_token(client: &TestClient, card: &str, extra_fields: &[(&str, &str)]) -> String {
+    let form = [&[("payment_method", card)], extra_fields].concat();
     client.post_ok("/v1/test_helpers/confirmation_tokens", &form).await.id()
 }
 
@@ -15,7 +15,7 @@ async fn pay_with_token(
     client: &TestClient,
     token: &str,
     allow_redirects: &str,
-    extra: &[(&str, &str)],
+    extra_fields: &[(&str, &str)],
 ) -> TestResponse {
     let form = [
         ("amount", "2000"),
@@ -25,7 +25,7 @@ async fn pay_with_token(
         ("automatic_payment_methods[allow_redirects]", allow_redirects),
     ];
     let id = client.post_ok("/v1/payment_intents", &form).await.id();
-    let form = [&[("confirmation_token", token)], extra].concat();
+    let form = [&[("confirmation_token", token)], extra_fields].concat();
     client.post(&format!("/v1/payment_intents/{id}/confirm"), &form).await
 }
 
@@ -83,18 +83,19 @@ async fn token_must_match_intent_and_account() {
     let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     let token = new_token(&client, "pm_card_visa", &[]).await;
-    let fixed_types_error = create_intent(&client, &[("confirm", "true"), ("confirmation_token", &token)])
-        .await
-        .assert_status(400);
+    let payment_method_types_error =
+        create_intent(&client, &[("confirm", "true"), ("confirmation_token", &token)])
+            .await
+            .assert_status(400);
     assert!(
-        fixed_types_error.str_at("/error/message").contains("payment_method_types"),
+        payment_method_types_error.str_at("/error/message").contains("payment_method_types"),
         "{}",
-        fixed_types_error.text
+        payment_method_types_error.text
     );
     let return_url_error = pay_with_token(&client, &token, "always", &[]).await.assert_status(400);
     assert!(return_url_error.str_at("/error/message").contains("return_url"), "{}", return_url_error.text);
-    let other_account = fixture.client_with_key("sk_test_flashsale_0002");
-    pay_with_token(&other_account, &token, "never", &[]).await.assert_error(400, "resource_missing");
+    let other_account_client = fixture.client_with_key("sk_test_flashsale_0002");
+    pay_with_token(&other_account_client, &token, "never", &[]).await.assert_error(400, "resource_missing");
     let future_usage_token =
         new_token(&client, "pm_card_visa", &[("setup_future_usage", "off_session")]).await;
     let refused = pay_with_token(&client, &future_usage_token, "never", &[]).await.assert_status(400);

@@ -14,12 +14,12 @@ async fn customer_can_pay_with_saved_card() {
     let customer = client.post_ok("/v1/customers", &[("email", "ann@shop.test")]).await.id();
     let card = attach_card(&client, "pm_card_visa", &customer).await.assert_status(200);
     assert_eq!(card.str_at("/customer"), customer);
-    let details = [
+    let intent_params = [
         ("customer", customer.as_str()),
         ("receipt_email", "ann@home.test"),
         ("metadata[reference]", "cart-7"),
     ];
-    let id = create_intent(&client, &details).await.assert_status(200).id();
+    let id = create_intent(&client, &intent_params).await.assert_status(200).id();
     let form =
         [("payment_method", card.str_at("/id")), ("expand[]", "latest_charge"), ("expand[]", "customer")];
     let intent = client.post_ok(&format!("/v1/payment_intents/{id}/confirm"), &form).await;

@@ -19,21 +19,23 @@ async fn create_refund(client: &TestClient, intent: &str) -> TestResponse {
 async fn capturing_a_dispute_test_card_opens_a_dispute() {
     let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
-    for (card, count, status, reason) in [
+    for (card, dispute_count, status, reason) in [
         ("pm_card_createDispute", 1, "needs_response", "fraudulent"),
         ("pm_card_createDisputeProductNotReceived", 1, "needs_response", "product_not_received"),
         ("pm_card_createDisputeInquiry", 1, "warning_needs_response", "fraudulent"),
         ("pm_card_createMultipleDisputes", 2, "needs_response", "product_not_received"),
     ] {
-        let id = authorize(&client, card).await.id();
-        let list_path = format!("/v1/disputes?payment_intent={id}&limit=100&expand[]=data.charge");
+        let intent_id = authorize(&client, card).await.id();
+        let list_path = format!("/v1/disputes?payment_intent={intent_id}&limit=100&expand[]=data.charge");
         assert_eq!(client.get_ok(&list_path).await.body["data"], json!([]));
-        client.post_ok(&format!("/v1/payment_intents/{id}/capture"), &[("amount_to_capture", "1500")]).await;
+        client
+            .post_ok(&format!("/v1/payment_intents/{intent_id}/capture"), &[("amount_to_capture", "1500")])
+            .await;
         let listed = client.get_ok(&list_path).await;
-        assert_eq!(listed.body["data"].as_array().map(Vec::len), Some(count), "{card}");
+        assert_eq!(listed.body["data"].as_array().map(Vec::len), Some(dispute_count), "{card}");
         assert_eq!((listed.str_at("/data/0/status"), listed.str_at("/data/0/reason")), (status, reason));
         assert_eq!((listed.int_at("/data/0/amount"), listed.str_at("/data/0/currency")), (1500, "usd"));
-        assert_eq!(listed.str_at("/data/0/payment_intent"), id);
+        assert_eq!(listed.str_at("/data/0/payment_intent"), intent_id);
         assert_eq!(listed.int_at("/data/0/evidence_details/due_by"), CLOCK_START_MS / 1_000 + 9 * 86_400 - 1);
         assert_eq!(listed.body["data"][0]["charge"]["disputed"], true);
     }
@@ -57,9 +59,11 @@ async fn submitted_evidence_determines_dispute_outcome() {
     ] {
         let fixture = SimulatorFixture::new().await;
         let client = fixture.client();
-        let id = authorize_and_capture(&client, "pm_card_visa").await;
-        let path =
-            format!("/v1/disputes/{}", open_dispute(&client, &id, &[("inquiry", is_inquiry)]).await.id());
+        let intent_id = authorize_and_capture(&client, "pm_card_visa").await;
+        let path = format!(
+            "/v1/disputes/{}",
+            open_dispute(&client, &intent_id, &[("inquiry", is_inquiry)]).await.id()
+        );
         let submitted = client.post_ok(&path, &[("evidence[uncategorized_text]", evidence)]).await;
         assert!(submitted.str_at("/status").ends_with("under_review"), "{}", submitted.text);
         let decided = client.get_ok(&path).await;
@@ -67,11 +71,11 @@ async fn submitted_evidence_determines_dispute_outcome() {
         assert_eq!(decided.body["is_charge_refundable"], is_refundable, "{status}");
         let emitted = event_types(&client, "type=charge.dispute.*").await.join(" ");
         assert_eq!(emitted.replace("charge.dispute.", ""), events);
-        let refunded = create_refund(&client, &id).await;
+        let refund_response = create_refund(&client, &intent_id).await;
         if is_refundable {
-            refunded.assert_status(200);
+            refund_response.assert_status(200);
         } else {
-            refunded.assert_error(400, "charge_disputed");
+            refund_response.assert_error(400, "charge_disputed");
         }
     }
 }
@@ -80,8 +84,8 @@ async fn submitted_evidence_determines_dispute_outcome() {
 async fn unsubmitted_evidence_keeps_status_and_closing_is_final() {
     let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
-    let id = authorize_and_capture(&client, "pm_card_visa").await;
-    let path = format!("/v1/disputes/{}", open_dispute(&client, &id, &[]).await.id());
+    let intent_id = authorize_and_capture(&client, "pm_card_visa").await;
+    let path = format!("/v1/disputes/{}", open_dispute(&client, &intent_id, &[]).await.id());
     let winning_evidence = ("evidence[uncategorized_text]", "winning_evidence");
     client.post_ok(&path, &[winning_evidence, ("submit", "false")]).await;
     let staged = client.get_ok(&path).await;
@@ -95,21 +99,24 @@ async fn unsubmitted_evidence_keeps_status_and_closing_is_final() {
 }
 
 #[tokio::test]
-async fn bank_disputes_only_captured_amounts() {
+async fn only_captured_amounts_can_be_disputed() {
     let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     open_dispute(&client, &authorize(&client, "pm_card_visa").await.id(), &[]).await.assert_status(400);
-    let id = authorize_and_capture(&client, "pm_card_visa").await;
-    open_dispute(&fixture.client_with_key("sk_test_flashsale_0002"), &id, &[]).await.assert_status(404);
+    let intent_id = authorize_and_capture(&client, "pm_card_visa").await;
+    open_dispute(&fixture.client_with_key("sk_test_flashsale_0002"), &intent_id, &[])
+        .await
+        .assert_status(404);
     for invalid in [("amount", "2001"), ("amount", "0"), ("reason", "none")] {
         assert_eq!(
-            open_dispute(&client, &id, &[invalid]).await.assert_status(400).str_at("/error/param"),
+            open_dispute(&client, &intent_id, &[invalid]).await.assert_status(400).str_at("/error/param"),
             invalid.0
         );
     }
     assert_eq!(client.get_ok("/v1/disputes").await.body["data"], json!([]));
-    let opened =
-        open_dispute(&client, &id, &[("amount", "700"), ("reason", "duplicate")]).await.assert_status(200);
+    let opened = open_dispute(&client, &intent_id, &[("amount", "700"), ("reason", "duplicate")])
+        .await
+        .assert_status(200);
     assert_eq!((opened.int_at("/amount"), opened.str_at("/reason")), (700, "duplicate"));
     client.get("/v1/disputes/du_none").await.assert_error(404, "resource_missing");
 }

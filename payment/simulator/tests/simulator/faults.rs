@@ -157,7 +157,7 @@ async fn intents_decline_and_expire_as_scripted() {
 }
 
 #[tokio::test]
-async fn concurrent_creates_get_their_own_faults() {
+async fn concurrently_created_intents_get_their_own_faults() {
     let script = "
         [[fault]]
         kind = 'delay_before'
@@ -197,12 +197,13 @@ async fn concurrent_creates_get_their_own_faults() {
         assert!(result.is_err(), "{response} response should be lost");
     }
     assert_eq!(fixture.simulator.fault_counts(), [1, 1, 2]);
-    let first = delayed_create.await.expect("delayed request panicked");
+    let first_intent_id = delayed_create.await.expect("delayed request panicked");
     let intents = fixture.simulator.audit().accounts.remove(0).intents;
-    let mut numbered: Vec<_> = intents.into_iter().map(|intent| (intent.order, intent.id)).collect();
-    numbered.sort_unstable();
-    assert_eq!(numbered.iter().map(|(order, _)| *order).collect::<Vec<_>>(), [1, 2, 3]);
-    assert_eq!(numbered[0].1, first);
+    let mut numbered_intent_ids: Vec<_> =
+        intents.into_iter().map(|intent| (intent.order, intent.id)).collect();
+    numbered_intent_ids.sort_unstable();
+    assert_eq!(numbered_intent_ids.iter().map(|(order, _)| *order).collect::<Vec<_>>(), [1, 2, 3]);
+    assert_eq!(numbered_intent_ids[0].1, first_intent_id);
 }
 
 /// Returns which of 50 payments are declined with this seed.

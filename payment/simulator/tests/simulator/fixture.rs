@@ -18,7 +18,8 @@ pub(crate) struct SimulatorFixture {
 
 /// Returns options with a free port, no rate limits and a virtual clock.
 pub(crate) fn test_options(directory: &TempDir) -> Options {
-    let connected_account = Account { platform: Some(Account::numbered(1).id), ..Account::numbered(3) };
+    let connected_account =
+        Account { platform_account_id: Some(Account::numbered(1).id), ..Account::numbered(3) };
     Options {
         listen: SocketAddr::from((Ipv4Addr::LOCALHOST, 0)),
         rate_limits: ApiRateLimits { per_account: None, per_endpoint: None },
@@ -48,9 +49,9 @@ impl SimulatorFixture {
 
     /// Shuts the simulator down cleanly, and restarts it at the same address from the data that it has saved.
     pub(crate) async fn restart(self) -> SimulatorFixture {
-        let listen = self.simulator.address;
+        let listen_address = self.simulator.address;
         self.simulator.shutdown().await;
-        let options = Options { listen, ..test_options(&self.directory) };
+        let options = Options { listen: listen_address, ..test_options(&self.directory) };
         let simulator = Simulator::start(options).await.expect("restart simulator");
         SimulatorFixture { simulator, directory: self.directory }
     }
@@ -77,9 +78,9 @@ pub(crate) const INTENT_PARAMS: &[(&str, &str)] = &[
     ("payment_method_types[0]", "card"),
 ];
 
-/// Creates an intent from [`INTENT_PARAMS`] and the `extra` parameters.
-pub(crate) async fn create_intent(client: &TestClient, extra: &[(&str, &str)]) -> TestResponse {
-    client.post("/v1/payment_intents", &[INTENT_PARAMS, extra].concat()).await
+/// Creates an intent from [`INTENT_PARAMS`] and the `extra_params` parameters.
+pub(crate) async fn create_intent(client: &TestClient, extra_params: &[(&str, &str)]) -> TestResponse {
+    client.post("/v1/payment_intents", &[INTENT_PARAMS, extra_params].concat()).await
 }
 
 pub(crate) async fn intent_status(client: &TestClient, id: &str) -> String {

@@ -31,8 +31,9 @@ async fn key_reuse_with_different_request_fails() {
     assert_eq!(refused.str_at("/error/type"), "idempotency_error");
     let path = format!("/v1/payment_intents/{}/cancel", first.str_at("/id"));
     assert_eq!(client.post(&path, &[]).await.assert_status(400).str_at("/error/type"), "idempotency_error");
-    let other_account = fixture.client_with_key("sk_test_flashsale_0002").with_idempotency_key("order-1");
-    let created = other_account.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
+    let other_account_client =
+        fixture.client_with_key("sk_test_flashsale_0002").with_idempotency_key("order-1");
+    let created = other_account_client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
     assert_ne!(created.str_at("/id"), first.str_at("/id"), "keys are scoped to an account");
 }
 
@@ -56,8 +57,8 @@ async fn key_expires_after_a_day() {
     let replayed = client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
     assert_eq!(replayed.str_at("/id"), first.str_at("/id"));
     fixture.advance_secs(1);
-    let fresh = client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
-    assert_ne!(fresh.str_at("/id"), first.str_at("/id"));
+    let after_expiry = client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
+    assert_ne!(after_expiry.str_at("/id"), first.str_at("/id"));
 }
 
 #[tokio::test]
@@ -67,7 +68,7 @@ async fn concurrent_duplicate_gets_conflict() {
     )
     .await;
     let client = fixture.client().with_idempotency_key("order-1");
-    let first = {
+    let first_request_task = {
         let client = client.clone();
         tokio::spawn(async move {
             client.try_post("/v1/payment_intents", INTENT_PARAMS).await.map(|response| response.status)
@@ -83,7 +84,7 @@ async fn concurrent_duplicate_gets_conflict() {
     client.post("/v1/payment_intents", INTENT_PARAMS).await.assert_error(409, "idempotency_key_in_use");
     fixture.simulator.shutdown().await;
     assert!(
-        first.await.expect("request task panicked").is_err(),
+        first_request_task.await.expect("request task panicked").is_err(),
         "request interrupted by shutdown should get no response"
     );
 }

@@ -1,8 +1,8 @@
 //! Black-box tests of the Stripe simulator, over HTTP on loopback.
 
 mod accounts;
-mod audit;
-mod authentication;
+mod api_versions;
+mod audit_report;
 mod client;
 mod confirmation_tokens;
 mod customers;
@@ -13,12 +13,12 @@ mod faults;
 mod fixture;
 mod idempotency;
 mod intents;
-mod lists;
+mod list_endpoints;
 mod parameters;
 mod rate_limits;
 mod refunds;
-mod restart;
+mod restart_recovery;
 mod stress;
-mod versions;
+mod three_d_secure;
 mod webhook_receiver;
 mod webhooks;

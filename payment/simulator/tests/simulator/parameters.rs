@@ -73,15 +73,15 @@ async fn errors_name_the_invalid_parameter() {
 async fn rejects_non_form_and_oversized_bodies() {
     let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
-    let json = client
+    let json_body_response = client
         .post_body("/v1/payment_intents", "application/json", "{}".into())
         .await
         .expect("POST request failed");
-    assert!(json.assert_status(400).str_at("/error/message").contains("content type"));
-    let large = format!("description={}", "x".repeat(100_000));
+    assert!(json_body_response.assert_status(400).str_at("/error/message").contains("content type"));
+    let oversized_body = format!("description={}", "x".repeat(100_000));
     let content_type = "application/x-www-form-urlencoded";
     client
-        .post_body("/v1/payment_intents", content_type, large)
+        .post_body("/v1/payment_intents", content_type, oversized_body)
         .await
         .expect("POST request failed")
         .assert_status(413);
@@ -97,13 +97,13 @@ async fn rejects_non_form_and_oversized_bodies() {
 async fn empty_metadata_unsets_all_keys() {
     let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
-    let intent = authorize_and_capture(&client, "pm_card_visa").await;
-    let refund = client.post_ok("/v1/refunds", &[("payment_intent", &intent)]).await;
+    let intent_id = authorize_and_capture(&client, "pm_card_visa").await;
+    let refund = client.post_ok("/v1/refunds", &[("payment_intent", &intent_id)]).await;
     let receiver = WebhookReceiver::new().await;
-    let endpoint = [("url", receiver.url.as_str()), ("enabled_events[]", "charge.expired")];
-    let endpoint = client.post_ok("/v1/webhook_endpoints", &endpoint).await;
+    let endpoint_form = [("url", receiver.url.as_str()), ("enabled_events[]", "charge.expired")];
+    let endpoint = client.post_ok("/v1/webhook_endpoints", &endpoint_form).await;
     for path in [
-        format!("/v1/payment_intents/{intent}"),
+        format!("/v1/payment_intents/{intent_id}"),
         format!("/v1/refunds/{}", refund.str_at("/id")),
         format!("/v1/webhook_endpoints/{}", endpoint.str_at("/id")),
     ] {

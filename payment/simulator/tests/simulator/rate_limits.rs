@@ -10,7 +10,7 @@ async fn rate_limit_response_includes_reason() {
     let rate_limits = ApiRateLimits { per_account: Some(3), per_endpoint: Some(2) };
     let fixture = SimulatorFixture::with_options(|options| options.rate_limits = rate_limits).await;
     let client = fixture.client().with_idempotency_key("k");
-    let mut reasons = Vec::new();
+    let mut endpoint_reasons = Vec::new();
     let mut accepted_count = 0;
     for _ in 0..40 {
         let response = client.post("/v1/payment_intents", INTENT_PARAMS).await;
@@ -19,11 +19,14 @@ async fn rate_limit_response_includes_reason() {
             _ => {
                 let response = response.assert_error(429, "rate_limit");
                 let reason = response.header("stripe-rate-limited-reason").expect("rate limit reason header");
-                reasons.push(reason.to_owned());
+                endpoint_reasons.push(reason.to_owned());
             }
         }
     }
-    assert!(accepted_count < 40 && reasons.iter().all(|reason| reason == "endpoint-rate"), "{reasons:?}");
+    assert!(
+        accepted_count < 40 && endpoint_reasons.iter().all(|reason| reason == "endpoint-rate"),
+        "{endpoint_reasons:?}"
+    );
     let mut account_reasons = Vec::new();
     for path in ["/v1/events", "/v1/refunds", "/v1/charges", "/v1/webhook_endpoints"].iter().cycle().take(60)
     {

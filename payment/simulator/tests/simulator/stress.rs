@@ -94,7 +94,7 @@ fn assert_executed_once(simulator: &RunningSimulator) {
     let account = &audit.accounts[0];
     assert_eq!((account.intents.len(), account.keys.len()), (PAYMENT_COUNT, 3 * PAYMENT_COUNT));
     for intent in &account.intents {
-        let charges: Vec<i64> = intent.charges.iter().map(|charge| charge.amount_captured).collect();
-        assert_eq!((intent.status, charges), (IntentStatus::Succeeded, vec![2_000]), "{intent:?}");
+        let captured_amounts: Vec<i64> = intent.charges.iter().map(|charge| charge.amount_captured).collect();
+        assert_eq!((intent.status, captured_amounts), (IntentStatus::Succeeded, vec![2_000]), "{intent:?}");
     }
 }

@@ -35,7 +35,7 @@ impl ReceivedWebhook {
 
 pub(crate) struct WebhookReceiver {
     pub(crate) url: String,
-    statuses: Arc<Mutex<VecDeque<u16>>>,
+    response_statuses: Arc<Mutex<VecDeque<u16>>>,
     deliveries: mpsc::UnboundedReceiver<ReceivedWebhook>,
     task: JoinHandle<()>,
 }
@@ -50,15 +50,15 @@ impl WebhookReceiver {
     pub(crate) async fn new() -> WebhookReceiver {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("bind listener");
         let url = format!("http://{}/hook", listener.local_addr().expect("local address"));
-        let statuses: Arc<Mutex<VecDeque<u16>>> = Arc::default();
+        let response_statuses: Arc<Mutex<VecDeque<u16>>> = Arc::default();
         let (sender, deliveries) = mpsc::unbounded_channel();
-        let task = tokio::spawn(accept_connections(listener, Arc::clone(&statuses), sender));
-        WebhookReceiver { url, statuses, deliveries, task }
+        let task = tokio::spawn(accept_connections(listener, Arc::clone(&response_statuses), sender));
+        WebhookReceiver { url, response_statuses, deliveries, task }
     }
 
     /// Queues the statuses for the next deliveries. Later deliveries get 200.
     pub(crate) fn respond_with(&self, statuses: &[u16]) {
-        self.statuses.lock().expect("lock is not poisoned").extend(statuses);
+        self.response_statuses.lock().expect("lock is not poisoned").extend(statuses);
     }
 
     /// Waits for the next delivery and panics on timeout.
@@ -68,12 +68,12 @@ impl WebhookReceiver {
     }
 
     /// Waits briefly for a delivery.
-    pub(crate) async fn try_next(&mut self) -> Option<ReceivedWebhook> {
+    pub(crate) async fn next_with_short_timeout(&mut self) -> Option<ReceivedWebhook> {
         tokio::time::timeout(Duration::from_millis(20), self.deliveries.recv()).await.ok().flatten()
     }
 
     /// Waits for `count` deliveries and returns them sorted by event id.
-    pub(crate) async fn take(&mut self, count: usize) -> Vec<ReceivedWebhook> {
+    pub(crate) async fn take_sorted(&mut self, count: usize) -> Vec<ReceivedWebhook> {
         let mut received = Vec::new();
         for _ in 0..count {
             received.push(self.next().await);
@@ -83,18 +83,18 @@ impl WebhookReceiver {
     }
 
     /// Returns `true` if no delivery is waiting. Otherwise consumes the next delivery and returns `false`.
-    pub(crate) fn is_empty(&mut self) -> bool {
+    pub(crate) fn poll_finds_no_delivery(&mut self) -> bool {
         self.deliveries.try_recv().is_err()
     }
 }
 
 async fn accept_connections(
     listener: TcpListener,
-    statuses: Arc<Mutex<VecDeque<u16>>>,
+    response_statuses: Arc<Mutex<VecDeque<u16>>>,
     sender: mpsc::UnboundedSender<ReceivedWebhook>,
 ) {
     while let Ok((stream, _)) = listener.accept().await {
-        let (statuses, sender) = (Arc::clone(&statuses), sender.clone());
+        let (statuses, sender) = (Arc::clone(&response_statuses), sender.clone());
         tokio::spawn(async move {
             let service =
                 service_fn(move |request| handle_delivery(request, Arc::clone(&statuses), sender.clone()));
@@ -107,7 +107,7 @@ async fn accept_connections(
 
 async fn handle_delivery(
     request: Request<Incoming>,
-    statuses: Arc<Mutex<VecDeque<u16>>>,
+    response_statuses: Arc<Mutex<VecDeque<u16>>>,
     sender: mpsc::UnboundedSender<ReceivedWebhook>,
 ) -> Result<Response<Full<Bytes>>, Infallible> {
     let signature =
@@ -115,7 +115,7 @@ async fn handle_delivery(
     let body = request.into_body().collect().await.expect("read body").to_bytes();
     let body = String::from_utf8(body.to_vec()).expect("UTF-8 body");
     let event = serde_json::from_str(&body).expect("JSON body");
-    let status = statuses.lock().expect("lock is not poisoned").pop_front().unwrap_or(200);
+    let status = response_statuses.lock().expect("lock is not poisoned").pop_front().unwrap_or(200);
     let _ = sender.send(ReceivedWebhook { body, signature, event });
     // Redirect to this same endpoint, so that a client that follows a 3xx causes another delivery.
     let response = Response::builder().status(status).header("location", "/hook");

@@ -32,7 +32,7 @@ async fn deliveries_are_signed() {
     let mut receiver = WebhookReceiver::new().await;
     let endpoint = subscribe(&client, &receiver.url, "*").await;
     let id = authorize_and_capture(&client, "pm_card_visa").await;
-    let deliveries = receiver.take(5).await;
+    let deliveries = receiver.take_sorted(5).await;
     let event_types: Vec<&str> = deliveries.iter().map(ReceivedWebhook::event_type).collect();
     assert_eq!(
         event_types,
@@ -54,7 +54,7 @@ async fn deliveries_are_signed() {
 }
 
 #[tokio::test]
-async fn failing_delivery_is_retried_then_abandoned() {
+async fn delivery_that_always_fails_is_abandoned_after_retries() {
     let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     let mut receiver = WebhookReceiver::new().await;
@@ -69,7 +69,7 @@ async fn failing_delivery_is_retried_then_abandoned() {
         fixture.advance_secs(60 * 60);
         hours += 1;
         assert!(hours < 1_000, "delivery was never abandoned");
-        attempt_count += u32::from(receiver.try_next().await.is_some());
+        attempt_count += u32::from(receiver.next_with_short_timeout().await.is_some());
     }
     assert!(attempt_count > 3, "{attempt_count} attempts in {hours} hours");
 }
@@ -92,7 +92,7 @@ async fn failed_delivery_is_retried_until_acknowledged() {
         assert!(poll_count < 5_000, "delivery was never acknowledged");
     }
     fixture.advance_secs(4 * 24 * 60 * 60);
-    assert!(receiver.is_empty(), "acknowledged delivery should not be retried");
+    assert!(receiver.poll_finds_no_delivery(), "acknowledged delivery should not be retried");
 }
 
 #[tokio::test]
@@ -104,7 +104,7 @@ async fn redirect_is_not_followed() {
     subscribe(&client, &receiver.url, "payment_intent.created").await;
     client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
     let first = receiver.next().await;
-    assert!(receiver.try_next().await.is_none(), "no retry is due until the clock advances");
+    assert!(receiver.next_with_short_timeout().await.is_none(), "no retry is due until the clock advances");
     assert_eq!(advance_until_delivery(&fixture, &mut receiver).await.event_id(), first.event_id());
 }
 
@@ -116,7 +116,7 @@ async fn advance_until_delivery(
 ) -> ReceivedWebhook {
     for _ in 0..500 {
         fixture.advance_secs(10);
-        if let Some(delivery) = receiver.try_next().await {
+        if let Some(delivery) = receiver.next_with_short_timeout().await {
             return delivery;
         }
     }
@@ -154,19 +154,19 @@ async fn old_and_new_secrets_both_sign_during_rotation() {
     let mut receiver = WebhookReceiver::new().await;
     let endpoint = subscribe(&client, &receiver.url, "payment_intent.created").await;
     let path = format!("/_simulator/webhook_endpoints/{}/roll", endpoint.str_at("/id"));
-    let rolled = client.post_ok(&path, &[("seconds", "3600")]).await;
+    let rotated_endpoint = client.post_ok(&path, &[("seconds", "3600")]).await;
     client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
     let during_overlap = receiver.next().await;
     assert!(
         is_signed_with(&during_overlap, endpoint.str_at("/secret"))
-            && is_signed_with(&during_overlap, rolled.str_at("/secret"))
+            && is_signed_with(&during_overlap, rotated_endpoint.str_at("/secret"))
     );
     fixture.advance_secs(3600);
     client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
     let after_overlap = receiver.next().await;
     assert!(
         !is_signed_with(&after_overlap, endpoint.str_at("/secret"))
-            && is_signed_with(&after_overlap, rolled.str_at("/secret"))
+            && is_signed_with(&after_overlap, rotated_endpoint.str_at("/secret"))
     );
 }
 
@@ -190,7 +190,7 @@ async fn faults_drop_duplicate_and_delay_deliveries() {
     let mut receiver = WebhookReceiver::new().await;
     subscribe(&client, &receiver.url, "*").await;
     authorize_and_capture(&client, "pm_card_visa").await;
-    let immediate = receiver.take(4).await;
+    let immediate = receiver.take_sorted(4).await;
     let event_types: Vec<&str> = immediate.iter().map(ReceivedWebhook::event_type).collect();
     let created = "payment_intent.created";
     assert_eq!(event_types, [created, created, created, "payment_intent.succeeded"]);

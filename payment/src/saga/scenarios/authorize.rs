@@ -17,7 +17,7 @@ fn provider_is_not_called_until_payment_start_is_recorded() {
     harness.resolve_start_permit(false);
     harness.advance_to_timer();
     harness.resolve_start_permit(true);
-    let started = ProviderResult::StartedWithWindow(engine::limits::PAYMENT_WINDOW);
+    let started = ProviderResult::StartedWithWindow(engine::limits::DEFAULT_PAYMENT_WINDOW);
     assert_eq!(harness.fail_report(), started);
     harness.advance_to_timer();
     assert_eq!(harness.take_results(), [started]);
@@ -152,7 +152,7 @@ fn decline_is_reported_unless_intent_was_cancelled() {
 }
 
 #[test]
-fn refused_confirm_fetches_intent() {
+fn intent_is_fetched_after_confirm_is_refused() {
     for (status, expected) in [
         ("requires_confirmation", ProviderResult::Rejected(decline_code("payment_intent_unexpected_state"))),
         ("requires_capture", ProviderResult::Authorized { capture_before: None }),
@@ -286,7 +286,7 @@ fn refusal_raises_alarm_unless_caused_by_buyer_input() {
 }
 
 #[test]
-fn attempt_is_rejected_when_idempotency_key_may_have_expired() {
+fn payment_is_rejected_when_idempotency_key_may_have_expired() {
     let mut harness =
         SagaCoreHarness::with_task(task_at_step(create_step()), UnixMillis(START_TIME.0 + 23 * 3_600_000));
     assert_eq!(harness.take_results(), [ProviderResult::Rejected(decline_code("try_too_old"))]);

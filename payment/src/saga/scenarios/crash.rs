@@ -18,7 +18,7 @@ const FAULTS: [Fault; 4] =
 /// A reservation, a fake provider and the leaders that run the saga. The last leader is the current one; the
 /// others have been deposed but do not know it yet.
 struct CrashScenario {
-    model: ReservationModel,
+    reservation_model: ReservationModel,
     provider: FakeProvider,
     leaders: Vec<(SagaCore, Vec<SagaAction>)>,
     now: UnixMillis,
@@ -26,9 +26,9 @@ struct CrashScenario {
 }
 
 impl CrashScenario {
-    fn new(model: ReservationModel) -> CrashScenario {
+    fn new(reservation_model: ReservationModel) -> CrashScenario {
         let mut scenario = CrashScenario {
-            model,
+            reservation_model,
             provider: FakeProvider::default(),
             leaders: Vec::new(),
             now: START_TIME,
@@ -42,7 +42,7 @@ impl CrashScenario {
     fn elect_leader(&mut self) {
         let seed = u64::try_from(self.trace.len()).expect("fits in u64");
         let mut core = SagaCore::new(RetryPolicy::default(), seed);
-        core.on_leader_elected(self.now, SHARD, self.model.task().into_iter().collect());
+        core.on_leader_elected(self.now, SHARD, self.reservation_model.task().into_iter().collect());
         self.leaders.push((core, Vec::new()));
         self.trace.push("elected".to_owned());
     }
@@ -60,7 +60,7 @@ impl CrashScenario {
         let (core, actions) = &mut self.leaders[leader_index];
         actions.extend(core.take_actions());
         if actions.is_empty() {
-            if let Some(wake_at) = core.wake_at(SHARD) {
+            if let Some(wake_at) = core.next_wake_time(SHARD) {
                 self.now = self.now.max(wake_at);
                 core.on_timer(self.now, SHARD);
             }
@@ -81,13 +81,14 @@ impl CrashScenario {
             }
             SagaAction::Report(op_id, report) => {
                 let is_lost = matches!(fault, Fault::RequestLost | Fault::FailedBeforeExecution);
-                let status = if is_lost { ReportStatus::Stale } else { self.model.apply(&report) };
+                let status =
+                    if is_lost { ReportStatus::Stale } else { self.reservation_model.apply(&report) };
                 self.trace.push(format!("{leader_index}: {:?}: {fault:?}, {status:?}", report.result));
                 let result = if fault == Fault::None { Ok(status) } else { Err(ReportError::Unknown) };
                 if delivers_result {
                     core.on_report_result(self.now, op_id, result);
                 }
-                self.sync_tasks();
+                self.send_task_to_leader();
             }
             SagaAction::Cancel(_) | SagaAction::Alarm(_) => {}
         }
@@ -95,20 +96,20 @@ impl CrashScenario {
 
     /// Sends the reservation's pending payment task to the current leader. Deposed leaders keep their stale
     /// task.
-    fn sync_tasks(&mut self) {
-        let task = self.model.task();
+    fn send_task_to_leader(&mut self) {
+        let task = self.reservation_model.task();
         let (core, _) = self.leaders.last_mut().expect("there is a leader");
         core.update_tasks(self.now, SHARD, saga_tasks(task.into_iter().collect()));
     }
 
     fn abandon_payment(&mut self) {
-        self.model.abandon_payment();
+        self.reservation_model.abandon_payment();
         self.trace.push("abandoned".to_owned());
-        self.sync_tasks();
+        self.send_task_to_leader();
     }
 
     fn is_finished(&self) -> bool {
-        self.model.step.is_none()
+        self.reservation_model.step.is_none()
     }
 
     /// Runs the current leader to completion without faults, then checks the provider's charges.
@@ -123,11 +124,17 @@ impl CrashScenario {
         for leader in 0..self.leaders.len() {
             (0..10).for_each(|_| self.run_next_action(leader, Fault::None, true));
         }
-        let expected_charges = usize::from(!self.model.is_abandoned);
+        let expected_charges = usize::from(!self.reservation_model.is_abandoned);
         let is_correct = self.is_finished()
             && (self.provider.unrefunded_charge_count(), self.provider.uncaptured_intent_count())
                 == (expected_charges, 0);
-        assert!(is_correct, "seed {seed}: {:?}, {:?}\n{}", self.model, self.provider, self.trace.join("\n"));
+        assert!(
+            is_correct,
+            "seed {seed}: {:?}, {:?}\n{}",
+            self.reservation_model,
+            self.provider,
+            self.trace.join("\n")
+        );
     }
 }
 
@@ -135,14 +142,14 @@ impl CrashScenario {
 fn next_leader_recovers_from_crash_at_any_step() {
     for crash_step in 0..12 {
         for delivers_result in [false, true] {
-            for deposed_survives in [false, true] {
+            for deposed_leader_survives in [false, true] {
                 let mut scenario = CrashScenario::new(ReservationModel::new());
                 for _ in 0..crash_step {
                     scenario.run_next_action(0, Fault::None, true);
                 }
                 scenario.run_next_action(0, Fault::None, delivers_result);
                 scenario.elect_leader();
-                if !deposed_survives {
+                if !deposed_leader_survives {
                     scenario.crash_deposed_leaders();
                 }
                 scenario.finish_and_verify(crash_step);
@@ -152,7 +159,7 @@ fn next_leader_recovers_from_crash_at_any_step() {
 }
 
 #[test]
-fn recovers_from_fault_at_any_step() {
+fn saga_recovers_from_fault_at_any_step() {
     for fault in FAULTS {
         for fault_step in 0..12 {
             let mut scenario = CrashScenario::new(ReservationModel::new());
@@ -164,7 +171,7 @@ fn recovers_from_fault_at_any_step() {
 }
 
 #[test]
-fn recovers_from_random_faults() {
+fn saga_recovers_from_random_faults() {
     for seed in 0..2_000 {
         let mut rng = JitterRng::new(seed);
         let mut random_below = |bound: usize| usize::try_from(rng.next_u64()).expect("64 bits") % bound;

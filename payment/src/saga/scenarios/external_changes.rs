@@ -70,11 +70,11 @@ fn sync_reports_all_pages_of_refunds_oldest_first_and_the_disputes() {
         Endpoint::ListRefunds,
         refund_page_outcome(&[dashboard_refund("re_3", "pending", 3)], true),
     );
-    let next_page = harness.respond_with_refunds(&[
+    let next_page_request = harness.respond_with_refunds(&[
         dashboard_refund("re_2", "canceled", 2),
         refund_json("re_1", "succeeded", 1),
     ]);
-    assert!(next_page.path_and_query().ends_with("starting_after=re_3"));
+    assert!(next_page_request.path_and_query().ends_with("starting_after=re_3"));
     let dispute = json!({"id": "du_1", "status": "needs_response", "reason": "fraudulent", "amount": 900, "created": 5, "evidence_details": {"due_by": 7}});
     harness.respond_to_call(Endpoint::ListDisputes, dispute_page_outcome(&[dispute]));
     let reports = harness.take_reports();
@@ -123,7 +123,7 @@ fn failed_read_restarts_the_sync() {
 }
 
 #[test]
-fn refused_refund_of_the_remainder_is_reduced_to_what_is_left() {
+fn refund_of_remaining_amount_is_reduced_after_a_dashboard_refund() {
     let failed = ProviderResult::RefundFailed(refund_id(), decline_code("amount_too_large"));
     for (step, refunded, expected) in [
         (remainder_refund_step(2_000), 500, ProviderResult::RefundReduced(refund_id(), 1_500)),
@@ -146,9 +146,9 @@ fn reduced_refund_has_its_own_idempotency_key() {
     let [original, reduced] =
         [2_000, 1_500].map(|amount| SagaCoreHarness::with_step(remainder_refund_step(amount)).expect_call());
     assert_ne!(original.idempotency_key(), reduced.idempotency_key());
-    let fixed = SagaCoreHarness::with_step(refund_step(None)).expect_call();
+    let fixed_amount_call = SagaCoreHarness::with_step(refund_step(None)).expect_call();
     assert_eq!(
-        fixed.idempotency_key(),
+        fixed_amount_call.idempotency_key(),
         Some(format!("eu:{}:refund:{}", reservation_id(), refund_id()).as_str())
     );
 }

@@ -68,64 +68,75 @@ impl FakeProvider {
     }
 
     fn execute(&mut self, call: &ProviderCall) -> CallOutcome {
-        let segments: Vec<_> = call.path_and_query().split(['/', '?']).map(str::to_owned).collect();
-        let index = segments.get(3).and_then(|id| id.strip_prefix("pi_")?.parse::<usize>().ok()).unwrap_or(0);
+        let path_segments: Vec<_> = call.path_and_query().split(['/', '?']).map(str::to_owned).collect();
+        let intent_index =
+            path_segments.get(3).and_then(|id| id.strip_prefix("pi_")?.parse::<usize>().ok()).unwrap_or(0);
         match call.endpoint {
             Endpoint::CreateIntent => {
                 self.intent_statuses.push("requires_confirmation");
                 self.intent_response(self.intent_statuses.len() - 1)
             }
-            Endpoint::GetIntent => self.intent_response(index),
+            Endpoint::GetIntent => self.intent_response(intent_index),
             Endpoint::ConfirmIntent => {
-                self.change_intent_status(index, &["requires_confirmation"], "requires_capture")
+                self.change_intent_status(intent_index, &["requires_confirmation"], "requires_capture")
             }
-            Endpoint::CaptureIntent => self.change_intent_status(index, &["requires_capture"], "succeeded"),
-            Endpoint::CancelIntent => {
-                self.change_intent_status(index, &["requires_confirmation", "requires_capture"], "canceled")
+            Endpoint::CaptureIntent => {
+                self.change_intent_status(intent_index, &["requires_capture"], "succeeded")
             }
+            Endpoint::CancelIntent => self.change_intent_status(
+                intent_index,
+                &["requires_confirmation", "requires_capture"],
+                "canceled",
+            ),
             Endpoint::CreateRefund => self.create_refund(call),
-            Endpoint::GetRefund => {
-                self.get_refund(segments[3].strip_prefix("re_").expect("an id").parse().expect("a number"))
-            }
+            Endpoint::GetRefund => self
+                .get_refund(path_segments[3].strip_prefix("re_").expect("an id").parse().expect("a number")),
             Endpoint::ListRefunds => self.list_refunds(),
             Endpoint::ListIntents | Endpoint::ListDisputes | Endpoint::ListEvents => unreachable!("not used"),
         }
     }
 
-    fn change_intent_status(&mut self, index: usize, from: &[&str], to: &'static str) -> CallOutcome {
-        if !from.contains(&self.intent_statuses[index]) {
+    fn change_intent_status(
+        &mut self,
+        intent_index: usize,
+        allowed_statuses: &[&str],
+        new_status: &'static str,
+    ) -> CallOutcome {
+        if !allowed_statuses.contains(&self.intent_statuses[intent_index]) {
             return refused_outcome("payment_intent_unexpected_state");
         }
-        self.intent_statuses[index] = to;
-        self.intent_response(index)
+        self.intent_statuses[intent_index] = new_status;
+        self.intent_response(intent_index)
     }
 
-    fn intent_response(&self, index: usize) -> CallOutcome {
-        let received = if self.intent_statuses[index] == "succeeded" { PRICE } else { 0 };
+    fn intent_response(&self, intent_index: usize) -> CallOutcome {
+        let received = if self.intent_statuses[intent_index] == "succeeded" { PRICE } else { 0 };
         intent_outcome_with_fields(
-            self.intent_statuses[index],
-            json!({"id": format!("pi_{index}"), "amount_received": received}),
+            self.intent_statuses[intent_index],
+            json!({"id": format!("pi_{intent_index}"), "amount_received": received}),
         )
     }
 
     fn create_refund(&mut self, call: &ProviderCall) -> CallOutcome {
         let body = call.body();
-        let index =
+        let intent_index =
             body.strip_prefix("payment_intent=pi_").and_then(|rest| rest.split('&').next()?.parse().ok());
-        let index = index.expect("a refund's intent");
-        let is_refunded = self.refunds.iter().any(|(intent, status)| *intent == index && *status != "failed");
-        if self.intent_statuses[index] != "succeeded" || is_refunded {
+        let intent_index = intent_index.expect("a refund's intent");
+        let is_refunded =
+            self.refunds.iter().any(|(intent, status)| *intent == intent_index && *status != "failed");
+        if self.intent_statuses[intent_index] != "succeeded" || is_refunded {
             return refused_outcome("charge_already_refunded");
         }
-        self.refunds.push((index, "pending"));
+        self.refunds.push((intent_index, "pending"));
         self.get_refund(self.refunds.len() - 1)
     }
 
     /// Returns a refund as it is now. A pending refund then gets its final status, which the next read sees.
-    fn get_refund(&mut self, index: usize) -> CallOutcome {
-        let value = self.refund_json(index);
-        if self.refunds[index].1 == "pending" {
-            self.refunds[index].1 = if index < self.failing_refund_count { "failed" } else { "succeeded" };
+    fn get_refund(&mut self, refund_index: usize) -> CallOutcome {
+        let value = self.refund_json(refund_index);
+        if self.refunds[refund_index].1 == "pending" {
+            self.refunds[refund_index].1 =
+                if refund_index < self.failing_refund_count { "failed" } else { "succeeded" };
         }
         CallOutcome::Success(ProviderObject::Refund(serde_json::from_value(value).expect("a refund")))
     }
@@ -136,8 +147,8 @@ impl FakeProvider {
         super::fixtures::refund_page_outcome(&newest_first, false)
     }
 
-    fn refund_json(&self, index: usize) -> Value {
-        json!({"id": format!("re_{index}"), "status": self.refunds[index].1, "amount": PRICE})
+    fn refund_json(&self, refund_index: usize) -> Value {
+        json!({"id": format!("re_{refund_index}"), "status": self.refunds[refund_index].1, "amount": PRICE})
     }
 
     pub(super) fn unrefunded_charge_count(&self) -> usize {

@@ -7,7 +7,7 @@ use engine::types::text::{
 use engine::{BuyerId, Money, OrderId, ProductId, RefundId, ReservationId, ShardId, UnixMillis};
 use serde_json::{Value, json};
 
-use crate::client::{CallOutcome, Decline, ErrorCode, ProviderObject, RefusedRequest, RetryReason};
+use crate::client::{CallOutcome, Decline, ErrorTypeAndCode, ProviderObject, RefusedRequest, RetryReason};
 
 pub(super) const SHARD: ShardId = ShardId(3);
 pub(super) const START_TIME: UnixMillis = UnixMillis(1_763_856_000_000);
@@ -95,7 +95,7 @@ pub(super) fn cancel_step() -> PaymentTaskStep {
     PaymentTaskStep::Cancel { intent: intent_id("pi_1") }
 }
 
-pub(super) fn compensate_step(provider_refund: Option<&str>) -> PaymentTaskStep {
+pub(super) fn compensating_refund_step(provider_refund: Option<&str>) -> PaymentTaskStep {
     PaymentTaskStep::Compensate {
         intent: intent_id("pi_1"),
         provider_refund: provider_refund.map(provider_refund_id),
@@ -112,7 +112,7 @@ pub(super) fn refund_step(provider_refund: Option<&str>) -> PaymentTaskStep {
     }
 }
 
-pub(super) fn recheck_step(refund: Option<RefundId>) -> PaymentTaskStep {
+pub(super) fn refund_recheck_step(refund: Option<RefundId>) -> PaymentTaskStep {
     PaymentTaskStep::Recheck { provider_refund: provider_refund_id("re_1"), refund }
 }
 
@@ -160,7 +160,7 @@ pub(super) fn refund_page_outcome(refunds: &[Value], has_more: bool) -> CallOutc
     CallOutcome::Success(ProviderObject::Refunds(serde_json::from_value(page).expect("a page")))
 }
 
-pub(super) fn compensation_created(id: &str) -> ProviderResult {
+pub(super) fn compensating_refund_created_result(id: &str) -> ProviderResult {
     ProviderResult::CompensationCreated(provider_refund_id(id))
 }
 
@@ -173,6 +173,7 @@ pub(super) fn declined_outcome(decline_code: &str) -> CallOutcome {
 }
 
 pub(super) fn refused_outcome(error_code: &str) -> CallOutcome {
-    let error = ErrorCode { kind: "invalid_request_error".to_owned(), code: Some(error_code.to_owned()) };
+    let error =
+        ErrorTypeAndCode { kind: "invalid_request_error".to_owned(), code: Some(error_code.to_owned()) };
     CallOutcome::Refused(RefusedRequest { status: 400, error, param: None, message: None, request_id: None })
 }

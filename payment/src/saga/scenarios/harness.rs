@@ -97,10 +97,10 @@ impl SagaCoreHarness {
         self.respond_to_call(Endpoint::ListRefunds, refund_page_outcome(refunds, false))
     }
 
-    /// Simulates the arrival of webhook event `number`: replaces the shard's tasks with one task at `step`
+    /// Simulates the arrival of webhook event `event_number`: replaces the shard's tasks with one task at `step`
     /// that has not handled this event yet.
-    pub(super) fn deliver_webhook_event(&mut self, step: PaymentTaskStep, number: u64) {
-        self.set_tasks(vec![PaymentTask { pending_event: Some(number), ..task_at_step(step) }]);
+    pub(super) fn deliver_webhook_event(&mut self, step: PaymentTaskStep, event_number: u64) {
+        self.set_tasks(vec![PaymentTask { pending_event: Some(event_number), ..task_at_step(step) }]);
     }
 
     /// Accepts the reports in which the saga tells the shard the results of its calls to the payment
@@ -143,7 +143,7 @@ impl SagaCoreHarness {
     /// Advances the clock to the next timer and returns the elapsed time.
     pub(super) fn advance_to_timer(&mut self) -> DurationMillis {
         assert!(self.next_action().is_none(), "no action is pending before the timer");
-        let wake_at = self.core.wake_at(SHARD).expect("a timer is set");
+        let wake_at = self.core.next_wake_time(SHARD).expect("a timer is set");
         let elapsed = wake_at.since(self.now);
         self.now = wake_at;
         self.core.on_timer(self.now, SHARD);

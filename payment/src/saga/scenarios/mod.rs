@@ -2,6 +2,7 @@
 //! the payment provider, and that no crash or fault loses or duplicates a payment.
 
 mod authorize;
+mod call_scheduling;
 mod crash;
 mod external_changes;
 mod fake_provider;
@@ -9,7 +10,6 @@ mod fixtures;
 mod harness;
 mod partial_refund;
 mod payment_options;
-mod recheck;
+mod refund_recheck;
 mod reservation_model;
-mod scheduling;
 mod settlement;

@@ -18,14 +18,14 @@ fn capture_failed(reason: &str) -> ProviderResult {
 
 #[test]
 fn capture_statuses_map_to_results() {
-    for (status, extra, expected) in [
+    for (status, extra_fields, expected) in [
         ("succeeded", json!({}), ProviderResult::Captured),
         ("canceled", json!({}), capture_failed("canceled")),
         ("canceled", json!({"cancellation_reason": "expired"}), capture_failed("expired")),
         ("requires_payment_method", json!({}), capture_failed("hold_lost")),
     ] {
         let mut harness = SagaCoreHarness::with_step(capture_step());
-        harness.respond_to_call(Endpoint::CaptureIntent, intent_outcome_with_fields(status, extra));
+        harness.respond_to_call(Endpoint::CaptureIntent, intent_outcome_with_fields(status, extra_fields));
         assert_eq!(harness.take_results(), [expected], "{status}");
     }
 }
@@ -128,7 +128,7 @@ fn missing_intent_raises_alarm_and_yields_no_result() {
 }
 
 #[test]
-fn saga_reads_provider_state_before_each_write_after_23_hours() {
+fn day_old_task_reads_provider_state_before_each_write() {
     let mut harness =
         SagaCoreHarness::with_task(task_at_step(capture_step()), UnixMillis(START_TIME.0 + DAY_MS));
     harness.respond_to_call(Endpoint::GetIntent, intent_outcome("requires_capture"));
@@ -151,18 +151,18 @@ fn saga_reads_provider_state_before_each_write_after_23_hours() {
 
 #[test]
 fn compensation_is_created_once_and_polled_until_final() {
-    let mut harness = SagaCoreHarness::with_step(compensate_step(None));
+    let mut harness = SagaCoreHarness::with_step(compensating_refund_step(None));
     harness.respond_with_refunds(&[]);
     let call = harness.respond_to_call(Endpoint::CreateRefund, full_refund_outcome("re_1", "pending"));
     assert_eq!(call.idempotency_key(), Some(format!("eu:{}:compensate:1", reservation_id()).as_str()));
     assert!(!call.body().contains("amount"), "the remaining amount is refunded: {}", call.body());
-    assert_eq!(harness.take_results(), [compensation_created("re_1")]);
+    assert_eq!(harness.take_results(), [compensating_refund_created_result("re_1")]);
     for (status, expected) in [
         ("succeeded", ProviderResult::Compensated),
         ("failed", ProviderResult::CompensationFailed(decline_code("expired_or_canceled_card"))),
         ("canceled", ProviderResult::CompensationFailed(decline_code("refund_failed"))),
     ] {
-        let mut harness = SagaCoreHarness::with_step(compensate_step(Some("re_1")));
+        let mut harness = SagaCoreHarness::with_step(compensating_refund_step(Some("re_1")));
         harness.respond_to_call(Endpoint::GetRefund, full_refund_outcome("re_1", "pending"));
         assert!(harness.is_idle());
         harness.advance_to_timer();
@@ -173,13 +173,16 @@ fn compensation_is_created_once_and_polled_until_final() {
 
 #[test]
 fn failed_compensation_is_retried_with_new_key() {
-    let mut harness = SagaCoreHarness::with_step(compensate_step(None));
+    let mut harness = SagaCoreHarness::with_step(compensating_refund_step(None));
     harness.respond_with_refunds(&[refund_json("re_1", "failed", PRICE)]);
     assert!(harness.is_idle());
     harness.advance_to_timer();
     let call = harness.respond_to_call(Endpoint::CreateRefund, full_refund_outcome("re_2", "succeeded"));
     assert_eq!(call.idempotency_key(), Some(format!("eu:{}:compensate-1:1", reservation_id()).as_str()));
-    assert_eq!(harness.take_results(), [compensation_created("re_2"), ProviderResult::Compensated]);
+    assert_eq!(
+        harness.take_results(),
+        [compensating_refund_created_result("re_2"), ProviderResult::Compensated]
+    );
 }
 
 #[test]
@@ -187,30 +190,33 @@ fn refunded_charge_is_not_refunded_again() {
     for (refunds, expected) in [
         (
             vec![refund_json("re_1", "succeeded", PRICE)],
-            vec![compensation_created("re_1"), ProviderResult::Compensated],
+            vec![compensating_refund_created_result("re_1"), ProviderResult::Compensated],
         ),
         (
             vec![refund_json("re_2", "succeeded", 900), refund_json("re_1", "pending", PRICE - 900)],
-            vec![compensation_created("re_1")],
+            vec![compensating_refund_created_result("re_1")],
         ),
     ] {
-        let mut harness = SagaCoreHarness::with_step(compensate_step(None));
+        let mut harness = SagaCoreHarness::with_step(compensating_refund_step(None));
         harness.respond_with_refunds(&refunds);
         harness.respond_to_call(Endpoint::GetIntent, captured_intent_outcome(PRICE));
         assert_eq!(harness.take_results(), expected);
     }
-    let mut harness = SagaCoreHarness::with_step(compensate_step(None));
+    let mut harness = SagaCoreHarness::with_step(compensating_refund_step(None));
     harness.respond_with_refunds(&[]);
     harness.respond_to_call(Endpoint::CreateRefund, refused_outcome("charge_already_refunded"));
     harness.advance_to_timer();
     harness.respond_with_refunds(&[refund_json("re_9", "succeeded", PRICE)]);
     harness.respond_to_call(Endpoint::GetIntent, captured_intent_outcome(PRICE));
-    assert_eq!(harness.take_results(), [compensation_created("re_9"), ProviderResult::Compensated]);
+    assert_eq!(
+        harness.take_results(),
+        [compensating_refund_created_result("re_9"), ProviderResult::Compensated]
+    );
 }
 
 #[test]
 fn all_refund_pages_are_read() {
-    let mut harness = SagaCoreHarness::with_step(compensate_step(None));
+    let mut harness = SagaCoreHarness::with_step(compensating_refund_step(None));
     harness.respond_to_call(
         Endpoint::ListRefunds,
         refund_page_outcome(&[refund_json("re_2", "failed", PRICE)], true),
@@ -222,7 +228,10 @@ fn all_refund_pages_are_read() {
         second_call.path_and_query()
     );
     harness.respond_to_call(Endpoint::GetIntent, captured_intent_outcome(PRICE));
-    assert_eq!(harness.take_results(), [compensation_created("re_1"), ProviderResult::Compensated]);
+    assert_eq!(
+        harness.take_results(),
+        [compensating_refund_created_result("re_1"), ProviderResult::Compensated]
+    );
 }
 
 #[test]

@@ -35,30 +35,30 @@ impl SimDisk {
 
     fn reboot(&self, mut state: MutexGuard<'_, DiskState>) {
         state.boot_count += 1;
-        state.locks.clear();
-        state.faults.power_on();
+        state.locked_paths.clear();
+        state.faults_and_counters.power_on();
         state.handle_counts.clear();
-        state.drop_orphans();
+        state.drop_orphan_inodes();
         drop(state);
         self.shared.syncs_resumed.notify_all();
     }
 
-    /// Cuts the power after `operations` more mutating operations (create, write, sync, rename, remove).
+    /// Cuts the power after `operation_count` more mutating operations (create, write, sync, rename, remove).
     /// Every call then fails until [`SimDisk::crash`] or [`SimDisk::kill`].
-    pub fn cut_power_after(&self, operations: u64) {
-        self.shared.state().faults.operations_until_power_cut = Some(operations);
+    pub fn cut_power_after(&self, operation_count: u64) {
+        self.shared.state().faults_and_counters.operations_until_power_cut = Some(operation_count);
     }
 
     pub fn is_powered_off(&self) -> bool {
-        self.shared.state().faults.is_powered_off()
+        self.shared.state().faults_and_counters.is_powered_off()
     }
 
-    /// Fails one sync after `syncs` more have succeeded.
+    /// Fails one sync after `sync_count` more have succeeded.
     ///
     /// As on Linux, the affected pages are then marked clean: reads still return them, but a later sync does
     /// not write them.
-    pub fn fail_sync_after(&self, syncs: u64) {
-        self.shared.state().faults.syncs_until_failure = Some(syncs);
+    pub fn fail_sync_after(&self, sync_count: u64) {
+        self.shared.state().faults_and_counters.syncs_until_failure = Some(sync_count);
     }
 
     /// Fails the next sync of the file at `path`, with the same effects as [`SimDisk::fail_sync_after`].
@@ -68,42 +68,42 @@ impl SimDisk {
     pub fn fail_next_sync_of(&self, path: &Path) {
         let mut state = self.shared.state();
         let id = *state.dir_entries.get(path).expect("file must exist");
-        state.faults.failing_inode = Some(id);
+        state.faults_and_counters.failing_inode = Some(id);
     }
 
     /// Blocks every sync until [`SimDisk::resume_syncs`] is called.
     pub fn stall_syncs(&self) {
-        self.shared.state().faults.is_sync_stalled = true;
+        self.shared.state().faults_and_counters.is_sync_stalled = true;
     }
 
     pub fn resume_syncs(&self) {
-        self.shared.state().faults.is_sync_stalled = false;
+        self.shared.state().faults_and_counters.is_sync_stalled = false;
         self.shared.syncs_resumed.notify_all();
     }
 
     /// Limits the total size of all files, or removes the limit if `bytes` is `None`. A write that would
     /// exceed it fails with `StorageFull`.
     pub fn set_capacity(&self, bytes: Option<usize>) {
-        self.shared.state().faults.capacity_bytes = bytes;
+        self.shared.state().faults_and_counters.capacity_bytes = bytes;
     }
 
     pub fn write_count(&self) -> u64 {
-        self.shared.state().faults.write_count
+        self.shared.state().faults_and_counters.write_count
     }
 
     /// Returns the number of writes rejected because of [`SimDisk::set_capacity`].
-    pub fn refused_writes(&self) -> u64 {
-        self.shared.state().faults.refused_write_count
+    pub fn refused_write_count(&self) -> u64 {
+        self.shared.state().faults_and_counters.refused_write_count
     }
 
     /// Returns the number of syncs that failed because of [`SimDisk::fail_sync_after`].
-    pub fn failed_syncs(&self) -> u64 {
-        self.shared.state().faults.failed_sync_count
+    pub fn failed_sync_count(&self) -> u64 {
+        self.shared.state().faults_and_counters.failed_sync_count
     }
 
     /// Returns the number of file and directory syncs so far.
     pub fn sync_count(&self) -> u64 {
-        self.shared.state().faults.sync_count
+        self.shared.state().faults_and_counters.sync_count
     }
 
     /// Durably flips one bit (0 to 7) of the byte at `offset`. Does nothing if `offset` is past the end of
@@ -134,7 +134,7 @@ impl SimDisk {
     }
 
     /// Returns the sorted paths of all visible files.
-    pub fn files(&self) -> Vec<PathBuf> {
+    pub fn file_paths(&self) -> Vec<PathBuf> {
         self.shared.state().dir_entries.keys().cloned().collect()
     }
 

@@ -90,9 +90,9 @@ impl Inode {
     }
 
     fn keep_some_sectors(&mut self, write: &UnsyncedWrite, rng: &mut SplitMix64) {
-        for (number, sector) in write.bytes.chunks(SECTOR_BYTES).enumerate() {
+        for (sector_index, sector) in write.bytes.chunks(SECTOR_BYTES).enumerate() {
             if rng.next_bool() {
-                copy_into(&mut self.durable_bytes, write.offset + number * SECTOR_BYTES, sector);
+                copy_into(&mut self.durable_bytes, write.offset + sector_index * SECTOR_BYTES, sector);
             }
         }
     }

@@ -36,10 +36,10 @@ impl SharedDiskState {
     }
 
     /// Locks the state, blocking while syncs are stalled by [`SimDisk::stall_syncs`].
-    fn state_for_sync(&self) -> MutexGuard<'_, DiskState> {
+    fn lock_state_for_sync(&self) -> MutexGuard<'_, DiskState> {
         let state = self.state();
         self.syncs_resumed
-            .wait_while(state, |state| state.faults.is_sync_stalled)
+            .wait_while(state, |state| state.faults_and_counters.is_sync_stalled)
             .unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -99,14 +99,14 @@ impl Disk for SimDisk {
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        let mut state = self.shared.state_for_sync();
+        let mut state = self.shared.lock_state_for_sync();
         state.check_alive(self.boot_count)?;
         state.sync_dir(dir)
     }
 
     fn lock(&self, path: &Path) -> io::Result<Box<dyn FileLockGuard>> {
         let mut state = self.state()?;
-        if !state.locks.insert(path.to_owned()) {
+        if !state.locked_paths.insert(path.to_owned()) {
             return Err(io::ErrorKind::WouldBlock.into());
         }
         Ok(Box::new(SimLock {
@@ -140,7 +140,7 @@ impl File for SimFile {
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.shared.state_for_sync().sync(self.inode, self.boot_count)
+        self.shared.lock_state_for_sync().sync(self.inode, self.boot_count)
     }
 
     fn drop_cache(&self) -> io::Result<()> {
@@ -164,7 +164,7 @@ impl Drop for SimLock {
     fn drop(&mut self) {
         let mut state = self.shared.state();
         if state.boot_count == self.boot_count {
-            state.locks.remove(&self.path);
+            state.locked_paths.remove(&self.path);
         }
     }
 }

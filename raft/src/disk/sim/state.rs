@@ -19,9 +19,9 @@ pub(super) struct DiskState {
     pub(super) unsynced_changes: Vec<DirChange>,
     pub(super) inodes: BTreeMap<InodeId, Inode>,
     pub(super) handle_counts: BTreeMap<InodeId, u32>,
-    next_inode: InodeId,
-    pub(super) locks: BTreeSet<PathBuf>,
-    pub(super) faults: FaultsAndCounters,
+    next_inode_id: InodeId,
+    pub(super) locked_paths: BTreeSet<PathBuf>,
+    pub(super) faults_and_counters: FaultsAndCounters,
 }
 
 /// An atomic directory change. A rename removes one entry and adds another.
@@ -34,40 +34,40 @@ pub(super) struct DirChange {
 impl DiskState {
     /// Fails if the power is off. Given the caller's `boot` number, also fails if the process has since
     /// crashed or been killed.
-    pub(super) fn check_alive(&self, boot: Option<u64>) -> io::Result<()> {
-        if self.faults.is_powered_off() {
+    pub(super) fn check_alive(&self, boot_number: Option<u64>) -> io::Result<()> {
+        if self.faults_and_counters.is_powered_off() {
             return Err(io::Error::other("simulated power failure"));
         }
-        if boot.is_some_and(|boot| boot != self.boot_count) {
+        if boot_number.is_some_and(|boot| boot != self.boot_count) {
             return Err(io::Error::other("simulated process has terminated"));
         }
         Ok(())
     }
 
-    pub(super) fn inode(&self, id: InodeId, boot: u64) -> io::Result<&Inode> {
-        self.check_alive(Some(boot))?;
+    pub(super) fn inode(&self, id: InodeId, boot_number: u64) -> io::Result<&Inode> {
+        self.check_alive(Some(boot_number))?;
         Ok(&self.inodes[&id])
     }
 
     pub(super) fn create_dir(&mut self, dir: &Path) -> io::Result<()> {
-        self.faults.count_operation()?;
+        self.faults_and_counters.count_operation()?;
         self.dirs.extend(dir.ancestors().map(Path::to_owned));
         Ok(())
     }
 
     pub(super) fn create(&mut self, path: &Path) -> io::Result<InodeId> {
-        self.faults.count_operation()?;
+        self.faults_and_counters.count_operation()?;
         let dir = dir_of(path);
         if !self.dirs.contains(&dir) {
             return Err(io::ErrorKind::NotFound.into());
         }
-        let id = self.next_inode;
-        self.next_inode += 1;
+        let id = self.next_inode_id;
+        self.next_inode_id += 1;
         self.inodes.insert(id, Inode::default());
         self.add_handle(id);
         self.dir_entries.insert(path.to_owned(), id);
         self.unsynced_changes.push(DirChange { dir, removed: None, added: Some((path.to_owned(), id)) });
-        self.drop_orphans();
+        self.drop_orphan_inodes();
         Ok(id)
     }
 
@@ -79,20 +79,20 @@ impl DiskState {
         *self.handle_counts.entry(id).or_default() += 1;
     }
 
-    pub(super) fn close(&mut self, id: InodeId, boot: u64) {
-        if boot == self.boot_count
+    pub(super) fn close(&mut self, id: InodeId, boot_number: u64) {
+        if boot_number == self.boot_count
             && let Some(count) = self.handle_counts.get_mut(&id)
         {
             *count -= 1;
             if *count == 0 {
                 self.handle_counts.remove(&id);
-                self.drop_orphans();
+                self.drop_orphan_inodes();
             }
         }
     }
 
     pub(super) fn rename(&mut self, from: &Path, to: &Path) -> io::Result<()> {
-        self.faults.count_operation()?;
+        self.faults_and_counters.count_operation()?;
         let id = self.dir_entries.remove(from).ok_or(io::ErrorKind::NotFound)?;
         self.dir_entries.insert(to.to_owned(), id);
         let (removed, added) = (Some(from.to_owned()), Some((to.to_owned(), id)));
@@ -101,7 +101,7 @@ impl DiskState {
     }
 
     pub(super) fn remove(&mut self, path: &Path) -> io::Result<()> {
-        self.faults.count_operation()?;
+        self.faults_and_counters.count_operation()?;
         self.dir_entries.remove(path).ok_or(io::ErrorKind::NotFound)?;
         self.unsynced_changes.push(DirChange {
             dir: dir_of(path),
@@ -120,32 +120,39 @@ impl DiskState {
     }
 
     pub(super) fn sync_dir(&mut self, dir: &Path) -> io::Result<()> {
-        self.faults.count_operation()?;
-        self.faults.count_sync()?;
+        self.faults_and_counters.count_operation()?;
+        self.faults_and_counters.count_sync()?;
         for change in self.unsynced_changes.extract_if(.., |change| change.dir == dir) {
             change.apply(&mut self.durable_dir_entries);
         }
-        self.drop_orphans();
+        self.drop_orphan_inodes();
         Ok(())
     }
 
-    pub(super) fn write(&mut self, id: InodeId, boot: u64, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        self.inode(id, boot)?;
+    pub(super) fn write(
+        &mut self,
+        id: InodeId,
+        boot_number: u64,
+        offset: u64,
+        bytes: &[u8],
+    ) -> io::Result<()> {
+        self.inode(id, boot_number)?;
         let offset = usize::try_from(offset).map_err(|_| io::ErrorKind::InvalidInput)?;
-        let power_result = self.faults.count_operation();
+        let power_result = self.faults_and_counters.count_operation();
         self.check_capacity(id, offset + bytes.len())?;
-        self.faults.write_count += 1;
+        self.faults_and_counters.write_count += 1;
         // A write interrupted by a power failure may still reach the device.
         self.inodes.get_mut(&id).expect("inode was looked up above").write(offset, bytes);
         power_result
     }
 
-    pub(super) fn sync(&mut self, id: InodeId, boot: u64) -> io::Result<()> {
-        self.inode(id, boot)?;
-        self.faults.count_operation()?;
+    pub(super) fn sync(&mut self, id: InodeId, boot_number: u64) -> io::Result<()> {
+        self.inode(id, boot_number)?;
+        self.faults_and_counters.count_operation()?;
         let inode = self.inodes.get_mut(&id).expect("inode was looked up above");
-        let injected_failure = self.faults.failing_inode.take_if(|failing| *failing == id);
-        if let Err(error) = injected_failure.map_or_else(|| self.faults.count_sync(), |_| Err(device_error()))
+        let injected_failure = self.faults_and_counters.failing_inode.take_if(|failing| *failing == id);
+        if let Err(error) =
+            injected_failure.map_or_else(|| self.faults_and_counters.count_sync(), |_| Err(device_error()))
         {
             inode.discard_unsynced();
             return Err(error);
@@ -154,22 +161,24 @@ impl DiskState {
         Ok(())
     }
 
-    pub(super) fn drop_cache(&mut self, id: InodeId, boot: u64) -> io::Result<()> {
-        self.inode(id, boot)?;
+    pub(super) fn drop_cache(&mut self, id: InodeId, boot_number: u64) -> io::Result<()> {
+        self.inode(id, boot_number)?;
         self.inodes.get_mut(&id).expect("inode was looked up above").drop_cache();
         Ok(())
     }
 
     fn check_capacity(&mut self, id: InodeId, write_end: usize) -> io::Result<()> {
-        let other_lens = self
+        let other_file_lens = self
             .inodes
             .iter()
             .filter(|(other_id, _)| **other_id != id)
             .map(|(_, inode)| inode.visible_bytes.len());
         let current_len = self.inodes[&id].visible_bytes.len();
-        match self.faults.capacity_bytes {
-            Some(capacity) if write_end > current_len && other_lens.sum::<usize>() + write_end > capacity => {
-                self.faults.refused_write_count += 1;
+        match self.faults_and_counters.capacity_bytes {
+            Some(capacity)
+                if write_end > current_len && other_file_lens.sum::<usize>() + write_end > capacity =>
+            {
+                self.faults_and_counters.refused_write_count += 1;
                 Err(io::ErrorKind::StorageFull.into())
             }
             _ => Ok(()),
@@ -177,7 +186,7 @@ impl DiskState {
     }
 
     /// Frees inodes that have no open handle and no visible, durable or unsynced directory entry.
-    pub(super) fn drop_orphans(&mut self) {
+    pub(super) fn drop_orphan_inodes(&mut self) {
         let DiskState { inodes, dir_entries, durable_dir_entries, unsynced_changes, handle_counts, .. } =
             self;
         let mut reachable: BTreeSet<InodeId> =

@@ -30,7 +30,7 @@ pub(super) struct IncomingAppend {
 
 #[derive(Debug)]
 pub(super) struct AppendQueue {
-    appends: mpsc::Sender<IncomingAppend>,
+    sender: mpsc::Sender<IncomingAppend>,
 }
 
 impl AppendQueue {
@@ -39,14 +39,14 @@ impl AppendQueue {
         handler: Arc<H>,
         shard: u16,
     ) -> (Self, impl Future<Output = ()> + Send) {
-        let (appends, queued) = mpsc::channel(QUEUED_APPENDS_MAX);
-        (Self { appends }, serve_appends(handler, shard, queued))
+        let (sender, queued) = mpsc::channel(QUEUED_APPENDS_MAX);
+        (Self { sender }, serve_appends(handler, shard, queued))
     }
 
     /// Queues an append or refuses it. Never waits, so that the task that reads the connection is not
     /// blocked.
     pub(super) fn push(&self, incoming: IncomingAppend) {
-        match self.appends.try_send(incoming) {
+        match self.sender.try_send(incoming) {
             Ok(()) => {}
             Err(mpsc::error::TrySendError::Full(incoming)) => incoming.responder.refuse_now(&Refusal::Busy),
             Err(mpsc::error::TrySendError::Closed(incoming)) => {
@@ -76,9 +76,9 @@ async fn serve_appends<H: PeerRequestHandler>(
             continue;
         };
         let stream_id = incoming.stream_id;
-        let (input, appends) = mpsc::channel(QUEUED_APPENDS_MAX);
+        let (raft_input, appends) = mpsc::channel(QUEUED_APPENDS_MAX);
         let results = raft.stream_append(receiver_stream(appends));
-        let mut pipeline = AppendPipeline { stream_id, input, in_flight: VecDeque::new() };
+        let mut pipeline = AppendPipeline { stream_id, raft_input, in_flight: VecDeque::new() };
         pipeline.submit(incoming);
         match pipeline.run(pin!(results), &mut queued).await {
             PipelineExit::Failed => {
@@ -94,7 +94,7 @@ async fn serve_appends<H: PeerRequestHandler>(
 /// Connects one replication stream to openraft's append stream.
 struct AppendPipeline {
     stream_id: u64,
-    input: mpsc::Sender<AppendEntriesRequest<RaftTypes>>,
+    raft_input: mpsc::Sender<AppendEntriesRequest<RaftTypes>>,
     /// Responders of the appends submitted to openraft, oldest first.
     in_flight: VecDeque<Responder>,
 }
@@ -109,11 +109,11 @@ enum PipelineExit {
 }
 
 impl AppendPipeline {
-    /// Submits an append to openraft. The `input` channel is never full, because at most `QUEUED_APPENDS_MAX`
+    /// Submits an append to openraft. The `raft_input` channel is never full, because at most `QUEUED_APPENDS_MAX`
     /// appends are in flight.
     fn submit(&mut self, incoming: IncomingAppend) {
         let IncomingAppend { append, responder, .. } = incoming;
-        match self.input.try_send(append) {
+        match self.raft_input.try_send(append) {
             Ok(()) => self.in_flight.push_back(responder),
             Err(_) => responder.refuse_now(&Refusal::Abandoned),
         }

@@ -56,7 +56,7 @@ pub trait PeerRequestHandler: Send + Sync + 'static {
     }
 
     /// Creates the sink for an incoming snapshot of `shard`. An aborted transfer drops the sink.
-    fn receive_snapshot(
+    fn create_snapshot_sink(
         &self,
         shard: u16,
         meta: &SnapshotMeta,

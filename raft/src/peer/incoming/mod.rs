@@ -11,4 +11,4 @@ mod session;
 
 pub use handler::{IncomingCall, PeerRequestHandler};
 pub use responder::CallResponder;
-pub use server::Server;
+pub use server::PeerServer;

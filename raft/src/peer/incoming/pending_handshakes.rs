@@ -11,7 +11,7 @@ use crate::blocking::lock;
 #[derive(Debug)]
 pub(super) struct PendingHandshakes {
     per_source_max: usize,
-    counts: Arc<SourceCounts>,
+    counts_by_source: Arc<SourceCounts>,
 }
 
 type SourceCounts = Mutex<HashMap<IpAddr, usize>>;
@@ -20,30 +20,30 @@ type SourceCounts = Mutex<HashMap<IpAddr, usize>>;
 #[derive(Debug)]
 pub(super) struct HandshakePermit {
     source: IpAddr,
-    counts: Arc<SourceCounts>,
+    counts_by_source: Arc<SourceCounts>,
 }
 
 impl PendingHandshakes {
     pub(super) fn new(per_source_max: usize) -> Self {
-        Self { per_source_max, counts: Arc::default() }
+        Self { per_source_max, counts_by_source: Arc::default() }
     }
 
     /// Returns `None` if the source is at its limit.
     pub(super) fn try_acquire(&self, address: IpAddr) -> Option<HandshakePermit> {
         let source = source_key(address);
-        let mut counts = lock(&self.counts);
+        let mut counts = lock(&self.counts_by_source);
         let count = counts.entry(source).or_default();
         if *count >= self.per_source_max {
             return None;
         }
         *count += 1;
-        Some(HandshakePermit { source, counts: Arc::clone(&self.counts) })
+        Some(HandshakePermit { source, counts_by_source: Arc::clone(&self.counts_by_source) })
     }
 }
 
 impl Drop for HandshakePermit {
     fn drop(&mut self) {
-        let mut counts = lock(&self.counts);
+        let mut counts = lock(&self.counts_by_source);
         let remaining = counts.get(&self.source).map_or(0, |count| count.saturating_sub(1));
         if remaining == 0 {
             counts.remove(&self.source);
@@ -78,6 +78,6 @@ mod tests {
         drop(first);
         assert!(acquire("10.0.0.1").is_some());
         drop((second, others));
-        assert!(lock(&pending.counts).is_empty());
+        assert!(lock(&pending.counts_by_source).is_empty());
     }
 }

@@ -61,9 +61,9 @@ impl IncomingSnapshot {
         responder: Responder,
         limits: SnapshotTransferLimits,
     ) -> (Self, impl Future<Output = ()> + Send) {
-        let (messages, queued) = mpsc::channel(QUEUED_MESSAGES_MAX);
+        let (messages, message_receiver) = mpsc::channel(QUEUED_MESSAGES_MAX);
         let shard = info.shard;
-        (Self { shard, messages }, receive_and_install(handler, info, responder, queued, limits))
+        (Self { shard, messages }, receive_and_install(handler, info, responder, message_receiver, limits))
     }
 
     /// Returns whether the transfer still accepts messages.
@@ -93,7 +93,7 @@ async fn receive_and_install<H: PeerRequestHandler>(
         handler.on_unknown_shard(info.shard, true);
         return responder.refuse(&Refusal::UnknownShard).await;
     };
-    let mut sink = match handler.receive_snapshot(info.shard, &info.meta).await {
+    let mut sink = match handler.create_snapshot_sink(info.shard, &info.meta).await {
         Ok(sink) => sink,
         Err(error) => return responder.refuse(&Refusal::failed(error)).await,
     };

@@ -45,7 +45,7 @@ pub(super) async fn handle_raft_request<M: RaftStateMachine<RaftTypes>>(
             }
             RaftRequest::TransferLeader(request) => {
                 let response = raft.handle_transfer_leader(request.into()).await.map_err(Refusal::failed)?;
-                codec::encode(&wire::TransferResponse::from(response))
+                codec::encode(&wire::TransferLeaderReply::from(response))
             }
         };
         Ok(Bytes::from(body))
@@ -72,10 +72,10 @@ async fn handle_heartbeat<M: RaftStateMachine<RaftTypes>>(
 
 pub(super) async fn handle_call<H: PeerRequestHandler>(
     handler: Arc<H>,
-    incoming: IncomingCall,
+    call: IncomingCall,
     responder: CallResponder,
 ) {
-    let IncomingCall { from, shard, kind, body, time_left } = incoming;
+    let IncomingCall { from, shard, kind, body, time_left } = call;
     let result = timeout(time_left, handler.call(from, shard, kind, body)).await;
     responder.send(result.unwrap_or(Err(Refusal::Expired))).await;
 }

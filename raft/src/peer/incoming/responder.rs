@@ -6,10 +6,10 @@ use bincode::Encode;
 use bytes::Bytes;
 use smallvec::smallvec;
 
-use crate::peer::counters::increment;
 use crate::peer::stream::{
     BudgetPermit, FrameBody, FrameHeader, FrameKind, OutgoingFrame, Priority, SendQueue,
 };
+use crate::peer::traffic_counters::increment;
 use crate::peer::{Refusal, TrafficCounters, wire};
 
 /// State shared by all responders of a connection.
@@ -107,12 +107,12 @@ impl Drop for Responder {
 #[derive(Debug)]
 pub struct CallResponder {
     responder: Responder,
-    bytes_max: usize,
+    response_bytes_max: usize,
 }
 
 impl CallResponder {
-    pub(super) fn new(responder: Responder, bytes_max: usize) -> CallResponder {
-        CallResponder { responder, bytes_max }
+    pub(super) fn new(responder: Responder, response_bytes_max: usize) -> CallResponder {
+        CallResponder { responder, response_bytes_max }
     }
 
     /// Responds without waiting for send queue capacity. The queue fills only if the caller stops reading;
@@ -130,7 +130,7 @@ impl CallResponder {
     }
 
     fn check_size(&self, response: Result<Bytes, Refusal>) -> Result<Bytes, Refusal> {
-        let (body, bytes_max) = (response?, self.bytes_max);
+        let (body, bytes_max) = (response?, self.response_bytes_max);
         match body.len() {
             bytes if bytes > bytes_max => Err(Refusal::failed(format!(
                 "a response of {bytes} bytes exceeds the frame limit of {bytes_max}"

@@ -15,17 +15,17 @@ use tokio_util::task::TaskTracker;
 use super::PeerRequestHandler;
 use super::pending_handshakes::{HandshakePermit, PendingHandshakes};
 use super::session::{CloseReason, serve_connection};
-use crate::peer::counters::increment;
 use crate::peer::log_limiter::LogLimiter;
 use crate::peer::stream::{EstablishedConnection, FrameReader, HelloError, accept_hello};
+use crate::peer::traffic_counters::increment;
 use crate::peer::{Listener, Options, SplitStream, TrafficCounters};
 
 /// Delay after an accept error. Such errors, like too many open files, are unlikely to clear immediately.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
-/// A running server for peer requests. Dropping it does not stop it; call [`Server::shutdown`].
+/// A running server for peer requests. Dropping it does not stop it; call [`PeerServer::shutdown`].
 #[derive(Debug)]
-pub struct Server {
+pub struct PeerServer {
     address: SocketAddr,
     counters: Arc<TrafficCounters>,
     stop: CancellationToken,
@@ -49,7 +49,7 @@ struct Acceptor<H> {
     log_limiter: LogLimiter,
 }
 
-impl Server {
+impl PeerServer {
     /// Starts serving peers on `listener`.
     ///
     /// # Errors
@@ -58,7 +58,7 @@ impl Server {
         listener: Box<dyn Listener>,
         handler: Arc<H>,
         options: Options,
-    ) -> io::Result<Server> {
+    ) -> io::Result<PeerServer> {
         let address = listener.address()?;
         let counters = Arc::<TrafficCounters>::default();
         let stop = CancellationToken::new();
@@ -66,14 +66,14 @@ impl Server {
             handler,
             counters: counters.clone(),
             stop: stop.clone(),
-            connection_permits: Arc::new(Semaphore::new(options.connections_max)),
+            connection_permits: Arc::new(Semaphore::new(options.incoming_connections_max)),
             pending_handshakes: PendingHandshakes::new(options.pending_handshakes_max),
             tasks: TaskTracker::new(),
             log_limiter: LogLimiter::new(Duration::from_secs(1)),
             options: Arc::new(options),
         };
         let accept_task = tokio::spawn(Arc::new(acceptor).run(listener));
-        Ok(Server { address, counters, stop, accept_task })
+        Ok(PeerServer { address, counters, stop, accept_task })
     }
 
     pub fn address(&self) -> SocketAddr {
@@ -125,9 +125,9 @@ impl<H: PeerRequestHandler> Acceptor<H> {
     }
 
     fn accept(self: &Arc<Self>, stream: SplitStream, address: SocketAddr) {
-        let Ok(permit) = self.connection_permits.clone().try_acquire_owned() else {
+        let Ok(connection_permit) = self.connection_permits.clone().try_acquire_owned() else {
             increment(&self.counters.connect_failures);
-            let limit = self.options.connections_max;
+            let limit = self.options.incoming_connections_max;
             return self.warn_rate_limited(&format!(
                 "closed a connection from {address}: the limit of {limit} connections is reached"
             ));
@@ -140,7 +140,12 @@ impl<H: PeerRequestHandler> Acceptor<H> {
                  the handshake"
             ));
         };
-        self.tasks.spawn(Arc::clone(self).run_connection(stream, address, permit, handshake_permit));
+        self.tasks.spawn(Arc::clone(self).run_connection(
+            stream,
+            address,
+            connection_permit,
+            handshake_permit,
+        ));
     }
 
     /// Performs the handshake and serves the connection until it closes.
@@ -148,7 +153,7 @@ impl<H: PeerRequestHandler> Acceptor<H> {
         self: Arc<Self>,
         stream: SplitStream,
         address: SocketAddr,
-        _permit: OwnedSemaphorePermit,
+        _connection_permit: OwnedSemaphorePermit,
         handshake_permit: HandshakePermit,
     ) {
         let established = self.handshake_with_timeout(stream).await;

@@ -19,7 +19,7 @@ use super::receive_snapshot::{
 };
 use super::requests::{RaftRequest, handle_call, handle_raft_request};
 use super::responder::{CallResponder, Responder, ResponseSink};
-use crate::peer::registry::RegisterError;
+use crate::peer::instance_registry::RegisterError;
 use crate::peer::stream::{
     EstablishedConnection, Frame, FrameBody, FrameHeader, FrameKind, FrameReader, InflightBudget,
     OutgoingFrame, Priority, ReadError, UnregisteredPeer, body_bytes_max, new_send_queue, write_frames,
@@ -41,7 +41,7 @@ pub(super) enum CloseReason {
     #[error("this node is shutting down")]
     Stopping,
     #[error("the peer was replaced and is no longer a member")]
-    Retired,
+    PeerReplaced,
     #[error(transparent)]
     Registry(#[from] RegisterError),
     #[error("malformed {kind:?} frame: {error}")]
@@ -59,7 +59,7 @@ impl CloseReason {
             | Self::Write(_)
             | Self::IdleTimeout
             | Self::Stopping
-            | Self::Retired
+            | Self::PeerReplaced
             | Self::Registry(_) => false,
         }
     }
@@ -79,7 +79,7 @@ struct Session<H> {
     urgent_budget: InflightBudget,
     append_queues: HashMap<u16, AppendQueue>,
     /// Snapshot transfers by the id of the request that started them.
-    snapshots: HashMap<u64, IncomingSnapshot>,
+    snapshot_transfers: HashMap<u64, IncomingSnapshot>,
     /// All tasks of this connection except snapshot transfers. Aborted when the connection closes.
     tasks: JoinSet<()>,
     /// Snapshot transfer tasks. They are stopped by cancelling `closed`, because a disk write cannot be
@@ -102,7 +102,7 @@ where
     W: AsyncWrite + Unpin,
 {
     let (send_queue, queued_frames) =
-        new_send_queue(options.urgent_requests_max, options.raft_requests_max + options.calls_max);
+        new_send_queue(options.urgent_requests_max, options.raft_requests_max + options.calls_in_flight_max);
     let writing = write_frames(established.writer, queued_frames, options.write_timeout, counters.clone());
     let mut session = Session {
         handler,
@@ -110,24 +110,24 @@ where
         unregistered_peer: established.unregistered_peer,
         response_sink: Arc::new(ResponseSink { send_queue, counters }),
         raft_budget: InflightBudget::new(options.raft_requests_max, options.raft_bytes_max),
-        call_budget: InflightBudget::new(options.calls_max, options.call_bytes_max),
+        call_budget: InflightBudget::new(options.calls_in_flight_max, options.call_bytes_max),
         urgent_budget: InflightBudget::new(options.urgent_requests_max, usize::MAX),
         append_queues: HashMap::new(),
-        snapshots: HashMap::new(),
+        snapshot_transfers: HashMap::new(),
         tasks: JoinSet::new(),
         snapshot_tasks: TaskTracker::new(),
         closed: CancellationToken::new(),
         options,
     };
-    let (registry, from) = (session.options.registry.clone(), session.peer_id);
+    let (registry, from) = (session.options.peer_registry.clone(), session.peer_id);
     let reason = tokio::select! {
         reason = session.read_loop(established.reader) => reason,
         written = writing => written.map_or_else(CloseReason::Write, |()| CloseReason::Closed),
         () = stop.cancelled() => CloseReason::Stopping,
-        () = registry.wait_until_retired(from) => CloseReason::Retired,
+        () = registry.wait_until_retired(from) => CloseReason::PeerReplaced,
     };
     session.closed.cancel();
-    session.snapshots.clear();
+    session.snapshot_transfers.clear();
     session.snapshot_tasks.close();
     session.snapshot_tasks.wait().await;
     session.tasks.shutdown().await;
@@ -167,7 +167,7 @@ impl<H: PeerRequestHandler> Session<H> {
     ) -> Result<(), CloseReason> {
         let is_raft = !matches!(frame.header.kind, FrameKind::Ping | FrameKind::Call);
         if is_raft || (!peer.is_probe && self.handler.knows_node(self.peer_id)) {
-            self.options.registry.register(self.peer_id, peer.instance_id).await?;
+            self.options.peer_registry.register(self.peer_id, peer.instance_id).await?;
             self.unregistered_peer = None;
         }
         self.dispatch(frame)
@@ -237,7 +237,7 @@ impl<H: PeerRequestHandler> Session<H> {
                 self.continue_snapshot(header, body).map_err(malformed)
             }
             FrameKind::SnapshotCancel => {
-                self.snapshots.remove(&header.request_id);
+                self.snapshot_transfers.remove(&header.request_id);
                 Ok(())
             }
             FrameKind::Call => self.dispatch_call(header, body).map_err(malformed),
@@ -355,8 +355,8 @@ impl<H: PeerRequestHandler> Session<H> {
         };
         // A new transfer replaces any earlier transfer of the same shard, because the sender has abandoned
         // the earlier transfer.
-        self.snapshots.retain(|_, snapshot| snapshot.is_open() && snapshot.shard != shard);
-        if self.snapshots.len() >= self.options.snapshots_max {
+        self.snapshot_transfers.retain(|_, snapshot| snapshot.is_open() && snapshot.shard != shard);
+        if self.snapshot_transfers.len() >= self.options.snapshot_transfers_max {
             responder.refuse_now(&Refusal::Busy);
             return Ok(());
         }
@@ -368,14 +368,14 @@ impl<H: PeerRequestHandler> Session<H> {
             connection_closed: self.closed.clone(),
         };
         let (snapshot, task) = IncomingSnapshot::new(self.handler.clone(), info, responder, limits);
-        self.snapshots.insert(transfer_id, snapshot);
+        self.snapshot_transfers.insert(transfer_id, snapshot);
         self.snapshot_tasks.spawn(task);
         Ok(())
     }
 
     fn continue_snapshot(&mut self, header: FrameHeader, body: Bytes) -> Result<(), DecodeError> {
         let body_bytes = body.len();
-        let (transfer_id, part) = if header.kind == FrameKind::SnapshotEnd {
+        let (transfer_id, message) = if header.kind == FrameKind::SnapshotEnd {
             (wire::decode(&body)?, SnapshotMessage::End)
         } else {
             let wire::SnapshotChunk { transfer_id, offset, bytes } = wire::decode_chunk(body)?;
@@ -385,8 +385,8 @@ impl<H: PeerRequestHandler> Session<H> {
         else {
             return Ok(());
         };
-        match self.snapshots.get(&transfer_id) {
-            Some(snapshot) => snapshot.push(part, responder),
+        match self.snapshot_transfers.get(&transfer_id) {
+            Some(snapshot) => snapshot.push(message, responder),
             None => responder.refuse_now(&Refusal::failed("unknown snapshot transfer")),
         }
         Ok(())

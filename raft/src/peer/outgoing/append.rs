@@ -43,9 +43,9 @@ impl SentAppend {
         options: &Options,
     ) -> Result<(Self, bool), Error> {
         let bytes_max = body_bytes_max(options.frame_bytes_max);
-        let fitting_count = wire::entries_that_fit(&append.entries, bytes_max);
-        let is_complete = fitting_count == append.entries.len();
-        if fitting_count == 0 && !is_complete {
+        let fitting_count = wire::count_entries_that_fit(&append.entries, bytes_max);
+        let all_entries_fit = fitting_count == append.entries.len();
+        if fitting_count == 0 && !all_entries_fit {
             let bytes = payload_bytes(&append.entries[0]);
             return Err(Error::TooLarge { node: follower.node, bytes, bytes_max });
         }
@@ -61,7 +61,7 @@ impl SentAppend {
                 last_log_id: last_sent_log_id,
                 match_index_at_send,
             },
-            is_complete,
+            all_entries_fit,
         ))
     }
 

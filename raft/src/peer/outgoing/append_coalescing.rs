@@ -23,7 +23,7 @@ pub(super) const COALESCE_DELAY: Duration = Duration::from_millis(5);
 /// `COALESCE_DELAY` old. The age is limited because openraft counts the response to the previous append as
 /// acknowledging the delayed append too. openraft then believes that the follower confirmed the leadership
 /// more recently than it really did, and the limit bounds that error.
-pub(super) fn can_defer_commit(
+pub(super) fn can_delay_commit_index(
     append: &AppendEntriesRequest<RaftTypes>,
     sent_up_to: Option<LogId>,
     last_sent_at: Option<Instant>,
@@ -43,10 +43,10 @@ pub(super) fn can_defer_commit(
 /// leader needs for a quorum.
 pub(super) fn can_delay_entries(append: &AppendEntriesRequest<RaftTypes>, follower: &Follower) -> bool {
     let leader = append.vote.leader_id;
-    let Some((acked, committed)) = follower.match_index.get(leader).zip(append.leader_commit) else {
+    let Some((match_index, committed)) = follower.match_index.get(leader).zip(append.leader_commit) else {
         return false;
     };
-    let is_behind = acked < committed.index;
+    let is_behind = match_index < committed.index;
     let covers_committed = last_log_id(append) >= Some(committed);
     !append.entries.is_empty() && is_behind && covers_committed && follower.is_outside_quorum(leader.node_id)
 }
@@ -123,18 +123,21 @@ mod tests {
             entries: Vec::new(),
             leader_commit: log_id(7),
         };
-        assert!(can_defer_commit(&commit_only, log_id(7), None));
-        assert!(!can_defer_commit(&commit_only, log_id(6), None), "the follower may lack earlier entries");
-        assert!(!can_defer_commit(&commit_only, None, None), "nothing was sent yet");
+        assert!(can_delay_commit_index(&commit_only, log_id(7), None));
+        assert!(
+            !can_delay_commit_index(&commit_only, log_id(6), None),
+            "the follower may lack earlier entries"
+        );
+        assert!(!can_delay_commit_index(&commit_only, None, None), "nothing was sent yet");
         let just_now = Some(Instant::now());
-        assert!(can_defer_commit(&commit_only, log_id(7), just_now));
+        assert!(can_delay_commit_index(&commit_only, log_id(7), just_now));
         tokio::time::advance(COALESCE_DELAY).await;
         assert!(
-            !can_defer_commit(&commit_only, log_id(7), just_now),
+            !can_delay_commit_index(&commit_only, log_id(7), just_now),
             "the in-flight append is too old to prove leadership"
         );
         let entry = Entry { log_id: log_id(8).expect("one"), payload: openraft::EntryPayload::Blank };
-        assert!(!can_defer_commit(
+        assert!(!can_delay_commit_index(
             &AppendEntriesRequest { entries: vec![entry], ..commit_only },
             log_id(7),
             None

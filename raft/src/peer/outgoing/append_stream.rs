@@ -11,7 +11,7 @@ use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
 use tokio::time::{Instant, sleep_until};
 
 use super::append::{Follower, SentAppend, last_log_id};
-use super::append_coalescing::{COALESCE_DELAY, can_defer_commit, can_delay_entries};
+use super::append_coalescing::{COALESCE_DELAY, can_delay_commit_index, can_delay_entries};
 use super::connection::{OutgoingRequest, PeerConnection, SentRequest};
 use crate::peer::stream::body_size_bytes;
 use crate::peer::{Error, FrameKind, Options, PeerPool, wire};
@@ -46,7 +46,7 @@ where
         deferred_append: None,
         follower,
         stream_id: peers.next_stream_id(),
-        batch_until: None,
+        delay_entries_until: None,
         last_response_at: Instant::now(),
         send_failure: None,
         options,
@@ -71,7 +71,7 @@ struct AppendStream<I> {
     /// appends with the same id.
     stream_id: u64,
     /// Time until which further entries are delayed for batching.
-    batch_until: Option<Instant>,
+    delay_entries_until: Option<Instant>,
     last_response_at: Instant,
     /// A send error, reported after the responses to earlier appends.
     send_failure: Option<SendFailure>,
@@ -93,7 +93,7 @@ struct SendFailure {
     last_log_id: Option<LogId>,
 }
 
-async fn wait_for_batch_delay(until: Option<Instant>) {
+async fn wait_for_entry_delay(until: Option<Instant>) {
     if let Some(until) = until {
         sleep_until(until).await;
     }
@@ -123,7 +123,7 @@ where
                 && self.in_flight_bytes < self.options.frame_bytes_max;
             let deadline = self.last_response_at + self.options.append_timeout;
             let has_input = self.input.is_some();
-            let is_batching = has_input && self.batch_until.is_some();
+            let is_delaying_entries = has_input && self.delay_entries_until.is_some();
             tokio::select! {
                 biased;
                 body = wait_for_oldest_response(&mut self.in_flight, deadline, &self.options), if !self.in_flight.is_empty() => {
@@ -134,15 +134,15 @@ where
                     let is_ok = matches!(response, Ok(Ok(_)));
                     return Some((response, is_ok.then_some(self)));
                 }
-                append = next_append(&mut self.input), if has_capacity && has_input && !is_batching => match append {
-                    Some(append) if can_defer_commit(&append, self.sent_up_to, self.last_sent_at()) => self.defer(append),
+                append = next_append(&mut self.input), if has_capacity && has_input && !is_delaying_entries => match append {
+                    Some(append) if can_delay_commit_index(&append, self.sent_up_to, self.last_sent_at()) => self.defer(append),
                     Some(append) => {
                         self.deferred_append = None;
                         self.send(append).await;
                     }
                     None => self.input = None,
                 },
-                () = wait_for_batch_delay(self.batch_until), if is_batching => self.batch_until = None,
+                () = wait_for_entry_delay(self.delay_entries_until), if is_delaying_entries => self.delay_entries_until = None,
                 append = take_deferred(&mut self.deferred_append, has_input), if has_capacity && self.deferred_append.is_some() => self.send(append).await,
                 else => return self.send_failure.take().map(|send_failure| (Err(send_failure.error), None)),
             }
@@ -163,7 +163,7 @@ where
     /// and an append without entries has the same id as its predecessor. openraft would wrongly conclude that
     /// the follower was still reachable when the later append was sent. A leader that has lost its quorum
     /// would then not notice, and keep sending heartbeats. `deferred_append` needs no such check, because
-    /// [`can_defer_commit`] only defers an append that follows the in-flight one very closely.
+    /// [`can_delay_commit_index`] only defers an append that follows the in-flight one very closely.
     fn would_also_ack_next(&self, response: &AppendResult) -> bool {
         let Ok(Ok(matching)) = response else { return false };
         let next = self.in_flight.front().map(|next| next.append.last_log_id);
@@ -185,7 +185,7 @@ where
     async fn send(&mut self, append: AppendEntriesRequest<RaftTypes>) {
         let last_id = last_log_id(&append);
         self.sent_up_to = last_id;
-        self.batch_until =
+        self.delay_entries_until =
             can_delay_entries(&append, &self.follower).then(|| Instant::now() + COALESCE_DELAY);
         if let Err(error) = self.try_send(append).await {
             self.send_failure = Some(SendFailure { error, last_log_id: last_id });

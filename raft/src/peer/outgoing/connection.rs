@@ -14,12 +14,12 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout_at};
 
 use super::pending_requests::{PendingRequests, ResponseResult};
-use crate::peer::counters::increment;
 use crate::peer::stream::{
     BudgetPermit, EstablishedConnection, Frame, FrameBody, FrameHeader, FrameKind, FrameReader,
     InflightBudget, OutgoingFrame, Priority, SendQueue, body_bytes_max, body_size_bytes, new_send_queue,
     write_frames,
 };
+use crate::peer::traffic_counters::increment;
 use crate::peer::{CallKind, Error, Options, Refusal, TrafficCounters, wire};
 use crate::types::NodeId;
 
@@ -29,12 +29,12 @@ pub(super) struct PeerConnection {
     node: NodeId,
     frame_bytes_max: usize,
     send_queue: SendQueue,
-    pending: PendingRequests,
+    pending_requests: PendingRequests,
     raft_budget: InflightBudget,
     call_budget: InflightBudget,
     urgent_budget: InflightBudget,
     /// Number of ping intervals since the last frame from the peer.
-    silent_intervals: AtomicU32,
+    silent_interval_count: AtomicU32,
     counters: Arc<TrafficCounters>,
 }
 
@@ -51,7 +51,7 @@ pub(super) struct OutgoingRequest {
 pub(super) struct SentRequest {
     connection: Arc<PeerConnection>,
     request_id: u64,
-    response: oneshot::Receiver<ResponseResult>,
+    response_receiver: oneshot::Receiver<ResponseResult>,
     sent_at: Instant,
 }
 
@@ -67,46 +67,48 @@ impl PeerConnection {
         R: AsyncRead + Unpin,
         W: AsyncWrite + Unpin,
     {
-        let (send_queue, queued) =
-            new_send_queue(options.urgent_requests_max, options.raft_requests_max + options.calls_max);
+        let (send_queue, queued_frames) = new_send_queue(
+            options.urgent_requests_max,
+            options.raft_requests_max + options.calls_in_flight_max,
+        );
         let connection = Arc::new(Self {
             node: established.node,
             frame_bytes_max: options.frame_bytes_max,
             send_queue,
-            pending: PendingRequests::new(),
+            pending_requests: PendingRequests::new(),
             raft_budget: InflightBudget::new(options.raft_requests_max, options.raft_bytes_max),
-            call_budget: InflightBudget::new(options.calls_max, options.call_bytes_max),
+            call_budget: InflightBudget::new(options.calls_in_flight_max, options.call_bytes_max),
             urgent_budget: InflightBudget::new(options.urgent_requests_max, usize::MAX),
-            silent_intervals: AtomicU32::new(0),
+            silent_interval_count: AtomicU32::new(0),
             counters: counters.clone(),
         });
         on_ready(connection.clone());
         let reason: Arc<str> = tokio::select! {
             reason = connection.read_loop(established.reader) => reason,
             reason = connection.ping_loop(options.ping_interval, options.silent_intervals_max) => reason,
-            written = write_frames(established.writer, queued, options.write_timeout, counters) => match written {
+            written = write_frames(established.writer, queued_frames, options.write_timeout, counters) => match written {
                 Ok(()) => "the send queue closed".into(),
                 Err(error) => format!("write failed: {error}").into(),
             },
         };
-        connection.pending.close(reason.clone());
+        connection.pending_requests.close(reason.clone());
         reason
     }
 
     /// Fails all pending requests. Call this after cancelling [`PeerConnection::run`].
     pub(super) fn close(&self, reason: &str) {
-        self.pending.close(reason.into());
+        self.pending_requests.close(reason.into());
     }
 
     pub(super) fn is_open(&self) -> bool {
-        self.pending.close_reason().is_none()
+        self.pending_requests.close_reason().is_none()
     }
 
     async fn read_loop<R: AsyncRead + Unpin>(&self, mut reader: FrameReader<R>) -> Arc<str> {
         loop {
             match reader.next().await {
                 Ok(Some(frame)) => {
-                    self.silent_intervals.store(0, Ordering::Relaxed);
+                    self.silent_interval_count.store(0, Ordering::Relaxed);
                     if let Err(reason) = self.receive(frame) {
                         increment(&self.counters.protocol_violations);
                         return reason;
@@ -133,7 +135,7 @@ impl PeerConnection {
             }
             kind => return Err(format!("expected a response, got a {kind:?} frame").into()),
         };
-        self.pending.complete(frame.header.request_id, response);
+        self.pending_requests.complete(frame.header.request_id, response);
         Ok(())
     }
 
@@ -144,7 +146,7 @@ impl PeerConnection {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
-            let silent_intervals = self.silent_intervals.fetch_add(1, Ordering::Relaxed);
+            let silent_intervals = self.silent_interval_count.fetch_add(1, Ordering::Relaxed);
             if silent_intervals >= silent_intervals_max {
                 return format!("no data received for {:?}", period * silent_intervals).into();
             }
@@ -166,9 +168,9 @@ impl PeerConnection {
         let OutgoingRequest { kind, shard, body, deadline } = request;
         let sent_at = Instant::now();
         let permit = self.acquire_permit(kind, &body, deadline).await?;
-        let (request_id, response) =
-            self.pending.add(permit).map_err(|reason| self.unreachable_error(reason))?;
-        let sent = SentRequest { connection: self.clone(), request_id, response, sent_at };
+        let (request_id, response_receiver) =
+            self.pending_requests.add(permit).map_err(|reason| self.unreachable_error(reason))?;
+        let sent = SentRequest { connection: self.clone(), request_id, response_receiver, sent_at };
         let header = FrameHeader::new(kind, shard, request_id, deadline.saturating_duration_since(sent_at));
         let Err(frame) = self.send_queue.try_send(priority_of(kind), OutgoingFrame::new(header, body)) else {
             return Ok(sent);
@@ -233,13 +235,13 @@ impl SentRequest {
     /// Returns [`Error::Refused`], [`Error::Timeout`] or [`Error::ConnectionLost`].
     pub(super) async fn wait_for_response(&mut self, deadline: Instant) -> Result<Bytes, Error> {
         let node = self.connection.node;
-        match timeout_at(deadline, &mut self.response).await {
+        match timeout_at(deadline, &mut self.response_receiver).await {
             Ok(Ok(Ok(body))) => Ok(body),
             Ok(Ok(Err(refusal))) => Err(Error::Refused { node, refusal }),
             Ok(Err(_)) => {
                 let reason = self
                     .connection
-                    .pending
+                    .pending_requests
                     .close_reason()
                     .unwrap_or_else(|| "the connection is closing".into());
                 Err(Error::ConnectionLost { node, reason })
@@ -251,9 +253,9 @@ impl SentRequest {
 
 impl Drop for SentRequest {
     fn drop(&mut self) {
-        // A completed request has already been removed from `pending`.
-        if !self.response.is_terminated() {
-            self.connection.pending.cancel(self.request_id);
+        // A completed request has already been removed from `pending_requests`.
+        if !self.response_receiver.is_terminated() {
+            self.connection.pending_requests.cancel(self.request_id);
         }
     }
 }

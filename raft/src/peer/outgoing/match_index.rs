@@ -32,14 +32,14 @@ impl MatchIndex {
         lock(&self.0).map(|ack| (ack.leader, ack.index))
     }
 
-    /// Records that the follower's log matches that of `leader` up to `matching`.
-    pub(super) fn record(&self, leader: LeaderId, matching: LogId) {
+    /// Records that the follower's log matches that of `leader` up to `last_matching_log_id`.
+    pub(super) fn record(&self, leader: LeaderId, last_matching_log_id: LogId) {
         let mut ack = lock(&self.0);
         match &mut *ack {
-            Some(ack) if ack.leader == leader => ack.index = ack.index.max(matching.index),
+            Some(ack) if ack.leader == leader => ack.index = ack.index.max(last_matching_log_id.index),
             // Ignore a late response from an earlier term.
             Some(ack) if ack.leader > leader => {}
-            _ => *ack = Some(Ack { leader, index: matching.index, is_loss_logged: false }),
+            _ => *ack = Some(Ack { leader, index: last_matching_log_id.index, is_loss_logged: false }),
         }
     }
 
@@ -49,10 +49,12 @@ impl MatchIndex {
     pub(super) fn check_conflict(
         &self,
         (node, shard): (NodeId, u16),
-        acked_before: Option<u64>,
+        match_index_at_send: Option<u64>,
         missing: LogId,
     ) -> Result<(), Error> {
-        let Some(acked_before) = acked_before.filter(|acked_before| missing.index <= *acked_before) else {
+        let Some(match_index_at_send) =
+            match_index_at_send.filter(|acked_before| missing.index <= *acked_before)
+        else {
             return Ok(());
         };
         let missing = missing.index;
@@ -67,7 +69,7 @@ impl MatchIndex {
                 ack.index
             );
         }
-        Err(Error::LogLoss { node, shard, missing, acknowledged: acked_before })
+        Err(Error::LogLoss { node, shard, missing, acknowledged: match_index_at_send })
     }
 }
 
@@ -88,16 +90,16 @@ mod tests {
         let match_index = MatchIndex::default();
         assert_eq!(match_index.get(leader(3)), None);
         match_index.record(leader(3), log_id(7));
-        let acked_before = match_index.get(leader(3));
+        let match_index_at_send = match_index.get(leader(3));
         match_index.record(leader(3), log_id(9));
         match_index.record(leader(3), log_id(8));
         match_index.record(leader(2), log_id(50));
-        assert_eq!((acked_before, match_index.latest()), (Some(7), Some((leader(3), 9))));
+        assert_eq!((match_index_at_send, match_index.latest()), (Some(7), Some((leader(3), 9))));
         match_index
-            .check_conflict((2, 0), acked_before, log_id(8))
+            .check_conflict((2, 0), match_index_at_send, log_id(8))
             .expect("entry 8 was not acknowledged when the append was sent");
-        let lost = match_index.check_conflict((2, 0), acked_before, log_id(7));
-        assert_eq!(lost, Err(Error::LogLoss { node: 2, shard: 0, missing: 7, acknowledged: 7 }));
+        let result = match_index.check_conflict((2, 0), match_index_at_send, log_id(7));
+        assert_eq!(result, Err(Error::LogLoss { node: 2, shard: 0, missing: 7, acknowledged: 7 }));
     }
 
     #[test]

@@ -158,11 +158,11 @@ impl<S: SnapshotSource> RaftNetworkV2<RaftTypes> for RaftClient<S> {
         }
         Box::pin(async move {
             let (peers, target) = (&self.peers, self.target);
-            let error = move |error: &Error| {
+            let to_rpc_error = move |error: &Error| {
                 error.to_rpc_error(peers.options().node, target, RPCTypes::AppendEntries)
             };
-            let stream = append_stream::open(peers, self.follower(), input, error).await;
-            stream.map_err(|open_error| error(&open_error))
+            let stream = append_stream::open(peers, self.follower(), input, to_rpc_error).await;
+            stream.map_err(|open_error| to_rpc_error(&open_error))
         })
     }
 
@@ -207,7 +207,7 @@ impl<S: SnapshotSource> RaftNetworkV2<RaftTypes> for RaftClient<S> {
         option: RPCOption,
     ) -> RpcResult<TransferLeaderResponse<RaftTypes>> {
         let request = wire::TransferLeader::from(request);
-        let response: wire::TransferResponse =
+        let response: wire::TransferLeaderReply =
             self.rpc(FrameKind::TransferLeader, RPCTypes::TransferLeader, request, &option).await?;
         Ok(response.into())
     }

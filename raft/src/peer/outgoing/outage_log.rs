@@ -15,7 +15,7 @@ const REASON_LOG_INTERVAL: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub(super) struct OutageLog {
     node: NodeId,
-    current: Option<PeerOutage>,
+    current_outage: Option<PeerOutage>,
     limiter: LogLimiter,
 }
 
@@ -27,18 +27,19 @@ struct PeerOutage {
 
 impl OutageLog {
     pub(super) fn new(node: NodeId) -> Self {
-        Self { node, current: None, limiter: LogLimiter::new(REASON_LOG_INTERVAL) }
+        Self { node, current_outage: None, limiter: LogLimiter::new(REASON_LOG_INTERVAL) }
     }
 
     /// Records a lost connection or failed dial. Returns whether a message was logged.
     pub(super) fn on_failure(&mut self, reason: &str) -> bool {
         let node = self.node;
-        match &mut self.current {
+        match &mut self.current_outage {
             None => {
                 self.limiter.reset();
                 self.limiter.try_acquire();
                 tracing::warn!(node, "peer is unreachable, retrying until it responds: {reason}");
-                self.current = Some(PeerOutage { started_at: Instant::now(), reason: reason.to_owned() });
+                self.current_outage =
+                    Some(PeerOutage { started_at: Instant::now(), reason: reason.to_owned() });
             }
             Some(outage) if outage.reason != reason => {
                 let Some(suppressed) = self.limiter.try_acquire() else { return false };
@@ -58,7 +59,7 @@ impl OutageLog {
 
     pub(super) fn on_connect(&mut self, address: &str) {
         let node = self.node;
-        match self.current.take() {
+        match self.current_outage.take() {
             Some(outage) => {
                 tracing::info!(
                     node,

@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 use super::connection::PeerConnection;
 use super::dial::dial;
 use super::outage_log::OutageLog;
-use crate::peer::counters::increment;
+use crate::peer::traffic_counters::increment;
 use crate::peer::{Error, Options, TrafficCounters};
 use crate::types::NodeId;
 

@@ -33,7 +33,7 @@ struct Inner {
     /// Keyed by node and shard.
     match_indexes: Mutex<BTreeMap<(NodeId, u16), Arc<MatchIndex>>>,
     refused_dials: watch::Sender<RefusedDialTimes>,
-    counters: Arc<TrafficCounters>,
+    traffic_counters: Arc<TrafficCounters>,
     next_stream_id: AtomicU64,
     stop: CancellationToken,
     tasks: TaskTracker,
@@ -54,7 +54,7 @@ impl PeerPool {
             options,
             match_indexes: Mutex::default(),
             refused_dials: watch::Sender::default(),
-            counters: Arc::default(),
+            traffic_counters: Arc::default(),
             next_stream_id: AtomicU64::new(1),
             stop: CancellationToken::new(),
             tasks: TaskTracker::new(),
@@ -83,7 +83,7 @@ impl PeerPool {
     }
 
     pub fn counters(&self) -> &Arc<TrafficCounters> {
-        &self.inner.counters
+        &self.inner.traffic_counters
     }
 
     /// Sets a node's address. A connection to a different address is closed and its pending requests fail.
@@ -126,13 +126,18 @@ impl PeerPool {
         body: Bytes,
         deadline: Instant,
     ) -> Result<Bytes, Error> {
-        let options = Options { registry: self.options().registry.detached_copy(), ..self.options().clone() };
-        let peers = PeerPool::new(options, [(node, address.to_owned())]);
-        let _disconnect = peers.inner.stop.clone().drop_guard();
-        let response = peers.call(node, 0, kind, body, deadline).await;
+        let options =
+            Options { peer_registry: self.options().peer_registry.detached_copy(), ..self.options().clone() };
+        let temporary_pool = PeerPool::new(options, [(node, address.to_owned())]);
+        let _disconnect = temporary_pool.inner.stop.clone().drop_guard();
+        let response = temporary_pool.call(node, 0, kind, body, deadline).await;
         // The remote node rejected the local node's id. The usual error for that advises the operator about
         // the local data directory, which is not at fault here.
-        if peers.options().registry.is_evicted() { Err(Error::OtherCluster { node }) } else { response }
+        if temporary_pool.options().peer_registry.is_evicted() {
+            Err(Error::OtherCluster { node })
+        } else {
+            response
+        }
     }
 
     /// Returns the currently connected nodes. A node is not connected until it is first dialled.
@@ -156,7 +161,7 @@ impl PeerPool {
 
     /// Sends an application-level RPC (a call) for `shard` to `node` and waits for the response.
     ///
-    /// At most `Options::calls_max` calls and `Options::call_bytes_max` bytes are in flight per node. Further
+    /// At most `Options::calls_in_flight_max` calls and `Options::call_bytes_max` bytes are in flight per node. Further
     /// calls wait for capacity until their deadline.
     ///
     /// # Errors
@@ -170,7 +175,7 @@ impl PeerPool {
         body: Bytes,
         deadline: Instant,
     ) -> Result<Bytes, Error> {
-        self.inner.counters.count_call(kind);
+        self.inner.traffic_counters.count_call(kind);
         let request =
             OutgoingRequest { kind: FrameKind::Call, shard, body: encode_call_body(kind, body), deadline };
         let mut sent = self.send(node, request).await?;
@@ -202,7 +207,8 @@ impl PeerPool {
         }
         if peer.try_start() {
             let (peer, options) = (peer.clone(), self.inner.options.clone());
-            let (counters, refused_dials) = (self.inner.counters.clone(), self.inner.refused_dials.clone());
+            let (counters, refused_dials) =
+                (self.inner.traffic_counters.clone(), self.inner.refused_dials.clone());
             let stopped = self.inner.stop.clone().cancelled_owned();
             let task = async move {
                 tokio::select! {

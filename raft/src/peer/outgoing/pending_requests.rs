@@ -24,7 +24,7 @@ enum State {
     /// `waiters` has a fixed hash seed. Closing the connection wakes the waiters in iteration order, and
     /// simulation tests need that order to be reproducible.
     Open {
-        next_id: u64,
+        next_request_id: u64,
         waiters: HashMap<u64, ResponseWaiter, FixedState>,
     },
     Closed(Arc<str>),
@@ -40,7 +40,7 @@ struct ResponseWaiter {
 
 impl PendingRequests {
     pub(super) fn new() -> Self {
-        Self { state: Mutex::new(State::Open { next_id: 1, waiters: HashMap::default() }) }
+        Self { state: Mutex::new(State::Open { next_request_id: 1, waiters: HashMap::default() }) }
     }
 
     /// Registers a request and returns its id and the receiver for its response.
@@ -53,9 +53,9 @@ impl PendingRequests {
     ) -> Result<(u64, oneshot::Receiver<ResponseResult>), Arc<str>> {
         match &mut *lock(&self.state) {
             State::Closed(reason) => Err(reason.clone()),
-            State::Open { next_id, waiters } => {
-                let request_id = *next_id;
-                *next_id += 1;
+            State::Open { next_request_id, waiters } => {
+                let request_id = *next_request_id;
+                *next_request_id += 1;
                 let (response_sender, receiver) = oneshot::channel();
                 waiters.insert(request_id, ResponseWaiter { response_sender, _permit: permit });
                 Ok((request_id, receiver))

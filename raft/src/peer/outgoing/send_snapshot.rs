@@ -26,7 +26,7 @@ pub(super) async fn send_snapshot<S: SnapshotSource>(
     timeout_min: Duration,
 ) -> Result<SnapshotResponse<RaftTypes>, StreamingError<RaftTypes>> {
     let options = peers.options();
-    let map_error = |error: Error| streaming_error(options.node, node, &error);
+    let map_error = |error: Error| to_streaming_error(options.node, node, &error);
     let chunk_timeout = options.snapshot_chunk_timeout.max(timeout_min);
     let chunk_bytes = options.snapshot_chunk_bytes.min(options.frame_bytes_max / 2);
     let begin_message = wire::SnapshotBegin::new(vote, &snapshot.meta);
@@ -34,7 +34,7 @@ pub(super) async fn send_snapshot<S: SnapshotSource>(
         OutgoingSnapshot::start(peers, node, shard, begin_message, chunk_timeout).await.map_err(map_error)?;
     let mut offset = 0;
     loop {
-        let bytes = snapshot.snapshot.read_at(offset, chunk_bytes).await.map_err(storage_error)?;
+        let bytes = snapshot.snapshot.read_at(offset, chunk_bytes).await.map_err(to_storage_error)?;
         if bytes.is_empty() {
             break;
         }
@@ -111,12 +111,12 @@ impl Drop for OutgoingSnapshot {
     }
 }
 
-fn storage_error(error: std::io::Error) -> StreamingError<RaftTypes> {
+fn to_storage_error(error: std::io::Error) -> StreamingError<RaftTypes> {
     let error = StorageError::from_io_error(ErrorSubject::Snapshot(None), ErrorVerb::Read, error);
     StreamingError::StorageError(error)
 }
 
-fn streaming_error(from: NodeId, to: NodeId, error: &Error) -> StreamingError<RaftTypes> {
+fn to_streaming_error(from: NodeId, to: NodeId, error: &Error) -> StreamingError<RaftTypes> {
     match error.to_rpc_error(from, to, RPCTypes::InstallSnapshot) {
         RPCError::Timeout(error) => error.into(),
         RPCError::Unreachable(error) => error.into(),

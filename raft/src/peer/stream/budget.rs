@@ -9,8 +9,8 @@ use tokio::time::{Instant, timeout_at};
 /// the receiving side refuses further requests.
 #[derive(Debug, Clone)]
 pub(crate) struct InflightBudget {
-    requests: Arc<Semaphore>,
-    bytes: Arc<Semaphore>,
+    request_permits: Arc<Semaphore>,
+    byte_permits: Arc<Semaphore>,
     bytes_max: u32,
 }
 
@@ -25,8 +25,10 @@ impl InflightBudget {
     pub(crate) fn new(requests_max: usize, bytes_max: usize) -> Self {
         let bytes_max = u32::try_from(bytes_max).unwrap_or(u32::MAX);
         Self {
-            requests: Arc::new(Semaphore::new(requests_max)),
-            bytes: Arc::new(Semaphore::new(usize::try_from(bytes_max).unwrap_or(Semaphore::MAX_PERMITS))),
+            request_permits: Arc::new(Semaphore::new(requests_max)),
+            byte_permits: Arc::new(Semaphore::new(
+                usize::try_from(bytes_max).unwrap_or(Semaphore::MAX_PERMITS),
+            )),
             bytes_max,
         }
     }
@@ -38,9 +40,10 @@ impl InflightBudget {
             return Some(permit);
         }
         let acquiring = async {
-            let request = self.requests.clone().acquire_owned().await.ok()?;
-            let bytes = self.bytes.clone().acquire_many_owned(self.cost(bytes)).await.ok()?;
-            Some(BudgetPermit { _request: request, _bytes: bytes })
+            let request = self.request_permits.clone().acquire_owned().await.ok()?;
+            let byte_permit =
+                self.byte_permits.clone().acquire_many_owned(self.byte_permit_count(bytes)).await.ok()?;
+            Some(BudgetPermit { _request: request, _bytes: byte_permit })
         };
         // Box the rare slow path to keep the future of every request small.
         Box::pin(timeout_at(deadline, acquiring)).await.ok().flatten()
@@ -48,14 +51,15 @@ impl InflightBudget {
 
     /// Acquires budget for a request of `bytes` without waiting.
     pub(crate) fn try_acquire(&self, bytes: usize) -> Option<BudgetPermit> {
-        let request = self.requests.clone().try_acquire_owned().ok()?;
-        let bytes = self.bytes.clone().try_acquire_many_owned(self.cost(bytes)).ok()?;
-        Some(BudgetPermit { _request: request, _bytes: bytes })
+        let request = self.request_permits.clone().try_acquire_owned().ok()?;
+        let byte_permit =
+            self.byte_permits.clone().try_acquire_many_owned(self.byte_permit_count(bytes)).ok()?;
+        Some(BudgetPermit { _request: request, _bytes: byte_permit })
     }
 
     /// Returns the number of byte permits that a request needs. The result is capped at the whole budget, so
     /// that an oversized request does not wait forever.
-    fn cost(&self, bytes: usize) -> u32 {
+    fn byte_permit_count(&self, bytes: usize) -> u32 {
         u32::try_from(bytes).unwrap_or(u32::MAX).min(self.bytes_max)
     }
 }

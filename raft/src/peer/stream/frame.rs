@@ -16,7 +16,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use smallvec::SmallVec;
 
-pub(crate) const LENGTH_BYTES: usize = 4;
+pub(crate) const LENGTH_FIELD_BYTES: usize = 4;
 /// Size of the header between the length field and the body.
 pub(crate) const HEADER_BYTES: usize = 15;
 
@@ -122,8 +122,8 @@ impl FrameHeader {
         })
     }
 
-    fn encode(self, length: u32) -> [u8; LENGTH_BYTES + HEADER_BYTES] {
-        let mut bytes = [0; LENGTH_BYTES + HEADER_BYTES];
+    fn encode(self, length: u32) -> [u8; LENGTH_FIELD_BYTES + HEADER_BYTES] {
+        let mut bytes = [0; LENGTH_FIELD_BYTES + HEADER_BYTES];
         bytes[..4].copy_from_slice(&length.to_le_bytes());
         bytes[4] = self.kind as u8;
         bytes[5..7].copy_from_slice(&self.shard.to_le_bytes());
@@ -163,7 +163,7 @@ impl OutgoingFrame {
     ///
     /// # Panics
     /// Panics if the body is 4 GiB or larger. Callers enforce the much lower frame limit.
-    pub(crate) fn into_parts(self) -> ([u8; LENGTH_BYTES + HEADER_BYTES], FrameBody) {
+    pub(crate) fn into_parts(self) -> ([u8; LENGTH_FIELD_BYTES + HEADER_BYTES], FrameBody) {
         let length = HEADER_BYTES + body_size_bytes(&self.body);
         let length =
             u32::try_from(length).expect("bodies are kept below the frame limit, which is far below 4 GiB");

@@ -17,7 +17,7 @@ use smallvec::smallvec;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 
 use super::{Frame, FrameHeader, FrameKind, FrameReader, OutgoingFrame, ReadError};
-use crate::peer::registry::RegisterError;
+use crate::peer::instance_registry::RegisterError;
 use crate::peer::{Options, tls};
 use crate::types::NodeId;
 
@@ -34,12 +34,12 @@ const PROBE_REQUEST_ID: u64 = 1;
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Hello {
     pub(crate) magic: [u8; 8],
-    pub(crate) protocol: u16,
-    pub(crate) cluster: String,
+    pub(crate) protocol_version: u16,
+    pub(crate) cluster_name: String,
     pub(crate) from: NodeId,
     pub(crate) to: NodeId,
     /// Random id of the data directory of node `from`.
-    pub(crate) instance: u128,
+    pub(crate) instance_id: u128,
 }
 
 /// Response to a hello that is not accepted.
@@ -113,13 +113,13 @@ where
     reader.set_frame_bytes_max(HELLO_BYTES_MAX);
     let hello = Hello {
         magic: MAGIC,
-        protocol: PROTOCOL_VERSION,
-        cluster: options.cluster_name.clone(),
+        protocol_version: PROTOCOL_VERSION,
+        cluster_name: options.cluster_name.clone(),
         from: options.node,
         to,
-        instance: options.registry.own_instance_id(),
+        instance_id: options.peer_registry.own_instance_id(),
     };
-    let request_id = if options.registry.is_detached() { PROBE_REQUEST_ID } else { 0 };
+    let request_id = if options.peer_registry.is_detached() { PROBE_REQUEST_ID } else { 0 };
     write_hello_frame(
         &mut writer,
         FrameHeader::without_shard_or_deadline(FrameKind::Hello, request_id),
@@ -132,7 +132,7 @@ where
         FrameKind::Reject => return Err(handle_rejection(&response, options)),
         kind => return Err(HelloError::WrongProtocol(format!("unexpected first frame {kind:?}"))),
     };
-    options.registry.register(welcome.from, welcome.instance).await?;
+    options.peer_registry.register(welcome.from, welcome.instance_id).await?;
     let node = welcome.from;
     reader.set_frame_bytes_max(options.frame_bytes_max);
     Ok(EstablishedConnection { node, unregistered_peer: None, reader, writer })
@@ -180,9 +180,9 @@ where
             error
         });
     }
-    let unregistered_peer = Some(UnregisteredPeer { instance_id: hello.instance, is_probe });
-    let instance = options.registry.own_instance_id();
-    let welcome = Hello { from: hello.to, to: hello.from, instance, ..hello };
+    let unregistered_peer = Some(UnregisteredPeer { instance_id: hello.instance_id, is_probe });
+    let instance_id = options.peer_registry.own_instance_id();
+    let welcome = Hello { from: hello.to, to: hello.from, instance_id, ..hello };
     write_hello_frame(
         &mut writer,
         FrameHeader::without_shard_or_deadline(FrameKind::Welcome, 0),
@@ -196,7 +196,7 @@ where
 fn validate_hello(hello: &Hello, options: &Options) -> Result<(), HelloError> {
     match describe_mismatch(hello, options) {
         Some(mismatch) => Err(HelloError::Mismatch(mismatch)),
-        None => Ok(options.registry.verify(hello.from, hello.instance)?),
+        None => Ok(options.peer_registry.verify(hello.from, hello.instance_id)?),
     }
 }
 
@@ -215,14 +215,14 @@ fn decode_hello(frame: &Frame) -> Result<Hello, HelloError> {
 /// Describes a protocol, cluster or node id mismatch. Both sides log the message, so it names both nodes.
 fn describe_mismatch(hello: &Hello, options: &Options) -> Option<String> {
     let Options { cluster_name, node, .. } = options;
-    let Hello { from, to, protocol, .. } = hello;
-    if *protocol != PROTOCOL_VERSION {
+    let Hello { from, to, protocol_version, .. } = hello;
+    if *protocol_version != PROTOCOL_VERSION {
         return Some(format!(
-            "node {from} speaks protocol {protocol}, node {node} speaks protocol {PROTOCOL_VERSION}"
+            "node {from} speaks protocol {protocol_version}, node {node} speaks protocol {PROTOCOL_VERSION}"
         ));
     }
-    if hello.cluster != *cluster_name {
-        let peer_cluster = &hello.cluster;
+    if hello.cluster_name != *cluster_name {
+        let peer_cluster = &hello.cluster_name;
         return Some(format!(
             "node {from} belongs to cluster {peer_cluster:?}, node {node} to cluster {cluster_name:?}"
         ));
@@ -238,7 +238,8 @@ fn describe_mismatch(hello: &Hello, options: &Options) -> Option<String> {
 fn decode_welcome(response: &Frame, hello: &Hello) -> Result<Hello, HelloError> {
     let welcome: Hello =
         codec::decode(&response.body).map_err(|error| HelloError::WrongProtocol(error.to_string()))?;
-    let expected = Hello { from: hello.to, to: hello.from, instance: welcome.instance, ..hello.clone() };
+    let expected =
+        Hello { from: hello.to, to: hello.from, instance_id: welcome.instance_id, ..hello.clone() };
     if welcome == expected {
         return Ok(welcome);
     }
@@ -251,7 +252,7 @@ fn handle_rejection(response: &Frame, options: &Options) -> HelloError {
     match codec::decode::<HelloRejection>(&response.body) {
         Ok(HelloRejection { reason, is_permanent }) => {
             if is_permanent {
-                options.registry.evict(&reason);
+                options.peer_registry.evict(&reason);
             }
             HelloError::Rejected(reason)
         }

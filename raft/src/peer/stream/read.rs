@@ -6,8 +6,8 @@ use std::sync::Arc;
 use bytes::{Buf, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt};
 
-use super::frame::{Frame, FrameHeader, HEADER_BYTES, LENGTH_BYTES};
-use crate::peer::counters::{Direction, TrafficCounters};
+use super::frame::{Frame, FrameHeader, HEADER_BYTES, LENGTH_FIELD_BYTES};
+use crate::peer::traffic_counters::{Direction, TrafficCounters};
 
 /// Minimum number of bytes by which the read buffer grows.
 const GROWTH_BYTES_MIN: usize = 64 << 10;
@@ -21,7 +21,7 @@ pub(crate) enum ReadError {
     #[error("frame length {bytes} exceeds the limit of {bytes_max} bytes")]
     TooLarge { bytes: usize, bytes_max: usize },
     #[error("received HTTP: this is a client address, not a peer address")]
-    Http,
+    ReceivedHttp,
     #[error("frame length {bytes} is shorter than a header")]
     TooShort { bytes: usize },
     #[error("unknown frame kind {kind}")]
@@ -41,18 +41,18 @@ impl ReadError {
 pub(crate) struct FrameReader<R> {
     io: R,
     buffer: BytesMut,
-    bytes_max: usize,
+    frame_bytes_max: usize,
     counters: Arc<TrafficCounters>,
 }
 
 impl<R: AsyncRead + Unpin> FrameReader<R> {
-    pub(crate) fn new(io: R, bytes_max: usize, counters: Arc<TrafficCounters>) -> Self {
-        Self { io, buffer: BytesMut::new(), bytes_max, counters }
+    pub(crate) fn new(io: R, frame_bytes_max: usize, counters: Arc<TrafficCounters>) -> Self {
+        Self { io, buffer: BytesMut::new(), frame_bytes_max, counters }
     }
 
     /// Sets the maximum size of subsequent frames.
     pub(crate) fn set_frame_bytes_max(&mut self, bytes: usize) {
-        self.bytes_max = bytes;
+        self.frame_bytes_max = bytes;
     }
 
     /// Returns the next frame, or `None` at a clean end of stream. Cancel safe.
@@ -65,7 +65,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
                 0 => return Ok(Some(self.take_frame()?)),
                 missing => missing,
             };
-            self.reserve(missing);
+            self.grow_buffer_if_needed(missing);
             match self.io.read_buf(&mut self.buffer).await? {
                 0 if self.buffer.is_empty() => return Ok(None),
                 0 => return Err(ReadError::Truncated),
@@ -81,30 +81,30 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
 
     /// Returns the number of bytes still missing from the first buffered frame.
     fn missing_bytes(&self) -> Result<usize, ReadError> {
-        let Some(length) = self.buffer.first_chunk::<LENGTH_BYTES>() else {
-            return Ok(LENGTH_BYTES + HEADER_BYTES - self.buffer.len());
+        let Some(length_prefix) = self.buffer.first_chunk::<LENGTH_FIELD_BYTES>() else {
+            return Ok(LENGTH_FIELD_BYTES + HEADER_BYTES - self.buffer.len());
         };
-        let bytes = usize::try_from(u32::from_le_bytes(*length)).unwrap_or(usize::MAX);
-        if length == b"HTTP" {
-            return Err(ReadError::Http);
+        let frame_bytes = usize::try_from(u32::from_le_bytes(*length_prefix)).unwrap_or(usize::MAX);
+        if length_prefix == b"HTTP" {
+            return Err(ReadError::ReceivedHttp);
         }
-        if bytes > self.bytes_max {
-            return Err(ReadError::TooLarge { bytes, bytes_max: self.bytes_max });
+        if frame_bytes > self.frame_bytes_max {
+            return Err(ReadError::TooLarge { bytes: frame_bytes, bytes_max: self.frame_bytes_max });
         }
-        if bytes < HEADER_BYTES {
-            return Err(ReadError::TooShort { bytes });
+        if frame_bytes < HEADER_BYTES {
+            return Err(ReadError::TooShort { bytes: frame_bytes });
         }
-        Ok((LENGTH_BYTES + bytes).saturating_sub(self.buffer.len()))
+        Ok((LENGTH_FIELD_BYTES + frame_bytes).saturating_sub(self.buffer.len()))
     }
 
     /// Removes the first frame, which must be fully buffered.
     fn take_frame(&mut self) -> Result<Frame, ReadError> {
-        let bytes = usize::try_from(self.buffer.get_u32_le()).unwrap_or(usize::MAX);
-        let mut body = self.buffer.split_to(bytes);
-        let head =
+        let frame_bytes = usize::try_from(self.buffer.get_u32_le()).unwrap_or(usize::MAX);
+        let mut body = self.buffer.split_to(frame_bytes);
+        let header_bytes =
             body.first_chunk::<HEADER_BYTES>().expect("frames shorter than a header are rejected earlier");
-        let Some(header) = FrameHeader::decode(head) else {
-            return Err(ReadError::UnknownKind { kind: head[0] });
+        let Some(header) = FrameHeader::decode(header_bytes) else {
+            return Err(ReadError::UnknownKind { kind: header_bytes[0] });
         };
         body.advance(HEADER_BYTES);
         self.counters.count_frame(Direction::In, header.kind);
@@ -113,7 +113,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
 
     /// Grows the buffer if it is nearly full. The added space is at most `GROWTH_BYTES_MIN` or the number of
     /// bytes already buffered, whichever is larger.
-    fn reserve(&mut self, missing: usize) {
+    fn grow_buffer_if_needed(&mut self, missing: usize) {
         let spare = self.buffer.capacity() - self.buffer.len();
         if spare < missing.min(GROWTH_BYTES_MIN / 16) || spare == 0 {
             self.buffer.reserve(missing.clamp(GROWTH_BYTES_MIN, GROWTH_BYTES_MIN.max(self.buffer.len())));

@@ -41,7 +41,7 @@ pub(crate) fn new_send_queue(urgent_capacity: usize, bulk_capacity: usize) -> (S
 }
 
 impl SendQueue {
-    fn queue(&self, priority: Priority) -> &mpsc::Sender<OutgoingFrame> {
+    fn sender_for(&self, priority: Priority) -> &mpsc::Sender<OutgoingFrame> {
         match priority {
             Priority::Urgent => &self.urgent,
             Priority::Bulk => &self.bulk,
@@ -54,13 +54,13 @@ impl SendQueue {
         priority: Priority,
         frame: OutgoingFrame,
     ) -> Result<(), ConnectionClosed> {
-        self.queue(priority).send(frame).await.map_err(|_| ConnectionClosed)
+        self.sender_for(priority).send(frame).await.map_err(|_| ConnectionClosed)
     }
 
     /// Queues a frame without waiting, or returns it if there is no capacity. Never overtakes a waiting
     /// [`SendQueue::send`].
     pub(crate) fn try_send(&self, priority: Priority, frame: OutgoingFrame) -> Result<(), OutgoingFrame> {
-        self.queue(priority).try_send(frame).map_err(TrySendError::into_inner)
+        self.sender_for(priority).try_send(frame).map_err(TrySendError::into_inner)
     }
 
     /// Queues a frame without waiting, or drops it. Returns whether it was queued.

@@ -16,20 +16,20 @@ use crate::peer::{Options, TrafficCounters};
 
 const FRAME_BYTES_MAX: usize = 1 << 20;
 
-fn frame(request_id: u64, body: &[u8]) -> OutgoingFrame {
+fn call_frame(request_id: u64, body: &[u8]) -> OutgoingFrame {
     let header = FrameHeader::new(FrameKind::Call, 3, request_id, Duration::from_millis(250));
     OutgoingFrame::new(header, smallvec![Bytes::copy_from_slice(body)])
 }
 
 /// Writes `frames` with `write_frames`, and returns the output and the number of write calls.
 async fn write_to_bytes(frames: impl IntoIterator<Item = (Priority, OutgoingFrame)>) -> (Vec<u8>, usize) {
-    let (queue, queued) = new_send_queue(100, 100);
+    let (queue, queue_receiver) = new_send_queue(100, 100);
     for (priority, frame) in frames {
         assert!(queue.send_or_drop(priority, frame));
     }
     drop(queue);
     let sink = RecordingWriter::default();
-    write_frames(sink.clone(), queued, Duration::from_secs(5), Arc::default()).await.unwrap();
+    write_frames(sink.clone(), queue_receiver, Duration::from_secs(5), Arc::default()).await.unwrap();
     let state = sink.state.lock().unwrap();
     (state.bytes.clone(), state.write_count)
 }
@@ -78,12 +78,12 @@ impl AsyncWrite for RecordingWriter {
     }
 }
 
-fn reader(bytes: &[u8]) -> FrameReader<&[u8]> {
+fn frame_reader(bytes: &[u8]) -> FrameReader<&[u8]> {
     FrameReader::new(bytes, FRAME_BYTES_MAX, Arc::default())
 }
 
 async fn read_all(bytes: &[u8]) -> Result<Vec<Frame>, ReadError> {
-    let mut reader = reader(bytes);
+    let mut reader = frame_reader(bytes);
     let mut frames = Vec::new();
     while let Some(frame) = reader.next().await? {
         frames.push(frame);
@@ -94,25 +94,25 @@ async fn read_all(bytes: &[u8]) -> Result<Vec<Frame>, ReadError> {
 #[tokio::test]
 async fn frames_round_trip_in_batched_writes() {
     let bodies: Vec<Vec<u8>> = (0..40).map(|number| vec![7; number * number * 10]).collect();
-    let frames = (0..).zip(&bodies).map(|(request_id, body)| (Priority::Bulk, frame(request_id, body)));
-    let (bytes, calls) = write_to_bytes(frames).await;
-    let read = read_all(&bytes).await.unwrap();
-    assert_eq!(read.len(), 40);
-    for (request_id, (frame, body)) in (0..).zip(read.iter().zip(&bodies)) {
+    let frames = (0..).zip(&bodies).map(|(request_id, body)| (Priority::Bulk, call_frame(request_id, body)));
+    let (bytes, write_call_count) = write_to_bytes(frames).await;
+    let decoded_frames = read_all(&bytes).await.unwrap();
+    assert_eq!(decoded_frames.len(), 40);
+    for (request_id, (frame, body)) in (0..).zip(decoded_frames.iter().zip(&bodies)) {
         assert_eq!(
             frame.header,
             FrameHeader { kind: FrameKind::Call, shard: 3, request_id, time_left_ms: 250 }
         );
         assert_eq!(frame.body, body[..]);
     }
-    assert!(calls <= 4, "{calls} system calls for 40 frames of 205 KB together");
+    assert!(write_call_count <= 4, "{write_call_count} system calls for 40 frames of 205 KB together");
 }
 
 #[tokio::test]
 async fn try_next_returns_only_complete_buffered_frames() {
     let (bytes, _) =
-        write_to_bytes((1..=3).map(|request_id| (Priority::Bulk, frame(request_id, b"body")))).await;
-    let mut reader = reader(&bytes[..bytes.len() - 1]);
+        write_to_bytes((1..=3).map(|request_id| (Priority::Bulk, call_frame(request_id, b"body")))).await;
+    let mut reader = frame_reader(&bytes[..bytes.len() - 1]);
     assert_eq!(reader.try_next().unwrap(), None);
     assert_eq!(reader.next().await.unwrap().unwrap().header.request_id, 1);
     assert_eq!(reader.try_next().unwrap().unwrap().header.request_id, 2);
@@ -121,8 +121,8 @@ async fn try_next_returns_only_complete_buffered_frames() {
 
 #[tokio::test]
 async fn urgent_frames_overtake_bulk_frames() {
-    let bulk = (0..10).map(|request_id| (Priority::Bulk, frame(request_id, &[0; 200_000])));
-    let urgent = (10..13).map(|request_id| (Priority::Urgent, frame(request_id, b"heartbeat")));
+    let bulk = (0..10).map(|request_id| (Priority::Bulk, call_frame(request_id, &[0; 200_000])));
+    let urgent = (10..13).map(|request_id| (Priority::Urgent, call_frame(request_id, b"heartbeat")));
     let (bytes, _) = write_to_bytes(bulk.chain(urgent)).await;
     let order: Vec<u64> =
         read_all(&bytes).await.unwrap().iter().map(|frame| frame.header.request_id).collect();
@@ -133,44 +133,50 @@ async fn urgent_frames_overtake_bulk_frames() {
 #[tokio::test]
 async fn stalled_write_times_out() {
     let (near, _far) = duplex(100);
-    let (queue, queued) = new_send_queue(10, 10);
-    assert!(queue.send_or_drop(Priority::Bulk, frame(1, &[0; 1_000])));
-    let written = write_frames(near, queued, Duration::from_millis(50), Arc::default()).await;
+    let (queue, queue_receiver) = new_send_queue(10, 10);
+    assert!(queue.send_or_drop(Priority::Bulk, call_frame(1, &[0; 1_000])));
+    let written = write_frames(near, queue_receiver, Duration::from_millis(50), Arc::default()).await;
     assert_eq!(written.unwrap_err().kind(), io::ErrorKind::TimedOut);
 }
 
 #[tokio::test]
 async fn invalid_frames_return_specific_errors() {
-    let (valid, _) = write_to_bytes([(Priority::Bulk, frame(1, b"body"))]).await;
-    for length in 1..valid.len() {
-        assert!(matches!(read_all(&valid[..length]).await, Err(ReadError::Truncated)), "{length} bytes");
+    let (valid_frame_bytes, _) = write_to_bytes([(Priority::Bulk, call_frame(1, b"body"))]).await;
+    for length in 1..valid_frame_bytes.len() {
+        assert!(
+            matches!(read_all(&valid_frame_bytes[..length]).await, Err(ReadError::Truncated)),
+            "{length} bytes"
+        );
     }
     let with_length =
-        |length: usize| [&u32::try_from(length).unwrap().to_le_bytes()[..], &valid[4..]].concat();
+        |length: usize| [&u32::try_from(length).unwrap().to_le_bytes()[..], &valid_frame_bytes[4..]].concat();
     let too_large = read_all(&with_length(FRAME_BYTES_MAX + 1)).await;
     assert!(matches!(too_large, Err(ReadError::TooLarge { bytes_max: FRAME_BYTES_MAX, .. })));
     assert!(matches!(read_all(&with_length(14)).await, Err(ReadError::TooShort { bytes: 14 })));
-    let mut unknown = valid.clone();
-    unknown[4] = 200;
-    assert!(matches!(read_all(&unknown).await, Err(ReadError::UnknownKind { kind: 200 })));
+    let mut unknown_kind_frame = valid_frame_bytes.clone();
+    unknown_kind_frame[4] = 200;
+    assert!(matches!(read_all(&unknown_kind_frame).await, Err(ReadError::UnknownKind { kind: 200 })));
 }
 
 #[tokio::test]
 async fn read_buffer_grows_with_received_bytes_not_declared_length() {
     let (mut far, near) = duplex(FRAME_BYTES_MAX);
     let mut reader = FrameReader::new(near, FRAME_BYTES_MAX, Arc::default());
-    let declared = u32::try_from(FRAME_BYTES_MAX).unwrap().to_le_bytes();
-    far.write_all(&declared).await.unwrap();
-    for arrived in [10, 1_000, 100_000, 400_000] {
-        far.write_all(&vec![16; arrived]).await.unwrap();
+    let declared_length = u32::try_from(FRAME_BYTES_MAX).unwrap().to_le_bytes();
+    far.write_all(&declared_length).await.unwrap();
+    for arrived_byte_count in [10, 1_000, 100_000, 400_000] {
+        far.write_all(&vec![16; arrived_byte_count]).await.unwrap();
         assert!(timeout(Duration::from_millis(20), reader.next()).await.is_err());
         let capacity = reader.capacity();
-        assert!(capacity <= (arrived * 4).max(200_000), "{capacity} bytes allocated for {arrived} received");
+        assert!(
+            capacity <= (arrived_byte_count * 4).max(200_000),
+            "{capacity} bytes allocated for {arrived_byte_count} received"
+        );
     }
 }
 
 #[tokio::test]
-async fn budget_enforces_limits_and_releases_permits() {
+async fn inflight_budget_enforces_limits_and_releases_permits() {
     let budget = InflightBudget::new(2, 1_000);
     let first = budget.try_acquire(600).unwrap();
     assert!(budget.try_acquire(600).is_none(), "too many bytes");
@@ -221,17 +227,18 @@ async fn handshake_succeeds_or_both_sides_learn_why_it_failed() {
         (options(1), 3, "node 1 dialled node 3 and reached node 2"),
         (options(2), 2, "node 2 dialled itself"),
     ];
-    let far = options(2);
-    far.registry.register(1, 77).await.expect("first registration");
-    let near = options(1);
-    let registry = near.registry.clone();
+    let acceptor_options = options(2);
+    acceptor_options.peer_registry.register(1, 77).await.expect("first registration");
+    let dialler_options = options(1);
+    let dialler_registry = dialler_options.peer_registry.clone();
     let cases = cases.map(|(near, to, reason)| (near, to, options(2), reason));
-    let wrong_instance = (near, 2, far, "node 1 is registered with a different data directory");
-    for (near, to, far, reason) in cases.into_iter().chain([wrong_instance]) {
+    let wrong_data_dir_case =
+        (dialler_options, 2, acceptor_options, "node 1 is registered with a different data directory");
+    for (near, to, far, reason) in cases.into_iter().chain([wrong_data_dir_case]) {
         let (Err(near), Err(far)) = exchange_hello(near, to, far).await else {
             panic!("hello succeeded despite: {reason}")
         };
         assert!(near.contains(reason) && far.contains(reason), "{near}; {far}");
     }
-    assert!(registry.wait_for_eviction().await.contains("restore access to its original directory"));
+    assert!(dialler_registry.wait_for_eviction().await.contains("restore access to its original directory"));
 }

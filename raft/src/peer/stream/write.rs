@@ -11,11 +11,11 @@ use tokio::time::timeout;
 
 use super::OutgoingFrame;
 use super::send_queue::SendQueueReceiver;
-use crate::peer::counters::{Direction, TrafficCounters};
+use crate::peer::traffic_counters::{Direction, TrafficCounters};
 
 /// Size at which a batch stops growing. This bounds the delay of an urgent frame, such as a heartbeat, which
 /// waits for at most one batch.
-const BATCH_BYTES: usize = 256 << 10;
+const BATCH_TARGET_BYTES: usize = 256 << 10;
 /// Parts of a frame that are smaller than this are copied into one buffer. Larger parts are not copied.
 const COPY_BELOW_BYTES: usize = 4 << 10;
 
@@ -24,7 +24,7 @@ const COPY_BELOW_BYTES: usize = 4 << 10;
 /// # Errors
 /// Fails if a write fails or a batch takes longer than `write_timeout`.
 pub(crate) async fn write_frames<W: AsyncWrite + Unpin>(
-    mut io: W,
+    mut writer: W,
     mut send_queue: SendQueueReceiver,
     write_timeout: Duration,
     counters: Arc<TrafficCounters>,
@@ -33,7 +33,7 @@ pub(crate) async fn write_frames<W: AsyncWrite + Unpin>(
     while let Some(frame) = send_queue.next().await {
         counters.count_frame(Direction::Out, frame.kind());
         batch.push(frame);
-        while batch.remaining_bytes < BATCH_BYTES
+        while batch.remaining_bytes < BATCH_TARGET_BYTES
             && let Some(frame) = send_queue.try_next()
         {
             counters.count_frame(Direction::Out, frame.kind());
@@ -42,12 +42,12 @@ pub(crate) async fn write_frames<W: AsyncWrite + Unpin>(
         batch.seal_tail();
         counters.count_bytes(Direction::Out, batch.remaining_bytes);
         let writing = timeout(write_timeout, async {
-            io.write_all_buf(&mut batch).await?;
-            io.flush().await
+            writer.write_all_buf(&mut batch).await?;
+            writer.flush().await
         });
         writing.await.map_err(|_| io::ErrorKind::TimedOut)??;
     }
-    io.shutdown().await
+    writer.shutdown().await
 }
 
 /// Frames for one vectored write.

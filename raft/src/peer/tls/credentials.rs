@@ -38,10 +38,10 @@ pub enum CredentialsError {
 }
 
 impl Credentials {
-    /// Builds the credentials of `node` in `cluster`. `chain` starts with the node's own certificate, and
+    /// Builds the credentials of `node` in `cluster_name`. `chain` starts with the node's own certificate, and
     /// `authorities` are the trusted CAs.
     pub fn new(
-        cluster: &str,
+        cluster_name: &str,
         node: NodeId,
         chain: Vec<CertificateDer<'static>>,
         key: PrivateKeyDer<'static>,
@@ -53,9 +53,9 @@ impl Credentials {
         if !certified_key
             .cert
             .first()
-            .is_some_and(|certificate| certificate_identifies_node(certificate, cluster, node))
+            .is_some_and(|certificate| certificate_identifies_node(certificate, cluster_name, node))
         {
-            return Err(CredentialsError::WrongName { expected: node_uri(cluster, node) });
+            return Err(CredentialsError::WrongName { expected: node_uri(cluster_name, node) });
         }
         let mut roots = RootCertStore::empty();
         authorities

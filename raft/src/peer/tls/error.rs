@@ -21,7 +21,7 @@ pub(crate) enum HandshakeError {
     #[error("the peer rejected this node's certificate ({0:?})")]
     Rejected(AlertDescription),
     #[error("it does not offer the peer protocol: this is a client address, not a peer address")]
-    ClientAddress,
+    ConnectedToClientAddress,
     #[error("the peer does not use TLS")]
     NotTls,
     #[error("the peer closed the connection during the TLS handshake; it may not use TLS")]
@@ -52,7 +52,7 @@ impl From<io::Error> for HandshakeError {
             },
             Some(Error::InvalidMessage(InvalidMessage::InvalidContentType)) => HandshakeError::NotTls,
             Some(Error::AlertReceived(AlertDescription::NoApplicationProtocol)) => {
-                HandshakeError::ClientAddress
+                HandshakeError::ConnectedToClientAddress
             }
             Some(Error::AlertReceived(alert)) => HandshakeError::Rejected(*alert),
             _ => HandshakeError::Failed(error),
@@ -78,6 +78,6 @@ mod tests {
     #[test]
     fn no_application_protocol_alert_is_reported_as_client_address() {
         let alert = io::Error::other(Error::AlertReceived(AlertDescription::NoApplicationProtocol));
-        assert!(matches!(HandshakeError::from(alert), HandshakeError::ClientAddress));
+        assert!(matches!(HandshakeError::from(alert), HandshakeError::ConnectedToClientAddress));
     }
 }

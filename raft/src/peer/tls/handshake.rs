@@ -85,9 +85,10 @@ impl Tls {
     fn client_config(&self, cluster: &str, node: NodeId) -> ClientConfig {
         let credentials = Arc::clone(&self.credentials.borrow());
         let Credentials { certified_key, authorities, .. } = &*credentials;
-        let (cluster, authorities, provider) =
+        let (cluster, trusted_roots, provider) =
             (cluster.to_owned(), Arc::clone(authorities), crypto_provider());
-        let verifier = NodeCertVerifier { cluster, node, authorities, provider: Arc::clone(&provider) };
+        let verifier =
+            NodeCertVerifier { cluster, node, trusted_roots, crypto_provider: Arc::clone(&provider) };
         let mut config = ClientConfig::builder_with_details(provider, Arc::new(WallClock))
             .with_protocol_versions(&[&TLS13])
             .expect("ring supports TLS 1.3")

@@ -36,8 +36,8 @@ pub(crate) fn certificate_identifies_node(
 pub(super) struct NodeCertVerifier {
     pub(super) cluster: String,
     pub(super) node: NodeId,
-    pub(super) authorities: Arc<RootCertStore>,
-    pub(super) provider: Arc<CryptoProvider>,
+    pub(super) trusted_roots: Arc<RootCertStore>,
+    pub(super) crypto_provider: Arc<CryptoProvider>,
 }
 
 impl ServerCertVerifier for NodeCertVerifier {
@@ -49,11 +49,11 @@ impl ServerCertVerifier for NodeCertVerifier {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let algorithms = self.provider.signature_verification_algorithms.all;
+        let algorithms = self.crypto_provider.signature_verification_algorithms.all;
         let certificate = ParsedCertificate::try_from(end_entity)?;
         verify_server_cert_signed_by_trust_anchor(
             &certificate,
-            &self.authorities,
+            &self.trusted_roots,
             intermediates,
             now,
             algorithms,
@@ -80,10 +80,10 @@ impl ServerCertVerifier for NodeCertVerifier {
         cert: &CertificateDer<'_>,
         dss: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, cert, dss, &self.provider.signature_verification_algorithms)
+        verify_tls13_signature(message, cert, dss, &self.crypto_provider.signature_verification_algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.provider.signature_verification_algorithms.supported_schemes()
+        self.crypto_provider.signature_verification_algorithms.supported_schemes()
     }
 }

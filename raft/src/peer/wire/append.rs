@@ -32,8 +32,8 @@ pub(crate) struct AppendHeader {
     /// later appends of the same stream.
     pub(crate) stream_id: u64,
     pub(crate) vote: Vote,
-    pub(crate) prev: Option<LogId>,
-    pub(crate) committed: Option<LogId>,
+    pub(crate) prev_log_id: Option<LogId>,
+    pub(crate) leader_commit: Option<LogId>,
     entries: Vec<EntryHeader>,
 }
 
@@ -62,7 +62,7 @@ pub(crate) enum AppendResponse {
 }
 
 /// Returns how many leading `entries` fit in a body of `bytes_max` bytes. The result may be zero.
-pub(crate) fn entries_that_fit(entries: &[types::Entry], bytes_max: usize) -> usize {
+pub(crate) fn count_entries_that_fit(entries: &[types::Entry], bytes_max: usize) -> usize {
     let mut header_bytes = FIXED_HEADER_BYTES_MAX;
     let mut payload_bytes = 0;
     let fits = |entry: &types::Entry| {
@@ -100,8 +100,8 @@ pub(crate) fn encode_append(stream_id: u64, append: AppendEntriesRequest<RaftTyp
     let header = AppendHeader {
         stream_id,
         vote: append.vote.into(),
-        prev: append.prev_log_id.map(Into::into),
-        committed: append.leader_commit.map(Into::into),
+        prev_log_id: append.prev_log_id.map(Into::into),
+        leader_commit: append.leader_commit.map(Into::into),
         entries,
     };
     body[0] = length_prefixed(&codec::encode(&header));
@@ -121,11 +121,11 @@ pub(crate) fn decode_append(
     mut body: Bytes,
     from: types::NodeId,
 ) -> Result<(u64, AppendEntriesRequest<RaftTypes>), DecodeError> {
-    let bytes = body.len();
-    let length = body.try_get_u32_le().map_err(|_| DecodeError::Truncated { bytes })?;
+    let body_len = body.len();
+    let length = body.try_get_u32_le().map_err(|_| DecodeError::Truncated { bytes: body_len })?;
     let length = usize::try_from(length).unwrap_or(usize::MAX);
     if length > body.len() || length > HEADER_BYTES_MAX {
-        return Err(DecodeError::Truncated { bytes });
+        return Err(DecodeError::Truncated { bytes: body_len });
     }
     let header: AppendHeader = codec::decode(&body.split_to(length))?;
     validate(&header, from)?;
@@ -139,9 +139,9 @@ pub(crate) fn decode_append(
     }
     let append = AppendEntriesRequest {
         vote: header.vote.into(),
-        prev_log_id: header.prev.map(Into::into),
+        prev_log_id: header.prev_log_id.map(Into::into),
         entries,
-        leader_commit: header.committed.map(Into::into),
+        leader_commit: header.leader_commit.map(Into::into),
     };
     Ok((header.stream_id, append))
 }
@@ -174,16 +174,16 @@ fn validate(header: &AppendHeader, from: types::NodeId) -> Result<(), DecodeErro
     if !header.vote.is_committed {
         return Err(DecodeError::UncommittedVote);
     }
-    let mut next_index = header.prev.map_or(Some(0), |prev| prev.index.checked_add(1));
-    let mut leader = header.prev.map_or((0, 0), LogId::leader);
+    let mut next_index = header.prev_log_id.map_or(Some(0), |prev| prev.index.checked_add(1));
+    let mut leader = header.prev_log_id.map_or((0, 0), LogId::leader);
     for EntryHeader { id, .. } in &header.entries {
         if next_index != Some(id.index) || id.leader() < leader {
-            return Err(DecodeError::Gap { index: id.index });
+            return Err(DecodeError::NonContiguousEntries { index: id.index });
         }
         next_index = id.index.checked_add(1);
         leader = id.leader();
     }
-    if leader > header.vote.leader() { Err(DecodeError::AheadOfVote) } else { Ok(()) }
+    if leader > header.vote.leader() { Err(DecodeError::LogIdAheadOfVote) } else { Ok(()) }
 }
 
 impl From<StreamAppendResult<RaftTypes>> for AppendResponse {

@@ -66,11 +66,11 @@ impl From<VoteResponse> for openraft::raft::VoteResponse<RaftTypes> {
     }
 }
 
-/// Announces a leadership transfer to node `to`, which must have the log up to `last_log_id`.
+/// Announces a leadership transfer to node `target_node`, which must have the log up to `last_log_id`.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct TransferLeader {
     pub(crate) leader_vote: Vote,
-    to: NodeId,
+    target_node: NodeId,
     last_log_id: Option<LogId>,
 }
 
@@ -78,7 +78,7 @@ impl From<TransferLeaderRequest<RaftTypes>> for TransferLeader {
     fn from(request: TransferLeaderRequest<RaftTypes>) -> Self {
         Self {
             leader_vote: (*request.from_leader()).into(),
-            to: *request.to_node_id(),
+            target_node: *request.to_node_id(),
             last_log_id: request.last_log_id().map(|&id| id.into()),
         }
     }
@@ -86,19 +86,19 @@ impl From<TransferLeaderRequest<RaftTypes>> for TransferLeader {
 
 impl From<TransferLeader> for TransferLeaderRequest<RaftTypes> {
     fn from(request: TransferLeader) -> Self {
-        Self::new(request.leader_vote.into(), request.to, request.last_log_id.map(Into::into))
+        Self::new(request.leader_vote.into(), request.target_node, request.last_log_id.map(Into::into))
     }
 }
 
 /// Response to a leadership transfer.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub(crate) enum TransferResponse {
+pub(crate) enum TransferLeaderReply {
     Accepted,
     VoteChanged { expected: Vote, actual: Vote },
     LogNotFlushed { expected: Option<LogId>, actual: Option<LogId> },
 }
 
-impl From<TransferLeaderResponse<RaftTypes>> for TransferResponse {
+impl From<TransferLeaderResponse<RaftTypes>> for TransferLeaderReply {
     fn from(response: TransferLeaderResponse<RaftTypes>) -> Self {
         match response {
             Ok(()) => Self::Accepted,
@@ -112,17 +112,19 @@ impl From<TransferLeaderResponse<RaftTypes>> for TransferResponse {
     }
 }
 
-impl From<TransferResponse> for TransferLeaderResponse<RaftTypes> {
-    fn from(response: TransferResponse) -> Self {
+impl From<TransferLeaderReply> for TransferLeaderResponse<RaftTypes> {
+    fn from(response: TransferLeaderReply) -> Self {
         match response {
-            TransferResponse::Accepted => Ok(()),
-            TransferResponse::VoteChanged { expected, actual } => {
+            TransferLeaderReply::Accepted => Ok(()),
+            TransferLeaderReply::VoteChanged { expected, actual } => {
                 Err(TransferLeaderError::VoteChanged { expected: expected.into(), actual: actual.into() })
             }
-            TransferResponse::LogNotFlushed { expected, actual } => Err(TransferLeaderError::LogNotFlushed {
-                expected: expected.map(Into::into),
-                actual: actual.map(Into::into),
-            }),
+            TransferLeaderReply::LogNotFlushed { expected, actual } => {
+                Err(TransferLeaderError::LogNotFlushed {
+                    expected: expected.map(Into::into),
+                    actual: actual.map(Into::into),
+                })
+            }
         }
     }
 }

@@ -14,10 +14,10 @@ mod snapshot;
 #[allow(clippy::unwrap_used, reason = "tests may panic")]
 mod tests;
 
-pub(crate) use append::{AppendResponse, decode_append, encode_append, entries_that_fit};
+pub(crate) use append::{AppendResponse, count_entries_that_fit, decode_append, encode_append};
 use bincode::{Decode, Encode};
 use bytes::Bytes;
-pub(crate) use election::{CurrentVote, TransferLeader, TransferResponse, VoteRequest, VoteResponse};
+pub(crate) use election::{CurrentVote, TransferLeader, TransferLeaderReply, VoteRequest, VoteResponse};
 use primitives::codec;
 use smallvec::smallvec;
 pub(crate) use snapshot::{SnapshotBegin, SnapshotChunk, SnapshotInstalled, decode_chunk, encode_chunk};
@@ -37,9 +37,9 @@ pub(crate) enum DecodeError {
     #[error(transparent)]
     Membership(#[from] InvalidMembership),
     #[error("append entries are not contiguous at index {index}")]
-    Gap { index: u64 },
+    NonContiguousEntries { index: u64 },
     #[error("a log id is newer than the accompanying vote")]
-    AheadOfVote,
+    LogIdAheadOfVote,
     #[error("append or snapshot with an uncommitted vote")]
     UncommittedVote,
     #[error("node {from} sent a message on behalf of node {claimed}")]

@@ -28,7 +28,7 @@ impl SnapshotBegin {
             return Err(DecodeError::UncommittedVote);
         }
         if self.meta.max_log_id().is_some_and(|id| id.leader() > self.vote.leader()) {
-            return Err(DecodeError::AheadOfVote);
+            return Err(DecodeError::LogIdAheadOfVote);
         }
         Ok((self.vote.into(), self.meta.try_into()?))
     }

@@ -93,20 +93,20 @@ fn append_size_estimate_is_upper_bound() {
     let append = sample_append();
     let bytes = body_len(&append);
     let estimated_bytes =
-        (0..20_000).find(|&bytes_max| entries_that_fit(&append.entries, bytes_max) == 5).unwrap();
+        (0..20_000).find(|&bytes_max| count_entries_that_fit(&append.entries, bytes_max) == 5).unwrap();
     assert!(
         bytes <= estimated_bytes && estimated_bytes < bytes + 1_000,
         "{bytes} bytes, estimated {estimated_bytes}"
     );
     for bytes_max in 0..estimated_bytes {
         let mut trimmed = append.clone();
-        trimmed.entries.truncate(entries_that_fit(&append.entries, bytes_max));
+        trimmed.entries.truncate(count_entries_that_fit(&append.entries, bytes_max));
         assert!(trimmed.entries.is_empty() || body_len(&trimmed) <= bytes_max);
     }
     let blanks: Vec<Entry> = (0..100_000)
         .map(|index| Entry { log_id: log_id(u64::MAX, u64::MAX, index), payload: EntryPayload::Blank })
         .collect();
-    let fitting_count = entries_that_fit(&blanks, 8 << 20);
+    let fitting_count = count_entries_that_fit(&blanks, 8 << 20);
     let many_blanks = AppendEntriesRequest {
         vote: committed_vote(u64::MAX, u64::MAX),
         prev_log_id: None,
@@ -130,18 +130,18 @@ fn invalid_appends_are_rejected() {
     let with_vote = |vote| try_decode(AppendEntriesRequest { vote, ..sample_append() });
     assert!(matches!(with_vote(committed_vote(5, 3)), Err(DecodeError::WrongSender { claimed: 3, from: 1 })));
     assert!(matches!(with_vote(types::Vote::new(5, 1)), Err(DecodeError::UncommittedVote)));
-    assert!(matches!(with_vote(committed_vote(3, 1)), Err(DecodeError::AheadOfVote)));
+    assert!(matches!(with_vote(committed_vote(3, 1)), Err(DecodeError::LogIdAheadOfVote)));
     let without_prev = AppendEntriesRequest { prev_log_id: None, ..sample_append() };
-    assert!(matches!(try_decode(without_prev), Err(DecodeError::Gap { index: 8 })));
+    assert!(matches!(try_decode(without_prev), Err(DecodeError::NonContiguousEntries { index: 8 })));
     let mut gap = sample_append();
     gap.entries.remove(2);
-    assert!(matches!(try_decode(gap), Err(DecodeError::Gap { index: 11 })));
+    assert!(matches!(try_decode(gap), Err(DecodeError::NonContiguousEntries { index: 11 })));
     let mut backwards = sample_append();
     backwards.entries[4].log_id = log_id(3, 9, 12);
-    assert!(matches!(try_decode(backwards), Err(DecodeError::Gap { index: 12 })));
+    assert!(matches!(try_decode(backwards), Err(DecodeError::NonContiguousEntries { index: 12 })));
     let index_overflow =
         AppendEntriesRequest { prev_log_id: Some(log_id(3, 2, u64::MAX)), ..sample_append() };
-    assert!(matches!(try_decode(index_overflow), Err(DecodeError::Gap { index: 8 })));
+    assert!(matches!(try_decode(index_overflow), Err(DecodeError::NonContiguousEntries { index: 8 })));
 }
 
 #[test]
@@ -156,7 +156,7 @@ fn append_responses_round_trip() {
 }
 
 #[test]
-fn votes_and_transfers_round_trip() {
+fn votes_and_leadership_transfers_round_trip() {
     let mut request =
         openraft::raft::VoteRequest::<RaftTypes>::new(types::Vote::new(7, 8), Some(log_id(1, 2, 3)));
     request.leadership_transfer = true;
@@ -177,7 +177,7 @@ fn votes_and_transfers_round_trip() {
         }),
         Err(TransferLeaderError::LogNotFlushed { expected: Some(log_id(1, 2, 3)), actual: None }),
     ];
-    responses.into_iter().for_each(assert_round_trips_as::<TransferResponse, _>);
+    responses.into_iter().for_each(assert_round_trips_as::<TransferLeaderReply, _>);
 }
 
 fn sample_snapshot_meta() -> SnapshotMeta {
@@ -204,7 +204,7 @@ fn invalid_snapshots_are_rejected() {
     let check = |vote, from| SnapshotBegin::new(vote, &sample_snapshot_meta()).validate(from).map(|_| ());
     assert!(matches!(check(committed_vote(5, 3), 1), Err(DecodeError::WrongSender { .. })));
     assert!(matches!(check(types::Vote::new(5, 1), 1), Err(DecodeError::UncommittedVote)));
-    assert!(matches!(check(committed_vote(3, 1), 1), Err(DecodeError::AheadOfVote)));
+    assert!(matches!(check(committed_vote(3, 1), 1), Err(DecodeError::LogIdAheadOfVote)));
 }
 
 /// Runs every decoder on `bytes` and ignores the results.
@@ -215,7 +215,7 @@ fn run_all_decoders(bytes: &Bytes) {
     drop(decode::<VoteRequest>(bytes));
     drop(decode::<VoteResponse>(bytes));
     drop(decode::<TransferLeader>(bytes));
-    drop(decode::<TransferResponse>(bytes));
+    drop(decode::<TransferLeaderReply>(bytes));
     drop(decode::<SnapshotBegin>(bytes).map(|begin| begin.validate(1)));
     drop(decode::<SnapshotInstalled>(bytes));
     drop(decode::<crate::peer::Refusal>(bytes));
@@ -223,25 +223,25 @@ fn run_all_decoders(bytes: &Bytes) {
 
 #[test]
 fn decoders_never_panic() {
-    let valid = [
+    let valid_messages = [
         concat_body(encode_append(7, sample_append())),
         concat_body(encode(&AppendResponse::Conflict(log_id(1, 2, 3).into()))),
         concat_body(encode(&VoteRequest::from(openraft::raft::VoteRequest::new(committed_vote(7, 1), None)))),
         concat_body(encode(&SnapshotBegin::new(committed_vote(5, 1), &sample_snapshot_meta()))),
         concat_body(encode(&crate::peer::Refusal::failed("why"))),
     ];
-    let mut state = 20_u64;
+    let mut rng_state = 20_u64;
     let mut random = move || {
-        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        usize::try_from(state >> 33).unwrap()
+        rng_state = rng_state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        usize::try_from(rng_state >> 33).unwrap()
     };
-    for message in &valid {
+    for message in &valid_messages {
         for length in 0..message.len().min(400) {
             run_all_decoders(&message.slice(..length));
         }
     }
     for _ in 0..20_000 {
-        let mut bytes = valid[random() % valid.len()].to_vec();
+        let mut bytes = valid_messages[random() % valid_messages.len()].to_vec();
         bytes.truncate(1 + random() % bytes.len());
         for _ in 0..1 + random() % 4 {
             let pos = random() % bytes.len().min(200);

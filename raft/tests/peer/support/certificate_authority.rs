@@ -29,9 +29,9 @@ impl TestCa {
     }
 
     /// Issues a certificate for the URI `name` that is valid through `last_year`.
-    pub(crate) fn issue(&self, name: &str, last_year: i32) -> CertAndKey {
+    pub(crate) fn issue(&self, uri: &str, last_year: i32) -> CertAndKey {
         let mut params = CertificateParams::new(vec!["localhost".to_owned()]).unwrap();
-        params.subject_alt_names.push(SanType::URI(name.try_into().unwrap()));
+        params.subject_alt_names.push(SanType::URI(uri.try_into().unwrap()));
         params.not_after = date_time_ymd(last_year + 1, 1, 1);
         let key = KeyPair::generate().unwrap();
         let certificate = params.signed_by(&key, &self.issuer).unwrap().der().clone();
@@ -43,10 +43,10 @@ impl TestCa {
         self.issue(&tls::node_uri("test", node), 4000)
     }
 
-    /// Returns credentials for `node` that are issued by this CA and trust both this CA and `others`.
-    pub(crate) fn credentials(&self, node: NodeId, others: &[&TestCa]) -> Arc<Credentials> {
+    /// Returns credentials for `node` that are issued by this CA and trust both this CA and `other_cas`.
+    pub(crate) fn credentials(&self, node: NodeId, other_cas: &[&TestCa]) -> Arc<Credentials> {
         let (certificate, key) = self.issue_for_node(node);
-        let trusted = others.iter().copied().chain([self]).map(|ca| ca.certificate.clone());
+        let trusted = other_cas.iter().copied().chain([self]).map(|ca| ca.certificate.clone());
         Arc::new(Credentials::new("test", node, vec![certificate], key, trusted).unwrap())
     }
 

@@ -10,8 +10,8 @@ use raft::members::SharedMembership;
 use raft::peer::{Direction, FrameKind, NetworkFactory, PeerPool, RaftClient, SnapshotSource};
 use raft::types::{Entry, LeaderId, LogId, NodeId, Payload, RaftTypes, Vote};
 
-use super::handler::HOSTED_SHARD;
 use super::node::{ANY_PORT, PersistentState, TestNode};
+use super::request_handler::HOSTED_SHARD;
 use super::state_machine::MemorySnapshot;
 use super::{TEST_TIMEOUT, peer_options, wait_until};
 
@@ -25,23 +25,27 @@ pub(crate) type AppendInputStream = BoxStream<'static, AppendEntriesRequest<Raft
 
 /// A follower, and the client through which the test acts as the leader.
 pub(crate) struct FollowerFixture {
-    pub(crate) node: TestNode,
-    pub(crate) peers: PeerPool,
+    pub(crate) follower_node: TestNode,
+    pub(crate) leader_peer_pool: PeerPool,
 }
 
 impl FollowerFixture {
     pub(crate) async fn start() -> Self {
-        let node = TestNode::start(FOLLOWER, ANY_PORT, PersistentState::default(), &[].into()).await;
-        let peers = PeerPool::new(peer_options(LEADER), [(FOLLOWER, node.server.address().to_string())]);
-        Self { node, peers }
+        let follower_node = TestNode::start(FOLLOWER, ANY_PORT, PersistentState::default(), &[].into()).await;
+        let leader_peer_pool =
+            PeerPool::new(peer_options(LEADER), [(FOLLOWER, follower_node.server.address().to_string())]);
+        Self { follower_node, leader_peer_pool }
     }
 
     /// Connects to the follower and returns the leader's openraft client for `shard`. Connecting first is
     /// needed because an append stream waits only briefly for a connection (the `backoff_max` peer option).
     pub(crate) async fn raft_client_for_shard<S: SnapshotSource>(&self, shard: u16) -> RaftClient<S> {
-        self.peers.connect_all().unwrap();
-        wait_until("the follower is connected", async || self.peers.connected_nodes() == [FOLLOWER]).await;
-        NetworkFactory::new(self.peers.clone(), shard, SharedMembership::default())
+        self.leader_peer_pool.connect_all().unwrap();
+        wait_until("the follower is connected", async || {
+            self.leader_peer_pool.connected_nodes() == [FOLLOWER]
+        })
+        .await;
+        NetworkFactory::new(self.leader_peer_pool.clone(), shard, SharedMembership::default())
             .new_client(FOLLOWER, &BasicNode::default())
             .await
     }
@@ -51,12 +55,12 @@ impl FollowerFixture {
     }
 
     pub(crate) fn received_frame_count(&self, kind: FrameKind) -> u64 {
-        self.node.server.counters().frames(Direction::In, kind)
+        self.follower_node.server.counters().frames(Direction::In, kind)
     }
 
     pub(crate) async fn stop(self) {
-        self.peers.shutdown().await;
-        self.node.stop().await;
+        self.leader_peer_pool.shutdown().await;
+        self.follower_node.stop().await;
     }
 }
 

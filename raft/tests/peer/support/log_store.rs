@@ -18,8 +18,8 @@ pub(crate) struct MemoryLog {
 #[derive(Default)]
 struct LogContents {
     vote: Option<Vote>,
-    committed: Option<LogId>,
-    purged: Option<LogId>,
+    last_committed: Option<LogId>,
+    last_purged: Option<LogId>,
     entries: BTreeMap<u64, Entry>,
     /// Flush callbacks that are withheld while flushes are paused.
     pending_flushes: Option<Vec<IOFlushed<RaftTypes>>>,
@@ -70,7 +70,7 @@ impl RaftLogStorage<RaftTypes> for MemoryLog {
     async fn get_log_state(&mut self) -> io::Result<LogState<RaftTypes>> {
         let contents = self.contents();
         let last = contents.entries.values().next_back().map(|entry| entry.log_id);
-        Ok(LogState { last_purged_log_id: contents.purged, last_log_id: last.or(contents.purged) })
+        Ok(LogState { last_purged_log_id: contents.last_purged, last_log_id: last.or(contents.last_purged) })
     }
 
     async fn get_log_reader(&mut self) -> Self {
@@ -83,12 +83,12 @@ impl RaftLogStorage<RaftTypes> for MemoryLog {
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
-        self.contents().committed = committed;
+        self.contents().last_committed = committed;
         Ok(())
     }
 
     async fn read_committed(&mut self) -> io::Result<Option<LogId>> {
-        Ok(self.contents().committed)
+        Ok(self.contents().last_committed)
     }
 
     async fn append<I>(&mut self, entries: I, callback: IOFlushed<RaftTypes>) -> io::Result<()>
@@ -113,7 +113,7 @@ impl RaftLogStorage<RaftTypes> for MemoryLog {
     async fn purge(&mut self, upto: LogId) -> io::Result<()> {
         let mut contents = self.contents();
         contents.entries = contents.entries.split_off(&(upto.index + 1));
-        contents.purged = Some(upto);
+        contents.last_purged = Some(upto);
         Ok(())
     }
 }

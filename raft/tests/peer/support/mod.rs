@@ -3,11 +3,11 @@
 
 pub(crate) mod certificate_authority;
 pub(crate) mod follower_fixture;
-pub(crate) mod handler;
 pub(crate) mod log_store;
 pub(crate) mod node;
 pub(crate) mod random;
 pub(crate) mod raw_frames;
+pub(crate) mod request_handler;
 pub(crate) mod state_machine;
 pub(crate) mod tls_probe;
 

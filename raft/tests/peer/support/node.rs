@@ -7,12 +7,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use openraft::{Config, Raft, SnapshotPolicy};
 use raft::members::SharedMembership;
-use raft::peer::{CallKind, Error, NetworkFactory, Options, PeerPool, Server};
+use raft::peer::{CallKind, Error, NetworkFactory, Options, PeerPool, PeerServer};
 use raft::types::{NodeId, RaftTypes};
 use tokio::net::{TcpListener, TcpSocket};
 
-use super::handler::{HOSTED_SHARD, TestHandler};
 use super::log_store::MemoryLog;
+use super::request_handler::{HOSTED_SHARD, TestHandler};
 use super::state_machine::{MemorySnapshot, MemoryStateMachine};
 use super::{CALL_TIMEOUT_MS, deadline_in_ms, peer_options, wait_until};
 
@@ -34,9 +34,9 @@ pub(crate) async fn listen(address: &str) -> TcpListener {
 }
 
 /// Starts a server without a Raft group and returns it with its handler.
-pub(crate) async fn start_server(options: Options, address: &str) -> (Server, Arc<TestHandler>) {
+pub(crate) async fn start_server(options: Options, address: &str) -> (PeerServer, Arc<TestHandler>) {
     let handler = Arc::new(TestHandler::default());
-    let server = Server::start(Box::new(listen(address).await), handler.clone(), options).unwrap();
+    let server = PeerServer::start(Box::new(listen(address).await), handler.clone(), options).unwrap();
     (server, handler)
 }
 
@@ -65,7 +65,7 @@ pub(crate) struct TestNode {
     pub(crate) id: NodeId,
     pub(crate) raft: Raft<RaftTypes, MemoryStateMachine>,
     pub(crate) peers: PeerPool,
-    pub(crate) server: Server,
+    pub(crate) server: PeerServer,
     pub(crate) handler: Arc<TestHandler>,
     pub(crate) storage: PersistentState,
 }

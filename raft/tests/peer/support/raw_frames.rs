@@ -15,9 +15,9 @@ pub(crate) async fn capture_hello_bytes(from: NodeId, to: NodeId) -> Vec<u8> {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let peers = PeerPool::new(peer_options(from), [(to, address)]);
-    let calling =
+    let peer_call =
         peers.call(to, 0, CallKind(0), bytes::Bytes::new(), Instant::now() + Duration::from_millis(400));
-    let capturing = async {
+    let hello_capture = async {
         let (mut stream, _) = listener.accept().await.unwrap();
         let length = stream.read_u32_le().await.unwrap();
         let mut hello = length.to_le_bytes().to_vec();
@@ -25,7 +25,7 @@ pub(crate) async fn capture_hello_bytes(from: NodeId, to: NodeId) -> Vec<u8> {
         stream.read_exact(&mut hello[4..]).await.unwrap();
         hello
     };
-    let (_, hello) = tokio::join!(calling, capturing);
+    let (_, hello) = tokio::join!(peer_call, hello_capture);
     peers.shutdown().await;
     hello
 }

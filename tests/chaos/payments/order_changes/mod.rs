@@ -13,7 +13,8 @@ use std::time::{Duration, Instant};
 use cluster::invariants::check_settled_payments;
 use cluster::{
     AvailabilityProbe, CheckoutClient, Cluster, ClusterSettings, KillCycle, KillTarget, MachineShare,
-    NODE_IDS, Product, ProviderApi, ProviderSimulator, StockSampler, TestRng, env_number, wait_until_empty,
+    NODE_IDS, PaymentProviderSimulator, Product, ProviderApi, StockSampler, TestRng, env_number,
+    wait_until_empty,
 };
 use futures_util::future::join_all;
 use serde_json::json;
@@ -21,7 +22,7 @@ use serde_json::json;
 use self::actions::{OrderWorkload, PaidOrder, QUANTITY_MAX};
 use self::verification::ActionCoverage;
 use super::combined_faults::DEFAULT_PAYMENT_COUNT;
-use super::coverage::PAYMENTS_PER_KILL_CYCLE;
+use super::scenario_coverage::PAYMENTS_PER_KILL_CYCLE;
 
 /// Time allowed for orders to match the ledger after the last change. It is long because a new leader
 /// reprocesses the last ten minutes of provider events, and the provider's rate limits slow that down.
@@ -54,15 +55,15 @@ const PROVIDER_FAULTS: [(&str, &str, f64); 15] = [
 async fn changed_orders_match_provider_after_lost_webhooks_and_kills() {
     let payment_count = env_number("FLASHSALE_PAYMENTS").unwrap_or(DEFAULT_PAYMENT_COUNT);
     let settings = ClusterSettings {
-        event_poll_interval: Some("1s"),
+        payment_event_poll_interval: Some("1s"),
         machine_share: MachineShare::Half,
-        ..ClusterSettings::with_provider()
+        ..ClusterSettings::with_payment_provider()
     };
     let mut cluster = Cluster::prepare(settings);
-    let provider = ProviderSimulator::start(&cluster, &fault_script()).await;
+    let provider = PaymentProviderSimulator::start(&cluster, &fault_script()).await;
     cluster.start_all().await;
     let started_at = Instant::now();
-    let (products, samplers) = create_products(&cluster, payment_count as u64 * QUANTITY_MAX).await;
+    let (products, stock_samplers) = create_products(&cluster, payment_count as u64 * QUANTITY_MAX).await;
     let workload = OrderWorkload {
         api: cluster.api.clone(),
         checkout: CheckoutClient::new(&cluster),
@@ -79,16 +80,16 @@ async fn changed_orders_match_provider_after_lost_webhooks_and_kills() {
         verification::list_unsettled(&workload)
     })
     .await;
-    join_all(samplers.into_iter().map(StockSampler::stop_and_check)).await;
-    let records = verification::check_paid_orders(&workload, &paid_orders).await;
+    join_all(stock_samplers.into_iter().map(StockSampler::stop_and_check)).await;
+    let checkout_records = verification::check_paid_orders(&workload, &paid_orders).await;
     let product_ids: Vec<&str> = products.iter().map(String::as_str).collect();
-    check_settled_payments(&cluster, &provider, &product_ids, &records).await;
+    check_settled_payments(&cluster, &provider, &product_ids, &checkout_records).await;
     verification::check_alarms(&workload).await;
-    let reconciled = cluster.run_cli(&NODE_IDS, "reconcile --config cluster.toml").await;
-    reconciled.assert_success();
+    let reconcile_output = cluster.run_cli(&NODE_IDS, "reconcile --config cluster.toml").await;
+    reconcile_output.assert_success();
     assert!(
-        reconciled.stdout.starts_with(&format!("no differences: {payment_count} orders")),
-        "{reconciled:?}"
+        reconcile_output.stdout.starts_with(&format!("no differences: {payment_count} orders")),
+        "{reconcile_output:?}"
     );
 
     let fault_counts = provider.fault_counts();
@@ -96,31 +97,31 @@ async fn changed_orders_match_provider_after_lost_webhooks_and_kills() {
     workload.coverage.add("repeated webhooks", fault_counts[2]);
     workload.coverage.add("late webhooks", fault_counts[3]);
     let (seed, elapsed) = (cluster.seed, started_at.elapsed());
-    eprintln!("seed {seed}, {elapsed:.1?}, {}{:#?}", reconciled.stdout, workload.coverage.counts());
+    eprintln!("seed {seed}, {elapsed:.1?}, {}{:#?}", reconcile_output.stdout, workload.coverage.counts());
     workload.coverage.assert_complete();
 }
 
 fn fault_script() -> String {
-    let silent =
+    let dropped_webhooks_fault =
         format!("[[fault]]\nkind = \"webhook_drop\"\nevery_order = {DROP_WEBHOOKS_EVERY_NTH_INTENT}\n");
-    let random = PROVIDER_FAULTS.map(|(kind, options, probability)| {
+    let random_faults = PROVIDER_FAULTS.map(|(kind, options, probability)| {
         format!("[[fault]]\nkind = \"{kind}\"\nprobability = {probability}\n{options}\n")
     });
-    silent + &random.concat()
+    dropped_webhooks_fault + &random_faults.concat()
 }
 
 /// Creates a product on each shard, in shard order, and starts sampling its stock.
 async fn create_products(cluster: &Cluster, stock: u64) -> (Vec<String>, Vec<StockSampler>) {
-    let (mut ids, mut samplers) = (Vec::new(), Vec::new());
+    let (mut ids, mut stock_samplers) = (Vec::new(), Vec::new());
     for shard in 0..3 {
         let product = Product::on_shard(shard, "coat", stock).with_provider_payment();
         let fields = json!({ "buyer_can_edit": true, "max_per_buyer": QUANTITY_MAX });
         let created = cluster.api.put_product_with_fields(&product, fields).await;
         assert!(created.is_success(), "{created:?}");
         ids.push(product.id.clone());
-        samplers.push(StockSampler::start(&cluster.api, stock, move || product.id.clone()));
+        stock_samplers.push(StockSampler::start(&cluster.api, stock, move || product.id.clone()));
     }
-    (ids, samplers)
+    (ids, stock_samplers)
 }
 
 async fn run_rounds(
@@ -130,21 +131,21 @@ async fn run_rounds(
 ) -> Vec<PaidOrder> {
     let mut probe = AvailabilityProbe::start(cluster).await;
     let mut rng = TestRng::new(cluster.seed, u64::MAX);
-    let (mut finished, mut paid) = (Vec::new(), Vec::new());
+    let (mut finished_orders, mut orders_to_change) = (Vec::new(), Vec::new());
     for round in 0..=payment_count.div_ceil(PAYMENTS_PER_KILL_CYCLE) {
-        let numbers = (round * PAYMENTS_PER_KILL_CYCLE..payment_count).take(PAYMENTS_PER_KILL_CYCLE);
+        let checkout_numbers = (round * PAYMENTS_PER_KILL_CYCLE..payment_count).take(PAYMENTS_PER_KILL_CYCLE);
         // Selects the shard whose leader is killed. Adding 2 selects shard 0 in round 1, the first round that
         // changes orders. That matters because the leader of shard 0 polls the provider for those changes.
         let shard = (round + 2) % workload.products.len();
         // Read the ledger once, before the kill. Reading it is slow and would delay `probe`, which measures
         // how soon the cluster recovers.
         let ledger = workload.provider.ledger();
-        let changes = std::mem::take(&mut paid).into_iter().map(|paid_order: PaidOrder| {
+        let changes = std::mem::take(&mut orders_to_change).into_iter().map(|paid_order: PaidOrder| {
             let intent = ledger.iter().find(|intent| intent.id == paid_order.payment_id);
             workload.change_order(paid_order, intent.expect("an order has an intent"))
         });
-        let (checkouts, changed, cycle) = tokio::join!(
-            join_all(numbers.map(|number| workload.check_out(number))),
+        let (new_orders, changed_orders, kill_cycle) = tokio::join!(
+            join_all(checkout_numbers.map(|number| workload.check_out(number))),
             join_all(changes),
             Box::pin(KillCycle::run(
                 cluster,
@@ -154,11 +155,11 @@ async fn run_rounds(
                 KillTarget::Leader
             )),
         );
-        cluster.timeline.record(format!("round {round}: {cycle:?}"));
-        workload.coverage.add("leader kills", u64::from(cycle.killed_leader));
+        cluster.timeline.record(format!("round {round}: {kill_cycle:?}"));
+        workload.coverage.add("leader kills", u64::from(kill_cycle.killed_leader));
         workload.coverage.add("kills of the polling leader", u64::from(shard == 0));
-        finished.extend(changed);
-        paid = checkouts;
+        finished_orders.extend(changed_orders);
+        orders_to_change = new_orders;
     }
-    finished
+    finished_orders
 }

@@ -73,12 +73,14 @@ async fn fetch_refunds(workload: &OrderWorkload<'_>, order: &str) -> Vec<Value> 
 /// differ from the provider's ledger.
 pub(super) async fn list_unsettled(workload: &OrderWorkload<'_>) -> Vec<String> {
     let_time_pass(CHECK_INTERVAL).await;
-    let tasks = workload.api.payment_task_count(&NODE_IDS).await;
+    let payment_task_count = workload.api.payment_task_count(&NODE_IDS).await;
     let ledger = workload.provider.ledger();
     let changing = ledger.iter().filter(|intent| !intent.refund_transition_times.is_empty());
     let mut unsettled: Vec<String> =
         changing.map(|intent| format!("a refund will change: {intent:?}")).collect();
-    unsettled.extend((tasks != Some(0)).then(|| format!("{tasks:?} payment tasks remain")));
+    unsettled.extend(
+        (payment_task_count != Some(0)).then(|| format!("{payment_task_count:?} payment tasks remain")),
+    );
     let Some(orders) = fetch_orders(workload).await else {
         return vec!["the orders are not listed".to_owned()];
     };
@@ -119,25 +121,25 @@ pub(super) async fn check_paid_orders(
 ) -> Vec<AttemptRecord> {
     let orders = fetch_orders(workload).await.expect("node lists its orders");
     let orders: HashMap<&str, &Order> = orders.iter().map(|order| (order.id.as_str(), order)).collect();
-    let (mut records, mut violations) = (Vec::new(), Vec::new());
+    let (mut purchase_records, mut violations) = (Vec::new(), Vec::new());
     for paid_order in paid_orders {
         let (order, refunds) =
             (orders[paid_order.order_id.as_str()], fetch_refunds(workload, &paid_order.order_id).await);
-        let is_charged_total =
-            [order.amount, order.captured_amount].map(i64::unsigned_abs) == [paid_order.total; 2];
-        let has_units = order.quantity == paid_order.quantity
+        let has_expected_total =
+            [order.amount, order.captured_amount].map(i64::unsigned_abs) == [paid_order.total_cents; 2];
+        let has_expected_units = order.quantity == paid_order.quantity
             && allowed_returned_units(paid_order, order, &refunds).contains(&order.returned_quantity);
-        if !is_charged_total || !has_units {
+        if !has_expected_total || !has_expected_units {
             violations.push(format!("conservation (I2): {paid_order:?} ended as {order:?} with {refunds:?}"));
         }
         count_outcomes(&workload.coverage, paid_order, order, &refunds);
-        records.push(AttemptRecord {
+        purchase_records.push(AttemptRecord {
             units: order.quantity - order.returned_quantity,
-            ..paid_order.record.clone()
+            ..paid_order.checkout_record.clone()
         });
     }
     workload.provider.assert_no_violations(&violations);
-    records
+    purchase_records
 }
 
 /// Returns the acceptable values of `order.returned_quantity`, the number of units that are back on sale.
@@ -175,11 +177,11 @@ fn count_outcomes(coverage: &ActionCoverage, paid_order: &PaidOrder, order: &Ord
 pub(super) async fn check_alarms(workload: &OrderWorkload<'_>) {
     let is_open =
         |intent: &&LedgerIntent| intent.disputes.iter().any(|(_, status)| status == "needs_response");
-    let open = workload.provider.ledger().iter().filter(is_open).count() as u64;
+    let open_dispute_count = workload.provider.ledger().iter().filter(is_open).count() as u64;
     for node in NODE_IDS {
         assert_eq!(
             workload.api.metric_sum(node, "flashsale_disputes_open", "").await,
-            Some(open),
+            Some(open_dispute_count),
             "node {node}"
         );
         for kind in ["unsettled", "compensating", "capture_failed"] {

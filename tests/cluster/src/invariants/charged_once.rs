@@ -8,12 +8,13 @@ use crate::ledger_intent::LedgerIntent;
 
 /// Reports duplicate charges and charges without a reservation.
 pub fn violations(ledger: &[LedgerIntent]) -> Vec<String> {
-    let mut charged: BTreeMap<&str, Vec<&LedgerIntent>> = BTreeMap::new();
-    for intent in ledger.iter().filter(|intent| intent.net_captured() > 0) {
-        charged.entry(&intent.reservation).or_default().push(intent);
+    let mut charges_by_reservation: BTreeMap<&str, Vec<&LedgerIntent>> = BTreeMap::new();
+    for intent in ledger.iter().filter(|intent| intent.net_captured_amount() > 0) {
+        charges_by_reservation.entry(&intent.reservation_id).or_default().push(intent);
     }
-    let invalid =
-        charged.into_iter().filter(|(reservation, intents)| reservation.is_empty() || intents.len() > 1);
+    let invalid = charges_by_reservation
+        .into_iter()
+        .filter(|(reservation, intents)| reservation.is_empty() || intents.len() > 1);
     invalid
         .map(|(reservation, intents)| {
             format!("single charge (I4): reservation {reservation:?} has charges {intents:?}")

@@ -11,48 +11,52 @@ use super::{
     unit_counts,
 };
 use crate::api::ShardState;
-use crate::attempt_record::{AttemptOutcome, AttemptRecord, HoldState, count_ambiguous, count_granted};
+use crate::attempt_record::{
+    AttemptOutcome, AttemptRecord, HoldState, count_granted, count_unknown_outcomes,
+};
 use crate::client::ApiRequest;
 use crate::failure_report::assert_no_violations;
 use crate::local_cluster::Cluster;
 use crate::order::{Order, list_orders};
-use crate::provider::ProviderSimulator;
+use crate::payment_provider::PaymentProviderSimulator;
 use crate::wait::{wait_until, wait_until_some};
 
 /// Time allowed for an audit, a status request, or replicas to catch up.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 /// Time allowed for a node's order list to reflect the captures at the payment provider. It is long, because
 /// a capture whose response was lost is retried with a backoff of up to one minute.
-const LIST_TIMEOUT: Duration = Duration::from_secs(60);
+const ORDER_LIST_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Runs [`check_cluster_state`] and [`check_idempotent_replays`].
-pub async fn check_all_invariants(cluster: &Cluster, records: &[AttemptRecord]) {
-    check_cluster_state(cluster, records).await;
-    check_idempotent_replays(cluster, records).await;
+pub async fn check_all_invariants(cluster: &Cluster, request_records: &[AttemptRecord]) {
+    check_cluster_state(cluster, request_records).await;
+    check_idempotent_replays(cluster, request_records).await;
 }
 
-/// Checks the cluster's state against the responses that the test's clients received (`records`).
-pub async fn check_cluster_state(cluster: &Cluster, records: &[AttemptRecord]) {
-    let (granted_count, ambiguous_count) = (count_granted(records), count_ambiguous(records));
-    cluster
-        .timeline
-        .record(format!("{} attempts, {granted_count} granted, {ambiguous_count} ambiguous", records.len()));
+/// Checks the cluster's state against the responses that the test's clients received (`request_records`).
+pub async fn check_cluster_state(cluster: &Cluster, request_records: &[AttemptRecord]) {
+    let (granted_count, unknown_outcome_count) =
+        (count_granted(request_records), count_unknown_outcomes(request_records));
+    cluster.timeline.record(format!(
+        "{} attempts, {granted_count} granted, {unknown_outcome_count} ambiguous",
+        request_records.len()
+    ));
     wait_until_caught_up(cluster).await;
     // Make all requests before comparing. Comparing many records is slow, and would stall the test's network
     // proxies, which run on this thread.
-    let reservation_lookups = durability::read_granted_reservations(&cluster.api, records).await;
+    let reservation_lookups = durability::read_granted_reservations(&cluster.api, request_records).await;
     let members = cluster.api.client.members();
     let expected_replica_count = replica_count(cluster).await;
     let mut audits = Vec::new();
     for &node in &members {
         let audit =
-            wait_until_some("a node returns an audit", WAIT_TIMEOUT, || cluster.api.audit(node)).await;
+            wait_until_some("a node returns an audit", WAIT_TIMEOUT, || cluster.api.fetch_audit(node)).await;
         audits.push((node, audit));
     }
-    let mut violations = unknown_outcomes(records);
-    violations.extend(idempotency::shared_reservation_violations(records));
-    violations.extend(durability::violations(records, &reservation_lookups));
-    let products: BTreeSet<&str> = records.iter().map(|record| record.product.as_str()).collect();
+    let mut violations = unknown_outcome_violations(request_records);
+    violations.extend(idempotency::shared_reservation_violations(request_records));
+    violations.extend(durability::violations(request_records, &reservation_lookups));
+    let products: BTreeSet<&str> = request_records.iter().map(|record| record.product.as_str()).collect();
     for (node, audit) in audits {
         violations.extend(clean_audit::violations(node, &audit));
         violations.extend(replica_hashes::violations(
@@ -64,9 +68,10 @@ pub async fn check_cluster_state(cluster: &Cluster, records: &[AttemptRecord]) {
             let units = audited_units(&audit, node, product);
             let units =
                 units.unwrap_or_else(|| panic!("the audit of node {node} does not include {product}"));
-            if let Some(mismatch) = unit_counts::find_violation(records, product, units) {
+            if let Some(mismatch) = unit_counts::find_violation(request_records, product, units) {
                 violations.extend(
-                    unit_counts::unacknowledged_reservations(&cluster.api, node, product, records).await,
+                    unit_counts::unacknowledged_reservations(&cluster.api, node, product, request_records)
+                        .await,
                 );
                 violations.push(mismatch);
             }
@@ -77,16 +82,16 @@ pub async fn check_cluster_state(cluster: &Cluster, records: &[AttemptRecord]) {
 
 /// Checks that resent reservation requests replay their original results. This can change the cluster's
 /// state, because a refused request is executed again.
-pub async fn check_idempotent_replays(cluster: &Cluster, records: &[AttemptRecord]) {
-    assert_no_violations(&idempotency::violations(&idempotency::resend(&cluster.api, records).await));
+pub async fn check_idempotent_replays(cluster: &Cluster, request_records: &[AttemptRecord]) {
+    assert_no_violations(&idempotency::violations(&idempotency::resend(&cluster.api, request_records).await));
 }
 
 /// Reports the reservation requests, cancellations and payments whose outcome the client never learned.
-pub fn unknown_outcomes(records: &[AttemptRecord]) -> Vec<String> {
+pub fn unknown_outcome_violations(request_records: &[AttemptRecord]) -> Vec<String> {
     let is_unknown = |record: &&AttemptRecord| {
         record.outcome == AttemptOutcome::Unknown || record.hold_state == HoldState::Unknown
     };
-    records
+    request_records
         .iter()
         .filter(is_unknown)
         .map(|record| format!("recovery (I10): no definite outcome: {record:?}"))
@@ -133,31 +138,31 @@ fn audited_units(audit: &Value, node: u64, product: &str) -> Option<UnitCounts> 
 /// Waits for the payments of one product to settle, then checks them.
 pub async fn check_payments(
     cluster: &Cluster,
-    provider: &ProviderSimulator,
+    provider: &PaymentProviderSimulator,
     product: &str,
-    records: &[AttemptRecord],
+    request_records: &[AttemptRecord],
 ) {
     // Check for requests with an unknown outcome first, because they would make the later checks report
     // misleading violations.
-    provider.assert_no_violations(&unknown_outcomes(records));
+    provider.assert_no_violations(&unknown_outcome_violations(request_records));
     provider.wait_until_settled().await;
-    check_settled_payments(cluster, provider, &[product], records).await;
+    check_settled_payments(cluster, provider, &[product], request_records).await;
 }
 
 /// Checks the payments of `products`. All payments must have settled.
 pub async fn check_settled_payments(
     cluster: &Cluster,
-    provider: &ProviderSimulator,
+    provider: &PaymentProviderSimulator,
     products: &[&str],
-    records: &[AttemptRecord],
+    request_records: &[AttemptRecord],
 ) {
-    let reservation_lookups = durability::read_granted_reservations(&cluster.api, records).await;
-    let mut violations = payment_completion::violations(records, &reservation_lookups);
+    let reservation_lookups = durability::read_granted_reservations(&cluster.api, request_records).await;
+    let mut violations = payment_completion::violations(request_records, &reservation_lookups);
     let mut orders_by_node = Vec::new();
     for node in cluster.api.client.members() {
         let mut orders = Vec::new();
         for product in products {
-            let order_count = records
+            let order_count = request_records
                 .iter()
                 .filter(|record| record.product == *product && record.order().is_some())
                 .count();
@@ -172,12 +177,12 @@ pub async fn check_settled_payments(
     orders_by_node.iter().for_each(|orders| violations.extend(order_charges::violations(&ledger, orders)));
     violations.extend(provider.violations());
     provider.assert_no_violations(&violations);
-    check_cluster_state(cluster, records).await;
+    check_cluster_state(cluster, request_records).await;
 }
 
 /// Waits until `node` lists at least `order_count` orders and none has a pending capture.
 async fn wait_for_orders(cluster: &Cluster, node: u64, product: &str, order_count: usize) -> Vec<Order> {
-    wait_until_some("a node lists all orders with no pending capture", LIST_TIMEOUT, || async move {
+    wait_until_some("a node lists all orders with no pending capture", ORDER_LIST_TIMEOUT, || async move {
         let orders = list_orders(&cluster.api, node, product).await?;
         let is_complete =
             orders.len() >= order_count && orders.iter().all(|order| order.capture_status != "pending");

@@ -15,9 +15,9 @@ pub fn violations(node: u64, audit: &Value) -> Vec<String> {
         violations.push(format!("the audit of node {node} failed without listing violations: {audit}"));
     }
     for product in audit["products"].as_array().into_iter().flatten() {
-        let number = |field: &str| product[field].as_u64().unwrap_or(u64::MAX >> 8);
-        let (held, sold) = (number("counted_held"), number("counted_sold"));
-        if number("available") + held + sold != number("total") {
+        let unit_count = |field: &str| product[field].as_u64().unwrap_or(u64::MAX >> 8);
+        let (held, sold) = (unit_count("counted_held"), unit_count("counted_sold"));
+        if unit_count("available") + held + sold != unit_count("total") {
             violations
                 .push(format!("conservation (I2): recounted units do not add up to the total: {product}"));
         }

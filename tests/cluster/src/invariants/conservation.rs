@@ -10,7 +10,7 @@ use serde_json::Value;
 pub struct StockSample {
     pub node: u64,
     pub product: String,
-    pub version: u64,
+    pub stock_version: u64,
     pub total: u64,
     pub available: u64,
     pub held: u64,
@@ -24,7 +24,7 @@ impl StockSample {
         StockSample {
             node,
             product: product.to_owned(),
-            version: number("version"),
+            stock_version: number("version"),
             total: number("total"),
             available: number("available"),
             held: number("held"),
@@ -48,7 +48,7 @@ pub fn violations(samples: &[StockSample], total_stock: u64) -> Vec<String> {
         if sample.available + sample.held + sample.sold != total_stock || sample.total != total_stock {
             violations.push(format!("conservation (I2): units do not add up to {total_stock}: {sample:?}"));
         }
-        let first = by_version.entry((&sample.product, sample.version)).or_insert(sample);
+        let first = by_version.entry((&sample.product, sample.stock_version)).or_insert(sample);
         if first.unit_counts() != sample.unit_counts() {
             violations.push(format!(
                 "replica agreement (I8): stock differs at the same version: {first:?} and {sample:?}"
@@ -62,8 +62,8 @@ pub fn violations(samples: &[StockSample], total_stock: u64) -> Vec<String> {
 mod tests {
     use super::*;
 
-    fn sample(version: u64, available: u64, held: u64, sold: u64) -> StockSample {
-        StockSample { node: 1, product: "shoe".to_owned(), version, total: 10, available, held, sold }
+    fn sample(stock_version: u64, available: u64, held: u64, sold: u64) -> StockSample {
+        StockSample { node: 1, product: "shoe".to_owned(), stock_version, total: 10, available, held, sold }
     }
 
     #[test]

@@ -19,8 +19,8 @@ const CONCURRENT_READS_MAX: usize = 16;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReservationLookup {
     pub http_status: u16,
-    pub status: String,
-    pub order: String,
+    pub reservation_status: String,
+    pub order_id: String,
 }
 
 /// Read results by reservation id and node.
@@ -28,8 +28,8 @@ pub type ReservationLookups = HashMap<(String, u64), ReservationLookup>;
 
 /// Reads every granted reservation from every node. If there are more than `FULL_CHECK_RESERVATIONS_MAX`
 /// reservations, reads each from only one node.
-pub async fn read_granted_reservations(api: &Api, records: &[AttemptRecord]) -> ReservationLookups {
-    let granted: Vec<_> = records
+pub async fn read_granted_reservations(api: &Api, request_records: &[AttemptRecord]) -> ReservationLookups {
+    let granted: Vec<_> = request_records
         .iter()
         .filter_map(|record| Some((record.reservation()?.to_owned(), record.buyer.clone())))
         .collect();
@@ -48,31 +48,32 @@ pub async fn read_granted_reservations(api: &Api, records: &[AttemptRecord]) -> 
 
 async fn read_reservation(api: &Api, id: &str, buyer: &str, node: u64) -> ReservationLookup {
     wait_until_some("a node responds to a read", READ_TIMEOUT, || async move {
-        let response = api.reservation(node, id, buyer).await.ok().filter(|response| response.is_final())?;
-        let (status, order) =
+        let response =
+            api.fetch_reservation(node, id, buyer).await.ok().filter(|response| response.is_final())?;
+        let (reservation_status, order) =
             (response.str_field("status").to_owned(), response.str_field("order_id").to_owned());
-        Some(ReservationLookup { http_status: response.status, status, order })
+        Some(ReservationLookup { http_status: response.status, reservation_status, order_id: order })
     })
     .await
 }
 
 /// Reports reservations whose state differs from the state that the cluster acknowledged. Assumes that no
 /// reservation expires during the test.
-pub fn violations(records: &[AttemptRecord], lookups: &ReservationLookups) -> Vec<String> {
+pub fn violations(request_records: &[AttemptRecord], lookups: &ReservationLookups) -> Vec<String> {
     let nodes: BTreeSet<u64> = lookups.keys().map(|(_, node)| *node).collect();
     let mut violations = Vec::new();
-    for record in records {
+    for record in request_records {
         let Some(reservation) = record.reservation() else { continue };
-        let per_node =
+        let lookups_by_node =
             nodes.iter().filter_map(|&node| Some((node, lookups.get(&(reservation.to_owned(), node))?)));
-        if per_node.clone().next().is_none() {
+        if lookups_by_node.clone().next().is_none() {
             violations.push(format!("durability (I3): {reservation} was never read"));
         }
-        for (node, lookup) in per_node {
+        for (node, lookup) in lookups_by_node {
             let status_matches = lookup.http_status == 200
-                && record.expected_status().is_none_or(|status| status == lookup.status);
+                && record.expected_status().is_none_or(|status| status == lookup.reservation_status);
             let order_matches =
-                record.order().is_none_or(|order| *order == lookup.order && !order.is_empty());
+                record.order().is_none_or(|order| *order == lookup.order_id && !order.is_empty());
             if !status_matches || !order_matches {
                 violations.push(format!(
                     "durability (I3): acknowledged {record:?}, but node {node} has {lookup:?}"
@@ -90,8 +91,11 @@ mod tests {
     use crate::settings::NODE_IDS;
 
     fn lookups_on_all_nodes(status: &str, order: &str) -> ReservationLookups {
-        let lookup =
-            ReservationLookup { http_status: 200, status: status.to_owned(), order: order.to_owned() };
+        let lookup = ReservationLookup {
+            http_status: 200,
+            reservation_status: status.to_owned(),
+            order_id: order.to_owned(),
+        };
         NODE_IDS.map(|node| (("r".to_owned(), node), lookup.clone())).into()
     }
 
@@ -109,11 +113,15 @@ mod tests {
         assert_eq!(violation_count(paid(), &lookups_on_all_nodes("held", "")), 3);
         assert_eq!(violation_count(paid(), &lookups_on_all_nodes("paid", "another")), 3);
         assert_eq!(violation_count(HoldState::Held, &ReservationLookups::new()), 1);
-        let mut missing = lookups_on_all_nodes("held", "");
-        missing.insert(
+        let mut lookups_with_404 = lookups_on_all_nodes("held", "");
+        lookups_with_404.insert(
             ("r".to_owned(), 2),
-            ReservationLookup { http_status: 404, status: String::new(), order: String::new() },
+            ReservationLookup {
+                http_status: 404,
+                reservation_status: String::new(),
+                order_id: String::new(),
+            },
         );
-        assert_eq!(violation_count(HoldState::Held, &missing), 1);
+        assert_eq!(violation_count(HoldState::Held, &lookups_with_404), 1);
     }
 }

@@ -16,10 +16,10 @@ pub fn violations(records: &[AttemptRecord]) -> Vec<String> {
         let first = first_sold_out_at.entry(&record.product).or_insert(record.finished_at);
         *first = record.finished_at.min(*first);
     }
-    let late = records.iter().filter(|record| record.reservation().is_some()).filter(|record| {
+    let late_grants = records.iter().filter(|record| record.reservation().is_some()).filter(|record| {
         first_sold_out_at.get(record.product.as_str()).is_some_and(|sold_out| record.started_at > *sold_out)
     });
-    late.map(|record| format!("linearizability (I9): granted after sold_out: {record:?}")).collect()
+    late_grants.map(|record| format!("linearizability (I9): granted after sold_out: {record:?}")).collect()
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ const LATENESS_MAX: Duration = Duration::from_secs(1);
 /// the start or the finish of a request, whichever avoids reporting a false violation.
 #[derive(Clone, Copy, Debug)]
 pub struct ExpiryObservation {
-    pub duration: Duration,
+    pub hold_duration: Duration,
     /// Start of the reservation request. The hold was granted between this and `granted_at`.
     pub requested_at: Instant,
     pub granted_at: Instant,
@@ -25,8 +25,9 @@ pub struct ExpiryObservation {
 pub fn violations(observations: &[ExpiryObservation]) -> Vec<String> {
     let mut violations = Vec::new();
     for observation in observations {
-        let earliest = observation.requested_at + observation.duration - observation.duration / 1_000;
-        let due = observation.granted_at + observation.duration + observation.duration / 1_000;
+        let earliest =
+            observation.requested_at + observation.hold_duration - observation.hold_duration / 1_000;
+        let due = observation.granted_at + observation.hold_duration + observation.hold_duration / 1_000;
         let latest =
             observation.recovered_at.map_or(due, |recovered_at| due.max(recovered_at)) + LATENESS_MAX;
         if observation.first_expired_at < earliest {
@@ -55,7 +56,7 @@ mod tests {
         let at = |ms: u64| start + Duration::from_millis(ms);
         let observation =
             |last_held_at: u64, first_expired_at: u64, recovered_at: Option<u64>| ExpiryObservation {
-                duration: Duration::from_secs(3),
+                hold_duration: Duration::from_secs(3),
                 requested_at: at(0),
                 granted_at: at(10),
                 last_held_at: at(last_held_at),

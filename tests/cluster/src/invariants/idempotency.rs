@@ -27,14 +27,14 @@ pub async fn resend(api: &Api, records: &[AttemptRecord]) -> Vec<ResentAttempt> 
         .iter()
         .filter(|record| record.is_ambiguous && matches!(record.outcome, AttemptOutcome::Refused(_)));
     let granted = records.iter().rev().filter(|record| record.reservation().is_some());
-    let ambiguous_first = granted
+    let grants_ambiguous_first = granted
         .clone()
         .filter(|record| record.is_ambiguous)
         .chain(granted.filter(|record| !record.is_ambiguous));
-    let selected = ambiguous_refusals.chain(ambiguous_first.take(RESENT_GRANTS_MAX)).cloned();
+    let selected = ambiguous_refusals.chain(grants_ambiguous_first.take(RESENT_GRANTS_MAX)).cloned();
     let sends = selected.zip(api.client.members().into_iter().cycle()).map(|(record, node)| async move {
         let attempt = ReservationRequest::new(&record.product, &record.buyer, &record.idempotency_key);
-        let result = api.send_with_retry(node, &attempt.request()).await;
+        let result = api.send_with_retry(node, &attempt.to_api_request()).await;
         ResentAttempt { record, response: result.response }
     });
     futures_util::stream::iter(sends.collect::<Vec<_>>())
@@ -55,7 +55,7 @@ pub fn violations(resent: &[ResentAttempt]) -> Vec<String> {
             violations.push(format!("idempotency (I7): no definite response to {record:?}"));
             continue;
         };
-        let is_replay = response.is_replay && response.is_success();
+        let is_replay = response.is_idempotent_replay && response.is_success();
         match &record.outcome {
             AttemptOutcome::Granted { reservation }
                 if !is_replay || response.str_field("id") != reservation =>
@@ -77,11 +77,11 @@ pub fn violations(resent: &[ResentAttempt]) -> Vec<String> {
 
 /// Reports reservations that were granted to more than one request.
 pub fn shared_reservation_violations(records: &[AttemptRecord]) -> Vec<String> {
-    let mut owners: HashMap<&str, &AttemptRecord> = HashMap::new();
+    let mut request_by_reservation: HashMap<&str, &AttemptRecord> = HashMap::new();
     let mut violations = Vec::new();
     for record in records {
         let Some(reservation) = record.reservation() else { continue };
-        if let Some(other) = owners.insert(reservation, record) {
+        if let Some(other) = request_by_reservation.insert(reservation, record) {
             violations.push(format!(
                 "idempotency (I7): two attempts share a reservation: {other:?} and {record:?}"
             ));
@@ -97,8 +97,8 @@ mod tests {
     use super::*;
     use crate::attempt_record::{HoldState, granted_outcome, test_record};
 
-    fn violation_count(outcome: AttemptOutcome, status: u16, id: &str, is_replay: bool) -> usize {
-        let response = ApiResponse { node: 1, status, is_replay, body: json!({"id": id}) };
+    fn violation_count(outcome: AttemptOutcome, status: u16, id: &str, is_idempotent_replay: bool) -> usize {
+        let response = ApiResponse { node: 1, status, is_idempotent_replay, body: json!({"id": id}) };
         violations(&[ResentAttempt {
             record: test_record("b", outcome, HoldState::Held),
             response: Some(response),

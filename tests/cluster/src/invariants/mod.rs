@@ -21,5 +21,5 @@ pub mod unit_counts;
 
 pub use checks::{
     check_all_invariants, check_cluster_state, check_idempotent_replays, check_payments,
-    check_settled_payments, unknown_outcomes, wait_until_caught_up,
+    check_settled_payments, unknown_outcome_violations, wait_until_caught_up,
 };

@@ -5,14 +5,14 @@ use crate::attempt_record::{AttemptRecord, HoldState};
 
 /// Reports reservations that are still `paying`, except those that their buyer abandoned. `lookups` must have
 /// been read after all payments had time to settle.
-pub fn violations(records: &[AttemptRecord], lookups: &ReservationLookups) -> Vec<String> {
-    let abandoned: Vec<&str> = records
+pub fn violations(request_history: &[AttemptRecord], lookups: &ReservationLookups) -> Vec<String> {
+    let abandoned_ids: Vec<&str> = request_history
         .iter()
         .filter(|record| record.hold_state == HoldState::Paying)
         .filter_map(AttemptRecord::reservation)
         .collect();
-    let paying = lookups.iter().filter(|(_, lookup)| lookup.status == "paying");
-    let stuck = paying.filter(|((reservation, _), _)| !abandoned.contains(&reservation.as_str()));
+    let paying = lookups.iter().filter(|(_, lookup)| lookup.reservation_status == "paying");
+    let stuck = paying.filter(|((reservation, _), _)| !abandoned_ids.contains(&reservation.as_str()));
     stuck
         .map(|((reservation, node), _)| {
             format!("deadlines (I6): at node {node}, {reservation} is still paying")
@@ -30,16 +30,16 @@ mod tests {
     fn paying_reservation_is_violation_unless_abandoned() {
         let lookup = |status: &str| ReservationLookup {
             http_status: 200,
-            status: status.to_owned(),
-            order: String::new(),
+            reservation_status: status.to_owned(),
+            order_id: String::new(),
         };
         let lookups = |status: &str| ReservationLookups::from([(("r".to_owned(), 1), lookup(status))]);
-        let record = |hold_state: HoldState| [test_record("b", granted_outcome("r"), hold_state)];
-        assert!(violations(&record(HoldState::Unknown), &lookups("held")).is_empty());
+        let history_with_state = |hold_state: HoldState| [test_record("b", granted_outcome("r"), hold_state)];
+        assert!(violations(&history_with_state(HoldState::Unknown), &lookups("held")).is_empty());
         assert!(
-            violations(&record(HoldState::Paying), &lookups("paying")).is_empty(),
+            violations(&history_with_state(HoldState::Paying), &lookups("paying")).is_empty(),
             "the buyer abandoned the payment"
         );
-        assert_eq!(violations(&record(HoldState::Unknown), &lookups("paying")).len(), 1);
+        assert_eq!(violations(&history_with_state(HoldState::Unknown), &lookups("paying")).len(), 1);
     }
 }

@@ -6,8 +6,8 @@ pub const RECOVERY_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// Reports the outages longer than [`RECOVERY_TIME_MAX`].
 pub fn violations(outages: &[Duration]) -> Vec<String> {
-    let late = outages.iter().filter(|&&outage| outage > RECOVERY_TIME_MAX);
-    late.map(|outage| format!("slow recovery (I10): took {outage:?}")).collect()
+    let long_outages = outages.iter().filter(|&&outage| outage > RECOVERY_TIME_MAX);
+    long_outages.map(|outage| format!("slow recovery (I10): took {outage:?}")).collect()
 }
 
 #[cfg(test)]

@@ -42,11 +42,11 @@ pub async fn unacknowledged_reservations(
     let response = api.client.send(node, &ApiRequest::get(path).with_admin_token()).await;
     let Ok(page) = response else { return Vec::new() };
     let acknowledged_ids: BTreeSet<&str> = records.iter().filter_map(AttemptRecord::reservation).collect();
-    let listed = page.body["data"].as_array().cloned().unwrap_or_default();
-    let unknown = listed
+    let listed_reservations = page.body["data"].as_array().cloned().unwrap_or_default();
+    let unacknowledged = listed_reservations
         .iter()
         .filter(|reservation| reservation["id"].as_str().is_some_and(|id| !acknowledged_ids.contains(id)));
-    unknown
+    unacknowledged
         .map(|reservation| {
             let record = records.iter().find(|record| reservation["buyer_id"] == *record.buyer);
             format!("unacknowledged reservation {reservation}; its buyer's record: {record:?}")
@@ -89,8 +89,8 @@ mod tests {
         assert!(!is_valid(&records, 2, 1), "delayed duplicate");
         assert!(!is_valid(&records, 0, 1), "lost hold");
         assert!(!is_valid(&records, 1, 0), "lost sale");
-        let edited = [AttemptRecord { units: 3, ..records[1].clone() }];
-        assert!(is_valid(&edited, 0, 3) && !is_valid(&edited, 0, 1));
+        let three_unit_records = [AttemptRecord { units: 3, ..records[1].clone() }];
+        assert!(is_valid(&three_unit_records, 0, 3) && !is_valid(&three_unit_records, 0, 1));
         assert!(is_valid(&[test_record("d", AttemptOutcome::Unknown, HoldState::Held)], 1, 0));
     }
 }

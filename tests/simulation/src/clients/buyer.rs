@@ -4,7 +4,7 @@
 use engine::command::{Cancel, Confirm, Purchase, Reserve};
 use engine::saga::PaymentParams;
 use engine::view::{ReservationStatus, ReservationView};
-use engine::{BuyerId, Command, Extension, IdempotencyScope, Metadata, OrderId, Query, ReservationId};
+use engine::{AddedField, BuyerId, Command, IdempotencyScope, Metadata, OrderId, Query, ReservationId};
 use futures_util::future::join;
 use node::shard::request::ShardOp;
 
@@ -15,8 +15,8 @@ use super::payer::Payer;
 use crate::machine::ClientResult;
 
 /// Runs a buyer until the clients are stopped.
-pub(super) async fn run(client: SimClient, number: u64) {
-    let buyer = Buyer { id: format!("b{number}").parse().expect("valid buyer id"), client };
+pub(super) async fn run(client: SimClient, buyer_number: u64) {
+    let buyer = Buyer { id: format!("b{buyer_number}").parse().expect("valid buyer id"), client };
     buyer.client.sleep_random_ms(0, 500).await;
     let mut purchase_count = 0;
     while buyer.client.may_start_work() {
@@ -34,7 +34,7 @@ pub(super) struct Buyer {
 }
 
 impl Buyer {
-    async fn try_purchase(&self, number: u64) {
+    async fn try_purchase(&self, purchase_number: u64) {
         let env = &self.client.env;
         // Create contention: some buyers wait for the next whole second and all request the same product.
         let joins_rush = self.client.rng.percent_chance(30);
@@ -49,12 +49,12 @@ impl Buyer {
             self.client.send(product.shard, &query).await;
             return;
         }
-        self.buy(product, number).await;
+        self.buy(product, purchase_number).await;
     }
 
     /// Reserves units, then pays, cancels or gives up. The idempotency key is derived from `number`.
-    pub(super) async fn buy(&self, product: &SimProduct, number: u64) {
-        if let Some(view) = self.reserve(product, number).await {
+    pub(super) async fn buy(&self, product: &SimProduct, purchase_number: u64) {
+        if let Some(view) = self.reserve(product, purchase_number).await {
             self.pay_cancel_or_abandon(product, &view).await;
         }
     }
@@ -80,19 +80,23 @@ impl Buyer {
         }
     }
 
-    async fn reserve(&self, product: &SimProduct, number: u64) -> Option<ReservationView> {
+    async fn reserve(&self, product: &SimProduct, purchase_number: u64) -> Option<ReservationView> {
         let rng = &self.client.rng;
         let quantity = u32::try_from(rng.in_range(1..=3)).expect("the quantity fits in u32");
-        let has_key = rng.percent_chance(85);
-        let scope = has_key.then(|| self.reserve_scope(product, number));
+        let has_idempotency_key = rng.percent_chance(85);
+        let idempotency_scope =
+            has_idempotency_key.then(|| self.reserve_idempotency_scope(product, purchase_number));
         // Some requests reserve and pay in one step.
-        let params =
+        let payment_params =
             self.payer(product).filter(|_| rng.percent_chance(30)).map(|payer| payer.payment_params());
         let build_op = |quantity| {
-            ShardOp::Command(self.reserve_command(product, quantity, params.as_ref()), scope.clone())
+            ShardOp::Command(
+                self.reserve_command(product, quantity, payment_params.as_ref()),
+                idempotency_scope.clone(),
+            )
         };
-        let result = if scope.is_none() {
-            match self.send_with_reads(product, &build_op(quantity)).await {
+        let result = if idempotency_scope.is_none() {
+            match self.send_while_reading_reservation(product, &build_op(quantity)).await {
                 ClientResult::Answered(result) => result,
                 // Give up: without an idempotency key, the buyer cannot retry safely or learn the outcome.
                 _ => return None,
@@ -109,13 +113,13 @@ impl Buyer {
             self.client.send_with_retry(product.shard, || build_op(quantity)).await?
         };
         let mut view = into_reservation(result).map(|view| *view);
-        let to_edit =
+        let hold_to_edit =
             view.as_mut().filter(|view| view.status == ReservationStatus::Held && rng.percent_chance(30));
-        let replay_percent = if to_edit.is_some() { 50 } else { 10 };
-        if let Some(hold) = to_edit {
+        let replay_percent = if hold_to_edit.is_some() { 50 } else { 10 };
+        if let Some(hold) = hold_to_edit {
             *hold = hold_editor::edit_hold(&self.client, hold).await;
         }
-        if has_key && rng.percent_chance(replay_percent) {
+        if has_idempotency_key && rng.percent_chance(replay_percent) {
             let changes_body = rng.percent_chance(40);
             self.client.send_with_retry(product.shard, || build_op(quantity + u32::from(changes_body))).await;
         }
@@ -124,21 +128,21 @@ impl Buyer {
 
     /// Makes the buyer's only reservation, of `quantity` units.
     pub(super) async fn reserve_exactly(&self, product: &SimProduct, quantity: u32) -> Option<ReservationId> {
-        let (command, scope) =
-            (self.reserve_command(product, quantity, None), self.reserve_scope(product, 0));
-        Some(into_reservation(self.client.submit(product.shard, command, Some(scope)).await?)?.id)
+        let (command, idempotency_scope) =
+            (self.reserve_command(product, quantity, None), self.reserve_idempotency_scope(product, 0));
+        Some(into_reservation(self.client.submit(product.shard, command, Some(idempotency_scope)).await?)?.id)
     }
 
-    fn reserve_scope(&self, product: &SimProduct, number: u64) -> IdempotencyScope {
+    fn reserve_idempotency_scope(&self, product: &SimProduct, purchase_number: u64) -> IdempotencyScope {
         IdempotencyScope {
             principal: self.id.to_string(),
             route: format!("POST /v1/products/{}/reservations", product.id),
-            key: format!("{}-{number}", self.id),
+            key: format!("{}-{purchase_number}", self.id),
         }
     }
 
     /// Sends `op` once while concurrently reading the reservation that it would create.
-    async fn send_with_reads(&self, product: &SimProduct, op: &ShardOp) -> ClientResult {
+    async fn send_while_reading_reservation(&self, product: &SimProduct, op: &ShardOp) -> ClientResult {
         let ShardOp::Command(command, _) = op else { return self.client.send(product.shard, op).await };
         let reservation = command.reservation_attempt().map(|attempt| attempt.reserve.reservation);
         let reads = async {
@@ -155,7 +159,8 @@ impl Buyer {
 
     /// Returns a payer for this buyer, if `product` is paid through the payment provider.
     fn payer(&self, product: &SimProduct) -> Option<Payer<'_>> {
-        let provider = self.client.env.provider.as_ref().filter(|_| product.uses_provider())?;
+        let provider =
+            self.client.env.payment_provider.as_ref().filter(|_| product.uses_payment_provider())?;
         Some(Payer { client: &self.client, provider, buyer: &self.id, shard: product.shard })
     }
 
@@ -163,7 +168,7 @@ impl Buyer {
         &self,
         product: &SimProduct,
         quantity: u32,
-        params: Option<&PaymentParams>,
+        payment_params: Option<&PaymentParams>,
     ) -> Command {
         let (millis, random) = (self.client.unix_millis(), self.client.rng.next_u64());
         // The metadata depends only on the quantity, so that every retry has the same body.
@@ -174,13 +179,13 @@ impl Buyer {
             product: product.id.clone(),
             buyer: self.id.clone(),
             quantity,
-            metadata: Extension(
+            metadata: AddedField(
                 Metadata::new(address.into_iter().collect()).expect("one short entry is valid metadata"),
             ),
             reference: None,
             order_immediately: false,
         };
-        match params {
+        match payment_params {
             Some(params) => Command::Purchase(Box::new(Purchase { reserve, params: params.clone() })),
             None => Command::Reserve(reserve),
         }
@@ -189,10 +194,11 @@ impl Buyer {
     async fn confirm(&self, product: &SimProduct, hold: &ReservationView) {
         self.client.sleep_random_ms(0, 3_000).await;
         let (rng, reservation) = (&self.client.rng, hold.id);
-        let paid = if rng.percent_chance(40) { hold.price } else { unit_price() };
+        let paid_price = if rng.percent_chance(40) { hold.price } else { unit_price() };
         let order = OrderId::new(product.shard, self.client.unix_millis(), rng.next_u64());
-        let payment = format!("pay-{reservation}").parse().expect("valid payment reference");
-        let confirm = Confirm { reservation, buyer: None, order, payment, paid };
+        let payment_reference = format!("pay-{reservation}").parse().expect("valid payment reference");
+        let confirm =
+            Confirm { reservation, buyer: None, order, payment: payment_reference, paid: paid_price };
         let result = self.client.submit(product.shard, Command::Confirm(confirm), None).await;
         if let Some(view) = result.and_then(into_reservation) {
             self.client.share_order(&view);

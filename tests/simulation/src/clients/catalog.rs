@@ -17,7 +17,7 @@ pub(crate) struct SimProduct {
 }
 
 impl SimProduct {
-    pub(crate) fn uses_provider(&self) -> bool {
+    pub(crate) fn uses_payment_provider(&self) -> bool {
         self.put_command.terms.payment_mode == PaymentMode::Provider
     }
 }
@@ -29,20 +29,26 @@ pub(crate) struct SimCatalog {
     pub(crate) is_created: Cell<bool>,
 }
 
-pub(super) const HOLD_SECONDS: RangeInclusive<u64> = 2..=12;
+pub(super) const HOLD_SECONDS_RANGE: RangeInclusive<u64> = 2..=12;
 
 impl SimCatalog {
-    /// Generates two to five products with a mix of scarce and ample stock. If `has_provider` is set, most of
+    /// Generates two to five products with a mix of scarce and ample stock. If `has_payment_provider` is set, most of
     /// them are paid through the payment provider.
-    pub(crate) fn random(rng: &SimRng, shard_count: u16, has_provider: bool) -> SimCatalog {
+    pub(crate) fn random(rng: &SimRng, shard_count: u16, has_payment_provider: bool) -> SimCatalog {
         let count = rng.in_range(2..=5);
-        let product = |number| random_product(&format!("thing{number}.a"), rng, shard_count, has_provider);
+        let product =
+            |number| random_product(&format!("thing{number}.a"), rng, shard_count, has_payment_provider);
         let products = (0..count).map(product).collect();
         SimCatalog { products, is_created: Cell::new(false) }
     }
 }
 
-pub(super) fn random_product(id: &str, rng: &SimRng, shard_count: u16, has_provider: bool) -> SimProduct {
+pub(super) fn random_product(
+    id: &str,
+    rng: &SimRng,
+    shard_count: u16,
+    has_payment_provider: bool,
+) -> SimProduct {
     let id: ProductId = id.parse().expect("valid product id");
     let stock = if rng.percent_chance(60) { rng.in_range(1..=12) } else { rng.in_range(50..=400) };
     let terms = SaleTerms {
@@ -51,10 +57,10 @@ pub(super) fn random_product(id: &str, rng: &SimRng, shard_count: u16, has_provi
         stock,
         max_per_buyer: u32::try_from(rng.in_range(2..=6)).expect("the limit fits in u32"),
         max_per_buyer_in_group: None,
-        hold_duration: DurationMillis::from_secs(rng.in_range(HOLD_SECONDS)),
+        hold_duration: DurationMillis::from_secs(rng.in_range(HOLD_SECONDS_RANGE)),
         opens_at: UnixMillis(0),
         closes_at: None,
-        payment_mode: random_payment_mode(rng, has_provider),
+        payment_mode: random_payment_mode(rng, has_payment_provider),
         lane_count: 1,
     };
     let shard = id.shard(shard_count);
@@ -62,8 +68,8 @@ pub(super) fn random_product(id: &str, rng: &SimRng, shard_count: u16, has_provi
     SimProduct { id, shard, put_command }
 }
 
-fn random_payment_mode(rng: &SimRng, has_provider: bool) -> PaymentMode {
-    if has_provider && rng.percent_chance(70) {
+fn random_payment_mode(rng: &SimRng, has_payment_provider: bool) -> PaymentMode {
+    if has_payment_provider && rng.percent_chance(70) {
         PaymentMode::Provider
     } else if rng.percent_chance(70) {
         PaymentMode::External

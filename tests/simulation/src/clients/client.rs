@@ -19,13 +19,13 @@ use payment::webhook::VerifiedEvent;
 use tokio::time::{Instant, sleep};
 
 use super::catalog::SimCatalog;
-use super::lanes::LaneSale;
+use super::stock_lanes::LaneSale;
 use super::waiting_lists::WaitingListSale;
-use crate::check::{InvariantChecker, OpHistory};
 use crate::clock::SimClock;
 use crate::cluster_layout::ClusterLayout;
+use crate::invariant_checks::{InvariantChecker, OpHistory};
 use crate::machine::{ClientLink, ClientRequest, ClientResult};
-use crate::payment_provider::SimProvider;
+use crate::payment_provider::SimPaymentProvider;
 use crate::rng::SimRng;
 use crate::timeline::RunTimeline;
 
@@ -53,8 +53,8 @@ pub(crate) struct ClientEnv {
     pub(crate) layout: Rc<RefCell<ClusterLayout>>,
     pub(crate) shard_count: u16,
     /// The name under which the cluster tracks event delivery to the simulated event receiver.
-    pub(crate) consumer: ConsumerName,
-    pub(crate) provider: Option<Rc<SimProvider>>,
+    pub(crate) event_consumer: ConsumerName,
+    pub(crate) payment_provider: Option<Rc<SimPaymentProvider>>,
     /// The orders that buyers have seen, oldest first.
     pub(crate) known_orders: RefCell<Vec<(OrderId, ReservationId)>>,
     pub(crate) may_start_work: Cell<bool>,
@@ -155,9 +155,9 @@ impl SimClient {
         &self,
         shard: ShardId,
         command: Command,
-        scope: Option<IdempotencyScope>,
+        idempotency_scope: Option<IdempotencyScope>,
     ) -> Option<CommandResult> {
-        self.send_with_retry(shard, || ShardOp::Command(command.clone(), scope.clone())).await
+        self.send_with_retry(shard, || ShardOp::Command(command.clone(), idempotency_scope.clone())).await
     }
 
     /// Erases a buyer's personal data, retrying like [`SimClient::send_with_retry`]. Each try is recorded in
@@ -165,12 +165,12 @@ impl SimClient {
     pub(super) async fn erase_buyer(&self, buyer: &BuyerId) -> Option<CommandResult> {
         let (history, op) = (&self.env.history, ShardOp::Command(Command::EraseBuyer(buyer.clone()), None));
         for _ in 0..SENDS_MAX {
-            let records: Vec<_> = (0..self.env.shard_count)
+            let record_ids: Vec<_> = (0..self.env.shard_count)
                 .map(|shard| history.record_invocation(ShardId(shard), &op))
                 .collect();
-            let (node, body) = (self.choose_node(), ClientRequest::Erase(buyer.clone()));
+            let (node, body) = (self.choose_node(), ClientRequest::EraseBuyer(buyer.clone()));
             let result = self.env.link.send(node, body, REQUEST_TIMEOUT, || ()).await;
-            records.into_iter().for_each(|record_id| history.record_completion(record_id, node, &result));
+            record_ids.into_iter().for_each(|record_id| history.record_completion(record_id, node, &result));
             if let ClientResult::Answered(result) = result {
                 return Some(result);
             }
@@ -181,7 +181,7 @@ impl SimClient {
 
     /// Asks a random node once to deliver events again.
     pub(super) async fn request_event_replay(&self, start: ReplayStart) {
-        let body = ClientRequest::Replay(self.env.consumer.clone(), start);
+        let body = ClientRequest::ReplayEvents(self.env.event_consumer.clone(), start);
         self.env.link.send(self.choose_node(), body, REQUEST_TIMEOUT, || ()).await;
     }
 
@@ -227,7 +227,7 @@ pub(super) fn into_reservation(result: CommandResult) -> Option<Box<ReservationV
 }
 
 /// Queries `shard` through `node` until the query is executed or refused, or the node leaves the cluster.
-pub(super) async fn probe_shard(env: &ClientEnv, node: u64, shard: ShardId) {
+pub(super) async fn wait_until_shard_answers(env: &ClientEnv, node: u64, shard: ShardId) {
     let query = ShardOp::Query(Query::Product("nothing.here".parse().expect("valid product id")));
     while !env.layout.borrow().leaving_nodes.contains(&node)
         && !matches!(

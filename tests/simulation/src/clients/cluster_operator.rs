@@ -52,7 +52,7 @@ pub(super) async fn run(client: SimClient, may_reduce_redundancy: bool) {
     let mut scenarios = [AddAndRemove, CancelAddition, ChangeReplicaCount, ReplaceNode, AddAndRemoveGateway];
     client.rng.shuffle(&mut scenarios);
     for scenario in scenarios.into_iter().cycle() {
-        if !operator.pause_and_check_running().await {
+        if !operator.pause_and_check_may_continue().await {
             break;
         }
         operator.layout().is_changing = true;
@@ -74,17 +74,17 @@ impl ClusterOperator {
 
     /// Pauses, and returns whether another change may start. The pause can be near zero, so that a shard
     /// sometimes returns to a node that has not deleted its old replica yet.
-    async fn pause_and_check_running(&self) -> bool {
+    async fn pause_and_check_may_continue(&self) -> bool {
         self.client.sleep_random_ms(0, 1_200).await;
         self.client.may_start_work()
     }
 
     async fn add_and_remove(&self, is_gateway: bool) {
-        let added = self.add_nodes(1, is_gateway, None).await[0];
-        if self.pause_and_check_running().await {
+        let added_node = self.add_nodes(1, is_gateway, None).await[0];
+        if self.pause_and_check_may_continue().await {
             let (rng, storage_nodes) = (&self.client.rng, self.layout().storage_nodes());
             self.remove_node(if is_gateway || rng.percent_chance(50) {
-                added
+                added_node
             } else {
                 *rng.choose(&storage_nodes)
             })
@@ -111,7 +111,7 @@ impl ClusterOperator {
             _ => 3,
         };
         self.set_replica_count(new_count).await;
-        if self.pause_and_check_running().await {
+        if self.pause_and_check_may_continue().await {
             self.set_replica_count(original_count).await;
         }
     }
@@ -123,7 +123,7 @@ impl ClusterOperator {
             self.add_nodes(missing_node_count, false, Some(replica_count)).await;
         } else {
             self.send_until_done(MembershipRequest::Change(ClusterChange::Rebalance {
-                replicas: Some(replica_count),
+                replica_count: Some(replica_count),
             }))
             .await;
             self.layout().replica_count = replica_count;
@@ -145,35 +145,35 @@ impl ClusterOperator {
     }
 
     async fn remove_node(&self, node: u64) {
-        self.start_leaving(node);
+        self.begin_node_departure(node);
         self.send_until_done(MembershipRequest::Change(ClusterChange::Remove { node })).await;
-        self.finish_leaving(node).await;
+        self.finish_node_departure(node).await;
         self.client.env.timeline.increment("nodes removed");
     }
 
     async fn replace_random_node(&self) {
         let (env, rng) = (&self.client.env, &self.client.rng);
         let shard = *rng.choose(&Vec::from_iter((0..env.shard_count).map(ShardId)));
-        let voters = Vec::from_iter(env.checker.borrow().membership.voters(shard));
+        let voters = Vec::from_iter(env.checker.borrow().membership_check.voters(shard));
         // A replacement needs a quorum without the old node.
         if voters.len() < 3 {
             return;
         }
-        let (old, new) = (*rng.choose(&voters), self.layout().request_new_nodes(1, false)[0]);
-        self.start_leaving(old);
+        let (old_node, new_node) = (*rng.choose(&voters), self.layout().request_new_nodes(1, false)[0]);
+        self.begin_node_departure(old_node);
         self.send_until_done(MembershipRequest::Replace(NodeReplacement {
-            old,
-            new,
-            address: peer_address(new).to_string(),
+            old: old_node,
+            new: new_node,
+            address: peer_address(new_node).to_string(),
         }))
         .await;
-        self.layout().nodes.push(new);
-        self.finish_leaving(old).await;
+        self.layout().nodes.push(new_node);
+        self.finish_node_departure(old_node).await;
         env.timeline.increment("nodes replaced");
     }
 
     /// Allows the cluster to evict `node`, and sometimes makes the node fail permanently.
-    fn start_leaving(&self, node: u64) {
+    fn begin_node_departure(&self, node: u64) {
         let (env, mut layout) = (&self.client.env, self.layout());
         layout.leaving_nodes.insert(node);
         // No node may fail permanently until all shards run the newest state machine version. Before that, a
@@ -193,8 +193,8 @@ impl ClusterOperator {
         }
     }
 
-    async fn finish_leaving(&self, node: u64) {
-        self.layout().remove(node);
+    async fn finish_node_departure(&self, node: u64) {
+        self.layout().remove_node(node);
         self.check_placement();
         // Leave the removed node running for a while. This tests that it can exit by itself, and that it does
         // not disturb the remaining nodes.
@@ -204,7 +204,7 @@ impl ClusterOperator {
 
     fn check_placement(&self) {
         let mut checker = self.client.env.checker.borrow_mut();
-        let violations = checker.membership.placement_violations(&self.layout());
+        let violations = checker.membership_check.placement_violations(&self.layout());
         checker.report_violations(violations);
     }
 
@@ -223,7 +223,7 @@ impl ClusterOperator {
     async fn send(&self, request: &MembershipRequest) -> Option<bool> {
         let (request, timeline) = (request.clone(), Rc::clone(&self.client.env.timeline));
         let call = self.client.call_random_node(move |node, _| async move {
-            let (is_done, text) = match &request {
+            let (is_done, result_text) = match &request {
                 MembershipRequest::Change(change) => {
                     let result = node.change_cluster(change, false).await;
                     (result.as_ref().ok().map(|progress| progress.is_done), format!("{result:?}"))
@@ -233,14 +233,14 @@ impl ClusterOperator {
                     (result.as_ref().ok().map(|progress| progress.is_done), format!("{result:?}"))
                 }
             };
-            timeline.log(format_args!("node {} reports {text}", node.config().node));
+            timeline.log(format_args!("node {} reports {result_text}", node.config().node));
             is_done
         });
         call.await
     }
 }
 
-fn add_nodes_change(nodes: &[u64], replicas: Option<u16>) -> ClusterChange {
+fn add_nodes_change(nodes: &[u64], replica_count: Option<u16>) -> ClusterChange {
     let nodes = BTreeMap::from_iter(nodes.iter().map(|&node| (node, peer_address(node).to_string())));
-    ClusterChange::Add { nodes, replicas }
+    ClusterChange::Add { nodes, replica_count }
 }

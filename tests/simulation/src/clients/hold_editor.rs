@@ -3,14 +3,15 @@
 
 use engine::view::ReservationView;
 use engine::{
-    AmountLimits, ChargeKind, ChargeLine, Command, DurationMillis, EditReservation, IdempotencyScope,
+    AmountLimits, Command, DurationMillis, EditReservation, ExtraChargeKind, ExtraChargeLine,
+    IdempotencyScope,
 };
 
-use super::catalog::HOLD_SECONDS;
+use super::catalog::HOLD_SECONDS_RANGE;
 use super::client::{SimClient, into_reservation};
 use crate::rng::SimRng;
 
-const PROVIDER_LIMITS: AmountLimits = AmountLimits { min: 50, max: 99_999_999, step: 1 };
+const PAYMENT_AMOUNT_LIMITS: AmountLimits = AmountLimits { min: 50, max: 99_999_999, step: 1 };
 
 /// Edits `hold` once or twice. Returns its last known state.
 pub(super) async fn edit_hold(client: &SimClient, hold: &ReservationView) -> ReservationView {
@@ -18,17 +19,17 @@ pub(super) async fn edit_hold(client: &SimClient, hold: &ReservationView) -> Res
     for _ in 0..client.rng.in_range(1..=2) {
         client.sleep_random_ms(0, 600).await;
         let command = Command::EditReservation(Box::new(random_edit(&client.rng, hold)));
-        let scope = IdempotencyScope {
+        let idempotency_scope = IdempotencyScope {
             principal: hold.buyer.to_string(),
             route: format!("PATCH /v1/reservations/{}", hold.id),
             key: format!("edit-{}", client.rng.next_u64()),
         };
-        let result = client.submit(shard, command.clone(), Some(scope.clone())).await;
+        let result = client.submit(shard, command.clone(), Some(idempotency_scope.clone())).await;
         let Some(edited) = result.and_then(into_reservation) else { continue };
         latest = *edited;
         // After the second edit, retry the first. The retry must return the first edit's original response
         // and must not undo the second edit.
-        if let Some((command, scope)) = first_request.replace((command, scope)) {
+        if let Some((command, scope)) = first_request.replace((command, idempotency_scope)) {
             client.submit(shard, command, Some(scope)).await;
         }
     }
@@ -37,8 +38,8 @@ pub(super) async fn edit_hold(client: &SimClient, hold: &ReservationView) -> Res
 
 fn random_edit(rng: &SimRng, hold: &ReservationView) -> EditReservation {
     let is_from_buyer = rng.percent_chance(25);
-    let sets_shop_field = || !is_from_buyer && rng.percent_chance(50);
-    let duration = || DurationMillis(rng.in_range(500..=HOLD_SECONDS.end() * 1_000));
+    let sets_merchant_field = || !is_from_buyer && rng.percent_chance(50);
+    let duration = || DurationMillis(rng.in_range(500..=HOLD_SECONDS_RANGE.end() * 1_000));
     EditReservation {
         reservation: hold.id,
         buyer: is_from_buyer.then(|| hold.buyer.clone()),
@@ -46,19 +47,20 @@ fn random_edit(rng: &SimRng, hold: &ReservationView) -> EditReservation {
         is_contact_details: false,
         quantity: rng.percent_chance(70).then(|| *rng.choose(&[1, 2, 3, 4])),
         metadata: None,
-        expires_at: sets_shop_field().then(|| hold.created_at.after(duration())),
-        charges: sets_shop_field().then(|| rng.percent_chance(80).then(|| random_charges(rng))),
-        provider_limits: Some(PROVIDER_LIMITS),
+        expires_at: sets_merchant_field().then(|| hold.created_at.after(duration())),
+        charges: sets_merchant_field().then(|| rng.percent_chance(80).then(|| random_charges(rng))),
+        provider_limits: Some(PAYMENT_AMOUNT_LIMITS),
     }
 }
 
 /// Returns random extra charges. The discount can push the total below the payment provider's minimum, or
 /// even below zero.
-fn random_charges(rng: &SimRng) -> Vec<ChargeLine> {
-    let lines = [(ChargeKind::Shipping, 495), (ChargeKind::Tax, 19), (ChargeKind::Discount, -160)];
+fn random_charges(rng: &SimRng) -> Vec<ExtraChargeLine> {
+    let lines =
+        [(ExtraChargeKind::Shipping, 495), (ExtraChargeKind::Tax, 19), (ExtraChargeKind::Discount, -160)];
     lines
         .into_iter()
         .filter(|_| rng.percent_chance(50))
-        .map(|(kind, amount)| ChargeLine { kind, amount })
+        .map(|(kind, amount)| ExtraChargeLine { kind, amount })
         .collect()
 }

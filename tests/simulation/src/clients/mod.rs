@@ -6,11 +6,11 @@ mod buyer;
 mod catalog;
 mod client;
 mod cluster_operator;
-mod dashboard;
 mod hold_editor;
-mod lanes;
-mod operator;
 mod payer;
+mod payment_dashboard;
+mod shop_operator;
+mod stock_lanes;
 mod support_staff;
 mod waiting_lists;
 mod webhook_sender;
@@ -23,7 +23,7 @@ pub(crate) use catalog::{SimCatalog, unit_price};
 pub(crate) use client::ClientEnv;
 use client::SimClient;
 use engine::ShardId;
-pub(crate) use lanes::LaneSale;
+pub(crate) use stock_lanes::LaneSale;
 pub(crate) use waiting_lists::WaitingListSale;
 use webhook_sender::WebhookSender;
 
@@ -35,8 +35,8 @@ pub(crate) struct ClientDriver {
     runtime: SteppedRuntime,
     env: Rc<ClientEnv>,
     rng: SimRng,
-    active_count: Rc<Cell<usize>>,
-    webhooks: Option<Rc<WebhookSender>>,
+    active_client_count: Rc<Cell<usize>>,
+    webhook_sender: Option<Rc<WebhookSender>>,
 }
 
 impl ClientDriver {
@@ -46,20 +46,20 @@ impl ClientDriver {
             runtime: SteppedRuntime::new(),
             env: Rc::new(env),
             rng,
-            active_count: Rc::default(),
-            webhooks: None,
+            active_client_count: Rc::default(),
+            webhook_sender: None,
         };
-        driver.spawn("operator", operator::run);
-        driver.spawn("replays", operator::replay_events);
+        driver.spawn("operator", shop_operator::run);
+        driver.spawn("replays", shop_operator::replay_events);
         for number in 0..buyer_count {
             driver.spawn(&format!("buyer {number}"), |client| buyer::run(client, number));
         }
         driver.spawn("support", support_staff::run);
-        if let Some(provider) = driver.env.provider.clone() {
-            let webhooks = WebhookSender::new(driver.new_client("post"), Rc::clone(&provider));
-            driver.runtime.spawn(Rc::clone(&webhooks).run());
-            driver.webhooks = Some(webhooks);
-            driver.spawn("dashboard", |client| dashboard::run(client, provider));
+        if let Some(provider) = driver.env.payment_provider.clone() {
+            let webhook_sender = WebhookSender::new(driver.new_client("post"), Rc::clone(&provider));
+            driver.runtime.spawn(Rc::clone(&webhook_sender).run());
+            driver.webhook_sender = Some(webhook_sender);
+            driver.spawn("dashboard", |client| payment_dashboard::run(client, provider));
         }
         for sale in &driver.env.waiting_list_sales {
             driver.spawn("access operator", |client| waiting_lists::operator::run(client, Rc::clone(sale)));
@@ -70,9 +70,9 @@ impl ClientDriver {
             }
         }
         for sale in &driver.env.lane_sales {
-            driver.spawn("lane operator", |client| lanes::run_operator(client, Rc::clone(sale)));
-            for number in 0..lanes::BUYERS_PER_SALE {
-                driver.spawn("lane buyer", |client| lanes::run_buyer(client, Rc::clone(sale), number));
+            driver.spawn("lane operator", |client| stock_lanes::run_operator(client, Rc::clone(sale)));
+            for number in 0..stock_lanes::BUYERS_PER_PRODUCT {
+                driver.spawn("lane buyer", |client| stock_lanes::run_buyer(client, Rc::clone(sale), number));
             }
         }
         driver
@@ -87,7 +87,9 @@ impl ClientDriver {
     /// remaining units.
     pub(crate) fn sell_remaining_lane_stock(&self) {
         for sale in &self.env.lane_sales {
-            self.spawn("remainder", |client| lanes::sell_remainder(client, Rc::clone(sale)));
+            self.spawn("remainder", |client| {
+                stock_lanes::check_last_units_can_be_reserved(client, Rc::clone(sale))
+            });
         }
     }
 
@@ -102,8 +104,8 @@ impl ClientDriver {
         }
         self.spawn("changes", |client| after_sale::change_orders(client, Rc::clone(&sale)));
         self.spawn("erasures", |client| after_sale::erase_buyers(client, sale));
-        if let Some(provider) = self.env.provider.clone() {
-            self.spawn("dashboard", |client| dashboard::run(client, provider));
+        if let Some(provider) = self.env.payment_provider.clone() {
+            self.spawn("dashboard", |client| payment_dashboard::run(client, provider));
         }
     }
 
@@ -112,7 +114,7 @@ impl ClientDriver {
     }
 
     fn spawn<F: Future<Output = ()> + 'static>(&self, name: &str, run: impl FnOnce(SimClient) -> F) {
-        let (task, active_count) = (run(self.new_client(name)), Rc::clone(&self.active_count));
+        let (task, active_count) = (run(self.new_client(name)), Rc::clone(&self.active_client_count));
         active_count.set(active_count.get() + 1);
         self.runtime.spawn(async move {
             task.await;
@@ -128,18 +130,18 @@ impl ClientDriver {
     /// Starts one probe for each node and shard. A probe queries the shard through the node until the shard
     /// responds. Returns a counter of the probes that are still pending.
     pub(crate) fn start_probes(&self, shard_count: u16) -> Rc<Cell<usize>> {
-        let pending = Rc::new(Cell::new(0));
+        let pending_probe_count = Rc::new(Cell::new(0));
         for &node in &self.env.layout.borrow().nodes {
             for shard in (0..shard_count).map(ShardId) {
-                pending.set(pending.get() + 1);
-                let (pending, env) = (Rc::clone(&pending), Rc::clone(&self.env));
+                pending_probe_count.set(pending_probe_count.get() + 1);
+                let (pending, env) = (Rc::clone(&pending_probe_count), Rc::clone(&self.env));
                 self.runtime.spawn(async move {
-                    client::probe_shard(&env, node, shard).await;
+                    client::wait_until_shard_answers(&env, node, shard).await;
                     pending.set(pending.get() - 1);
                 });
             }
         }
-        pending
+        pending_probe_count
     }
 
     pub(crate) fn stop_new_work(&self) {
@@ -148,11 +150,11 @@ impl ClientDriver {
 
     /// Returns whether the webhook sender has no provider events left to deliver.
     pub(crate) fn are_webhooks_delivered(&self) -> bool {
-        self.webhooks.as_ref().is_none_or(|webhooks| webhooks.is_done())
+        self.webhook_sender.as_ref().is_none_or(|webhooks| webhooks.is_done())
     }
 
     /// Returns the number of clients, other than the webhook sender, that are still running.
-    pub(crate) fn active_count(&self) -> usize {
-        self.active_count.get()
+    pub(crate) fn active_client_count(&self) -> usize {
+        self.active_client_count.get()
     }
 }

@@ -12,7 +12,7 @@ use node::shard::request::ShardOp;
 use super::client::SimClient;
 use super::hold_editor;
 use crate::machine::ClientResult;
-use crate::payment_provider::SimProvider;
+use crate::payment_provider::SimPaymentProvider;
 
 /// Test cards and the percentage of payment attempts that use each.
 const CARDS: [(&str, u64); 7] = [
@@ -41,7 +41,7 @@ const CANCEL_PERCENT: u64 = 6;
 /// The payment flow of one buyer.
 pub(super) struct Payer<'a> {
     pub(super) client: &'a SimClient,
-    pub(super) provider: &'a SimProvider,
+    pub(super) provider: &'a SimPaymentProvider,
     pub(super) buyer: &'a BuyerId,
     pub(super) shard: ShardId,
 }
@@ -49,10 +49,10 @@ pub(super) struct Payer<'a> {
 impl Payer<'_> {
     pub(super) fn payment_params(&self) -> PaymentParams {
         let mut roll = self.client.rng.below(100);
-        let card = CARDS.iter().find(|(_, share)| {
-            let is_drawn = roll < *share;
-            roll = roll.saturating_sub(*share);
-            is_drawn
+        let card = CARDS.iter().find(|(_, percent)| {
+            let is_chosen = roll < *percent;
+            roll = roll.saturating_sub(*percent);
+            is_chosen
         });
         let (method, _) = card.expect("card percentages sum to 100");
         let is_excluded = self.provider.plan.has_dashboard_captures && UNREFUNDABLE_CARDS.contains(method);
@@ -68,7 +68,7 @@ impl Payer<'_> {
     /// Pays for a held reservation, retrying with another card after a decline.
     pub(super) async fn pay(&self, hold: &ReservationView) {
         let reservation = hold.id;
-        for number in 1..=CARDS_MAX {
+        for attempt_number in 1..=CARDS_MAX {
             self.client.sleep_random_ms(0, 1_500).await;
             let pay = Pay {
                 reservation,
@@ -76,13 +76,18 @@ impl Payer<'_> {
                 order: OrderId::new(self.shard, self.client.unix_millis(), self.client.rng.next_u64()),
                 params: self.payment_params(),
             };
-            let scope = IdempotencyScope {
+            let idempotency_scope = IdempotencyScope {
                 principal: self.buyer.to_string(),
                 route: format!("POST /v1/reservations/{reservation}/payment"),
-                key: format!("pay-{number}"),
+                key: format!("pay-{attempt_number}"),
             };
-            let submit =
-                || self.client.submit(self.shard, Command::Pay(Box::new(pay.clone())), Some(scope.clone()));
+            let submit = || {
+                self.client.submit(
+                    self.shard,
+                    Command::Pay(Box::new(pay.clone())),
+                    Some(idempotency_scope.clone()),
+                )
+            };
             if !matches!(submit().await, Some(CommandResult::Done { .. }))
                 || !self.poll_whether_declined(reservation).await
             {
@@ -150,12 +155,13 @@ impl Payer<'_> {
             self.authenticate(reservation, attempt, action).await;
         }
         let abandon = AbandonPayment { reservation, buyer: Some(self.buyer.clone()) };
-        let scope = rng.percent_chance(50).then(|| IdempotencyScope {
+        let idempotency_scope = rng.percent_chance(50).then(|| IdempotencyScope {
             principal: self.buyer.to_string(),
             route: format!("DELETE /v1/reservations/{reservation}/payment"),
             key: format!("abandon-{attempt}"),
         });
-        let result = self.client.submit(self.shard, Command::AbandonPayment(abandon), scope).await;
+        let result =
+            self.client.submit(self.shard, Command::AbandonPayment(abandon), idempotency_scope).await;
         matches!(result, Some(CommandResult::Done { .. }))
     }
 

@@ -7,27 +7,27 @@ use node::shard::request::ShardOp;
 
 use super::catalog::unit_price;
 use super::client::SimClient;
-use super::operator::operator_idempotency_scope;
+use super::shop_operator::operator_idempotency_scope;
 
 /// Changes random recent orders until the simulation stops its clients.
 pub(super) async fn run(client: SimClient) {
-    let mut round = 0;
+    let mut change_number = 0;
     while client.may_start_work() {
         client.sleep_random_ms(100, 1_200).await;
         let Some((order, _)) = client.choose_recent(&client.env.known_orders.borrow()) else { continue };
-        round += 1;
-        change_order(&client, order, round).await;
+        change_number += 1;
+        change_order(&client, order, change_number).await;
     }
 }
 
 /// Sends up to three commands for `order`, each with some probability: return units, refund, and read the
-/// payment again from the provider. The return and the refund use `round` as their idempotency key.
-pub(super) async fn change_order(client: &SimClient, order: OrderId, round: u64) {
+/// payment again from the provider. The return and the refund use `change_number` as their idempotency key.
+pub(super) async fn change_order(client: &SimClient, order: OrderId, change_number: u64) {
     if client.rng.percent_chance(35) {
-        return_units(client, order, round).await;
+        return_units(client, order, change_number).await;
     }
     if client.rng.percent_chance(70) {
-        refund(client, order, round).await;
+        refund(client, order, change_number).await;
     }
     if client.rng.percent_chance(10) {
         client.submit(order.shard(), Command::SyncOrder(order), None).await;
@@ -35,19 +35,19 @@ pub(super) async fn change_order(client: &SimClient, order: OrderId, round: u64)
 }
 
 /// Refunds either a random amount or all that has not been refunded yet.
-async fn refund(client: &SimClient, order: OrderId, round: u64) {
+async fn refund(client: &SimClient, order: OrderId, change_number: u64) {
     let amount = client.rng.percent_chance(50).then(|| client.rng.in_range(1..=unit_price().amount));
     let restock = client.rng.percent_chance(if amount.is_some() { 10 } else { 70 });
-    submit(client, order, "refunds", round, || {
+    submit(client, order, "refunds", change_number, || {
         let id = RefundId::new(order.shard(), client.unix_millis(), client.rng.next_u64());
         Command::Refund(Refund { id, order, amount, restock })
     })
     .await;
 }
 
-async fn return_units(client: &SimClient, order: OrderId, round: u64) {
+async fn return_units(client: &SimClient, order: OrderId, change_number: u64) {
     let quantity = *client.rng.choose(&[1, 1, 2]);
-    submit(client, order, "returns", round, || {
+    submit(client, order, "returns", change_number, || {
         let id = ReturnId::new(order.shard(), client.unix_millis(), client.rng.next_u64());
         Command::ReturnUnits(ReturnUnits { id, order, quantity })
     })
@@ -59,12 +59,15 @@ async fn return_units(client: &SimClient, order: OrderId, round: u64) {
 async fn submit(
     client: &SimClient,
     order: OrderId,
-    path: &str,
-    round: u64,
+    path_suffix: &str,
+    change_number: u64,
     make_command: impl Fn() -> Command,
 ) {
-    let scope = operator_idempotency_scope(format!("POST /v1/orders/{order}/{path}"), round.to_string());
-    let make_op = || ShardOp::Command(make_command(), Some(scope.clone()));
+    let idempotency_scope = operator_idempotency_scope(
+        format!("POST /v1/orders/{order}/{path_suffix}"),
+        change_number.to_string(),
+    );
+    let make_op = || ShardOp::Command(make_command(), Some(idempotency_scope.clone()));
     client.send_with_retry(order.shard(), make_op).await;
     if client.rng.percent_chance(25) {
         client.sleep_random_ms(0, 800).await;

@@ -10,7 +10,7 @@ use simulator::AuditedIntent;
 use tokio::task::spawn_local;
 
 use super::client::SimClient;
-use crate::payment_provider::SimProvider;
+use crate::payment_provider::SimPaymentProvider;
 
 /// Minimum and maximum delay of an event.
 const DELAY_RANGE_MS: (u64, u64) = (0, 5_000);
@@ -20,21 +20,21 @@ const DUPLICATE_PERCENT: u64 = 20;
 /// Turns changes in the provider's ledger (its payment intents, refunds and disputes) into webhook events.
 pub(crate) struct WebhookSender {
     client: SimClient,
-    provider: Rc<SimProvider>,
+    payment_provider: Rc<SimPaymentProvider>,
     /// The provider's change count when the ledger was last scanned.
     scanned_change_count: Cell<u64>,
-    object_states: RefCell<BTreeMap<String, String>>,
+    last_seen_states: RefCell<BTreeMap<String, String>>,
     pending_delivery_count: Cell<usize>,
     event_count: Cell<u64>,
 }
 
 impl WebhookSender {
-    pub(super) fn new(client: SimClient, provider: Rc<SimProvider>) -> Rc<WebhookSender> {
+    pub(super) fn new(client: SimClient, payment_provider: Rc<SimPaymentProvider>) -> Rc<WebhookSender> {
         Rc::new(WebhookSender {
             client,
-            provider,
+            payment_provider,
             scanned_change_count: Cell::new(0),
-            object_states: RefCell::default(),
+            last_seen_states: RefCell::default(),
             pending_delivery_count: Cell::new(0),
             event_count: Cell::new(0),
         })
@@ -43,18 +43,19 @@ impl WebhookSender {
     /// Returns whether all ledger changes have been scanned and all resulting events delivered.
     pub(crate) fn is_done(&self) -> bool {
         self.pending_delivery_count.get() == 0
-            && self.scanned_change_count.get() == self.provider.change_count()
+            && self.scanned_change_count.get() == self.payment_provider.change_count()
     }
 
     /// Polls the ledger and sends events until the simulation ends.
     pub(super) async fn run(self: Rc<WebhookSender>) {
         loop {
             self.client.sleep_random_ms(20, 200).await;
-            if self.scanned_change_count.replace(self.provider.change_count()) == self.provider.change_count()
+            if self.scanned_change_count.replace(self.payment_provider.change_count())
+                == self.payment_provider.change_count()
             {
                 continue;
             }
-            let ledger = self.provider.ledger();
+            let ledger = self.payment_provider.ledger();
             for account in &ledger.accounts {
                 account.intents.iter().for_each(|intent| self.scan_intent(&account.account, intent));
             }
@@ -95,11 +96,11 @@ impl WebhookSender {
 
     /// Stores the state of an intent, refund or dispute and returns whether it changed.
     fn update_state(&self, id: &str, state: &str) -> bool {
-        self.object_states.borrow_mut().insert(id.to_owned(), state.to_owned()).as_deref() != Some(state)
+        self.last_seen_states.borrow_mut().insert(id.to_owned(), state.to_owned()).as_deref() != Some(state)
     }
 
     fn send_event(self: &Rc<WebhookSender>, event: &VerifiedEvent) {
-        if self.client.rng.percent_chance(self.provider.plan.webhook_loss_percent) {
+        if self.client.rng.percent_chance(self.payment_provider.plan.webhook_loss_percent) {
             return;
         }
         let copy_count = 1 + u64::from(self.client.rng.percent_chance(DUPLICATE_PERCENT));

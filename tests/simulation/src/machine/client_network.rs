@@ -38,8 +38,8 @@ pub(crate) enum ClientRequest {
     Op(ShardId, ShardOp),
     /// A webhook from the payment provider. The node acknowledges it with [`ClientResult::Answered`].
     Webhook(VerifiedEvent),
-    Erase(BuyerId),
-    Replay(ConsumerName, ReplayStart),
+    EraseBuyer(BuyerId),
+    ReplayEvents(ConsumerName, ReplayStart),
     /// Calls any other method of the node. Like an HTTP handler, the call is cancelled when the client stops
     /// waiting.
     Call(NodeCall),
@@ -112,29 +112,31 @@ impl ClientNetwork {
         let InflightRequest { body, request_timeout, mut reply, on_arrival, .. } = request;
         let Some(process) = machine.process() else { return };
         on_arrival();
-        let provider = process.provider();
+        let payment_provider = process.payment_provider();
         process.spawn_job(move |node| async move {
             let deadline = Instant::now() + request_timeout;
             let response = match body {
                 ClientRequest::Op(shard, op) => node.request_with_archive(shard, op, deadline).await,
-                ClientRequest::Erase(buyer) => {
+                ClientRequest::EraseBuyer(buyer) => {
                     let result = node.erase_buyer(&buyer, deadline).await;
                     result.map(|erased| erased.map_or_else(CommandResult::Refused, |()| EMPTY_SUCCESS))
                 }
-                ClientRequest::Replay(consumer, start) => match node.replay(&consumer, start, deadline).await
-                {
-                    Ok(_) => Ok(EMPTY_SUCCESS),
-                    Err(ReplayError::Refused(refusal)) => Ok(CommandResult::Refused(refusal)),
-                    Err(ReplayError::Submit(error)) => Err(error),
-                },
+                ClientRequest::ReplayEvents(consumer, start) => {
+                    match node.replay(&consumer, start, deadline).await {
+                        Ok(_) => Ok(EMPTY_SUCCESS),
+                        Err(ReplayError::Refused(refusal)) => Ok(CommandResult::Refused(refusal)),
+                        Err(ReplayError::Submit(error)) => Err(error),
+                    }
+                }
                 ClientRequest::Call(call) => tokio::select! {
                     biased;
                     () = reply.closed() => return,
                     () = call(node, deadline) => Ok(EMPTY_SUCCESS),
                 },
                 ClientRequest::Webhook(event) => {
-                    let provider = provider.expect("a node that receives webhooks has a provider");
-                    match provider_events::record_event(&node, &provider, &event, deadline).await {
+                    let payment_provider =
+                        payment_provider.expect("a node that receives webhooks has a provider");
+                    match provider_events::record_event(&node, &payment_provider, &event, deadline).await {
                         Ok(_) => Ok(EMPTY_SUCCESS),
                         Err(_) => Err(SubmitError::OutcomeUnknown),
                     }

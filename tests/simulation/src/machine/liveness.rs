@@ -81,13 +81,13 @@ impl ProcessLiveness {
         self.disk.cut_power_after(0);
     }
 
-    pub(crate) fn exit_cause(&self) -> String {
+    pub(crate) fn termination_cause(&self) -> String {
         self.lock_termination_cause().clone().unwrap_or_else(|| CRASHED_AT_DISK.to_owned())
     }
 
     /// Returns where a scheduled crash hit the process, or `None` if it ended for another reason.
     pub(crate) fn crash_point(&self) -> Option<CrashPoint> {
-        match self.exit_cause().as_str() {
+        match self.termination_cause().as_str() {
             CRASHED_AT_DISK => Some(CrashPoint::Disk),
             CRASHED_AT_SEND => Some(CrashPoint::Network),
             _ => None,

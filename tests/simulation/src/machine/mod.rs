@@ -2,13 +2,13 @@
 //! process.
 
 mod client_network;
-mod host;
 mod liveness;
+mod node_environment;
 mod process;
 mod sim_machine;
 
 pub(crate) use client_network::{ClientLink, ClientNetwork, ClientRequest, ClientResult};
-pub(crate) use host::MachineTiming;
 pub(crate) use liveness::{CrashPoint, LiveProcesses, ProcessLiveness};
+pub(crate) use node_environment::MachineTiming;
 pub(crate) use process::{NodeState, SimProcess};
 pub(crate) use sim_machine::{CrashKind, MachineEnv, SimMachine};

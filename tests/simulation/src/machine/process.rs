@@ -12,17 +12,17 @@ use engine::lists::ListPage;
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
 use futures_util::future::join3;
 use node::payments::PaymentWorker;
-use node::shard::payment_admission::{AdmitAll, SharedPaymentAdmission};
-use node::{Config, Env, LocalLists, Node, PageQuery};
+use node::shard::payment_admission::{AdmitAllPayments, SharedPaymentAdmission};
+use node::{Config, LocalReservationsAndOrders, Node, NodeEnvironment, PageQuery};
 use payment::Provider;
 use raft::log::FatalErrorHook;
 use tokio::task::{JoinHandle, spawn_local};
 
-use super::host::SimHost;
 use super::liveness::ProcessLiveness;
-use crate::event_receiver::SimReceiver;
+use super::node_environment::SimHost;
+use crate::event_receiver::SimEventReceiver;
 use crate::network::Dialer;
-use crate::payment_provider::SimProvider;
+use crate::payment_provider::SimPaymentProvider;
 use crate::stepped_runtime::SteppedRuntime;
 
 /// A node, its payment worker and its background tasks.
@@ -53,11 +53,11 @@ impl SimProcess {
     /// Starts a node in `env`, with a payment worker if there is a `provider`.
     pub(crate) fn start(
         host: Rc<SimHost>,
-        env: Env,
+        env: NodeEnvironment,
         dialer: &Dialer,
         config: Config,
-        provider: Option<Rc<SimProvider>>,
-        receiver: SimReceiver,
+        payment_provider: Option<Rc<SimPaymentProvider>>,
+        event_receiver: SimEventReceiver,
     ) -> SimProcess {
         let (runtime, state) = (SteppedRuntime::new(), Rc::new(RefCell::new(NodeState::Starting)));
         let (listener, task_state) = (dialer.listen(), Rc::clone(&state));
@@ -68,17 +68,17 @@ impl SimProcess {
         let (services_slot, eviction_slot) = (Rc::clone(&services_task), Rc::clone(&eviction_reason));
         let _host_guard = node::simulation::enter_host(host.clone());
         runtime.spawn(async move {
-            let provider_handle = provider.map(|provider| provider.provider_handle(&liveness));
-            let admission = provider_handle.as_ref().map_or_else(
-                || Arc::new(AdmitAll) as SharedPaymentAdmission,
+            let provider_handle = payment_provider.map(|provider| provider.create_node_handle(&liveness));
+            let payment_admission = provider_handle.as_ref().map_or_else(
+                || Arc::new(AdmitAllPayments) as SharedPaymentAdmission,
                 |provider_handle| provider_handle.admission(),
             );
-            match Node::start_with_env(env, config, listener, admission).await {
+            match Node::start_with_env(env, config, listener, payment_admission).await {
                 Ok(node) => {
                     let node = Arc::new(node);
                     *worker_slot.borrow_mut() =
                         provider_handle.map(|provider_handle| PaymentWorker::start(provider_handle, &node));
-                    let services = run_services(Arc::clone(&node), receiver, liveness, eviction_slot);
+                    let services = run_services(Arc::clone(&node), event_receiver, liveness, eviction_slot);
                     services_slot.replace(Some(spawn_local(services)));
                     *task_state.borrow_mut() = NodeState::Up(node);
                 }
@@ -124,7 +124,7 @@ impl SimProcess {
     }
 
     /// Returns the node's client for the payment provider, if the payment worker is running.
-    pub(crate) fn provider(&self) -> Option<Arc<Provider>> {
+    pub(crate) fn payment_provider(&self) -> Option<Arc<Provider>> {
         self.payment_worker.borrow().as_ref().map(|worker| Arc::clone(&worker.provider_handle.provider))
     }
 
@@ -185,24 +185,24 @@ impl SimProcess {
 
 async fn run_services(
     node: Arc<Node>,
-    receiver: SimReceiver,
+    event_receiver: SimEventReceiver,
     liveness: Arc<ProcessLiveness>,
-    eviction: Rc<OnceCell<String>>,
+    eviction_reason: Rc<OnceCell<String>>,
 ) {
     let record_eviction =
-        async { eviction.set(node.wait_for_eviction().await).expect("it is set only here") };
+        async { eviction_reason.set(node.wait_for_eviction().await).expect("it is set only here") };
     join3(
-        receiver.run_delivery(Arc::clone(&node), liveness),
-        node.serve_remote_reads(&StubLocalLists),
+        event_receiver.run_delivery(Arc::clone(&node), liveness),
+        node.serve_remote_reads(&StubReservationsAndOrders),
         record_eviction,
     )
     .await;
 }
 
 /// A stub that lists no reservations or orders. A stub is enough, because no simulated client lists them.
-struct StubLocalLists;
+struct StubReservationsAndOrders;
 
-impl LocalLists for StubLocalLists {
+impl LocalReservationsAndOrders for StubReservationsAndOrders {
     async fn shard_reservations(
         &self,
         _: ShardId,

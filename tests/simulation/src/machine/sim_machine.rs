@@ -5,20 +5,20 @@ use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use node::waiting_lists::Beacon;
-use node::{Config, Env};
+use node::waiting_lists::RandomnessBeacon;
+use node::{Config, NodeEnvironment};
 use raft::disk::SimDisk;
 use raft::log::WriteMode;
 
-use super::host::{JointConsensusCrashTrigger, MachineTiming, SimHost};
 use super::liveness::{LiveProcesses, ProcessLiveness};
+use super::node_environment::{JointConsensusCrashTrigger, MachineTiming, SimHost};
 use super::process::{NodeState, SimProcess};
-use crate::check::InvariantChecker;
 use crate::clock::SimClock;
-use crate::event_receiver::SimReceiver;
+use crate::event_receiver::SimEventReceiver;
 use crate::fault_stats::FaultHandle;
+use crate::invariant_checks::InvariantChecker;
 use crate::network::{Dialer, SimNetwork};
-use crate::payment_provider::SimProvider;
+use crate::payment_provider::SimPaymentProvider;
 
 /// Number of lottery entries that one Raft command marks as won or lost. The number is low so that even a
 /// small lottery takes several commands, and a fault can interrupt the lottery.
@@ -44,7 +44,7 @@ pub(crate) struct SimMachine {
     /// The time at which the current pause ends, in milliseconds.
     paused_until_ms: u64,
     pause_fault: Option<FaultHandle>,
-    paused_ms: u64,
+    elapsed_pause_ms: u64,
 }
 
 /// The environment shared by all machines.
@@ -54,10 +54,10 @@ pub(crate) struct MachineEnv {
     pub(crate) network: SimNetwork,
     pub(crate) processes: LiveProcesses,
     pub(crate) checker: Rc<RefCell<InvariantChecker>>,
-    pub(crate) payment_provider: Option<Rc<SimProvider>>,
-    pub(crate) receiver: SimReceiver,
-    pub(crate) beacon: Beacon,
-    pub(crate) joint_consensus_crash: JointConsensusCrashTrigger,
+    pub(crate) payment_provider: Option<Rc<SimPaymentProvider>>,
+    pub(crate) event_receiver: SimEventReceiver,
+    pub(crate) randomness_beacon: RandomnessBeacon,
+    pub(crate) joint_consensus_crash_trigger: JointConsensusCrashTrigger,
 }
 
 impl SimMachine {
@@ -77,7 +77,7 @@ impl SimMachine {
             liveness,
             paused_until_ms: 0,
             pause_fault: None,
-            paused_ms: 0,
+            elapsed_pause_ms: 0,
         }
     }
 
@@ -93,9 +93,9 @@ impl SimMachine {
             processes,
             checker,
             payment_provider,
-            receiver,
-            beacon,
-            joint_consensus_crash,
+            event_receiver,
+            randomness_beacon,
+            joint_consensus_crash_trigger,
         } = self.env.clone();
         let dialer = Dialer::new(self.node_id, Arc::clone(&self.liveness), processes, network);
         let host = Rc::new(SimHost {
@@ -104,23 +104,29 @@ impl SimMachine {
             timing: Rc::clone(&self.timing),
             liveness: Arc::clone(&self.liveness),
             checker,
-            joint_consensus_crash,
+            joint_consensus_crash_trigger,
         });
         let disk = self.disk.process_handle();
         disk.create_dir(Path::new("/")).expect("the disk has power");
-        let node_env = Env {
-            archive_index: node::archive::IndexStorage::Memory,
+        let node_env = NodeEnvironment {
+            archive_index_storage: node::order_archive::IndexStorage::Memory,
             disk,
             write_mode: WriteMode::Deferred,
             on_fatal: SimProcess::fatal_error_hook(&self.liveness),
             transport: Arc::new(dialer.clone()),
             tls: None,
-            beacon,
+            randomness_beacon,
             draw_entries_per_command: DRAW_ENTRIES_PER_COMMAND,
         };
         self.env.checker.borrow_mut().on_process_start(self.node_id);
-        self.process =
-            Some(SimProcess::start(host, node_env, &dialer, self.config.clone(), payment_provider, receiver));
+        self.process = Some(SimProcess::start(
+            host,
+            node_env,
+            &dialer,
+            self.config.clone(),
+            payment_provider,
+            event_receiver,
+        ));
     }
 
     /// Makes the next process support the newest state machine version.
@@ -132,12 +138,12 @@ impl SimMachine {
     pub(crate) fn step(&mut self) {
         let Some(process) = &mut self.process else { return };
         if self.env.clock.now_ms() < self.paused_until_ms {
-            self.paused_ms += 1;
+            self.elapsed_pause_ms += 1;
             self.pause_fault.iter().for_each(FaultHandle::mark_effective);
             return;
         }
-        if self.paused_ms > 0 {
-            process.resume_after(std::mem::take(&mut self.paused_ms));
+        if self.elapsed_pause_ms > 0 {
+            process.resume_after(std::mem::take(&mut self.elapsed_pause_ms));
         }
         process.step();
     }
@@ -189,7 +195,7 @@ impl SimMachine {
             process.destroy();
         }
         self.resume();
-        self.paused_ms = 0;
+        self.elapsed_pause_ms = 0;
         self.env.network.stop_listening(self.node_id);
         match kind {
             CrashKind::Kill => {

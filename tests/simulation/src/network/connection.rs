@@ -45,7 +45,7 @@ impl SimConnection {
     /// Returns the node that dialed and the node that accepted.
     pub(super) fn endpoints(&self) -> (u64, u64) {
         let [outbound, _] = &self.pipes;
-        (outbound.from, outbound.to)
+        (outbound.from_node, outbound.to_node)
     }
 
     pub(super) fn involves(&self, node: u64) -> bool {
@@ -70,7 +70,7 @@ impl SimConnection {
 
     /// Returns whether data in `pipe` is being held back.
     pub(super) fn is_stalled(&self, pipe: &Pipe) -> bool {
-        matches!(self.state, ConnectionState::Stalled { reset, .. } if reset.first_node == pipe.from)
+        matches!(self.state, ConnectionState::Stalled { reset, .. } if reset.first_node == pipe.from_node)
     }
 
     /// Resets the connection for both sides.
@@ -89,7 +89,7 @@ impl SimConnection {
         let arrives_at = now + reset.delivery_delay_ms;
         self.state = ConnectionState::HalfOpen { noticed_at: arrives_at + reset.notice_delay_ms };
         for pipe in &self.pipes {
-            if pipe.from == reset.first_node {
+            if pipe.from_node == reset.first_node {
                 pipe.reset_for_writer(arrives_at);
             } else {
                 pipe.reset_for_reader();

@@ -50,8 +50,8 @@ impl Dialer {
     }
 
     pub(crate) fn listen(&self) -> SimListener {
-        let (incoming, connections) = unbounded_channel();
-        self.network.listen(self.node, incoming);
+        let (connection_sender, connections) = unbounded_channel();
+        self.network.listen(self.node, connection_sender);
         SimListener { node: self.node, connections }
     }
 
@@ -61,16 +61,16 @@ impl Dialer {
             pending::<()>().await;
         }
         tokio::time::sleep(Duration::from_millis(2)).await;
-        let refused = || io::Error::from(io::ErrorKind::ConnectionRefused);
-        let incoming = self.network.listener(to).ok_or_else(refused)?;
-        let peer_liveness = self.processes.get(to).ok_or_else(refused)?;
+        let refused_error = || io::Error::from(io::ErrorKind::ConnectionRefused);
+        let connection_sender = self.network.listener(to).ok_or_else(refused_error)?;
+        let peer_liveness = self.processes.get(to).ok_or_else(refused_error)?;
         if !self.liveness.try_count_send() {
             pending::<()>().await;
         }
         let (outbound, inbound) = (Pipe::new(self.node, to), Pipe::new(to, self.node));
         self.network.add_connection([Arc::clone(&outbound), Arc::clone(&inbound)]);
-        let accepted = self.new_stream(&inbound, &outbound, &peer_liveness);
-        incoming.send((accepted, peer_address(self.node))).map_err(|_| refused())?;
+        let peer_stream = self.new_stream(&inbound, &outbound, &peer_liveness);
+        connection_sender.send((peer_stream, peer_address(self.node))).map_err(|_| refused_error())?;
         Ok(self.new_stream(&outbound, &inbound, &self.liveness))
     }
 
@@ -132,7 +132,7 @@ impl AsyncWrite for PipeWriter {
         if !self.liveness.try_count_send() {
             return Poll::Ready(Ok(bytes.len()));
         }
-        let arrives_at = self.network.arrival_time(self.pipe.from, self.pipe.to);
+        let arrives_at = self.network.arrival_time(self.pipe.from_node, self.pipe.to_node);
         self.pipe.poll_write(cx, bytes, arrives_at)
     }
 

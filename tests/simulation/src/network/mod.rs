@@ -9,4 +9,4 @@ mod sim_network;
 
 pub(crate) use dial::{Dialer, peer_address};
 pub(crate) use link::{LinkConditions, RETRANSMIT_DELAY_MS};
-pub(crate) use sim_network::{SegmentDelivery, SimNetwork};
+pub(crate) use sim_network::{DataDelivery, SimNetwork};

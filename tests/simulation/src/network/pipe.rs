@@ -12,18 +12,18 @@ use tokio::io::{AsyncRead, ReadBuf};
 /// Maximum number of unread bytes before the writer blocks.
 const WINDOW_BYTES: usize = 1 << 20;
 
-/// A byte stream from node `from` to node `to`.
+/// A byte stream from node `from_node` to node `to_node`.
 #[derive(Debug)]
 pub(crate) struct Pipe {
-    pub(crate) from: u64,
-    pub(crate) to: u64,
+    pub(crate) from_node: u64,
+    pub(crate) to_node: u64,
     state: Mutex<PipeState>,
 }
 
 #[derive(Debug, Default)]
 struct PipeState {
     /// Segments with their arrival times.
-    in_flight: VecDeque<(u64, Bytes)>,
+    in_flight_segments: VecDeque<(u64, Bytes)>,
     arrived_segments: VecDeque<Bytes>,
     unread_bytes: usize,
     /// The writer closed the pipe. Data in flight is still delivered.
@@ -53,8 +53,8 @@ impl PipeState {
 }
 
 impl Pipe {
-    pub(crate) fn new(from: u64, to: u64) -> Arc<Pipe> {
-        Arc::new(Pipe { from, to, state: Mutex::default() })
+    pub(crate) fn new(from_node: u64, to_node: u64) -> Arc<Pipe> {
+        Arc::new(Pipe { from_node, to_node, state: Mutex::default() })
     }
 
     fn state(&self) -> MutexGuard<'_, PipeState> {
@@ -79,9 +79,10 @@ impl Pipe {
             state.write_waker = Some(cx.waker().clone());
             return Poll::Pending;
         }
-        let arrives_at = state.in_flight.back().map_or(arrives_at, |(previous, _)| arrives_at.max(*previous));
+        let arrives_at =
+            state.in_flight_segments.back().map_or(arrives_at, |(previous, _)| arrives_at.max(*previous));
         state.unread_bytes += bytes.len();
-        state.in_flight.push_back((arrives_at, Bytes::copy_from_slice(bytes)));
+        state.in_flight_segments.push_back((arrives_at, Bytes::copy_from_slice(bytes)));
         Poll::Ready(Ok(bytes.len()))
     }
 
@@ -97,7 +98,9 @@ impl Pipe {
     pub(crate) fn deliver(&self, now: u64) -> usize {
         let mut state = self.state();
         let mut delivered_bytes = 0;
-        while let Some((_, segment)) = state.in_flight.pop_front_if(|(arrives_at, _)| *arrives_at <= now) {
+        while let Some((_, segment)) =
+            state.in_flight_segments.pop_front_if(|(arrives_at, _)| *arrives_at <= now)
+        {
             delivered_bytes += segment.len();
             state.arrived_segments.push_back(segment);
         }
@@ -111,7 +114,7 @@ impl Pipe {
     pub(crate) fn reset(&self) {
         let mut state = self.state();
         state.reset = ResetStatus { for_reader: true, for_writer: true, discards_writes: false };
-        state.in_flight.clear();
+        state.in_flight_segments.clear();
         state.wake();
     }
 
@@ -120,7 +123,7 @@ impl Pipe {
     pub(crate) fn reset_for_writer(&self, arrives_at: u64) {
         let mut state = self.state();
         state.reset.for_writer = true;
-        state.in_flight.iter_mut().for_each(|(due, _)| *due = arrives_at.max(*due));
+        state.in_flight_segments.iter_mut().for_each(|(due, _)| *due = arrives_at.max(*due));
         state.wake();
     }
 
@@ -128,13 +131,13 @@ impl Pipe {
     pub(crate) fn reset_for_reader(&self) {
         let mut state = self.state();
         state.reset = ResetStatus { for_reader: true, discards_writes: true, ..state.reset };
-        state.in_flight.clear();
+        state.in_flight_segments.clear();
         state.wake();
     }
 
     /// Returns whether a segment is due at `now`.
-    pub(crate) fn is_due(&self, now: u64) -> bool {
-        self.state().in_flight.front().is_some_and(|(arrives_at, _)| *arrives_at <= now)
+    pub(crate) fn has_due_segment(&self, now: u64) -> bool {
+        self.state().in_flight_segments.front().is_some_and(|(arrives_at, _)| *arrives_at <= now)
     }
 
     /// Returns whether the pipe can deliver no more data.
@@ -142,7 +145,9 @@ impl Pipe {
         let state = self.state();
         state.reset.for_reader
             || state.is_read_closed
-            || (state.is_write_closed && state.in_flight.is_empty() && state.arrived_segments.is_empty())
+            || (state.is_write_closed
+                && state.in_flight_segments.is_empty()
+                && state.arrived_segments.is_empty())
     }
 }
 
@@ -169,7 +174,7 @@ impl AsyncRead for PipeReader {
         if state.reset.for_reader {
             return Poll::Ready(Err(io::ErrorKind::ConnectionReset.into()));
         }
-        if state.is_write_closed && state.in_flight.is_empty() {
+        if state.is_write_closed && state.in_flight_segments.is_empty() {
             return Poll::Ready(Ok(()));
         }
         state.read_waker = Some(cx.waker().clone());

@@ -38,7 +38,7 @@ struct NetworkState {
 
 /// Data delivered in one direction of one connection by one call to [`SimNetwork::advance`].
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct SegmentDelivery {
+pub(crate) struct DataDelivery {
     pub(crate) from: u64,
     pub(crate) to: u64,
     pub(crate) bytes: usize,
@@ -57,31 +57,31 @@ impl SimNetwork {
     }
 
     /// Advances to `now` and delivers the data that is due on links that are not cut.
-    pub(crate) fn advance(&self, now: u64) -> Vec<SegmentDelivery> {
+    pub(crate) fn advance(&self, now: u64) -> Vec<DataDelivery> {
         let open_pipes = {
-            let mut inner = self.lock_state();
-            inner.now = now;
-            inner.connections.retain_mut(|connection| connection.advance(now));
+            let mut state = self.lock_state();
+            state.now = now;
+            state.connections.retain_mut(|connection| connection.advance(now));
             let mut open_pipes = Vec::new();
-            for (index, connection) in inner.connections.iter().enumerate() {
-                let newer = &inner.connections[index + 1..];
+            for (index, connection) in state.connections.iter().enumerate() {
+                let newer = &state.connections[index + 1..];
                 let is_stale = connection.is_half_open()
                     && newer
                         .iter()
                         .any(|newer| newer.endpoints() == connection.endpoints() && !newer.is_half_open());
                 for pipe in connection.pipes.iter().filter(|pipe| !connection.is_stalled(pipe)) {
-                    if !inner.links.is_cut(pipe.from, pipe.to) {
+                    if !state.links.is_cut(pipe.from_node, pipe.to_node) {
                         open_pipes.push((Arc::clone(pipe), is_stale));
-                    } else if pipe.is_due(now) {
-                        inner.links.record_blocked(pipe.from, pipe.to);
+                    } else if pipe.has_due_segment(now) {
+                        state.links.record_blocked(pipe.from_node, pipe.to_node);
                     }
                 }
             }
             open_pipes
         };
-        let delivered = open_pipes.iter().map(|(pipe, is_stale)| SegmentDelivery {
-            from: pipe.from,
-            to: pipe.to,
+        let delivered = open_pipes.iter().map(|(pipe, is_stale)| DataDelivery {
+            from: pipe.from_node,
+            to: pipe.to_node,
             bytes: pipe.deliver(now),
             is_stale: *is_stale,
         });
@@ -90,8 +90,8 @@ impl SimNetwork {
 
     /// Returns the arrival time of data that is sent now.
     pub(super) fn arrival_time(&self, from: u64, to: u64) -> u64 {
-        let inner = self.lock_state();
-        inner.now + inner.links.random_delay_ms(from, to, &inner.rng)
+        let state = self.lock_state();
+        state.now + state.links.random_delay_ms(from, to, &state.rng)
     }
 
     /// Changes the conditions of one direction of a link.
@@ -105,9 +105,9 @@ impl SimNetwork {
 
     /// Returns whether either direction between two nodes is cut, which blocks a handshake.
     pub(super) fn is_cut(&self, from: u64, to: u64) -> bool {
-        let inner = self.lock_state();
-        let cut = [(from, to), (to, from)].into_iter().find(|&(from, to)| inner.links.is_cut(from, to));
-        cut.inspect(|&(from, to)| inner.links.record_blocked(from, to)).is_some()
+        let state = self.lock_state();
+        let cut = [(from, to), (to, from)].into_iter().find(|&(from, to)| state.links.is_cut(from, to));
+        cut.inspect(|&(from, to)| state.links.record_blocked(from, to)).is_some()
     }
 
     /// Breaks all connections of `node` and returns whether there were any.
@@ -115,11 +115,11 @@ impl SimNetwork {
     /// For about half of the connections, one side sees the reset first. That side's recent data then reaches
     /// the peer late, interleaved with or after the data of a newer connection.
     pub(crate) fn break_connections(&self, node: u64) -> bool {
-        let mut inner = self.lock_state();
-        let NetworkState { now, rng, connections, .. } = &mut *inner;
-        let mut has_any = false;
+        let mut state = self.lock_state();
+        let NetworkState { now, rng, connections, .. } = &mut *state;
+        let mut has_connections = false;
         for connection in connections_of(connections, node) {
-            has_any = true;
+            has_connections = true;
             if rng.percent_chance(50) {
                 connection.reset();
             } else {
@@ -128,14 +128,14 @@ impl SimNetwork {
                 connection.stall(until, random_reset(rng, first_node));
             }
         }
-        has_any
+        has_connections
     }
 
     /// Breaks the connections of a killed process. For about half of them, the peer sees the reset only
     /// later.
     pub(crate) fn on_process_killed(&self, node: u64) {
-        let mut inner = self.lock_state();
-        let NetworkState { now, rng, connections, .. } = &mut *inner;
+        let mut state = self.lock_state();
+        let NetworkState { now, rng, connections, .. } = &mut *state;
         for connection in connections_of(connections, node) {
             if rng.percent_chance(50) {
                 connection.reset();

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use payment::config::{Account, AccountRateLimits, Accounts, BaseUrl, Config, Secret, Timeouts};
 
-use super::ProviderPlan;
+use super::PaymentProviderPlan;
 
 /// Number of the merchant's accounts at the provider.
 const ACCOUNT_COUNT: u16 = 2;
@@ -15,14 +15,14 @@ pub(super) fn simulator_accounts() -> Vec<simulator::Account> {
 }
 
 /// Returns a node's payment configuration.
-pub(super) fn node_payment_config(base_url: &str, plan: &ProviderPlan) -> Config {
+pub(super) fn node_payment_config(base_url: &str, plan: &PaymentProviderPlan) -> Config {
     let seconds = Duration::from_secs;
     let timeouts = if plan.has_short_timeouts {
         Timeouts {
             connect: seconds(1),
             read: seconds(1),
-            create: seconds(1),
-            confirm: seconds(2),
+            create_intent: seconds(1),
+            confirm_intent: seconds(2),
             settlement: seconds(2),
         }
     } else {

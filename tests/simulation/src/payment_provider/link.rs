@@ -72,9 +72,9 @@ impl LinkState {
         is_lost
     }
 
-    fn queue_response(&mut self, result: CallResult, reply: ReplySender) {
+    fn queue_response(&mut self, result: CallResult, reply_sender: ReplySender) {
         let arrives_at = self.arrival_time();
-        self.responses.push(arrives_at, (result, reply));
+        self.responses.push(arrives_at, (result, reply_sender));
     }
 }
 
@@ -98,41 +98,41 @@ impl ProviderLink {
         self.state().conditions = conditions;
     }
 
-    pub(super) fn send_request(&self, request: Request<Bytes>, reply: ReplySender) {
+    pub(super) fn send_request(&self, request: Request<Bytes>, reply_sender: ReplySender) {
         let mut state = self.state();
         if state.conditions.is_unreachable {
             state.conditions.mark_fault_effective();
-            return state.queue_response(Err(RetryReason::Unreachable), reply);
+            return state.queue_response(Err(RetryReason::Unreachable), reply_sender);
         }
         if state.should_drop() {
-            return state.queue_response(Err(RetryReason::Reset), reply);
+            return state.queue_response(Err(RetryReason::Reset), reply_sender);
         }
         let arrives_at = state.arrival_time();
-        state.requests.push(arrives_at, (request, reply));
+        state.requests.push(arrives_at, (request, reply_sender));
     }
 
     /// Sends the provider's response to the caller. If `response` is `None`, the caller sees a connection
     /// reset.
-    pub(super) fn send_response(&self, response: Option<Response<Bytes>>, reply: ReplySender) {
+    pub(super) fn send_response(&self, response: Option<Response<Bytes>>, reply_sender: ReplySender) {
         let mut state = self.state();
         let is_lost = state.should_drop();
-        state.queue_response(response.filter(|_| !is_lost).ok_or(RetryReason::Reset), reply);
+        state.queue_response(response.filter(|_| !is_lost).ok_or(RetryReason::Reset), reply_sender);
     }
 
-    /// Advances the link's clock to `now`, and returns the requests that have reached the provider.
-    pub(super) fn take_due_requests(&self, now: u64) -> Vec<(Request<Bytes>, ReplySender)> {
+    /// Advances the link's clock to `now_ms`, and returns the requests that have reached the provider.
+    pub(super) fn take_due_requests(&self, now_ms: u64) -> Vec<(Request<Bytes>, ReplySender)> {
         let mut state = self.state();
-        state.now_ms = now;
-        state.requests.take_due(now)
+        state.now_ms = now_ms;
+        state.requests.take_due(now_ms)
     }
 
     /// Delivers the responses that are due.
     pub(super) fn deliver_responses(&self) {
         let mut state = self.state();
-        let now = state.now_ms;
-        for (result, reply) in state.responses.take_due(now) {
+        let now_ms = state.now_ms;
+        for (result, reply_sender) in state.responses.take_due(now_ms) {
             // Ignore a failed send, because the caller may have timed out.
-            drop(reply.send(result));
+            drop(reply_sender.send(result));
         }
     }
 }

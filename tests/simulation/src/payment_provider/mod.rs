@@ -8,5 +8,5 @@ mod provider;
 mod transport;
 
 pub(crate) use link::ProviderLinkConditions;
-pub(crate) use plan::ProviderPlan;
-pub(crate) use provider::SimProvider;
+pub(crate) use plan::PaymentProviderPlan;
+pub(crate) use provider::SimPaymentProvider;

@@ -4,7 +4,7 @@ use super::fault_script::random_fault_script;
 use crate::rng::SimRng;
 
 #[derive(Clone, Debug)]
-pub(crate) struct ProviderPlan {
+pub(crate) struct PaymentProviderPlan {
     /// The TOML script of the faults that the provider simulator injects.
     pub(crate) fault_script: String,
     /// Whether nodes may time out calls that the provider is still processing.
@@ -19,16 +19,16 @@ pub(crate) struct ProviderPlan {
     pub(crate) has_dashboard_captures: bool,
 }
 
-impl ProviderPlan {
-    /// Chooses a random plan. A run with a rolling upgrade (`is_upgrade`) gets no dashboard captures, because
+impl PaymentProviderPlan {
+    /// Chooses a random plan. A run with a rolling upgrade (`has_rolling_upgrade`) gets no dashboard captures, because
     /// such a capture can be partial and state machine version 1 cannot record a partial capture.
-    pub(crate) fn random(rng: &SimRng, is_upgrade: bool) -> ProviderPlan {
-        ProviderPlan {
+    pub(crate) fn random(rng: &SimRng, has_rolling_upgrade: bool) -> PaymentProviderPlan {
+        PaymentProviderPlan {
             fault_script: random_fault_script(rng),
             has_short_timeouts: rng.percent_chance(50),
             payment_window_secs: *rng.choose(&[2, 4, 10, 120]),
             webhook_loss_percent: *rng.choose(&[0, 30, 30, 100]),
-            has_dashboard_captures: !is_upgrade && rng.percent_chance(60),
+            has_dashboard_captures: !has_rolling_upgrade && rng.percent_chance(60),
         }
     }
 }

@@ -10,34 +10,34 @@ use http::{Request, StatusCode};
 use node::payments::ProviderHandle;
 use payment::client::Transport;
 use payment::config::Config;
-use simulator::{Audit, ClockMode, FaultScript, InProcessSimulator, Options};
+use simulator::{ClockMode, FaultScript, InProcessSimulator, LedgerAudit, Options};
 
 use super::link::ProviderLink;
 use super::transport::ProviderTransport;
-use super::{ProviderPlan, config};
+use super::{PaymentProviderPlan, config};
 use crate::clock::{START_UNIX_MS, SimClock};
 use crate::machine::ProcessLiveness;
 use crate::rng::SimRng;
 use crate::stepped_runtime::SteppedRuntime;
 
-/// Maximum size of a response that [`SimProvider::post`] accepts.
+/// Maximum size of a response that [`SimPaymentProvider::post`] accepts.
 const RESPONSE_BYTES_MAX: usize = 1 << 16;
 
 /// The simulated payment provider. Faults come only from the script in `plan` and from the network `link`.
-pub(crate) struct SimProvider {
-    pub(crate) plan: ProviderPlan,
+pub(crate) struct SimPaymentProvider {
+    pub(crate) plan: PaymentProviderPlan,
     runtime: RefCell<SteppedRuntime>,
     simulator: Rc<InProcessSimulator>,
-    link: ProviderLink,
+    network_link: ProviderLink,
     clock: SimClock,
-    config: Config,
-    ledger: RefCell<Rc<Audit>>,
+    node_payment_config: Config,
+    ledger: RefCell<Rc<LedgerAudit>>,
     /// The simulator's change count when `ledger` was read.
-    ledger_version: Cell<u64>,
+    ledger_change_count: Cell<u64>,
 }
 
-impl SimProvider {
-    pub(crate) fn new(clock: SimClock, rng: &SimRng, plan: &ProviderPlan) -> Rc<SimProvider> {
+impl SimPaymentProvider {
+    pub(crate) fn new(clock: SimClock, rng: &SimRng, plan: &PaymentProviderPlan) -> Rc<SimPaymentProvider> {
         let faults = FaultScript::parse(&plan.fault_script).expect("the generated fault script is valid");
         let options = Options {
             seed: rng.next_u64(),
@@ -49,15 +49,15 @@ impl SimProvider {
         let config = config::node_payment_config(&format!("http://{}", options.listen), plan);
         let simulator = InProcessSimulator::new(options).expect("account ids are unique");
         let ledger = RefCell::new(Rc::new(simulator.audit()));
-        Rc::new(SimProvider {
+        Rc::new(SimPaymentProvider {
             plan: plan.clone(),
             runtime: RefCell::new(SteppedRuntime::new()),
             simulator: Rc::new(simulator),
-            link: ProviderLink::new(rng.fork("counter")),
+            network_link: ProviderLink::new(rng.fork("counter")),
             clock,
-            config,
+            node_payment_config: config,
             ledger,
-            ledger_version: Cell::new(0),
+            ledger_change_count: Cell::new(0),
         })
     }
 
@@ -66,12 +66,12 @@ impl SimProvider {
     pub(crate) fn step(&self) {
         self.simulator.advance_clock(Duration::from_millis(1));
         let mut runtime = self.runtime.borrow_mut();
-        for (request, reply) in self.link.take_due_requests(self.clock.now_ms()) {
-            let (simulator, link) = (Rc::clone(&self.simulator), self.link.clone());
+        for (request, reply) in self.network_link.take_due_requests(self.clock.now_ms()) {
+            let (simulator, link) = (Rc::clone(&self.simulator), self.network_link.clone());
             runtime.spawn(async move { link.send_response(simulator.handle(request).await, reply) });
         }
         runtime.step();
-        self.link.deliver_responses();
+        self.network_link.deliver_responses();
     }
 
     /// Moves the provider's clock forward.
@@ -79,16 +79,16 @@ impl SimProvider {
         self.simulator.advance_clock(Duration::from_millis(millis));
     }
 
-    pub(crate) fn link(&self) -> &ProviderLink {
-        &self.link
+    pub(crate) fn network_link(&self) -> &ProviderLink {
+        &self.network_link
     }
 
     /// Creates the handle through which a simulated node calls the provider. Must be called inside the tokio
     /// runtime of that node.
-    pub(crate) fn provider_handle(&self, liveness: &Arc<ProcessLiveness>) -> ProviderHandle {
+    pub(crate) fn create_node_handle(&self, liveness: &Arc<ProcessLiveness>) -> ProviderHandle {
         ProviderHandle::new(
-            Arc::new(ProviderTransport::for_process(self.link.clone(), Arc::clone(liveness))),
-            &self.config,
+            Arc::new(ProviderTransport::for_process(self.network_link.clone(), Arc::clone(liveness))),
+            &self.node_payment_config,
         )
     }
 
@@ -100,24 +100,24 @@ impl SimProvider {
             request = request.header("authorization", format!("Bearer {}", account.secret_key));
         }
         let request = request.body(form.into()).expect("the URL is valid");
-        let transport = ProviderTransport::for_client(self.link.clone());
+        let transport = ProviderTransport::for_client(self.network_link.clone());
         transport.round_trip(request, RESPONSE_BYTES_MAX).await.ok().map(|response| response.status())
     }
 
     /// Returns the Stripe account that handles the buyer's payments.
     pub(crate) fn account_of(&self, buyer: &BuyerId) -> AccountName {
-        self.config.accounts.for_buyer(buyer).name.clone()
+        self.node_payment_config.accounts.for_buyer(buyer).name.clone()
     }
 
-    /// Returns the simulator's change count. [`SimProvider::ledger`] changes only when this does.
+    /// Returns the simulator's change count. [`SimPaymentProvider::ledger`] changes only when this does.
     pub(crate) fn change_count(&self) -> u64 {
-        self.simulator.last_serial()
+        self.simulator.created_object_count()
     }
 
     /// Returns the simulator's record of all payments, cached until the next change.
-    pub(crate) fn ledger(&self) -> Rc<Audit> {
-        let version = self.change_count();
-        if self.ledger_version.replace(version) != version {
+    pub(crate) fn ledger(&self) -> Rc<LedgerAudit> {
+        let change_count = self.change_count();
+        if self.ledger_change_count.replace(change_count) != change_count {
             self.ledger.replace(Rc::new(self.simulator.audit()));
         }
         Rc::clone(&self.ledger.borrow())

@@ -9,8 +9,8 @@ use engine::saga::{PaymentTask, PaymentTaskStep};
 use engine::{Outcome, ShardId};
 
 use super::simulation::Simulation;
-use super::{placement_checks, storage_checks};
-use crate::check;
+use super::{replica_placement_checks, storage_checks};
+use crate::invariant_checks;
 
 /// Time after healing within which every node must serve every shard.
 const RECOVERY_TIMEOUT_MS: u64 = 5_000;
@@ -20,7 +20,7 @@ const CLIENTS_TIMEOUT_MS: u64 = 60_000;
 const CLUSTER_CHANGE_TIMEOUT_MS: u64 = 40_000;
 /// Time for stock lanes to finish transferring units and copying product edits. A lane is one shard's share
 /// of a product's stock. The timeout exceeds the longest retry backoff of that work.
-const LANES_TIMEOUT_MS: u64 = 10_000;
+const STOCK_LANES_TIMEOUT_MS: u64 = 10_000;
 /// Time for all holds (unpaid reservations) to end. It exceeds the longest hold duration plus the allowed
 /// expiry delay.
 const HOLDS_TIMEOUT_MS: u64 = 15_000;
@@ -31,12 +31,12 @@ const WAITING_LISTS_TIMEOUT_MS: u64 = 60_000;
 const PAYMENTS_TIMEOUT_MS: u64 = 300_000;
 /// Time for the cluster to find, by polling the payment provider, the changes whose webhooks were lost. The
 /// simulated provider can still delay or fail some polls.
-const POLL_TIMEOUT_MS: u64 = 120_000;
+const PROVIDER_POLL_TIMEOUT_MS: u64 = 120_000;
 /// Interval between comparisons of the orders with the provider's ledger.
-const COMPARE_INTERVAL_MS: u64 = 100;
+const LEDGER_COMPARE_INTERVAL_MS: u64 = 100;
 /// Time for the simulated event consumer to receive all events. In the worst case, the events of the whole
 /// run are sent again in small batches.
-const DELIVERY_TIMEOUT_MS: u64 = 30_000;
+const EVENT_DELIVERY_TIMEOUT_MS: u64 = 30_000;
 /// Time for all replicas to apply the same log index.
 const CONVERGENCE_TIMEOUT_MS: u64 = 10_000;
 
@@ -48,15 +48,15 @@ pub(super) fn run(sim: &mut Simulation) {
     });
     // No more faults are injected, so holds must expire on time from now on.
     let now = sim.clock.now_ms();
-    sim.checker.borrow_mut().expiry.healthy_since.get_or_insert(now);
+    sim.checker.borrow_mut().expiry_check.healthy_since.get_or_insert(now);
     sim.clients.stop_new_work();
     run_until(sim, CLUSTER_CHANGE_TIMEOUT_MS, "membership (I19): a change did not finish", |sim| {
         !sim.layout.borrow().is_changing
     });
     run_until(sim, CLIENTS_TIMEOUT_MS, "recovery (I10): clients did not finish", |sim| {
-        sim.clients.active_count() == 0
+        sim.clients.active_client_count() == 0
     });
-    if sim.provider.is_some() {
+    if sim.payment_provider.is_some() {
         run_until(
             sim,
             PAYMENTS_TIMEOUT_MS,
@@ -75,8 +75,8 @@ pub(super) fn run(sim: &mut Simulation) {
         sim.checker.borrow().live_reservations().next().is_none()
     });
     check_lanes(sim);
-    placement_checks::check_placement(sim);
-    run_until(sim, DELIVERY_TIMEOUT_MS, "delivery (I13): events were not delivered", |sim| {
+    replica_placement_checks::check_replica_placement(sim);
+    run_until(sim, EVENT_DELIVERY_TIMEOUT_MS, "delivery (I13): events were not delivered", |sim| {
         sim.checker.borrow().are_events_delivered()
     });
     storage_checks::run(sim);
@@ -87,29 +87,29 @@ pub(super) fn run(sim: &mut Simulation) {
         have_replicas_converged,
     );
     audit_replicas(sim);
-    sim.history.check();
-    let violation = check_not_vacuous(sim);
+    sim.op_history.check();
+    let violation = vacuous_run_violation(sim);
     sim.checker.borrow_mut().report_violations(violation);
 }
 
 /// Checks that the stock lanes finish their transfers and edits without further requests, and that their
 /// remaining units can be sold.
 fn check_lanes(sim: &mut Simulation) {
-    run_until(sim, LANES_TIMEOUT_MS, "lanes (I20): a transfer or an edit did not finish", |sim| {
-        sim.checker.borrow().lanes.is_settled()
+    run_until(sim, STOCK_LANES_TIMEOUT_MS, "lanes (I20): a transfer or an edit did not finish", |sim| {
+        sim.checker.borrow().stock_lane_check.is_settled()
     });
     // Sell only if no shard has archived orders yet, because archived products cannot be sold.
     if sim.checker.borrow().reference_shards().all(|(_, reference)| reference.order_history().is_none()) {
         sim.clients.sell_remaining_lane_stock();
         run_until(sim, CLIENTS_TIMEOUT_MS, "lanes (I20): the last units were not sold", |sim| {
-            sim.clients.active_count() == 0
+            sim.clients.active_client_count() == 0
         });
     }
 }
 
 /// Returns a violation if no reservation was granted or no fault was injected, because such a run proves
 /// nothing.
-fn check_not_vacuous(sim: &Simulation) -> Option<String> {
+fn vacuous_run_violation(sim: &Simulation) -> Option<String> {
     let checker = sim.checker.borrow();
     let mut requests =
         checker.reference_shards().flat_map(|(_, reference)| reference.reserve_requests.values().flatten());
@@ -149,34 +149,35 @@ fn are_payments_settled(sim: &Simulation) -> bool {
     let tasks = checker.reference_shards().flat_map(|(_, reference)| reference.state().payment_tasks(None));
     let has_open_tasks =
         tasks.flat_map(|saga| saga.tasks).any(|task| is_open(&task) || task.pending_event.is_some());
-    let ledger = sim.provider.as_ref().map(|provider| provider.ledger());
+    let ledger = sim.payment_provider.as_ref().map(|provider| provider.ledger());
     !has_open_tasks
-        && ledger.is_none_or(|ledger| check::is_ledger_settled(&ledger))
+        && ledger.is_none_or(|ledger| invariant_checks::is_ledger_settled(&ledger))
         && sim.clients.are_webhooks_delivered()
         && checker.live_reservations().next().is_none()
 }
 
 /// Waits until the orders match the provider's ledger, and reports the differences if they do not in time.
 fn check_payments(sim: &mut Simulation) {
-    let Some(provider) = sim.provider.clone() else { return };
-    let deadline = sim.clock.now_ms() + POLL_TIMEOUT_MS;
+    let Some(provider) = sim.payment_provider.clone() else { return };
+    let deadline = sim.clock.now_ms() + PROVIDER_POLL_TIMEOUT_MS;
     while sim.is_passing() {
         let (ledger, is_past_deadline) = (provider.ledger(), sim.clock.now_ms() >= deadline);
-        let violations = sim.checker.borrow().payments.violations(&ledger);
+        let violations = sim.checker.borrow().payment_check.violations(&ledger);
         if is_past_deadline || (violations.is_empty() && are_payments_settled(sim)) {
-            let captured = ledger.accounts.iter().map(|account| account.totals.captured_charges).sum();
-            sim.timeline.increment_by("payments captured", captured);
+            let captured_charge_count =
+                ledger.accounts.iter().map(|account| account.totals.captured_charges).sum();
+            sim.timeline.increment_by("payments captured", captured_charge_count);
             sim.checker.borrow_mut().report_violations(violations);
             return;
         }
-        (0..COMPARE_INTERVAL_MS).for_each(|_| sim.tick());
+        (0..LEDGER_COMPARE_INTERVAL_MS).for_each(|_| sim.tick());
     }
 }
 
 fn have_replicas_converged(sim: &Simulation) -> bool {
     let checker = sim.checker.borrow();
     checker.reference_shards().all(|(shard, reference)| {
-        checker.membership.voters(shard).into_iter().all(|node| {
+        checker.membership_check.voters(shard).into_iter().all(|node| {
             let last_applied = checker.last_applied(node, shard);
             last_applied.is_some_and(|last_applied| last_applied.index == reference.last_index())
         })
@@ -195,26 +196,28 @@ fn audit_replicas(sim: &mut Simulation) {
         .reference_shards()
         .map(|(shard, reference)| (shard, reference.last_index()))
         .collect();
-    let (snapshots, pending) = (Rc::new(RefCell::new(Vec::new())), Rc::new(Cell::new(0_usize)));
+    let (snapshots, pending_snapshot_count) =
+        (Rc::new(RefCell::new(Vec::new())), Rc::new(Cell::new(0_usize)));
     for slot in &sim.slots {
         let node_id = slot.machine.node_id;
-        let is_voter = |shard: &ShardId| sim.checker.borrow().membership.is_voter(node_id, *shard);
+        let is_voter = |shard: &ShardId| sim.checker.borrow().membership_check.is_voter(node_id, *shard);
         for shard in (0..sim.plan.shard_count).map(ShardId).filter(is_voter) {
             let Some(process) = slot.machine.process() else {
                 sim.report_violation(format!("recovery (I10): node {node_id} is not running at the end"));
                 continue;
             };
-            let (snapshots, pending) = (Rc::clone(&snapshots), Rc::clone(&pending));
-            pending.set(pending.get() + 1);
+            let (snapshots, pending_snapshot_count) =
+                (Rc::clone(&snapshots), Rc::clone(&pending_snapshot_count));
+            pending_snapshot_count.set(pending_snapshot_count.get() + 1);
             let is_spawned = process.spawn_job(|node| async move {
                 let snapshot = node.state_snapshot(shard).await;
                 snapshots.borrow_mut().push((node_id, shard, snapshot));
-                pending.set(pending.get() - 1);
+                pending_snapshot_count.set(pending_snapshot_count.get() - 1);
             });
             assert!(is_spawned, "a serving node accepts jobs");
         }
     }
-    run_until(sim, 1_000, "a replica did not return a state snapshot", |_| pending.get() == 0);
+    run_until(sim, 1_000, "a replica did not return a state snapshot", |_| pending_snapshot_count.get() == 0);
     for (node, shard, snapshot) in snapshots.take() {
         let Some(snapshot) = snapshot else {
             let violation = format!("recovery (I10): node {node}, shard {shard}: no state to audit");
@@ -239,10 +242,10 @@ fn audit_replicas(sim: &mut Simulation) {
         violations.extend(audits.iter().filter(|audit| !audit.is_consistent()).map(|audit| {
             format!("unit conservation (I2): node {node}, shard {shard}: audit found a mismatch: {audit:?}")
         }));
-        let payments = snapshot.audit_payments(None);
-        if !payments.is_consistent() {
+        let payment_audit = snapshot.audit_payments(None);
+        if !payment_audit.is_consistent() {
             violations.push(format!(
-                "settlement (I5): node {node}, shard {shard}: audit found a mismatch: {payments:?}"
+                "settlement (I5): node {node}, shard {shard}: audit found a mismatch: {payment_audit:?}"
             ));
         }
         sim.checker.borrow_mut().report_violations(violations);

@@ -3,9 +3,9 @@
 
 mod final_checks;
 mod nemesis;
-mod placement_checks;
 mod plan;
-mod scale_plan;
+mod replica_placement_checks;
+mod scaling_plan;
 #[expect(clippy::module_inception, reason = "the module is named after its main type")]
 mod simulation;
 mod storage_checks;
@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 
 use nemesis::Nemesis;
 use plan::ArchivePhase;
-pub(crate) use scale_plan::RunFocus;
+pub(crate) use scaling_plan::RunFocus;
 use serde::{Deserialize, Serialize};
 use simulation::Simulation;
 
@@ -55,8 +55,8 @@ pub(crate) fn run(seed: u64, node_count: u64, focus: Option<RunFocus>, is_verbos
 /// Injects faults for `duration_ms`, then heals them and runs the final checks.
 fn run_fault_phase(sim: &mut Simulation, nemesis: &mut Nemesis, duration_ms: u64) {
     let end = sim.clock.now_ms() + duration_ms;
-    sim.receiver.set_faulty(true);
-    if sim.plan.scale.has_cluster_changes {
+    sim.event_receiver.set_faulty(true);
+    if sim.plan.scale.has_membership_changes {
         sim.clients.start_cluster_changes(sim.plan.may_reduce_redundancy());
     }
     while sim.clock.now_ms() < end && sim.is_passing() {
@@ -74,7 +74,7 @@ fn run_fault_phase(sim: &mut Simulation, nemesis: &mut Nemesis, duration_ms: u64
 fn run_archive_phase(sim: &mut Simulation, nemesis: &mut Nemesis, phase: ArchivePhase) {
     let mut checker = sim.checker.borrow_mut();
     checker.start_order_history();
-    checker.payments.have_keys_expired = true;
+    checker.payment_check.have_idempotency_keys_expired = true;
     if phase.outage > sim.plan.event_retention {
         checker.allow_event_expiry();
     }
@@ -96,10 +96,10 @@ fn run_archive_phase(sim: &mut Simulation, nemesis: &mut Nemesis, phase: Archive
 fn build_report(sim: &Simulation, seed: u64) -> RunReport {
     let checker = sim.checker.borrow();
     let violations = checker.violations().to_vec();
-    let timeline_tail = if violations.is_empty() { Vec::new() } else { sim.timeline.lines() };
+    let timeline_tail = if violations.is_empty() { Vec::new() } else { sim.timeline.recent_lines() };
     let mut counts = sim.timeline.counts();
-    counts.extend(sim.fault_stats.counts());
-    counts.insert("holds checked for late expiry".to_owned(), checker.expiry.checked_count);
+    counts.extend(sim.fault_stats.labelled_counts());
+    counts.insert("holds checked for late expiry".to_owned(), checker.expiry_check.lateness_check_count);
     RunReport {
         seed,
         timeline_hash: sim.timeline.hash(),

@@ -19,7 +19,7 @@ pub(crate) struct Nemesis {
     rng: SimRng,
     next_fault_at: u64,
     /// Scheduled repairs with their due times.
-    repairs: Vec<(u64, Repair)>,
+    scheduled_repairs: Vec<(u64, Repair)>,
     /// The only node whose wall clock is skewed in this run.
     skewed_node: Option<u64>,
     /// The only node whose files are damaged in this run, so that a quorum always has a good copy.
@@ -29,33 +29,34 @@ pub(crate) struct Nemesis {
 /// A fault to undo.
 #[derive(Clone, Copy, Debug)]
 enum Repair {
-    Links,
+    NodeLinks,
     DiskStall(u64),
     DiskFull(u64),
-    Provider,
+    PaymentProviderLink,
 }
 
 impl Nemesis {
     pub(crate) fn new(rng: SimRng) -> Nemesis {
         let next_fault_at = 1_500 + rng.below(1_000);
-        Nemesis { rng, next_fault_at, repairs: Vec::new(), skewed_node: None, damaged_node: None }
+        Nemesis { rng, next_fault_at, scheduled_repairs: Vec::new(), skewed_node: None, damaged_node: None }
     }
 
     /// Applies the repairs that are due and injects a fault if one is due.
     pub(crate) fn step(&mut self, sim: &mut Simulation) {
         let now = sim.clock.now_ms();
-        let due_repairs = self.repairs.extract_if(.., |(due_at, _)| *due_at <= now).collect::<Vec<_>>();
+        let due_repairs =
+            self.scheduled_repairs.extract_if(.., |(due_at, _)| *due_at <= now).collect::<Vec<_>>();
         due_repairs.into_iter().for_each(|(_, repair)| self.repair(sim, repair));
-        if sim.plan.upgrade_at == Some(now) {
+        if sim.plan.upgrade_at_ms == Some(now) {
             sim.timeline.log(format_args!("upgrading node {LAST_UPGRADED_NODE}"));
             sim.timeline.increment("rolling upgrades");
             sim.slot(LAST_UPGRADED_NODE).machine.upgrade();
             self.crash(sim, LAST_UPGRADED_NODE, CrashKind::Kill);
         }
         if now >= self.next_fault_at {
-            let fault = *self.rng.choose(&sim.plan.faults);
+            let fault = *self.rng.choose(&sim.plan.fault_kinds);
             let handle = sim.fault_stats.record_injected(fault.name());
-            sim.checker.borrow_mut().expiry.healthy_since = None;
+            sim.checker.borrow_mut().expiry_check.healthy_since = None;
             self.inject(sim, fault, handle);
             self.next_fault_at = now + self.rng.in_range(sim.plan.fault_interval_ms.clone());
         }
@@ -67,9 +68,9 @@ impl Nemesis {
         sim.timeline.log(format_args!("healing faults"));
         sim.network.heal_links();
         sim.network.reset_faulted_connections();
-        self.repair(sim, Repair::Provider);
-        sim.receiver.set_faulty(false);
-        sim.machine_env.joint_consensus_crash.set(None);
+        self.repair(sim, Repair::PaymentProviderLink);
+        sim.event_receiver.set_faulty(false);
+        sim.machine_env.joint_consensus_crash_trigger.set(None);
         let now = sim.clock.now_ms();
         for slot in &mut sim.slots {
             slot.is_disk_full = false;
@@ -89,7 +90,7 @@ impl Nemesis {
             slot.machine.resume();
             slot.machine.timing.unstall_disk();
         }
-        self.repairs.clear();
+        self.scheduled_repairs.clear();
     }
 
     /// Cuts the power of all nodes, lets `millis` pass for every wall clock, and schedules the restarts.
@@ -104,14 +105,14 @@ impl Nemesis {
             slot.machine.timing.reset_wall_clock();
         }
         sim.clock.skip_wall_time(millis);
-        sim.provider.iter().for_each(|provider| provider.skip_time(millis));
+        sim.payment_provider.iter().for_each(|provider| provider.skip_time(millis));
         self.next_fault_at = now + self.rng.in_range(1_000..=2_500);
     }
 
     fn update_healthy_since(&self, sim: &Simulation) {
         let are_all_serving = sim.slots.iter().all(|slot| slot.machine.is_serving());
-        let expiry = &mut sim.checker.borrow_mut().expiry;
-        let is_healthy = self.repairs.is_empty() && are_all_serving;
+        let expiry = &mut sim.checker.borrow_mut().expiry_check;
+        let is_healthy = self.scheduled_repairs.is_empty() && are_all_serving;
         expiry.healthy_since =
             if is_healthy { expiry.healthy_since.or(Some(sim.clock.now_ms())) } else { None };
     }
@@ -119,8 +120,8 @@ impl Nemesis {
     fn repair(&mut self, sim: &mut Simulation, repair: Repair) {
         sim.timeline.log(format_args!("repaired: {repair:?}"));
         match repair {
-            Repair::Links => sim.network.heal_links(),
-            Repair::Provider => self.set_provider_conditions(sim, ProviderLinkConditions::HEALTHY),
+            Repair::NodeLinks => sim.network.heal_links(),
+            Repair::PaymentProviderLink => self.set_provider_conditions(sim, ProviderLinkConditions::HEALTHY),
             Repair::DiskStall(node) => sim.slot(node).machine.timing.unstall_disk(),
             Repair::DiskFull(node) => {
                 let slot = sim.slot(node);
@@ -131,8 +132,8 @@ impl Nemesis {
     }
 
     fn set_provider_conditions(&self, sim: &Simulation, conditions: ProviderLinkConditions) {
-        if let Some(provider) = &sim.provider {
-            provider.link().set_conditions(conditions);
+        if let Some(provider) = &sim.payment_provider {
+            provider.network_link().set_conditions(conditions);
         }
     }
 
@@ -147,12 +148,12 @@ impl Nemesis {
             ProviderLinkConditions { fault: Some(handle), ..ProviderLinkConditions::HEALTHY };
         degrade(&mut conditions);
         self.set_provider_conditions(sim, conditions);
-        self.schedule_repair(sim, 500, 6_000, Repair::Provider);
+        self.schedule_repair(sim, 500, 6_000, Repair::PaymentProviderLink);
     }
 
     fn schedule_repair(&mut self, sim: &Simulation, min_ms: u64, max_ms: u64, repair: Repair) {
         let due_at = sim.clock.now_ms() + self.rng.in_range(min_ms..=max_ms * sim.plan.fault_duration_factor);
-        self.repairs.push((due_at, repair));
+        self.scheduled_repairs.push((due_at, repair));
     }
 
     fn inject(&mut self, sim: &mut Simulation, fault: FaultKind, handle: FaultHandle) {
@@ -184,14 +185,16 @@ impl Nemesis {
                 slot.machine.liveness().crash_after_sends(send_count);
                 slot.send_crash_fault = Some(handle);
             }
-            FaultKind::KillInJointConsensus => sim.machine_env.joint_consensus_crash.set(Some(handle)),
+            FaultKind::KillInJointConsensus => {
+                sim.machine_env.joint_consensus_crash_trigger.set(Some(handle))
+            }
             FaultKind::CrashSeveral => self.crash_several(sim, node, &handle),
             FaultKind::Restart => {
                 if sim.slot(node).machine.process().is_some_and(SimProcess::shut_down) {
                     handle.mark_effective();
                 }
             }
-            FaultKind::Pause => {
+            FaultKind::ProcessPause => {
                 let until =
                     sim.clock.now_ms() + self.rng.in_range(100..=4_000 * sim.plan.fault_duration_factor);
                 sim.slot(node).machine.pause(until, handle);
@@ -237,14 +240,14 @@ impl Nemesis {
                 let sync_count = self.rng.below(20);
                 let slot = sim.slot(node);
                 slot.may_exit = true;
-                slot.sync_fault = Some((slot.machine.disk.failed_syncs(), handle));
+                slot.sync_fault = Some((slot.machine.disk.failed_sync_count(), handle));
                 slot.machine.disk.fail_sync_after(sync_count);
             }
             FaultKind::DiskFull => {
                 let slot = sim.slot(node);
                 (slot.may_exit, slot.is_disk_full) = (true, true);
                 let disk = slot.machine.disk.clone();
-                slot.disk_full_fault = Some((disk.refused_writes(), handle));
+                slot.disk_full_fault = Some((disk.refused_write_count(), handle));
                 disk.set_capacity(Some(self.nearly_full_capacity(&disk)));
                 self.schedule_repair(sim, 500, 4_000, Repair::DiskFull(node));
             }
@@ -281,7 +284,7 @@ impl Nemesis {
 
     /// Makes the reservation expiry check tolerate message delays of up to `millis`.
     fn record_max_delay(&self, sim: &Simulation, millis: u64) {
-        let max_delay = &mut sim.checker.borrow_mut().expiry.max_delay_ms;
+        let max_delay = &mut sim.checker.borrow_mut().expiry_check.max_delay_ms;
         *max_delay = (*max_delay).max(millis);
     }
 
@@ -290,7 +293,7 @@ impl Nemesis {
         let disk = sim.slot(node).machine.disk.clone();
         let files_in = |directory: &str| -> Vec<PathBuf> {
             let is_selected = |path: &PathBuf| path.starts_with(directory) && !disk.contents(path).is_empty();
-            disk.files().into_iter().filter(is_selected).collect()
+            disk.file_paths().into_iter().filter(is_selected).collect()
         };
         let archive_files = Some(files_in("/data/archive")).filter(|files| !files.is_empty());
         let files = archive_files.unwrap_or_else(|| files_in("/data/journal"));
@@ -310,7 +313,7 @@ impl Nemesis {
     }
 
     fn nearly_full_capacity(&self, disk: &SimDisk) -> usize {
-        let bytes: usize = disk.files().iter().map(|path| disk.contents(path).len()).sum();
+        let bytes: usize = disk.file_paths().iter().map(|path| disk.contents(path).len()).sum();
         bytes + usize::try_from(self.rng.below(100_000)).expect("the margin fits in usize")
     }
 
@@ -350,7 +353,7 @@ impl Nemesis {
         for (from, to) in ordered_node_pairs(&sim.node_ids()).filter(|&(from, to)| should_cut(from, to)) {
             sim.network.update_link(from, to, |conditions| conditions.partition_fault = Some(handle.clone()));
         }
-        self.schedule_repair(sim, 200, 6_000, Repair::Links);
+        self.schedule_repair(sim, 200, 6_000, Repair::NodeLinks);
     }
 
     fn degrade_links(&mut self, sim: &Simulation, node: u64, update: impl Fn(&mut network::LinkConditions)) {
@@ -360,7 +363,7 @@ impl Nemesis {
         {
             sim.network.update_link(from, to, &update);
         }
-        self.schedule_repair(sim, 500, 6_000, Repair::Links);
+        self.schedule_repair(sim, 500, 6_000, Repair::NodeLinks);
     }
 }
 

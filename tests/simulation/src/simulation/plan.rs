@@ -7,14 +7,14 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use node::journal::JournalRetention;
+use node::event_journal::JournalRetention;
 use node::{Config, NodeAttributes, RaftTiming, Role};
 
-use super::scale_plan::ScalePlan;
+use super::scaling_plan::ScalePlan;
 use crate::cluster_layout::ClusterLayout;
-use crate::event_receiver::ReceiverPlan;
+use crate::event_receiver::EventReceiverSettings;
 use crate::network::peer_address;
-use crate::payment_provider::ProviderPlan;
+use crate::payment_provider::PaymentProviderPlan;
 use crate::rng::SimRng;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,7 +33,7 @@ pub(crate) enum FaultKind {
     CrashSeveral,
     /// A node shuts down gracefully and restarts.
     Restart,
-    Pause,
+    ProcessPause,
     /// A minority is partitioned from the other nodes.
     Partition,
     /// A minority is partitioned in one direction only.
@@ -68,7 +68,7 @@ const CLUSTER_FAULTS: [FaultKind; 17] = [
     FaultKind::PowerLoss,
     FaultKind::CrashSeveral,
     FaultKind::Restart,
-    FaultKind::Pause,
+    FaultKind::ProcessPause,
     FaultKind::Partition,
     FaultKind::OneWayPartition,
     FaultKind::BridgePartition,
@@ -89,7 +89,7 @@ const SINGLE_NODE_FAULTS: [FaultKind; 9] = [
     FaultKind::KillBeforeSend,
     FaultKind::PowerLoss,
     FaultKind::Restart,
-    FaultKind::Pause,
+    FaultKind::ProcessPause,
     FaultKind::DiskStall,
     FaultKind::SyncFailure,
     FaultKind::DiskFull,
@@ -110,7 +110,7 @@ impl FaultKind {
             FaultKind::PowerLoss => "power loss",
             FaultKind::CrashSeveral => "crash of several nodes",
             FaultKind::Restart => "restart",
-            FaultKind::Pause => "pause",
+            FaultKind::ProcessPause => "pause",
             FaultKind::Partition => "partition",
             FaultKind::OneWayPartition => "one-way partition",
             FaultKind::BridgePartition => "bridge partition",
@@ -140,23 +140,23 @@ pub(crate) struct RunPlan {
     pub(crate) has_waiting_list_sales: bool,
     /// Duration of the fault injection phase.
     pub(crate) fault_phase_ms: u64,
-    pub(crate) faults: Vec<FaultKind>,
+    pub(crate) fault_kinds: Vec<FaultKind>,
     /// Time between faults, in milliseconds.
     pub(crate) fault_interval_ms: RangeInclusive<u64>,
     /// Multiplier for the maximum duration of a fault. In a few runs, faults last tens of seconds.
     pub(crate) fault_duration_factor: u64,
-    pub(crate) provider: Option<ProviderPlan>,
+    pub(crate) payment_provider: Option<PaymentProviderPlan>,
     /// The time of the rolling upgrade, if the run has one. It is within the fault phase. Until then,
     /// [`LAST_UPGRADED_NODE`] supports only state machine version 1.
-    pub(crate) upgrade_at: Option<u64>,
-    pub(crate) receiver: ReceiverPlan,
+    pub(crate) upgrade_at_ms: Option<u64>,
+    pub(crate) event_receiver: EventReceiverSettings,
     /// Age at which a node deletes the stored events that consumers have acknowledged.
     pub(crate) event_retention: Duration,
     pub(crate) archive_phase: Option<ArchivePhase>,
-    segment_bytes: u32,
-    cache_bytes: usize,
+    log_segment_bytes: u32,
+    log_cache_bytes: usize,
     snapshot_log_bytes: u64,
-    retained_entries: u64,
+    retained_log_entry_count: u64,
 }
 
 /// A second fault phase, in which the finished sale's orders move from memory to archive files.
@@ -170,7 +170,7 @@ pub(crate) struct ArchivePhase {
 
 const HOUR: Duration = Duration::from_secs(3_600);
 /// Percentage of runs with an archive phase.
-const ARCHIVE_PERCENT: u64 = 25;
+const ARCHIVE_PHASE_PERCENT: u64 = 25;
 /// Percentage of runs in which acknowledged events expire within seconds.
 const SHORT_RETENTION_PERCENT: u64 = 20;
 /// Percentage of runs with a queue, a waitlist and a lottery draw.
@@ -199,15 +199,16 @@ impl RunPlan {
         while (faults.len() as u64) < kind_count {
             faults.insert(*rng.choose(possible_faults));
         }
-        let upgrade_at = rng.percent_chance(UPGRADE_PERCENT).then(|| rng.in_range(3_000..=7_000));
-        let provider = rng.percent_chance(50).then(|| ProviderPlan::random(rng, upgrade_at.is_some()));
-        if provider.is_some() {
+        let upgrade_at_ms = rng.percent_chance(UPGRADE_PERCENT).then(|| rng.in_range(3_000..=7_000));
+        let payment_provider =
+            rng.percent_chance(50).then(|| PaymentProviderPlan::random(rng, upgrade_at_ms.is_some()));
+        if payment_provider.is_some() {
             faults.extend(PROVIDER_FAULTS.iter().filter(|_| rng.percent_chance(40)));
         }
         let min_interval = *rng.choose(&[150, 400, 1_000]);
         let fault_duration_factor =
             if rng.percent_chance(LONG_FAULTS_PERCENT) { LONG_FAULTS_FACTOR } else { 1 };
-        let archive_phase = rng.percent_chance(ARCHIVE_PERCENT).then(|| ArchivePhase {
+        let archive_phase = rng.percent_chance(ARCHIVE_PHASE_PERCENT).then(|| ArchivePhase {
             outage: if rng.percent_chance(30) { 32 * 24 * HOUR } else { 25 * HOUR },
             fault_phase_ms: rng.in_range(8_000..=12_000),
         });
@@ -222,15 +223,15 @@ impl RunPlan {
             buyer_count: rng.in_range(10..=40),
             fault_phase_ms: rng.in_range(8_000..=20_000) * fault_duration_factor.min(3),
             fault_duration_factor,
-            faults: faults.into_iter().collect(),
+            fault_kinds: faults.into_iter().collect(),
             fault_interval_ms: min_interval..=min_interval * 4,
-            provider,
-            upgrade_at,
-            segment_bytes: *rng.choose(&[64 << 10, 128 << 10, 1 << 20]),
-            cache_bytes: *rng.choose(&[4 << 10, 64 << 10, 4 << 20]),
+            payment_provider,
+            upgrade_at_ms,
+            log_segment_bytes: *rng.choose(&[64 << 10, 128 << 10, 1 << 20]),
+            log_cache_bytes: *rng.choose(&[4 << 10, 64 << 10, 4 << 20]),
             snapshot_log_bytes: *rng.choose(&[1 << 10, 4 << 10, 16 << 10, 64 << 10, 1 << 20]),
-            retained_entries: *rng.choose(&[0, 0, 4, 32, Config::RETAINED_ENTRIES]),
-            receiver: ReceiverPlan::random(rng),
+            retained_log_entry_count: *rng.choose(&[0, 0, 4, 32, Config::DEFAULT_RETAINED_ENTRY_COUNT]),
+            event_receiver: EventReceiverSettings::random(rng),
             event_retention: if rng.percent_chance(SHORT_RETENTION_PERCENT) {
                 Duration::from_secs(rng.below(3))
             } else {
@@ -255,9 +256,9 @@ impl RunPlan {
             // Offsets some of the cost of the extra nodes and buyers.
             self.buyer_count /= 2;
         }
-        if scale.has_cluster_changes {
+        if scale.has_membership_changes {
             self.fault_phase_ms = self.fault_phase_ms.max(CLUSTER_CHANGE_PHASE_MS_MIN);
-            self.faults.extend(
+            self.fault_kinds.extend(
                 rng.percent_chance(JOINT_CONSENSUS_KILL_PERCENT).then_some(FaultKind::KillInJointConsensus),
             );
         }
@@ -276,7 +277,10 @@ impl RunPlan {
     /// Returns whether shards may lose a replica or shrink to a single replica. They may not if the run skews
     /// wall clocks or damages files, because recovery from those faults needs the other replicas.
     pub(super) fn may_reduce_redundancy(&self) -> bool {
-        !self.faults.iter().any(|fault| matches!(fault, FaultKind::WallClockSkew | FaultKind::FileDamage))
+        !self
+            .fault_kinds
+            .iter()
+            .any(|fault| matches!(fault, FaultKind::WallClockSkew | FaultKind::FileDamage))
     }
 
     /// Returns the configuration of `node`. It lists the nodes of `layout`, and is not updated when the
@@ -284,13 +288,13 @@ impl RunPlan {
     pub(crate) fn node_config(&self, node: u64, layout: &ClusterLayout) -> Config {
         let gateways = layout.nodes.iter().filter(|node| layout.gateways.contains(node));
         let millis = Duration::from_millis;
-        let runs_old_version = node == LAST_UPGRADED_NODE && self.upgrade_at.is_some();
+        let runs_old_version = node == LAST_UPGRADED_NODE && self.upgrade_at_ms.is_some();
         Config {
-            cluster: "simulated".to_owned(),
+            cluster_name: "simulated".to_owned(),
             node,
             http_address: String::new(),
-            members: layout.nodes.iter().map(|&node| (node, peer_address(node).to_string())).collect(),
-            attributes: gateways
+            peer_addresses: layout.nodes.iter().map(|&node| (node, peer_address(node).to_string())).collect(),
+            node_attributes: gateways
                 .map(|&node| (node, NodeAttributes { zone: None, role: Role::Gateway }))
                 .collect(),
             replica_count: layout.replica_count,
@@ -301,10 +305,10 @@ impl RunPlan {
                 election_min: millis(150),
                 election_max: millis(300),
             },
-            segment_bytes: self.segment_bytes,
-            cache_bytes: self.cache_bytes,
+            segment_bytes: self.log_segment_bytes,
+            log_cache_bytes: self.log_cache_bytes,
             snapshot_log_bytes: self.snapshot_log_bytes,
-            retained_entries: self.retained_entries,
+            retained_entry_count: self.retained_log_entry_count,
             journal_retention: JournalRetention {
                 max_age: self.event_retention,
                 ..JournalRetention::default()

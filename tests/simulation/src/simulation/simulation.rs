@@ -5,28 +5,28 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use node::Config;
-use node::journal::JournalRetention;
+use node::event_journal::JournalRetention;
 
 use super::plan::RunPlan;
-use super::scale_plan::{RunFocus, ScalePlan};
-use crate::check::{InvariantChecker, OpHistory, duplicate_charges};
+use super::scaling_plan::{RunFocus, ScalePlan};
 use crate::clients::{ClientDriver, ClientEnv, LaneSale, SimCatalog, WaitingListSale};
 use crate::clock::SimClock;
 use crate::cluster_layout::{ClusterLayout, MachineRequest};
-use crate::event_receiver::SimReceiver;
+use crate::event_receiver::SimEventReceiver;
 use crate::fault_stats::{FaultHandle, FaultStats};
+use crate::invariant_checks::{InvariantChecker, OpHistory, duplicate_charges};
 use crate::machine::{
     ClientLink, ClientNetwork, CrashKind, CrashPoint, LiveProcesses, MachineEnv, MachineTiming, NodeState,
     SimMachine, SimProcess,
 };
-use crate::network::{SegmentDelivery, SimNetwork};
-use crate::payment_provider::SimProvider;
-use crate::randomness_beacon::SimBeacon;
+use crate::network::{DataDelivery, SimNetwork};
+use crate::payment_provider::SimPaymentProvider;
+use crate::randomness_beacon::SimRandomnessBeacon;
 use crate::rng::SimRng;
 use crate::timeline::RunTimeline;
 use crate::watchdog::{self, Watchdog};
 
-const LEDGER_CHECK_INTERVAL_MS: u64 = 100;
+const DUPLICATE_CHARGE_CHECK_INTERVAL_MS: u64 = 100;
 
 /// A machine with its pending faults and restart time.
 pub(crate) struct NodeSlot {
@@ -77,15 +77,15 @@ impl NodeSlot {
     /// injection.
     fn record_disk_faults(&self) {
         let disk = &self.machine.disk;
-        let sync_fault = self.sync_fault.iter().filter(|(before, _)| disk.failed_syncs() > *before);
+        let sync_fault = self.sync_fault.iter().filter(|(before, _)| disk.failed_sync_count() > *before);
         let disk_full_fault =
-            self.disk_full_fault.iter().filter(|(before, _)| disk.refused_writes() > *before);
+            self.disk_full_fault.iter().filter(|(before, _)| disk.refused_write_count() > *before);
         sync_fault.chain(disk_full_fault).for_each(|(_, fault)| fault.mark_effective());
     }
 
     /// Records that the injected fault behind this crash took effect.
-    fn record_crash(&self, crash: CrashPoint) {
-        let fault = match crash {
+    fn record_crash(&self, crash_point: CrashPoint) {
+        let fault = match crash_point {
             CrashPoint::Disk => &self.disk_crash_fault,
             CrashPoint::Network => &self.send_crash_fault,
         };
@@ -101,7 +101,7 @@ pub(crate) struct Simulation {
     pub(crate) fault_stats: FaultStats,
     pub(crate) network: SimNetwork,
     pub(crate) checker: Rc<RefCell<InvariantChecker>>,
-    pub(crate) history: Rc<OpHistory>,
+    pub(crate) op_history: Rc<OpHistory>,
     pub(crate) slots: Vec<NodeSlot>,
     /// The machines that never start again. They are kept because pending faults and repairs may still refer
     /// to them.
@@ -109,10 +109,10 @@ pub(crate) struct Simulation {
     pub(crate) layout: Rc<RefCell<ClusterLayout>>,
     pub(crate) machine_env: MachineEnv,
     pub(crate) clients: ClientDriver,
-    pub(crate) provider: Option<Rc<SimProvider>>,
+    pub(crate) payment_provider: Option<Rc<SimPaymentProvider>>,
     /// The simulated service to which the cluster delivers its events.
-    pub(crate) receiver: SimReceiver,
-    beacon: Arc<SimBeacon>,
+    pub(crate) event_receiver: SimEventReceiver,
+    randomness_beacon: Arc<SimRandomnessBeacon>,
     client_network: Rc<ClientNetwork>,
     watchdog: Watchdog,
     step_order_rng: SimRng,
@@ -128,62 +128,65 @@ impl Simulation {
         // not change the rest of the run.
         let (waiting_list_rng, scale_rng) =
             (SimRng::new(seed).fork("access"), SimRng::new(seed).fork("scale"));
-        let scale = ScalePlan::random(&scale_rng, node_count, focus);
-        let plan = RunPlan::random(&rng.fork("plan"), node_count).with_scale(scale, &scale_rng);
+        let scale_plan = ScalePlan::random(&scale_rng, node_count, focus);
+        let plan = RunPlan::random(&rng.fork("plan"), node_count).with_scale(scale_plan, &scale_rng);
         let timeline = Rc::new(RunTimeline::new(clock.clone(), is_verbose));
         let mut checker =
-            InvariantChecker::new(clock.clone(), Rc::clone(&timeline), plan.shard_count, plan.receiver);
+            InvariantChecker::new(clock.clone(), Rc::clone(&timeline), plan.shard_count, plan.event_receiver);
         if plan.event_retention < JournalRetention::default().max_age {
             checker.allow_event_expiry();
         }
-        let (beacon, mut waiting_list_sales) =
-            (SimBeacon::random(waiting_list_rng.fork("beacon")), Vec::new());
+        let (randomness_beacon, mut waiting_list_sales) =
+            (SimRandomnessBeacon::random(waiting_list_rng.fork("beacon")), Vec::new());
         if plan.has_waiting_list_sales {
-            checker.enable_waiting_list_checks(&beacon.signer);
+            checker.enable_waiting_list_checks(&randomness_beacon.signer);
             let sales = WaitingListSale::random_of_each_kind(
                 &waiting_list_rng,
                 plan.shard_count,
-                plan.provider.is_some(),
-                &beacon,
+                plan.payment_provider.is_some(),
+                &randomness_beacon,
             );
             waiting_list_sales.extend(sales.map(Rc::new));
         }
         let checker = Rc::new(RefCell::new(checker));
-        let history = OpHistory::new(clock.clone(), Rc::clone(&timeline), Rc::clone(&checker));
+        let op_history = OpHistory::new(clock.clone(), Rc::clone(&timeline), Rc::clone(&checker));
         let network = SimNetwork::new(rng.fork("network"));
-        let provider =
-            plan.provider.as_ref().map(|plan| SimProvider::new(clock.clone(), &rng.fork("bank"), plan));
+        let payment_provider = plan
+            .payment_provider
+            .as_ref()
+            .map(|plan| SimPaymentProvider::new(clock.clone(), &rng.fork("bank"), plan));
         let client_network = ClientNetwork::new(clock.clone(), rng.fork("mail"));
-        let receiver = SimReceiver::new(plan.receiver, rng.fork("receiver"));
+        let event_receiver = SimEventReceiver::new(plan.event_receiver, rng.fork("receiver"));
         let machine_env = MachineEnv {
             clock: clock.clone(),
             network: network.clone(),
             processes: LiveProcesses::default(),
             checker: Rc::clone(&checker),
-            payment_provider: provider.clone(),
-            receiver: receiver.clone(),
-            beacon: beacon.node_beacon(),
-            joint_consensus_crash: Rc::default(),
+            payment_provider: payment_provider.clone(),
+            event_receiver: event_receiver.clone(),
+            randomness_beacon: randomness_beacon.client_for_node(),
+            joint_consensus_crash_trigger: Rc::default(),
         };
         let layout = plan.initial_layout();
         let new_slot = |node| NodeSlot::new(plan.node_config(node, &layout), &rng, machine_env.clone());
         let slots = layout.nodes.iter().copied().map(new_slot).collect();
         let layout = Rc::new(RefCell::new(layout));
-        let lane_sales =
-            scale.has_lanes.then(|| LaneSale::random(&scale_rng, plan.shard_count, provider.is_some()));
+        let lane_sales = scale_plan
+            .has_lanes
+            .then(|| LaneSale::random(&scale_rng, plan.shard_count, payment_provider.is_some()));
         let client_env = ClientEnv {
             clock: clock.clone(),
             link: ClientLink(Rc::clone(&client_network)),
-            history: Rc::clone(&history),
+            history: Rc::clone(&op_history),
             checker: Rc::clone(&checker),
             timeline: Rc::clone(&timeline),
-            catalog: SimCatalog::random(&rng.fork("shelf"), plan.shard_count, provider.is_some()),
+            catalog: SimCatalog::random(&rng.fork("shelf"), plan.shard_count, payment_provider.is_some()),
             waiting_list_sales,
             lane_sales: lane_sales.unwrap_or_default(),
             layout: Rc::clone(&layout),
             shard_count: plan.shard_count,
-            consumer: plan.receiver.cursor_name(),
-            provider: provider.clone(),
+            event_consumer: plan.event_receiver.consumer_name(),
+            payment_provider: payment_provider.clone(),
             known_orders: RefCell::default(),
             may_start_work: Cell::new(true),
         };
@@ -198,15 +201,15 @@ impl Simulation {
             fault_stats: FaultStats::default(),
             network,
             checker,
-            history,
+            op_history,
             slots,
             retired_slots: Vec::new(),
             layout,
             machine_env,
             clients,
-            provider,
-            receiver,
-            beacon,
+            payment_provider,
+            event_receiver,
+            randomness_beacon,
             client_network,
             watchdog,
             step_order_rng,
@@ -238,28 +241,31 @@ impl Simulation {
     /// Advances time by one millisecond.
     pub(crate) fn tick(&mut self) {
         self.clock.advance_one_ms();
-        self.watchdog.heartbeat();
+        self.watchdog.record_simulated_millisecond();
         let now = self.clock.now_ms();
-        for SegmentDelivery { from, to, bytes, is_stale } in self.network.advance(now) {
+        for DataDelivery { from, to, bytes, is_stale } in self.network.advance(now) {
             self.timeline.hash_numbers(&[3, from, to, bytes as u64]);
             self.timeline
                 .increment_by("bytes from replaced connections", if is_stale { bytes as u64 } else { 0 });
         }
         let machines: Vec<&SimMachine> = self.slots.iter().map(|slot| &slot.machine).collect();
         self.client_network.deliver(&machines);
-        let mut order: Vec<usize> = (0..self.slots.len()).collect();
-        self.step_order_rng.shuffle(&mut order);
-        for index in order {
+        let mut step_order: Vec<usize> = (0..self.slots.len()).collect();
+        self.step_order_rng.shuffle(&mut step_order);
+        for index in step_order {
             self.slots[index].machine.step();
             self.supervise(index);
         }
-        self.receiver.step().iter().for_each(|delivery| self.checker.borrow_mut().on_delivery(delivery));
-        self.beacon.advance_time(self.clock.wall_ms(), &self.timeline);
+        self.event_receiver
+            .step()
+            .iter()
+            .for_each(|delivery| self.checker.borrow_mut().on_delivery(delivery));
+        self.randomness_beacon.advance_time(self.clock.wall_ms(), &self.timeline);
         self.clients.step();
         self.update_machines();
-        if let Some(provider) = &self.provider {
+        if let Some(provider) = &self.payment_provider {
             provider.step();
-            if now.is_multiple_of(LEDGER_CHECK_INTERVAL_MS) {
+            if now.is_multiple_of(DUPLICATE_CHARGE_CHECK_INTERVAL_MS) {
                 self.checker.borrow_mut().report_violations(duplicate_charges(&provider.ledger()));
             }
         }
@@ -276,11 +282,11 @@ impl Simulation {
         let report = |violation| self.checker.borrow_mut().report_violation(violation);
         slot.record_disk_faults();
         if slot.machine.has_crashed() {
-            let (cause, crash) =
-                (slot.machine.liveness().exit_cause(), slot.machine.liveness().crash_point());
-            crash.into_iter().for_each(|crash| slot.record_crash(crash));
+            let (cause, crash_point) =
+                (slot.machine.liveness().termination_cause(), slot.machine.liveness().crash_point());
+            crash_point.into_iter().for_each(|crash| slot.record_crash(crash));
             self.timeline.log(format_args!("node {node} is down: {cause} ({:?})", slot.crash_kind));
-            if crash.is_none() && !slot.may_exit {
+            if crash_point.is_none() && !slot.may_exit {
                 report(format!("node {node} exited unexpectedly: {cause}"));
             }
             slot.machine.crash(slot.crash_kind);
@@ -340,10 +346,10 @@ impl Simulation {
         let mut slot = self.slots.remove(index);
         slot.machine.crash(kind);
         self.retired_slots.push(slot);
-        self.layout.borrow_mut().remove(node);
+        self.layout.borrow_mut().remove_node(node);
         // The node may have been a leader, so its loss can delay the expiry of reservations. Expiry times are
         // checked only during a fault-free period, so restart that period now.
-        if let Some(healthy_since) = &mut self.checker.borrow_mut().expiry.healthy_since {
+        if let Some(healthy_since) = &mut self.checker.borrow_mut().expiry_check.healthy_since {
             *healthy_since = self.clock.now_ms();
         }
     }

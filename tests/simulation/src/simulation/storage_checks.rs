@@ -9,13 +9,13 @@ use std::time::Duration;
 
 use engine::{BuyerId, Shard, ShardId};
 use node::Node;
-use node::archive::{ArchiveUnavailable, parse_file_name};
-use node::journal::JournalReadError;
+use node::event_journal::JournalReadError;
+use node::order_archive::{ArchiveUnavailable, parse_file_name};
 use tokio::time::sleep;
 
 use super::final_checks::run_until;
 use super::simulation::Simulation;
-use crate::check::InvariantChecker;
+use crate::invariant_checks::InvariantChecker;
 
 /// Time allowed for each replica to fetch the events and archive files that it lacks, and for the leader to
 /// rewrite archive files that contain outdated orders.
@@ -34,16 +34,16 @@ pub(super) fn run(sim: &mut Simulation) {
     run_until(sim, REPAIR_TIMEOUT_MS, "archive (I14): the disks did not match the manifests", |sim| {
         sim.clock.now_ms().is_multiple_of(DISK_CHECK_INTERVAL_MS) && do_disks_match_manifests(sim)
     });
-    let erased = Rc::new(sim.history.erased_buyers());
+    let erased_buyers = Rc::new(sim.op_history.erased_buyers());
     check_on_every_node(sim, "archive (I14): a replica did not pass its audit", |node, shard, checker| {
-        check_archive(node, shard, checker, Rc::clone(&erased))
+        check_archive(node, shard, checker, Rc::clone(&erased_buyers))
     });
 }
 
 /// Runs `check` for each shard on each node, and reports the violation that it returns.
 fn check_on_every_node<F: Future<Output = Result<(), String>> + 'static>(
     sim: &mut Simulation,
-    timeout_failure: &str,
+    timeout_message: &str,
     check: impl Fn(Arc<Node>, ShardId, SharedChecker) -> F,
 ) {
     if !sim.is_passing() {
@@ -67,7 +67,7 @@ fn check_on_every_node<F: Future<Output = Result<(), String>> + 'static>(
             });
         }
     }
-    run_until(sim, REPAIR_TIMEOUT_MS, timeout_failure, |_| pending_count.get() == 0);
+    run_until(sim, REPAIR_TIMEOUT_MS, timeout_message, |_| pending_count.get() == 0);
 }
 
 /// Compares every event that a replica must retain with the checker's reference copy of the shard. A node
@@ -76,14 +76,14 @@ async fn check_journal(node: Arc<Node>, shard: ShardId, checker: SharedChecker) 
     let last_sequence = checker.borrow().reference_shard(shard).state().event_sequence();
     let mut cursor = checker.borrow().retention_cursor(shard);
     while cursor < last_sequence {
-        let applied =
+        let applied_index =
             checker.borrow().last_applied(node.config().node, shard).map_or(0, |applied| applied.index);
         match node.read_events(shard, cursor, 10_000).await {
             Ok(events) if !events.is_empty() => {
                 for event in events {
                     cursor += 1;
                     let checked =
-                        checker.borrow().reference_shard(shard).check_event(cursor, &event, applied);
+                        checker.borrow().reference_shard(shard).check_event(cursor, &event, applied_index);
                     checked.map_err(|reason| format!("journal (I13): {reason}"))?;
                 }
             }
@@ -105,31 +105,34 @@ fn do_disks_match_manifests(sim: &Simulation) -> bool {
     let checker = sim.checker.borrow();
     checker.reference_shards().all(|(shard, reference)| {
         let manifest = reference.state().archive_manifest();
-        let listed: BTreeSet<_> = manifest.files().map(|file| file.id).collect();
+        let manifest_file_ids: BTreeSet<_> = manifest.files().map(|file| file.id).collect();
         let directory = format!("archive/{}", shard.0);
         manifest.files().all(|file| file.restored_positions.is_empty())
-            && sim.slots.iter().filter(|slot| checker.membership.is_voter(slot.machine.node_id, shard)).all(
-                |slot| {
-                    let paths = slot.machine.disk.files();
+            && sim
+                .slots
+                .iter()
+                .filter(|slot| checker.membership_check.is_voter(slot.machine.node_id, shard))
+                .all(|slot| {
+                    let paths = slot.machine.disk.file_paths();
                     let paths = paths
                         .iter()
                         .filter(|path| path.parent().is_some_and(|dir| dir.ends_with(&directory)));
                     let ids = paths.filter_map(|path| parse_file_name(path.file_name()?.to_str()?));
                     // A file is written before a command adds it to the manifest, so ignore the files written
                     // since the manifest last changed.
-                    ids.filter(|id| id.version < manifest.generation()).collect::<BTreeSet<_>>() == listed
-                },
-            )
+                    ids.filter(|id| id.version < manifest.generation()).collect::<BTreeSet<_>>()
+                        == manifest_file_ids
+                })
     })
 }
 
 /// Checks that each order appears exactly once across the replica's memory and archive files. Also checks
-/// that no file contains a buyer in `erased`.
+/// that no file contains a buyer in `erased_buyers`.
 async fn check_archive(
     node: Arc<Node>,
     shard: ShardId,
     checker: SharedChecker,
-    erased: Rc<BTreeSet<BuyerId>>,
+    erased_buyers: Rc<BTreeSet<BuyerId>>,
 ) -> Result<(), String> {
     if !node.serves_shard(shard) {
         return Ok(());
@@ -140,7 +143,7 @@ async fn check_archive(
         sleep(RETRY_INTERVAL).await;
     }
     loop {
-        match compare_orders(&node, shard, &checker, &erased).await {
+        match compare_orders(&node, shard, &checker, &erased_buyers).await {
             Ok(violation) => return violation.map_or(Ok(()), Err),
             Err(_) => sleep(RETRY_INTERVAL).await,
         }
@@ -151,7 +154,7 @@ async fn compare_orders(
     node: &Node,
     shard: ShardId,
     checker: &SharedChecker,
-    erased: &BTreeSet<BuyerId>,
+    erased_buyers: &BTreeSet<BuyerId>,
 ) -> Result<Option<String>, ArchiveUnavailable> {
     let state = node.state_snapshot(shard).await.ok_or_else(|| ArchiveUnavailable("stopped".to_owned()))?;
     let (mut orders, mut refunds): (Vec<_>, Vec<_>) =
@@ -159,10 +162,10 @@ async fn compare_orders(
     let no_erasures = Shard::new(shard).erased_buyers();
     for file in state.archive_manifest().files() {
         for mut order in node.read_archive_file(shard, file, &no_erasures).await? {
-            if erased.contains(order.buyer()) {
+            if erased_buyers.contains(order.buyer()) {
                 return Ok(Some(format!("erasure (I15): an archive file still has {order:?}")));
             }
-            // `erased` lacks a buyer whose erasure reported failure but still took effect. The files may
+            // `erased_buyers` lacks a buyer whose erasure reported failure but still took effect. The files may
             // still contain that buyer, so redact the order before comparing it.
             state.erased_buyers().redact_order(file.id.number, &mut order);
             orders.push(order.view());

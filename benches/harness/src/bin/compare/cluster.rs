@@ -93,17 +93,17 @@ impl Cluster {
     /// reserved until the nodes run.
     pub(crate) fn create(binary: &Path, dir: PathBuf, topology: Topology) -> Cluster {
         assert!(!dir.exists(), "{} holds a partly filled cluster; delete it", dir.display());
-        let spare = topology.initial_nodes().end;
+        let spare_node = topology.initial_nodes().end;
         let is_free = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok();
         let first_port = FIRST_PORT_CANDIDATES
             .into_iter()
-            .find(|&first| (first..first + 2 * (spare + 1)).all(is_free))
+            .find(|&first| (first..first + 2 * (spare_node + 1)).all(is_free))
             .unwrap();
         fs::create_dir_all(&dir).unwrap();
         fs::write(dir.join("admin.token"), uuid::Uuid::new_v4().to_string()).unwrap();
         fs::write(dir.join("port"), first_port.to_string()).unwrap();
         let cluster = Cluster::open(binary, dir, topology);
-        for (name, nodes) in [(CONFIG_FILE, 0..spare), (SPARE_CONFIG_FILE, 0..spare + 1)] {
+        for (name, nodes) in [(CONFIG_FILE, 0..spare_node), (SPARE_CONFIG_FILE, 0..spare_node + 1)] {
             fs::write(cluster.dir.join(name), cluster.render_config(nodes)).unwrap();
         }
         cluster
@@ -156,10 +156,12 @@ impl Cluster {
     /// Starts a node without waiting for it. The node connects to each peer in `proxies` through the proxy
     /// address given for that peer.
     pub(crate) fn start_node(&mut self, node: u16, proxies: &[(u16, SocketAddr)]) {
-        let config =
+        let config_file =
             if self.topology.initial_nodes().contains(&node) { CONFIG_FILE } else { SPARE_CONFIG_FILE };
         let mut command = Command::new(&self.binary);
-        command.args(["serve", "--node", &(node + 1).to_string(), "--config"]).arg(self.dir.join(config));
+        command
+            .args(["serve", "--node", &(node + 1).to_string(), "--config"])
+            .arg(self.dir.join(config_file));
         for (peer, address) in proxies {
             command.env(format!("FLASHSALE__NODE__{}__PEER__ADVERTISE", peer + 1), address.to_string());
         }

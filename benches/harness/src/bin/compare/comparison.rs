@@ -4,9 +4,9 @@
 use harness::measure_fdatasync_micros;
 use serde_json::{Value, json};
 
-use crate::report::{RatioRow, Report, format_thousands};
-use crate::setup::CommonOptions;
-use crate::target::{RoundResult, ServerUnderTest};
+use crate::report::{RatioRow, ScenarioReport, format_thousands};
+use crate::server_setup::CommonOptions;
+use crate::server_under_load::{RoundResult, ServerUnderTest};
 
 /// The measured servers. The first one is compared with the others.
 pub(crate) struct Comparison {
@@ -18,9 +18,9 @@ pub(crate) struct Comparison {
 #[derive(Clone, Copy)]
 pub(crate) enum Metric {
     /// CPU time per reservation request.
-    Cpu,
+    CpuPerRequest,
     /// Reservation requests per second.
-    Rate,
+    RequestsPerSecond,
 }
 
 impl Comparison {
@@ -58,20 +58,22 @@ impl Comparison {
     ) -> Option<RatioRow> {
         let (subject, baseline) = (&self.targets[0], self.find_target(baseline)?);
         let metric_value = |round: &RoundResult| match metric {
-            Metric::Cpu => round.total_cpu_us(),
-            Metric::Rate => round.attempts_per_second,
+            Metric::CpuPerRequest => round.total_cpu_us(),
+            Metric::RequestsPerSecond => round.attempts_per_second,
         };
-        let figures = [subject, baseline].map(|target| {
+        let formatted_medians = [subject, baseline].map(|target| {
             let rate = format_thousands(target.median(|round| round.attempts_per_second));
             match metric {
-                Metric::Cpu => format!("{:.1} µs ({rate}/s)", target.median(RoundResult::total_cpu_us)),
-                Metric::Rate => format!("{rate}/s"),
+                Metric::CpuPerRequest => {
+                    format!("{:.1} µs ({rate}/s)", target.median(RoundResult::total_cpu_us))
+                }
+                Metric::RequestsPerSecond => format!("{rate}/s"),
             }
         });
         let ratio = subject.ratio_to(baseline, metric_value);
         Some(RatioRow {
             measurement: measurement.to_owned(),
-            figures: figures.join(" ÷ "),
+            figures: formatted_medians.join(" ÷ "),
             ratio,
             target: goal,
         })
@@ -84,7 +86,7 @@ impl Comparison {
         title: &str,
         baselines: &[&str],
         rows: impl IntoIterator<Item = Option<RatioRow>>,
-    ) -> Report {
+    ) -> ScenarioReport {
         let missing_baselines: Vec<&str> =
             baselines.iter().copied().filter(|name| self.find_target(name).is_none()).collect();
         let baselines: Vec<&ServerUnderTest> =
@@ -102,7 +104,7 @@ impl Comparison {
         lines.push(format!("fdatasync of 4 KiB: {:.0} µs", self.fdatasync_micros));
         let json =
             json!({ title: results, "missing": missing_baselines, "fdatasync_us": self.fdatasync_micros });
-        Report { text: lines.join("\n"), json, rows: rows.into_iter().flatten().collect() }
+        ScenarioReport { text: lines.join("\n"), json, ratio_rows: rows.into_iter().flatten().collect() }
     }
 }
 
@@ -150,8 +152,8 @@ fn format_ratio_range(target: &ServerUnderTest, baseline: &ServerUnderTest) -> S
 
 fn format_cpu_breakdown(target: &ServerUnderTest) -> String {
     let groups: Vec<String> =
-        target.cpu_by_thread_group().iter().map(|(group, cpu)| format!("{group} {cpu:.2}")).collect();
-    let processes: Vec<String> = target.cpu_by_process().iter().map(|cpu| format!("{cpu:.2}")).collect();
+        target.cpu_us_by_thread_group().iter().map(|(group, cpu)| format!("{group} {cpu:.2}")).collect();
+    let processes: Vec<String> = target.cpu_us_by_process().iter().map(|cpu| format!("{cpu:.2}")).collect();
     let profile = target.profile.as_ref().map(|profile| format!("\n{}: {profile}", target.name));
     format!(
         "{}: by thread group: {}; by process: {}; client: {:.2}{}",

@@ -8,12 +8,12 @@
 use std::path::Path;
 
 use clap::Args;
-use harness::STATUS_REFUSED;
+use harness::RESERVATION_REFUSED_STATUS;
 
 use crate::comparison::{Comparison, Metric};
-use crate::report::Report;
-use crate::setup::{CommonOptions, LoadSetup};
-use crate::target::ServerUnderTest;
+use crate::report::ScenarioReport;
+use crate::server_setup::{CommonOptions, LoadSetup};
+use crate::server_under_load::ServerUnderTest;
 
 const BUYER_ID_TARGET_NAME: &str = "Buyer-Id";
 
@@ -24,12 +24,12 @@ pub(crate) struct Options {
     pub(crate) common: CommonOptions,
 }
 
-pub(crate) fn run(options: &Options, binary: &Path) -> Report {
-    let buyer_id_setup = LoadSetup::new(&options.common.http, STATUS_REFUSED);
+pub(crate) fn run(options: &Options, binary: &Path) -> ScenarioReport {
+    let buyer_id_setup = LoadSetup::new(&options.common.http, RESERVATION_REFUSED_STATUS);
     let jwt_setup = buyer_id_setup.clone().with_jwts();
     // Make each client keep one buyer id. Set this only after a cluster has started and sold out, because
     // selling out needs a new buyer for each unit.
-    let repeat_buyers = |mut target: ServerUnderTest| {
+    let keep_buyer_ids = |mut target: ServerUnderTest| {
         target.load.workload.repeats_buyer = true;
         target
     };
@@ -38,11 +38,11 @@ pub(crate) fn run(options: &Options, binary: &Path) -> Report {
         jwt_setup.start_other_build_target(&options.common),
         Some(buyer_id_setup.start_cluster_target(BUYER_ID_TARGET_NAME, binary)),
     ];
-    let comparison = Comparison::run(targets.map(|target| target.map(repeat_buyers)), &options.common);
-    let measurement = "Refusal with a JWT seen before: CPU time ÷ one with `Buyer-Id`";
+    let comparison = Comparison::run(targets.map(|target| target.map(keep_buyer_ids)), &options.common);
+    let row_label = "Refusal with a JWT seen before: CPU time ÷ one with `Buyer-Id`";
     comparison.report(
         "jwt",
         &[BUYER_ID_TARGET_NAME],
-        [comparison.ratio_row(measurement, Metric::Cpu, BUYER_ID_TARGET_NAME, "at most 1.25")],
+        [comparison.ratio_row(row_label, Metric::CpuPerRequest, BUYER_ID_TARGET_NAME, "at most 1.25")],
     )
 }

@@ -4,22 +4,22 @@
 //! The baseline servers run from this executable, so they use its compiler settings and allocator.
 #![allow(clippy::print_stdout, clippy::unwrap_used, reason = "benchmarks print and panic")]
 
-mod attempts;
 mod baselines;
-mod batch;
+mod batch_reservations;
 mod cluster;
 mod comparison;
-mod holds;
+mod granted_reservations;
 mod jwt;
 mod overload;
-mod production;
+mod pgo_training;
+mod production_overhead;
+mod refusal_cpu_time;
 mod report;
 mod restart;
 mod scale_out;
-mod setup;
-mod table;
-mod target;
-mod train;
+mod server_setup;
+mod server_under_load;
+mod summary_table;
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -44,15 +44,15 @@ struct Arguments {
 #[derive(Subcommand)]
 enum Scenario {
     /// Compares the cost of refusing requests for a sold-out product with a bare axum server.
-    Attempts(attempts::Options),
+    Attempts(refusal_cpu_time::Options),
     /// Compares the cost of granting reservations with axum servers that use Redis or PostgreSQL.
-    Holds(holds::Options),
+    Holds(granted_reservations::Options),
     /// Compares the cost of identifying a buyer by an already verified JWT and by the `Buyer-Id` header.
     Jwt(jwt::Options),
     /// Compares the batch reservation endpoint with the non-batch endpoint and with pipelined Redis.
-    Batch(batch::Options),
+    Batch(batch_reservations::Options),
     /// Measures the cost of TLS, new JWTs, rate limits and a new connection per buyer, compared with axum.
-    Production(production::Options),
+    Production(production_overhead::Options),
     /// Measures refused reservations per second with 14,000 or more connections to one node, below and above
     /// its default connection limit.
     Connections(overload::connections::Options),
@@ -64,9 +64,9 @@ enum Scenario {
     #[command(flatten)]
     ScaleOut(scale_out::Scenario),
     /// Runs the scenarios from `attempts` to `restart` and prints their ratios as one Markdown table.
-    Table(table::Options),
+    Table(summary_table::Options),
     /// Exercises flashsale and the baseline servers for profile-guided optimization.
-    Train(train::Options),
+    Train(pgo_training::Options),
     #[command(hide = true)]
     Serve(baselines::ServeOptions),
 }
@@ -84,17 +84,21 @@ fn main() -> ExitCode {
 
 fn run(scenario: &Scenario, binary: &Path) -> ExitCode {
     match scenario {
-        Scenario::Attempts(options) => attempts::run(options, binary).print(&options.common.http.run),
-        Scenario::Holds(options) => holds::run(options, binary).print(&options.common.http.run),
+        Scenario::Attempts(options) => refusal_cpu_time::run(options, binary).print(&options.common.http.run),
+        Scenario::Holds(options) => {
+            granted_reservations::run(options, binary).print(&options.common.http.run)
+        }
         Scenario::Jwt(options) => jwt::run(options, binary).print(&options.common.http.run),
-        Scenario::Batch(options) => batch::run(options, binary).print(&options.common.http.run),
-        Scenario::Production(options) => production::run(options, binary).print(&options.common.http.run),
+        Scenario::Batch(options) => batch_reservations::run(options, binary).print(&options.common.http.run),
+        Scenario::Production(options) => {
+            production_overhead::run(options, binary).print(&options.common.http.run)
+        }
         Scenario::Connections(options) => overload::connections::run(options, binary).print(&options.run),
         Scenario::Overload(options) => overload::run(options, binary).print(&options.run),
         Scenario::Restart(options) => restart::run(options, binary).print(&options.run),
         Scenario::ScaleOut(scenario) => scale_out::run(scenario, binary),
-        Scenario::Table(options) => return table::run(options),
-        Scenario::Train(options) => train::run(options, binary),
+        Scenario::Table(options) => return summary_table::run(options),
+        Scenario::Train(options) => pgo_training::run(options, binary),
         Scenario::Serve(options) => baselines::serve(options),
     }
     ExitCode::SUCCESS

@@ -4,11 +4,11 @@ use harness::RunOptions;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-pub(crate) struct Report {
+pub(crate) struct ScenarioReport {
     pub(crate) text: String,
     /// The result as a JSON object.
     pub(crate) json: Value,
-    pub(crate) rows: Vec<RatioRow>,
+    pub(crate) ratio_rows: Vec<RatioRow>,
 }
 
 /// The ratio of one measurement to its baseline. The `compare table` command prints it as one row.
@@ -25,21 +25,21 @@ pub(crate) struct RatioRow<Text = &'static str> {
     pub(crate) target: Text,
 }
 
-impl Report {
+impl ScenarioReport {
     /// Joins the reports of a scenario's parts. Their JSON objects must not share a key.
-    pub(crate) fn join(parts: impl IntoIterator<Item = Report>) -> Report {
-        let mut joined = Report { text: String::new(), json: json!({}), rows: Vec::new() };
+    pub(crate) fn join(parts: impl IntoIterator<Item = ScenarioReport>) -> ScenarioReport {
+        let mut joined = ScenarioReport { text: String::new(), json: json!({}), ratio_rows: Vec::new() };
         for mut part in parts {
             joined.text += &format!("{}\n\n", part.text.trim_end());
             joined.json.as_object_mut().unwrap().append(part.json.as_object_mut().unwrap());
-            joined.rows.append(&mut part.rows);
+            joined.ratio_rows.append(&mut part.ratio_rows);
         }
         joined
     }
 
     pub(crate) fn print(mut self, options: &RunOptions) {
         if options.json {
-            self.json["rows"] = json!(self.rows);
+            self.json["rows"] = json!(self.ratio_rows);
             return println!("{}", self.json);
         }
         println!("{}", self.text.trim_end());

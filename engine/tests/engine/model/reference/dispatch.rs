@@ -23,7 +23,7 @@ pub(crate) struct Request {
     pub(crate) now: UnixMillis,
     pub(crate) state_machine_version: u16,
     pub(crate) command: Command,
-    pub(crate) key: Option<IdempotencyScope>,
+    pub(crate) idempotency_scope: Option<IdempotencyScope>,
     pub(crate) not_after: UnixMillis,
 }
 
@@ -39,48 +39,48 @@ impl ModelShard {
             return (Outcome::Refused(Refusal::NotReady), None);
         }
         let mut refusals = Refusals::default();
-        if let Some(record) = request.key.as_ref().and_then(|scope| self.find_idempotency_record(scope)) {
+        if let Some(record) =
+            request.idempotency_scope.as_ref().and_then(|scope| self.find_idempotency_record(scope))
+        {
             if record.request == canonical_request(&request.command) {
-                let (done, response) = (record.success.clone(), record.response.clone());
+                let (success, response) = (record.success.clone(), record.response.clone());
                 if record.expires_at().0 == self.now.0 + 1 {
                     self.edge_cases.push("response replayed in its last millisecond".into());
                 }
-                let reservation = reservation_id_of(&done).map(|id| &self.reservations[&id]);
+                let reservation = reservation_id_of(&success).map(|id| &self.reservations[&id]);
                 if reservation.is_some_and(|record| record.is_edited)
-                    && matches!(done, CommandSuccess::Reserved(_))
+                    && matches!(success, CommandSuccess::Reserved(_))
                 {
                     self.edge_cases.push("reservation request is replayed after an edit".into());
                 }
-                return (Outcome::Replayed(done), Some(response));
+                return (Outcome::Replayed(success), Some(response));
             }
             refusals.add(Refusal::KeyReused);
         }
         refusals.add_if(request.not_after < self.now, Refusal::TooLate);
-        self.collect_refusals(&request.command, request.key.is_some(), &mut refusals);
+        self.collect_refusals(&request.command, request.idempotency_scope.is_some(), &mut refusals);
         if let Some(refusal) = refusals.highest_precedence() {
             if matches!(refusal, Refusal::LimitReached { is_group_limit: true, .. })
                 && let Some(attempt) = request.command.reservation_attempt()
-                && self
-                    .archive
-                    .orders
-                    .values()
-                    .any(|archived| archived.order.buyer == attempt.reserve.buyer && archived.counts_in_group)
+                && self.archive.orders.values().any(|archived| {
+                    archived.order.buyer == attempt.reserve.buyer && archived.counts_toward_group_limit
+                })
             {
                 self.edge_cases.push("group limit counts an archived order".into());
             }
             return (Outcome::Refused(refusal), None);
         }
-        let done = self.execute(&request.command);
-        let done = self.with_edited_view(done);
-        let response = self.response(&done);
-        if let Some(scope) = &request.key {
-            self.record_result(scope, &request.command, &done, &response);
+        let executed = self.execute(&request.command);
+        let success = self.with_edited_view(executed);
+        let response = self.response(&success);
+        if let Some(scope) = &request.idempotency_scope {
+            self.record_result(scope, &request.command, &success, &response);
         }
         self.advance_waiting_lists();
-        (Outcome::Done(done), Some(response))
+        (Outcome::Done(success), Some(response))
     }
 
-    fn collect_refusals(&self, command: &Command, has_key: bool, refusals: &mut Refusals) {
+    fn collect_refusals(&self, command: &Command, has_idempotency_key: bool, refusals: &mut Refusals) {
         match command {
             Command::InitShard(_) => {}
             Command::UpgradeStateMachine(upgrade) => {
@@ -102,26 +102,33 @@ impl ModelShard {
                 self.check_status_change(&status.product, status.change == StatusChange::Archive, refusals);
             }
             Command::ChangeGroup(group) => self.check_change_group(group, refusals),
-            Command::Reserve(reserve) => self.check_reservation_request(reserve, None, has_key, refusals),
-            Command::Purchase(purchase) => {
-                self.check_reservation_request(&purchase.reserve, Some(&purchase.params), has_key, refusals)
+            Command::Reserve(reserve) => {
+                self.check_reservation_request(reserve, None, has_idempotency_key, refusals)
             }
+            Command::Purchase(purchase) => self.check_reservation_request(
+                &purchase.reserve,
+                Some(&purchase.params),
+                has_idempotency_key,
+                refusals,
+            ),
             Command::Cancel(cancel) => self.check_cancel(cancel, refusals),
-            Command::Checkout(checkout) => self.check_checkout(checkout, has_key, refusals),
+            Command::Checkout(checkout) => self.check_checkout(checkout, has_idempotency_key, refusals),
             Command::Confirm(confirm) => self.check_confirm(confirm, refusals),
             Command::AbandonCheckout(abandon_checkout) => {
                 self.check_abandon_checkout(abandon_checkout, refusals)
             }
-            Command::Refund(refund) => self.check_refund(refund, has_key, refusals),
-            Command::Pay(pay) => self.check_pay(pay, has_key, refusals),
-            Command::EditReservation(edit) => self.check_edit(edit, has_key, refusals),
+            Command::Refund(refund) => self.check_refund(refund, has_idempotency_key, refusals),
+            Command::Pay(pay) => self.check_pay(pay, has_idempotency_key, refusals),
+            Command::EditReservation(edit) => self.check_edit(edit, has_idempotency_key, refusals),
             Command::AbandonPayment(abandon) => self.check_abandon_payment(abandon, refusals),
             Command::ReturnUnits(units) => self.check_return(units, refusals),
             Command::SyncOrder(order) => self.check_sync_request(Some(*order), refusals),
-            Command::PaymentChanged(event) => self.check_sync_request(self.order_of_event(event), refusals),
+            Command::PaymentChanged(event) => {
+                self.check_sync_request(self.order_of_webhook_event(event), refusals)
+            }
             Command::AdvanceProviderCursor(..) => {}
             Command::SetCasRegister(cas_value) => {
-                let revision = self.cas_value.version;
+                let revision = self.compare_and_set_value.version;
                 refusals.add_if(cas_value.version != revision + 1, Refusal::RevisionMismatch { revision });
             }
             Command::ReportTask(
@@ -129,12 +136,12 @@ impl ModelShard {
             ) => self.check_sync_report(report, payment, refusals),
             Command::ReportTask(report) => match refund_id_of(&report.result) {
                 Some(refund) => self.check_refund_report(report, refund, refusals),
-                None => self.check_report(report, refusals),
+                None => self.check_task_report(report, refusals),
             },
             Command::ProviderEvent(event) => self.check_provider_event(event, refusals),
             Command::ArchiveOrders(command) => self.check_archive_orders(command, refusals),
-            Command::RestoreOrder(command) => self.check_restore(command, refusals),
-            Command::RewriteArchiveFile(file) => self.check_rewrite(file, refusals),
+            Command::RestoreOrder(command) => self.check_restore_order(command, refusals),
+            Command::RewriteArchiveFile(file) => self.check_rewrite_archive_file(file, refusals),
             Command::EraseBuyer(buyer) => self.check_erasure(buyer, refusals),
             Command::WaitingList(command) => {
                 self.check_waiting_list_command(command).unwrap_or_else(|refusal| refusals.add(refusal))
@@ -184,9 +191,9 @@ impl ModelShard {
                 return CommandSuccess::SyncRequested(Box::new(self.order_view(*order)));
             }
             Command::PaymentChanged(event) => self.apply_payment_changed(event),
-            Command::SetCasRegister(cas_value) => self.cas_value.clone_from(cas_value),
+            Command::SetCasRegister(cas_value) => self.compare_and_set_value.clone_from(cas_value),
             Command::AdvanceProviderCursor(account, time) => {
-                let cursor = self.provider_cursors.entry(account.clone()).or_default();
+                let cursor = self.payment_event_cursors.entry(account.clone()).or_default();
                 *cursor = (*cursor).max(*time);
             }
             Command::ReportTask(
@@ -209,7 +216,7 @@ impl ModelShard {
 
     fn upgrade_state_machine(&mut self, version: u16) {
         if version == 2 && !self.is_state_machine_v2 {
-            let attempts = self.reservations.values().flat_map(|record| &record.attempts);
+            let attempts = self.reservations.values().flat_map(|record| &record.payment_attempts);
             self.edge_cases.extend(attempts.map(|payment| format!("activation: {:?}", payment.stage)));
             self.is_state_machine_v2 = true;
         }
@@ -217,18 +224,18 @@ impl ModelShard {
 
     /// If the command's reservation was edited and is still held or being paid, replaces the result with a
     /// full view of that reservation.
-    fn with_edited_view(&self, done: CommandSuccess) -> CommandSuccess {
+    fn with_edited_view(&self, success: CommandSuccess) -> CommandSuccess {
         let is_live_and_edited =
             |id: &ReservationId| self.reservations[id].is_edited && self.reservations[id].status.is_live();
-        let id = reservation_id_of(&done).filter(is_live_and_edited);
-        id.map_or(done, |id| CommandSuccess::Reservation(Box::new(self.reservation_view(id))))
+        let id = reservation_id_of(&success).filter(is_live_and_edited);
+        id.map_or(success, |id| CommandSuccess::Reservation(Box::new(self.reservation_view(id))))
     }
 
     /// Returns the response to an executed command, which shows the current state of the affected object.
     /// There is one exception: if a cancelled reservation had a payment, the response always shows the
     /// payment as declined, whatever the payment provider reports later.
-    fn response(&self, done: &CommandSuccess) -> ShardResponse {
-        match done {
+    fn response(&self, success: &CommandSuccess) -> ShardResponse {
+        match success {
             CommandSuccess::Internal => ShardResponse::Empty,
             CommandSuccess::Product { created, product } => ShardResponse::Product(product.clone(), *created),
             CommandSuccess::Adjusted(adjustment) => ShardResponse::Adjustment(adjustment.clone()),
@@ -241,9 +248,9 @@ impl ModelShard {
                 ShardResponse::Refund(Box::new(self.refund_view(*id)))
             }
             _ => {
-                let id = reservation_id_of(done).expect("the remaining results refer to a reservation");
+                let id = reservation_id_of(success).expect("the remaining results refer to a reservation");
                 let view = self.reservation_view(id);
-                let payment = view.payment.map(|payment| match done {
+                let payment = view.payment.map(|payment| match success {
                     CommandSuccess::Cancelled(_) => {
                         Box::new(PaymentView { status: PaymentStatus::Declined, ..*payment })
                     }

@@ -35,21 +35,29 @@ impl ModelShard {
         CommandSuccess::Cancelled(id)
     }
 
-    pub(crate) fn check_checkout(&self, checkout: &Checkout, has_key: bool, refusals: &mut Refusals) {
+    pub(crate) fn check_checkout(
+        &self,
+        checkout: &Checkout,
+        has_idempotency_key: bool,
+        refusals: &mut Refusals,
+    ) {
         let Some(reservation) = self.find_visible_reservation(checkout.reservation, checkout.buyer.as_ref())
         else {
             return refusals.add(Refusal::NotFound);
         };
-        refusals.add_if(has_key && !self.is_below_key_limit(&reservation.buyer), Refusal::TooManyKeys);
+        refusals.add_if(
+            has_idempotency_key && !self.is_below_key_limit(&reservation.buyer),
+            Refusal::TooManyKeys,
+        );
         check_status(reservation, &[ReservationStatus::Held], refusals);
         self.check_external_payment(reservation, refusals);
-        self.check_required_charges_present(reservation, refusals);
+        self.check_required_extra_charges_set(reservation, refusals);
     }
 
     pub(crate) fn checkout(&mut self, id: ReservationId) -> CommandSuccess {
         let reservation = self.reservations.get_mut(&id).expect("existence was checked earlier");
         reservation.status = ReservationStatus::Paying;
-        CommandSuccess::CheckedOut { reservation: id, pay_by: reservation.release_by() }
+        CommandSuccess::CheckedOut { reservation: id, pay_by: reservation.final_payment_deadline() }
     }
 
     pub(crate) fn check_confirm(&self, confirm: &Confirm, refusals: &mut Refusals) {
@@ -67,7 +75,7 @@ impl ModelShard {
         check_status(reservation, &[ReservationStatus::Held, ReservationStatus::Paying], refusals);
         if reservation.status.is_live() {
             self.check_external_payment(reservation, refusals);
-            self.check_required_charges_present(reservation, refusals);
+            self.check_required_extra_charges_set(reservation, refusals);
             check_order_id_unused(self, confirm.order, refusals);
         }
     }
@@ -115,19 +123,20 @@ impl ModelShard {
         if !reservation.status.is_live() {
             return;
         }
-        let mode = self.products[&reservation.product].terms.payment_mode;
+        let payment_mode = self.products[&reservation.product].terms.payment_mode;
         let is_held = reservation.status == ReservationStatus::Held;
-        let has_attempts = !reservation.attempts.is_empty();
+        let has_attempts = !reservation.payment_attempts.is_empty();
         refusals.add_if(has_attempts, Refusal::Conflict(ConflictState::Reservation(reservation.status)));
-        let status = self.product_status(&reservation.product);
-        let mode_mismatch = Refusal::Conflict(ConflictState::PaymentModeMismatch(status, mode));
-        refusals.add_if(is_held && mode == PaymentMode::Provider, mode_mismatch);
+        let product_status = self.product_status(&reservation.product);
+        let mode_mismatch =
+            Refusal::Conflict(ConflictState::PaymentModeMismatch(product_status, payment_mode));
+        refusals.add_if(is_held && payment_mode == PaymentMode::Provider, mode_mismatch);
     }
 
-    fn check_required_charges_present(&self, reservation: &Reservation, refusals: &mut Refusals) {
+    fn check_required_extra_charges_set(&self, reservation: &Reservation, refusals: &mut Refusals) {
         let is_missing = reservation.status == ReservationStatus::Held
             && self.products[&reservation.product].details.require_charges
-            && reservation.charges.is_none();
+            && reservation.extra_charges.is_none();
         refusals.add_if(is_missing, Refusal::Conflict(ConflictState::ChargesRequired));
     }
 
@@ -149,13 +158,13 @@ impl ModelShard {
             sku: self.products[&record.product].details.sku.clone(),
             metadata: record.metadata.clone(),
             reference: record.reference.clone(),
-            charges: record.charges.clone(),
+            extra_charges: record.extra_charges.clone(),
             paid_amount: record.price.amount,
             return_quantities: Vec::new(),
             disputes: Vec::new(),
-            syncs_requested: 0,
-            syncs_covered: 0,
-            recent_event_ids: Vec::new(),
+            sync_request_count: 0,
+            answered_sync_request_count: 0,
+            recent_webhook_event_ids: Vec::new(),
             payment,
             is_cancelled: false,
             is_restocked: false,
@@ -172,40 +181,47 @@ impl ModelShard {
         self.end_entries_of_hold(id);
     }
 
-    pub(crate) fn check_pay(&self, pay: &Pay, has_key: bool, refusals: &mut Refusals) {
+    pub(crate) fn check_pay(&self, pay: &Pay, has_idempotency_key: bool, refusals: &mut Refusals) {
         let Some(reservation) = self.find_visible_reservation(pay.reservation, pay.buyer.as_ref()) else {
             return refusals.add(Refusal::NotFound);
         };
-        refusals.add_if(has_key && !self.is_below_key_limit(&reservation.buyer), Refusal::TooManyKeys);
+        refusals.add_if(
+            has_idempotency_key && !self.is_below_key_limit(&reservation.buyer),
+            Refusal::TooManyKeys,
+        );
         check_status(reservation, &[ReservationStatus::Held], refusals);
         check_expected_amount(&pay.params, reservation.price.amount, refusals);
         if reservation.status != ReservationStatus::Held {
             return;
         }
-        let mode = self.products[&reservation.product].terms.payment_mode;
-        let status = self.product_status(&reservation.product);
-        let mode_mismatch = Refusal::Conflict(ConflictState::PaymentModeMismatch(status, mode));
-        refusals.add_if(mode != PaymentMode::Provider, mode_mismatch);
+        let payment_mode = self.products[&reservation.product].terms.payment_mode;
+        let product_status = self.product_status(&reservation.product);
+        let mode_mismatch =
+            Refusal::Conflict(ConflictState::PaymentModeMismatch(product_status, payment_mode));
+        refusals.add_if(payment_mode != PaymentMode::Provider, mode_mismatch);
         let is_request_failure =
             |payment: &&PaymentAttempt| matches!(payment.error, Some(PaymentError::RequestFailed(_)));
-        let (attempt_count, request_failure_count) =
-            (reservation.attempts.len(), reservation.attempts.iter().filter(is_request_failure).count());
+        let (attempt_count, request_failure_count) = (
+            reservation.payment_attempts.len(),
+            reservation.payment_attempts.iter().filter(is_request_failure).count(),
+        );
         refusals.add_if(
             attempt_count - request_failure_count >= PAYMENT_ATTEMPTS_MAX
                 || attempt_count >= PAYMENT_ATTEMPTS_HARD_MAX,
             Refusal::Conflict(ConflictState::PaymentAttemptsExhausted),
         );
-        self.check_required_charges_present(reservation, refusals);
+        self.check_required_extra_charges_set(reservation, refusals);
         check_order_id_unused(self, pay.order, refusals);
     }
 
     pub(crate) fn start_payment(&mut self, id: ReservationId, payment: PaymentAttempt) -> CommandSuccess {
         let reservation = self.reservations.get_mut(&id).expect("existence was checked earlier");
         let amount = self.is_state_machine_v2.then_some(reservation.price.amount);
-        reservation.attempts.push(PaymentAttempt { amount, ..payment });
+        reservation.payment_attempts.push(PaymentAttempt { amount, ..payment });
         reservation.status = ReservationStatus::Paying;
-        let attempt = u8::try_from(reservation.attempts.len()).expect("at most ten payment attempts");
-        CommandSuccess::PaymentStarted { reservation: id, attempt }
+        let attempt_number =
+            u8::try_from(reservation.payment_attempts.len()).expect("at most ten payment attempts");
+        CommandSuccess::PaymentStarted { reservation: id, attempt: attempt_number }
     }
 
     pub(crate) fn check_abandon_payment(&self, abandon: &AbandonPayment, refusals: &mut Refusals) {
@@ -214,8 +230,8 @@ impl ModelShard {
             return refusals.add(Refusal::NotFound);
         };
         check_status(reservation, &[ReservationStatus::Held, ReservationStatus::Paying], refusals);
-        let last = reservation.attempts.last();
-        let is_allowed = last.is_some_and(|last| {
+        let last_attempt = reservation.payment_attempts.last();
+        let is_allowed = last_attempt.is_some_and(|last| {
             last.stage == PaymentStage::RequiresAction || !last.stage.can_be_authorized()
         });
         let no_pending_action = Refusal::Conflict(ConflictState::NoPendingAction(reservation.status));
@@ -224,10 +240,10 @@ impl ModelShard {
 
     pub(crate) fn abandon_payment(&mut self, id: ReservationId) -> CommandSuccess {
         let reservation = self.reservations.get_mut(&id).expect("existence was checked earlier");
-        let last = reservation.attempts.last_mut().expect("existence was checked earlier");
-        if last.stage == PaymentStage::RequiresAction {
-            last.record_error(PaymentError::Cancelled);
-            last.set_stage(PaymentStage::Cancelling);
+        let last_attempt = reservation.payment_attempts.last_mut().expect("existence was checked earlier");
+        if last_attempt.stage == PaymentStage::RequiresAction {
+            last_attempt.record_error(PaymentError::Cancelled);
+            last_attempt.set_stage(PaymentStage::Cancelling);
             self.edge_cases.push("payment is abandoned".into());
         }
         CommandSuccess::Reservation(Box::new(self.reservation_view(id)))

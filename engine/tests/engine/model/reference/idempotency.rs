@@ -7,7 +7,7 @@ use super::model_shard::ModelShard;
 use super::records::{DAY_MS, IdempotencyRecord, add_millis};
 
 /// The maximum number of idempotency records per buyer.
-const IDEMPOTENCY_KEYS_PER_BUYER: usize = 1_000;
+const IDEMPOTENCY_KEYS_PER_BUYER_MAX: usize = 1_000;
 
 impl ModelShard {
     pub(crate) fn find_idempotency_record(&self, scope: &IdempotencyScope) -> Option<&IdempotencyRecord> {
@@ -16,7 +16,7 @@ impl ModelShard {
 
     pub(crate) fn is_below_key_limit(&self, buyer: &BuyerId) -> bool {
         let records = self.idempotency_records.iter().filter(|record| record.buyer.as_ref() == Some(buyer));
-        buyer.is_erased() || records.count() < IDEMPOTENCY_KEYS_PER_BUYER
+        buyer.is_erased() || records.count() < IDEMPOTENCY_KEYS_PER_BUYER_MAX
     }
 
     /// Records a result under its idempotency key. If the buyer has reached the key limit, commands that end

@@ -5,12 +5,12 @@
 //! per-buyer limits and refunded amounts are recounted on every use. Deadlines are found by a full scan. To
 //! refuse a command, the model collects every reason that applies and then chooses one.
 
-mod archive;
+mod buyer_erasure;
 mod dispatch;
-mod erasure;
 mod holds;
 mod idempotency;
 mod model_shard;
+mod order_archiving;
 mod payment_reports;
 mod payment_syncs;
 mod payment_transitions;
@@ -21,7 +21,7 @@ mod refusals;
 mod reservation_edits;
 mod reservation_requests;
 mod returns;
-mod time;
+mod time_advance;
 mod views;
 mod waiting_lists;
 

@@ -7,7 +7,7 @@ use engine::command::CasRegister;
 use engine::view::{OrderStatus, RefundStatus};
 use engine::{AccountName, BuyerId, EventPayload, OrderId, ProductId, RefundId, ReservationId, UnixMillis};
 
-use super::archive::Archive;
+use super::order_archiving::Archive;
 use super::records::{IdempotencyRecord, Order, Product, Refund, Reservation};
 use super::waiting_lists::WaitingLists;
 
@@ -22,9 +22,9 @@ pub(crate) struct ModelShard {
     pub(crate) refunds: BTreeMap<RefundId, Refund>,
     pub(crate) archive: Archive,
     pub(crate) idempotency_records: Vec<IdempotencyRecord>,
-    pub(crate) provider_cursors: BTreeMap<AccountName, UnixMillis>,
+    pub(crate) payment_event_cursors: BTreeMap<AccountName, UnixMillis>,
     /// Opaque bytes that the shard stores on behalf of the server, which updates them by compare-and-set.
-    pub(crate) cas_value: CasRegister,
+    pub(crate) compare_and_set_value: CasRegister,
     /// The queues, waitlists and lottery draws.
     pub(crate) waiting_lists: WaitingLists,
     /// The events that the real engine emitted for the current batch of commands. The model copies from them
@@ -68,7 +68,7 @@ impl ModelShard {
         let held = live
             .filter(|reservation| reservation.buyer == *buyer && includes(&reservation.product))
             .map(|reservation| reservation.quantity);
-        let archived = self.archive.orders.values().filter(|archived| archived.counts_in_group);
+        let archived = self.archive.orders.values().filter(|archived| archived.counts_toward_group_limit);
         let orders = self.orders.values().chain(archived.map(|archived| &archived.order));
         let sold = orders.filter(|order| order.buyer == *buyer && includes(&order.product));
         held.chain(sold.map(Order::kept_units)).map(u64::from).sum()
@@ -103,15 +103,15 @@ impl ModelShard {
     }
 
     pub(crate) fn order_status(&self, id: OrderId) -> OrderStatus {
-        let (order, refunded) = (&self.orders[&id], self.refunded_amount(id));
+        let (order, refunded_amount) = (&self.orders[&id], self.refunded_amount(id));
         // A free order's refunded amount is always 0, so the order counts as refunded once any of its refunds
         // has succeeded. This is permanent, because a bank cannot later reject a refund that moved no money.
         let mut succeeded = self.refunds.values().filter(|refund| refund.order == id && refund.has_succeeded);
         let was_free_and_refunded = order.price.amount == 0 && succeeded.next().is_some();
-        match refunded {
+        match refunded_amount {
             _ if order.is_cancelled => OrderStatus::Cancelled,
             0 if !was_free_and_refunded => OrderStatus::Confirmed,
-            _ if refunded >= order.paid_amount => OrderStatus::Refunded,
+            _ if refunded_amount >= order.paid_amount => OrderStatus::Refunded,
             _ => OrderStatus::PartiallyRefunded,
         }
     }

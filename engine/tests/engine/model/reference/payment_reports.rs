@@ -21,15 +21,17 @@ impl ModelShard {
         attempt: u8,
     ) -> Option<(&Reservation, &PaymentAttempt)> {
         let reservation = self.reservations.get(&id)?;
-        Some((reservation, reservation.attempts.get(usize::from(attempt).checked_sub(1)?)?))
+        Some((reservation, reservation.payment_attempts.get(usize::from(attempt).checked_sub(1)?)?))
     }
 
-    pub(crate) fn check_report(&self, report: &PaymentTaskReport, refusals: &mut Refusals) {
+    pub(crate) fn check_task_report(&self, report: &PaymentTaskReport, refusals: &mut Refusals) {
         let Some((reservation, payment)) = self.payment_attempt(report.reservation, report.attempt) else {
             return refusals.add(Refusal::NotFound);
         };
         let is_refused = match Transition::lookup(payment, &report.result) {
-            Transition::TimedOut => self.now < payment.authorization_deadline(reservation.release_by()),
+            Transition::TimedOut => {
+                self.now < payment.authorization_deadline(reservation.final_payment_deadline())
+            }
             transition => transition == Transition::Refused,
         };
         refusals.add_if(is_refused, Refusal::Conflict(ConflictState::Reservation(reservation.status)));
@@ -55,7 +57,7 @@ impl ModelShard {
                 self.revert_to_held_or_expire(id, attempt);
             }
             Transition::CreateOrder(stage) => {
-                self.create_order_or_undo(id, attempt, stage);
+                self.create_order_or_undo_payment(id, attempt, stage);
                 if let Some(order) = self.reservations[&id].order.filter(|_| stage == PaymentStage::Captured)
                 {
                     self.record_partial_capture(id, &report.result);
@@ -70,7 +72,7 @@ impl ModelShard {
             }
             Transition::Captured => {
                 self.payment_attempt_mut(id, attempt).set_stage(PaymentStage::Captured);
-                self.set_capture(id, CaptureStatus::Captured);
+                self.set_capture_status(id, CaptureStatus::Captured);
                 self.record_partial_capture(id, &report.result);
             }
             Transition::CaptureFailed(stage, code) => self.fail_capture(id, attempt, stage, &code),
@@ -90,8 +92,8 @@ impl ModelShard {
             }
         }
         let payment = self.payment_attempt_mut(id, attempt);
-        payment.events_polled =
-            payment.events_polled.max(report.last_seen_event.min(payment.events_received));
+        payment.handled_event_count =
+            payment.handled_event_count.max(report.last_seen_event.min(payment.received_event_count));
     }
 
     fn advance_payment(
@@ -125,7 +127,8 @@ impl ModelShard {
 
     fn is_waiting_for_attempt(&self, id: ReservationId, attempt: u8) -> bool {
         let reservation = &self.reservations[&id];
-        reservation.status == ReservationStatus::Paying && reservation.attempts.len() == usize::from(attempt)
+        reservation.status == ReservationStatus::Paying
+            && reservation.payment_attempts.len() == usize::from(attempt)
     }
 
     /// Returns the reservation to `Held`, or expires it if its expiry time has passed. Does nothing unless
@@ -141,7 +144,7 @@ impl ModelShard {
         }
     }
 
-    fn create_order_or_undo(&mut self, id: ReservationId, attempt: u8, stage: PaymentStage) {
+    fn create_order_or_undo_payment(&mut self, id: ReservationId, attempt: u8, stage: PaymentStage) {
         let is_waiting = self.is_waiting_for_attempt(id, attempt);
         let order = self.payment_attempt_mut(id, attempt).order;
         if !is_waiting || self.orders.contains_key(&order) {
@@ -157,7 +160,7 @@ impl ModelShard {
         payment.set_stage(stage);
         let intent = payment.intent.clone().expect("the intent is recorded before authorization");
         let (is_captured, payment) = (stage == PaymentStage::Captured, payment.clone());
-        if self.now >= payment.authorization_deadline(self.reservations[&id].release_by()) {
+        if self.now >= payment.authorization_deadline(self.reservations[&id].final_payment_deadline()) {
             self.edge_cases.push("final check finds an authorization".into());
         }
         let capture = if is_captured { CaptureStatus::Captured } else { CaptureStatus::Pending };
@@ -178,10 +181,10 @@ impl ModelShard {
         for refund in self.refunds.values_mut().filter(|refund| refund.order == order_id) {
             (refund.status, refund.error) = (RefundStatus::Failed, Some(code.clone()));
         }
-        self.set_capture(id, CaptureStatus::Failed);
+        self.set_capture_status(id, CaptureStatus::Failed);
     }
 
-    fn set_capture(&mut self, id: ReservationId, status: CaptureStatus) {
+    fn set_capture_status(&mut self, id: ReservationId, status: CaptureStatus) {
         let order = self.reservations[&id].order.expect("an authorized payment has an order");
         let order = self.orders.get_mut(&order).expect("the record exists");
         let OrderPayment::Provider { capture, .. } = &mut order.payment else {
@@ -203,23 +206,23 @@ impl ModelShard {
     }
 
     /// Records a webhook event, unless it is a duplicate. An event about a payment increments that payment
-    /// attempt's `events_received`. The provider is polled for an attempt while that count exceeds
-    /// `events_polled`.
+    /// attempt's `received_event_count`. The provider is polled for an attempt while that count exceeds
+    /// `handled_event_count`.
     pub(crate) fn apply_provider_event(&mut self, provider_event: &ProviderEvent) {
         if let Some(refund) = provider_event.refund {
             return self.apply_refund_event(refund, &provider_event.event);
         }
         let reservation =
             self.reservations.get_mut(&provider_event.reservation).expect("existence was checked earlier");
-        if !insert_recent_event(&mut reservation.recent_event_ids, &provider_event.event) {
+        if !insert_recent_event(&mut reservation.recent_webhook_event_ids, &provider_event.event) {
             return self.edge_cases.push("duplicate provider event".into());
         }
         let matching_index = reservation
-            .attempts
+            .payment_attempts
             .iter()
             .position(|payment| provider_event.intent.is_some() && payment.intent == provider_event.intent);
-        let last = reservation.attempts.len() - 1;
-        reservation.attempts[matching_index.unwrap_or(last)].events_received += 1;
+        let last = reservation.payment_attempts.len() - 1;
+        reservation.payment_attempts[matching_index.unwrap_or(last)].received_event_count += 1;
     }
 
     /// Records a webhook event about a refund. Unless the event is a duplicate, also schedules a new read of
@@ -228,10 +231,10 @@ impl ModelShard {
     fn apply_refund_event(&mut self, id: RefundId, event: &ProviderEventId) {
         let refund = self.refunds.get_mut(&id).expect("existence was checked earlier");
         let (order_id, order) = (refund.order, &self.orders[&refund.order]);
-        let is_refused = refund.status == RefundStatus::Failed && refund.provider_id.is_none();
-        let may_have_changed = order.syncs_requested > 0 || order.paid_amount < order.price.amount;
-        let is_new = insert_recent_event(&mut refund.recent_event_ids, event);
-        refund.events_received += u64::from(is_new);
+        let is_refused = refund.status == RefundStatus::Failed && refund.provider_refund_id.is_none();
+        let may_have_changed = order.sync_request_count > 0 || order.paid_amount < order.price.amount;
+        let is_new = insert_recent_event(&mut refund.recent_webhook_event_ids, event);
+        refund.received_event_count += u64::from(is_new);
         if is_new && (is_refused || may_have_changed) {
             self.request_sync(order_id);
         }
@@ -239,7 +242,7 @@ impl ModelShard {
 
     pub(crate) fn payment_attempt_mut(&mut self, id: ReservationId, attempt: u8) -> &mut PaymentAttempt {
         let reservation = self.reservations.get_mut(&id).expect("existence was checked earlier");
-        &mut reservation.attempts[usize::from(attempt) - 1]
+        &mut reservation.payment_attempts[usize::from(attempt) - 1]
     }
 }
 

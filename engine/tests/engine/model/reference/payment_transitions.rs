@@ -70,7 +70,7 @@ impl Transition {
                 from_awaiting_authorization(result)
             }
             PaymentStage::Authorized => from_authorized(result),
-            PaymentStage::Captured => unchanged_if(matches!(result, ProviderResult::Captured)),
+            PaymentStage::Captured => unchanged_or_refused(matches!(result, ProviderResult::Captured)),
             PaymentStage::Cancelling => from_cancelling(result),
             PaymentStage::Declined => from_abandoned(result, Transition::ToStage(PaymentStage::Unsettled)),
             PaymentStage::Unsettled => from_abandoned(result, Transition::Unchanged),
@@ -153,7 +153,7 @@ fn from_compensating(payment: &PaymentAttempt, result: &ProviderResult) -> Trans
             Transition::CompensationCreated(refund.clone())
         }
         ProviderResult::CompensationCreated(refund) => {
-            unchanged_if(payment.compensating_refund_id.as_ref() == Some(refund))
+            unchanged_or_refused(payment.compensating_refund_id.as_ref() == Some(refund))
         }
         // A refund must be recorded before it can succeed.
         ProviderResult::Compensated if payment.compensating_refund_id.is_some() => Transition::Compensated,
@@ -170,7 +170,7 @@ fn from_closed(payment: &PaymentAttempt, result: &ProviderResult) -> Transition 
         ProviderResult::Authorized { .. } => Transition::ToStage(PaymentStage::Unsettled),
         ProviderResult::Cancelled => Transition::Unchanged,
         ProviderResult::Captured => Transition::ToStage(PaymentStage::Compensating),
-        ProviderResult::Compensated => unchanged_if(payment.compensating_refund_id.is_some()),
+        ProviderResult::Compensated => unchanged_or_refused(payment.compensating_refund_id.is_some()),
         ProviderResult::CompensationFailed(_) if payment.compensating_refund_id.is_some() => {
             Transition::CompensationFailed
         }
@@ -182,6 +182,6 @@ fn fail_as_declined(stage: PaymentStage, code: &DeclineCode) -> Transition {
     Transition::Fail(stage, Some(PaymentError::Declined(code.clone())))
 }
 
-fn unchanged_if(is_duplicate: bool) -> Transition {
+fn unchanged_or_refused(is_duplicate: bool) -> Transition {
     if is_duplicate { Transition::Unchanged } else { Transition::Refused }
 }

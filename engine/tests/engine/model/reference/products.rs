@@ -49,16 +49,21 @@ impl ModelShard {
 
     pub(crate) fn check_save_product(&self, save: &SaveProduct, refusals: &mut Refusals) {
         self.check_put_product(&save.put, refusals);
-        let valid = 1_000..=hold_ms_max(save.put.terms.payment_mode);
-        let is_invalid = save.details.offer_duration.is_some_and(|offer| !valid.contains(&offer.0));
+        let valid_offer_ms = 1_000..=hold_ms_max(save.put.terms.payment_mode);
+        let is_invalid = save.details.offer_duration.is_some_and(|offer| !valid_offer_ms.contains(&offer.0));
         refusals
             .add_if(is_invalid, Refusal::Invalid(InvalidField::WaitingList(WaitingListField::OfferSeconds)));
     }
 
-    pub(crate) fn check_revision(&self, id: &ProductId, required: Option<u64>, refusals: &mut Refusals) {
+    pub(crate) fn check_revision(
+        &self,
+        id: &ProductId,
+        required_revision: Option<u64>,
+        refusals: &mut Refusals,
+    ) {
         let revision = self.products.get(id).map_or(0, |product| product.revision);
         refusals.add_if(
-            required.is_some_and(|required| required != revision),
+            required_revision.is_some_and(|required| required != revision),
             Refusal::RevisionMismatch { revision },
         );
     }
@@ -66,7 +71,7 @@ impl ModelShard {
     /// Returns one item for each product in the product group `command.group`: the `PutProduct` that applies
     /// the change, or `None` if the product is archived.
     fn put_commands_for_group(&self, command: &ChangeGroup) -> Vec<Option<PutProduct>> {
-        let members = self.products.iter().filter(|(id, _)| id.group() == &*command.group);
+        let group_products = self.products.iter().filter(|(id, _)| id.group() == &*command.group);
         let put = |(id, product): (&ProductId, &Product)| {
             let old = product.terms.clone();
             let terms = SaleTerms {
@@ -76,7 +81,7 @@ impl ModelShard {
             };
             (!product.is_archived).then(|| PutProduct { product: id.clone(), terms, if_revision: None })
         };
-        members.map(put).collect()
+        group_products.map(put).collect()
     }
 
     pub(crate) fn check_change_group(&self, command: &ChangeGroup, refusals: &mut Refusals) {
@@ -155,7 +160,7 @@ impl ModelShard {
         let Some(product) = self.products.get(&adjust.product) else {
             return refusals.add(Refusal::NotFound);
         };
-        let (total, field) = self.total_after_adjustment(adjust);
+        let (total, field) = self.adjusted_total_and_request_field(adjust);
         refusals.add_if(total > i128::from(STOCK_MAX), Refusal::Invalid(field));
         self.check_revision(&adjust.product, adjust.if_revision, refusals);
         refusals.add_if(product.is_archived, self.product_conflict(&adjust.product));
@@ -170,7 +175,7 @@ impl ModelShard {
         refusals.add_if(total < i128::from(held + sold), Refusal::StockCommitted { held, sold });
     }
 
-    fn total_after_adjustment(&self, adjust: &ChangeStock) -> (i128, InvalidField) {
+    fn adjusted_total_and_request_field(&self, adjust: &ChangeStock) -> (i128, InvalidField) {
         let stock = self.stock(&adjust.product);
         match adjust.change {
             StockChange::Delta(delta) => (i128::from(stock.total) + i128::from(delta), InvalidField::Delta),
@@ -180,7 +185,7 @@ impl ModelShard {
     }
 
     pub(crate) fn adjust_stock(&mut self, adjust: &ChangeStock) -> CommandSuccess {
-        let total = u64::try_from(self.total_after_adjustment(adjust).0).expect("it was validated");
+        let total = u64::try_from(self.adjusted_total_and_request_field(adjust).0).expect("it was validated");
         let product = self.products.get_mut(&adjust.product).expect("existence was checked earlier");
         let delta = total.cast_signed() - product.total_units.cast_signed();
         product.total_units = total;
@@ -210,13 +215,17 @@ pub(crate) fn hold_ms_max(mode: PaymentMode) -> u64 {
 
 /// Returns the invalid fields. The engine's refusal names only one field, which must be the first of these.
 fn invalid_fields(terms: &SaleTerms) -> Vec<InvalidField> {
-    let (shortest, longest) = (DurationMillis(1_000), DurationMillis(hold_ms_max(terms.payment_mode)));
+    let (shortest_hold, longest_hold) =
+        (DurationMillis(1_000), DurationMillis(hold_ms_max(terms.payment_mode)));
     let checks = [
         (terms.stock > STOCK_MAX, InvalidField::Stock),
         (terms.price.amount > 5_000_000_000, InvalidField::Price),
         (terms.max_per_buyer < 1, InvalidField::MaxPerBuyer),
         (terms.max_per_buyer_in_group == Some(0), InvalidField::MaxPerBuyerInGroup),
-        (terms.hold_duration < shortest || terms.hold_duration > longest, InvalidField::HoldSeconds),
+        (
+            terms.hold_duration < shortest_hold || terms.hold_duration > longest_hold,
+            InvalidField::HoldSeconds,
+        ),
         (terms.closes_at.is_some_and(|closes| closes <= terms.opens_at), InvalidField::ClosesAt),
         (!(1..=64).contains(&terms.lane_count), InvalidField::Lanes),
     ];

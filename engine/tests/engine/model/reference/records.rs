@@ -2,9 +2,9 @@
 
 use engine::view::{CaptureStatus, Dispute, PaymentError, PaymentStatus, RefundStatus, ReservationStatus};
 use engine::{
-    BuyerId, ChargeLine, CommandSuccess, DeclineCode, IdempotencyScope, IntentId, Metadata, Money,
-    NextAction, OrderId, PaymentReference, ProductDetails, ProductId, ProviderEventId, ProviderRefundId,
-    ReservationId, SaleTerms, ShardResponse, ShopReference, Sku, UnixMillis,
+    BuyerId, CommandSuccess, DeclineCode, ExtraChargeLine, IdempotencyScope, IntentId, MerchantReference,
+    Metadata, Money, NextAction, OrderId, PaymentReference, ProductDetails, ProductId, ProviderEventId,
+    ProviderRefundId, ReservationId, SaleTerms, ShardResponse, Sku, UnixMillis,
 };
 
 /// How long idempotency records and finished reservations are kept.
@@ -40,18 +40,18 @@ pub(crate) struct Reservation {
     pub(crate) buyer: BuyerId,
     pub(crate) quantity: u32,
     pub(crate) unit_price: u64,
-    pub(crate) charges: Option<Vec<ChargeLine>>,
-    /// The total price, including `charges`.
+    pub(crate) extra_charges: Option<Vec<ExtraChargeLine>>,
+    /// The total price, including `extra_charges`.
     pub(crate) price: Money,
     pub(crate) is_edited: bool,
     pub(crate) metadata: Metadata,
-    pub(crate) reference: Option<ShopReference>,
+    pub(crate) reference: Option<MerchantReference>,
     pub(crate) status: ReservationStatus,
     pub(crate) created_at: UnixMillis,
     pub(crate) expires_at: UnixMillis,
     pub(crate) order: Option<OrderId>,
-    pub(crate) attempts: Vec<PaymentAttempt>,
-    pub(crate) recent_event_ids: Vec<ProviderEventId>,
+    pub(crate) payment_attempts: Vec<PaymentAttempt>,
+    pub(crate) recent_webhook_event_ids: Vec<ProviderEventId>,
     /// The time at which the reservation is purged, once its status is final.
     pub(crate) retained_until: UnixMillis,
 }
@@ -64,19 +64,19 @@ pub(crate) struct Order {
     pub(crate) quantity: u32,
     pub(crate) price: Money,
     pub(crate) metadata: Metadata,
-    pub(crate) reference: Option<ShopReference>,
+    pub(crate) reference: Option<MerchantReference>,
     pub(crate) sku: Option<Sku>,
-    pub(crate) charges: Option<Vec<ChargeLine>>,
+    pub(crate) extra_charges: Option<Vec<ExtraChargeLine>>,
     /// The order's total price, or less after a partial capture.
     pub(crate) paid_amount: u64,
     /// The quantities of the order's returns.
     pub(crate) return_quantities: Vec<u32>,
     pub(crate) disputes: Vec<Dispute>,
     /// The number of requests to read the order's payment from the payment provider.
-    pub(crate) syncs_requested: u64,
+    pub(crate) sync_request_count: u64,
     /// How many of those requests a completed read has answered.
-    pub(crate) syncs_covered: u64,
-    pub(crate) recent_event_ids: Vec<ProviderEventId>,
+    pub(crate) answered_sync_request_count: u64,
+    pub(crate) recent_webhook_event_ids: Vec<ProviderEventId>,
     pub(crate) payment: OrderPayment,
     /// Whether the capture failed.
     pub(crate) is_cancelled: bool,
@@ -105,8 +105,8 @@ impl Order {
     }
 
     pub(crate) fn newest_open_dispute(&self) -> Option<&Dispute> {
-        let closed = ["won", "lost", "warning_closed", "prevented"];
-        self.disputes.iter().rfind(|dispute| !closed.contains(&&*dispute.status))
+        let closed_statuses = ["won", "lost", "warning_closed", "prevented"];
+        self.disputes.iter().rfind(|dispute| !closed_statuses.contains(&&*dispute.status))
     }
 }
 
@@ -117,25 +117,25 @@ pub(crate) struct Refund {
     pub(crate) is_made_at_provider: bool,
     /// For a refund of an order's whole remaining amount, the amount first requested. The provider may report
     /// that less remains, which reduces `amount`.
-    pub(crate) requested_remainder: Option<u64>,
-    pub(crate) recent_event_ids: Vec<ProviderEventId>,
+    pub(crate) initially_requested_amount: Option<u64>,
+    pub(crate) recent_webhook_event_ids: Vec<ProviderEventId>,
     /// The number of webhook events received from the payment provider about this refund.
-    pub(crate) events_received: u64,
+    pub(crate) received_event_count: u64,
     /// How many of those events have been handled by polling the provider for the refund.
-    pub(crate) events_polled: u64,
+    pub(crate) handled_event_count: u64,
     pub(crate) amount: u64,
     pub(crate) restock: bool,
     pub(crate) status: RefundStatus,
     /// Whether the refund ever succeeded, even if it failed later.
     pub(crate) has_succeeded: bool,
     pub(crate) error: Option<DeclineCode>,
-    pub(crate) provider_id: Option<ProviderRefundId>,
+    pub(crate) provider_refund_id: Option<ProviderRefundId>,
     pub(crate) created_at: UnixMillis,
 }
 
 impl Reservation {
     /// Returns the final deadline for any payment, external or through the provider.
-    pub(crate) fn release_by(&self) -> UnixMillis {
+    pub(crate) fn final_payment_deadline(&self) -> UnixMillis {
         add_millis(self.expires_at, PAYMENT_GRACE_MS)
     }
 
@@ -143,16 +143,16 @@ impl Reservation {
     pub(crate) fn deadline(&self) -> Option<UnixMillis> {
         match self.status {
             ReservationStatus::Held => Some(self.expires_at),
-            ReservationStatus::Paying => match self.attempts.last() {
+            ReservationStatus::Paying => match self.payment_attempts.last() {
                 Some(last) if last.stage.can_be_authorized() => {
                     let has_grace = last.authorization_window_ms.is_some() && last.intent.is_some();
                     let grace = if has_grace { FINAL_CHECK_GRACE_MS } else { 0 };
                     Some(
-                        add_millis(last.authorization_deadline(self.release_by()), grace)
-                            .min(self.release_by()),
+                        add_millis(last.authorization_deadline(self.final_payment_deadline()), grace)
+                            .min(self.final_payment_deadline()),
                     )
                 }
-                _ => Some(self.release_by()),
+                _ => Some(self.final_payment_deadline()),
             },
             _ => None,
         }
@@ -220,9 +220,9 @@ pub(crate) struct PaymentAttempt {
     /// The time at which the compensating refund succeeded.
     pub(crate) compensated_at: UnixMillis,
     /// The number of webhook events received from the payment provider about this attempt.
-    pub(crate) events_received: u64,
+    pub(crate) received_event_count: u64,
     /// How many of those events have been handled by polling the provider for the payment.
-    pub(crate) events_polled: u64,
+    pub(crate) handled_event_count: u64,
 }
 
 impl PaymentAttempt {
@@ -238,8 +238,8 @@ impl PaymentAttempt {
             error: None,
             compensating_refund_id: None,
             compensated_at: UnixMillis::default(),
-            events_received: 0,
-            events_polled: 0,
+            received_event_count: 0,
+            handled_event_count: 0,
         }
     }
 
@@ -253,9 +253,10 @@ impl PaymentAttempt {
     }
 
     /// Returns the deadline for the authorization.
-    pub(crate) fn authorization_deadline(&self, release_by: UnixMillis) -> UnixMillis {
-        self.started_at.map_or(release_by, |started_at| {
-            add_millis(started_at, self.authorization_window_ms.unwrap_or(PAYMENT_WINDOW_MS)).min(release_by)
+    pub(crate) fn authorization_deadline(&self, final_payment_deadline: UnixMillis) -> UnixMillis {
+        self.started_at.map_or(final_payment_deadline, |started_at| {
+            add_millis(started_at, self.authorization_window_ms.unwrap_or(PAYMENT_WINDOW_MS))
+                .min(final_payment_deadline)
         })
     }
 

@@ -23,11 +23,15 @@ impl ModelShard {
         if self.has_nothing_to_refund(command.order) {
             return refusals.add(conflict);
         }
-        let (expected, amount) = (self.refundable_amount(command.order), self.refund_amount(command));
-        let is_too_much = amount > expected;
+        let (refundable_amount, amount) =
+            (self.refundable_amount(command.order), self.refund_amount(command));
+        let is_too_much = amount > refundable_amount;
         let is_zero = amount == 0 && order.price.amount > 0;
-        refusals.add_if(is_too_much || is_zero, Refusal::Invalid(InvalidField::Amount { expected }));
-        let cannot_restock = command.restock && (amount != expected || order.is_restocked);
+        refusals.add_if(
+            is_too_much || is_zero,
+            Refusal::Invalid(InvalidField::Amount { expected: refundable_amount }),
+        );
+        let cannot_restock = command.restock && (amount != refundable_amount || order.is_restocked);
         refusals.add_if(cannot_restock, Refusal::Invalid(InvalidField::Restock));
     }
 
@@ -43,7 +47,8 @@ impl ModelShard {
             self.edge_cases.push("refund with restock after a return".into());
         }
         let refund = Refund {
-            requested_remainder: (command.amount.is_none() && self.is_state_machine_v2).then_some(amount),
+            initially_requested_amount: (command.amount.is_none() && self.is_state_machine_v2)
+                .then_some(amount),
             restock: command.restock,
             status,
             has_succeeded: !is_provider_paid,
@@ -61,16 +66,16 @@ impl ModelShard {
         Refund {
             order,
             is_made_at_provider: false,
-            requested_remainder: None,
-            recent_event_ids: Vec::new(),
-            events_received: 0,
-            events_polled: 0,
+            initially_requested_amount: None,
+            recent_webhook_event_ids: Vec::new(),
+            received_event_count: 0,
+            handled_event_count: 0,
             amount,
             restock: false,
             status: RefundStatus::Pending,
             has_succeeded: false,
             error: None,
-            provider_id: None,
+            provider_refund_id: None,
             created_at: self.now,
         }
     }
@@ -83,7 +88,9 @@ impl ModelShard {
     ) {
         let Some(refund) = self.refunds.get(&id) else { return refusals.add(Refusal::NotFound) };
         let order = &self.orders[&refund.order];
-        let Some(capture) = matching_capture(order, report) else { return refusals.add(Refusal::NotFound) };
+        let Some(capture) = capture_status_for_report(order, report) else {
+            return refusals.add(Refusal::NotFound);
+        };
         let is_valid = capture == CaptureStatus::Captured && is_valid_result(refund, &report.result);
         refusals.add_if(!is_valid, Refusal::Conflict(ConflictState::Order(self.order_status(refund.order))));
     }
@@ -91,11 +98,12 @@ impl ModelShard {
     pub(crate) fn apply_refund_report(&mut self, report: &PaymentTaskReport, id: RefundId) {
         let refund = self.refunds.get_mut(&id).expect("existence was checked earlier");
         let order = refund.order;
-        refund.events_polled = refund.events_polled.max(report.last_seen_event.min(refund.events_received));
+        refund.handled_event_count =
+            refund.handled_event_count.max(report.last_seen_event.min(refund.received_event_count));
         let needs_provider_sync = match &report.result {
-            ProviderResult::RefundCreated(_, provider_id) if refund.provider_id.is_none() => {
-                refund.provider_id = Some(provider_id.clone());
-                refund.requested_remainder.is_some_and(|remainder| remainder != refund.amount)
+            ProviderResult::RefundCreated(_, provider_id) if refund.provider_refund_id.is_none() => {
+                refund.provider_refund_id = Some(provider_id.clone());
+                refund.initially_requested_amount.is_some_and(|remainder| remainder != refund.amount)
             }
             ProviderResult::RefundSucceeded(_) if refund.status == RefundStatus::Pending => {
                 (refund.status, refund.has_succeeded) = (RefundStatus::Succeeded, true);
@@ -150,7 +158,7 @@ impl ModelShard {
 }
 
 /// Returns the order's capture status if `report` is about the payment attempt that paid for the order.
-pub(crate) fn matching_capture(order: &Order, report: &PaymentTaskReport) -> Option<CaptureStatus> {
+pub(crate) fn capture_status_for_report(order: &Order, report: &PaymentTaskReport) -> Option<CaptureStatus> {
     match order.payment {
         OrderPayment::Provider { attempt, capture, .. } => {
             (attempt == report.attempt && order.reservation == report.reservation).then_some(capture)
@@ -163,14 +171,14 @@ pub(crate) fn matching_capture(order: &Order, report: &PaymentTaskReport) -> Opt
 /// fail.
 fn is_valid_result(refund: &Refund, result: &ProviderResult) -> bool {
     match result {
-        ProviderResult::RefundCreated(_, provider_id) => match &refund.provider_id {
+        ProviderResult::RefundCreated(_, provider_id) => match &refund.provider_refund_id {
             Some(recorded) => recorded == provider_id,
             None => refund.status == RefundStatus::Pending,
         },
         ProviderResult::RefundSucceeded(_) => refund.status != RefundStatus::Failed,
         ProviderResult::RefundReduced(_, amount) => {
-            let is_unsent = refund.status == RefundStatus::Pending && refund.provider_id.is_none();
-            refund.requested_remainder.is_some() && is_unsent && 0 < *amount && *amount < refund.amount
+            let is_unsent = refund.status == RefundStatus::Pending && refund.provider_refund_id.is_none();
+            refund.initially_requested_amount.is_some() && is_unsent && 0 < *amount && *amount < refund.amount
         }
         _ => true,
     }

@@ -16,23 +16,23 @@ impl ModelShard {
     pub(crate) fn check_reservation_request(
         &self,
         reserve: &Reserve,
-        params: Option<&PaymentParams>,
+        payment_params: Option<&PaymentParams>,
         has_idempotency_key: bool,
         refusals: &mut Refusals,
     ) {
-        let has_payment_params = params.is_some();
-        let is_at_key_limit = has_idempotency_key && !self.is_below_key_limit(&reserve.buyer);
-        refusals.add_if(is_at_key_limit, Refusal::TooManyKeys);
-        let is_invalid = reserve.quantity == 0 || reserve.quantity > 1_000_000;
-        refusals.add_if(is_invalid, Refusal::Invalid(InvalidField::Quantity));
+        let has_payment_params = payment_params.is_some();
+        let is_at_idempotency_key_limit = has_idempotency_key && !self.is_below_key_limit(&reserve.buyer);
+        refusals.add_if(is_at_idempotency_key_limit, Refusal::TooManyKeys);
+        let is_quantity_invalid = reserve.quantity == 0 || reserve.quantity > 1_000_000;
+        refusals.add_if(is_quantity_invalid, Refusal::Invalid(InvalidField::Quantity));
         let Some(product) = self.products.get(&reserve.product) else {
             return refusals.add(Refusal::NotFound);
         };
-        let mode = product.terms.payment_mode;
+        let payment_mode = product.terms.payment_mode;
         let lacks_payment_params =
-            reserve.order_immediately && !has_payment_params && mode == PaymentMode::Provider;
+            reserve.order_immediately && !has_payment_params && payment_mode == PaymentMode::Provider;
         refusals.add_if(lacks_payment_params, Refusal::Invalid(InvalidField::PaymentMethod));
-        if let Some(params) = params {
+        if let Some(params) = payment_params {
             let total = product.terms.price.amount.saturating_mul(u64::from(reserve.quantity));
             check_expected_amount(params, total, refusals);
         }
@@ -75,7 +75,7 @@ impl ModelShard {
     ) {
         let terms = &self.products[product].terms;
         let is_same_product = |id: &ProductId| id == product;
-        let is_in_group = |id: &ProductId| id.group() == product.group();
+        let is_in_product_group = |id: &ProductId| id.group() == product.group();
         let exceeds = |limit: u32, units: u64| units + u64::from(quantity) > u64::from(limit);
         let limit = terms.max_per_buyer;
         if exceeds(limit, self.buyer_units(buyer, is_same_product)) {
@@ -83,9 +83,9 @@ impl ModelShard {
             refusals.add(Refusal::LimitReached { limit, is_group_limit: false, live_reservations });
         }
         if let Some(limit) = terms.max_per_buyer_in_group
-            && exceeds(limit, self.buyer_units(buyer, is_in_group))
+            && exceeds(limit, self.buyer_units(buyer, is_in_product_group))
         {
-            let live_reservations = self.live_reservations(buyer, is_in_group);
+            let live_reservations = self.live_reservations(buyer, is_in_product_group);
             refusals.add(Refusal::LimitReached { limit, is_group_limit: true, live_reservations });
         }
     }
@@ -96,16 +96,18 @@ impl ModelShard {
         has_payment_params: bool,
         refusals: &mut Refusals,
     ) {
-        let mode = self.products[&reserve.product].terms.payment_mode;
+        let payment_mode = self.products[&reserve.product].terms.payment_mode;
         let wants_order = reserve.order_immediately || has_payment_params;
-        let gets_order = mode == PaymentMode::None || (mode == PaymentMode::Provider && has_payment_params);
+        let gets_order = payment_mode == PaymentMode::None
+            || (payment_mode == PaymentMode::Provider && has_payment_params);
         if wants_order && !gets_order {
             let status = self.product_status(&reserve.product);
-            refusals.add(Refusal::Conflict(ConflictState::PaymentModeMismatch(status, mode)));
+            refusals.add(Refusal::Conflict(ConflictState::PaymentModeMismatch(status, payment_mode)));
         }
-        let needs_charges = self.products[&reserve.product].details.require_charges;
-        let starts_payment = mode == PaymentMode::Provider && has_payment_params;
-        refusals.add_if(needs_charges && starts_payment, Refusal::Conflict(ConflictState::ChargesRequired));
+        let needs_extra_charges = self.products[&reserve.product].details.require_charges;
+        let starts_payment = payment_mode == PaymentMode::Provider && has_payment_params;
+        refusals
+            .add_if(needs_extra_charges && starts_payment, Refusal::Conflict(ConflictState::ChargesRequired));
         if let Some(existing) = self.reservations.get(&reserve.reservation) {
             refusals.add(Refusal::Conflict(ConflictState::Reservation(existing.status)));
         }
@@ -119,7 +121,7 @@ impl ModelShard {
     pub(crate) fn reserve(&mut self, reserve: &Reserve, has_payment_params: bool) -> CommandSuccess {
         let id = reserve.reservation;
         let terms = &self.products[&reserve.product].terms;
-        let (mode, hold_duration) = (terms.payment_mode, terms.hold_duration);
+        let (payment_mode, hold_duration) = (terms.payment_mode, terms.hold_duration);
         let price = terms.price;
         let amount = price.amount * u64::from(reserve.quantity);
         let reservation = Reservation {
@@ -127,7 +129,7 @@ impl ModelShard {
             buyer: reserve.buyer.clone(),
             quantity: reserve.quantity,
             unit_price: price.amount,
-            charges: None,
+            extra_charges: None,
             price: Money { amount, ..price },
             is_edited: false,
             metadata: reserve.metadata.0.clone(),
@@ -136,15 +138,15 @@ impl ModelShard {
             created_at: self.now,
             expires_at: add_millis(self.now, hold_duration.0),
             order: None,
-            attempts: Vec::new(),
-            recent_event_ids: Vec::new(),
+            payment_attempts: Vec::new(),
+            recent_webhook_event_ids: Vec::new(),
             retained_until: self.now,
         };
         self.reservations.insert(id, reservation);
         if self.buyer_product_count(&reserve.buyer) > 8 {
             self.edge_cases.push("buyer has more than eight products".into());
         }
-        if mode == PaymentMode::None {
+        if payment_mode == PaymentMode::None {
             self.create_order(id, reserve.order, OrderPayment::Free);
             return CommandSuccess::Ordered(id);
         }

@@ -6,7 +6,7 @@
 use engine::view::{
     CaptureStatus, OrderView, PaymentView, ProductView, RefundView, ReservationStatus, ReservationView,
 };
-use engine::{Extension, OrderId, PaymentReference, ProductId, RefundId, ReservationId, Stock};
+use engine::{AddedField, OrderId, PaymentReference, ProductId, RefundId, ReservationId, Stock};
 
 use super::model_shard::ModelShard;
 use super::records::OrderPayment;
@@ -27,9 +27,9 @@ impl ModelShard {
         ProductView {
             id: id.clone(),
             terms: product.terms.clone(),
-            details: Extension(product.details.clone()),
+            details: AddedField(product.details.clone()),
             revision: product.revision,
-            lane: Extension(None),
+            lane: AddedField(None),
             status: self.product_status(id),
             stock: self.stock(id),
             created_at: product.created_at,
@@ -39,25 +39,26 @@ impl ModelShard {
     pub(crate) fn reservation_view(&self, id: ReservationId) -> ReservationView {
         let reservation = &self.reservations[&id];
         let is_paying = reservation.status == ReservationStatus::Paying;
-        let payment = reservation.attempts.last().map(|last| {
+        let payment = reservation.payment_attempts.last().map(|last| {
             Box::new(PaymentView {
                 status: last.status(is_paying),
-                attempt: u8::try_from(reservation.attempts.len()).expect("at most ten payment attempts"),
-                amount: Extension(last.amount),
-                pay_by: last.authorization_deadline(reservation.release_by()),
+                attempt: u8::try_from(reservation.payment_attempts.len())
+                    .expect("at most ten payment attempts"),
+                amount: AddedField(last.amount),
+                pay_by: last.authorization_deadline(reservation.final_payment_deadline()),
                 next_action: last.next_action.clone(),
                 error: last.error.clone(),
             })
         });
-        let pay_by = payment.as_ref().map_or(reservation.release_by(), |payment| payment.pay_by);
+        let pay_by = payment.as_ref().map_or(reservation.final_payment_deadline(), |payment| payment.pay_by);
         ReservationView {
             id,
             product: reservation.product.clone(),
             buyer: reservation.buyer.clone(),
-            charges: Extension(reservation.charges.clone()),
+            charges: AddedField(reservation.extra_charges.clone()),
             quantity: reservation.quantity,
             price: reservation.price,
-            metadata: Extension(reservation.metadata.clone()),
+            metadata: AddedField(reservation.metadata.clone()),
             reference: reservation.reference.clone(),
             status: reservation.status,
             created_at: reservation.created_at,
@@ -82,19 +83,19 @@ impl ModelShard {
             reservation: order.reservation,
             product: order.product.clone(),
             buyer: order.buyer.clone(),
-            charges: Extension(order.charges.clone()),
+            charges: AddedField(order.extra_charges.clone()),
             quantity: order.quantity,
             // Version 1 of the state machine does not report returned units.
-            returned_units: Extension(if self.is_state_machine_v2 {
+            returned_units: AddedField(if self.is_state_machine_v2 {
                 order.quantity - order.kept_units()
             } else {
                 0
             }),
-            uncaptured_amount: Extension(order.price.amount - order.paid_amount),
-            dispute: Extension(order.newest_open_dispute().or(order.disputes.last()).cloned().map(Box::new)),
+            uncaptured_amount: AddedField(order.price.amount - order.paid_amount),
+            dispute: AddedField(order.newest_open_dispute().or(order.disputes.last()).cloned().map(Box::new)),
             price: order.price,
-            sku: Extension(order.sku.clone().or_else(|| self.products[&order.product].details.sku.clone())),
-            metadata: Extension(order.metadata.clone()),
+            sku: AddedField(order.sku.clone().or_else(|| self.products[&order.product].details.sku.clone())),
+            metadata: AddedField(order.metadata.clone()),
             reference: order.reference.clone(),
             payment,
             status: self.order_status(id),
@@ -110,7 +111,7 @@ impl ModelShard {
             id,
             order: refund.order,
             price: engine::Money { amount: refund.amount, ..self.orders[&refund.order].price },
-            is_made_at_provider: Extension(refund.is_made_at_provider),
+            is_made_at_provider: AddedField(refund.is_made_at_provider),
             restock: refund.restock,
             status: refund.status,
             error: refund.error.clone(),

@@ -74,12 +74,15 @@ fn alg_none_is_rejected() {
 
 #[test]
 fn signature_of_other_algorithm_is_rejected() {
-    for (claimed, used) in ALGORITHMS.iter().flat_map(|claimed| ALGORITHMS.map(|used| (*claimed, used))) {
+    for (claimed_algorithm, signing_algorithm) in
+        ALGORITHMS.iter().flat_map(|claimed| ALGORITHMS.map(|used| (*claimed, used)))
+    {
         for kid in ["rsa-1", "p256-1", "ed25519-1", "none"] {
-            let header = json!({ "alg": claimed, "kid": kid });
-            let token = token_with_header(&header, &alice_claims(), |message| sign(used, message));
+            let header = json!({ "alg": claimed_algorithm, "kid": kid });
+            let token =
+                token_with_header(&header, &alice_claims(), |message| sign(signing_algorithm, message));
             let result = verify_with_keys(all_keys(), &token);
-            if claimed != used {
+            if claimed_algorithm != signing_algorithm {
                 assert!(
                     matches!(result, Err(JwtError::InvalidSignature | JwtError::UnknownKey)),
                     "{header} {result:?}"
@@ -140,12 +143,13 @@ fn kid_selects_key() {
 
 #[test]
 fn rsa_key_accepts_rs256_and_ps256_unless_it_declares_one_algorithm() {
-    let jwks = |algorithm: &str| JWKS.replace("\"rsa-1\"", &format!("\"rsa-1\", \"alg\": \"{algorithm}\""));
+    let jwks_with_algorithm =
+        |algorithm: &str| JWKS.replace("\"rsa-1\"", &format!("\"rsa-1\", \"alg\": \"{algorithm}\""));
     let cases = [
         (JWKS.to_owned(), [true, true]),
         (RSA_PEM.to_owned(), [true, true]),
-        (jwks("RS256"), [true, false]),
-        (jwks("PS256"), [false, true]),
+        (jwks_with_algorithm("RS256"), [true, false]),
+        (jwks_with_algorithm("PS256"), [false, true]),
         // Changes the object identifier from `rsaEncryption` to `id-RSASSA-PSS`.
         (RSA_PEM.replace("9w0BAQEF", "9w0BAQoF"), [false, true]),
     ];

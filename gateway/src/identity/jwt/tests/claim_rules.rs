@@ -13,7 +13,7 @@ fn verify_with_rule(rule: ClaimRule, mut claims: Value) -> Result<String, JwtErr
 
 #[test]
 fn rules_accept_and_reject_tokens() {
-    let provider = |name| json!({ "firebase": { "sign_in_provider": name } });
+    let claims_with_sign_in_provider = |name| json!({ "firebase": { "sign_in_provider": name } });
     let cases = [
         ("is_anonymous != true", json!({ "is_anonymous": true }), false),
         ("is_anonymous != true", json!({ "is_anonymous": "true" }), false),
@@ -21,9 +21,9 @@ fn rules_accept_and_reject_tokens() {
         ("is_anonymous != true", json!({ "is_anonymous": false }), true),
         ("is_anonymous != true", json!({}), true),
         ("is_anonymous == false", json!({}), false),
-        ("firebase.sign_in_provider != anonymous", provider("anonymous"), false),
-        ("firebase.sign_in_provider != 'anonymous'", provider("anonymous"), false),
-        ("firebase.sign_in_provider != anonymous", provider("password"), true),
+        ("firebase.sign_in_provider != anonymous", claims_with_sign_in_provider("anonymous"), false),
+        ("firebase.sign_in_provider != 'anonymous'", claims_with_sign_in_provider("anonymous"), false),
+        ("firebase.sign_in_provider != anonymous", claims_with_sign_in_provider("password"), true),
         ("token_use = access", json!({ "token_use": "access" }), true),
         ("token_use == access", json!({ "token_use": "id" }), false),
         ("cognito:groups == \"early access\"", json!({ "cognito:groups": ["a", "early access"] }), true),
@@ -40,7 +40,7 @@ fn rules_accept_and_reject_tokens() {
         let expected = if is_accepted {
             Ok("alice".to_owned())
         } else {
-            Err(JwtError::UnmetRule(rule.name().to_owned()))
+            Err(JwtError::UnmetClaimRequirement(rule.name().to_owned()))
         };
         assert_eq!(verify_with_rule(rule, claims.clone()), expected, "{text}: {claims}");
     }

@@ -10,19 +10,19 @@ use tokio::time::{Instant, sleep};
 use super::identity_provider::{JWKS, alice_claims, issue_token, sign, token_with_header};
 use super::{ClaimsPolicy, JwtError, JwtVerifier, KeySet, NOW, parse_key_set};
 
-const FETCH_INTERVAL: Duration = Duration::from_secs(300);
+const KEY_FETCH_INTERVAL: Duration = Duration::from_secs(300);
 
 /// A verifier and the identity provider that it fetches from.
-struct FetchFixture {
+struct KeyFetchFixture {
     verifier: JwtVerifier,
     fetch_count: Cell<u32>,
     is_provider_up: Cell<bool>,
     provider_latency: Cell<Duration>,
 }
 
-impl FetchFixture {
-    async fn run(test: impl AsyncFnOnce(&FetchFixture)) {
-        let fixture = FetchFixture {
+impl KeyFetchFixture {
+    async fn run(test: impl AsyncFnOnce(&KeyFetchFixture)) {
+        let fixture = KeyFetchFixture {
             verifier: JwtVerifier::with_fetched_keys(ClaimsPolicy::default(), KeySet::default()),
             fetch_count: Cell::new(0),
             is_provider_up: Cell::new(true),
@@ -39,7 +39,7 @@ impl FetchFixture {
         tokio::select! {
             biased;
             () = test(&fixture) => {}
-            () = fixture.verifier.run_fetches(FETCH_INTERVAL, fetch) => unreachable!("fetches never end"),
+            () = fixture.verifier.run_key_fetch_loop(KEY_FETCH_INTERVAL, fetch) => unreachable!("fetches never end"),
         }
     }
 
@@ -60,7 +60,7 @@ fn unknown_key_token() -> String {
 
 #[tokio::test(start_paused = true)]
 async fn unknown_keys_cause_at_most_one_fetch_per_five_seconds() {
-    FetchFixture::run(async |fixture| {
+    KeyFetchFixture::run(async |fixture| {
         assert_eq!(
             fixture.verify(&issue_token("ES256", &alice_claims())).await,
             Ok(()),
@@ -77,20 +77,20 @@ async fn unknown_keys_cause_at_most_one_fetch_per_five_seconds() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn tokens_without_an_unknown_public_key_trigger_no_fetch() {
-    FetchFixture::run(async |fixture| {
+async fn known_key_symmetric_and_invalid_tokens_trigger_no_fetch() {
+    KeyFetchFixture::run(async |fixture| {
         assert_eq!(fixture.verify(&issue_token("ES256", &alice_claims())).await, Ok(()));
-        let unsupported =
+        let unsupported_algorithm_token =
             token_with_header(&json!({ "alg": "RS512", "kid": "other" }), &alice_claims(), |_| Vec::new());
         for token in [
             issue_token("RS256", &alice_claims()),
             issue_token("HS256", &alice_claims()),
-            unsupported,
+            unsupported_algorithm_token,
             "a.b.c".to_owned(),
         ] {
             assert!(fixture.verifier.fetch_missing_key(token.as_bytes()).is_none(), "{token}");
         }
-        sleep(FETCH_INTERVAL * 3 + Duration::from_secs(1)).await;
+        sleep(KEY_FETCH_INTERVAL * 3 + Duration::from_secs(1)).await;
         assert_eq!(fixture.fetch_count.get(), 1 + 3);
     })
     .await;
@@ -98,7 +98,7 @@ async fn tokens_without_an_unknown_public_key_trigger_no_fetch() {
 
 #[tokio::test(start_paused = true)]
 async fn hanging_provider_delays_only_tokens_with_unknown_keys() {
-    FetchFixture::run(async |fixture| {
+    KeyFetchFixture::run(async |fixture| {
         let known_key_token = issue_token("ES256", &alice_claims());
         assert_eq!(fixture.verify(&known_key_token).await, Ok(()));
         fixture.provider_latency.set(Duration::from_secs(3_600));
@@ -112,7 +112,7 @@ async fn hanging_provider_delays_only_tokens_with_unknown_keys() {
 
 #[tokio::test(start_paused = true)]
 async fn failed_fetch_is_retried() {
-    FetchFixture::run(async |fixture| {
+    KeyFetchFixture::run(async |fixture| {
         let token = issue_token("ES256", &alice_claims());
         fixture.is_provider_up.set(false);
         assert_eq!(fixture.verify(&token).await, Err(JwtError::KeysUnavailable));

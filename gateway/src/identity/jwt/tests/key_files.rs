@@ -16,17 +16,20 @@ use super::{ALGORITHMS, JwtError, KeySet, parse_key_set, verify_with_keys};
 
 #[test]
 fn pem_supports_each_key_type() {
-    for (pem, algorithm) in [(RSA_PEM, "RS256"), (P256_PEM, "ES256"), (ED25519_PEM, "EdDSA")] {
-        for tried in ALGORITHMS {
-            let result = verify_with_keys(parse_key_set(pem), &issue_token(tried, &alice_claims()));
-            let expected =
-                if tried == algorithm { Ok("alice".to_owned()) } else { Err(JwtError::NoKeyForAlgorithm) };
-            assert_eq!(result, expected, "{algorithm} {tried}");
+    for (pem, key_algorithm) in [(RSA_PEM, "RS256"), (P256_PEM, "ES256"), (ED25519_PEM, "EdDSA")] {
+        for token_algorithm in ALGORITHMS {
+            let result = verify_with_keys(parse_key_set(pem), &issue_token(token_algorithm, &alice_claims()));
+            let expected = if token_algorithm == key_algorithm {
+                Ok("alice".to_owned())
+            } else {
+                Err(JwtError::NoKeyForAlgorithm)
+            };
+            assert_eq!(result, expected, "{key_algorithm} {token_algorithm}");
         }
     }
-    let all = [RSA_PEM, P256_PEM, ED25519_PEM].concat();
+    let combined_pem = [RSA_PEM, P256_PEM, ED25519_PEM].concat();
     assert_eq!(
-        verify_with_keys(parse_key_set(&all), &issue_token("ES256", &alice_claims())).as_deref(),
+        verify_with_keys(parse_key_set(&combined_pem), &issue_token("ES256", &alice_claims())).as_deref(),
         Ok("alice")
     );
 }
@@ -43,9 +46,10 @@ fn certificates_supply_their_keys() {
     let p256 = certificate(include_bytes!("keys/p256.pk8"));
     let ed25519 = certificate(include_bytes!("keys/ed25519.pk8"));
     let pem = [RSA_CERTIFICATE, &p256, &ed25519].concat();
-    let by_kid = json!({ "rsa-1": RSA_CERTIFICATE, "p256-1": p256, "ed25519-1": ed25519 }).to_string();
+    let certificates_by_key_id =
+        json!({ "rsa-1": RSA_CERTIFICATE, "p256-1": p256, "ed25519-1": ed25519 }).to_string();
     for algorithm in ["RS256", "ES256", "EdDSA"] {
-        for text in [&pem, &by_kid] {
+        for text in [&pem, &certificates_by_key_id] {
             assert_eq!(
                 verify_with_keys(parse_key_set(text), &issue_token(algorithm, &alice_claims())).as_deref(),
                 Ok("alice"),
@@ -53,9 +57,12 @@ fn certificates_supply_their_keys() {
             );
         }
     }
-    let other_kid = json!({ "rsa-2": RSA_CERTIFICATE }).to_string();
+    let certificate_with_other_key_id = json!({ "rsa-2": RSA_CERTIFICATE }).to_string();
     assert_eq!(
-        verify_with_keys(parse_key_set(&other_kid), &issue_token("RS256", &alice_claims())),
+        verify_with_keys(
+            parse_key_set(&certificate_with_other_key_id),
+            &issue_token("RS256", &alice_claims())
+        ),
         Err(JwtError::UnknownKey)
     );
 }
@@ -73,12 +80,13 @@ proptest! {
 }
 
 #[test]
-fn published_key_set_ignores_symmetric_and_malformed_keys() {
-    let mut set: serde_json::Value = serde_json::from_str(JWKS).expect("JSON");
-    let secret = json!({ "kty": "oct", "k": base64::prelude::BASE64_URL_SAFE_NO_PAD.encode(HS256_SECRET) });
-    let small = json!({ "kty": "RSA", "n": "AQAB", "e": "AQAB", "kid": "small" });
-    set["keys"].as_array_mut().expect("keys").extend([secret, small]);
-    let keys = KeySet::parse_published(set.to_string().as_bytes()).expect("usable keys");
+fn identity_provider_key_set_ignores_symmetric_and_malformed_keys() {
+    let mut jwks: serde_json::Value = serde_json::from_str(JWKS).expect("JSON");
+    let symmetric_key =
+        json!({ "kty": "oct", "k": base64::prelude::BASE64_URL_SAFE_NO_PAD.encode(HS256_SECRET) });
+    let small_rsa_key = json!({ "kty": "RSA", "n": "AQAB", "e": "AQAB", "kid": "small" });
+    jwks["keys"].as_array_mut().expect("keys").extend([symmetric_key, small_rsa_key]);
+    let keys = KeySet::parse_published(jwks.to_string().as_bytes()).expect("usable keys");
     assert_eq!(
         verify_with_keys(keys.clone(), &issue_token("RS256", &alice_claims())).as_deref(),
         Ok("alice")
@@ -91,9 +99,9 @@ fn published_key_set_ignores_symmetric_and_malformed_keys() {
 
 #[test]
 fn unsupported_jwks_keys_are_ignored() {
-    let set: serde_json::Value = serde_json::from_str(JWKS).expect("JSON");
+    let jwks: serde_json::Value = serde_json::from_str(JWKS).expect("JSON");
     let key_with = |key_index: usize, member: &str, value: &str| {
-        let mut key = set["keys"][key_index].clone();
+        let mut key = jwks["keys"][key_index].clone();
         key[member] = json!(value);
         key
     };
@@ -124,8 +132,9 @@ fn unsupported_jwks_keys_are_ignored() {
 fn key_errors_omit_key_material() {
     let secret = "c2l4dGVlbi1sZXR0ZXJz";
     let jwk = |key: serde_json::Value| json!({ "keys": [key] }).to_string();
-    let private = BASE64.encode(include_bytes!("keys/ed25519.pk8"));
-    let private = format!("-----BEGIN PRIVATE KEY-----\n{private}\n-----END PRIVATE KEY-----\n");
+    let private_key_base64 = BASE64.encode(include_bytes!("keys/ed25519.pk8"));
+    let private_key_pem =
+        format!("-----BEGIN PRIVATE KEY-----\n{private_key_base64}\n-----END PRIVATE KEY-----\n");
     let cases = [
         (String::new(), "neither a JWKS"),
         ("no keys".to_owned(), "neither a JWKS"),
@@ -137,7 +146,7 @@ fn key_errors_omit_key_material() {
         (jwk(json!({ "kty": "OKP", "crv": "Ed25519", "x": "***" })), "number 1"),
         (RSA_PEM.replace("MIIB", "AAAA"), "number 1"),
         (RSA_PEM.replace("-----END", "---END"), "neither a JWKS"),
-        (private, "openssl pkey -pubout"),
+        (private_key_pem, "openssl pkey -pubout"),
         ([RSA_PEM, RSA_PEM, RSA_PEM, RSA_PEM, RSA_PEM].concat(), "more than 4"),
     ];
     for (text, expected) in cases {

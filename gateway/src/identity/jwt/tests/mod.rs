@@ -19,9 +19,9 @@ const ALGORITHMS: [&str; 4] = ["HS256", "RS256", "ES256", "EdDSA"];
 const NOW: UnixMillis = UnixMillis(1_790_000_000_000);
 
 fn all_keys() -> KeySet {
-    let mut secret = KeySet::default();
-    secret.add_secret(HS256_SECRET).expect("secret is long enough");
-    secret.merge(&parse_key_set(JWKS))
+    let mut hmac_keys = KeySet::default();
+    hmac_keys.add_hs256_secret(HS256_SECRET).expect("secret is long enough");
+    hmac_keys.merge(&parse_key_set(JWKS))
 }
 
 fn parse_key_set(text: &str) -> KeySet {
@@ -59,10 +59,10 @@ fn pyjwt_tokens_are_accepted() {
 #[test]
 fn tampered_token_is_rejected() {
     for algorithm in ALGORITHMS {
-        let valid = issue_token(algorithm, &alice_claims());
-        let (message, signature) = valid.rsplit_once('.').expect("three parts");
-        let mallory = issue_token(algorithm, &json!({ "sub": "mallory", "exp": 9_999_999_999_u64 }));
-        let (forged_message, _) = mallory.rsplit_once('.').expect("three parts");
+        let valid_token = issue_token(algorithm, &alice_claims());
+        let (message, signature) = valid_token.rsplit_once('.').expect("three parts");
+        let mallory_token = issue_token(algorithm, &json!({ "sub": "mallory", "exp": 9_999_999_999_u64 }));
+        let (forged_message, _) = mallory_token.rsplit_once('.').expect("three parts");
         assert_eq!(
             verify_with_keys(all_keys(), &format!("{forged_message}.{signature}")),
             Err(JwtError::InvalidSignature),
@@ -78,17 +78,18 @@ fn tampered_token_is_rejected() {
 
 #[test]
 fn malformed_token_is_rejected() {
-    let long = "a".repeat(10_000);
-    for malformed_token in ["", ".", "..", "...", "a.b.c", "e30.e30.", "e30.e30.e30", &long, "ä.ö.ü"] {
+    let long_token = "a".repeat(10_000);
+    for malformed_token in ["", ".", "..", "...", "a.b.c", "e30.e30.", "e30.e30.e30", &long_token, "ä.ö.ü"]
+    {
         assert_eq!(
             verify_with_keys(all_keys(), malformed_token),
             Err(JwtError::Malformed),
             "{malformed_token}"
         );
     }
-    let valid = issue_token("HS256", &alice_claims());
-    for end in 0..valid.len() {
-        assert!(verify_with_keys(all_keys(), &valid[..end]).is_err(), "{end}");
+    let valid_token = issue_token("HS256", &alice_claims());
+    for end in 0..valid_token.len() {
+        assert!(verify_with_keys(all_keys(), &valid_token[..end]).is_err(), "{end}");
     }
 }
 
@@ -101,8 +102,8 @@ fn unknown_critical_header_is_rejected() {
 }
 
 fn verify_claims(policy: &ClaimsPolicy, claims: &Value) -> Result<String, JwtError> {
-    let jwt = JwtVerifier::new(policy.clone(), all_keys());
-    jwt.verify(issue_token("HS256", claims).as_bytes(), NOW).map(|buyer| buyer.to_string())
+    let verifier = JwtVerifier::new(policy.clone(), all_keys());
+    verifier.verify(issue_token("HS256", claims).as_bytes(), NOW).map(|buyer| buyer.to_string())
 }
 
 #[test]
@@ -110,21 +111,25 @@ fn subject_must_be_valid_buyer_id() {
     let verify_subject = |sub: Value| {
         verify_claims(&ClaimsPolicy::default(), &json!({ "sub": sub, "exp": 9_999_999_999_u64 }))
     };
-    let long = "b".repeat(255);
+    let longest_buyer_id = "b".repeat(255);
     assert_eq!(
         verify_subject(json!("auth0|5f7c8ec7c33c6c004bbafe82")).as_deref(),
         Ok("auth0|5f7c8ec7c33c6c004bbafe82")
     );
-    assert_eq!(verify_subject(json!(long)), Ok(long.clone()));
-    for wrong in ["", "two words", "é", &format!("{long}b")] {
-        assert_eq!(verify_subject(json!(wrong)), Err(JwtError::InvalidSubject), "{wrong}");
+    assert_eq!(verify_subject(json!(longest_buyer_id)), Ok(longest_buyer_id.clone()));
+    for invalid_subject in ["", "two words", "é", &format!("{longest_buyer_id}b")] {
+        assert_eq!(
+            verify_subject(json!(invalid_subject)),
+            Err(JwtError::InvalidSubject),
+            "{invalid_subject}"
+        );
     }
     assert_eq!(verify_subject(json!(null)), Err(JwtError::InvalidClaim("sub".to_owned())));
-    for wrong in [json!(7), json!(["alice"]), json!({})] {
-        let result = verify_subject(wrong.clone());
+    for non_string_subject in [json!(7), json!(["alice"]), json!({})] {
+        let result = verify_subject(non_string_subject.clone());
         assert!(
             matches!(result, Err(JwtError::InvalidClaim(_) | JwtError::MalformedClaims)),
-            "{wrong}: {result:?}"
+            "{non_string_subject}: {result:?}"
         );
     }
 }
@@ -148,7 +153,7 @@ fn issuer_and_audience_are_checked_if_configured() {
         (json!({ "iss": "https://id.example/", "aud": "app" }), Err(JwtError::InvalidIssuer)),
         (json!({ "iss": "https://id.example" }), Err(JwtError::InvalidClaim("aud".to_owned()))),
         (json!({ "iss": "https://id.example", "client_id": "app" }), Ok("alice".to_owned())),
-        (json!({ "iss": "https://id.example", "client_id": "other" }), Err(JwtError::InvalidClient)),
+        (json!({ "iss": "https://id.example", "client_id": "other" }), Err(JwtError::InvalidClientId)),
         (json!({ "iss": "https://id.example", "aud": null }), Err(JwtError::InvalidClaim("aud".to_owned()))),
         (
             json!({ "iss": "https://id.example", "aud": "other", "client_id": "app" }),
@@ -160,14 +165,14 @@ fn issuer_and_audience_are_checked_if_configured() {
     for (extra, expected) in cases {
         assert_eq!(verify_claims(&policy, &claims(extra.clone())), expected, "{extra}");
     }
-    let unrelated = claims(json!({ "iss": "https://elsewhere.example", "aud": "other" }));
-    assert_eq!(verify_claims(&ClaimsPolicy::default(), &unrelated), Ok("alice".to_owned()));
+    let unrelated_claims = claims(json!({ "iss": "https://elsewhere.example", "aud": "other" }));
+    assert_eq!(verify_claims(&ClaimsPolicy::default(), &unrelated_claims), Ok("alice".to_owned()));
 }
 
 #[test]
 fn debug_output_omits_keys() {
-    let jwt = JwtVerifier::new(ClaimsPolicy::default(), all_keys());
-    for output in [format!("{jwt:?}"), format!("{:?}", all_keys())] {
+    let verifier = JwtVerifier::new(ClaimsPolicy::default(), all_keys());
+    for output in [format!("{verifier:?}"), format!("{:?}", all_keys())] {
         let bytes = format!("{:?}", HS256_SECRET.as_bytes());
         assert!(
             !output.contains(HS256_SECRET) && !output.contains(bytes.trim_matches(['[', ']'])),

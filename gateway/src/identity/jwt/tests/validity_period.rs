@@ -17,10 +17,10 @@ fn unix_time(seconds: u64, millis: u64) -> UnixMillis {
 
 #[test]
 fn validity_period_applies_to_cached_tokens() {
-    let jwt = JwtVerifier::new(ClaimsPolicy::default(), all_keys());
+    let verifier = JwtVerifier::new(ClaimsPolicy::default(), all_keys());
     let token =
         issue_token("ES256", &json!({ "sub": "alice", "nbf": NOT_BEFORE_SECS, "exp": EXPIRES_AT_SECS }));
-    let verify = |now: UnixMillis| jwt.verify(token.as_bytes(), now).map(|buyer| buyer.to_string());
+    let verify = |now: UnixMillis| verifier.verify(token.as_bytes(), now).map(|buyer| buyer.to_string());
     // The second iteration hits the cache.
     for _ in 0..2 {
         assert_eq!(
@@ -39,27 +39,31 @@ fn validity_period_applies_to_cached_tokens() {
 #[test]
 fn leeway_allows_clock_skew() {
     let policy = ClaimsPolicy { leeway: Duration::from_secs(30), ..ClaimsPolicy::default() };
-    let jwt = JwtVerifier::new(policy, all_keys());
+    let verifier = JwtVerifier::new(policy, all_keys());
     let token =
         issue_token("EdDSA", &json!({ "sub": "alice", "nbf": NOT_BEFORE_SECS, "exp": EXPIRES_AT_SECS }));
-    let is_valid = |now: UnixMillis| jwt.verify(token.as_bytes(), now).is_ok();
+    let is_valid = |now: UnixMillis| verifier.verify(token.as_bytes(), now).is_ok();
     assert!(is_valid(unix_time(NOT_BEFORE_SECS - 30, 0)) && is_valid(unix_time(EXPIRES_AT_SECS + 29, 999)));
     assert!(!is_valid(unix_time(NOT_BEFORE_SECS - 31, 999)) && !is_valid(unix_time(EXPIRES_AT_SECS + 30, 0)));
 }
 
 #[test]
 fn token_without_valid_exp_is_rejected() {
-    let jwt = JwtVerifier::new(ClaimsPolicy::default(), all_keys());
+    let verifier = JwtVerifier::new(ClaimsPolicy::default(), all_keys());
     let verify_with_exp = |exp: serde_json::Value| {
         let token = issue_token("HS256", &json!({ "sub": "alice", "exp": exp }));
-        jwt.verify(token.as_bytes(), unix_time(NOT_BEFORE_SECS, 0)).map(drop)
+        verifier.verify(token.as_bytes(), unix_time(NOT_BEFORE_SECS, 0)).map(drop)
     };
-    for wrong in [json!(null), json!("9999999999"), json!(-1), json!([])] {
-        assert_eq!(verify_with_exp(wrong.clone()), Err(JwtError::InvalidClaim("exp".to_owned())), "{wrong}");
+    for invalid_exp in [json!(null), json!("9999999999"), json!(-1), json!([])] {
+        assert_eq!(
+            verify_with_exp(invalid_exp.clone()),
+            Err(JwtError::InvalidClaim("exp".to_owned())),
+            "{invalid_exp}"
+        );
     }
-    let no_exp = issue_token("HS256", &json!({ "sub": "alice" }));
+    let token_without_exp = issue_token("HS256", &json!({ "sub": "alice" }));
     assert_eq!(
-        jwt.verify(no_exp.as_bytes(), unix_time(NOT_BEFORE_SECS, 0)),
+        verifier.verify(token_without_exp.as_bytes(), unix_time(NOT_BEFORE_SECS, 0)),
         Err(JwtError::InvalidClaim("exp".to_owned()))
     );
     assert_eq!(verify_with_exp(json!(u64::MAX)), Ok(()));
@@ -68,10 +72,10 @@ fn token_without_valid_exp_is_rejected() {
 
 #[test]
 fn replacing_keys_clears_cache() {
-    let jwt = JwtVerifier::new(ClaimsPolicy::default(), all_keys());
+    let verifier = JwtVerifier::new(ClaimsPolicy::default(), all_keys());
     let (rs256, hs256) = (issue_token("RS256", &alice_claims()), issue_token("HS256", &alice_claims()));
-    let is_valid = |token: &str| jwt.verify(token.as_bytes(), unix_time(NOT_BEFORE_SECS, 0)).is_ok();
+    let is_valid = |token: &str| verifier.verify(token.as_bytes(), unix_time(NOT_BEFORE_SECS, 0)).is_ok();
     assert!(is_valid(&rs256) && is_valid(&hs256));
-    jwt.replace_keys(parse_key_set(JWKS));
+    verifier.replace_keys(parse_key_set(JWKS));
     assert!(is_valid(&rs256) && !is_valid(&hs256));
 }

@@ -26,8 +26,8 @@ pub(super) fn authorize(
     if let Some(token) = &confirmation.confirmation_token {
         mark_token_used(txn, token, &intent);
     }
-    if let Some(method) = confirmation.payment_method {
-        intent.payment_method = Some(method);
+    if let Some(payment_method) = confirmation.payment_method {
+        intent.payment_method = Some(payment_method);
     }
     intent.action = None;
     intent.failure = None;
@@ -64,10 +64,10 @@ pub(super) fn authorize(
 
 /// Records a successful charge, and captures it unless the capture method is manual.
 fn approve(txn: &mut Transaction<'_>, mut intent: Intent) -> Intent {
-    let is_manual = intent.capture_method == CaptureMethod::Manual;
+    let is_manual_capture = intent.capture_method == CaptureMethod::Manual;
     let mut charge = new_charge(txn, &intent);
     let now = txn.now_secs();
-    if is_manual {
+    if is_manual_capture {
         charge.capture_before =
             Some(now.saturating_add(intent.hold_seconds.unwrap_or(AUTHORIZATION_LIFETIME_SECS)));
         intent.status = IntentStatus::RequiresCapture;
@@ -86,8 +86,11 @@ fn approve(txn: &mut Transaction<'_>, mut intent: Intent) -> Intent {
     if charge.captured {
         open_test_card_disputes(txn, charge);
     }
-    let event_type =
-        if is_manual { "payment_intent.amount_capturable_updated" } else { "payment_intent.succeeded" };
+    let event_type = if is_manual_capture {
+        "payment_intent.amount_capturable_updated"
+    } else {
+        "payment_intent.succeeded"
+    };
     txn.emit_event(event_type, EventObject::Intent(Box::new(intent.clone())));
     intent
 }
@@ -119,7 +122,7 @@ fn fail_payment(txn: &mut Transaction<'_>, mut intent: Intent, failure: LastPaym
     let error = ApiError::new(402, kind, &failure.message).with_code(&failure.code);
     let mut details = PaymentErrorDetails {
         decline_code: failure.decline_code.clone(),
-        charge: failure.charge.clone(),
+        charge_id: failure.charge.clone(),
         payment_intent: None,
         payment_method: Some(txn.renderer().payment_method(&failure.payment_method)),
     };
@@ -190,20 +193,20 @@ fn new_charge(txn: &mut Transaction<'_>, intent: &Intent) -> Charge {
 /// Applies the result of the 3-D Secure page to an intent in `requires_action`, and returns the updated
 /// intent.
 pub(crate) fn complete_authentication(txn: &mut Transaction<'_>, intent: Intent, succeeded: bool) -> Intent {
-    let id = intent.id.clone();
-    let method = intent.payment_method.clone().unwrap_or_default();
-    let behavior = txn.store.find_test_card(&method).map(|card| card.behavior);
+    let intent_id = intent.id.clone();
+    let payment_method = intent.payment_method.clone().unwrap_or_default();
+    let behavior = txn.store.find_test_card(&payment_method).map(|card| card.behavior);
     match behavior {
         _ if !succeeded => {
             // The client learns of the failure from the intent's `last_payment_error`.
-            let _ = fail_payment(txn, intent, authentication_failure(method));
+            let _ = fail_payment(txn, intent, authentication_failure(payment_method));
         }
         Some(CardBehavior::DeclinesAfterAuthentication(decline)) => {
             let _ = decline_payment(txn, intent, decline);
         }
         _ => return approve(txn, intent),
     }
-    txn.store.intents.get(&id).cloned().expect("intent was just stored")
+    txn.store.intents.get(&intent_id).cloned().expect("intent was just stored")
 }
 
 fn authentication_failure(payment_method: String) -> LastPaymentError {

@@ -1,6 +1,6 @@
 //! Cancels a payment intent. This releases any authorization, and the intent can no longer be confirmed.
 
-use super::status::{find_intent, is_confirmable, unexpected_state_error};
+use super::status_checks::{find_intent, is_confirmable, unexpected_state_error};
 use crate::api::operation::{Operation, TargetIntent};
 use crate::expand::{ExpandPaths, ObjectKind};
 use crate::form::FormFields;

@@ -2,7 +2,7 @@
 //! remainder.
 
 use super::params::IntentDetails;
-use super::status::{embed_intent_in_error, find_intent, unexpected_state_error};
+use super::status_checks::{embed_intent_in_error, find_intent, unexpected_state_error};
 use crate::api::disputes::open_test_card_disputes;
 use crate::api::operation::{Operation, TargetIntent};
 use crate::currency::format_amount;

@@ -4,7 +4,7 @@ use super::authorize::authorize;
 use super::params::{
     ConfirmParams, IntentDetails, check_amount_max, find_card, read_capture_method, read_three_d_secure,
 };
-use super::status::{embed_intent_in_error, find_intent, is_confirmable, unexpected_state_error};
+use super::status_checks::{embed_intent_in_error, find_intent, is_confirmable, unexpected_state_error};
 use crate::api::confirmation_tokens::find_usable_token;
 use crate::api::operation::{Operation, TargetIntent};
 use crate::card::TestCard;
@@ -14,22 +14,25 @@ use crate::form::FormFields;
 use crate::object::{AcceptedMethods, ApiError, Intent, IntentStatus};
 use crate::store::Transaction;
 
-pub(in crate::api) fn confirm(id: String, mut fields: FormFields) -> Result<Operation, ApiError> {
+pub(in crate::api) fn parse_confirm_request(
+    intent_id: String,
+    mut fields: FormFields,
+) -> Result<Operation, ApiError> {
     let (mut confirmation, _) = ConfirmParams::read(&mut fields)?;
     confirmation.payment_method = fields.take_text("payment_method")?;
     let capture_method = read_capture_method(&mut fields)?;
     let three_d_secure = read_three_d_secure(&mut fields)?;
     let details = IntentDetails::read_for_confirm(&mut fields)?;
-    let expand = ExpandPaths::read(&mut fields, ObjectKind::Intent)?;
+    let expand_paths = ExpandPaths::read(&mut fields, ObjectKind::Intent)?;
     fields.reject_unknown()?;
-    Ok(Operation::new(TargetIntent::Intent(id.clone()), move |txn| {
-        let mut intent = find_intent(txn, &id)?;
+    Ok(Operation::new(TargetIntent::Intent(intent_id.clone()), move |txn| {
+        let mut intent = find_intent(txn, &intent_id)?;
         let card = check_confirmable(txn, &intent, &mut confirmation)?;
         details.apply(&mut intent)?;
         intent.capture_method = capture_method.unwrap_or(intent.capture_method);
         intent.request_three_d_secure = three_d_secure.unwrap_or(intent.request_three_d_secure);
         let intent = authorize(txn, intent, card, confirmation)?;
-        Ok(txn.renderer().intent(&intent, &expand))
+        Ok(txn.renderer().intent(&intent, &expand_paths))
     }))
 }
 
@@ -44,17 +47,18 @@ pub(super) fn check_confirmable(
         return Err(unexpected_state_error(txn, intent, not_confirmable_message(intent)));
     }
     let embed_intent = |error| embed_intent_in_error(txn, intent, error);
-    if let Some(id) = &confirmation.confirmation_token {
-        let token = find_usable_token(txn, id, intent).map_err(embed_intent)?;
+    if let Some(token_id) = &confirmation.confirmation_token {
+        let token = find_usable_token(txn, token_id, intent).map_err(embed_intent)?;
         confirmation.fill_from_token(token);
     }
-    let Some(method) = confirmation.payment_method.as_deref().or(intent.payment_method.as_deref()) else {
+    let Some(payment_method) = confirmation.payment_method.as_deref().or(intent.payment_method.as_deref())
+    else {
         let message = "You cannot confirm this PaymentIntent because it's missing a payment method. You can \
             either update the PaymentIntent with a payment method and then confirm it again, or confirm it \
             again directly with a payment method or ConfirmationToken.";
         return Err(unexpected_state_error(txn, intent, message));
     };
-    let card = find_card(txn, method, intent.customer.as_deref()).map_err(embed_intent)?;
+    let card = find_card(txn, payment_method, intent.customer.as_deref()).map_err(embed_intent)?;
     if card.brand == "amex" {
         check_amount_max(intent.amount, &intent.currency, AMEX_AMOUNT_MAX).map_err(embed_intent)?;
     }

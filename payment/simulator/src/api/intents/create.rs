@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::accepted_methods::read_accepted_methods;
+use super::accepted_payment_methods::read_accepted_methods;
 use super::authorize::authorize;
 use super::confirm::check_confirmable;
 use super::params::{
@@ -24,7 +24,7 @@ struct CreateParams {
     accepted_methods: AcceptedMethods,
     payment_method: Option<String>,
     customer: Option<String>,
-    three_d_secure: Option<String>,
+    request_three_d_secure: Option<String>,
     details: IntentDetails,
     confirmation: Option<ConfirmParams>,
     expand: ExpandPaths,
@@ -54,7 +54,7 @@ pub(in crate::api) fn create(_: String, mut fields: FormFields) -> Result<Operat
         accepted_methods: read_accepted_methods(&mut fields)?.unwrap_or(AcceptedMethods::Automatic),
         payment_method,
         customer: fields.take_text("customer")?,
-        three_d_secure: read_three_d_secure(&mut fields)?,
+        request_three_d_secure: read_three_d_secure(&mut fields)?,
         details: IntentDetails::read(&mut fields)?,
         confirmation: should_confirm.then_some(confirmation),
         expand: ExpandPaths::read(&mut fields, ObjectKind::Intent)?,
@@ -94,7 +94,7 @@ impl CreateParams {
             statement_descriptor_suffix: None,
             transfer_group: None,
             metadata: Metadata::new(),
-            request_three_d_secure: self.three_d_secure.unwrap_or_else(|| "automatic".into()),
+            request_three_d_secure: self.request_three_d_secure.unwrap_or_else(|| "automatic".into()),
             amount_received: 0,
             latest_charge: None,
             action: None,

@@ -1,7 +1,7 @@
 //! The simulator's payment intent endpoints: one module per API call, plus shared code for card authorization
 //! and parameter parsing.
 
-mod accepted_methods;
+mod accepted_payment_methods;
 mod authorize;
 mod cancel;
 mod capture;
@@ -9,13 +9,13 @@ mod confirm;
 mod create;
 mod params;
 mod read;
-mod status;
+mod status_checks;
 mod update;
 
 pub(crate) use authorize::complete_authentication;
 pub(super) use cancel::cancel;
 pub(super) use capture::capture;
-pub(super) use confirm::confirm;
+pub(super) use confirm::parse_confirm_request;
 pub(super) use create::create;
-pub(super) use read::{list, retrieve, retrieve_publishable};
+pub(super) use read::{list, retrieve, retrieve_with_publishable_key};
 pub(super) use update::update;

@@ -107,14 +107,14 @@ impl ConfirmParams {
         let off_session = fields.take_one_of("off_session", &["true", "false", "one_off", "recurring"])?;
         let error_on_requires_action = fields.take_boolean("error_on_requires_action")?;
         let use_stripe_sdk = fields.take_boolean("use_stripe_sdk")?;
-        let present = [
+        let presence_by_param = [
             (confirmation_token.is_some(), "confirmation_token"),
             (return_url.is_some(), "return_url"),
             (off_session.is_some(), "off_session"),
             (error_on_requires_action.is_some(), "error_on_requires_action"),
             (use_stripe_sdk.is_some(), "use_stripe_sdk"),
         ];
-        let confirmation = ConfirmParams {
+        let confirm_params = ConfirmParams {
             payment_method: None,
             confirmation_token,
             return_url,
@@ -122,7 +122,10 @@ impl ConfirmParams {
             off_session: off_session.is_some_and(|value| value != "false"),
             error_on_requires_action: error_on_requires_action.unwrap_or(false),
         };
-        Ok((confirmation, present.into_iter().find(|(present, _)| *present).map(|(_, name)| name)))
+        Ok((
+            confirm_params,
+            presence_by_param.into_iter().find(|(present, _)| *present).map(|(_, name)| name),
+        ))
     }
 
     /// Fills in the parameters that the request omitted with the values from `token`.
@@ -136,13 +139,13 @@ impl ConfirmParams {
 
 /// Reads a supported currency and converts it to lowercase.
 pub(super) fn read_currency(fields: &mut FormFields) -> Result<Option<String>, ApiError> {
-    let Some(given) = fields.take_text("currency")? else { return Ok(None) };
-    let currency = given.to_ascii_lowercase();
+    let Some(raw_currency) = fields.take_text("currency")? else { return Ok(None) };
+    let currency = raw_currency.to_ascii_lowercase();
     if currency::is_supported(&currency) {
         return Ok(Some(currency));
     }
     Err(ApiError::invalid_request(format!(
-        "Invalid currency: {given}. It takes a three-letter ISO code in lower case."
+        "Invalid currency: {raw_currency}. It takes a three-letter ISO code in lower case."
     ))
     .with_param("currency"))
 }
@@ -189,36 +192,39 @@ pub(super) fn read_capture_method(fields: &mut FormFields) -> Result<Option<Capt
 /// Reads `payment_method_options[card][request_three_d_secure]`.
 pub(super) fn read_three_d_secure(fields: &mut FormFields) -> Result<Option<String>, ApiError> {
     let Some(mut options) = fields.take_object("payment_method_options")? else { return Ok(None) };
-    let mut requested = None;
+    let mut three_d_secure_mode = None;
     if let Some(mut card) = options.take_object("card")? {
-        requested = card.take_one_of("request_three_d_secure", &["any", "automatic", "challenge"])?;
+        three_d_secure_mode =
+            card.take_one_of("request_three_d_secure", &["any", "automatic", "challenge"])?;
         card.reject_unknown()?;
     }
     options.reject_unknown()?;
-    Ok(requested)
+    Ok(three_d_secure_mode)
 }
 
-/// Returns the test card that the payment method `method` stands for. Fails if the method does not exist, or
+/// Returns the test card that the payment method `payment_method_id` stands for. Fails if the method does not exist, or
 /// if it belongs to a customer other than `customer`.
 pub(super) fn find_card(
     txn: &Transaction<'_>,
-    method: &str,
+    payment_method_id: &str,
     customer: Option<&str>,
 ) -> Result<&'static TestCard, ApiError> {
-    let card = txn.store.find_test_card(method);
-    let card =
-        card.ok_or_else(|| ApiError::resource_missing(400, "PaymentMethod", method, "payment_method"))?;
-    let owner = txn.store.payment_methods.get(method).and_then(|stored| stored.customer.as_deref());
-    match (owner, customer) {
+    let card = txn.store.find_test_card(payment_method_id);
+    let card = card.ok_or_else(|| {
+        ApiError::resource_missing(400, "PaymentMethod", payment_method_id, "payment_method")
+    })?;
+    let owning_customer =
+        txn.store.payment_methods.get(payment_method_id).and_then(|stored| stored.customer.as_deref());
+    match (owning_customer, customer) {
         // The error blames a `source` parameter that the request does not have, because Stripe's error does.
         (Some(owner), None) => Err(ApiError::invalid_request(format!(
-            "The `payment_method` parameter supplied {method} belongs to the Customer {owner}. Please include the \
+            "The `payment_method` parameter supplied {payment_method_id} belongs to the Customer {owner}. Please include the \
              Customer in the `customer` parameter on the PaymentIntent."
         ))
         .with_code("parameter_missing")
         .with_param("source")),
         (Some(owner), Some(customer)) if owner != customer => Err(ApiError::invalid_request(format!(
-            "The PaymentMethod {method} does not belong to the Customer you supplied {customer}. Please use this \
+            "The PaymentMethod {payment_method_id} does not belong to the Customer you supplied {customer}. Please use this \
              PaymentMethod with the Customer that it belongs to instead."
         ))
         .with_param("payment_method")),

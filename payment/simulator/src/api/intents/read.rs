@@ -2,9 +2,9 @@
 
 use subtle::ConstantTimeEq;
 
-use super::status::find_intent;
+use super::status_checks::find_intent;
 use crate::api::operation::{Operation, TargetIntent};
-use crate::api::page::PageParams;
+use crate::api::pagination::PageParams;
 use crate::expand::{ExpandPaths, ObjectKind};
 use crate::form::FormFields;
 use crate::object::{ApiError, Intent};
@@ -52,7 +52,7 @@ pub(in crate::api) fn retrieve(id: String, mut fields: FormFields) -> Result<Ope
 }
 
 /// Parses a retrieve request made with a publishable key, which requires the intent's client secret.
-pub(in crate::api) fn retrieve_publishable(
+pub(in crate::api) fn retrieve_with_publishable_key(
     id: String,
     mut fields: FormFields,
 ) -> Result<Operation, ApiError> {
@@ -81,7 +81,7 @@ fn check_client_secret(intent: &Intent, provided_secret: &str) -> Result<(), Api
 }
 
 pub(in crate::api) fn list(_: String, mut fields: FormFields) -> Result<Operation, ApiError> {
-    let page = PageParams::read_with_created(&mut fields)?;
+    let page = PageParams::from_form_with_created_filter(&mut fields)?;
     let expand = ExpandPaths::read_list(&mut fields, ObjectKind::Intent)?;
     fields.reject_unknown()?;
     Ok(Operation::new(TargetIntent::None, move |txn| {

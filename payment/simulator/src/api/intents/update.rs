@@ -2,11 +2,11 @@
 
 use serde_json::Value;
 
-use super::accepted_methods::read_accepted_methods;
+use super::accepted_payment_methods::read_accepted_methods;
 use super::params::{
     IntentDetails, check_amount, find_card, read_capture_method, read_currency, read_three_d_secure,
 };
-use super::status::{find_intent, is_confirmable, unexpected_state_error};
+use super::status_checks::{find_intent, is_confirmable, unexpected_state_error};
 use crate::api::operation::{Operation, TargetIntent};
 use crate::expand::{ExpandPaths, ObjectKind};
 use crate::form::FormFields;

@@ -25,20 +25,20 @@ const LEAVE_PERCENT: u64 = 5;
 const FINAL_LEAVE_PERCENT: u64 = 60;
 
 /// Runs a buyer until the simulation stops its clients.
-pub(in crate::clients) async fn run(client: SimClient, sale: Rc<WaitingListSale>, number: u64) {
-    let buyer = Buyer { id: buyer_id(&sale, number), client };
-    let (client, mut round) = (&buyer.client, 0);
+pub(in crate::clients) async fn run(client: SimClient, sale: Rc<WaitingListSale>, buyer_number: u64) {
+    let buyer = Buyer { id: buyer_id(&sale, buyer_number), client };
+    let (client, mut attempt_number) = (&buyer.client, 0);
     while client.may_start_work() {
         client.sleep_random_ms(50, 1_200).await;
-        if !sale.is_ready.get() {
+        if !sale.is_configured.get() {
             continue;
         }
-        round += 1;
+        attempt_number += 1;
         let product = client.rng.choose(&sale.products);
-        let attempt = PurchaseAttempt { buyer: &buyer, client, sale: &sale, product, round };
+        let attempt = PurchaseAttempt { buyer: &buyer, client, sale: &sale, product, attempt_number };
         let reserve_percent = if sale.kind == SaleKind::Waitlist { 35 } else { 15 };
         match sale.kind {
-            _ if client.rng.percent_chance(reserve_percent) => buyer.buy(product, round).await,
+            _ if client.rng.percent_chance(reserve_percent) => buyer.buy(product, attempt_number).await,
             SaleKind::Queue => attempt.use_queue().await,
             SaleKind::Waitlist => attempt.use_waitlist().await,
             SaleKind::Draw => attempt.use_draw().await,
@@ -52,7 +52,7 @@ struct PurchaseAttempt<'a> {
     client: &'a SimClient,
     sale: &'a WaitingListSale,
     product: &'a SimProduct,
-    round: u64,
+    attempt_number: u64,
 }
 
 impl PurchaseAttempt<'_> {
@@ -65,7 +65,7 @@ impl PurchaseAttempt<'_> {
                 self.client.sleep_random_ms(1_000, 3_000).await;
             }
             EntryStatus::Admitted if self.client.rng.percent_chance(80) => {
-                self.buyer.buy(self.product, self.round).await;
+                self.buyer.buy(self.product, self.attempt_number).await;
             }
             // The buyer's turn is over. Joining the queue again requires leaving it first.
             EntryStatus::Done if self.client.rng.percent_chance(80) => self.leave(&list).await,
@@ -76,10 +76,10 @@ impl PurchaseAttempt<'_> {
     async fn use_waitlist(&self) {
         let (product, quantity) = (&self.product.id, self.random_quantity());
         let joined = self.join(|| JoinRequest::Waitlist { product: product.clone(), quantity }).await;
-        self.follow_waitlist(WaitingListName::Waitlist(product.clone()), joined).await;
+        self.wait_for_waitlist_offer(WaitingListName::Waitlist(product.clone()), joined).await;
     }
 
-    async fn follow_waitlist(&self, list: WaitingListName, entry: Option<EntryView>) {
+    async fn wait_for_waitlist_offer(&self, list: WaitingListName, entry: Option<EntryView>) {
         match self.poll_while_waiting(&list, entry).await {
             Some(_) if self.client.rng.percent_chance(15) => self.leave(&list).await,
             Some(entry) => self.use_hold(&entry).await,
@@ -105,7 +105,7 @@ impl PurchaseAttempt<'_> {
         if let (EntryStatus::Lost, Some((product, _))) = (entry.status, &entry.product_and_quantity) {
             let waitlist = WaitingListName::Waitlist(product.clone());
             let entry = self.read_entry(&waitlist).await.flatten();
-            self.follow_waitlist(waitlist, entry).await;
+            self.wait_for_waitlist_offer(waitlist, entry).await;
         }
         self.use_hold(&entry).await;
         if self.client.rng.percent_chance(30) {
@@ -149,8 +149,9 @@ impl PurchaseAttempt<'_> {
         let Some(id) = entry.reservation.filter(|_| !self.client.rng.percent_chance(NO_SHOW_PERCENT)) else {
             return;
         };
-        let read = self.sale.query(self.client, Query::Reservation(id, Some(self.buyer.id.clone()))).await;
-        let Some(mut hold) = read.and_then(into_reservation) else { return };
+        let query_result =
+            self.sale.query(self.client, Query::Reservation(id, Some(self.buyer.id.clone()))).await;
+        let Some(mut hold) = query_result.and_then(into_reservation) else { return };
         if hold.status != ReservationStatus::Held {
             return;
         }

@@ -14,7 +14,7 @@ use node::shard::request::ShardOp;
 use super::catalog::{SimProduct, random_product};
 use super::client::SimClient;
 use crate::machine::ClientResult;
-use crate::randomness_beacon::SimBeacon;
+use crate::randomness_beacon::SimRandomnessBeacon;
 use crate::rng::SimRng;
 
 pub(super) const BUYERS_PER_SALE: u64 = 7;
@@ -32,9 +32,9 @@ pub(crate) struct WaitingListSale {
     pub(super) group: GroupId,
     pub(super) products: Vec<SimProduct>,
     shard: ShardId,
-    beacon: Arc<SimBeacon>,
+    randomness_beacon: Arc<SimRandomnessBeacon>,
     /// Whether the simulated operator has created the products and configured how they are sold.
-    is_ready: Cell<bool>,
+    is_configured: Cell<bool>,
 }
 
 impl WaitingListSale {
@@ -42,14 +42,14 @@ impl WaitingListSale {
     pub(crate) fn random_of_each_kind(
         rng: &SimRng,
         shard_count: u16,
-        has_provider: bool,
-        beacon: &Arc<SimBeacon>,
+        has_payment_provider: bool,
+        randomness_beacon: &Arc<SimRandomnessBeacon>,
     ) -> [WaitingListSale; 3] {
         let kinds = [(SaleKind::Queue, "queued"), (SaleKind::Waitlist, "awaited"), (SaleKind::Draw, "drawn")];
         kinds.map(|(kind, group)| {
             let product = |number| {
                 let mut product =
-                    random_product(&format!("{group}.{number}"), rng, shard_count, has_provider);
+                    random_product(&format!("{group}.{number}"), rng, shard_count, has_payment_provider);
                 let terms = &mut product.put_command.terms;
                 (terms.stock, terms.hold_duration) =
                     (rng.in_range(2..=6), DurationMillis(rng.in_range(1_500..=4_000)));
@@ -61,8 +61,8 @@ impl WaitingListSale {
                 group: group.parse().expect("valid group"),
                 shard: products[0].shard,
                 products,
-                beacon: Arc::clone(beacon),
-                is_ready: Cell::new(false),
+                randomness_beacon: Arc::clone(randomness_beacon),
+                is_configured: Cell::new(false),
             }
         })
     }

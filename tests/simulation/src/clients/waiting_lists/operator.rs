@@ -12,26 +12,26 @@ use engine::{Command, DurationMillis, ProductDetails, Query, ShardResponse, Unix
 
 use super::{BUYERS_PER_SALE, SaleKind, WaitingListSale, buyer_id, into_response};
 use crate::clients::client::SimClient;
-use crate::clients::operator::adjust_stock;
+use crate::clients::shop_operator::adjust_stock;
 
 /// Runs the operator until the simulation stops its clients and no draw is waiting for the operator to submit
 /// a signature.
 pub(in crate::clients) async fn run(client: SimClient, sale: Rc<WaitingListSale>) {
     let operator = WaitingListOperator { client, sale };
-    let (client, sale, mut round) = (&operator.client, &operator.sale, 0);
+    let (client, sale, mut action_number) = (&operator.client, &operator.sale, 0);
     // Retry the setup, because during a rolling upgrade its commands are refused until every node supports
     // them.
-    while client.may_start_work() && !sale.is_ready.get() {
+    while client.may_start_work() && !sale.is_configured.get() {
         client.sleep_random_ms(200, 600).await;
-        sale.is_ready.set(operator.create_products().await && operator.start_sale(false).await);
+        sale.is_configured.set(operator.create_products().await && operator.start_sale(false).await);
     }
     while client.may_start_work() {
         client.sleep_random_ms(200, 1_200).await;
-        round += 1;
-        operator.run_random_action(round).await;
+        action_number += 1;
+        operator.run_random_action(action_number).await;
     }
     while sale.kind == SaleKind::Draw
-        && sale.beacon.relay_delay_ms.is_none()
+        && sale.randomness_beacon.relay_delay_ms.is_none()
         && !operator.submit_beacon_signature().await
     {
         client.sleep_random_ms(100, 500).await;
@@ -82,23 +82,26 @@ impl WaitingListOperator {
                 SaleMode::Draw(DrawSettings {
                     opens_at: rng.percent_chance(50).then(|| self.random_future_time(0, 1_000)),
                     closes_at,
-                    beacon: self.sale.beacon.round_at_or_after(closes_at.after(DurationMillis(200))),
+                    beacon_round: self
+                        .sale
+                        .randomness_beacon
+                        .round_at_or_after(closes_at.after(DurationMillis(200))),
                     offer_duration: rng.percent_chance(50).then(|| self.random_duration()),
                     message: None,
                 })
             }
         };
-        self.set_mode(mode, force).await
+        self.set_sale_mode(mode, force).await
     }
 
-    async fn run_random_action(&self, round: u64) {
+    async fn run_random_action(&self, action_number: u64) {
         let (client, rng) = (&self.client, &self.client.rng);
         let product = rng.choose(&self.sale.products);
         if rng.percent_chance(40) {
-            adjust_stock(client, product, round).await;
+            adjust_stock(client, product, action_number).await;
         }
-        let read = self.sale.query(client, Query::WaitingLists(self.sale.group.clone())).await;
-        let Some(ShardResponse::WaitingLists(view)) = read.and_then(into_response) else { return };
+        let query_result = self.sale.query(client, Query::WaitingLists(self.sale.group.clone())).await;
+        let Some(ShardResponse::WaitingLists(view)) = query_result.and_then(into_response) else { return };
         let draw = view.draw.as_ref().filter(|_| view.mode == SaleModeKind::Draw);
         match (view.mode, rng.below(100)) {
             (_, 0..4) => _ = self.submit(WaitingListCommand::ClearWaitlist(product.id.clone())).await,
@@ -107,7 +110,7 @@ impl WaitingListOperator {
                 client.sleep_random_ms(0, 1_000).await;
                 client.submit(product.shard, Command::ResumeProduct(product.id.clone()), None).await;
             }
-            (_, 10..16) => _ = self.set_mode(SaleMode::Open, rng.percent_chance(30)).await,
+            (_, 10..16) => _ = self.set_sale_mode(SaleMode::Open, rng.percent_chance(30)).await,
             (SaleModeKind::Open, _) => _ = self.start_sale(rng.percent_chance(70)).await,
             (SaleModeKind::Queue, 16..60) => self.change_queue_randomly().await,
             // Try to replace the draw after the beacon's signature is due. The shard must refuse, because the
@@ -117,7 +120,7 @@ impl WaitingListOperator {
             }
             // Submit the signature unless the shard's leader can fetch it from a beacon relay without delay.
             // If the relay is slow, the operator and the leader may both submit it.
-            (SaleModeKind::Draw, _) if self.sale.beacon.relay_delay_ms != Some(0) => {
+            (SaleModeKind::Draw, _) if self.sale.randomness_beacon.relay_delay_ms != Some(0) => {
                 _ = self.submit_beacon_signature().await
             }
             _ => {}
@@ -157,12 +160,12 @@ impl WaitingListOperator {
             return true;
         };
         self.is_beacon_round_due(&draw) && {
-            let signature = self.sale.beacon.signer.sign(draw.settings.beacon.round);
+            let signature = self.sale.randomness_beacon.signer.sign(draw.settings.beacon_round.round);
             self.submit(WaitingListCommand::RevealDraw { draw: draw.id, signature }).await
         }
     }
 
-    async fn set_mode(&self, mode: SaleMode, force: bool) -> bool {
+    async fn set_sale_mode(&self, mode: SaleMode, force: bool) -> bool {
         self.submit(WaitingListCommand::SetMode { group: self.sale.group.clone(), mode, force }).await
     }
 
@@ -172,7 +175,7 @@ impl WaitingListOperator {
     }
 
     fn is_beacon_round_due(&self, draw: &DrawView) -> bool {
-        draw.settings.beacon.due_at.0 <= self.client.unix_millis()
+        draw.settings.beacon_round.due_at.0 <= self.client.unix_millis()
     }
 
     fn random_future_time(&self, min_ms: u64, max_ms: u64) -> UnixMillis {

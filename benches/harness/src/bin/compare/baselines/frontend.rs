@@ -54,7 +54,7 @@ fn required_header(headers: &HeaderMap, name: &str) -> Result<String, StatusCode
 impl ReserveRequest {
     /// Builds the response from `db_result`, which is a hold id or a refusal reason. A success response is
     /// padded to `response_bytes`, including its headers.
-    pub(super) fn response(&self, db_result: &str, response_bytes: usize) -> Response {
+    pub(super) fn build_response(&self, db_result: &str, response_bytes: usize) -> Response {
         if Uuid::try_parse(db_result).is_err() {
             return (StatusCode::CONFLICT, db_result.to_owned()).into_response();
         }

@@ -19,10 +19,10 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
-use super::guard::GuardedRouter;
+use super::security::SecuredRouter;
 
 /// Prints the address and process id, then serves forever.
-pub(super) async fn serve(app: GuardedRouter, tls_dir: Option<PathBuf>) {
+pub(super) async fn serve(app: SecuredRouter, tls_dir: Option<PathBuf>) {
     let acceptor = tls_dir.as_deref().map(tls_acceptor);
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let scheme = if acceptor.is_some() { "https" } else { "http" };

@@ -2,16 +2,16 @@
 
 mod bare_axum;
 mod frontend;
-mod guard;
 mod listener;
 mod postgres;
 mod redis;
+mod security;
 
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
-use harness::RunningServer;
+use harness::RunningDeployment;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// An alternative implementation of the reservation endpoint.
@@ -27,7 +27,7 @@ pub(crate) enum Baseline {
 
 /// The TLS, authentication and rate limiting that a baseline applies before it handles a request.
 #[derive(Args)]
-pub(crate) struct GuardOptions {
+pub(crate) struct SecurityOptions {
     /// Serve HTTPS with the certificate of node 1 in this directory.
     #[arg(long)]
     pub(crate) tls_dir: Option<PathBuf>,
@@ -48,7 +48,7 @@ pub(crate) struct ServeOptions {
     #[arg(long)]
     database_dir: Option<PathBuf>,
     #[command(flatten)]
-    guard: GuardOptions,
+    guard: SecurityOptions,
 }
 
 impl Baseline {
@@ -61,24 +61,28 @@ impl Baseline {
     }
 
     /// Starts the server. Returns `None` if its database is not available on this machine.
-    pub(crate) fn start(self, response_bytes: usize, guard: &GuardOptions) -> Option<RunningServer> {
+    pub(crate) fn start(
+        self,
+        response_bytes: usize,
+        security_options: &SecurityOptions,
+    ) -> Option<RunningDeployment> {
         let database = match self {
             Baseline::Bare => None,
-            Baseline::Redis => Some(redis::start()?),
+            Baseline::Redis => Some(redis::start_server()?),
             Baseline::Postgres => Some(postgres::start_database()?),
         };
         let database_dir = database.as_ref().map(|database| database.dir.path().to_owned());
-        let (name, bytes) = (self.to_possible_value().unwrap(), response_bytes.to_string());
-        let mut arguments = ["serve", name.get_name(), &bytes].map(OsStr::new).to_vec();
+        let (name, response_bytes_arg) = (self.to_possible_value().unwrap(), response_bytes.to_string());
+        let mut arguments = ["serve", name.get_name(), &response_bytes_arg].map(OsStr::new).to_vec();
         for (flag, path) in [
             ("--database-dir", &database_dir),
-            ("--tls-dir", &guard.tls_dir),
-            ("--key-file", &guard.key_file),
+            ("--tls-dir", &security_options.tls_dir),
+            ("--key-file", &security_options.key_file),
         ] {
             arguments.extend(path.iter().flat_map(|path| [OsStr::new(flag), path.as_os_str()]));
         }
-        arguments.extend(guard.limits.then_some(OsStr::new("--limits")));
-        Some(RunningServer::spawn_self(&arguments, database))
+        arguments.extend(security_options.limits.then_some(OsStr::new("--limits")));
+        Some(RunningDeployment::spawn_self(&arguments, database))
     }
 }
 
@@ -88,18 +92,18 @@ pub(crate) fn serve(options: &ServeOptions) {
     // Disable transparent huge pages for a fair comparison: flashsale does so too (src/serve/memory.rs).
     #[cfg(target_os = "linux")]
     rustix::thread::disable_transparent_huge_pages(true).unwrap();
-    let (database_dir, bytes) =
+    let (database_dir, response_bytes) =
         (options.database_dir.as_deref().unwrap_or(Path::new("")), options.response_bytes);
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let mut terminate = signal(SignalKind::terminate()).unwrap();
         let app = match options.baseline {
-            Baseline::Bare => bare_axum::router(bytes),
-            Baseline::Redis => redis::router(database_dir, bytes).await,
-            Baseline::Postgres => postgres::router(database_dir, bytes).await,
+            Baseline::Bare => bare_axum::router(response_bytes),
+            Baseline::Redis => redis::router(database_dir, response_bytes).await,
+            Baseline::Postgres => postgres::router(database_dir, response_bytes).await,
         };
         // Spawn the accept loop on a worker thread, so that a new connection need not wake another thread.
         let server = tokio::spawn(listener::serve(
-            guard::add_guard(app, &options.guard),
+            security::add_security_checks(app, &options.guard),
             options.guard.tls_dir.clone(),
         ));
         tokio::select! {

@@ -69,9 +69,9 @@ struct Connection {
     reserve_statement: Statement,
 }
 
-pub(super) async fn router(dir: &Path, response_bytes: usize) -> Router {
+pub(super) async fn router(socket_dir: &Path, response_bytes: usize) -> Router {
     let mut config = Config::new();
-    config.host_path(dir).user("bench").dbname("postgres");
+    config.host_path(socket_dir).user("bench").dbname("postgres");
     let connect = async || {
         let (client, driver) = config.connect(NoTls).await?;
         tokio::spawn(driver);
@@ -92,6 +92,6 @@ pub(super) async fn router(dir: &Path, response_bytes: usize) -> Router {
         let quantity = i32::try_from(*quantity).unwrap();
         let row =
             client.query_one(reserve_statement, &[hold_id, buyer, &quantity, idempotency_key]).await.unwrap();
-        request.response(row.get(0), response_bytes)
+        request.build_response(row.get(0), response_bytes)
     })
 }

@@ -49,7 +49,7 @@ struct BatchedReservation<'a> {
 }
 
 /// Starts a private Redis server. Returns `None` if Redis is not installed.
-pub(super) fn start() -> Option<DatabaseProcess> {
+pub(super) fn start_server() -> Option<DatabaseProcess> {
     let dir = tempfile::tempdir().unwrap();
     let mut command = Command::new("redis-server");
     command.args(["--port", "0", "--unixsocket", SOCKET_FILE, "--save", "", "--appendonly", "yes"]);
@@ -73,19 +73,26 @@ pub(super) async fn router(dir: &Path, response_bytes: usize) -> Router {
         let ReserveRequest { buyer, idempotency_key, quantity, hold_id } = &request;
         let call = store.reserve_command("sample", buyer, idempotency_key, *quantity, hold_id);
         let db_result: String = call.query_async(&mut store.connection.clone()).await.unwrap();
-        request.response(&db_result, response_bytes)
+        request.build_response(&db_result, response_bytes)
     };
     let batch_handler = async move |body: Bytes| batch_store.reserve_batch(&body, response_bytes).await;
     frontend::reservation_router(reserve_handler).route("/v1/reservations/batch", post(batch_handler))
 }
 
 impl RedisStore {
-    fn reserve_command(&self, product: &str, buyer: &str, key: &str, quantity: u32, id: &str) -> Cmd {
+    fn reserve_command(
+        &self,
+        product: &str,
+        buyer: &str,
+        idempotency_key: &str,
+        quantity: u32,
+        hold_id: &str,
+    ) -> Cmd {
         let mut call = Cmd::with_capacity(CALL_ARGUMENT_COUNT, CALL_BYTES);
         call.arg("EVALSHA").arg(&self.script_hash).arg(5);
-        call.arg(format!("answer:{buyer}:{key}")).arg(format!("bought:{product}:{buyer}"));
-        call.arg(format!("free:{product}")).arg(format!("hold:{id}")).arg("ends");
-        call.arg(id).arg(buyer).arg(quantity);
+        call.arg(format!("answer:{buyer}:{idempotency_key}")).arg(format!("bought:{product}:{buyer}"));
+        call.arg(format!("free:{product}")).arg(format!("hold:{hold_id}")).arg("ends");
+        call.arg(hold_id).arg(buyer).arg(quantity);
         call
     }
 
@@ -96,8 +103,14 @@ impl RedisStore {
         };
         let mut pipeline = redis::pipe();
         for BatchedReservation { product_id, buyer_id, idempotency_key, quantity } in &attempts {
-            let id = Uuid::now_v7().to_string();
-            pipeline.add_command(self.reserve_command(product_id, buyer_id, idempotency_key, *quantity, &id));
+            let hold_id = Uuid::now_v7().to_string();
+            pipeline.add_command(self.reserve_command(
+                product_id,
+                buyer_id,
+                idempotency_key,
+                *quantity,
+                &hold_id,
+            ));
         }
         let db_results: Vec<String> = pipeline.query_async(&mut self.connection.clone()).await.unwrap();
         let mut body = String::with_capacity(response_bytes);

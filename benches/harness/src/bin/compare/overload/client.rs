@@ -13,15 +13,20 @@ static NEXT_SOURCE_IP: AtomicU32 = AtomicU32::new(Ipv4Addr::new(127, 1, 0, 0).to
 
 pub(super) struct ReconnectingClient {
     source_ip: Ipv4Addr,
-    server: SocketAddr,
+    server_address: SocketAddr,
     stream: Option<TcpStream>,
-    response: Vec<u8>,
+    response_buffer: Vec<u8>,
 }
 
 impl ReconnectingClient {
-    pub(super) fn new(server: SocketAddr) -> ReconnectingClient {
+    pub(super) fn new(server_address: SocketAddr) -> ReconnectingClient {
         let source_ip = Ipv4Addr::from_bits(NEXT_SOURCE_IP.fetch_add(1, Ordering::Relaxed));
-        ReconnectingClient { source_ip, server, stream: None, response: Vec::with_capacity(1_024) }
+        ReconnectingClient {
+            source_ip,
+            server_address,
+            stream: None,
+            response_buffer: Vec::with_capacity(1_024),
+        }
     }
 
     pub(super) fn is_connected(&self) -> bool {
@@ -29,8 +34,8 @@ impl ReconnectingClient {
     }
 
     /// Returns the body of the last response, which is one line of JSON.
-    pub(super) fn body(&self) -> &str {
-        str::from_utf8(&self.response).unwrap().lines().last().unwrap_or_default()
+    pub(super) fn last_response_body(&self) -> &str {
+        str::from_utf8(&self.response_buffer).unwrap().lines().last().unwrap_or_default()
     }
 
     /// Sends `request` and returns the status of the response.
@@ -40,13 +45,13 @@ impl ReconnectingClient {
             None => {
                 let socket = TcpSocket::new_v4()?;
                 socket.bind((self.source_ip, 0).into())?;
-                socket.connect(self.server).await?
+                socket.connect(self.server_address).await?
             }
         };
         stream.write_all(request).await?;
-        self.response.clear();
-        while stream.read_buf(&mut self.response).await? > 0 {
-            if let Some((status, closes_connection)) = parse_response(&self.response) {
+        self.response_buffer.clear();
+        while stream.read_buf(&mut self.response_buffer).await? > 0 {
+            if let Some((status, closes_connection)) = parse_response(&self.response_buffer) {
                 self.stream = (!closes_connection).then_some(stream);
                 return Ok(status);
             }

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::load::{ClusterFixture, OutcomeRates};
 use super::{RATES_HEADER, format_rate_cells, format_refusal_medians};
-use crate::report::{RatioRow, Report, format_thousands};
+use crate::report::{RatioRow, ScenarioReport, format_thousands};
 
 /// The connection counts to measure. The first is the baseline. The last is reduced if it exceeds the
 /// operating system's limit on open files.
@@ -25,7 +25,7 @@ pub(crate) struct Options {
     pub(crate) run: RunOptions,
 }
 
-pub(crate) fn run(options: &Options, binary: &Path) -> Report {
+pub(crate) fn run(options: &Options, binary: &Path) -> ScenarioReport {
     let fixture = ClusterFixture::start(binary, options.run.quick.then_some(QUICK_CONNECTION_LIMIT), None);
     let mut connection_counts =
         CONNECTION_COUNTS.map(|count| if options.run.quick { count / QUICK_DIVISOR } else { count });
@@ -39,34 +39,34 @@ pub(crate) fn run(options: &Options, binary: &Path) -> Report {
             rates_per_count[index].push(rates);
         }
     }
-    let [base, below_limit, above_limit, limit] =
+    let [baseline_count, below_limit, above_limit, limit] =
         [connection_counts[0], connection_counts[1], connection_counts[2], fixture.connections_max]
             .map(|count| format_thousands(count as f64));
     let mut text = format!("Connection limit: {limit}\n\n{RATES_HEADER}\n{}|\n", "|---".repeat(6));
     for (count, rates) in connection_counts.iter().zip(&rates_per_count) {
         text += &format!("{}\n", format_rate_cells(*count, rates, &rates_per_count[0]));
     }
-    let row = |measurement, rates: &[OutcomeRates], target| RatioRow {
+    let ratio_row = |measurement, rates: &[OutcomeRates], target| RatioRow {
         measurement,
         figures: format_refusal_medians(rates, &rates_per_count[0]),
         ratio: ratio_min_median_max(rates, &rates_per_count[0], |rates| rates.refusals),
         target,
     };
-    let rows = vec![
-        row(
-            format!("Refusals/s at {below_limit} connections ÷ at {base}, default limits"),
+    let ratio_rows = vec![
+        ratio_row(
+            format!("Refusals/s at {below_limit} connections ÷ at {baseline_count}, default limits"),
             &rates_per_count[1],
             "at least 0.9",
         ),
-        row(
-            format!("Refusals/s with {above_limit} clients for {limit} connections ÷ with {base}"),
+        ratio_row(
+            format!("Refusals/s with {above_limit} clients for {limit} connections ÷ with {baseline_count}"),
             &rates_per_count[2],
             "",
         ),
     ];
-    Report {
+    ScenarioReport {
         text,
         json: json!({ "limit": fixture.connections_max, "clients": connection_counts, "rounds": rates_per_count }),
-        rows,
+        ratio_rows,
     }
 }

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use futures_util::{StreamExt, stream};
-use harness::{RunningServer, STATUS_REFUSED, http_client, zero_padded_digits};
+use harness::{RESERVATION_REFUSED_STATUS, RunningDeployment, http_client, zero_padded_digits};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde::Serialize;
 use serde_json::json;
@@ -27,7 +27,7 @@ const OWN_RESERVED_FDS: usize = 150;
 /// Number of clients that connect at a time before a run. It is small enough to fit in any listen backlog.
 const CONCURRENT_CONNECTS_MAX: usize = 100;
 /// Time from the crowd's start until it is measured.
-const WARM_UP: Duration = Duration::from_secs(1);
+const WARM_UP_DURATION: Duration = Duration::from_secs(1);
 
 /// Makes buyers and idempotency keys unique.
 static NEXT_BUYER_NUMBER: AtomicU64 = AtomicU64::new(0);
@@ -35,7 +35,7 @@ static NEXT_BUYER_NUMBER: AtomicU64 = AtomicU64::new(0);
 /// A cluster with its rate and connection limits enabled, and two products: `gone` (sold out) and `plenty`
 /// (in stock).
 pub(super) struct ClusterFixture {
-    server: RunningServer,
+    cluster: RunningDeployment,
     pub(super) address: SocketAddr,
     pub(super) service_token: String,
     /// The connection limit in effect, which the open file limit can lower.
@@ -60,39 +60,41 @@ impl ClusterFixture {
     /// Starts the cluster with these `limits.connections` and `limits.in_flight`. `None` keeps the default.
     pub(super) fn start(
         binary: &Path,
-        connections: Option<usize>,
-        in_flight: Option<usize>,
+        connection_limit: Option<usize>,
+        in_flight_limit: Option<usize>,
     ) -> ClusterFixture {
         let hard_limit = getrlimit(Resource::Nofile).maximum;
         setrlimit(Resource::Nofile, Rlimit { current: hard_limit, maximum: hard_limit }).unwrap();
         let fd_limit = hard_limit.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap());
-        let limits =
-            [("FLASHSALE__LIMITS__CONNECTIONS", connections), ("FLASHSALE__LIMITS__IN_FLIGHT", in_flight)];
+        let limits = [
+            ("FLASHSALE__LIMITS__CONNECTIONS", connection_limit),
+            ("FLASHSALE__LIMITS__IN_FLIGHT", in_flight_limit),
+        ];
         let limits: Vec<_> =
             limits.iter().filter_map(|&(name, value)| Some((name, value?.to_string()))).collect();
         let settings: Vec<_> = limits.iter().map(|(name, value)| (*name, value.as_str())).collect();
         // `--limits` enables the cluster's limits. `start_cluster_with_flags` adds that flag itself if
         // `settings` contains a limit.
-        let server = RunningServer::start_cluster_with_flags(
+        let cluster = RunningDeployment::start_cluster_with_flags(
             binary,
             if settings.is_empty() { &["--limits"] } else { &[] },
             &settings,
         );
-        let address = server.addresses[0];
+        let address = cluster.addresses[0];
         for (id, stock) in [("gone", 0), ("plenty", 1_000_000)] {
             let price = json!({ "amount": 1_999, "currency": "usd" });
             let product = json!({ "name": id, "price": price, "stock": stock, "payment": "provider" });
             let request = http_client().put(format!("http://{address}/v1/products/{id}")).json(&product);
-            request.bearer_auth(server.admin_token()).send().unwrap().error_for_status().unwrap();
+            request.bearer_auth(cluster.admin_token()).send().unwrap().error_for_status().unwrap();
         }
         ClusterFixture {
             address,
-            service_token: server.token("service"),
-            connections_max: connections
+            service_token: cluster.token("service"),
+            connections_max: connection_limit
                 .unwrap_or(DEFAULT_CONNECTION_LIMIT)
                 .min(fd_limit.saturating_sub(NODE_RESERVED_FDS)),
             clients_max: fd_limit - OWN_RESERVED_FDS,
-            server,
+            cluster,
         }
     }
 
@@ -119,8 +121,8 @@ impl ClusterFixture {
             client_count <= self.clients_max,
             "{client_count} clients exceed the open file limit; raise `ulimit -Hn`"
         );
-        self.server.wait_until_idle();
-        let template = ReserveTemplate::new(self);
+        self.cluster.wait_until_idle();
+        let template = ReservationRequestTemplate::new(self);
         let totals = Rc::new(Cell::new(OutcomeRates::default()));
         LocalSet::new().block_on(&current_thread_runtime(), async {
             let connect = async |index| {
@@ -138,7 +140,7 @@ impl ClusterFixture {
             for (client, template) in clients {
                 spawn_local(send_in_loop(client, template, Rc::clone(&totals)));
             }
-            tokio::time::sleep(WARM_UP.min(duration)).await;
+            tokio::time::sleep(WARM_UP_DURATION.min(duration)).await;
             totals.take();
             let (started_at, concurrent_task) = (Instant::now(), spawn_blocking(concurrent_work));
             tokio::time::sleep(duration).await;
@@ -161,18 +163,18 @@ pub(super) fn next_buyer_id() -> [u8; 12] {
 
 /// A reservation request whose buyer and idempotency key are overwritten in place.
 #[derive(Clone)]
-struct ReserveTemplate {
+struct ReservationRequestTemplate {
     bytes: Vec<u8>,
     buyer_offsets: Vec<usize>,
 }
 
-impl ReserveTemplate {
-    fn new(fixture: &ClusterFixture) -> ReserveTemplate {
+impl ReservationRequestTemplate {
+    fn new(fixture: &ClusterFixture) -> ReservationRequestTemplate {
         let placeholder = "#".repeat(next_buyer_id().len());
         let text =
             fixture.format_request("/v1/products/gone/reservations", &placeholder, r#"{"quantity":1}"#);
         let buyer_offsets = text.match_indices(&placeholder).map(|(offset, _)| offset).collect();
-        ReserveTemplate { bytes: text.into_bytes(), buyer_offsets }
+        ReservationRequestTemplate { bytes: text.into_bytes(), buyer_offsets }
     }
 
     fn next_request(&mut self) -> &[u8] {
@@ -187,14 +189,14 @@ impl ReserveTemplate {
 /// Sends reservation requests until the task is dropped. Ignores `Retry-After`.
 async fn send_in_loop(
     mut client: ReconnectingClient,
-    mut template: ReserveTemplate,
+    mut template: ReservationRequestTemplate,
     totals: Rc<Cell<OutcomeRates>>,
 ) {
     loop {
         let result = client.send(template.next_request()).await;
         let mut counts = totals.get();
         match result {
-            Ok(STATUS_REFUSED) => counts.refusals += 1.0,
+            Ok(RESERVATION_REFUSED_STATUS) => counts.refusals += 1.0,
             Ok(_) => counts.shed += 1.0,
             Err(_) => counts.lost += 1.0,
         }

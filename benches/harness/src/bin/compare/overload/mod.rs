@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 
 use self::client::ReconnectingClient;
 use self::load::{ClusterFixture, OutcomeRates, current_thread_runtime, next_buyer_id};
-use crate::report::{RatioRow, Report, format_thousands};
+use crate::report::{RatioRow, ScenarioReport, format_thousands};
 
 /// Time between payments. It keeps the payment rate within the rate limit of the simulated payment provider.
 const PAYMENT_INTERVAL: Duration = Duration::from_millis(100);
@@ -55,7 +55,7 @@ struct ClientCountResults {
     payments: Vec<Option<f64>>,
 }
 
-pub(crate) fn run(options: &Options, binary: &Path) -> Report {
+pub(crate) fn run(options: &Options, binary: &Path) -> ScenarioReport {
     let connection_limit = if options.run.quick {
         options.limit.div_ceil(QUICK_CONNECTION_LIMIT_DIVISOR)
     } else {
@@ -63,19 +63,19 @@ pub(crate) fn run(options: &Options, binary: &Path) -> Report {
     };
     let fixture = ClusterFixture::start(binary, Some(connection_limit), options.in_flight);
     let (address, duration) = (fixture.address, options.run.round_duration());
-    let case = |percent| ClientCountResults {
+    let empty_results = |percent| ClientCountResults {
         clients: fixture.connections_max * percent / 100,
         ..ClientCountResults::default()
     };
-    let mut cases: Vec<ClientCountResults> = options.percent.iter().map(case).collect();
+    let mut cases: Vec<ClientCountResults> = options.percent.iter().map(empty_results).collect();
     for _ in 0..options.run.round_count() {
         for case in &mut cases {
             let requests = prepare_payments(&fixture, duration.as_millis() / PAYMENT_INTERVAL.as_millis());
-            let (rates, payments) =
+            let (rates, payment_latencies_ms) =
                 fixture.run_load(case.clients, duration, move || send_payments(address, &requests));
             eprintln!("{} clients: {:.0} refusals/s", case.clients, rates.refusals);
             case.rounds.push(rates);
-            case.payments.extend(payments);
+            case.payments.extend(payment_latencies_ms);
         }
     }
     build_report(fixture.connections_max, &cases)
@@ -107,7 +107,7 @@ fn send_payments(address: SocketAddr, requests: &[String]) -> Vec<Option<f64>> {
         let status = tokio::time::timeout(PAYMENT_TIMEOUT, client.send(request.as_bytes())).await;
         match status {
             Ok(Ok(202)) => return Some(due.elapsed().as_secs_f64() * 1e3),
-            Ok(Ok(_)) => eprintln!("a payment failed: {}", client.body()),
+            Ok(Ok(_)) => eprintln!("a payment failed: {}", client.last_response_body()),
             Ok(Err(error)) => eprintln!("a payment failed: {error}"),
             Err(_) => eprintln!("a payment timed out"),
         }
@@ -116,41 +116,42 @@ fn send_payments(address: SocketAddr, requests: &[String]) -> Vec<Option<f64>> {
     current_thread_runtime().block_on(join_all(payments))
 }
 
-fn build_report(connection_limit: usize, cases: &[ClientCountResults]) -> Report {
-    let (base, limit_text) = (&cases[0], format_thousands(connection_limit as f64));
+fn build_report(connection_limit: usize, cases: &[ClientCountResults]) -> ScenarioReport {
+    let (first_case, limit_text) = (&cases[0], format_thousands(connection_limit as f64));
     let mut text = format!(
         "Connection limit: {limit_text}\n\n{RATES_HEADER} Payments started | Median (ms) | Slowest (ms) |\n{}|\n",
         "|---".repeat(9)
     );
-    let mut rows = Vec::new();
+    let mut ratio_rows = Vec::new();
     for case in cases {
         let latencies: Vec<f64> = case.payments.iter().flatten().copied().collect();
         let [_, median, slowest] = match latencies.as_slice() {
             [] => ["–"; 3].map(String::from),
             latencies => min_median_max(latencies, |millis| *millis).map(format_thousands),
         };
-        let started = format!("{} of {}", latencies.len(), case.payments.len());
-        let cells = format_rate_cells(case.clients, &case.rounds, &base.rounds);
-        text += &format!("{cells} {started} | {median} | {slowest} |\n");
+        let started_payments_text = format!("{} of {}", latencies.len(), case.payments.len());
+        let cells = format_rate_cells(case.clients, &case.rounds, &first_case.rounds);
+        text += &format!("{cells} {started_payments_text} | {median} | {slowest} |\n");
         if case.clients > connection_limit {
-            let [clients, base_clients] = [case, base].map(|case| format_thousands(case.clients as f64));
-            rows.push(RatioRow {
+            let [clients, base_clients] =
+                [case, first_case].map(|case| format_thousands(case.clients as f64));
+            ratio_rows.push(RatioRow {
                 measurement: format!(
                     "Refusals/s with {clients} clients for {limit_text} connections ÷ with {base_clients}"
                 ),
-                figures: format_refusal_medians(&case.rounds, &base.rounds),
-                ratio: ratio_min_median_max(&case.rounds, &base.rounds, |rates| rates.refusals),
+                figures: format_refusal_medians(&case.rounds, &first_case.rounds),
+                ratio: ratio_min_median_max(&case.rounds, &first_case.rounds, |rates| rates.refusals),
                 target: "",
             });
-            rows.push(RatioRow {
+            ratio_rows.push(RatioRow {
                 measurement: format!("Payments started ÷ sent on new connections, beside {clients} clients"),
-                figures: format!("{started}; median {median} ms, slowest {slowest} ms"),
+                figures: format!("{started_payments_text}; median {median} ms, slowest {slowest} ms"),
                 ratio: [latencies.len() as f64 / case.payments.len() as f64; 3],
                 target: "",
             });
         }
     }
-    Report { text, json: json!({ "limit": connection_limit, "cases": cases }), rows }
+    ScenarioReport { text, json: json!({ "limit": connection_limit, "cases": cases }), ratio_rows }
 }
 
 fn format_median(rounds: &[OutcomeRates], rate: impl Fn(&OutcomeRates) -> f64) -> String {
@@ -158,18 +159,24 @@ fn format_median(rounds: &[OutcomeRates], rate: impl Fn(&OutcomeRates) -> f64) -
 }
 
 /// Formats the cells under [`RATES_HEADER`].
-fn format_rate_cells(client_count: usize, rounds: &[OutcomeRates], base: &[OutcomeRates]) -> String {
+fn format_rate_cells(
+    client_count: usize,
+    rounds: &[OutcomeRates],
+    first_case_rounds: &[OutcomeRates],
+) -> String {
     format!(
         "| {} | {} | {:.2} | {} | {} | {} |",
         format_thousands(client_count as f64),
         format_median(rounds, |rates| rates.refusals),
-        ratio_min_median_max(rounds, base, |rates| rates.refusals)[1],
+        ratio_min_median_max(rounds, first_case_rounds, |rates| rates.refusals)[1],
         format_median(rounds, |rates| rates.shed),
         format_median(rounds, |rates| rates.lost),
         format_median(rounds, |rates| rates.reconnects)
     )
 }
 
-fn format_refusal_medians(rounds: &[OutcomeRates], base: &[OutcomeRates]) -> String {
-    [rounds, base].map(|rounds| format!("{}/s", format_median(rounds, |rates| rates.refusals))).join(" ÷ ")
+fn format_refusal_medians(rounds: &[OutcomeRates], first_case_rounds: &[OutcomeRates]) -> String {
+    [rounds, first_case_rounds]
+        .map(|rounds| format!("{}/s", format_median(rounds, |rates| rates.refusals)))
+        .join(" ÷ ")
 }

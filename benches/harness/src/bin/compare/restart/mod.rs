@@ -17,7 +17,7 @@ use rustix::process::Signal;
 use serde_json::json;
 
 use crate::cluster::{Cluster, Topology};
-use crate::report::{RatioRow, Report, format_thousands};
+use crate::report::{RatioRow, ScenarioReport, format_thousands};
 
 /// The ways to stop a cluster before a measured restart, each with its description.
 const STOP_METHODS: [(&str, Signal); 2] = [("a graceful stop", Signal::TERM), ("kill -9", Signal::KILL)];
@@ -49,9 +49,9 @@ struct RestartTiming {
 /// One binary's restart timings, with one list for each of [`STOP_METHODS`].
 type TimingsByStopMethod = [Vec<RestartTiming>; STOP_METHODS.len()];
 
-pub(crate) fn run(options: &Options, binary: &Path) -> Report {
-    let temporary = tempfile::tempdir().unwrap();
-    let root = options.data.as_deref().unwrap_or(temporary.path());
+pub(crate) fn run(options: &Options, binary: &Path) -> ScenarioReport {
+    let temp_dir = tempfile::tempdir().unwrap();
+    let root = options.data.as_deref().unwrap_or(temp_dir.path());
     let binaries = [("measured", Some(binary)), ("against", options.against.as_deref())];
     let prepare = |(name, binary): (&str, Option<&Path>)| {
         let dir = root.join(format!("{name}-{}", options.orders));
@@ -59,11 +59,11 @@ pub(crate) fn run(options: &Options, binary: &Path) -> Report {
     };
     let mut clusters: Vec<_> = binaries.into_iter().filter_map(prepare).collect();
     for round in 1..=options.run.round_count() {
-        for (index, (stop, _)) in STOP_METHODS.iter().enumerate() {
+        for (index, (stop_description, _)) in STOP_METHODS.iter().enumerate() {
             for (cluster, samples) in &mut clusters {
                 let sample = measure_restart(cluster, options.orders);
                 eprintln!(
-                    "round {round}, {}, after {stop}: {:.1} s",
+                    "round {round}, {}, after {stop_description}: {:.1} s",
                     cluster.binary.display(),
                     sample.elapsed
                 );
@@ -79,8 +79,8 @@ pub(crate) fn run(options: &Options, binary: &Path) -> Report {
 
 /// Returns a stopped cluster with `order_count` orders. Reuses the cluster in `dir` if it is already filled.
 fn filled_cluster(binary: &Path, dir: PathBuf, order_count: u64) -> Cluster {
-    let marker = dir.join("filled");
-    if marker.exists() {
+    let filled_marker_path = dir.join("filled");
+    if filled_marker_path.exists() {
         return Cluster::open(binary, dir, Topology::default());
     }
     eprintln!("{}: placing {} orders", binary.display(), format_thousands(order_count as f64));
@@ -88,7 +88,7 @@ fn filled_cluster(binary: &Path, dir: PathBuf, order_count: u64) -> Cluster {
     cluster.start();
     orders::place_orders(&mut cluster, order_count);
     cluster.stop(Signal::TERM);
-    std::fs::write(marker, "").unwrap();
+    std::fs::write(filled_marker_path, "").unwrap();
     cluster
 }
 
@@ -105,31 +105,31 @@ fn build_report(
     order_count: u64,
     measured_timings: &TimingsByStopMethod,
     other_timings: Option<&TimingsByStopMethod>,
-) -> Report {
+) -> ScenarioReport {
     let median =
         |samples: &[RestartTiming], value: fn(&RestartTiming) -> f64| min_median_max(samples, value)[1];
     let describe = |samples: &[RestartTiming]| {
         let [min, elapsed, max] = min_median_max(samples, |sample| sample.elapsed);
         format!("{elapsed:.1} s ({min:.1} to {max:.1}), {:.1} s of CPU", median(samples, |sample| sample.cpu))
     };
-    let (mut text, mut rows, mut results) = (String::new(), Vec::new(), Vec::new());
-    for (index, (stop, _)) in STOP_METHODS.iter().enumerate() {
+    let (mut text, mut ratio_rows, mut results) = (String::new(), Vec::new(), Vec::new());
+    for (index, (stop_description, _)) in STOP_METHODS.iter().enumerate() {
         let (own, other) = (&measured_timings[index], other_timings.map(|samples| &samples[index]));
         let measurement =
-            format!("Restart with {} orders after {stop}", format_thousands(order_count as f64));
+            format!("Restart with {} orders after {stop_description}", format_thousands(order_count as f64));
         writeln!(text, "{measurement}: {}", describe(own)).unwrap();
-        results.push(json!({ "after": stop, "measured": own, "against": other }));
+        results.push(json!({ "after": stop_description, "measured": own, "against": other }));
         let Some(other) = other else { continue };
         let pairs: Vec<_> = own.iter().zip(other).collect();
         let ratio = min_median_max(&pairs, |(own, other)| own.elapsed / other.elapsed);
         writeln!(text, "  the other binary: {}; ratio {:.2}", describe(other), ratio[1]).unwrap();
         let [own, other] = [own, other].map(|samples| median(samples, |sample| sample.elapsed));
-        rows.push(RatioRow {
+        ratio_rows.push(RatioRow {
             measurement: format!("{measurement} ÷ the other binary's"),
             figures: format!("{own:.1} s ÷ {other:.1} s"),
             ratio,
             target: "at most 0.5",
         });
     }
-    Report { text, json: json!({ "orders": order_count, "restarts": results }), rows }
+    ScenarioReport { text, json: json!({ "orders": order_count, "restarts": results }), ratio_rows }
 }

@@ -30,7 +30,7 @@ fn product_id_for_shard(shard: u16) -> &'static str {
 }
 
 /// Returns the number of orders on `shard`, out of `count` in total.
-fn orders_on_shard(count: u64, shard: u16) -> u64 {
+fn order_count_on_shard(count: u64, shard: u16) -> u64 {
     (count + u64::from(shard)) / u64::from(DEFAULT_NODE_COUNT)
 }
 
@@ -38,13 +38,13 @@ fn orders_on_shard(count: u64, shard: u16) -> u64 {
 pub(super) fn place_orders(cluster: &mut Cluster, count: u64) {
     for shard in 0..DEFAULT_NODE_COUNT {
         let price = json!({ "amount": 0, "currency": "usd" });
-        let terms = json!({ "name": "Ticket", "price": price, "stock": orders_on_shard(count, shard), "payment": "none" });
-        request_product(cluster, shard, Method::PUT, Some(&terms));
+        let product_body = json!({ "name": "Ticket", "price": price, "stock": order_count_on_shard(count, shard), "payment": "none" });
+        request_product(cluster, shard, Method::PUT, Some(&product_body));
     }
     purchase_all(cluster, |shard| {
-        let numbers =
-            move |first| (first as u64..orders_on_shard(count, shard)).step_by(CONNECTIONS_PER_SHARD);
-        (0..CONNECTIONS_PER_SHARD).map(numbers)
+        let order_numbers_from =
+            move |first| (first as u64..order_count_on_shard(count, shard)).step_by(CONNECTIONS_PER_SHARD);
+        (0..CONNECTIONS_PER_SHARD).map(order_numbers_from)
     });
     verify_order_count(cluster, count);
 }
@@ -55,7 +55,7 @@ pub(super) fn verify_order_count(cluster: &mut Cluster, count: u64) {
         let product = request_product(cluster, shard, Method::GET, None);
         assert_eq!(
             product["current_stock"]["sold"],
-            orders_on_shard(count, shard),
+            order_count_on_shard(count, shard),
             "orders of shard {shard}"
         );
     }
@@ -64,7 +64,7 @@ pub(super) fn verify_order_count(cluster: &mut Cluster, count: u64) {
 /// Repeats each shard's first and last purchase. The products are sold out, so a retry succeeds only if the
 /// result for its idempotency key is still stored.
 pub(super) fn verify_retries(cluster: &Cluster, count: u64) {
-    purchase_all(cluster, |shard| std::iter::once([0, orders_on_shard(count, shard) - 1].into_iter()));
+    purchase_all(cluster, |shard| std::iter::once([0, order_count_on_shard(count, shard) - 1].into_iter()));
 }
 
 /// Sends a request for the product of shard N to node N, where N is `shard`. Retries until it succeeds.
@@ -83,21 +83,30 @@ fn request_product(cluster: &mut Cluster, shard: u16, method: Method, body: Opti
     }
 }
 
-/// Makes purchases concurrently. `connections(shard)` yields one iterator per connection, with the numbers of
+/// Makes purchases concurrently. `order_numbers_by_connection(shard)` yields one iterator per connection, with the numbers of
 /// the orders that the connection places.
-fn purchase_all<C: Iterator<Item: Iterator<Item = u64>>>(cluster: &Cluster, connections: impl Fn(u16) -> C) {
+fn purchase_all<C: Iterator<Item: Iterator<Item = u64>>>(
+    cluster: &Cluster,
+    order_numbers_by_connection: impl Fn(u16) -> C,
+) {
     // Node N is the preferred leader of shard N. Sending the requests there avoids forwarding between nodes.
     let clients = (0..DEFAULT_NODE_COUNT).flat_map(|shard| {
-        connections(shard).map(move |numbers| purchase(cluster.http_address(shard), shard, numbers))
+        order_numbers_by_connection(shard).map(move |order_numbers| {
+            purchase_over_one_connection(cluster.http_address(shard), shard, order_numbers)
+        })
     });
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(join_all(clients));
 }
 
-async fn purchase(address: SocketAddr, shard: u16, numbers: impl Iterator<Item = u64>) {
+async fn purchase_over_one_connection(
+    address: SocketAddr,
+    shard: u16,
+    order_numbers: impl Iterator<Item = u64>,
+) {
     let mut stream = TcpStream::connect(address).await.unwrap();
     let (product, mut response) = (product_id_for_shard(shard), Vec::new());
-    for number in numbers {
+    for number in order_numbers {
         let request = format!(
             "POST /v1/products/{product}/purchases HTTP/1.1\r\nhost: shop\r\nbuyer-id: buyer-{shard}-{number}\r\n\
              idempotency-key: key-{number}\r\ncontent-type: application/json\r\ncontent-length: 14\r\n\r\n\

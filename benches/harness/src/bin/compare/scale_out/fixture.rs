@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use harness::{STATUS_GRANTED, cpu_time, http_client};
+use harness::{RESERVATION_GRANTED_STATUS, cpu_time, http_client};
 use procfs::process::Process;
 use reqwest::Method;
 use reqwest::blocking::Client;
@@ -16,7 +16,7 @@ use tempfile::TempDir;
 
 use super::delay_proxy::DelayProxies;
 use crate::cluster::{Cluster, Topology};
-use crate::report::{Report, format_thousands};
+use crate::report::{ScenarioReport, format_thousands};
 
 /// More stock than a run can reserve, but within the per-product maximum.
 pub(super) const AMPLE_STOCK: u64 = 999_000_000;
@@ -41,9 +41,9 @@ pub(super) struct ClusterFixture {
     pub(super) initial_shards: Vec<ShardStatus>,
     /// The resident memory of each node before any load, in MiB.
     pub(super) idle_memory_mib: Vec<f64>,
-    granted_holds: Cell<u64>,
+    granted_hold_count: Cell<u64>,
     /// The number of reservation requests that failed unexpectedly. Each may still have created a hold.
-    failed_holds: Cell<u64>,
+    failed_request_count: Cell<u64>,
     client: Client,
     /// The node that gets the admin requests.
     admin_node: u16,
@@ -102,8 +102,8 @@ impl ClusterFixture {
             startup_duration: Duration::ZERO,
             initial_shards: Vec::new(),
             idle_memory_mib: Vec::new(),
-            granted_holds: Cell::new(0),
-            failed_holds: Cell::new(0),
+            granted_hold_count: Cell::new(0),
+            failed_request_count: Cell::new(0),
             client,
             admin_node: 0,
             _proxies: proxies,
@@ -139,12 +139,12 @@ impl ClusterFixture {
     }
 
     fn wait_until_balanced(&mut self) {
-        let storage_nodes = self.cluster.topology.storage_node_count;
-        let leaders_per_node_min = usize::from(self.cluster.topology.shard_count / storage_nodes);
+        let storage_node_count = self.cluster.topology.storage_node_count;
+        let leaders_per_node_min = usize::from(self.cluster.topology.shard_count / storage_node_count);
         self.initial_shards = self.wait_for("balanced and stable leaders", |fixture| {
             let shards = fixture.read_shards()?;
             let shards_led_by = |node| shards.iter().filter(|shard| shard.leader() == node).count();
-            if !(0..storage_nodes)
+            if !(0..storage_node_count)
                 .all(|node| (leaders_per_node_min..=leaders_per_node_min + 1).contains(&shards_led_by(node)))
             {
                 return None;
@@ -198,8 +198,9 @@ impl ClusterFixture {
         let terms = json!({
             "name": prefix, "price": price, "stock": stock, "lanes": lane_count, "payment": "external", "hold_seconds": 86_400
         });
-        let admin = self.admin_caller();
-        let put = |id: &String| drop(admin(Method::PUT, &format!("products/{id}"), Some(terms.clone())));
+        let call_admin_api = self.admin_caller();
+        let put =
+            |id: &String| drop(call_admin_api(Method::PUT, &format!("products/{id}"), Some(terms.clone())));
         std::thread::scope(|scope| {
             for chunk in ids.chunks(ids.len().div_ceil(PRODUCT_CREATION_THREAD_COUNT)) {
                 scope.spawn(|| chunk.iter().for_each(put));
@@ -219,16 +220,17 @@ impl ClusterFixture {
     /// Reserves a unit for each element of `products`, and retries until all are granted. Do not pass the
     /// same product to two calls: every call uses the same buyers and idempotency keys.
     pub(super) fn reserve_one_of_each(&self, products: &[String]) {
-        let attempt = |(index, product)| json!({ "product_id": product, "buyer_id": format!("first-{index}"), "idempotency_key": "1", "quantity": 1 });
-        let (admin, deadline) = (self.admin_caller(), Instant::now() + WAIT_TIMEOUT);
-        let mut pending: Vec<Value> = products.iter().enumerate().map(attempt).collect();
+        let build_request = |(index, product)| json!({ "product_id": product, "buyer_id": format!("first-{index}"), "idempotency_key": "1", "quantity": 1 });
+        let (call_admin_api, deadline) = (self.admin_caller(), Instant::now() + WAIT_TIMEOUT);
+        let mut pending: Vec<Value> = products.iter().enumerate().map(build_request).collect();
         while !pending.is_empty() {
             let batch = pending.split_off(pending.len().saturating_sub(BATCH_SIZE_MAX));
             let unsent_count = pending.len();
-            let response = admin(Method::POST, "reservations/batch", Some(json!({ "attempts": batch })));
+            let response =
+                call_admin_api(Method::POST, "reservations/batch", Some(json!({ "attempts": batch })));
             for (index, attempt) in batch.into_iter().enumerate() {
                 let result = &response["results"][index];
-                if result["status"] != STATUS_GRANTED {
+                if result["status"] != RESERVATION_GRANTED_STATUS {
                     let can_retry = result["status"].as_u64() >= Some(500) && Instant::now() < deadline;
                     assert!(can_retry, "{}: {attempt} got {result}", self.name);
                     pending.push(attempt);
@@ -242,12 +244,12 @@ impl ClusterFixture {
     }
 
     pub(super) fn record_holds(&self, granted: u64, failed: u64) {
-        self.granted_holds.set(self.granted_holds.get() + granted);
-        self.failed_holds.set(self.failed_holds.get() + failed);
+        self.granted_hold_count.set(self.granted_hold_count.get() + granted);
+        self.failed_request_count.set(self.failed_request_count.get() + failed);
     }
 
-    pub(super) fn granted_holds(&self) -> u64 {
-        self.granted_holds.get()
+    pub(super) fn granted_hold_count(&self) -> u64 {
+        self.granted_hold_count.get()
     }
 
     /// Kills `node`, and sends further admin requests to another node.
@@ -267,8 +269,8 @@ impl ClusterFixture {
 
     /// Returns the number of Raft terms that have begun since the cluster became stable, over all shards.
     pub(super) fn count_elections(&mut self) -> u64 {
-        let terms = |shards: &[ShardStatus]| shards.iter().map(|shard| shard.term).sum::<u64>();
-        terms(&self.wait_for_leaders()) - terms(&self.initial_shards)
+        let sum_of_terms = |shards: &[ShardStatus]| shards.iter().map(|shard| shard.term).sum::<u64>();
+        sum_of_terms(&self.wait_for_leaders()) - sum_of_terms(&self.initial_shards)
     }
 
     /// Panics unless the cluster's audit finds no violations and counts as many holds as the clients were
@@ -282,13 +284,16 @@ impl ClusterFixture {
             audit["not_reached"]
         );
         // A follower may lag, so use each product's highest count over its replicas.
-        let mut by_product = BTreeMap::<_, u64>::new();
+        let mut held_by_product = BTreeMap::<_, u64>::new();
         for row in audit["products"].as_array().unwrap() {
-            let held = by_product.entry(row["product_id"].as_str()).or_default();
+            let held = held_by_product.entry(row["product_id"].as_str()).or_default();
             *held = row["counted_held"].as_u64().unwrap().max(*held);
         }
-        let (held, granted, failed) =
-            (by_product.values().sum::<u64>(), self.granted_holds.get(), self.failed_holds.get());
+        let (held, granted, failed) = (
+            held_by_product.values().sum::<u64>(),
+            self.granted_hold_count.get(),
+            self.failed_request_count.get(),
+        );
         assert!(
             (granted..=granted + failed).contains(&held),
             "{name}: the audit found {held} holds, but {granted} attempts were granted and {failed} failed"
@@ -296,9 +301,9 @@ impl ClusterFixture {
     }
 
     /// Audits the cluster, and reports its elections and memory.
-    pub(super) fn audit_and_report(&mut self) -> Report {
+    pub(super) fn audit_and_report(&mut self) -> ScenarioReport {
         let (resident_mib, elections, holds) =
-            (self.resident_mib(), self.count_elections(), self.granted_holds());
+            (self.resident_mib(), self.count_elections(), self.granted_hold_count());
         self.assert_audit_clean();
         let text = format!(
             "{}: {} holds, clean audit, {elections} elections; resident MiB by node: idle {:.0?}, finally {resident_mib:.0?}",
@@ -307,7 +312,7 @@ impl ClusterFixture {
             self.idle_memory_mib
         );
         let result = json!({ "holds": holds, "elections": elections, "idle_mib": self.idle_memory_mib, "final_mib": resident_mib });
-        Report { text, json: json!({ self.name.as_str(): result }), rows: Vec::new() }
+        ScenarioReport { text, json: json!({ self.name.as_str(): result }), ratio_rows: Vec::new() }
     }
 }
 

@@ -4,20 +4,20 @@
 //! All nodes share this machine, so more capacity shows as less CPU time on the busiest node, not as more
 //! throughput.
 
-mod capacity;
-mod case;
+mod cpu_distribution;
 mod delay_proxy;
 mod fixture;
-mod regions;
+mod load_measurement;
 mod replica_moves;
-mod shards;
+mod shard_counts;
+mod zone_latency;
 
 use std::path::Path;
 
 use clap::{Args, Subcommand, value_parser};
 use harness::RunOptions;
 
-use crate::batch;
+use crate::batch_reservations;
 use crate::cluster::Topology;
 
 #[derive(Subcommand)]
@@ -33,9 +33,9 @@ pub(crate) enum Scenario {
     /// Compare reservation throughput before and while replicas move to a new node.
     Moves(replica_moves::Options),
     /// Measure latency and throughput with a network delay between three zones.
-    Regions(regions::Options),
+    Regions(zone_latency::Options),
     /// Measure startup time, idle cost, throughput and failover time for different numbers of shards.
-    Shards(shards::Options),
+    Shards(shard_counts::Options),
 }
 
 #[derive(Args)]
@@ -47,7 +47,7 @@ pub(crate) struct LoadOptions {
     #[arg(long, default_value_t = 256, value_parser = value_parser!(u16).range(1..))]
     connections: u16,
     /// Number of reservation requests in a batch.
-    #[arg(long, default_value_t = batch::DEFAULT_BATCH_SIZE, default_value_if("quick", "true", "12"))]
+    #[arg(long, default_value_t = batch_reservations::DEFAULT_BATCH_SIZE, default_value_if("quick", "true", "12"))]
     #[arg(value_parser = value_parser!(u16).range(1..=1_000))]
     batch_size: u16,
     /// Number of clients that send batches.
@@ -72,13 +72,19 @@ impl LoadOptions {
 
 pub(crate) fn run(scenario: &Scenario, binary: &Path) {
     let (mut report, load) = match scenario {
-        Scenario::Nodes(options) => (capacity::compare_node_counts(options, binary), options),
-        Scenario::Lanes(options) => (capacity::compare_lane_counts(options, binary), options),
-        Scenario::Gateway(options) => (capacity::compare_gateway_with_leader(options, binary), options),
+        Scenario::Nodes(options) => (cpu_distribution::compare_node_counts(options, binary), options),
+        Scenario::Lanes(options) => (cpu_distribution::compare_lane_counts(options, binary), options),
+        Scenario::Gateway(options) => {
+            (cpu_distribution::compare_gateway_with_leader(options, binary), options)
+        }
         Scenario::Moves(options) => (replica_moves::run(options, binary), &options.load),
-        Scenario::Regions(options) => (regions::run(options, binary), &options.load),
-        Scenario::Shards(options) => (shards::run(options, binary), &options.load),
+        Scenario::Regions(options) => (zone_latency::run(options, binary), &options.load),
+        Scenario::Shards(options) => (shard_counts::run(options, binary), &options.load),
     };
-    report.text = format!("{}\n\n{}", report.text.trim_end(), crate::table::format_markdown(&report.rows));
+    report.text = format!(
+        "{}\n\n{}",
+        report.text.trim_end(),
+        crate::summary_table::format_markdown(&report.ratio_rows)
+    );
     report.print(&load.run);
 }

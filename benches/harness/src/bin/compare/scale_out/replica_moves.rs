@@ -11,10 +11,10 @@ use harness::min_median_max;
 use serde_json::json;
 
 use super::LoadOptions;
-use super::case::{self, Load, LoadCase, RoundResult};
 use super::fixture::{AMPLE_STOCK, ClusterFixture, WAIT_TIMEOUT};
+use super::load_measurement::{self, LoadCase, ReservationLoad, RoundResult};
 use crate::cluster::DEFAULT_NODE_COUNT;
-use crate::report::Report;
+use crate::report::ScenarioReport;
 
 const SHARD_COUNT: u16 = 12;
 /// The zero-based number of the node that joins the cluster.
@@ -32,10 +32,10 @@ pub(crate) struct Options {
     holds: u64,
 }
 
-pub(super) fn run(options: &Options, binary: &Path) -> Report {
+pub(super) fn run(options: &Options, binary: &Path) -> ScenarioReport {
     let mut cases = ["holds before the move", "holds during the move", "holds in its slowest interval"]
         .map(|name| LoadCase { name: name.to_owned(), rounds: Vec::new() });
-    let mut audits = Vec::new();
+    let mut audit_reports = Vec::new();
     for round in 1..=options.load.run.round_count() {
         let mut fixture = ClusterFixture::start(
             format!("round {round}"),
@@ -63,43 +63,49 @@ pub(super) fn run(options: &Options, binary: &Path) -> Report {
             usize::from(SHARD_COUNT * DEFAULT_NODE_COUNT / (DEFAULT_NODE_COUNT + 1)),
             "replicas on the new node"
         );
-        audits.push(fixture.audit_and_report());
+        audit_reports.push(fixture.audit_and_report());
     }
     let [before, during, slowest] = &cases;
     let seconds @ [min, median, max] = min_median_max(&during.rounds, |round| round.seconds);
-    let move_report = Report {
+    let move_report = ScenarioReport {
         text: format!(
             "The move took {median:.1} s ({min:.1} to {max:.1}). Its elections include leadership transfers."
         ),
         json: json!({ "move_seconds": seconds }),
-        rows: vec![
+        ratio_rows: vec![
             during.throughput_ratio_row(before, "at least 0.5"),
             slowest.throughput_ratio_row(before, ""),
         ],
     };
-    Report::join([case::report(&cases), move_report].into_iter().chain(audits))
+    ScenarioReport::join(
+        [load_measurement::medians_report(&cases), move_report].into_iter().chain(audit_reports),
+    )
 }
 
 /// Adds the spare node under load. Returns the results of the intervals before and while the replicas move.
 fn measure(
     fixture: &mut ClusterFixture,
-    Options { load: options, holds }: &Options,
+    Options { load: load_options, holds }: &Options,
 ) -> [Vec<RoundResult>; 2] {
-    let load = Load::batched_holds(fixture, fixture.create_products("plenty", SHARD_COUNT, AMPLE_STOCK, 1));
+    let load = ReservationLoad::batched_reservations(
+        fixture,
+        fixture.create_products("plenty", SHARD_COUNT, AMPLE_STOCK, 1),
+    );
     fixture.cluster.start_node(SPARE_NODE, &[]);
     fixture.wait_for_probe(SPARE_NODE, "healthz");
-    let (mut run_interval, interval) = (load.connect(fixture, options), options.run.round_duration());
-    while fixture.granted_holds() < *holds {
+    let (mut run_interval, interval) =
+        (load.connect(fixture, load_options), load_options.run.round_duration());
+    while fixture.granted_hold_count() < *holds {
         assert!(run_interval(interval).attempts > 0, "the cluster grants no holds");
     }
     let before = (0..BASELINE_INTERVALS).map(|_| run_interval(interval)).collect();
-    let (mut command, mut during) = (add_spare_node(fixture), Vec::new());
+    let (mut add_node_process, mut during) = (spawn_add_node_command(fixture), Vec::new());
     let status = loop {
-        let round = run_interval(interval);
-        let status = command.try_wait().unwrap();
+        let interval_result = run_interval(interval);
+        let status = add_node_process.try_wait().unwrap();
         // Discard the interval in which the move ended, because its remainder after the move would inflate
         // the throughput. Keep it only if there is no other interval.
-        during.extend((status.is_none() || during.is_empty()).then_some(round));
+        during.extend((status.is_none() || during.is_empty()).then_some(interval_result));
         if let Some(status) = status {
             break status;
         }
@@ -108,7 +114,7 @@ fn measure(
     [before, during]
 }
 
-fn add_spare_node(fixture: &ClusterFixture) -> Child {
+fn spawn_add_node_command(fixture: &ClusterFixture) -> Child {
     let cluster = &fixture.cluster;
     Command::new(&cluster.binary)
         .args(["cluster", "add-node", &format!("{}={}", SPARE_NODE + 1, cluster.peer_address(SPARE_NODE))])

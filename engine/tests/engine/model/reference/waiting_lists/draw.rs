@@ -13,7 +13,7 @@ use engine::waiting_lists::{
 };
 use engine::{BuyerId, GroupId, ProductId, Refusal, ReservationId, UnixMillis};
 
-use super::{LIST_RETENTION_MS, RefusalOr, count_u32, entry_view, list_conflict, require};
+use super::{LIST_RETENTION_MS, RefusalOr, count_u32, entry_view_with_status, list_conflict, require};
 use crate::model::reference::model_shard::ModelShard;
 use crate::model::reference::records::add_millis;
 use crate::model::reference::refusals::Refusals;
@@ -26,7 +26,7 @@ pub(crate) struct Draw {
     /// False once the product group has switched to another way of selling, such as a queue.
     pub(super) is_current_mode: bool,
     /// The model keeps the entries even after the draw is purged, because [`Draw::view`] still counts them.
-    entries: Vec<DrawEntrant>,
+    entries: Vec<ModelDrawEntry>,
     /// The number of entries ever added.
     join_count: u32,
     /// The available units of each product when the draw stopped accepting entries.
@@ -37,7 +37,7 @@ pub(crate) struct Draw {
 }
 
 #[derive(Clone)]
-struct DrawEntrant {
+struct ModelDrawEntry {
     number: u32,
     buyer: BuyerId,
     ticket: DrawTicket,
@@ -79,7 +79,7 @@ impl Draw {
 
     pub(crate) fn contents(&self) -> DrawContents {
         let entries = self.retained_entries().cloned().map(
-            |DrawEntrant { number, ticket, product, quantity, status, .. }| DrawEntry {
+            |ModelDrawEntry { number, ticket, product, quantity, status, .. }| DrawEntry {
                 number,
                 ticket,
                 product,
@@ -113,11 +113,11 @@ impl Draw {
         self.entry(buyer).is_some_and(|entry| entry.status == Won)
     }
 
-    fn retained_entries(&self) -> impl Iterator<Item = &DrawEntrant> {
+    fn retained_entries(&self) -> impl Iterator<Item = &ModelDrawEntry> {
         self.entries.iter().filter(|_| self.phase != DrawPhase::Purged)
     }
 
-    fn entry(&self, buyer: &BuyerId) -> Option<&DrawEntrant> {
+    fn entry(&self, buyer: &BuyerId) -> Option<&ModelDrawEntry> {
         self.retained_entries().find(|entry| entry.buyer == *buyer && !buyer.is_erased())
     }
 
@@ -136,7 +136,7 @@ impl ModelShard {
         self.waiting_lists.draws.iter_mut().find(|draw| &*draw.group == group).expect("the group has a draw")
     }
 
-    fn draw_with_id(&mut self, id: WaitingListId) -> &mut Draw {
+    fn draw_with_id_mut(&mut self, id: WaitingListId) -> &mut Draw {
         self.waiting_lists.draws.iter_mut().find(|draw| draw.id == id).expect("it was validated")
     }
 
@@ -147,7 +147,7 @@ impl ModelShard {
             product_and_quantity: Some((entry.product.clone(), entry.quantity)),
             reservation: entry.reservation,
             ticket: Some(entry.ticket),
-            ..entry_view(entry.status)
+            ..entry_view_with_status(entry.status)
         })
     }
 
@@ -161,7 +161,7 @@ impl ModelShard {
     pub(super) fn check_enter_draw(&self, product: &ProductId, buyer: &BuyerId, quantity: u32) -> RefusalOr {
         let group = product.group();
         self.check_product_and_quantity(product, quantity)?;
-        require(self.mode(group) == SaleModeKind::Draw, self.wrong_mode_refusal(group))?;
+        require(self.sale_mode(group) == SaleModeKind::Draw, self.wrong_mode_refusal(group))?;
         if let Some(entry) = self.draw(group).and_then(|draw| draw.entry(buyer)) {
             let is_same = entry.product == *product && entry.quantity == quantity;
             return require(is_same, list_conflict(WaitingListConflict::EntryExists));
@@ -189,7 +189,7 @@ impl ModelShard {
         let draw = self.draw_mut(product.group());
         if draw.entry(buyer).is_none() {
             let (number, buyer, product) = (draw.join_count, buyer.clone(), product.clone());
-            draw.entries.push(DrawEntrant {
+            draw.entries.push(ModelDrawEntry {
                 number,
                 buyer,
                 ticket,
@@ -224,40 +224,45 @@ impl ModelShard {
         require(draw.phase == phase, list_conflict(WaitingListConflict::DrawPhase(draw.phase))).map(|()| draw)
     }
 
-    pub(super) fn check_commit(&self, id: WaitingListId) -> RefusalOr {
+    pub(super) fn check_commit_draw(&self, id: WaitingListId) -> RefusalOr {
         self.draw_in_phase(id, DrawPhase::Closed).map(drop)
     }
 
     pub(super) fn commit_draw(&mut self, id: WaitingListId, commitment: [u8; 32]) -> GroupId {
-        let (now, draw) = (self.now, self.draw_with_id(id));
+        let (now, draw) = (self.now, self.draw_with_id_mut(id));
         (draw.phase, draw.commitment) = (DrawPhase::Committed, Some((commitment, now)));
         draw.group.clone()
     }
 
-    pub(super) fn check_reveal(&self, id: WaitingListId) -> RefusalOr {
+    pub(super) fn check_reveal_draw(&self, id: WaitingListId) -> RefusalOr {
         self.draw_in_phase(id, DrawPhase::Committed).map(drop)
     }
 
     pub(super) fn reveal_draw(&mut self, id: WaitingListId, signature: [u8; 48]) -> GroupId {
-        let draw = self.draw_with_id(id);
+        let draw = self.draw_with_id_mut(id);
         (draw.phase, draw.signature) = (DrawPhase::Allocating, Some(signature));
         self.allocate_draw(id, &[])
     }
 
-    /// Accepts only undecided entries that continue the ranking at position `start`, so that no entry is
-    /// decided twice. `start` must equal the number of entries decided so far.
-    pub(super) fn check_allocate(&self, id: WaitingListId, start: u32, entry_numbers: &[u32]) -> RefusalOr {
+    /// Accepts only undecided entries that continue the ranking at position `start_rank`, so that no entry is
+    /// decided twice. `start_rank` must equal the number of entries decided so far.
+    pub(super) fn check_allocate_draw(
+        &self,
+        id: WaitingListId,
+        start_rank: u32,
+        entry_numbers: &[u32],
+    ) -> RefusalOr {
         let draw = self.draw_in_phase(id, DrawPhase::Allocating)?;
         let listed_undecided =
             draw.undecided_entry_numbers().into_iter().filter(|number| entry_numbers.contains(number));
-        let is_next =
-            start == draw.view().progress.decided_count && listed_undecided.count() == entry_numbers.len();
-        require(is_next, list_conflict(WaitingListConflict::Stale))
+        let is_valid_next_batch = start_rank == draw.view().progress.decided_count
+            && listed_undecided.count() == entry_numbers.len();
+        require(is_valid_next_batch, list_conflict(WaitingListConflict::Stale))
     }
 
     pub(super) fn allocate_draw(&mut self, id: WaitingListId, entry_numbers: &[u32]) -> GroupId {
         entry_numbers.iter().for_each(|&number| self.decide_entry(id, number));
-        let (now, draw) = (self.now, self.draw_with_id(id));
+        let (now, draw) = (self.now, self.draw_with_id_mut(id));
         if draw.undecided_entry_numbers().is_empty() {
             (draw.phase, draw.done_at) = (DrawPhase::Done, Some(now));
         }
@@ -266,9 +271,9 @@ impl ModelShard {
 
     /// Decides one entry, which wins if enough units are left for its quantity. A loser joins the waitlist.
     fn decide_entry(&mut self, id: WaitingListId, number: u32) {
-        let draw = self.draw_with_id(id);
+        let draw = self.draw_with_id_mut(id);
         let index = draw.entries.iter().position(|entry| entry.number == number).expect("it was validated");
-        let DrawEntrant { buyer, product, quantity, .. } = draw.entries[index].clone();
+        let ModelDrawEntry { buyer, product, quantity, .. } = draw.entries[index].clone();
         let (group, offer_duration, units_left) =
             (draw.group.clone(), draw.settings.offer_duration, draw.units_left(&product));
         let follows_loss = draw.entries.iter().any(|other| other.product == product && other.status == Lost);
@@ -278,7 +283,7 @@ impl ModelShard {
             self.add_to_waitlist((&product, quantity), &buyer, None);
             (Lost, None)
         };
-        let entry = &mut self.draw_with_id(id).entries[index];
+        let entry = &mut self.draw_with_id_mut(id).entries[index];
         (entry.status, entry.reservation) = (status, reservation);
         self.edge_cases
             .push(format!("entry is {status:?}{}", if follows_loss { " after a loss" } else { "" }));

@@ -64,7 +64,7 @@ enum ServeOrder {
     Shuffled(u32, u32),
     AfterOpening(u32),
     /// On a product's waitlist, but has no place in a queue. Such buyers are served last.
-    Last(u32),
+    WaitlistOnly(u32),
 }
 
 fn list_conflict(conflict: WaitingListConflict) -> Refusal {
@@ -79,7 +79,7 @@ fn require(condition: bool, refusal: Refusal) -> RefusalOr {
     if condition { Ok(()) } else { Err(refusal) }
 }
 
-fn first_refusal(check: impl FnOnce(&mut Refusals)) -> RefusalOr {
+fn highest_precedence_refusal(check: impl FnOnce(&mut Refusals)) -> RefusalOr {
     let mut refusals = Refusals::default();
     check(&mut refusals);
     refusals.highest_precedence().map_or(Ok(()), Err)
@@ -89,7 +89,7 @@ fn count_u32<T>(items: impl Iterator<Item = T>) -> u32 {
     u32::try_from(items.count()).expect("the lists are short")
 }
 
-fn entry_view(status: EntryStatus) -> EntryView {
+fn entry_view_with_status(status: EntryStatus) -> EntryView {
     EntryView {
         status,
         entries_ahead: None,
@@ -105,13 +105,15 @@ impl ModelShard {
     pub(crate) fn check_waiting_list_command(&self, command: &WaitingListCommand) -> RefusalOr {
         match command {
             WaitingListCommand::SetMode { group, mode, force } => self.check_set_mode(group, mode, *force),
-            WaitingListCommand::ChangeQueue(group, patch) => self.patched_settings(group, patch).map(drop),
+            WaitingListCommand::ChangeQueue(group, patch) => {
+                self.patched_queue_settings(group, patch).map(drop)
+            }
             WaitingListCommand::Admit { group, buyers, expires_at } => {
                 self.check_presale(group, buyers, *expires_at)
             }
             WaitingListCommand::ClearWaitlist(product) => {
                 require(self.products.contains_key(product), Refusal::NotFound)?;
-                first_refusal(|refusals| self.check_not_frozen(product, refusals))
+                highest_precedence_refusal(|refusals| self.check_not_frozen(product, refusals))
             }
             WaitingListCommand::Join(buyer, _) if buyer.is_erased() => {
                 Err(Refusal::Invalid(InvalidField::Buyer))
@@ -132,10 +134,10 @@ impl ModelShard {
                 }
             }
             WaitingListCommand::Shuffle { queue, .. } => self.check_shuffle(*queue),
-            WaitingListCommand::CommitDraw { draw, .. } => self.check_commit(*draw),
-            WaitingListCommand::RevealDraw { draw, .. } => self.check_reveal(*draw),
+            WaitingListCommand::CommitDraw { draw, .. } => self.check_commit_draw(*draw),
+            WaitingListCommand::RevealDraw { draw, .. } => self.check_reveal_draw(*draw),
             WaitingListCommand::AllocateDraw { draw, start, entries } => {
-                self.check_allocate(*draw, *start, entries)
+                self.check_allocate_draw(*draw, *start, entries)
             }
         }
     }
@@ -150,7 +152,7 @@ impl ModelShard {
             WaitingListCommand::ChangeQueue(group, patch) => {
                 self.set_queue_settings(
                     group,
-                    self.patched_settings(group, patch).expect("it was validated"),
+                    self.patched_queue_settings(group, patch).expect("it was validated"),
                 );
                 group.clone()
             }
@@ -235,7 +237,7 @@ impl ModelShard {
         self.check_group_exists(group)?;
         Ok(WaitingListsView {
             group: group.clone(),
-            mode: self.mode(group),
+            mode: self.sale_mode(group),
             queue: self.queue(group).map(|queue| self.queue_view(queue)),
             draw: self.draw(group).map(Draw::view),
             waitlisted_count: self.waitlisted_count(group),
@@ -272,7 +274,7 @@ impl ModelShard {
 
     /// Adds a refusal if the product is sold by queue or draw and the buyer has not been admitted.
     pub(crate) fn check_admitted(&self, product: &ProductId, buyer: &BuyerId, refusals: &mut Refusals) {
-        let mode = self.mode(product.group());
+        let mode = self.sale_mode(product.group());
         let status = self.queue(product.group()).and_then(|queue| queue.status_of(buyer));
         refusals.add_if(
             mode != SaleModeKind::Open && status != Some(EntryStatus::Admitted),
@@ -281,7 +283,7 @@ impl ModelShard {
     }
 
     /// Returns whether the buyer is admitted, or is waiting in a list whose sale has not ended.
-    pub(crate) fn is_waiting(&self, buyer: &BuyerId) -> bool {
+    pub(crate) fn is_waiting_or_admitted(&self, buyer: &BuyerId) -> bool {
         let entries = self.entries().into_iter().filter(|(_, owner)| owner == buyer);
         entries.filter_map(|(list, _)| self.entry(&list, buyer).ok()).any(|entry| {
             let has_ended = entry.queue.is_some_and(|queue| queue.state == QueueState::Ended);
@@ -311,7 +313,7 @@ impl ModelShard {
         }
     }
 
-    fn mode(&self, group: &str) -> SaleModeKind {
+    fn sale_mode(&self, group: &str) -> SaleModeKind {
         match (self.queue(group), self.draw(group)) {
             (Some(_), _) => SaleModeKind::Queue,
             (_, Some(draw)) if draw.is_current_mode => SaleModeKind::Draw,
@@ -320,7 +322,7 @@ impl ModelShard {
     }
 
     fn wrong_mode_refusal(&self, group: &str) -> Refusal {
-        list_conflict(WaitingListConflict::Mode(self.mode(group)))
+        list_conflict(WaitingListConflict::Mode(self.sale_mode(group)))
     }
 
     fn check_group_exists(&self, group: &str) -> RefusalOr {
@@ -333,16 +335,16 @@ impl ModelShard {
     }
 
     fn check_can_buy(&self, product: &ProductId, buyer: &BuyerId, quantity: u32) -> RefusalOr {
-        require(self.sale_end(product).is_none(), Refusal::SaleEnded)?;
-        first_refusal(|refusals| self.check_buyer_limits(product, buyer, quantity, refusals))
+        require(self.sale_ended_at(product).is_none(), Refusal::SaleEnded)?;
+        highest_precedence_refusal(|refusals| self.check_buyer_limits(product, buyer, quantity, refusals))
     }
 
     fn is_on_sale(&self, product: &ProductId) -> bool {
-        first_refusal(|refusals| self.check_sale_window(product, refusals)).is_ok()
+        highest_precedence_refusal(|refusals| self.check_sale_window(product, refusals)).is_ok()
     }
 
     /// Returns when the product was archived or closed.
-    fn sale_end(&self, product: &ProductId) -> Option<UnixMillis> {
+    fn sale_ended_at(&self, product: &ProductId) -> Option<UnixMillis> {
         let product = &self.products[product];
         product.archived_at.or(product.terms.closes_at.filter(|&at| at <= self.now))
     }

@@ -17,7 +17,8 @@ impl ModelShard {
         check_settings(mode)?;
         self.check_group_exists(group)?;
         if let (SaleMode::Draw(new), Some(Draw { settings: old, phase, .. })) = (mode, self.draw(group)) {
-            let changes_offer_duration = (old.closes_at, old.beacon) == (new.closes_at, new.beacon)
+            let changes_offer_duration = (old.closes_at, old.beacon_round)
+                == (new.closes_at, new.beacon_round)
                 && old.offer_duration != new.offer_duration;
             let is_deciding = (DrawPhase::Closed..DrawPhase::Done).contains(phase);
             require(
@@ -25,7 +26,7 @@ impl ModelShard {
                 list_conflict(WaitingListConflict::DrawPhase(*phase)),
             )?;
         }
-        if self.keeps_list(group, mode) {
+        if self.keeps_queue_or_draw(group, mode) {
             return Ok(());
         }
         if let SaleMode::Draw(settings) = mode {
@@ -33,7 +34,7 @@ impl ModelShard {
         }
         let undecided_count = self.draw(group).map_or(0, |draw| draw.undecided_entry_numbers().len() as u64);
         if let Some(draw) = self.draw(group).filter(|_| undecided_count > 0) {
-            let due_at = draw.settings.beacon.due_at;
+            let due_at = draw.settings.beacon_round.due_at;
             let is_result_known = due_at <= self.now && self.now < add_millis(due_at, DAY_MS);
             let can_cancel = !is_result_known && draw.phase != DrawPhase::Allocating;
             require(can_cancel, list_conflict(WaitingListConflict::DrawPhase(draw.phase)))?;
@@ -55,7 +56,7 @@ impl ModelShard {
     /// Returns whether setting `mode` keeps the product group's current queue or draw. The list is replaced
     /// if `mode` moves a past opening time into the future. A draw is also replaced if `mode` changes its
     /// closing time, or the round of the public randomness beacon that decides the winners.
-    fn keeps_list(&self, group: &GroupId, mode: &SaleMode) -> bool {
+    fn keeps_queue_or_draw(&self, group: &GroupId, mode: &SaleMode) -> bool {
         let reopens =
             |old: Option<UnixMillis>, new: Option<UnixMillis>| old <= Some(self.now) && new > Some(self.now);
         match mode {
@@ -66,7 +67,7 @@ impl ModelShard {
             SaleMode::Draw(new) => {
                 self.draw(group).is_some_and(|Draw { settings: old, is_current_mode, .. }| {
                     *is_current_mode
-                        && (old.closes_at, old.beacon) == (new.closes_at, new.beacon)
+                        && (old.closes_at, old.beacon_round) == (new.closes_at, new.beacon_round)
                         && !reopens(old.opens_at, new.opens_at)
                 })
             }
@@ -75,11 +76,11 @@ impl ModelShard {
 
     pub(super) fn set_mode(&mut self, group: &GroupId, mode: &SaleMode) {
         match mode {
-            SaleMode::Queue(settings) if self.keeps_list(group, mode) => {
+            SaleMode::Queue(settings) if self.keeps_queue_or_draw(group, mode) => {
                 self.edge_cases.push("mode change keeps the queue".into());
                 self.set_queue_settings(group, settings.clone());
             }
-            SaleMode::Draw(settings) if self.keeps_list(group, mode) => {
+            SaleMode::Draw(settings) if self.keeps_queue_or_draw(group, mode) => {
                 self.edge_cases.push("mode change keeps the draw".into());
                 self.draw_mut(group).settings = settings.clone();
             }
@@ -88,7 +89,7 @@ impl ModelShard {
     }
 
     fn replace_lists(&mut self, group: &GroupId, mode: &SaleMode) {
-        let entries_before = self.entries().len();
+        let entry_count_before = self.entries().len();
         let lists = &mut self.waiting_lists;
         lists.queues.retain(|queue| queue.group != *group);
         // A finished draw stays until the next draw, so that its result can be verified.
@@ -111,12 +112,16 @@ impl ModelShard {
                 lists.draws.push(draw);
             }
         }
-        if self.entries().len() < entries_before {
+        if self.entries().len() < entry_count_before {
             self.edge_cases.push("mode change discards entries".into());
         }
     }
 
-    pub(super) fn patched_settings(&self, group: &GroupId, patch: &QueuePatch) -> RefusalOr<QueueSettings> {
+    pub(super) fn patched_queue_settings(
+        &self,
+        group: &GroupId,
+        patch: &QueuePatch,
+    ) -> RefusalOr<QueueSettings> {
         let (old, patch) = (self.require_queue(group)?.settings.clone(), patch.clone());
         let settings = QueueSettings {
             max_active: patch.max_active.unwrap_or(old.max_active),
@@ -150,11 +155,12 @@ fn check_settings(mode: &SaleMode) -> RefusalOr {
             )
         }
         SaleMode::Draw(draw) => {
-            let is_ordered =
-                draw.opens_at.is_none_or(|at| at < draw.closes_at) && draw.closes_at < draw.beacon.due_at;
-            require(is_ordered, invalid_list_field(WaitingListField::DrawClosesAt))?;
-            let is_valid = draw.offer_duration.is_none_or(|offer| (1_000..=14 * DAY_MS).contains(&offer.0));
-            require(is_valid, invalid_list_field(WaitingListField::OfferSeconds))
+            let are_times_ordered = draw.opens_at.is_none_or(|at| at < draw.closes_at)
+                && draw.closes_at < draw.beacon_round.due_at;
+            require(are_times_ordered, invalid_list_field(WaitingListField::DrawClosesAt))?;
+            let is_offer_duration_valid =
+                draw.offer_duration.is_none_or(|offer| (1_000..=14 * DAY_MS).contains(&offer.0));
+            require(is_offer_duration_valid, invalid_list_field(WaitingListField::OfferSeconds))
         }
     }
 }

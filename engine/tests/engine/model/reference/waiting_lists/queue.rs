@@ -11,8 +11,8 @@ use engine::{BuyerId, DurationMillis, GroupId, ProductId, Refusal, UnixMillis};
 use siphasher::sip128::{Hasher128, SipHasher24};
 
 use super::{
-    LIST_RETENTION_MS, RefusalOr, ServeOrder, count_u32, entry_view, invalid_list_field, list_conflict,
-    require,
+    LIST_RETENTION_MS, RefusalOr, ServeOrder, count_u32, entry_view_with_status, invalid_list_field,
+    list_conflict, require,
 };
 use crate::model::reference::model_shard::ModelShard;
 use crate::model::reference::records::{DAY_MS, add_millis};
@@ -29,11 +29,11 @@ pub(crate) struct Queue {
     entries: Vec<QueueEntry>,
     /// The number of entries ever added.
     join_count: u32,
-    seed: Option<[u8; 16]>,
+    shuffle_seed: Option<[u8; 16]>,
     next_admission_us: u64,
     /// Each buyer admitted from the queue occupies one of `max_active` slots. This lists the buyer, the time
     /// when the slot was taken and the time when it was freed.
-    slots: Vec<(BuyerId, UnixMillis, Option<UnixMillis>)>,
+    admission_slots: Vec<(BuyerId, UnixMillis, Option<UnixMillis>)>,
     /// The number of admitted buyers who let their time run out without reserving, although units were free.
     no_show_count: u64,
     /// When the product group sold out or its sale ended. If a buyer joins after that, this becomes the time
@@ -58,9 +58,9 @@ impl Queue {
             settings,
             entries: Vec::new(),
             join_count: 0,
-            seed: None,
+            shuffle_seed: None,
             next_admission_us: 0,
-            slots: Vec::new(),
+            admission_slots: Vec::new(),
             no_show_count: 0,
             finished_at: None,
         }
@@ -95,7 +95,7 @@ impl Queue {
     }
 
     fn active_slot_count(&self) -> u32 {
-        count_u32(self.slots.iter().filter(|(.., freed_at)| freed_at.is_none()))
+        count_u32(self.admission_slots.iter().filter(|(.., freed_at)| freed_at.is_none()))
     }
 
     fn admission_interval_us(&self) -> u64 {
@@ -128,7 +128,7 @@ impl Queue {
     }
 
     fn free_slot(&mut self, buyer: &BuyerId, now: UnixMillis) {
-        for (.., freed_at) in self.slots.iter_mut().filter(|(owner, ..)| owner == buyer) {
+        for (.., freed_at) in self.admission_slots.iter_mut().filter(|(owner, ..)| owner == buyer) {
             freed_at.get_or_insert(now);
         }
     }
@@ -165,7 +165,8 @@ impl ModelShard {
 
     pub(super) fn queue_state(&self, queue: &Queue) -> QueueState {
         let group_products = self.products.keys().filter(|id| id.group() == &*queue.group);
-        let unfinished_products: Vec<_> = group_products.filter(|id| self.sale_end(id).is_none()).collect();
+        let unfinished_products: Vec<_> =
+            group_products.filter(|id| self.sale_ended_at(id).is_none()).collect();
         let has_free_unit = self.has_free_unit(&queue.group);
         let may_get_units = unfinished_products.iter().any(|&id| {
             self.now < self.products[id].terms.opens_at || self.available_units(id) + self.held_units(id) > 0
@@ -182,10 +183,12 @@ impl ModelShard {
     }
 
     pub(super) fn queue_view(&self, queue: &Queue) -> QueueView {
-        let slot_durations_ms =
-            queue.slots.iter().map(|(_, taken_at, freed_at)| freed_at.unwrap_or(self.now).0 - taken_at.0);
+        let slot_durations_ms = queue
+            .admission_slots
+            .iter()
+            .map(|(_, taken_at, freed_at)| freed_at.unwrap_or(self.now).0 - taken_at.0);
         let (admitted_total, admission_duration) =
-            (queue.slots.len() as u64, queue.settings.admission_duration);
+            (queue.admission_slots.len() as u64, queue.settings.admission_duration);
         let mean_slot_ms =
             slot_durations_ms.sum::<u64>().checked_div(admitted_total - u64::from(queue.active_slot_count()));
         QueueView {
@@ -198,7 +201,7 @@ impl ModelShard {
             mean_slot_duration: mean_slot_ms
                 .map_or(admission_duration, DurationMillis)
                 .min(admission_duration),
-            seed: queue.seed,
+            seed: queue.shuffle_seed,
         }
     }
 
@@ -209,7 +212,7 @@ impl ModelShard {
             entries_ahead: (entry.status == Waiting && !queue.awaits_shuffle()).then_some(ahead),
             expires_at: (entry.status == Admitted).then_some(entry.expires_at),
             queue: Some(self.queue_view(queue)),
-            ..entry_view(entry.status)
+            ..entry_view_with_status(entry.status)
         })
     }
 
@@ -280,7 +283,7 @@ impl ModelShard {
         let starts_at = queue.settings.opens_at.map_or(now, |at| at.max(now));
         let until = expires_at.unwrap_or(add_millis(starts_at, queue.settings.admission_duration.0));
         let admitted_until =
-            queue.entry_of(buyer).filter(|entry| entry.status == Admitted).map(|place| place.expires_at);
+            queue.entry_of(buyer).filter(|entry| entry.status == Admitted).map(|entry| entry.expires_at);
         queue.free_slot(buyer, now);
         queue.add_entry(
             buyer,
@@ -316,7 +319,7 @@ impl ModelShard {
             self.edge_cases.push("shuffle has later buyers behind it".into());
         }
         queue.entries.sort_by_key(|entry| entry.serve_order);
-        queue.seed = Some(seed);
+        queue.shuffle_seed = Some(seed);
     }
 
     /// Marks the buyer's entry as done if it has `status`.
@@ -333,7 +336,7 @@ impl ModelShard {
             self.end_admissions(index);
             self.purge_queue_entries(index);
             while self.next_admission_at(&self.waiting_lists.queues[index]).is_some_and(|at| at <= self.now) {
-                self.admit_first(index);
+                self.admit_next_buyer(index);
             }
         }
     }
@@ -354,14 +357,14 @@ impl ModelShard {
         can_admit.then(|| UnixMillis(queue.next_admission_us.div_ceil(1_000)))
     }
 
-    fn admit_first(&mut self, index: usize) {
-        let (now, queue) = (self.now, &mut self.waiting_lists.queues[index]);
+    fn admit_next_buyer(&mut self, queue_index: usize) {
+        let (now, queue) = (self.now, &mut self.waiting_lists.queues[queue_index]);
         let buyer = queue.waiting_entries().next().expect("a buyer waits").buyer.clone();
         if queue.next_admission_us.div_ceil(1_000) == now.0 {
             self.edge_cases.push("admission waits for the rate limit".into());
         }
         queue.set_status(&buyer, Admitted, add_millis(now, queue.settings.admission_duration.0));
-        queue.slots.push((buyer.clone(), now, None));
+        queue.admission_slots.push((buyer.clone(), now, None));
         queue.next_admission_us =
             queue.next_admission_us.max(now.0 * 1_000 - RATE_TOLERANCE_US) + queue.admission_interval_us();
         let list = WaitingListName::Queue(queue.group.clone());
@@ -370,8 +373,8 @@ impl ModelShard {
 
     /// Ends the admissions whose time is up. If no unit is free, a buyer who had a slot but reserved nothing
     /// returns to the same position in the queue and does not count in `no_show_count`.
-    fn end_admissions(&mut self, index: usize) {
-        let (now, queue) = (self.now, &self.waiting_lists.queues[index]);
+    fn end_admissions(&mut self, queue_index: usize) {
+        let (now, queue) = (self.now, &self.waiting_lists.queues[queue_index]);
         let has_ended = self.queue_state(queue) == QueueState::Ended;
         let lacks_units = !self.has_free_unit(&queue.group) && !has_ended;
         let due = queue.entries.iter().filter(|entry| entry.status == Admitted && entry.expires_at <= now);
@@ -385,7 +388,7 @@ impl ModelShard {
                 false if has_slot && lacks_units => Waiting,
                 false => Expired,
             };
-            let queue = &mut self.waiting_lists.queues[index];
+            let queue = &mut self.waiting_lists.queues[queue_index];
             queue.end_entry(&buyer, status, now);
             queue.no_show_count += u64::from(has_slot && status == Expired && !has_ended);
             self.edge_cases
@@ -393,9 +396,9 @@ impl ModelShard {
         }
     }
 
-    fn purge_queue_entries(&mut self, index: usize) {
-        let state = self.queue_state(&self.waiting_lists.queues[index]);
-        let (now, queue) = (self.now, &mut self.waiting_lists.queues[index]);
+    fn purge_queue_entries(&mut self, queue_index: usize) {
+        let state = self.queue_state(&self.waiting_lists.queues[queue_index]);
+        let (now, queue) = (self.now, &mut self.waiting_lists.queues[queue_index]);
         let is_finished = matches!(state, QueueState::SoldOut | QueueState::Ended);
         if queue.count_with_status(Waiting) > 0 {
             self.edge_cases.push(format!("buyer waits while the queue is {state:?}"));

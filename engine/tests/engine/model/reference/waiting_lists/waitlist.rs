@@ -9,7 +9,8 @@ use engine::waiting_lists::{
 use engine::{BuyerId, ProductId, Refusal, ReservationId, UnixMillis};
 
 use super::{
-    LIST_RETENTION_MS, RefusalOr, ServeOrder, count_u32, entry_view, first_refusal, list_conflict, require,
+    LIST_RETENTION_MS, RefusalOr, ServeOrder, count_u32, entry_view_with_status, highest_precedence_refusal,
+    list_conflict, require,
 };
 use crate::model::reference::holds::check_status;
 use crate::model::reference::model_shard::ModelShard;
@@ -66,13 +67,13 @@ impl ModelShard {
             .waiting_lists
             .waitlists
             .iter()
-            .filter(|list| list.product.group() == group && self.sale_end(&list.product).is_none());
+            .filter(|list| list.product.group() == group && self.sale_ended_at(&list.product).is_none());
         count_u32(lists.flat_map(Waitlist::waiting_entries)).into()
     }
 
     pub(super) fn waitlist_entry_view(&self, product: &ProductId, buyer: &BuyerId) -> Option<EntryView> {
         let entry = self.waitlist_entry(product, buyer)?;
-        let has_ended = entry.status == Waiting && self.sale_end(product).is_some();
+        let has_ended = entry.status == Waiting && self.sale_ended_at(product).is_some();
         let status = if has_ended { EntryStatus::SaleEnded } else { entry.status };
         let ahead =
             count_u32(self.waitlist(product)?.waiting_entries().take_while(|other| other.buyer != *buyer));
@@ -81,7 +82,7 @@ impl ModelShard {
             expires_at: self.hold_expires_at(entry.reservation),
             product_and_quantity: Some((product.clone(), entry.quantity)),
             reservation: entry.reservation,
-            ..entry_view(status)
+            ..entry_view_with_status(status)
         })
     }
 
@@ -97,10 +98,13 @@ impl ModelShard {
         // No offers are made while the sale is paused, so units can be available although buyers wait. Those
         // units count as promised to the waiting buyers.
         let available = self.available_units(id);
-        let delayed_list = self.waitlist(id).filter(|list| list.first_that_fits(available).is_some());
-        let promised_units: u64 =
-            delayed_list.iter().flat_map(|list| list.waiting_entries()).map(|e| u64::from(e.quantity)).sum();
-        let must_wait = self.mode(id.group()) == SaleModeKind::Draw
+        let list_awaiting_offers = self.waitlist(id).filter(|list| list.first_that_fits(available).is_some());
+        let promised_units: u64 = list_awaiting_offers
+            .iter()
+            .flat_map(|list| list.waiting_entries())
+            .map(|e| u64::from(e.quantity))
+            .sum();
+        let must_wait = self.sale_mode(id.group()) == SaleModeKind::Draw
             || self.now < product.terms.opens_at
             || available < promised_units + u64::from(quantity);
         require(
@@ -118,7 +122,7 @@ impl ModelShard {
     /// joining the waitlist.
     fn inherited_serve_order(&self, product: &ProductId, buyer: &BuyerId) -> RefusalOr<Option<ServeOrder>> {
         let group = product.group();
-        let refusal = Refusal::NotAdmitted(self.mode(group));
+        let refusal = Refusal::NotAdmitted(self.sale_mode(group));
         if let Some(queue) = self.queue(group) {
             let is_sold_out = self.queue_state(queue) == QueueState::SoldOut;
             let queue_order =
@@ -147,7 +151,7 @@ impl ModelShard {
     pub(super) fn join_waitlist(&mut self, product: &ProductId, buyer: &BuyerId, quantity: u32) {
         if self.active_waitlist_entry(product, buyer).is_none() {
             let queue_order = self.inherited_serve_order(product, buyer).expect("it was validated");
-            self.edge_cases.push(format!("waitlist is joined in mode {:?}", self.mode(product.group())));
+            self.edge_cases.push(format!("waitlist is joined in mode {:?}", self.sale_mode(product.group())));
             self.add_to_waitlist((product, quantity), buyer, queue_order);
         }
     }
@@ -168,7 +172,8 @@ impl ModelShard {
         }
         let list =
             self.waiting_lists.waitlists.iter_mut().find(|list| list.product == *product).expect("it exists");
-        let (buyer, serve_order) = (buyer.clone(), queue_order.unwrap_or(ServeOrder::Last(list.join_count)));
+        let (buyer, serve_order) =
+            (buyer.clone(), queue_order.unwrap_or(ServeOrder::WaitlistOnly(list.join_count)));
         if list.waiting_entries().any(|other| other.serve_order > serve_order) {
             self.edge_cases.push("waitlist keeps the order of the queue".into());
         }
@@ -189,7 +194,9 @@ impl ModelShard {
     /// that hold is being paid for.
     pub(super) fn check_leave_waitlist(&self, entry: &EntryView) -> RefusalOr {
         let Some(id) = entry.reservation.filter(|_| entry.status == Offered) else { return Ok(()) };
-        first_refusal(|refusals| check_status(&self.reservations[&id], &[ReservationStatus::Held], refusals))
+        highest_precedence_refusal(|refusals| {
+            check_status(&self.reservations[&id], &[ReservationStatus::Held], refusals)
+        })
     }
 
     pub(super) fn leave_waitlist(&mut self, product: &ProductId, buyer: &BuyerId) {
@@ -218,25 +225,25 @@ impl ModelShard {
     }
 
     pub(super) fn advance_waitlists(&mut self) {
-        for index in 0..self.waiting_lists.waitlists.len() {
-            let product = self.waiting_lists.waitlists[index].product.clone();
+        for list_index in 0..self.waiting_lists.waitlists.len() {
+            let product = self.waiting_lists.waitlists[list_index].product.clone();
             let is_drawing = self.draw(product.group()).is_some_and(|draw| draw.phase < DrawPhase::Done);
-            while let Some(position) =
-                self.waiting_lists.waitlists[index].first_that_fits(self.available_units(&product))
+            while let Some(entry_index) =
+                self.waiting_lists.waitlists[list_index].first_that_fits(self.available_units(&product))
             {
                 if is_drawing || !self.is_on_sale(&product) {
                     self.edge_cases.push(format!("offer waits while {:?}", self.product_status(&product)));
                     break;
                 }
-                self.make_offer(index, position);
+                self.make_offer(list_index, entry_index);
             }
-            self.purge_waitlist_entries(index);
+            self.purge_waitlist_entries(list_index);
         }
     }
 
-    fn make_offer(&mut self, index: usize, position: usize) {
-        let list = &self.waiting_lists.waitlists[index];
-        let WaitlistEntry { buyer, quantity, .. } = &list.entries[position];
+    fn make_offer(&mut self, list_index: usize, entry_index: usize) {
+        let list = &self.waiting_lists.waitlists[list_index];
+        let WaitlistEntry { buyer, quantity, .. } = &list.entries[entry_index];
         let (product, buyer, quantity) = (list.product.clone(), buyer.clone(), *quantity);
         if list.waiting_entries().next().is_some_and(|first| first.buyer != buyer) {
             self.edge_cases.push("offer passes a larger entry".into());
@@ -245,12 +252,12 @@ impl ModelShard {
             self.edge_cases.push("offer precedes a later entry".into());
         }
         if self.check_can_buy(&product, &buyer, quantity).is_err() {
-            let entry = &mut self.waiting_lists.waitlists[index].entries[position];
+            let entry = &mut self.waiting_lists.waitlists[list_index].entries[entry_index];
             (entry.status, entry.ended_at) = (EntryStatus::LimitReached, Some(self.now));
             return self.edge_cases.push("offer ends as LimitReached".into());
         }
         let id = self.reserve_for_entry((&product, quantity), &buyer, None);
-        let entry = &mut self.waiting_lists.waitlists[index].entries[position];
+        let entry = &mut self.waiting_lists.waitlists[list_index].entries[entry_index];
         (entry.status, entry.reservation) = (Offered, Some(id));
         self.edge_cases.push(format!("offer is {:?}", self.reservations[&id].status));
         self.publish_entry_event(WaitingListName::Waitlist(product.clone()), &buyer);
@@ -259,13 +266,14 @@ impl ModelShard {
         self.end_offer(id);
     }
 
-    fn purge_waitlist_entries(&mut self, index: usize) {
-        let (now, sale_end) = (self.now, self.sale_end(&self.waiting_lists.waitlists[index].product));
-        let is_due = |entry: &mut WaitlistEntry| match entry.status {
+    fn purge_waitlist_entries(&mut self, list_index: usize) {
+        let (now, sale_end) =
+            (self.now, self.sale_ended_at(&self.waiting_lists.waitlists[list_index].product));
+        let should_purge = |entry: &mut WaitlistEntry| match entry.status {
             Waiting => sale_end.is_some_and(|at| add_millis(at, LIST_RETENTION_MS) <= now),
             _ => entry.ended_at.is_some_and(|at| add_millis(at, DAY_MS) <= now),
         };
-        let purged = self.waiting_lists.waitlists[index].entries.extract_if(.., is_due);
+        let purged = self.waiting_lists.waitlists[list_index].entries.extract_if(.., should_purge);
         self.edge_cases.extend(purged.map(|entry| format!("entry is purged while {:?}", entry.status)));
     }
 }

@@ -1,0 +1,198 @@
+//! Tests the planning of a product import: deriving ids, validating rows and updating existing products.
+
+use super::*;
+use crate::StockMeaning;
+
+/// A product with the SKU `a`, 2 units held and 3 sold.
+fn existing_product(id: &str, status: &str) -> Product {
+    let product = json!({
+        "id": id, "sku": "a", "name": "A", "price": {"amount": 500, "currency": "jpy"}, "status": status,
+        "payment": "provider", "max_per_buyer": 1, "hold_seconds": 600, "revision": 7, "metadata": {"k": "v"},
+        "opens_at": (status == "scheduled").then_some("2031-01-01T00:00:00.000Z"),
+        "current_stock": {"total": 10, "available": 5, "held": 2, "sold": 3},
+    });
+    serde_json::from_value(product).expect("a product")
+}
+
+fn plan_reimport(file: &str, status: &str, options: ParseOptions) -> Value {
+    try_plan_import(file, options, &[existing_product("shoe.a", status)]).expect("a plan")
+}
+
+#[track_caller]
+fn assert_warns(plan: &Value, fragment: &str) {
+    assert!(plan["warnings"].to_string().contains(fragment), "{plan}");
+}
+
+#[test]
+fn derived_product_ids_do_not_depend_on_other_rows() {
+    let ids = |skus: &[&str]| {
+        planned_values(&plan_import(format!("sku,name,price,stock\n{},A,1,1", skus.join(",A,1,1\n"))), "/id")
+    };
+    assert_eq!(
+        ids(&["404.068.14", "404.290.14", "404-068-14"]),
+        json!(["404-068-14-cf233ad6f3a8", "404-290-14-3c671fcf1568", "404-068-14"])
+    );
+    assert_eq!(ids(&["404-068-14", "404.068.14"]), json!(["404-068-14", "404-068-14-cf233ad6f3a8"]));
+    assert_eq!(ids(&["a", "b", "a"]), json!(["b"]));
+    assert_eq!(ids(&["404.068.14", "404-068-14-cf233ad6f3a8"]), json!([]));
+}
+
+#[test]
+fn rows_that_the_server_would_reject_are_invalid() {
+    for (field, value, cause) in [
+        ("currency", "kpw", "does not support"),
+        ("max_per_buyer", "1000000", "at most 199999"),
+        ("max_per_buyer", "0", "from 1"),
+        ("hold_seconds", "2d", "86400 unless the payment is external"),
+        ("hold_seconds", "15d", "1209600"),
+        ("offer_seconds", "2d", "86400 unless the payment is external"),
+        ("lanes", "2", "at most 1, the cluster's number of shards"),
+        ("waitlist", "maybe", "true or false"),
+        ("buyer_can_edit", "maybe", "true or false"),
+        ("closes_at", "2030-01-01", "after the opening"),
+        ("closes_at", "01/02/2032", "ambiguous"),
+        ("image_url", "a.jpg", "http"),
+        ("id", "a/b", "characters"),
+        ("payment", "cash", "payment mode"),
+        ("metadata", &json!({"k": "x".repeat(501)}).to_string(), "500"),
+    ] {
+        let file = format!("sku,name,price,stock,opens_at,{field}\na,A,5,1,2031-01-01,{value}");
+        assert_first_invalid_row(&plan_import(file), 2, field, cause);
+    }
+    assert_first_invalid_row(
+        &plan_import("sku,name,price,stock\na,A,0.10,1"),
+        2,
+        "price",
+        "cannot charge 0.10 EUR",
+    );
+    assert_first_invalid_row(&plan_import("sku,name,price\na,A,1"), 2, "stock", "--stock");
+}
+
+#[test]
+fn full_shard_rejects_new_products() {
+    let products: Vec<_> =
+        (1..engine::limits::PRODUCTS_PER_SHARD).map(|n| existing_product(&n.to_string(), "open")).collect();
+    let plan = try_plan_import("sku,name,price,stock\nb,B,1,1\nc,C,1,1", euro_parse_options(), &products)
+        .expect("a plan");
+    assert_first_invalid_row(&plan, 3, "id", "full");
+}
+
+#[test]
+fn reimport_applies_only_filled_cells_and_keeps_stock() {
+    let plan = plan_reimport(
+        "sku,name,price,stock,metadata.Color\na,,600,99,red",
+        "scheduled",
+        ParseOptions::default(),
+    );
+    let patch = json!({"price": {"amount": 600, "currency": "jpy"}, "metadata": {"k": "v", "Color": "red"}});
+    assert_eq!(planned_values(&plan, "/id"), json!(["shoe.a"]));
+    assert_eq!(
+        (planned_values(&plan, "/patch"), planned_values(&plan, "/adjustment")),
+        (json!([patch]), json!([null]))
+    );
+    assert_warns(&plan, "stock is left unchanged");
+}
+
+#[test]
+fn a_reimport_never_starts_a_sale() {
+    let plan = plan_reimport("sku,published\na,true", "paused", euro_parse_options());
+    assert_eq!(planned_values(&plan, "/action"), json!(["unchanged"]));
+    assert_warns(&plan, "stays paused");
+
+    let options = ParseOptions { default_opens_at: "2030-01-01T00:00Z".parse().ok(), ..euro_parse_options() };
+    let plan = plan_reimport("sku,opens_at\na,", "scheduled", options);
+    assert_eq!(planned_values(&plan, "/action"), json!(["unchanged"]));
+    assert_warns(&plan, "only to new products");
+
+    for file in ["sku,opens_at\na,2030-01-01", "\n{\"sku\": \"a\", \"opens_at\": null}"] {
+        assert_first_invalid_row(
+            &plan_reimport(file, "scheduled", euro_parse_options()),
+            2,
+            "opens_at",
+            "would open the sale",
+        );
+    }
+    assert_warns(
+        &plan_reimport("sku,opens_at\na,2032-01-01", "scheduled", euro_parse_options()),
+        "rescheduled",
+    );
+
+    let new_variant_paused_values = |status| {
+        planned_values(
+            &plan_reimport("group,sku,name,price,stock\nshoe,b,B,1,1", status, euro_parse_options()),
+            "/product/paused",
+        )
+    };
+    assert_eq!(["scheduled", "open"].map(new_variant_paused_values), [json!([true]), json!([null])]);
+}
+
+#[test]
+fn stock_cannot_be_set_below_held_and_sold_units() {
+    let set_stock = |cells: &str, meaning| {
+        let options = ParseOptions { stock_meaning: Some(meaning), ..euro_parse_options() };
+        plan_reimport(&format!("sku,stock,expected_sold\na,{cells}"), "open", options)
+    };
+    assert_eq!(planned_values(&set_stock("5,", StockMeaning::Total), "/adjustment/total"), json!([5]));
+    assert_eq!(
+        planned_values(&set_stock("2,", StockMeaning::OnHand), "/adjustment/expected_sold"),
+        json!([3])
+    );
+    assert_eq!(planned_values(&set_stock("7,", StockMeaning::OnHand), "/action"), json!(["unchanged"]));
+    assert_first_invalid_row(&set_stock("4,", StockMeaning::Total), 2, "stock", "2 held and 3 sold");
+    assert_first_invalid_row(&set_stock("1,", StockMeaning::OnHand), 2, "stock", "2 held and 3 sold");
+    assert_first_invalid_row(
+        &set_stock("20,1", StockMeaning::OnHand),
+        2,
+        "expected_sold",
+        "3 units are sold",
+    );
+    assert_warns(&set_stock("10,1", StockMeaning::Total), "expected_sold is outdated");
+}
+
+#[test]
+fn row_is_invalid_if_its_product_is_archived_mismatched_or_ambiguous() {
+    let file = "sku,price\na,600";
+    assert_first_invalid_row(&plan_reimport(file, "archived", ParseOptions::default()), 2, "sku", "archived");
+    assert_first_invalid_row(
+        &plan_reimport(file, "open", euro_parse_options()),
+        2,
+        "currency",
+        "priced in JPY",
+    );
+    assert_first_invalid_row(
+        &plan_reimport("id,sku\nshoe.a,b", "open", euro_parse_options()),
+        2,
+        "sku",
+        "has the SKU",
+    );
+    let plan_with_duplicate_sku = |status| {
+        try_plan_import(
+            file,
+            ParseOptions::default(),
+            &[existing_product("x", status), existing_product("y", "open")],
+        )
+        .expect("a plan")
+    };
+    assert_first_invalid_row(&plan_with_duplicate_sku("open"), 2, "sku", "both have this SKU");
+    assert_eq!(planned_values(&plan_with_duplicate_sku("archived"), "/id"), json!(["y"]));
+}
+
+#[test]
+fn sku_equal_to_a_product_id_updates_it_only_if_names_do_not_conflict() {
+    let import = |file| {
+        let product = Product { sku: None, ..existing_product("mug", "open") };
+        try_plan_import(file, ParseOptions::default(), &[product]).expect("a plan")
+    };
+    assert_first_invalid_row(&import("sku,name\nmug,Other"), 2, "sku", "belongs to");
+    assert_warns(&import("sku,price\nmug,600"), "gets this SKU");
+    assert_eq!(planned_values(&import("sku,name\nmug,A"), "/patch"), json!([{"sku": "mug"}]));
+    assert_eq!(planned_values(&import("id,sku,name\nmug,mug,Other"), "/patch/name"), json!(["Other"]));
+}
+
+#[test]
+fn lanes_of_an_existing_product_cannot_change() {
+    let plan =
+        |lanes| plan_reimport(&format!("sku,name,lanes\na,A,{lanes}"), "open", ParseOptions::default());
+    assert_first_invalid_row(&plan(2), 2, "lanes", "cannot be changed");
+    assert_eq!(plan(1)["invalid"], json!([]));
+}

@@ -1,0 +1,117 @@
+//! Advances a shard's clock to the timestamp that the leader put on a batch of commands. Advancing fires
+//! timers, opens and closes sales, and purges expired records.
+
+use smallvec::SmallVec;
+
+use super::Shard;
+use super::context::ApplyContext;
+use super::prefetch::PREFETCH_WINDOW;
+use crate::state::{InvariantViolation, StorageSlot};
+use crate::types::limits::RECORD_RETENTION;
+use crate::types::{Event, UnixMillis};
+
+/// The end of the year 9999. Later batch times are clamped to it so that deadlines cannot overflow.
+const MAX_TIME: UnixMillis = UnixMillis(253_402_300_799_999);
+
+impl Shard {
+    /// Advances the shard's clock to `now`, never backwards, and fires all due timers in time order.
+    pub(super) fn advance_time(&mut self, now: UnixMillis, events: Option<&mut Vec<Event>>) {
+        let elapsed = now.min(MAX_TIME).since(self.now);
+        self.now = self.now.after(elapsed);
+        self.expire_refund_rechecks();
+        self.purge_expired_records();
+        let mut ctx = ApplyContext::new(self, events);
+        while let Some(deadline) = ctx.shard.next_timer_deadline().filter(|&deadline| deadline <= ctx.now()) {
+            ctx.fire_reservation_timers(deadline);
+            ctx.open_and_close_sales(deadline);
+        }
+        ctx.begin_waiting_list_steps(elapsed);
+    }
+
+    /// Stops polling the payment provider about succeeded refunds whose polling period has ended. Such
+    /// refunds are polled for a while because they can still fail at the buyer's bank.
+    fn expire_refund_rechecks(&mut self) {
+        while let Some(reservation) = self.pending_payment_tasks.pop_expired_refund_poll(self.now) {
+            if let Some(saga) = self.sagas.find(reservation) {
+                self.pending_payment_tasks.update_payment_saga(reservation, saga.is_open(self.now));
+            }
+            for refund in self.pending_payment_tasks.open_refunds(reservation).collect::<Vec<_>>() {
+                let is_open = self.refunds.at(refund).is_open(self.now);
+                self.pending_payment_tasks.update_refund(reservation, refund, is_open);
+            }
+        }
+    }
+
+    /// Purges idempotency records before reservations, because idempotency records refer to reservations.
+    fn purge_expired_records(&mut self) {
+        while let Some(record) = self.idempotency.pop_expired(self.now) {
+            self.release_idempotency_record(&record);
+        }
+        loop {
+            let due = self.next_purgeable_reservations();
+            if due.is_empty() {
+                return;
+            }
+            self.prefetch_removals(&due);
+            for slot in due {
+                self.timers.end_retention(slot);
+                self.purge_reservation(slot);
+            }
+        }
+    }
+
+    /// Returns up to [`PREFETCH_WINDOW`] reservations whose retention period has ended.
+    fn next_purgeable_reservations(&self) -> SmallVec<[StorageSlot; PREFETCH_WINDOW]> {
+        let is_due = |&slot: &StorageSlot| self.reservations.at(slot).retained_until() <= self.now;
+        self.timers.retained_slots().take(PREFETCH_WINDOW).take_while(is_due).collect()
+    }
+
+    /// Removes a reservation, or retains it for another day if a call to the payment provider is still
+    /// needed.
+    fn purge_reservation(&mut self, slot: StorageSlot) {
+        let saga = self.sagas.find(self.reservations.at(slot).id);
+        if saga.is_none_or(|saga| !saga.is_open(self.now)) {
+            return self.remove_reservation_and_saga(slot);
+        }
+        let retained_until = self.now.after(RECORD_RETENTION);
+        self.change_reservation(slot, |reservation| reservation.sequence_or_purge_time = retained_until.0);
+        self.timers.start_retention(slot);
+    }
+}
+
+impl ApplyContext<'_> {
+    /// Times out the reservations that are due at `due_at`. All replicas must use the same order, so this
+    /// sorts by reservation id. Storage slots would not work, because they differ between replicas.
+    fn fire_reservation_timers(&mut self, due_at: UnixMillis) {
+        let id = |slot: StorageSlot| self.shard.reservations.at(slot).id;
+        let mut due = self.shard.timers.slots_due_at(due_at).map(|slot| (id(slot), slot)).collect::<Vec<_>>();
+        due.sort_unstable();
+        for due in due.chunks(PREFETCH_WINDOW) {
+            self.shard.prefetch_timeouts(due.iter().map(|&(_, slot)| slot));
+            due.iter().for_each(|&(_, slot)| self.fire_reservation_timer(due_at, slot));
+        }
+        self.shard.timers.clear_deadline(due_at);
+    }
+
+    /// Expires a reservation. If a card payment for it is in progress, the payment saga handles the timeout
+    /// instead.
+    fn fire_reservation_timer(&mut self, due_at: UnixMillis, slot: StorageSlot) {
+        let deadline = self.shard.reservation_deadline(slot);
+        let hold_check =
+            if deadline == Some(due_at) { self.check_hold_invariants(slot) } else { Err(InvariantViolation) };
+        self.shard.timers.disarm(due_at, slot);
+        if deadline.is_none() {
+            return self.freeze_product(self.shard.reservations.at(slot).product_slot);
+        }
+        if !self.on_payment_timer(due_at, slot, hold_check) {
+            self.expire_hold(slot, hold_check);
+        }
+    }
+
+    fn open_and_close_sales(&mut self, due_at: UnixMillis) {
+        while let Some(product) = self.shard.products.pop_sale_timer(due_at) {
+            self.shard.products.mark_changed_mut(product);
+            self.emit_product_event(product);
+        }
+    }
+}

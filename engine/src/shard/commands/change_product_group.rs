@@ -1,0 +1,43 @@
+//! Pauses, resumes or schedules all products of a group (the products whose ids share the part before the
+//! first dot).
+
+use super::product_edit;
+use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
+use crate::types::command::{ChangeGroup, GroupChange};
+use crate::types::view::GroupSummary;
+use crate::types::{CommandSuccess, InvalidField, Refusal};
+
+pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ChangeGroup) -> HandlerResult {
+    ctx.check_operator_idempotency_key_limit()?;
+    let GroupChange { paused, opens_at, closes_at } = command.change;
+    let mut summary = GroupSummary::default();
+    // Validate every product before changing any, so that a refused command changes nothing.
+    let mut new_terms_by_slot = Vec::new();
+    for slot in ctx.shard.products.group_slots(&command.group) {
+        let product = ctx.shard.products.at(slot);
+        if product.lane_index() > 0 {
+            return Err(Refusal::Invalid(InvalidField::Lanes));
+        }
+        summary.product_count += 1;
+        summary.has_lanes.0 |= product.lane.is_some();
+        if product.archived || product.frozen {
+            summary.skipped_count += 1;
+            continue;
+        }
+        let mut terms = product.terms.clone();
+        terms.opens_at = opens_at.unwrap_or(terms.opens_at);
+        terms.closes_at = closes_at.unwrap_or(terms.closes_at);
+        if terms.closes_at.is_some_and(|closes_at| closes_at <= terms.opens_at) {
+            return Err(Refusal::Invalid(InvalidField::ClosesAt));
+        }
+        new_terms_by_slot.push((slot, terms));
+    }
+    if summary.product_count == 0 {
+        return Err(Refusal::NotFound);
+    }
+    ctx.check_idempotency_key_unused()?;
+    for (slot, terms) in new_terms_by_slot {
+        summary.changed_count += u32::from(product_edit::edit(ctx, slot, &terms, None, paused));
+    }
+    Ok((CommandSuccess::Group(summary), IdempotencyTarget::Admin))
+}

@@ -1,0 +1,81 @@
+//! Applies the reported result of a call to the payment provider. A report that does not match the payment
+//! saga's state is refused.
+
+use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
+use crate::state::StorageSlot;
+use crate::types::saga::{ObservedPayment, PaymentTaskReport, ProviderResult};
+use crate::types::view::OrderStatus;
+use crate::types::{ConflictState, RefundId, Refusal};
+
+pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &PaymentTaskReport) -> HandlerResult {
+    ctx.check_operator_idempotency_key_limit()?;
+    if let ProviderResult::Synced(payment) = &command.result {
+        return apply_observed_payment(ctx, command, payment);
+    }
+    match refund_id(&command.result) {
+        Some(refund) => apply_refund_result(ctx, command, refund),
+        None => apply_payment_result(ctx, command),
+    }
+}
+
+fn apply_payment_result(ctx: &mut ApplyContext<'_>, command: &PaymentTaskReport) -> HandlerResult {
+    let reservation_slot = ctx.shard.find_reservation(command.reservation, None)?;
+    let saga = ctx.shard.sagas.find(command.reservation).ok_or(Refusal::NotFound)?;
+    saga.attempt(command.attempt).ok_or(Refusal::NotFound)?;
+    ctx.check_idempotency_key_unused()?;
+    let status = ctx.shard.reservations.at(reservation_slot).status;
+    let transition = ctx.apply_report(reservation_slot, command);
+    transition.map_err(|_| Refusal::Conflict(ConflictState::Reservation(status)))?;
+    OK_NO_RESPONSE
+}
+
+fn apply_refund_result(
+    ctx: &mut ApplyContext<'_>,
+    command: &PaymentTaskReport,
+    refund: RefundId,
+) -> HandlerResult {
+    let refund_slot = ctx.shard.refunds.find(refund).ok_or(Refusal::NotFound)?;
+    let status = check_report_matches_order(ctx, command, ctx.shard.refunds.at(refund_slot).order)?;
+    let transition = ctx.apply_refund_report(refund_slot, command);
+    transition.map_err(|_| Refusal::Conflict(ConflictState::Order(status)))?;
+    OK_NO_RESPONSE
+}
+
+fn apply_observed_payment(
+    ctx: &mut ApplyContext<'_>,
+    command: &PaymentTaskReport,
+    payment: &ObservedPayment,
+) -> HandlerResult {
+    let order_slot = ctx.shard.orders.find(payment.order).ok_or(Refusal::NotFound)?;
+    let status = check_report_matches_order(ctx, command, order_slot)?;
+    let transition = ctx.apply_payment_sync(order_slot, payment, command.last_seen_event);
+    transition.map_err(|_| Refusal::Conflict(ConflictState::Order(status)))?;
+    OK_NO_RESPONSE
+}
+
+/// Checks that the report is about the payment of this order, and returns the order's status.
+fn check_report_matches_order(
+    ctx: &ApplyContext<'_>,
+    command: &PaymentTaskReport,
+    order_slot: StorageSlot,
+) -> Result<OrderStatus, Refusal> {
+    let order = ctx.shard.orders.at(order_slot);
+    let matching_payment =
+        order.provider_payment.as_ref().filter(|payment| payment.attempt_number == command.attempt);
+    if matching_payment.is_none() || order.reservation != command.reservation {
+        return Err(Refusal::NotFound);
+    }
+    ctx.check_idempotency_key_unused()?;
+    Ok(order.status)
+}
+
+fn refund_id(result: &ProviderResult) -> Option<RefundId> {
+    match result {
+        ProviderResult::RefundCreated(refund, _)
+        | ProviderResult::RefundSucceeded(refund)
+        | ProviderResult::RefundReduced(refund, _)
+        | ProviderResult::RefundUnchanged(refund)
+        | ProviderResult::RefundFailed(refund, _) => Some(*refund),
+        _ => None,
+    }
+}

@@ -1,0 +1,65 @@
+//! Commands that request a payment sync. In a sync, the node rereads an order's payment from the payment
+//! provider, to find refunds and disputes that were made there. A later command applies the result. This
+//! module also records how far the provider's events have been handled.
+
+use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget, OK_NO_RESPONSE};
+use crate::state::hashing;
+use crate::state::order::Order;
+use crate::types::command::PaymentChanged;
+use crate::types::limits::PROVIDER_CURSORS_MAX;
+use crate::types::view::CaptureStatus;
+use crate::types::{AccountName, CommandSuccess, ConflictState, InvalidField, OrderId, Refusal, UnixMillis};
+
+/// Requests a sync of `order` on behalf of an operator.
+pub(super) fn on_operator_request(ctx: &mut ApplyContext<'_>, order: OrderId) -> HandlerResult {
+    ctx.check_operator_idempotency_key_limit()?;
+    let slot = ctx.shard.orders.find(order).ok_or(Refusal::NotFound)?;
+    ctx.check_idempotency_key_unused()?;
+    require_provider_payment(ctx.shard.orders.at(slot))?;
+    ctx.request_payment_sync(slot);
+    Ok((CommandSuccess::SyncRequested(Box::new(ctx.shard.order_view(slot))), IdempotencyTarget::Admin))
+}
+
+/// Requests a sync because the provider reported a change to a payment. Ignores a duplicate of a recent
+/// event.
+pub(super) fn on_provider_event(ctx: &mut ApplyContext<'_>, command: &PaymentChanged) -> HandlerResult {
+    ctx.check_operator_idempotency_key_limit()?;
+    let hash_key = ctx.shard.hash_key.ok_or(Refusal::NotReady)?;
+    let slot =
+        ctx.shard.orders.find_by_payment(command.reservation, &command.intent).ok_or(Refusal::NotFound)?;
+    ctx.check_idempotency_key_unused()?;
+    require_provider_payment(ctx.shard.orders.at(slot))?;
+    ctx.shard.change_provider_payment(slot, |payment| {
+        let changes_at_provider = payment.changes_at_provider_mut();
+        if changes_at_provider.seen_events.insert(hashing::hash_text(&hash_key, &command.event)) {
+            changes_at_provider.sync_requests.increment();
+        }
+    });
+    OK_NO_RESPONSE
+}
+
+/// Records that the events of the provider account `account` have been handled up to the time `cursor`. The
+/// stored time never decreases.
+pub(super) fn advance_provider_cursor(
+    ctx: &mut ApplyContext<'_>,
+    account: &AccountName,
+    cursor: UnixMillis,
+) -> HandlerResult {
+    ctx.check_operator_idempotency_key_limit()?;
+    let current = ctx.shard.payment_event_cursor(account);
+    if current.is_none() && ctx.shard.payment_event_cursors.len() >= PROVIDER_CURSORS_MAX {
+        return Err(Refusal::Invalid(InvalidField::ProviderCursors));
+    }
+    ctx.check_idempotency_key_unused()?;
+    ctx.shard.set_provider_cursor(account.clone(), cursor.max(current.unwrap_or_default()));
+    OK_NO_RESPONSE
+}
+
+fn require_provider_payment(order: &Order) -> Result<(), Refusal> {
+    match order.capture_status() {
+        CaptureStatus::Pending | CaptureStatus::Captured => Ok(()),
+        CaptureStatus::External | CaptureStatus::Failed => {
+            Err(Refusal::Conflict(ConflictState::NoProviderPayment(order.status)))
+        }
+    }
+}

@@ -1,0 +1,139 @@
+//! Converts in-memory records to snapshot rows. In memory, a record refers to another by its slot (storage
+//! index), and some slots are empty. A row refers to it by rank: its index among the occupied slots.
+
+use super::format::{
+    ArchivedUnitsRow, IdempotencyRow, LaneRow, OrderRow, ProductRow, ProviderPaymentRow, ProviderRefundRow,
+    RefundRow, ReservationRow,
+};
+use crate::codec::AddedField;
+use crate::state::archive::ArchivedUnits;
+use crate::state::idempotency::{IdempotencyRecord, SubjectKind};
+use crate::state::order::Order;
+use crate::state::paged_slab::SlotRanks;
+use crate::state::product::Product;
+use crate::state::refund::Refund;
+use crate::state::reservation::Reservation;
+use crate::state::{NO_SLOT, StorageSlot};
+
+/// Slot-to-rank maps for every kind of record that others refer to.
+pub(super) struct RankMaps {
+    pub(super) products: SlotRanks,
+    pub(super) buyers: SlotRanks,
+    pub(super) reservations: SlotRanks,
+    pub(super) orders: SlotRanks,
+    pub(super) refunds: SlotRanks,
+    pub(super) stored_results: SlotRanks,
+}
+
+impl RankMaps {
+    pub(super) fn reservation_row(&self, record: &Reservation) -> ReservationRow {
+        ReservationRow {
+            id: record.id,
+            sequence_or_purge_time: record.sequence_or_purge_time,
+            created_at: record.created_at,
+            price: record.price(),
+            metadata: AddedField(record.annotations.metadata()),
+            reference: record.annotations.reference().cloned(),
+            edits: AddedField(record.annotations.edits().cloned().unwrap_or_default()),
+            product: self.products.rank_of(record.product_slot),
+            buyer: self.buyers.rank_of(record.buyer_slot),
+            quantity: record.quantity,
+            hold_ms: record.hold_ms,
+            status: record.status,
+        }
+    }
+
+    pub(super) fn order_row(&self, record: &Order) -> OrderRow {
+        OrderRow {
+            id: record.id,
+            reservation: record.reservation,
+            metadata: AddedField(record.annotations.metadata()),
+            reference: record.annotations.reference().cloned(),
+            sku: AddedField(record.sku.clone()),
+            payment: record.payment_reference.clone(),
+            created_at: record.created_at,
+            price: record.price(),
+            refunded_amount: record.refunded_amount,
+            edits: AddedField(record.annotations.edits().cloned().unwrap_or_default()),
+            product: self.products.rank_of(record.product),
+            buyer: self.buyers.rank_of(record.buyer),
+            quantity: record.quantity,
+            returned_units: AddedField(record.returned_units),
+            status: record.status,
+            restocked: record.restocked,
+        }
+    }
+
+    pub(super) fn refund_row(&self, record: &Refund) -> RefundRow {
+        RefundRow {
+            id: record.id,
+            created_at: record.created_at,
+            amount: record.amount,
+            order: self.orders.rank_of(record.order),
+            restock: record.wants_restock,
+        }
+    }
+
+    pub(super) fn archived_units_row(
+        &self,
+        &ArchivedUnits { buyer, product, units }: &ArchivedUnits,
+    ) -> ArchivedUnitsRow {
+        ArchivedUnitsRow { buyer: self.buyers.rank_of(buyer), product: self.products.rank_of(product), units }
+    }
+
+    /// Returns the row for the product's stock lane (this shard's share of the stock), or `None` if the stock
+    /// is not split across shards.
+    pub(super) fn lane_row(&self, slot: StorageSlot, record: &Product) -> Option<LaneRow> {
+        Some(LaneRow { lane: record.lane.as_deref()?.clone(), product: self.products.rank_of(slot) })
+    }
+
+    pub(super) fn provider_payment_row(
+        &self,
+        slot: StorageSlot,
+        record: &Order,
+    ) -> Option<ProviderPaymentRow> {
+        Some(ProviderPaymentRow {
+            payment: record.provider_payment.as_deref()?.clone(),
+            order: self.orders.rank_of(slot),
+        })
+    }
+
+    pub(super) fn provider_refund_row(
+        &self,
+        slot: StorageSlot,
+        record: &Refund,
+    ) -> Option<ProviderRefundRow> {
+        let provider_refund = record.provider_refund.as_deref()?.clone();
+        Some(ProviderRefundRow { refund: self.refunds.rank_of(slot), provider_refund })
+    }
+
+    pub(super) fn idempotency_row(&self, record: &IdempotencyRecord) -> IdempotencyRow {
+        let ranks = match record.kind.subject_kind() {
+            SubjectKind::StoredResult => &self.stored_results,
+            SubjectKind::Refund => &self.refunds,
+            SubjectKind::Reservation => &self.reservations,
+        };
+        IdempotencyRow {
+            key: record.key_fingerprint,
+            created_at: record.created_at,
+            subject: ranks.rank_of(record.subject),
+            owner: (record.owner != NO_SLOT).then(|| self.buyers.rank_of(record.owner)),
+            kind: record.kind,
+        }
+    }
+}
+
+pub(super) fn product_row(record: &Product) -> ProductRow {
+    ProductRow {
+        id: record.id.clone(),
+        terms: record.terms.clone(),
+        details: record.details.clone(),
+        revision: record.revision,
+        stock: record.stock,
+        created_at: record.created_at,
+        paused: record.paused,
+        frozen: record.frozen,
+        archived: record.archived,
+        archived_at: AddedField(record.archived_at),
+    }
+}

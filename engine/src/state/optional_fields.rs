@@ -1,0 +1,117 @@
+//! Compact storage for the optional parts of a reservation or an order.
+
+use bincode::{Decode, Encode};
+
+use super::state_hash::DigestMixer;
+use crate::types::{ExtraChargeLine, MerchantReference, Metadata};
+
+/// The optional reference (an id chosen by the merchant), metadata and edits of a reservation or an order.
+/// The value is one pointer wide, and allocates nothing if all three are absent.
+#[derive(Clone, Default)]
+pub(crate) struct Annotations(Option<Box<StoredAnnotations>>);
+
+#[derive(Clone)]
+enum StoredAnnotations {
+    ReferenceOnly(MerchantReference),
+    Full(Box<FullAnnotations>),
+}
+
+#[derive(Clone)]
+struct FullAnnotations {
+    reference: Option<MerchantReference>,
+    metadata: Metadata,
+    edits: Option<Box<ReservationEdits>>,
+}
+
+const _: () = assert!(size_of::<StoredAnnotations>() == size_of::<MerchantReference>());
+
+/// The data that edits add to a reservation. When the reservation becomes an order, the order keeps only
+/// `charges`: the amounts that the merchant added to the price, such as shipping.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct ReservationEdits {
+    pub(crate) charges: Option<Vec<ExtraChargeLine>>,
+    pub(crate) original: Option<OriginalHold>,
+    pub(crate) buyer_edit_count: u8,
+}
+
+/// The values of a reservation before its first edit. If a client retries a request that it sent before the
+/// edit, the response must still show these values.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct OriginalHold {
+    pub(crate) quantity: u32,
+    pub(crate) amount: u64,
+    pub(crate) hold_ms: u32,
+    pub(crate) metadata: Metadata,
+}
+
+impl Annotations {
+    pub(crate) fn new(
+        reference: Option<MerchantReference>,
+        metadata: Metadata,
+        edits: ReservationEdits,
+    ) -> Annotations {
+        let edits = (edits != ReservationEdits::default()).then(|| Box::new(edits));
+        let stored = if metadata.is_empty() && edits.is_none() {
+            reference.map(StoredAnnotations::ReferenceOnly)
+        } else {
+            Some(StoredAnnotations::Full(Box::new(FullAnnotations { reference, metadata, edits })))
+        };
+        Annotations(stored.map(Box::new))
+    }
+
+    /// Returns the part of a reservation's annotations that its order keeps.
+    pub(crate) fn for_order(&self) -> Annotations {
+        let edits =
+            ReservationEdits { charges: self.charges().map(<[_]>::to_vec), ..ReservationEdits::default() };
+        Annotations::new(self.reference().cloned(), self.metadata(), edits)
+    }
+
+    /// Returns the annotations without the buyer's current and original metadata.
+    pub(crate) fn without_metadata(&self) -> Annotations {
+        let mut edits = self.edits().cloned().unwrap_or_default();
+        edits.original.iter_mut().for_each(|original| original.metadata = Metadata::default());
+        Annotations::new(self.reference().cloned(), Metadata::default(), edits)
+    }
+
+    pub(crate) fn reference(&self) -> Option<&MerchantReference> {
+        match self.0.as_deref()? {
+            StoredAnnotations::ReferenceOnly(reference) => Some(reference),
+            StoredAnnotations::Full(all) => all.reference.as_ref(),
+        }
+    }
+
+    pub(crate) fn metadata(&self) -> Metadata {
+        self.as_full().map(|all| all.metadata.clone()).unwrap_or_default()
+    }
+
+    pub(crate) fn edits(&self) -> Option<&ReservationEdits> {
+        self.as_full()?.edits.as_deref()
+    }
+
+    pub(crate) fn buyer_edit_count(&self) -> u8 {
+        self.edits().map_or(0, |edits| edits.buyer_edit_count)
+    }
+
+    pub(crate) fn charges(&self) -> Option<&[ExtraChargeLine]> {
+        self.edits()?.charges.as_deref()
+    }
+
+    /// Adds the annotations to the hash in `mix`. Absent metadata and edits add nothing, so that a record
+    /// without them has the same hash as in earlier releases.
+    pub(crate) fn mix_into(&self, mixer: DigestMixer) -> DigestMixer {
+        let mixer = mixer.mix_text(self.reference().map(|reference| &**reference));
+        let Some(annotations) = self.as_full() else { return mixer };
+        let mixer = annotations
+            .metadata
+            .iter()
+            .fold(mixer, |mix, (key, value)| mix.mix_text(Some(key)).mix_text(Some(value)));
+        annotations.edits.as_ref().map_or(mixer, |edits| mixer.mix_encoded(edits))
+    }
+
+    fn as_full(&self) -> Option<&FullAnnotations> {
+        match self.0.as_deref()? {
+            StoredAnnotations::ReferenceOnly(_) => None,
+            StoredAnnotations::Full(all) => Some(all),
+        }
+    }
+}

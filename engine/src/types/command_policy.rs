@@ -1,0 +1,302 @@
+//! Defines how each command is handled: which [state machine version](crate::MAX_STATE_MACHINE_VERSION) it
+//! requires, what the leader checks before proposing it, whether it may be retried, and which of its fields
+//! identify a retry.
+//!
+//! The `match` expressions have no wildcard arms, so the compiler lists each decision that a new command
+//! needs.
+#![deny(clippy::wildcard_enum_match_arm)]
+
+use super::command::{
+    AbandonCheckout, AbandonPayment, Cancel, Checkout, Command, Confirm, Pay, Purchase, ReservationAttempt,
+};
+use super::id::{AdjustmentId, OrderId, RefundId, ReservationId, ReturnId};
+use super::limits::{HOLD_DURATION_MAX, LANES_MAX};
+use super::product::SaleTerms;
+use super::text::{AccountName, state_machine_version_for_id};
+use super::waiting_lists::{DrawTicket, JoinRequest, WaitingListCommand};
+
+/// How a command is treated by the shard's leader and by the router that forwards and retries requests.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct CommandPolicy<'a> {
+    /// The reservation request in the command, if any. The leader checks stock and limits before it proposes
+    /// the command.
+    pub reservation_request: Option<ReservationAttempt<'a>>,
+    /// The object that must exist. If it does not, the leader refuses the command without a log entry, so
+    /// that made-up ids cannot fill the log.
+    pub required_object: Option<RequiredObject>,
+    /// The payment that the command starts, if any. The payment provider's rate limits must have room for it.
+    pub payment: Option<PaymentStart<'a>>,
+    /// Whether a retry without an idempotency key is safe: repeating the command returns the same result, or
+    /// the shard rejects it as stale. For example, `PutProduct` is not safe, because a delayed retry could
+    /// overwrite a newer version of the product.
+    pub is_idempotent: bool,
+}
+
+/// An existing object that a command changes.
+#[derive(Clone, Copy, Debug)]
+pub enum RequiredObject {
+    Reservation(ReservationId),
+    Order(OrderId),
+}
+
+/// A command that starts a payment through the payment provider.
+#[derive(Clone, Copy, Debug)]
+pub enum PaymentStart<'a> {
+    /// Pays for an existing hold.
+    Pay(&'a Pay),
+    /// Pays for the hold that the same command creates.
+    Purchase(&'a Purchase),
+}
+
+impl<'a> PaymentStart<'a> {
+    /// Returns the provider account that takes the payment.
+    pub fn account(self) -> &'a AccountName {
+        match self {
+            PaymentStart::Pay(pay) => &pay.params.account,
+            PaymentStart::Purchase(purchase) => &purchase.params.account,
+        }
+    }
+}
+
+impl Command {
+    /// Returns the state machine version that this command requires. The command must not be proposed or sent
+    /// to another node until that version is active.
+    pub fn required_state_machine_version(&self) -> u16 {
+        match self {
+            Command::Reserve(reserve) => reserve.required_state_machine_version(),
+            Command::Purchase(purchase) => purchase
+                .reserve
+                .required_state_machine_version()
+                .max(purchase.params.required_state_machine_version()),
+            Command::Cancel(Cancel { buyer, .. })
+            | Command::Checkout(Checkout { buyer, .. })
+            | Command::Confirm(Confirm { buyer, .. })
+            | Command::AbandonCheckout(AbandonCheckout { buyer, .. }) => {
+                state_machine_version_for_id(buyer.as_deref())
+            }
+            Command::Pay(pay) => state_machine_version_for_id(pay.buyer.as_deref())
+                .max(pay.params.required_state_machine_version()),
+            Command::ReportTask(report) => report.result.required_state_machine_version(),
+            Command::PutProduct(put) => state_machine_version_for_terms(&put.terms),
+            Command::SaveProduct(_)
+            | Command::SyncLane(_)
+            | Command::ReportLanes(..)
+            | Command::SendUnits(_)
+            | Command::ReceiveUnits(_)
+            | Command::SettleUnits(_)
+            | Command::ChangeStatus(_)
+            | Command::ChangeGroup(_)
+            | Command::ChangeStock(_)
+            | Command::ReturnUnits(_)
+            | Command::EditReservation(_)
+            | Command::AbandonPayment(_)
+            | Command::SyncOrder(_)
+            | Command::PaymentChanged(_)
+            | Command::AdvanceProviderCursor(..)
+            | Command::ReplayEvents(_)
+            | Command::ArchiveOrders(_)
+            | Command::RestoreOrder(_)
+            | Command::RewriteArchiveFile(_)
+            | Command::SetCasRegister(_)
+            | Command::EraseBuyer(_)
+            | Command::WaitingList(_) => 2,
+            Command::AcknowledgeEvents(acknowledge) => {
+                if *acknowledge.replay_count == 0 {
+                    1
+                } else {
+                    2
+                }
+            }
+            Command::InitShard(_)
+            | Command::UpgradeStateMachine(_)
+            | Command::PauseProduct(_)
+            | Command::ResumeProduct(_)
+            | Command::ArchiveProduct(_)
+            | Command::AdjustStock(_)
+            | Command::Refund(_)
+            | Command::ProviderEvent(_)
+            | Command::Subscribe(_)
+            | Command::Unsubscribe(_) => 1,
+        }
+    }
+
+    #[inline]
+    pub fn policy(&self) -> CommandPolicy<'_> {
+        let default_policy = CommandPolicy::default();
+        let requiring_reservation = |reservation: ReservationId| CommandPolicy {
+            required_object: Some(RequiredObject::Reservation(reservation)),
+            ..default_policy
+        };
+        match self {
+            Command::Reserve(reserve) => CommandPolicy {
+                reservation_request: Some(ReservationAttempt::from(reserve)),
+                ..default_policy
+            },
+            Command::Purchase(purchase) => CommandPolicy {
+                reservation_request: Some(ReservationAttempt::from(&**purchase)),
+                payment: Some(PaymentStart::Purchase(purchase)),
+                ..default_policy
+            },
+            Command::Pay(pay) => CommandPolicy {
+                payment: Some(PaymentStart::Pay(pay)),
+                ..requiring_reservation(pay.reservation)
+            },
+            Command::Cancel(Cancel { reservation, .. }) | Command::Confirm(Confirm { reservation, .. }) => {
+                CommandPolicy { is_idempotent: true, ..requiring_reservation(*reservation) }
+            }
+            Command::Checkout(Checkout { reservation, .. })
+            | Command::AbandonCheckout(AbandonCheckout { reservation, .. })
+            | Command::AbandonPayment(AbandonPayment { reservation, .. }) => {
+                requiring_reservation(*reservation)
+            }
+            Command::EditReservation(edit) => requiring_reservation(edit.reservation),
+            Command::ReturnUnits(return_units) => CommandPolicy {
+                required_object: Some(RequiredObject::Order(return_units.order)),
+                ..default_policy
+            },
+            Command::SyncOrder(order) => CommandPolicy {
+                required_object: Some(RequiredObject::Order(*order)),
+                is_idempotent: true,
+                ..default_policy
+            },
+            Command::Refund(refund) => {
+                CommandPolicy { required_object: Some(RequiredObject::Order(refund.order)), ..default_policy }
+            }
+            Command::WaitingList(command) => {
+                CommandPolicy { is_idempotent: command.is_idempotent(), ..default_policy }
+            }
+            Command::ReportTask(_)
+            | Command::ProviderEvent(_)
+            | Command::SyncLane(_)
+            | Command::ReportLanes(..)
+            | Command::SendUnits(_)
+            | Command::ReceiveUnits(_)
+            | Command::SettleUnits(_)
+            | Command::PaymentChanged(_)
+            | Command::AdvanceProviderCursor(..)
+            | Command::ArchiveOrders(_)
+            | Command::RestoreOrder(_)
+            | Command::RewriteArchiveFile(_)
+            | Command::SetCasRegister(_)
+            | Command::EraseBuyer(_) => CommandPolicy { is_idempotent: true, ..default_policy },
+            Command::InitShard(_)
+            | Command::UpgradeStateMachine(_)
+            | Command::PutProduct(_)
+            | Command::PauseProduct(_)
+            | Command::ResumeProduct(_)
+            | Command::ArchiveProduct(_)
+            | Command::AdjustStock(_)
+            | Command::Subscribe(_)
+            | Command::AcknowledgeEvents(_)
+            | Command::Unsubscribe(_)
+            | Command::SaveProduct(_)
+            | Command::ChangeStatus(_)
+            | Command::ChangeGroup(_)
+            | Command::ChangeStock(_)
+            | Command::ReplayEvents(_) => default_policy,
+        }
+    }
+
+    /// Returns the reservation request in this command, if any.
+    #[inline]
+    pub fn reservation_attempt(&self) -> Option<ReservationAttempt<'_>> {
+        self.policy().reservation_request
+    }
+
+    /// Returns the copy of the command that is hashed to recognize a retry with the same idempotency key. The
+    /// copy blanks the fields that may differ between retries, such as generated ids. The payment account is
+    /// such a field: if an operator adds an account, a retry may be assigned to a different one.
+    pub(super) fn normalized_for_fingerprint(&self) -> Command {
+        // This name is hashed into stored fingerprints, so it must never change.
+        let placeholder_account = || AccountName::new("main").expect("valid account name");
+        let mut command = self.clone();
+        match &mut command {
+            Command::Reserve(reserve) => {
+                reserve.reservation = ReservationId::default();
+                reserve.order = OrderId::default();
+            }
+            Command::Confirm(confirm) => confirm.order = OrderId::default(),
+            Command::AdjustStock(adjust) => adjust.id = AdjustmentId::default(),
+            Command::ChangeStock(change) => change.id = AdjustmentId::default(),
+            Command::Refund(refund) => refund.id = RefundId::default(),
+            Command::ReturnUnits(return_units) => return_units.id = ReturnId::default(),
+            Command::EditReservation(edit) => edit.provider_limits = None,
+            Command::WaitingList(command) => {
+                if let WaitingListCommand::Join(_, JoinRequest::Draw { ticket, .. }) = &mut **command {
+                    *ticket = DrawTicket::default();
+                }
+            }
+            Command::Pay(pay) => {
+                pay.order = OrderId::default();
+                pay.params.account = placeholder_account();
+            }
+            Command::Purchase(purchase) => {
+                purchase.params.account = placeholder_account();
+                purchase.reserve.reservation = ReservationId::default();
+                purchase.reserve.order = OrderId::default();
+            }
+            Command::InitShard(_)
+            | Command::UpgradeStateMachine(_)
+            | Command::PutProduct(_)
+            | Command::PauseProduct(_)
+            | Command::ResumeProduct(_)
+            | Command::ArchiveProduct(_)
+            | Command::Cancel(_)
+            | Command::Checkout(_)
+            | Command::AbandonCheckout(_)
+            | Command::ReportTask(_)
+            | Command::ProviderEvent(_)
+            | Command::SyncLane(_)
+            | Command::ReportLanes(..)
+            | Command::SendUnits(_)
+            | Command::ReceiveUnits(_)
+            | Command::SettleUnits(_)
+            | Command::Subscribe(_)
+            | Command::AcknowledgeEvents(_)
+            | Command::Unsubscribe(_)
+            | Command::SaveProduct(_)
+            | Command::ChangeStatus(_)
+            | Command::ChangeGroup(_)
+            | Command::AbandonPayment(_)
+            | Command::SyncOrder(_)
+            | Command::PaymentChanged(_)
+            | Command::AdvanceProviderCursor(..)
+            | Command::ReplayEvents(_)
+            | Command::ArchiveOrders(_)
+            | Command::RestoreOrder(_)
+            | Command::RewriteArchiveFile(_)
+            | Command::SetCasRegister(_)
+            | Command::EraseBuyer(_) => {}
+        }
+        command
+    }
+}
+
+impl WaitingListCommand {
+    /// Returns whether this queue, waitlist or draw (lottery) command is safe to retry without an idempotency
+    /// key. A command is unsafe if a delayed retry could undo a later command: a retried `Leave`, for
+    /// example, could undo the buyer's next `Join`.
+    fn is_idempotent(&self) -> bool {
+        match self {
+            WaitingListCommand::Join(..)
+            | WaitingListCommand::Shuffle { .. }
+            | WaitingListCommand::CommitDraw { .. }
+            | WaitingListCommand::RevealDraw { .. }
+            | WaitingListCommand::AllocateDraw { .. } => true,
+            WaitingListCommand::SetMode { .. }
+            | WaitingListCommand::ChangeQueue(..)
+            | WaitingListCommand::Admit { .. }
+            | WaitingListCommand::ClearWaitlist(_)
+            | WaitingListCommand::Leave(..) => false,
+        }
+    }
+}
+
+/// Returns the state machine version that a product's sale terms need. Version 2 is needed to split stock
+/// across shards (into lanes), or to hold units for more than a day. A value that is invalid in every version
+/// needs only version 1, because that version can already refuse it.
+fn state_machine_version_for_terms(terms: &SaleTerms) -> u16 {
+    let is_long_hold = terms.hold_duration > HOLD_DURATION_MAX
+        && terms.hold_duration <= terms.payment_mode.hold_duration_max();
+    if is_long_hold || (2..=LANES_MAX).contains(&terms.lane_count) { 2 } else { 1 }
+}

@@ -1,0 +1,31 @@
+//! The interface through which the gateway lists reservations and orders.
+
+pub use engine::lists::{ListFilter, ListPage};
+use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
+use engine::{OrderId, ReservationId};
+
+/// Reads from any replica of each shard, so results can be about a second out of date.
+pub trait ReservationAndOrderLister: Send + Sync + 'static {
+    /// Returns a page of reservations, newest first, starting after `after`.
+    fn list_reservations(
+        &self,
+        filter: ListFilter<ReservationStatus>,
+        after: Option<ReservationId>,
+        limit: usize,
+    ) -> impl Future<Output = Result<ListPage<ReservationView>, ListQueryUnavailable>> + Send;
+
+    /// Returns a page of orders, newest first, starting after `after`.
+    fn list_orders(
+        &self,
+        filter: ListFilter<OrderStatus>,
+        after: Option<OrderId>,
+        limit: usize,
+    ) -> impl Future<Output = Result<ListPage<OrderView>, ListQueryUnavailable>> + Send;
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("lists are unavailable on this node: {reason}")]
+pub struct ListQueryUnavailable {
+    /// The cause, for the log.
+    pub reason: String,
+}

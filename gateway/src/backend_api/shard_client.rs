@@ -1,0 +1,200 @@
+//! The interface through which the HTTP gateway sends commands and queries to the replicated shards.
+//!
+//! A product's stock can be split over several shards. Each shard's share is called a lane. Edits of the
+//! product go to lane 0, and the other lanes copy them.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use engine::view::ProductView;
+use engine::{
+    BuyerId, Command, CommandResult, Event, IdempotencyScope, ProductFilter, ProductId, Query, Refusal,
+    ReservationId, ShardId, ShardResponse, SubmitError,
+};
+
+/// A command addressed to a shard.
+#[derive(Clone, Debug)]
+pub struct CommandSubmission {
+    /// The shard that owns the affected object.
+    pub shard: ShardId,
+    pub command: Command,
+    /// The request's idempotency key, if it has one, together with its caller and route.
+    pub idempotency_scope: Option<IdempotencyScope>,
+    pub arrived_at: Instant,
+    /// Time at which the caller stops waiting.
+    pub deadline: Instant,
+}
+
+/// Commands that are addressed to one shard and arrived in one request.
+#[derive(Clone, Debug)]
+pub struct BatchSubmission {
+    pub shard: ShardId,
+    pub commands: Vec<(Command, IdempotencyScope)>,
+    pub arrived_at: Instant,
+    /// Time at which the caller stops waiting.
+    pub deadline: Instant,
+}
+
+/// Access to the replicated state. Commands and queries are routed to the shard's leader on whichever node it
+/// runs.
+pub trait ShardClient: Send + Sync + 'static {
+    fn shard_count(&self) -> u16;
+
+    /// Proposes a command and waits for its result. After an unknown outcome, retries with the same
+    /// idempotency key until the deadline. Each buyer always reserves from the same lane, so a reservation
+    /// request that reaches another lane is resent to the buyer's lane.
+    fn submit(
+        &self,
+        submission: CommandSubmission,
+    ) -> impl Future<Output = Result<CommandResult, SubmitError>> + Send;
+
+    /// Like [`ShardClient::submit`], for a command that the gateway held back after its request arrived. Fails
+    /// with `Unavailable` if the leader refused the same idempotency key after
+    /// [`CommandSubmission::arrived_at`]. In that case the client's retry was already refused, so the
+    /// original command must not take effect.
+    fn submit_delayed(
+        &self,
+        submission: CommandSubmission,
+    ) -> impl Future<Output = Result<CommandResult, SubmitError>> + Send;
+
+    /// Like [`ShardClient::submit`], for several commands of one shard. Starts them in order, and returns one
+    /// result for each. A command that is unfinished at the deadline does not affect the others' results.
+    fn submit_batch(
+        &self,
+        submission: BatchSubmission,
+    ) -> impl Future<Output = Vec<Result<CommandResult, SubmitError>>> + Send;
+
+    /// Like [`ShardClient::submit`], for a command that changes an order. It loads the order from the on-disk
+    /// archive if necessary. It is a separate method so that the loading does not enlarge `submit`'s future.
+    fn submit_for_order(
+        &self,
+        submission: CommandSubmission,
+    ) -> impl Future<Output = Result<CommandResult, SubmitError>> + Send;
+
+    /// Erases a buyer's personal data on every shard. After an error, the erasure may be incomplete.
+    fn erase_buyer(
+        &self,
+        buyer: &BuyerId,
+        deadline: Instant,
+    ) -> impl Future<Output = Result<Result<(), Refusal>, SubmitError>> + Send;
+
+    /// Runs a linearizable query, which sees every write acknowledged before it. It also finds archived
+    /// orders.
+    fn query(
+        &self,
+        shard: ShardId,
+        query: Query,
+        deadline: Instant,
+    ) -> impl Future<Output = Result<Result<ShardResponse, Refusal>, SubmitError>> + Send;
+
+    /// Returns the cluster-wide secret that signs anti-bot challenges, so that any node can verify a
+    /// challenge that another issued. Returns `None` if this node does not know it yet.
+    fn challenge_secret(&self) -> impl Future<Output = Option<String>> + Send;
+
+    /// Returns the minimum time that reservation requests recently spent queued at `shard`, as far as this
+    /// node knows, or zero if there were none. Costs a few atomic loads.
+    fn queue_delay(&self, shard: ShardId) -> Duration;
+
+    /// Returns a product from this node's cache, which can be about a second out of date. Its stock is the
+    /// sum over its lanes. Costs one map lookup.
+    fn cached_product(&self, product: &ProductId) -> Option<Arc<ProductView>>;
+
+    /// Returns the product's number of lanes, or 1 if it is not in this node's cache. Called for every
+    /// reservation request.
+    fn lane_count(&self, product: &ProductId) -> u16;
+
+    /// Waits until every lane of the product exists and has the product settings that lane 0 had before this
+    /// call.
+    fn sync_lanes(
+        &self,
+        product: &ProductId,
+        deadline: Instant,
+    ) -> impl Future<Output = Result<(), SubmitError>> + Send;
+
+    /// Moves units from the other lanes until lane 0 has `units` available, unless all lanes together have
+    /// fewer.
+    fn gather_units(
+        &self,
+        product: &ProductId,
+        units: u64,
+        deadline: Instant,
+    ) -> impl Future<Output = Result<(), SubmitError>> + Send;
+
+    /// Returns up to `limit` matching products from this node's cache, sorted by id, starting after `after`.
+    fn cached_products(
+        &self,
+        filter: &ProductFilter,
+        after_product: Option<&ProductId>,
+        limit: usize,
+    ) -> Vec<Arc<ProductView>>;
+
+    /// Waits until this node's product cache and its lists of reservations and orders reflect the shard's
+    /// events up to `sequence`. Returns `None` if the node stops.
+    fn wait_for_event_sequence(
+        &self,
+        shard: ShardId,
+        sequence: u64,
+    ) -> impl Future<Output = Option<()>> + Send;
+
+    /// Waits until something has changed on this node since the previous call. Supports only one consumer,
+    /// because each call consumes the changes. Cancel safe.
+    fn next_changes(&self) -> impl Future<Output = StateChanges> + Send;
+
+    /// Reads up to `limit` of the shard's events after `position` from this node's disk. The result includes
+    /// internal events, which must not be published.
+    ///
+    /// # Errors
+    /// Fails if some of the events are no longer retained, or if the replica is unavailable.
+    fn read_events(
+        &self,
+        shard: ShardId,
+        position: EventPosition,
+        limit: usize,
+    ) -> impl Future<Output = Result<EventPage, ReadEventsError>> + Send;
+
+    /// Returns the key that signs the URLs of a shard's server-sent event streams. The key is the same on
+    /// every node and never changes. Returns `None` if this node does not know it yet.
+    fn stream_url_key(&self, shard: ShardId) -> impl Future<Output = Option<[u8; 32]>> + Send;
+}
+
+/// The objects that changed on this node since the previous notification.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum StateChanges {
+    /// The changes were not tracked, so anything may have changed.
+    Unknown,
+    /// Only these objects changed.
+    Known {
+        products_changed: bool,
+        /// The changed reservations, possibly with duplicates.
+        changed_reservations: Vec<ReservationId>,
+    },
+}
+
+/// A position to start reading a shard's events from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum EventPosition {
+    /// Before the oldest retained event that is not about to be evicted.
+    Oldest,
+    /// After the newest event. Any reservation or order list that this node serves afterwards reflects all
+    /// events up to that one.
+    Newest,
+    /// After the event with this sequence number.
+    After(u64),
+}
+
+/// Consecutive events of one shard.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct EventPage {
+    /// Sequence number that the page starts after.
+    pub after_sequence: u64,
+    /// The events, oldest first.
+    pub events: Vec<Event>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ReadEventsError {
+    #[error("some events are no longer retained")]
+    NoLongerRetained,
+    #[error("events are temporarily unavailable on this node")]
+    Unavailable,
+}

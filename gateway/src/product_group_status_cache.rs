@@ -1,0 +1,179 @@
+//! A short-lived cache of each product group's public status: whether it is sold openly, by queue or by
+//! lottery draw, and the state of that queue or draw. However many clients poll a group, this node reads the
+//! status from the group's shard only a few times per second.
+
+use std::collections::HashMap;
+use std::num::NonZeroU32;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use engine::waiting_lists::{DrawView, SaleModeKind, WaitingListsView};
+use engine::{GroupId, ProductFilter, ProductId, Query};
+use governor::{DefaultDirectRateLimiter, Quota, RateLimiter};
+use tokio::time::timeout_at;
+
+use crate::backend::BackendServices;
+use crate::backend_api::{ShardClient, SubmitError};
+use crate::context::{HandlerContext, with_deadline};
+use crate::json::to_json_bytes;
+use crate::problem::Problem;
+use crate::responses::expect_waiting_lists;
+use crate::view::{DrawJson, QueueStatusJson};
+
+/// The age at which a cached result is stale, so that the next request refreshes it.
+const FRESH_AGE_MAX: Duration = Duration::from_millis(250);
+/// Maximum age of a cached result that is served while another request refreshes it. Serving stale results
+/// keeps requests from piling up behind a busy shard.
+const STALE_AGE_MAX: Duration = Duration::from_secs(1);
+/// How long other requests wait for a refresh before they fail, measured from the start of the refresh. They
+/// wait only if no cached result is younger than [`STALE_AGE_MAX`].
+const REFRESH_WAIT_MAX: Duration = Duration::from_millis(500);
+const CACHED_GROUPS_MAX: usize = 16_384;
+/// The maximum rate at which this node queries shard leaders on behalf of anonymous clients.
+const LEADER_READS_PER_SECOND: NonZeroU32 = NonZeroU32::new(20).expect("20 is not zero");
+
+/// A product group's status, with the JSON response bodies already serialized.
+pub(crate) struct PublicGroupStatus {
+    pub(crate) sale_mode: SaleModeKind,
+    pub(crate) queue_status_json: Bytes,
+    pub(crate) draw_view_and_json: Option<(DrawView, Bytes)>,
+}
+
+/// The result of reading a group's status. Errors are cached too; otherwise each waiting request would repeat
+/// a read that fails.
+type ReadResult = Result<Arc<PublicGroupStatus>, Problem>;
+
+pub(crate) struct GroupStatusCache {
+    /// Contains only groups that exist.
+    groups: RwLock<HashMap<GroupId, Arc<CachedGroup>>>,
+    /// Rate limit of [`HandlerContext::group_status_from_leader`].
+    leader_read_limiter: DefaultDirectRateLimiter,
+}
+
+#[derive(Default)]
+struct CachedGroup {
+    /// The time and result of the latest read.
+    last_read: Mutex<Option<(tokio::time::Instant, ReadResult)>>,
+    /// Held by the one request that is refreshing `last_read`.
+    refresh_lock: tokio::sync::Mutex<()>,
+    /// The time until which other requests wait for `refresh_lock`.
+    wait_until: Mutex<Option<tokio::time::Instant>>,
+}
+
+impl Default for GroupStatusCache {
+    fn default() -> GroupStatusCache {
+        let leader_read_limiter = RateLimiter::direct(Quota::per_second(LEADER_READS_PER_SECOND));
+        GroupStatusCache { groups: RwLock::default(), leader_read_limiter }
+    }
+}
+
+impl GroupStatusCache {
+    fn find(&self, group: &GroupId) -> Option<Arc<CachedGroup>> {
+        self.groups.read().unwrap_or_else(PoisonError::into_inner).get(group).cloned()
+    }
+
+    fn insert(&self, group: &GroupId) -> Arc<CachedGroup> {
+        let mut groups = self.groups.write().unwrap_or_else(PoisonError::into_inner);
+        // Clear the whole cache: entries expire so soon that choosing which ones to keep would gain nothing.
+        if groups.len() >= CACHED_GROUPS_MAX {
+            groups.clear();
+        }
+        Arc::clone(groups.entry(group.clone()).or_default())
+    }
+}
+
+impl CachedGroup {
+    fn lock_last_read(&self) -> MutexGuard<'_, Option<(tokio::time::Instant, ReadResult)>> {
+        self.last_read.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Takes `refresh_lock`. If another request holds the lock, returns the time at which to stop waiting.
+    fn try_start_refresh(&self) -> Result<tokio::sync::MutexGuard<'_, ()>, tokio::time::Instant> {
+        let now = tokio::time::Instant::now();
+        let mut wait_until = self.wait_until.lock().unwrap_or_else(PoisonError::into_inner);
+        let refresh_guard = self.refresh_lock.try_lock().map_err(|_| wait_until.unwrap_or(now))?;
+        *wait_until = Some(now + REFRESH_WAIT_MAX);
+        Ok(refresh_guard)
+    }
+
+    fn result_if_younger_than(&self, age: Duration) -> Option<ReadResult> {
+        let last = self.lock_last_read();
+        last.as_ref().filter(|(read_at, _)| read_at.elapsed() < age).map(|(_, result)| result.clone())
+    }
+}
+
+impl PublicGroupStatus {
+    fn render(view: WaitingListsView) -> ReadResult {
+        let queue_status_json =
+            to_json_bytes(&QueueStatusJson::from(&view)).map_err(|_| Problem::internal())?;
+        let draw = view.draw.map(|draw| to_json_bytes(&DrawJson::from(&draw)).map(|body| (draw, body)));
+        let draw_view_and_json = draw.transpose().map_err(|_| Problem::internal())?;
+        Ok(Arc::new(PublicGroupStatus { sale_mode: view.mode, queue_status_json, draw_view_and_json }))
+    }
+}
+
+impl<P: BackendServices> HandlerContext<P> {
+    /// Returns a group's public status, which can be about a second out of date.
+    pub(crate) async fn public_group_status(&self, group: &GroupId, deadline: Instant) -> ReadResult {
+        let cached = match self.group_status_cache.find(group) {
+            Some(cached) => cached,
+            None if self.has_group_locally(group) => self.group_status_cache.insert(group),
+            None => return Box::pin(self.group_status_from_leader(group, deadline)).await,
+        };
+        if let Some(result) = cached.result_if_younger_than(FRESH_AGE_MAX) {
+            return result;
+        }
+        let _refresh_guard = match (cached.try_start_refresh(), cached.result_if_younger_than(STALE_AGE_MAX))
+        {
+            (Ok(refresh_guard), _) => refresh_guard,
+            (Err(_), Some(result)) => return result,
+            (Err(until), None) => Box::pin(timeout_at(until, cached.refresh_lock.lock()))
+                .await
+                .map_err(|_| SubmitError::Unavailable)?,
+        };
+        if let Some(result) = cached.result_if_younger_than(FRESH_AGE_MAX) {
+            return result;
+        }
+        // Boxed, so that the future of a cache hit stays small.
+        let result =
+            Box::pin(self.read_waiting_lists(group, deadline)).await.and_then(PublicGroupStatus::render);
+        *cached.lock_last_read() = Some((tokio::time::Instant::now(), result.clone()));
+        result
+    }
+
+    /// Reads a group's status from the shard's leader. Use it if this node lacks a group, a draw or a draw's
+    /// result, because the data may not have been replicated here yet. The call is rate limited, because
+    /// anonymous clients can trigger it. Calls beyond [`LEADER_READS_PER_SECOND`] fail with `not_found`.
+    pub(crate) async fn group_status_from_leader(&self, group: &GroupId, deadline: Instant) -> ReadResult {
+        self.group_status_cache.leader_read_limiter.check().map_err(|_| Problem::not_found())?;
+        PublicGroupStatus::render(self.waiting_lists_from_leader(group, deadline).await?)
+    }
+
+    pub(crate) async fn waiting_lists_from_leader(
+        &self,
+        group: &GroupId,
+        deadline: Instant,
+    ) -> Result<WaitingListsView, Problem> {
+        let shard = self.shard_of(&ProductId::from(group));
+        Ok(*expect_waiting_lists(self.query(shard, Query::WaitingLists(group.clone()), deadline).await?)?)
+    }
+
+    fn has_group_locally(&self, group: &GroupId) -> bool {
+        let filter = ProductFilter { sku: None, group: Some(group.clone()) };
+        !self.backend.shard_client().cached_products(&filter, None, 1).is_empty()
+    }
+
+    async fn read_waiting_lists(
+        &self,
+        group: &GroupId,
+        deadline: Instant,
+    ) -> Result<WaitingListsView, Problem> {
+        let shard = self.shard_of(&ProductId::from(group));
+        let local_query = self.backend.waiting_lists().local_query(shard, Query::WaitingLists(group.clone()));
+        match with_deadline(deadline, local_query).await.flatten() {
+            Some(Ok(response)) => Ok(*expect_waiting_lists(response)?),
+            Some(Err(_)) | None => self.waiting_lists_from_leader(group, deadline).await,
+        }
+    }
+}

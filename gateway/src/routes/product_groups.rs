@@ -1,0 +1,135 @@
+//! Routes that pause, resume or schedule all products of a product group at once. A product's group is the
+//! part of its id before the first dot.
+
+use axum::extract::State;
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::Response;
+use engine::command::{ChangeGroup, GroupChange};
+use engine::view::GroupSummary;
+use engine::{Command, GroupId, ProductId, ShardResponse};
+
+use super::route_table::{RouteCategory, RouteTable};
+use crate::api_request::ApiRequest;
+use crate::backend::BackendServices;
+use crate::body::ScheduleBody;
+use crate::context::HandlerContext;
+use crate::etag_precondition::Precondition;
+use crate::idempotency::IdempotencyKey;
+use crate::identity::Role;
+use crate::openapi::{AuthRequirement, REPLAYED_HEADER_DOC, post};
+use crate::path_id::PathId;
+use crate::problem::{ErrorCode, Problem};
+use crate::responses::{self, json_response};
+use crate::view::ProductGroupChangeJson;
+
+pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
+    let group_operation = |path, id, summary| {
+        post(path, id, summary)
+            .requires_auth(AuthRequirement::Role(Role::Admin))
+            .requires_idempotency_key()
+            .json_response::<ProductGroupChangeJson<'_>>(200, "The change was applied atomically.")
+            .response_headers(&[REPLAYED_HEADER_DOC])
+    };
+    group_operation("/v1/groups/{group}/pause", "pause_group", "Pause a group")
+        .requires_empty_body()
+        .register(table, RouteCategory::Operator, |context, group, request| {
+            set_paused::<P>(context, group, request, true)
+        });
+    group_operation("/v1/groups/{group}/resume", "resume_group", "Resume a group")
+        .requires_empty_body()
+        .register(table, RouteCategory::Operator, |context, group, request| {
+            set_paused::<P>(context, group, request, false)
+        });
+    group_operation("/v1/groups/{group}/schedule", "schedule_group", "Schedule a group")
+        .request_body::<ScheduleBody>()
+        .register(table, RouteCategory::Operator, schedule_group);
+}
+
+async fn set_paused<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
+    PathId(group): PathId<GroupId>,
+    mut request: ApiRequest,
+    paused: bool,
+) -> Result<Response, Problem> {
+    request.expect_empty_body().await?;
+    let change = GroupChange { paused: Some(paused), ..GroupChange::default() };
+    submit_group_change(&context, group, request, if paused { "pause" } else { "resume" }, change).await
+}
+
+async fn schedule_group<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
+    PathId(group): PathId<GroupId>,
+    mut request: ApiRequest,
+) -> Result<Response, Problem> {
+    let change = request.parse_body::<ScheduleBody>().await?.validate()?;
+    submit_group_change(&context, group, request, "schedule", change).await
+}
+
+async fn submit_group_change<P: BackendServices>(
+    context: &HandlerContext<P>,
+    group: GroupId,
+    request: ApiRequest,
+    action: &str,
+    change: GroupChange,
+) -> Result<Response, Problem> {
+    let idempotency_key = IdempotencyKey::from_required_header(&request.headers)?;
+    reject_preconditions(&request.headers)?;
+    let operator = context.authenticator.authorize_role(&request.headers, Role::Admin)?;
+    let idempotency_scope = idempotency_key
+        .into_scope(operator.role.idempotency_namespace(), format!("POST /v1/groups/{group}/{action}"));
+    let shard = context.shard_of(&ProductId::from(&group));
+    let command = Command::ChangeGroup(ChangeGroup { group: group.clone(), change });
+    let output = context
+        .submit(shard, command, Some(idempotency_scope), request.deadline)
+        .await
+        .map_err(explain_group_change_error)?;
+    let ShardResponse::Group(GroupSummary { product_count, has_lanes, changed_count, skipped_count }) =
+        output.response
+    else {
+        return Err(Problem::unexpected_response(&output.response));
+    };
+    // If a product's stock is split over several shards (lanes), wait until they all have the change.
+    if *has_lanes {
+        context.sync_group_lanes(&request.headers, &group, request.deadline).await?;
+    }
+    let response = json_response(
+        StatusCode::OK,
+        &ProductGroupChangeJson {
+            group: &group,
+            products: product_count,
+            changed: changed_count,
+            skipped: skipped_count,
+        },
+    );
+    Ok(responses::with_replayed_header(response, output.replayed))
+}
+
+pub(super) fn reject_preconditions(headers: &HeaderMap) -> Result<(), Problem> {
+    if Precondition::from_headers(headers)? == Precondition::None {
+        return Ok(());
+    }
+    Err(Problem::invalid_request(
+        "a group has no revision; remove If-Match and If-None-Match, or change each product separately",
+    ))
+}
+
+/// Replaces the detail of a `not_found` error with a message about the missing group. Returns any other
+/// problem unchanged.
+pub(super) fn explain_group_not_found(problem: Problem) -> Problem {
+    match problem.code() {
+        ErrorCode::NotFound => problem.with_detail(
+            "this group has no products; a group is the part of a product ID before the first dot",
+        ),
+        _ => problem,
+    }
+}
+
+fn explain_group_change_error(problem: Problem) -> Problem {
+    match problem.code() {
+        ErrorCode::InvalidRequest => problem.with_detail(
+            "a product of this group would close before it opens; send a `closes_at` after `opens_at`, or \
+             null",
+        ),
+        _ => explain_group_not_found(problem),
+    }
+}

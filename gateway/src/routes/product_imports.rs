@@ -1,0 +1,161 @@
+//! The route that previews a product import: it reports what importing a product file would change.
+
+use std::num::NonZeroU16;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::Response;
+use engine::{ProductFilter, limits};
+use serde_json::json;
+use utoipa::openapi::path::Parameter;
+use utoipa::openapi::{Object, ObjectBuilder, Type};
+
+use super::route_table::{RouteCategory, RouteTable};
+use crate::api_request::ApiRequest;
+use crate::backend::BackendServices;
+use crate::backend_api::{
+    ImportOptions, ImportPreview, ImportTarget, PaymentProvider, ShardClient, SubmitError,
+};
+use crate::context::{HandlerContext, with_deadline};
+use crate::identity::Role;
+use crate::openapi::{AuthRequirement, ResponseObject, parameters, post};
+use crate::problem::Problem;
+use crate::view::ProductJson;
+use crate::{responses, schemas};
+
+const FILE_BYTES_MAX: usize = 16 << 20;
+/// Timeout for receiving the file, instead of the usual request timeout. It is long enough to upload the
+/// largest file at about 1 Mbit/s.
+const UPLOAD_TIMEOUT: Duration = Duration::from_secs(120);
+/// Number of products per read of the product cache. A read locks the cache, so reading in pages keeps each
+/// lock short.
+const PRODUCT_CACHE_PAGE_SIZE: usize = 1_000;
+
+pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
+    post("/v1/product-imports/preview", "preview_product_import", "Preview the import of a product file")
+        .requires_auth(AuthRequirement::Role(Role::Admin))
+        .description(
+            "Compares a CSV, XLSX or JSON Lines file of up to 16 MiB and 20,000 rows with the existing \
+             products, and returns the requests that would import it. Changes nothing.",
+        )
+        .parameters(query_parameters())
+        .binary_body()
+        .json_response::<ImportPreview>(200, "Returns the planned action for each row.")
+        .register(table, RouteCategory::Operator, preview_import);
+}
+
+impl ResponseObject for ImportPreview {}
+
+fn query_parameters() -> [Parameter; 9] {
+    let text = || Object::with_type(Type::String);
+    let one_of = |values: &[&str]| ObjectBuilder::from(text()).enum_values(Some(values.to_vec())).build();
+    [
+        ("currency", text(), "The currency of prices, if the file has none."),
+        (
+            "payment",
+            one_of(&["provider", "external", "none"]),
+            "The payment mode of new products, if the file has none.",
+        ),
+        ("stock", schemas::integer(0, limits::STOCK_MAX), "The stock of new products, if the file has none."),
+        ("opens_at", text(), "When new products go on sale, if the file has no time. The default is now."),
+        ("timezone", text(), "The time zone of times without a UTC offset, such as `Europe/Berlin`."),
+        (
+            "stock_is",
+            one_of(&["total", "on_hand"]),
+            "Also sets the stock of existing products. `total` includes sold units, and `on_hand` does not.",
+        ),
+        (
+            "decimal_separator",
+            one_of(&["point", "comma"]),
+            "Needed only for ambiguous numbers such as 1.299.",
+        ),
+        ("encoding", text(), "The text encoding, such as `windows-1250`, if the detected one is wrong."),
+        ("sheet", text(), "The worksheet to read, if several have products."),
+    ]
+    .map(|(name, schema, description)| parameters::optional_query_parameter(name, schema, description))
+}
+
+fn parse_options(request: &ApiRequest) -> Result<ImportOptions, Problem> {
+    let query = request.parse_query(&[
+        "currency",
+        "payment",
+        "stock",
+        "opens_at",
+        "timezone",
+        "stock_is",
+        "decimal_separator",
+        "encoding",
+        "sheet",
+    ])?;
+    // An HTML form also sends the fields that were left blank. Treat them as omitted.
+    let text = |name| query.get(name).filter(|value| !value.trim().is_empty()).map(str::to_owned);
+    let stock = text("stock").map(|stock| stock.trim().parse()).transpose();
+    Ok(ImportOptions {
+        currency: text("currency"),
+        payment_mode: text("payment"),
+        default_stock: stock.map_err(|_| Problem::invalid_field("stock", "a whole number of units"))?,
+        opens_at: text("opens_at"),
+        timezone: text("timezone"),
+        stock_column_meaning: text("stock_is"),
+        decimal_separator: text("decimal_separator"),
+        encoding: text("encoding"),
+        sheet: text("sheet"),
+    })
+}
+
+async fn preview_import<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
+    mut request: ApiRequest,
+) -> Result<Response, Problem> {
+    let options = parse_options(&request)?;
+    // Unlike other routes, this one authorizes before reading the body, so that an unauthorized client cannot
+    // make the node buffer a large file.
+    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
+    let permit = with_deadline(request.deadline, Arc::clone(&context.import_permit).acquire_owned()).await;
+    let permit = permit.and_then(Result::ok).ok_or_else(|| {
+        Problem::from(SubmitError::Overloaded)
+            .with_detail("this node is previewing another file; try again shortly")
+    })?;
+    request.deadline = Instant::now() + UPLOAD_TIMEOUT;
+    let file_bytes =
+        request.read_raw_body(FILE_BYTES_MAX).await.map_err(|problem| match problem.http_status() {
+            StatusCode::PAYLOAD_TOO_LARGE => problem
+                .with_detail("the file is larger than 16 MiB; split it, or use `flashsale product import`"),
+            _ => problem,
+        })?;
+    // Bring the product cache up to date. A stale cache could miss a SKU, and the import would then create a
+    // duplicate product.
+    context.catch_up_product_group(&request.headers, None, Instant::now() + context.request_timeout).await?;
+    let planning = tokio::task::spawn_blocking(move || {
+        // Planning continues even if the client disconnects, so this thread must hold the permit that limits
+        // the node to one preview at a time.
+        let _permit = permit;
+        plan_import(&context, &file_bytes, options)
+            .map(|preview| responses::json_response(StatusCode::OK, &preview))
+    });
+    planning.await.map_err(|error| {
+        tracing::error!(%error, "failed to plan a product import");
+        Problem::internal()
+    })?
+}
+
+fn plan_import<P: BackendServices>(
+    context: &HandlerContext<P>,
+    file_bytes: &[u8],
+    options: ImportOptions,
+) -> Result<ImportPreview, Problem> {
+    let (inventory, signer, no_filter) =
+        (context.backend.shard_client(), context.stream_url_signer(), ProductFilter::default());
+    let pages = std::iter::successors(
+        Some(inventory.cached_products(&no_filter, None, PRODUCT_CACHE_PAGE_SIZE)),
+        |page| Some(inventory.cached_products(&no_filter, Some(&page.last()?.id), PRODUCT_CACHE_PAGE_SIZE)),
+    );
+    let target = ImportTarget {
+        existing_products: &mut pages.flatten().map(|product| json!(ProductJson::new(&product, &signer))),
+        shard_count: NonZeroU16::new(inventory.shard_count()).unwrap_or(NonZeroU16::MIN),
+        has_payment_provider: context.backend.payment_provider().is_configured(),
+    };
+    context.backend.import_planner().plan(file_bytes, options, target).map_err(Problem::invalid_request)
+}

@@ -1,0 +1,240 @@
+//! `POST /v1/reservations/batch` runs many reservation attempts in one HTTP request. Each attempt takes the
+//! same steps as a request to the non-batch endpoint. The attempts share only the HTTP exchange, the
+//! authentication and the call to each shard.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::time::Instant;
+
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::Response;
+use engine::{Command, IdempotencyScope, ShardId};
+use futures_util::future::BoxFuture;
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
+use serde_json::value::RawValue;
+use telemetry::traces::Span;
+use tokio::task::coop::unconstrained;
+
+use super::reservation_steps::{
+    AdmittedBuyerRequest, AttemptKind, ReservationAttempt, prepare_attempt, record_outcome, submit_attempt,
+};
+use super::reservations::CREATE_RESERVATION_PATH;
+use super::route_table::{RouteCategory, RouteTable};
+use crate::api_request::ApiRequest;
+use crate::backend::BackendServices;
+use crate::backend_api::SubmitError;
+use crate::body::{self, BatchAttempt, BatchBody};
+use crate::challenge::ChallengeScope;
+use crate::context::{CommandOutput, HandlerContext, with_deadline};
+use crate::idempotency::IdempotencyKey;
+use crate::identity::Role;
+use crate::limits::ShardPermit;
+use crate::openapi::{AuthRequirement, parameters, post};
+use crate::problem::{Problem, ProblemStyle};
+use crate::view::{AttemptResultJson, BatchResultsJson, GrantedReservation};
+use crate::{responses, schemas};
+
+pub(super) const BATCH_RESERVATION_PATH: &str = "/v1/reservations/batch";
+
+const BODY_BYTES_MAX: usize = 8 << 20;
+/// A batch yields to the tokio scheduler after this many anti-bot challenges. Verifying one proof of work
+/// takes hundreds of hashes, so verifying a thousand in a row would delay other requests.
+const CHALLENGES_PER_YIELD: usize = 32;
+
+pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
+    post(BATCH_RESERVATION_PATH, "reserve_batch", "Create reservations in a batch")
+        .requires_auth(AuthRequirement::ShopBackend)
+        .description(
+            "Runs up to 1,000 attempts, each as if it were a separate request to create a reservation. An \
+             attempt has the same limits and idempotency scope, so you can retry it through either route. \
+             The body can have up to 8 MiB.",
+        )
+        .parameters([parameters::optional_query_parameter(
+            "problems",
+            schemas::error_response_style(),
+            "With `full`, each failed result also has `type`, `title` and `detail`.",
+        )])
+        .request_body::<BatchBody<'_>>()
+        .json_response::<BatchResultsJson<'_>>(
+            200,
+            "Returns the result of each attempt, even if all of them failed.",
+        )
+        .register(table, RouteCategory::Shop, reserve_batch);
+}
+
+async fn reserve_batch<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
+    mut request: ApiRequest,
+) -> Result<Response, Problem> {
+    // Unlike the non-batch endpoint, authorize before reading the body, because the body is large.
+    let role = context.authenticator.authorize_batch(&request.headers)?;
+    let problem_style = match request.parse_query(&["problems"])?.get("problems") {
+        None | Some("compact") => ProblemStyle::Compact,
+        Some("full") => ProblemStyle::Full,
+        Some(_) => return Err(Problem::invalid_field("problems", "\"compact\" or \"full\"")),
+    };
+    body::check_json_content_type(&request.headers)?;
+
+    // The batch must start within the first half of the request timeout. If it started later, its attempts
+    // could time out with unknown outcomes.
+    let (deadline, start_by) = (request.deadline, request.deadline - context.request_timeout / 2);
+    request.deadline = start_by;
+    let declared_bytes = request.body_length().map_or(BODY_BYTES_MAX, |bytes| bytes.min(BODY_BYTES_MAX));
+    let mut body_permit = context.batch_capacity.acquire_body_bytes(declared_bytes, start_by).await?;
+    let bytes = request.read_raw_body(BODY_BYTES_MAX).await?;
+    drop(body_permit.split(declared_bytes.saturating_sub(bytes.len())));
+    let BatchBody { attempts } = body::parse(&bytes)?;
+    if let Some(span) = Span::current() {
+        span.set_attribute("attempts", i64::try_from(attempts.len()).unwrap_or(i64::MAX));
+    }
+    let _attempts_permit = context.batch_capacity.acquire_attempts(attempts.len(), start_by).await?;
+
+    let batch = BatchRunner { context: &context, role, client_ip: request.client_ip, deadline };
+    let mut results: Vec<_> = attempts.iter().map(|_| None).collect();
+    // Without `unconstrained`, tokio's cooperative budget would allow only 128 shard replies per poll.
+    with_deadline(deadline, unconstrained(batch.run(&attempts, &mut results))).await;
+    let results = results.into_iter().map(|result| AttemptResultJson {
+        result: result.unwrap_or_else(|| batch.finish_attempt(Err(SubmitError::OutcomeUnknown.into()))),
+        problem_style,
+        stream_ticket_keys: &context.stream_ticket_keys,
+    });
+    Ok(responses::json_response(StatusCode::OK, &BatchResultsJson { results: results.collect() }))
+}
+
+/// What the attempts of one request have in common.
+struct BatchRunner<'c, P> {
+    context: &'c HandlerContext<P>,
+    role: Option<Role>,
+    client_ip: Option<IpAddr>,
+    deadline: Instant,
+}
+
+/// An attempt that passed the rate limits, the load checks and validation.
+struct ValidAttempt<'a> {
+    attempt: ReservationAttempt,
+    idempotency_key: IdempotencyKey,
+    challenge_solution: Option<Cow<'a, str>>,
+    suspicion_level: u32,
+}
+
+/// The attempts that go to one shard and need no anti-bot challenge.
+#[derive(Default)]
+struct ShardAttempts<'c> {
+    commands: Vec<(Command, IdempotencyScope)>,
+    /// For each command, the position of its attempt in the request and its permit to use the shard.
+    permits: Vec<(usize, ShardPermit<'c>)>,
+}
+
+/// The outcomes of some attempts, each with its position in the request.
+type IndexedOutputs = Vec<(usize, Result<CommandOutput, Problem>)>;
+
+impl<P: BackendServices> BatchRunner<'_, P> {
+    /// Submits the attempts to their shards in request order. Writes each result to `results` on arrival, so
+    /// the caller keeps the finished results if it drops this future at the deadline.
+    async fn run(&self, attempts: &[&RawValue], results: &mut [Option<Result<GrantedReservation, Problem>>]) {
+        let (mut attempts_by_shard, mut challenged_attempts) =
+            (BTreeMap::<ShardId, ShardAttempts<'_>>::new(), Vec::new());
+        for (index, attempt) in attempts.iter().enumerate() {
+            // Skip the rate limiter for the first attempt, because the HTTP request has already paid for it.
+            // A refusal does not go through `finish_attempt`, because the limiter counts refusals itself.
+            if index > 0
+                && let Err(problem) = self.context.limiter.take_rate_tokens(self.client_ip, self.role)
+            {
+                results[index] = Some(Err(problem));
+                continue;
+            }
+            let admitted = self.admit(attempt).and_then(|valid| {
+                if self.context.challenge_enforcer.is_required(&valid.attempt.product, valid.suspicion_level)
+                {
+                    challenged_attempts.push((index, valid));
+                    return Ok(());
+                }
+                let shard = valid.attempt.shard;
+                let (command, scope, permit) =
+                    prepare_attempt(self.context, valid.attempt, valid.idempotency_key)?;
+                let ShardAttempts { commands, permits } = attempts_by_shard.entry(shard).or_default();
+                commands.push((command, scope));
+                permits.push((index, permit));
+                Ok(())
+            });
+            if let Err(problem) = admitted {
+                results[index] = Some(self.finish_attempt(Err(problem)));
+            }
+        }
+
+        let mut in_flight: FuturesUnordered<BoxFuture<'_, IndexedOutputs>> = attempts_by_shard
+            .into_iter()
+            .map(|(shard, attempts)| self.submit_all(shard, attempts).boxed())
+            .collect();
+        let mut store_results = |outputs: IndexedOutputs| {
+            outputs
+                .into_iter()
+                .for_each(|(index, output)| results[index] = Some(self.finish_attempt(output)));
+        };
+        for (count, (index, valid_attempt)) in (1..).zip(challenged_attempts) {
+            in_flight.push(
+                self.challenge_and_submit(valid_attempt).map(move |output| vec![(index, output)]).boxed(),
+            );
+            if count % CHALLENGES_PER_YIELD == 0 {
+                while let Some(Some(outputs)) = in_flight.next().now_or_never() {
+                    store_results(outputs);
+                }
+                tokio::task::yield_now().await;
+            }
+        }
+        while let Some(outputs) = in_flight.next().await {
+            store_results(outputs);
+        }
+    }
+
+    /// Applies the rate limits and load checks to an attempt, and validates it. If several checks fail,
+    /// returns the same error as the non-batch endpoint.
+    fn admit<'a>(&self, attempt: &'a RawValue) -> Result<ValidAttempt<'a>, Problem> {
+        let BatchAttempt { product, buyer, idempotency_key, fields, challenge_solution } =
+            BatchAttempt::parse(attempt, self.context.body_bytes_max)?;
+        let shard = self.context.shard_for_reservation(&product, buyer.as_ref().ok());
+        let admission =
+            AdmittedBuyerRequest::admit(self.context, shard, buyer.as_ref().ok(), self.client_ip)?;
+        let (fields, idempotency_key, buyer) = (fields?, idempotency_key?, buyer?);
+        let attempt = ReservationAttempt { shard, product, buyer, fields, kind: AttemptKind::Hold };
+        Ok(ValidAttempt {
+            attempt,
+            idempotency_key,
+            challenge_solution,
+            suspicion_level: admission.suspicion_level,
+        })
+    }
+
+    async fn challenge_and_submit(&self, valid_attempt: ValidAttempt<'_>) -> Result<CommandOutput, Problem> {
+        let ValidAttempt { attempt, idempotency_key: key, challenge_solution, suspicion_level } =
+            valid_attempt;
+        // Bind the challenge to the non-batch route, so that one solution is valid on both endpoints.
+        let scope = ChallengeScope {
+            route: CREATE_RESERVATION_PATH,
+            buyer: &attempt.buyer,
+            product_or_group: &attempt.product,
+            idempotency_key: &key,
+        };
+        let inventory = self.context.backend.shard_client();
+        self.context
+            .challenge_enforcer
+            .enforce(inventory, &challenge_solution.as_deref(), scope, suspicion_level)
+            .await?;
+        submit_attempt(self.context, attempt, key, self.deadline).await
+    }
+
+    async fn submit_all(&self, shard: ShardId, attempts: ShardAttempts<'_>) -> IndexedOutputs {
+        let outputs = self.context.submit_all(shard, attempts.commands, self.deadline).await;
+        attempts.permits.into_iter().map(|(index, _permit)| index).zip(outputs).collect()
+    }
+
+    /// Records an attempt's outcome in the metrics, and returns the granted reservation or the error.
+    fn finish_attempt(&self, output: Result<CommandOutput, Problem>) -> Result<GrantedReservation, Problem> {
+        record_outcome(self.context, &output);
+        let CommandOutput { response, replayed } = output?;
+        Ok(GrantedReservation { reservation: responses::expect_reservation(response)?, replayed })
+    }
+}

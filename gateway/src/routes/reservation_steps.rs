@@ -1,0 +1,221 @@
+//! Steps that the reservation, purchase and batch routes share: admission, submission and the response. An
+//! "attempt" is one request to reserve or purchase units; the word does not mean a retry.
+
+use std::net::IpAddr;
+use std::time::Instant;
+
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
+use engine::command::{Purchase, Reserve};
+use engine::saga::PaymentParams;
+use engine::view::ReservationStatus;
+use engine::{AddedField, BuyerId, Command, IdempotencyScope, ProductId, ReservationId, ShardId};
+use futures_util::FutureExt;
+use futures_util::future::{Either, ready};
+use telemetry::traces::Span;
+use utoipa::openapi::path::Parameter;
+
+use crate::backend::BackendServices;
+use crate::backend_api::ShardClient;
+use crate::body::ReservationFields;
+use crate::context::{CommandOutput, HandlerContext};
+use crate::idempotency::IdempotencyKey;
+use crate::limits::{RemainingQuota, ShardPermit};
+use crate::openapi::{ApiOperation, AuthRequirement, REPLAYED_HEADER_DOC, parameters, post};
+use crate::problem::{ErrorCode, Problem};
+use crate::stream_ticket::ResponseAudience;
+use crate::{ids, responses, schemas};
+
+pub(super) const SUCCESS_HEADER_DOCS: &[(&str, &str)] =
+    &[("Location", "The path of the reservation."), REPLAYED_HEADER_DOC];
+pub(super) const ATTEMPT_ERROR_CODES: &[ErrorCode] = &[
+    ErrorCode::ChallengeRequired,
+    ErrorCode::NotAdmitted,
+    ErrorCode::SaleNotStarted,
+    ErrorCode::SalePaused,
+    ErrorCode::SaleEnded,
+    ErrorCode::LimitReached,
+    ErrorCode::SoldOut,
+    ErrorCode::Conflict,
+];
+
+/// Starts the OpenAPI description of a route that reserves or purchases units.
+pub(super) fn attempt_operation(path: &'static str, id: &'static str, summary: &'static str) -> ApiOperation {
+    post(path, id, summary)
+        .requires_auth(AuthRequirement::Buyer)
+        .requires_idempotency_key()
+        .parameters([challenge_solution_header()])
+        .error_codes(ATTEMPT_ERROR_CODES)
+}
+
+pub(super) fn challenge_solution_header() -> Parameter {
+    let description = "The solution to the `challenge` from a `challenge_required` error.";
+    parameters::optional_header("Challenge-Solution", schemas::challenge_solution(), description)
+}
+
+/// An attempt that has passed the rate-limit and load checks, which run before its body is read.
+pub(super) struct AdmittedBuyerRequest<'c> {
+    pub(super) shard: ShardId,
+    /// How far the buyer or client address has recently exceeded the normal request rate; 0 if it has not. A
+    /// higher level can trigger an anti-bot challenge.
+    pub(super) suspicion_level: u32,
+    quota: Option<RemainingQuota<'c>>,
+}
+
+impl<'c> AdmittedBuyerRequest<'c> {
+    /// Runs the rate-limit and load checks for an attempt on `shard`. `buyer` is `None` if authentication
+    /// failed.
+    ///
+    /// An unauthenticated request does not count against the rate limit of the buyer that it names. Otherwise
+    /// any client could exhaust that limit. The caller returns the authentication error after validating the
+    /// body.
+    ///
+    /// This does not take one of the permits that limit the shard's concurrent requests. [`prepare_attempt`]
+    /// takes the permit after the body is read, so that slow senders cannot block other buyers.
+    pub(super) fn admit<P: BackendServices>(
+        context: &'c HandlerContext<P>,
+        shard: ShardId,
+        buyer: Option<&BuyerId>,
+        client_ip: Option<IpAddr>,
+    ) -> Result<AdmittedBuyerRequest<'c>, Problem> {
+        let admission = AdmittedBuyerRequest::admit_without_shedding(context, shard, buyer, client_ip)?;
+        let queue_delay = || context.backend.shard_client().queue_delay(shard);
+        context.limiter.check_shard_capacity(shard, queue_delay)?;
+        Ok(admission)
+    }
+
+    /// Like [`AdmittedBuyerRequest::admit`], but skips the shard's load check. Payment requests use this, because
+    /// they must succeed even while overload causes new reservations to be rejected.
+    pub(super) fn admit_without_shedding<P: BackendServices>(
+        context: &'c HandlerContext<P>,
+        shard: ShardId,
+        buyer: Option<&BuyerId>,
+        client_ip: Option<IpAddr>,
+    ) -> Result<AdmittedBuyerRequest<'c>, Problem> {
+        let suspicion_level = context.limiter.track_suspicion(buyer, client_ip);
+        let quota = buyer.map_or(Ok(None), |buyer| context.limiter.admit_buyer(buyer))?;
+        Ok(AdmittedBuyerRequest { shard, suspicion_level, quota })
+    }
+
+    /// Converts the result to a response and adds the buyer's `RateLimit` headers.
+    pub(super) fn respond_with_quota_headers(self, result: Result<Response, Problem>) -> Response {
+        let mut response = result.into_response();
+        if let Some(quota) = self.quota {
+            quota.append_headers(response.headers_mut());
+        }
+        response
+    }
+}
+
+/// A validated request to reserve or purchase units.
+pub(super) struct ReservationAttempt {
+    pub(super) shard: ShardId,
+    pub(super) product: ProductId,
+    pub(super) buyer: BuyerId,
+    pub(super) fields: ReservationFields,
+    pub(super) kind: AttemptKind,
+}
+
+/// The intended result of an attempt.
+pub(super) enum AttemptKind {
+    /// A reservation that holds the units until the buyer pays.
+    Hold,
+    /// An immediate order without a payment.
+    Order,
+    /// An order, once a payment with these parameters is authorized.
+    Payment(PaymentParams),
+}
+
+impl AttemptKind {
+    fn path_segment(&self) -> &'static str {
+        match self {
+            AttemptKind::Hold => "reservations",
+            AttemptKind::Order | AttemptKind::Payment(_) => "purchases",
+        }
+    }
+}
+
+/// Submits an attempt to its shard and waits for the result until `deadline`.
+pub(super) fn submit_attempt<P: BackendServices>(
+    context: &HandlerContext<P>,
+    attempt: ReservationAttempt,
+    key: IdempotencyKey,
+    deadline: Instant,
+) -> impl Future<Output = Result<CommandOutput, Problem>> {
+    let shard = attempt.shard;
+    match prepare_attempt(context, attempt, key) {
+        Ok((command, scope, permit)) => {
+            Either::Left(context.submit(shard, command, Some(scope), deadline).inspect(move |_| drop(permit)))
+        }
+        Err(problem) => Either::Right(ready(Err(problem))),
+    }
+}
+
+/// Builds an attempt's command and takes the shard's concurrency permit, which the caller must hold until the
+/// result arrives.
+pub(super) fn prepare_attempt<P: BackendServices>(
+    context: &HandlerContext<P>,
+    attempt: ReservationAttempt,
+    key: IdempotencyKey,
+) -> Result<(Command, IdempotencyScope, ShardPermit<'_>), Problem> {
+    let ReservationAttempt { shard, product, buyer, fields, kind } = attempt;
+    let ReservationFields { quantity, reference, metadata } = fields;
+    let scope = key.into_scope(&buyer, ["POST /v1/products/", &product, "/", kind.path_segment()].concat());
+    let permit =
+        context.limiter.acquire_shard_permit(shard, || context.backend.shard_client().queue_delay(shard))?;
+    let (reservation, order) = ids::new_reservation_and_order_ids(shard);
+    let order_immediately = matches!(kind, AttemptKind::Order);
+    let reserve = Reserve {
+        reservation,
+        order,
+        product,
+        buyer,
+        quantity,
+        metadata: AddedField(metadata),
+        reference,
+        order_immediately,
+    };
+    let command = match kind {
+        AttemptKind::Hold | AttemptKind::Order => Command::Reserve(reserve),
+        AttemptKind::Payment(params) => Command::Purchase(Box::new(Purchase { reserve, params })),
+    };
+    Ok((command, scope, permit))
+}
+
+pub(super) fn record_outcome<P>(context: &HandlerContext<P>, result: &Result<CommandOutput, Problem>) {
+    match result {
+        Ok(CommandOutput { replayed, .. }) => context.metrics.record_reservation_granted(*replayed),
+        Err(problem) => context.metrics.record_reservation_refused(problem.code()),
+    }
+}
+
+/// Records the attempt's outcome in the metrics and builds the response: 202 if a payment is in progress,
+/// otherwise 201.
+pub(super) fn record_and_respond<P>(
+    context: &HandlerContext<P>,
+    result: Result<CommandOutput, Problem>,
+) -> Result<Response, Problem> {
+    record_outcome(context, &result);
+    let output = result?;
+    let reservation = responses::expect_reservation(output.response)?;
+    add_reservation_id_to_span(&reservation.id);
+    let status = match reservation.status {
+        ReservationStatus::Paying => StatusCode::ACCEPTED,
+        _ => StatusCode::CREATED,
+    };
+    // The response contains a signed URL for streaming the reservation's updates. Sign it as of the
+    // reservation's creation time, so that an idempotent replay returns an identical response.
+    let stream_url_signer = context.stream_ticket_keys.url_signer(reservation.created_at);
+    let response =
+        responses::reservation_response(status, &reservation, ResponseAudience::Buyer, &stream_url_signer);
+    let response = responses::with_location(response, &format!("/v1/reservations/{}", reservation.id));
+    Ok(responses::with_replayed_header(response, output.replayed))
+}
+
+/// Adds the reservation id to the request's span. The payment has a separate trace, and this id links the two
+/// traces.
+pub(super) fn add_reservation_id_to_span(reservation: &ReservationId) {
+    if let Some(span) = Span::current() {
+        span.set_attribute("reservation_id", reservation.to_string());
+    }
+}

@@ -1,0 +1,123 @@
+//! Public JSON for the status of a queue (waiting room) and for a draw (lottery). Neither identifies a buyer.
+
+use engine::waiting_lists::{DrawPhase, DrawView, QueueState, SaleModeKind, WaitingListsView};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use crate::api_enum::ApiEnum;
+use crate::body::DRAW_DELAY_SECONDS_MAX;
+use crate::json::Timestamp;
+use crate::schemas;
+
+/// The state of a product group's queue. Unless `mode` is `queue`, every field after `mode` is null.
+#[derive(Serialize, ToSchema)]
+#[schema(as = QueueStatus)]
+pub(crate) struct QueueStatusJson<'a> {
+    #[schema(schema_with = schemas::product_group_id)]
+    group: &'a str,
+    #[schema(schema_with = schemas::enum_of::<SaleModeKind>)]
+    mode: &'static str,
+    #[schema(schema_with = schemas::enum_or_null::<QueueState>, required)]
+    state: Option<&'static str>,
+    /// The number of buyers who wait for admission.
+    #[schema(required)]
+    waiting: Option<u32>,
+    /// The number of buyers admitted from the queue so far.
+    #[schema(required)]
+    admitted_total: Option<u64>,
+    /// The estimated wait of a buyer who joins now. Null unless `state` is `admitting`.
+    #[schema(required)]
+    estimated_wait_seconds: Option<u64>,
+    #[schema(schema_with = schemas::time_or_null, required)]
+    opens_at: Option<Timestamp>,
+    /// The operator's message to buyers.
+    #[schema(required)]
+    message: Option<&'a str>,
+}
+
+impl<'a> From<&'a WaitingListsView> for QueueStatusJson<'a> {
+    fn from(waiting_lists: &'a WaitingListsView) -> QueueStatusJson<'a> {
+        let queue = waiting_lists.queue.as_ref();
+        let estimated_wait = queue.and_then(|queue| queue.estimated_wait(queue.waiting_count));
+        QueueStatusJson {
+            group: &waiting_lists.group,
+            mode: waiting_lists.mode.api_name(),
+            state: queue.map(|queue| queue.state.api_name()),
+            waiting: queue.map(|queue| queue.waiting_count),
+            admitted_total: queue.map(|queue| queue.admitted_total),
+            estimated_wait_seconds: estimated_wait.map(|wait| wait.0.div_ceil(1_000)),
+            opens_at: queue.and_then(|queue| queue.settings.opens_at).map(Timestamp),
+            message: queue.and_then(|queue| queue.settings.message.as_deref()),
+        }
+    }
+}
+
+/// A lottery draw for the units of a product group.
+#[derive(Serialize, ToSchema)]
+#[schema(as = Draw)]
+pub(crate) struct DrawJson<'a> {
+    #[schema(schema_with = schemas::product_group_id)]
+    group: &'a str,
+    #[schema(schema_with = schemas::enum_of::<DrawPhase>)]
+    status: &'static str,
+    #[schema(schema_with = schemas::time_or_null, required)]
+    opens_at: Option<Timestamp>,
+    #[schema(schema_with = schemas::time)]
+    closes_at: Timestamp,
+    /// The hash that identifies the drand beacon (a public source of randomness), in hexadecimal.
+    chain: String,
+    /// The beacon round that decides the draw.
+    round: u64,
+    #[schema(schema_with = schemas::time)]
+    round_due_at: Timestamp,
+    /// The time from `closes_at` to `round_due_at`. To keep the same round when you update the draw's
+    /// settings, send this value again.
+    draw_delay_seconds: u64,
+    /// The number of buyers who have entered the draw.
+    entries: u32,
+    /// The hash of the entries and the stock, in hexadecimal. Save it before `round_due_at`, so that you can
+    /// later check the draw's published proof against it.
+    #[schema(required)]
+    commitment: Option<String>,
+    #[schema(schema_with = schemas::time_or_null, required)]
+    committed_at: Option<Timestamp>,
+    /// Whether `commitment` was made when the round was already due. The round's random value could then have
+    /// been known, so the draw cannot be proven fair.
+    late: bool,
+    /// The beacon's signature of the round, in hexadecimal.
+    #[schema(required)]
+    signature: Option<String>,
+    /// The number of entries that have won so far.
+    winners: u32,
+    /// How long the units stay reserved for a winner. If null, the product's `offer_seconds` applies.
+    #[schema(required)]
+    offer_seconds: Option<u64>,
+    /// The operator's message to buyers.
+    #[schema(required)]
+    message: Option<&'a str>,
+}
+
+impl<'a> From<&'a DrawView> for DrawJson<'a> {
+    fn from(draw: &'a DrawView) -> DrawJson<'a> {
+        let DrawView { settings, progress, .. } = draw;
+        DrawJson {
+            group: &draw.group,
+            status: progress.phase.api_name(),
+            opens_at: settings.opens_at.map(Timestamp),
+            closes_at: Timestamp(settings.closes_at),
+            chain: hex::encode(settings.beacon_round.chain_hash),
+            round: settings.beacon_round.round,
+            round_due_at: Timestamp(settings.beacon_round.due_at),
+            draw_delay_seconds: (settings.beacon_round.due_at.since(settings.closes_at).0 / 1_000)
+                .min(DRAW_DELAY_SECONDS_MAX),
+            entries: draw.entry_count,
+            commitment: progress.commitment.map(hex::encode),
+            committed_at: progress.committed_at.map(Timestamp),
+            late: draw.is_committed_late(),
+            signature: progress.signature.map(hex::encode),
+            winners: progress.winner_count,
+            offer_seconds: settings.offer_duration.map(|offer| offer.0 / 1_000),
+            message: settings.message.as_deref(),
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! The JSON response to a batch of reservation requests. Each request in the batch is called an attempt.
+
+use std::borrow::Cow;
+
+use engine::view::ReservationView;
+use serde::Serialize;
+use serde::ser::{SerializeMap, Serializer};
+use utoipa::openapi::{RefOr, Schema};
+use utoipa::{PartialSchema, ToSchema};
+
+use super::ReservationJson;
+use crate::openapi;
+use crate::problem::{Problem, ProblemStyle};
+use crate::stream_ticket::{ResponseAudience, StreamTicketKeys};
+
+/// The results of a batch.
+#[derive(Serialize, ToSchema)]
+#[schema(as = BatchResults)]
+pub(crate) struct BatchResultsJson<'a> {
+    /// One result for each attempt, in the order of the request.
+    pub(crate) results: Vec<AttemptResultJson<'a>>,
+}
+
+/// A reservation that an attempt created, now or in an earlier request with the same idempotency key.
+pub(crate) struct GrantedReservation {
+    pub(crate) reservation: Box<ReservationView>,
+    pub(crate) replayed: bool,
+}
+
+pub(crate) struct AttemptResultJson<'a> {
+    pub(crate) result: Result<GrantedReservation, Problem>,
+    pub(crate) problem_style: ProblemStyle,
+    pub(crate) stream_ticket_keys: &'a StreamTicketKeys,
+}
+
+impl Serialize for AttemptResultJson<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let GrantedReservation { reservation, replayed } = match &self.result {
+            Ok(granted) => granted,
+            Err(problem) => return problem.serialize_as_batch_result(self.problem_style, serializer),
+        };
+        // The reservation's JSON includes a signed URL for its event stream. Sign the URL with the
+        // reservation's creation time, not the current time. A retry then gets identical JSON, from either
+        // the batch endpoint or the single-request endpoint.
+        let signer = self.stream_ticket_keys.url_signer(reservation.created_at);
+        let mut map = serializer.serialize_map(None)?;
+        map.serialize_entry("status", &201)?;
+        map.serialize_entry(
+            "reservation",
+            &ReservationJson::new(reservation, ResponseAudience::Buyer, &signer),
+        )?;
+        if *replayed {
+            map.serialize_entry("replayed", &true)?;
+        }
+        map.end()
+    }
+}
+
+impl PartialSchema for AttemptResultJson<'_> {
+    fn schema() -> RefOr<Schema> {
+        openapi::batch_result_schema(&ReservationJson::name()).into()
+    }
+}
+
+impl ToSchema for AttemptResultJson<'_> {
+    fn name() -> Cow<'static, str> {
+        "BatchResult".into()
+    }
+}

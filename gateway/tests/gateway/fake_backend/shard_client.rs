@@ -1,0 +1,259 @@
+//! The fake backend's `ShardClient`: it runs commands and queries synchronously on in-memory shards.
+
+use std::future::pending;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use engine::lane::{LaneTransfer, SyncLane};
+use engine::lanes::{lane_shard, merge_lane_views};
+use engine::view::ProductView;
+use engine::{
+    BuyerId, Command, Event, IdempotencyFingerprint, Outcome, ProductFilter, ProductId, Proposal, Query,
+    Refusal, ShardId, ShardResponse, UnixMillis,
+};
+use futures_util::future::join_all;
+use gateway::backend_api::{
+    BatchSubmission, CommandResult, CommandSubmission, EventPage, EventPosition, ReadEventsError,
+    ShardClient, StateChanges, SubmitError,
+};
+
+use super::{FakeBackend, Fault, SHARD_COUNT, SHARD_SECRET};
+
+impl ShardClient for FakeBackend {
+    fn shard_count(&self) -> u16 {
+        SHARD_COUNT
+    }
+
+    async fn submit(&self, submission: CommandSubmission) -> Result<CommandResult, SubmitError> {
+        let is_for_order = matches!(
+            submission.command,
+            Command::Refund(_) | Command::ReturnUnits(_) | Command::SyncOrder(_)
+        );
+        assert!(!is_for_order, "`submit` does not find archived orders");
+        self.submit_for_order(submission).await
+    }
+
+    async fn submit_delayed(&self, submission: CommandSubmission) -> Result<CommandResult, SubmitError> {
+        let key = submission.idempotency_scope.as_ref().expect("a delayed command has a key").key.clone();
+        if self.state().refused_at.get(&key).is_some_and(|&refused_at| submission.arrived_at <= refused_at) {
+            return Err(SubmitError::Unavailable);
+        }
+        let result = self.submit(submission).await?;
+        if matches!(result, CommandResult::Refused(_)) {
+            self.state().refused_at.insert(key, Instant::now());
+        }
+        Ok(result)
+    }
+
+    async fn submit_batch(&self, submission: BatchSubmission) -> Vec<Result<CommandResult, SubmitError>> {
+        let BatchSubmission { shard, commands, arrived_at, deadline } = submission;
+        let results = commands.into_iter().map(|(command, scope)| async move {
+            let result = self.submit(CommandSubmission {
+                shard,
+                command,
+                idempotency_scope: Some(scope),
+                arrived_at,
+                deadline,
+            });
+            tokio::time::timeout_at(deadline.into(), result).await.unwrap_or(Err(SubmitError::OutcomeUnknown))
+        });
+        join_all(results).await
+    }
+
+    async fn submit_for_order(&self, submission: CommandSubmission) -> Result<CommandResult, SubmitError> {
+        Ok(match self.inject_next_fault().await? {
+            None => self.execute(submission),
+            Some(Ok(response)) => CommandResult::Done { response, replayed: false },
+            Some(Err(refusal)) => CommandResult::Refused(refusal),
+        })
+    }
+
+    async fn erase_buyer(&self, buyer: &BuyerId, _: Instant) -> Result<Result<(), Refusal>, SubmitError> {
+        self.inject_next_fault().await?;
+        let check = |shard: &engine::Shard| shard.query(&Query::CanErase(buyer.clone())).map(drop);
+        let checked = self.state().shards.iter().try_for_each(check);
+        for shard in (0..SHARD_COUNT).filter(|_| checked.is_ok()) {
+            self.apply(ShardId(shard), vec![Proposal::new(Command::EraseBuyer(buyer.clone()))]);
+        }
+        Ok(checked)
+    }
+
+    async fn query(
+        &self,
+        shard: ShardId,
+        query: Query,
+        _deadline: Instant,
+    ) -> Result<Result<ShardResponse, Refusal>, SubmitError> {
+        self.state().waiting_lists.leader_query_count += 1;
+        let injected_result = self.inject_next_fault().await?;
+        Ok(injected_result.unwrap_or_else(|| self.state().shards[usize::from(shard.0)].query(&query)))
+    }
+
+    async fn challenge_secret(&self) -> Option<String> {
+        Some("secret".to_owned())
+    }
+
+    fn queue_delay(&self, _: ShardId) -> Duration {
+        self.state().command_queue_delay
+    }
+
+    fn cached_product(&self, product: &ProductId) -> Option<Arc<ProductView>> {
+        let lanes: Vec<_> = self.state().shards.iter().filter_map(|shard| shard.product(product)).collect();
+        merge_lane_views(&lanes).map(Arc::new)
+    }
+
+    fn lane_count(&self, product: &ProductId) -> u16 {
+        self.cached_product(product).map_or(1, |product| product.terms.lane_count)
+    }
+
+    async fn sync_lanes(&self, product: &ProductId, _: Instant) -> Result<(), SubmitError> {
+        if self.state().should_fail_lane_syncs {
+            return Err(SubmitError::Unavailable);
+        }
+        let source = self.state().shards[usize::from(product.shard(SHARD_COUNT).0)].lane_terms(product);
+        let source = source.expect("the product has lanes");
+        for lane in 1..source.terms.lane_count {
+            let command = Command::SyncLane(Box::new(SyncLane { lane, shared_state: source.clone() }));
+            self.apply(lane_shard(product, lane, SHARD_COUNT), vec![Proposal::new(command)]);
+        }
+        Ok(())
+    }
+
+    async fn gather_units(&self, product: &ProductId, _: u64, _: Instant) -> Result<(), SubmitError> {
+        (1..self.lane_count(product)).for_each(|lane| self.move_all_units(product, lane, 0));
+        Ok(())
+    }
+
+    async fn wait_for_event_sequence(&self, _: ShardId, _: u64) -> Option<()> {
+        Some(())
+    }
+
+    fn cached_products(
+        &self,
+        filter: &ProductFilter,
+        after: Option<&ProductId>,
+        limit: usize,
+    ) -> Vec<Arc<ProductView>> {
+        let mut products: Vec<ProductView> =
+            self.state().shards.iter().flat_map(engine::Shard::products).collect();
+        products.retain(|product| product.lane_index() == 0 && filter.matches(&product.id, &product.details));
+        products.sort_by(|a, b| a.id.cmp(&b.id));
+        let remaining = products.into_iter().filter(|product| after.is_none_or(|after| product.id > *after));
+        remaining.take(limit).filter_map(|product| self.cached_product(&product.id)).collect()
+    }
+
+    async fn next_changes(&self) -> StateChanges {
+        self.change_notify.notified().await;
+        let changed_reservations = std::mem::take(&mut self.state().changed_reservations);
+        StateChanges::Known { products_changed: true, changed_reservations }
+    }
+
+    async fn read_events(
+        &self,
+        shard: ShardId,
+        position: EventPosition,
+        limit: usize,
+    ) -> Result<EventPage, ReadEventsError> {
+        let mut state = self.state();
+        let (shard_state, retained_events) =
+            (&state.shards[usize::from(shard.0)], &state.retained_events[usize::from(shard.0)]);
+        let after_sequence = match position {
+            EventPosition::Oldest => shard_state.journal_start_cursor(),
+            EventPosition::Newest => shard_state.event_sequence(),
+            EventPosition::After(sequence) if sequence < shard_state.journal_start_cursor() => {
+                return Err(ReadEventsError::NoLongerRetained);
+            }
+            EventPosition::After(sequence) => sequence,
+        };
+        let unread =
+            &retained_events[retained_events.partition_point(|event| event.sequence <= after_sequence)..];
+        let (mut events, erasures): (Vec<Event>, _) =
+            (unread.iter().take(limit).cloned().collect(), shard_state.erased_buyers());
+        events.iter_mut().for_each(|event| erasures.redact_event(event));
+        state.read_event_count += events.len();
+        Ok(EventPage { after_sequence, events })
+    }
+
+    async fn stream_url_key(&self, shard: ShardId) -> Option<[u8; 32]> {
+        Some([u8::try_from(shard.0).expect("shard id fits in u8"); 32])
+    }
+}
+
+impl FakeBackend {
+    /// Moves all available units from the lane `from` to the lane `to`. A lane is one shard's share of a
+    /// product's stock.
+    pub(crate) fn move_all_units(&self, product: &ProductId, from: u16, to: u16) {
+        let [source, target] = [from, to].map(|lane| lane_shard(product, lane, SHARD_COUNT));
+        let view = self.state().shards[usize::from(source.0)].lane_view(product).expect("the lane exists");
+        let transfer_number = view.transfer_states[usize::from(to)].last_sent_number + 1;
+        let transfer = LaneTransfer {
+            product: product.clone(),
+            from,
+            to,
+            number: transfer_number,
+            units: view.stock.available,
+        };
+        self.apply(source, vec![Proposal::new(Command::SendUnits(transfer.clone()))]);
+        self.apply(target, vec![Proposal::new(Command::ReceiveUnits(transfer.clone()))]);
+        self.apply(source, vec![Proposal::new(Command::SettleUnits(transfer))]);
+    }
+
+    pub(crate) fn set_lane_syncs_failing(&self, should_fail: bool) {
+        self.state().should_fail_lane_syncs = should_fail;
+    }
+
+    pub(crate) fn product_view(&self, id: &str) -> ProductView {
+        let id = id.parse().expect("valid product id");
+        self.cached_product(&id).map(|product| (*product).clone()).expect("the product exists")
+    }
+
+    /// Appends `count` copies of a shard's newest event, a second apart, to the list that `read_events`
+    /// reads. The shard's own state does not include the copies.
+    pub(crate) fn repeat_newest_event(&self, shard: ShardId, count: u64) {
+        let retained_events = &mut self.state().retained_events[usize::from(shard.0)];
+        let newest = retained_events.last().expect("an event").clone();
+        retained_events.extend((1..=count).map(|offset| Event {
+            sequence: newest.sequence + offset,
+            occurred_at: UnixMillis(newest.occurred_at.0 + offset * 1_000),
+            ..newest.clone()
+        }));
+    }
+
+    pub(crate) fn events_read(&self) -> usize {
+        self.state().read_event_count
+    }
+
+    /// Applies the next fault that the test has queued. Returns `None` if the call is to proceed normally.
+    pub(super) async fn inject_next_fault(
+        &self,
+    ) -> Result<Option<Result<ShardResponse, Refusal>>, SubmitError> {
+        match self.next_fault() {
+            None => {}
+            Some(Fault::Error(error)) => return Err(error),
+            Some(Fault::Refused(refusal)) => return Ok(Some(Err(refusal))),
+            Some(Fault::Response(response)) => return Ok(Some(Ok(response))),
+            Some(Fault::Panic) => panic!("injected panic"),
+            Some(Fault::Hang) => pending().await,
+            Some(Fault::Blocked(gate)) => gate.arrive_and_wait().await,
+        }
+        Ok(None)
+    }
+
+    fn execute(&self, submission: CommandSubmission) -> CommandResult {
+        let CommandSubmission { shard, command, idempotency_scope, .. } = submission;
+        self.state().last_command = Some(command.clone());
+        let key_fingerprint =
+            idempotency_scope.map(|scope| IdempotencyFingerprint::new(&SHARD_SECRET, &scope, &command));
+        let proposal = Proposal { command, key_fingerprint, not_after: UnixMillis::NEVER };
+        let outcome = self.apply(shard, vec![proposal]).pop().expect("one outcome per proposal");
+        let (success, replayed) = match outcome {
+            Outcome::Done(done) => (done, false),
+            Outcome::Replayed(done) => (done, true),
+            Outcome::Refused(refusal) => return CommandResult::Refused(refusal),
+        };
+        CommandResult::Done {
+            response: self.state().shards[usize::from(shard.0)].response(&success),
+            replayed,
+        }
+    }
+}

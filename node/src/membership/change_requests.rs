@@ -1,0 +1,295 @@
+//! Records cluster changes and node replacements in the cluster layout, and reports their progress. The
+//! layout is the list of the cluster's nodes, and shard 0 stores it. This code can run on any node.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use engine::{INITIAL_STATE_MACHINE_VERSION, ShardId};
+use futures_util::future::join_all;
+use raft::members::Members;
+use raft::types::NodeId;
+use tokio::time::timeout;
+use tracing::info;
+
+use crate::Node;
+use crate::membership::change_lock::NodeReplacementLock;
+use crate::membership::change_planner;
+use crate::membership::coordinator::{MembershipCoordinator, MoveStages, StoredLayout};
+use crate::membership::layout::{ActiveChange, ClusterChange, ClusterLayout, LayoutNode};
+use crate::membership::replace::NodeReplacement;
+use crate::membership::replica_change::ReplicaChangeStage;
+
+/// Maximum attempts to plan a request while concurrent requests keep changing the layout.
+const PLAN_ATTEMPTS_MAX: usize = 3;
+/// Timeout for reading the layout during a node replacement. It is short, so that most of the replacement
+/// request's time is left for changing the shards' Raft memberships.
+const REPLACEMENT_READ_TIMEOUT: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ChangeProgress {
+    pub is_done: bool,
+    pub change: Option<ClusterChange>,
+    /// The shards whose voters change. Empty once the change is complete.
+    pub moves: Vec<ShardMove>,
+    /// Why the change is waiting, if the cause is not one of the shards in `moves`.
+    pub wait_reason: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ShardMove {
+    pub shard: ShardId,
+    pub old_voters: BTreeSet<NodeId>,
+    pub new_voters: BTreeSet<NodeId>,
+    pub stage: ReplicaChangeStage,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ChangeError {
+    /// The request changed nothing. The message gives the reason and the remedy.
+    #[error("{0}")]
+    Refused(String),
+    /// The change may have been recorded. Repeating the request is safe.
+    #[error("{0}")]
+    Unavailable(String),
+}
+
+impl Node {
+    /// Records `request` in the layout. The cluster then carries out the change in the background. If the
+    /// request is already recorded, reports its progress. A dry run only validates and plans. This method is
+    /// cancel safe.
+    ///
+    /// # Errors
+    /// See [`ChangeError`].
+    pub async fn change_cluster(
+        &self,
+        request: &ClusterChange,
+        is_dry_run: bool,
+    ) -> Result<ChangeProgress, ChangeError> {
+        Box::pin(self.membership_coordinator.submit_change(request, is_dry_run)).await
+    }
+
+    /// Returns the newest layout that this node knows, and the progress of any change under way. Needs no
+    /// quorum.
+    ///
+    /// For each node that responds, the result has the availability zone and role that the node reports now.
+    /// The stored layout keeps the old values until the next cluster change.
+    ///
+    /// # Errors
+    /// Fails if this node knows no node of the cluster.
+    pub async fn cluster_layout(&self) -> Result<(ClusterLayout, ChangeProgress), ChangeError> {
+        let coordinator = &self.membership_coordinator;
+        let mut layout = match self.cluster_view.layout() {
+            Some(layout) => ClusterLayout::clone(&layout),
+            None => coordinator.derive_layout(&coordinator.known_shard_memberships()),
+        };
+        if layout.nodes.is_empty() {
+            return Err(ChangeError::Unavailable("this node has not reached the cluster yet".to_owned()));
+        }
+        let report_fetches = Vec::from_iter(layout.nodes.keys().map(|&node| coordinator.fetch_report(node)));
+        let (progress, reports) = tokio::join!(coordinator.progress(&layout), join_all(report_fetches));
+        for (node, report) in layout.nodes.values_mut().zip(reports) {
+            if let Ok(report) = report {
+                (node.zone, node.role) = (report.node.zone, report.node.role);
+            }
+        }
+        Ok((layout, progress))
+    }
+}
+
+impl MembershipCoordinator {
+    async fn submit_change(
+        &self,
+        request: &ClusterChange,
+        is_dry_run: bool,
+    ) -> Result<ChangeProgress, ChangeError> {
+        let completed_progress = || ChangeProgress { change: Some(request.clone()), ..idle_progress() };
+        for _ in 0..PLAN_ATTEMPTS_MAX {
+            let stored = self.read_layout().await?;
+            match &stored.layout {
+                Some(layout) if layout.is_in_progress(request) => return Ok(self.progress(layout).await),
+                Some(layout) if layout.has_completed(request) => return Ok(completed_progress()),
+                _ => {}
+            }
+            if let Some(reason) = stored.replacement_lock.and_then(NodeReplacementLock::conflict_reason) {
+                return Err(ChangeError::Refused(reason));
+            }
+            let (mut layout, shard_memberships) =
+                match self.query_nodes_and_plan(stored.layout.as_ref(), request).await {
+                    Ok(planned) => planned,
+                    // A concurrent request changed the layout. Planning may have failed only because it compared
+                    // the old layout with nodes that had already changed, so try again.
+                    Err(_) if self.read_layout().await?.version != stored.version => continue,
+                    Err(error) => return Err(error),
+                };
+            let Some(change) = layout.active_change.clone() else { return Ok(completed_progress()) };
+            let needs_no_moves = stored.layout.as_ref().is_none_or(|stored| stored.active_change.is_none())
+                && change.leaving_nodes.is_empty()
+                && change
+                    .moves
+                    .iter()
+                    .zip(&shard_memberships)
+                    .all(|(planned, members)| planned.is_complete(members));
+            if is_dry_run {
+                let is_done = needs_no_moves && change.joining_nodes.is_empty();
+                return Ok(ChangeProgress {
+                    is_done,
+                    ..change_progress(&change, &shard_memberships, &MoveStages::new())
+                });
+            }
+            if needs_no_moves {
+                layout.complete_change();
+            }
+            if stored.layout.as_ref() == Some(&layout) {
+                return Ok(completed_progress());
+            }
+            if self.write_layout(stored.version, &mut layout).await? {
+                info!(change = %request, "cluster change recorded");
+                return Ok(if needs_no_moves {
+                    completed_progress()
+                } else {
+                    change_progress(&change, &shard_memberships, &MoveStages::new())
+                });
+            }
+        }
+        Err(ChangeError::Unavailable("other requests keep changing the layout; retry".to_owned()))
+    }
+
+    /// Plans `request`. Returns the new layout with the change in progress, and each shard's Raft membership
+    /// at the time of planning.
+    async fn query_nodes_and_plan(
+        &self,
+        stored_layout: Option<&ClusterLayout>,
+        request: &ClusterChange,
+    ) -> Result<(ClusterLayout, Vec<Members>), ChangeError> {
+        let mut joining_nodes = match request {
+            ClusterChange::Add { nodes, .. } => nodes.clone(),
+            _ => BTreeMap::new(),
+        };
+        let current_layout = stored_layout.cloned().unwrap_or_else(|| {
+            let shard_memberships = self.known_shard_memberships();
+            let mut derived = self.derive_layout(&shard_memberships);
+            // The derived layout can include nodes from the local configuration file that have not joined
+            // yet. Remove those that the request adds and that hold no replica, so that they count as new.
+            let holds_replicas = |node| shard_memberships.iter().any(|members| members.contains(node));
+            derived.nodes.retain(|&node, _| holds_replicas(node) || !joining_nodes.contains_key(&node));
+            derived
+        });
+        joining_nodes.retain(|node, _| {
+            !current_layout.nodes.contains_key(node) && !current_layout.removed_nodes.contains(node)
+        });
+        let cluster_report =
+            self.collect_cluster_report(current_layout.nodes.keys().copied(), &joining_nodes).await;
+        if let Some(shard) =
+            cluster_report.shard_memberships.iter().position(|members| members.log_index.is_none())
+        {
+            return Err(ChangeError::Unavailable(format!("no replica of shard {shard} has responded yet")));
+        }
+        let layout = change_planner::plan_change(&current_layout, request, &cluster_report)
+            .map_err(ChangeError::Refused)?;
+        let mut voters = cluster_report.shard_memberships.iter().flat_map(Members::all_voters);
+        match voters.find(|node| stored_layout.is_none() && !current_layout.nodes.contains_key(node)) {
+            Some(node) => {
+                Err(ChangeError::Unavailable(format!("this node has not learned of node {node} yet")))
+            }
+            None => Ok((layout, cluster_report.shard_memberships)),
+        }
+    }
+
+    /// Returns the stored layout. If shard 0 is unavailable, returns the newest layout that this node knows,
+    /// so that a failed node can still be replaced in the other shards.
+    pub(super) async fn layout_for_replacement(&self) -> Option<ClusterLayout> {
+        if self.runs_initial_state_machine() {
+            return None;
+        }
+        match timeout(REPLACEMENT_READ_TIMEOUT, self.read_layout()).await {
+            Ok(Ok(stored)) => stored.layout,
+            _ => self.cluster_view.layout().as_deref().cloned(),
+        }
+    }
+
+    /// Records a node replacement in the layout, after every shard has completed it. Does nothing if the
+    /// cluster has no stored layout.
+    pub(super) async fn record_replacement(
+        &self,
+        replacement: &NodeReplacement,
+        outgoing_nodes: &BTreeSet<NodeId>,
+    ) -> Result<(), ChangeError> {
+        if self.runs_initial_state_machine() {
+            return Ok(());
+        }
+        let StoredLayout { version, layout, .. } = self.read_layout().await?;
+        let Some(mut layout) =
+            layout.filter(|layout| outgoing_nodes.iter().any(|node| layout.nodes.contains_key(node)))
+        else {
+            return Ok(());
+        };
+        if let Some(change) = &layout.active_change {
+            return Err(ChangeError::Refused(change.conflict_reason()));
+        }
+        // If the new node does not respond, use the default zone and role until the next cluster change.
+        let reported_node = self.fetch_report(replacement.new).await.unwrap_or_default().node;
+        layout.replace_nodes(
+            outgoing_nodes,
+            replacement.new,
+            LayoutNode { peer_address: replacement.address.clone(), ..reported_node },
+        );
+        let is_stored = self.write_layout(version, &mut layout).await?;
+        is_stored
+            .then_some(())
+            .ok_or_else(|| ChangeError::Unavailable("the layout changed concurrently".to_owned()))
+    }
+
+    /// Returns whether shard 0 still runs the first state machine version, which cannot store a layout.
+    pub(super) fn runs_initial_state_machine(&self) -> bool {
+        self.replicas
+            .slots()
+            .first()
+            .is_none_or(|slot| slot.stats.active_state_machine_version() <= INITIAL_STATE_MACHINE_VERSION)
+    }
+
+    fn derive_layout(&self, shard_memberships: &[Members]) -> ClusterLayout {
+        ClusterLayout::derive(&self.config, shard_memberships, &self.peer_registry.replacements())
+    }
+
+    async fn progress(&self, layout: &ClusterLayout) -> ChangeProgress {
+        let Some(change) = &layout.active_change else { return idle_progress() };
+        let shard_memberships = self.known_shard_memberships();
+        match self.fetch_move_stages(layout.version).await {
+            Some(stages) => change_progress(change, &shard_memberships, &stages),
+            None => ChangeProgress {
+                wait_reason: Some("the leader of shard 0 has not taken up the change yet".to_owned()),
+                ..change_progress(change, &shard_memberships, &MoveStages::new())
+            },
+        }
+    }
+}
+
+fn idle_progress() -> ChangeProgress {
+    ChangeProgress { is_done: true, change: None, moves: Vec::new(), wait_reason: None }
+}
+
+fn change_progress(
+    change: &ActiveChange,
+    shard_memberships: &[Members],
+    stages: &MoveStages,
+) -> ChangeProgress {
+    let (mut moves, mut wait_reason) = (Vec::new(), None);
+    for (shard, (planned, members)) in (0..).zip(change.moves.iter().zip(shard_memberships)) {
+        let stage = match stages.get(&shard) {
+            Some(stage) => stage.clone(),
+            None if planned.is_complete(members) => ReplicaChangeStage::Done,
+            None => ReplicaChangeStage::Waiting("queued".to_owned()),
+        };
+        if planned.original_voters != planned.target_voters {
+            moves.push(ShardMove {
+                shard: ShardId(shard),
+                old_voters: planned.original_voters.clone(),
+                new_voters: planned.target_voters.clone(),
+                stage,
+            });
+        } else if let ReplicaChangeStage::Waiting(reason) = stage {
+            wait_reason = wait_reason.or_else(|| Some(format!("shard {shard}: {reason}")));
+        }
+    }
+    ChangeProgress { is_done: false, change: Some(change.request.clone()), moves, wait_reason }
+}

@@ -1,0 +1,259 @@
+//! Sends and handles [`call::ORDER_ARCHIVE`], the RPC between nodes about a shard's archive. The archive is a set
+//! of files that hold the orders of finished sales. A replicated manifest lists these files.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use bytes::Bytes;
+use engine::archive::ArchiveFileId;
+use engine::{INITIAL_STATE_MACHINE_VERSION, ProductId, ShardId, codec};
+use futures_util::future::join_all;
+use futures_util::stream::{FuturesUnordered, StreamExt};
+use raft::peer::{self, PeerPool, Refusal};
+use raft::types::NodeId;
+use tokio::time::{Instant, timeout};
+
+use super::{Archive, ArchiveContext, ArchiveView, file_name, maintenance};
+use crate::replica::Replica;
+use crate::replicas::ReplicaSlot;
+use crate::{Node, call};
+
+const CALL_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long to wait for the remaining nodes once a quorum has stored a file. A node that misses the file
+/// fetches it later.
+const STRAGGLER_WAIT: Duration = Duration::from_millis(200);
+/// Time that a replica spends verifying files in one audit. The next audit continues where this one stopped.
+const AUDIT_TIME_BUDGET: Duration = Duration::from_secs(4);
+
+/// Variant order is part of the peer protocol: add new variants at the end.
+#[derive(Encode, Decode)]
+enum ArchiveRequest {
+    /// Writes a file and syncs it to disk. The response is empty.
+    Store(ArchiveFileId, Vec<u8>),
+    /// The response is the file's bytes.
+    Fetch(ArchiveFileId),
+    /// The response is a `bool`: whether the node has all of these files.
+    HasAll(Vec<ArchiveFileId>),
+    /// Verifies one product's files, or all files if `None`. The response is an `Option<DamageReport>`.
+    Audit(Option<ProductId>),
+    /// The response is the replica's active state machine version, a `u16`.
+    StateMachineVersion,
+}
+
+/// The files in the manifest that a replica lacks or found damaged.
+#[derive(Encode, Decode)]
+struct DamageReport {
+    file_count: u64,
+    first_file: ArchiveFileId,
+}
+
+impl Archive {
+    /// Handles [`call::ORDER_ARCHIVE`].
+    pub(crate) async fn handle_call(&self, replica: &Replica, body: &[u8]) -> Result<Bytes, Refusal> {
+        let shard = replica.shard;
+        let response = match codec::decode(body).map_err(Refusal::failed)? {
+            ArchiveRequest::Store(id, bytes) => {
+                self.run_blocking(shard, move |shard, _| shard.files.write(id, &bytes).map(|()| Vec::new()))
+                    .await
+            }
+            ArchiveRequest::Fetch(id) => {
+                self.run_blocking(shard, move |shard, _| shard.files.read_bytes(id)).await
+            }
+            ArchiveRequest::HasAll(ids) => {
+                Ok(codec::encode(&ids.iter().all(|&id| self.shard(shard).files.has_intact_file(id))))
+            }
+            ArchiveRequest::Audit(product) => {
+                Ok(codec::encode(&self.audit(replica, product.as_ref()).await.ok_or(Refusal::Stopping)?))
+            }
+            ArchiveRequest::StateMachineVersion => {
+                Ok(codec::encode(&replica.stats.active_state_machine_version()))
+            }
+        };
+        response.map(Bytes::from).map_err(Refusal::failed)
+    }
+
+    /// Returns whether `node` has all of the shard's archive files. `node` may be this node. A file is
+    /// ignored if it is lost, which means that neither this node nor a reachable peer has it.
+    pub(crate) async fn is_copied_to(&self, replica: &Replica, peers: &PeerPool, node: NodeId) -> bool {
+        let Some(view) = archive_view(replica).await else { return false };
+        let files = &self.shard(replica.shard).files;
+        let (stored_ids, missing_ids): (Vec<_>, Vec<_>) =
+            view.manifest.files().map(|file| file.id).partition(|&id| files.has_intact_file(id));
+        let has_all = async |node, ids| {
+            let response =
+                send_request(peers, node, replica.shard, encode_request(&ArchiveRequest::HasAll(ids))).await;
+            response.is_ok_and(|response| codec::decode(&response).unwrap_or(false))
+        };
+        // If a peer has a file that this node lacks, return `false` until this node has fetched it. A lost
+        // file is ignored, because the caller would otherwise wait for it forever before moving a replica to
+        // `node`.
+        for id in missing_ids {
+            for peer in peers.connected_nodes() {
+                if has_all(peer, vec![id]).await {
+                    return false;
+                }
+            }
+        }
+        stored_ids.is_empty() || node == *replica.raft.node_id() || has_all(node, stored_ids).await
+    }
+
+    /// Verifies files for up to [`AUDIT_TIME_BUDGET`], and returns the damage found, if any. The outer
+    /// `Option` is `None` if the node is stopping.
+    async fn audit(&self, replica: &Replica, product: Option<&ProductId>) -> Option<Option<DamageReport>> {
+        let (view_at_start, started_at) = (archive_view(replica).await?, Instant::now());
+        let mut damaged_ids = BTreeSet::new();
+        for file in maintenance::files_to_verify(self.shard(replica.shard), &view_at_start) {
+            if started_at.elapsed() >= AUDIT_TIME_BUDGET {
+                break;
+            }
+            if product.is_none_or(|product| *product == file.product)
+                && maintenance::verify_file(self, replica.shard, &file).await.is_err()
+            {
+                damaged_ids.insert(file.id);
+            }
+        }
+        // Ignore manifest changes during the audit: a replaced file is not missing, and an added file may not
+        // have arrived yet.
+        let (view_at_end, files) = (archive_view(replica).await?, &self.shard(replica.shard).files);
+        let is_still_in_manifest =
+            |id: &ArchiveFileId| view_at_end.manifest.file(id.number).is_some_and(|file| file.id == *id);
+        let selected_files = view_at_start
+            .manifest
+            .files()
+            .filter(|file| product.is_none_or(|product| *product == file.product));
+        damaged_ids.extend(selected_files.map(|file| file.id).filter(|&id| !files.has_intact_file(id)));
+        damaged_ids.retain(is_still_in_manifest);
+        Some(
+            damaged_ids
+                .first()
+                .map(|&first_file| DamageReport { file_count: damaged_ids.len() as u64, first_file }),
+        )
+    }
+}
+
+impl Node {
+    /// Makes every reachable replica of `shard` verify its archive files, or only those of `product`. Returns
+    /// a message for each replica that has a missing or damaged file.
+    pub async fn audit_archive(&self, shard: ShardId, product: Option<&ProductId>) -> Vec<String> {
+        let replica = self.replicas.get_serving(shard);
+        let replica = replica.as_deref();
+        if let Some(replica) = replica
+            && archive_view(replica).await.is_none_or(|view| view.is_empty())
+        {
+            return Vec::new();
+        }
+        let request = encode_request(&ArchiveRequest::Audit(product.cloned()));
+        let audit_node = |node: NodeId| {
+            let request = request.clone();
+            async move {
+                let response = if node == self.config.node {
+                    self.order_archive.handle_call(replica?, &request).await.ok()?
+                } else {
+                    send_request(&self.peer_pool, node, shard, request).await.ok()?
+                };
+                let DamageReport { file_count, first_file } =
+                    codec::decode::<Option<DamageReport>>(&response).ok()??;
+                Some(format!(
+                    "shard {shard} on node {node}: {file_count} archive files are missing or damaged, such as {}; the \
+                     node fetches them if another node has a good copy",
+                    file_name(first_file)
+                ))
+            }
+        };
+        join_all(self.cluster_view.members(shard).all_voters().into_iter().map(audit_node))
+            .await
+            .into_iter()
+            .flatten()
+            .collect()
+    }
+}
+
+/// Sends a file to all members of the shard. Returns once this node and a quorum of voters have synced it to
+/// disk.
+pub(super) async fn store_on_quorum(
+    context: &ArchiveContext,
+    replica: &Replica,
+    id: ArchiveFileId,
+    bytes: Vec<u8>,
+) -> io::Result<()> {
+    let (shard, own_id, members) = (replica.shard, *replica.raft.node_id(), replica.membership.get());
+    let request = encode_request(&ArchiveRequest::Store(id, bytes.clone()));
+    context.archive.run_blocking(shard, move |shard, _| shard.files.write(id, &bytes)).await?;
+    let store_on_node = |node| {
+        let response = send_request(&context.peers, node, shard, request.clone());
+        async move { response.await.map(|_| node) }
+    };
+    let mut calls: FuturesUnordered<_> =
+        members.nodes().filter(|&node| node != own_id).map(store_on_node).collect();
+    let (mut nodes_with_file, mut errors) = (BTreeSet::from([own_id]), Vec::new());
+    while !members.is_quorum(&nodes_with_file) {
+        match calls.next().await {
+            Some(Ok(node)) => drop(nodes_with_file.insert(node)),
+            Some(Err(error)) => errors.push(error.to_string()),
+            None => {
+                return Err(io::Error::other(format!("no quorum stored the file: {}", errors.join("; "))));
+            }
+        }
+    }
+    drop(timeout(STRAGGLER_WAIT, calls.count()).await);
+    Ok(())
+}
+
+pub(super) async fn fetch_file(
+    peers: &PeerPool,
+    node: NodeId,
+    shard: ShardId,
+    id: ArchiveFileId,
+) -> Result<Bytes, peer::Error> {
+    send_request(peers, node, shard, encode_request(&ArchiveRequest::Fetch(id))).await
+}
+
+/// Returns whether the shard's leader is known to run the initial state machine version. That version does
+/// not support archives.
+pub(super) async fn leader_runs_initial_state_machine(
+    slot: &ReplicaSlot,
+    own_id: NodeId,
+    peers: &PeerPool,
+    deadline: Instant,
+) -> bool {
+    let leader = *slot.leader.borrow();
+    let Some(leader) = leader else { return false };
+    if leader == own_id {
+        return slot.stats.active_state_machine_version() == INITIAL_STATE_MACHINE_VERSION;
+    }
+    match peers
+        .call(
+            leader,
+            slot.shard.0,
+            call::ORDER_ARCHIVE,
+            encode_request(&ArchiveRequest::StateMachineVersion),
+            deadline,
+        )
+        .await
+    {
+        Ok(response) => {
+            codec::decode::<u16>(&response).is_ok_and(|version| version == INITIAL_STATE_MACHINE_VERSION)
+        }
+        Err(error) => matches!(error, peer::Error::Refused { refusal: Refusal::UnknownCallKind, .. }),
+    }
+}
+
+/// Returns the replica's current archive, or `None` if the node is stopping.
+pub(super) async fn archive_view(replica: &Replica) -> Option<ArchiveView> {
+    replica.inbox.inspect(|core| ArchiveView::from_shard(core.engine())).await
+}
+
+fn encode_request(request: &ArchiveRequest) -> Bytes {
+    codec::encode(request).into()
+}
+
+async fn send_request(
+    peers: &PeerPool,
+    node: NodeId,
+    shard: ShardId,
+    request: Bytes,
+) -> Result<Bytes, peer::Error> {
+    peers.call(node, shard.0, call::ORDER_ARCHIVE, request, Instant::now() + CALL_TIMEOUT).await
+}

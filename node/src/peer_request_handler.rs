@@ -1,0 +1,258 @@
+//! Handles requests from the other nodes of the cluster.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use bytes::Bytes;
+use engine::{ShardId, codec};
+use raft::blocking;
+use raft::peer::{
+    CallKind, CallResponder, IncomingCall, PeerPool, PeerRegistry, PeerRequestHandler, Refusal,
+};
+use raft::snapshot::{SnapshotStore, SnapshotWriter};
+use raft::types::{LogId, NodeId, SnapshotMeta, Vote};
+use telemetry::traces::{Span, TraceParent};
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+use crate::audit::{consistency_check, log_loss_check, replica_report};
+use crate::call;
+use crate::cluster_view::ClusterView;
+use crate::delivery::DeliveryProgressByConsumer;
+use crate::event_journal::repair;
+use crate::failover::disk_problem_handover::{DiskShortageReceiver, is_journal_failing};
+use crate::lanes::LanesHandle;
+use crate::membership::coordinator::MembershipCoordinator;
+use crate::membership::{replace, status};
+use crate::order_archive::Archive;
+use crate::remote_cache::RemoteShardCache;
+use crate::remote_reads::RemoteReadState;
+use crate::replica::Replica;
+use crate::replicas::{ReplicaSlot, Replicas};
+use crate::reservation_attempt_counts::AttemptCountsReader;
+use crate::route::{ForwardRequest, ForwardResponse};
+use crate::shard::clock::{ClockReading, NodeTime};
+use crate::shard::leader_info::{LeaderInfo, LeaderInfoResponse};
+use crate::shard::reply::ReplyTo;
+use crate::shard::request::{LeaderReply, NotExecutedReason};
+use crate::shard::state_machine::{Raft, ShardStateMachine};
+
+pub(crate) struct NodeHandler {
+    pub(crate) node_id: NodeId,
+    /// HTTP address for clients.
+    pub(crate) http_address: String,
+    /// The newest state machine version that this node supports.
+    pub(crate) max_state_machine_version: u16,
+    pub(crate) replicas: Replicas,
+    /// The leader and members of every shard, as known to this node.
+    pub(crate) cluster_view: ClusterView,
+    /// Carries out cluster changes: adding nodes, removing nodes and rebalancing.
+    pub(crate) membership_coordinator: MembershipCoordinator,
+    pub(crate) peers: PeerPool,
+    pub(crate) peer_registry: PeerRegistry,
+    pub(crate) snapshot_store: SnapshotStore,
+    pub(crate) order_archive: Archive,
+    /// Answers the reads of nodes that cache a shard instead of holding a replica.
+    pub(crate) remote_cache: RemoteShardCache,
+    /// Handles requests to transfer units between the shards that share a product's stock (its lanes).
+    pub(crate) stock_lanes: LanesHandle,
+    pub(crate) delivery_progress: DeliveryProgressByConsumer,
+    /// Reads the HTTP layer's counters of reservation and purchase requests.
+    pub(crate) attempt_counts_reader: AttemptCountsReader,
+    pub(crate) remote_reads: RemoteReadState,
+    pub(crate) is_short_of_memory: Arc<AtomicBool>,
+    pub(crate) disk_shortage: DiskShortageReceiver,
+    /// Cancelled when a graceful shutdown starts.
+    pub(crate) draining: CancellationToken,
+}
+
+impl NodeHandler {
+    fn replica(&self, shard: u16) -> Option<Arc<Replica>> {
+        self.replicas.get(ShardId(shard))
+    }
+
+    fn can_accept_leadership(&self) -> bool {
+        self.disk_shortage.borrow().is_none()
+            && !self.draining.is_cancelled()
+            && !is_journal_failing(&self.replicas)
+    }
+
+    /// Returns the highest log index of `shard` that `node` has acknowledged to this node, with the Raft term
+    /// of that acknowledgement.
+    fn match_index(&self, node: NodeId, shard: u16) -> log_loss_check::MatchIndexResponse {
+        let (leader, index) = self.peers.match_index(node, shard).latest()?;
+        Some((leader.into(), index))
+    }
+
+    async fn handle_status(&self, body: &[u8]) -> Result<Bytes, Refusal> {
+        let request = codec::decode(body).map_err(Refusal::failed)?;
+        let status = status::local_status(
+            self.node_id,
+            &self.http_address,
+            &self.peers,
+            &self.peer_registry,
+            &self.replicas,
+            &self.cluster_view,
+            request,
+        )
+        .await;
+        Ok(codec::encode(&status).into())
+    }
+
+    /// Handles the calls that need an open replica.
+    async fn handle_replica_call(
+        &self,
+        replica: &Replica,
+        from: NodeId,
+        kind: CallKind,
+        body: &Bytes,
+    ) -> Result<Bytes, Refusal> {
+        match kind {
+            call::LEADER_INFO => Ok(codec::encode(&leader_info_response(&replica.leader_info)).into()),
+            call::NODE_TIME => Ok(codec::encode(&node_time(replica).await?).into()),
+            call::STATE_HASHES => consistency_check::handle_hashes_request(replica, body).await,
+            call::MATCH_INDEX => Ok(codec::encode(&self.match_index(from, replica.shard.0)).into()),
+            call::EVENT_JOURNAL => repair::handle_call(replica, body).await,
+            call::ORDER_ARCHIVE => self.order_archive.handle_call(replica, body).await,
+            call::DELIVERY_STATUS => self.delivery_progress.handle_call(replica.shard, body),
+            call::REPLICA_REPORT => replica_report::handle_report_request(replica, body).await,
+            call::REPLICA_REPORT_PAGE => replica_report::handle_audit_page_request(replica, body),
+            call::REPLACEMENT_STEP => {
+                replace::handle_replacement_step(replica, &self.peers, &self.order_archive, body).await
+            }
+            _ => Err(Refusal::UnknownCallKind),
+        }
+    }
+}
+
+impl PeerRequestHandler for NodeHandler {
+    type StateMachine = ShardStateMachine;
+    type Sink = SnapshotWriter;
+
+    fn raft_group(&self, shard: u16) -> Option<Raft> {
+        self.replica(shard).map(|replica| replica.raft.clone())
+    }
+
+    fn latest_vote(&self, shard: u16) -> Option<Option<Vote>> {
+        self.replica(shard).map(|replica| replica.leadership_check.local_vote())
+    }
+
+    fn on_unknown_shard(&self, shard: u16, is_from_leader: bool) {
+        // Open an empty replica of the shard, because a new Raft group needs the votes of empty replicas for
+        // its first election. The exception is a replica that this node has deleted. It must not vote, so
+        // only a message from the leader reopens it.
+        let slot = self.replicas.slot(ShardId(shard));
+        if let Some(slot) = slot.filter(|slot| is_from_leader || !slot.is_deleted()) {
+            slot.open_signal.notify_one();
+        }
+    }
+
+    fn knows_node(&self, node: NodeId) -> bool {
+        self.peers.address(node).is_some() || self.peer_registry.replacements().is_replacement(node)
+    }
+
+    fn may_vote_for(&self, shard: u16, last_log_id: Option<LogId>) -> bool {
+        let tombstone = self.replicas.slot(ShardId(shard)).and_then(ReplicaSlot::tombstone);
+        tombstone.is_none_or(|tombstone| tombstone.allows_vote_for(last_log_id))
+    }
+
+    async fn create_snapshot_sink(&self, shard: u16, meta: &SnapshotMeta) -> io::Result<SnapshotWriter> {
+        let (snapshots, meta) = (self.snapshot_store.clone(), meta.clone());
+        let writer = blocking::run(move || snapshots.create(ShardId(shard), meta)).await;
+        writer?.map_err(io::Error::other)
+    }
+
+    /// Handles a batch of client requests that another node forwarded, without spawning a task. Each request
+    /// completes by its deadline, and the last to complete sends the response for the whole batch. Returns
+    /// any other kind of call unhandled.
+    fn call_inline(
+        &self,
+        incoming: IncomingCall,
+        responder: CallResponder,
+    ) -> Option<(IncomingCall, CallResponder)> {
+        if incoming.kind != call::FORWARD_REQUESTS {
+            return Some((incoming, responder));
+        }
+        match self.replica(incoming.shard) {
+            Some(replica) => handle_forwarded(&replica, incoming.from, &incoming.body, responder),
+            None => responder.send_now(Err(Refusal::UnknownShard)),
+        }
+        None
+    }
+
+    async fn call(&self, from: NodeId, shard: u16, kind: CallKind, body: Bytes) -> Result<Bytes, Refusal> {
+        match kind {
+            call::REMOTE_READ => return self.remote_reads.handle_call(ShardId(shard), &body).await,
+            call::NODE_STATUS => return self.handle_status(&body).await,
+            call::POLL_CLUSTER_VIEW | call::CONFIRMED_MEMBERS => {
+                return self.cluster_view.handle_call(from, ShardId(shard), kind, &body).await;
+            }
+            call::POLL_PRODUCT_CHANGES
+            | call::LOCAL_QUERIES
+            | call::WAITING_LIST_VIEWS
+            | call::DRAW_PROOF => {
+                return self.remote_cache.handle_call(ShardId(shard), kind, &body).await;
+            }
+            call::NODE_REPORT | call::ADVANCE_REPLICA_MOVE | call::REPLICA_MOVE_PROGRESS => {
+                return self.membership_coordinator.handle_call(ShardId(shard), kind).await;
+            }
+            call::STATE_MACHINE_VERSION => return Ok(codec::encode(&self.max_state_machine_version).into()),
+            call::CAN_LEAD => return Ok(codec::encode(&self.can_accept_leadership()).into()),
+            call::REQUEST_LANE_STOCK => return self.stock_lanes.handle_call(&body).await,
+            call::RESERVATION_ATTEMPT_COUNTS => return self.attempt_counts_reader.handle_call(),
+            call::MEMORY_SHORTAGE => {
+                return Ok(codec::encode(&self.is_short_of_memory.load(Ordering::Relaxed)).into());
+            }
+            call::REPLACEMENT_HISTORY => {
+                let update = codec::decode(&body).map_err(Refusal::failed)?;
+                let conflict =
+                    replace::record_replacements(self.node_id, &self.peer_registry, &self.peers, update)
+                        .await?;
+                return Ok(codec::encode(&conflict).into());
+            }
+            _ => {}
+        }
+        let replica = self.replica(shard).ok_or(Refusal::UnknownShard)?;
+        let response = replica.while_open(self.handle_replica_call(&replica, from, kind, &body)).await;
+        response.unwrap_or(Err(Refusal::Abandoned))
+    }
+}
+
+fn leader_info_response(leader_info: &watch::Receiver<Option<LeaderInfo>>) -> Option<LeaderInfoResponse> {
+    leader_info.borrow().as_ref().map(|leader_info| leader_info.to_response(ClockReading::now()))
+}
+
+async fn node_time(replica: &Replica) -> Result<NodeTime, Refusal> {
+    replica.inbox.inspect(|core| core.node_time(ClockReading::now())).await.ok_or(Refusal::Stopping)
+}
+
+fn handle_forwarded(replica: &Replica, from: NodeId, body: &[u8], responder: CallResponder) {
+    let ForwardRequest { requests, traces, sender_votes_for_leader } = match codec::decode(body) {
+        Ok(forward) => forward,
+        Err(error) => return responder.send_now(Err(Refusal::failed(error))),
+    };
+    let leader_info = replica.leader_info.clone();
+    let respond = move |replies: Vec<LeaderReply>| {
+        let response = ForwardResponse { leader_info: leader_info_response(&leader_info), replies };
+        responder.send_now(Ok(response.to_bytes()));
+    };
+    let Some(leader_term) = requests.first().map(|request| request.leader_term) else {
+        return respond(Vec::new());
+    };
+    // The responses are sent together, so all spans end when the last request completes.
+    let traces = traces.into_iter().take(requests.len());
+    let spans: Vec<Span> =
+        traces.filter_map(|trace| Span::for_forwarded_request(TraceParent(trace), "lead")).collect();
+    let reply_handles = ReplyTo::for_batch(requests.len(), move |replies| {
+        drop(spans);
+        respond(replies);
+    });
+    let is_leadership_confirmed =
+        sender_votes_for_leader && replica.leadership_check.is_confirmed_by(from, leader_term);
+    for (_, reply_to) in
+        replica.inbox.push_requests(requests.into_iter().zip(reply_handles), is_leadership_confirmed)
+    {
+        reply_to.send(LeaderReply::NotExecuted(NotExecutedReason::Overloaded));
+    }
+}

@@ -1,0 +1,69 @@
+//! Reads pages of a shard's reservations or orders from another node that has a replica of the shard.
+
+use bincode::{Decode, Encode};
+use engine::lists::{ListCursor, ListFilter, ListPage};
+use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
+use engine::{ReservationId, ShardId, SubmitError};
+
+use super::{REMOTE_READ_TIMEOUT, RemoteRead};
+use crate::Node;
+
+/// The parameters of one page of a list. `S` is the status type.
+#[derive(Clone, Encode, Decode)]
+pub struct PageQuery<S> {
+    pub filter: ListFilter<S>,
+    pub after: Option<ListCursor>,
+    pub limit: usize,
+}
+
+/// Lists the reservations and orders of the shards that this node holds. A page reflects at least the shard's
+/// events up to the sequence number `sequence_min`. The local replica must already have applied those events.
+/// The methods return `None` if the lists are unavailable.
+pub trait LocalReservationsAndOrders {
+    fn shard_reservations(
+        &self,
+        shard: ShardId,
+        sequence_min: u64,
+        query: PageQuery<ReservationStatus>,
+    ) -> impl Future<Output = Option<ListPage<ReservationView>>>;
+
+    /// Returns a page of the shard's orders, including archived orders.
+    fn shard_orders(
+        &self,
+        shard: ShardId,
+        sequence_min: u64,
+        query: PageQuery<OrderStatus>,
+    ) -> impl Future<Output = Option<ListPage<OrderView>>>;
+}
+
+impl Node {
+    /// Fetches a page of a shard's reservations from another node.
+    pub async fn fetch_remote_reservations(
+        &self,
+        shard: ShardId,
+        query: PageQuery<ReservationStatus>,
+    ) -> Result<ListPage<ReservationView>, SubmitError> {
+        self.read_remote(shard, RemoteRead::Reservations(query), REMOTE_READ_TIMEOUT).await
+    }
+
+    /// Fetches a page of a shard's orders from another node.
+    pub async fn fetch_remote_orders(
+        &self,
+        shard: ShardId,
+        query: PageQuery<OrderStatus>,
+    ) -> Result<ListPage<OrderView>, SubmitError> {
+        self.read_remote(shard, RemoteRead::Orders(query), REMOTE_READ_TIMEOUT).await
+    }
+
+    /// Returns the pagination cursor of a reservation. If the reservation is unknown, the cursor is estimated
+    /// from the timestamp in `id`, even if `id` refers to a shard that does not exist.
+    pub async fn reservation_cursor(&self, id: ReservationId) -> Result<ListCursor, SubmitError> {
+        let shard = ShardId(id.shard().0 % self.config.shard_count);
+        if !self.serves_shard(shard) {
+            return self.read_remote(shard, RemoteRead::ReservationPageCursor(id), REMOTE_READ_TIMEOUT).await;
+        }
+        self.inspect_shard(shard, move |state| state.reservation_cursor(id))
+            .await
+            .ok_or(SubmitError::Unavailable)
+    }
+}

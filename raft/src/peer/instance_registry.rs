@@ -1,0 +1,403 @@
+//! Durable registry of each peer's instance id, the random id of its data directory.
+//!
+//! A node that lost its data may have forgotten a vote or an entry that counted towards a quorum. If it
+//! rejoined under its old id, acknowledged writes could be lost and two leaders could be elected in one term.
+//! Each node therefore records a peer's instance id before the two exchange their first Raft message, or
+//! earlier if the peer is known to belong to the cluster. From then on, the node rejects that peer if it
+//! presents a different instance id.
+//!
+//! When an operator replaces one node with another, the registry records both ids before the replacement
+//! starts. On completion, it records the old node's id as *retired*: that id is never accepted again.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::sync::{Arc, Mutex};
+
+use bincode::{Decode, Encode};
+use tokio::sync::watch;
+use uuid::Uuid;
+
+use crate::blocking::{self, lock};
+use crate::disk::Disk;
+use crate::disk::atomic_file::{self, AtomicFile};
+use crate::replacement_history::{ReplacementConflict, ReplacementHistory, ReplacementUpdate};
+use crate::types::NodeId;
+
+const MAGIC: [u8; 8] = *b"FLASHMET";
+const FILE_NAME: &str = "acquaintances";
+/// Maximum number of registered peers. It exceeds any real cluster, and limits the registry file's size.
+const PEERS_MAX: usize = 1_000;
+/// Maximum number of records in the replacement history. A replacement adds two: its `(old, new)` pair when
+/// it starts, and the retired id when it completes.
+const HISTORY_RECORDS_MAX: usize = 2_000;
+
+/// This node's instance id, those of its peers, and the replacement history.
+#[derive(Clone)]
+pub struct PeerRegistry(Arc<Inner>);
+
+struct Inner {
+    own_instance_id: u128,
+    /// See [`PeerRegistry::detached_copy`].
+    is_detached: bool,
+    /// The persisted state. Readers are not blocked by a slow write.
+    data: watch::Sender<RegistryData>,
+    /// Serializes writers.
+    write_lock: Mutex<()>,
+    storage: Option<(Arc<dyn Disk>, AtomicFile)>,
+    /// The reason why this node was evicted (permanently excluded from the cluster), if it was.
+    eviction_reason: watch::Sender<Option<String>>,
+}
+
+/// Contents of the registry file.
+#[derive(Clone, Debug, Default, Encode, Decode)]
+struct RegistryData {
+    /// Data directory instance id of each peer.
+    instances: BTreeMap<NodeId, u128>,
+    replacements: ReplacementHistory,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum RegisterError {
+    #[error(
+        "node {node} is registered with a different data directory: restore access to its original directory, \
+         which on a storage node may hold acknowledged writes; if that is lost, the node needs an unused id: use \
+         `flashsale cluster replace` for a storage node, or `remove-node` and `add-node` for a gateway"
+    )]
+    InstanceMismatch { node: NodeId },
+    #[error(
+        "node {node} was replaced by another node or removed, so its id and data are no longer valid; to add \
+         the machine, give it an unused id and an empty directory"
+    )]
+    Retired { node: NodeId },
+    #[error("cannot register node {node}: the limit of {PEERS_MAX} peers is reached")]
+    TooManyPeers { node: NodeId },
+    #[error("cannot register node {node}: {source}")]
+    Write { node: NodeId, source: atomic_file::Error },
+}
+
+impl RegisterError {
+    /// Returns whether the peer is permanently excluded from the cluster and must exit.
+    pub(crate) fn is_permanent(&self) -> bool {
+        matches!(self, Self::InstanceMismatch { .. } | Self::Retired { .. })
+    }
+}
+
+/// Error recording a replacement update.
+#[derive(Debug, thiserror::Error)]
+pub enum RecordReplacementError {
+    /// The replacement conflicts with the recorded history.
+    #[error(transparent)]
+    Conflict(#[from] ReplacementConflict),
+    #[error("the limit of {} node replacements is reached; back up the cluster and restore it into a new one", HISTORY_RECORDS_MAX / 2)]
+    HistoryFull,
+    #[error("cannot write the peer registry: {0}")]
+    Write(Box<dyn std::error::Error + Send + Sync>),
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("{0}; this file records the data directory of each peer: {remedy}", remedy = crate::operator_advice::CORRUPT_FILES_ADVICE)]
+pub struct RegistryReadError(#[from] atomic_file::Error);
+
+impl PeerRegistry {
+    /// Opens the registry in the data directory `dir`, whose own instance id is `instance`.
+    ///
+    /// # Errors
+    /// Fails if the registry file cannot be read.
+    pub fn open(
+        disk: Arc<dyn Disk>,
+        dir: &Path,
+        own_instance_id: Uuid,
+    ) -> Result<PeerRegistry, RegistryReadError> {
+        let file = AtomicFile { magic: MAGIC, path: dir.join(FILE_NAME) };
+        let data = file.read::<RegistryData>(&*disk)?.unwrap_or_default();
+        Ok(PeerRegistry::new(own_instance_id.as_u128(), data, Some((disk, file)), false))
+    }
+
+    /// Creates a non-durable registry that uses the node id as its instance id.
+    pub fn in_memory(node: NodeId) -> PeerRegistry {
+        PeerRegistry::new(u128::from(node), RegistryData::default(), None, false)
+    }
+
+    fn new(
+        own_instance_id: u128,
+        data: RegistryData,
+        storage: Option<(Arc<dyn Disk>, AtomicFile)>,
+        is_detached: bool,
+    ) -> PeerRegistry {
+        let (data, eviction_reason) = (watch::Sender::new(data), watch::Sender::new(None));
+        let write_lock = Mutex::default();
+        PeerRegistry(Arc::new(Inner {
+            own_instance_id,
+            is_detached,
+            data,
+            write_lock,
+            storage,
+            eviction_reason,
+        }))
+    }
+
+    /// Returns an in-memory copy. Registering a peer or evicting this node in the copy does not affect the
+    /// original. If this node uses the copy to dial a peer, that peer does not register this node.
+    pub(crate) fn detached_copy(&self) -> PeerRegistry {
+        PeerRegistry::new(self.0.own_instance_id, self.0.data.borrow().clone(), None, true)
+    }
+
+    pub(crate) fn is_detached(&self) -> bool {
+        self.0.is_detached
+    }
+
+    pub(crate) fn own_instance_id(&self) -> u128 {
+        self.0.own_instance_id
+    }
+
+    /// Waits until this node is evicted from the cluster and returns the reason.
+    pub async fn wait_for_eviction(&self) -> String {
+        let mut eviction = self.0.eviction_reason.subscribe();
+        let reason = eviction.wait_for(Option::is_some).await;
+        reason.expect("the registry owns the sender").clone().unwrap_or_default()
+    }
+
+    /// Marks this node as evicted, because it was replaced or is registered with a different data directory.
+    pub fn evict(&self, reason: &str) {
+        self.0.eviction_reason.send_replace(Some(reason.to_owned()));
+    }
+
+    pub(crate) fn is_evicted(&self) -> bool {
+        self.0.eviction_reason.borrow().is_some()
+    }
+
+    /// Verifies the instance id of `node`. An unknown node passes, but is not registered.
+    pub(crate) fn verify(&self, node: NodeId, instance: u128) -> Result<(), RegisterError> {
+        self.0.data.borrow().verify(node, instance).unwrap_or(Ok(()))
+    }
+
+    /// Verifies the instance id of `node`. An unknown node is registered durably before this returns, by
+    /// rewriting the whole file.
+    pub(crate) async fn register(&self, node: NodeId, instance: u128) -> Result<(), RegisterError> {
+        let result = self.0.data.borrow().verify(node, instance);
+        if let Some(result) = result {
+            return result;
+        }
+        let this = self.clone();
+        let result = blocking::run(move || this.register_blocking(node, instance)).await;
+        result.expect("the registration task does not panic and is not cancelled")
+    }
+
+    /// Registers `node` under the write lock. Checks it again first, because a concurrent connection may have
+    /// registered it.
+    fn register_blocking(&self, node: NodeId, instance: u128) -> Result<(), RegisterError> {
+        let _guard = lock(&self.0.write_lock);
+        let mut data = self.0.data.borrow().clone();
+        if let Some(result) = data.verify(node, instance) {
+            return result;
+        }
+        if data.instances.len() >= PEERS_MAX {
+            return Err(RegisterError::TooManyPeers { node });
+        }
+        data.instances.insert(node, instance);
+        self.persist(data).map_err(|source| RegisterError::Write { node, source })
+    }
+
+    /// Durably records a replacement update, rewriting the whole file if anything is new. A node that the
+    /// update retires is disconnected from this node and cannot connect again.
+    ///
+    /// # Errors
+    /// Fails without changing anything if the replacement being started conflicts with the recorded history,
+    /// or if the update cannot be stored.
+    pub async fn record_replacement(&self, update: ReplacementUpdate) -> Result<(), RecordReplacementError> {
+        let this = self.clone();
+        let result = blocking::run(move || this.record_replacement_blocking(&update)).await;
+        result.expect("the recording task does not panic and is not cancelled")
+    }
+
+    /// Holds the write lock, so that only one of two conflicting concurrent replacements is recorded.
+    fn record_replacement_blocking(&self, update: &ReplacementUpdate) -> Result<(), RecordReplacementError> {
+        let _guard = lock(&self.0.write_lock);
+        let mut data = self.0.data.borrow().clone();
+        if let Some((old, new)) = update.started_pair {
+            data.replacements.clone().merge(&update.history).nodes_to_remove(old, new)?;
+        }
+        if data.replacements.is_superset(&update.history) {
+            return Ok(());
+        }
+        let replacements = data.replacements.clone().merge(&update.history);
+        let reserved_record_count = update.started_pair.map_or(0, |_| 1);
+        if replacements.len() + reserved_record_count > HISTORY_RECORDS_MAX {
+            return Err(RecordReplacementError::HistoryFull);
+        }
+        data.replacements = replacements;
+        self.persist(data).map_err(|error| RecordReplacementError::Write(error.into()))
+    }
+
+    pub fn replacements(&self) -> ReplacementHistory {
+        self.0.data.borrow().replacements.clone()
+    }
+
+    pub fn retired_nodes(&self) -> BTreeSet<NodeId> {
+        self.0.data.borrow().replacements.retired_nodes().clone()
+    }
+
+    pub(crate) async fn wait_until_retired(&self, node: NodeId) {
+        let mut data = self.0.data.subscribe();
+        let retired = data.wait_for(|data| data.replacements.retired_nodes().contains(&node)).await;
+        retired.expect("the registry owns the sender");
+    }
+
+    /// Writes `data` to disk, then publishes it to readers.
+    fn persist(&self, data: RegistryData) -> Result<(), atomic_file::Error> {
+        if let Some((disk, file)) = &self.0.storage {
+            file.write(&**disk, &data)?;
+        }
+        self.0.data.send_replace(data);
+        Ok(())
+    }
+}
+
+impl RegistryData {
+    /// Checks `instance` against the one registered for `node`. Returns `None` if the node is new.
+    fn verify(&self, node: NodeId, instance: u128) -> Option<Result<(), RegisterError>> {
+        if self.replacements.retired_nodes().contains(&node) {
+            return Some(Err(RegisterError::Retired { node }));
+        }
+        let registered = *self.instances.get(&node)?;
+        Some(if registered == instance { Ok(()) } else { Err(RegisterError::InstanceMismatch { node }) })
+    }
+}
+
+impl std::fmt::Debug for PeerRegistry {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("PeerRegistry")
+            .field("own_instance_id", &self.0.own_instance_id)
+            .finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::disk::SimDisk;
+
+    const DIR: &str = "/data";
+
+    fn open(disk: &SimDisk) -> PeerRegistry {
+        let disk = disk.process_handle();
+        disk.create_dir(Path::new(DIR)).expect("create data directory");
+        PeerRegistry::open(disk, Path::new(DIR), Uuid::from_u128(7)).expect("readable")
+    }
+
+    #[tokio::test]
+    async fn first_instance_id_is_pinned() {
+        let disk = SimDisk::new();
+        let registry = open(&disk);
+        registry.register(2, 20).await.expect("new");
+        registry.register(2, 20).await.expect("same instance");
+        registry.register(3, 20).await.expect("another node");
+        assert!(matches!(registry.register(2, 21).await, Err(RegisterError::InstanceMismatch { node: 2 })));
+        disk.crash(5);
+        let registry = open(&disk);
+        assert!(matches!(registry.register(2, 21).await, Err(RegisterError::InstanceMismatch { node: 2 })));
+        registry.register(2, 20).await.expect("registered before the crash");
+    }
+
+    #[tokio::test]
+    async fn retired_node_is_always_rejected() {
+        let disk = SimDisk::new();
+        let registry = open(&disk);
+        registry.register(2, 20).await.expect("new");
+        registry.record_replacement(retirement_update([2, 9].into())).await.expect("recorded");
+        registry.wait_until_retired(2).await;
+        assert!(matches!(registry.register(2, 20).await, Err(RegisterError::Retired { node: 2 })));
+        disk.crash(5);
+        let registry = open(&disk);
+        assert_eq!(registry.retired_nodes(), [2, 9].into());
+        for instance in [20, 21] {
+            assert!(matches!(registry.register(2, instance).await, Err(RegisterError::Retired { node: 2 })));
+        }
+        registry.register(3, 30).await.expect("other nodes are unaffected");
+    }
+
+    #[tokio::test]
+    async fn first_replacement_is_durable_and_conflicting_one_is_refused() {
+        let disk = SimDisk::new();
+        let registry = open(&disk);
+        registry.record_replacement(replacement_start_update(3, 4)).await.expect("first replacement");
+        let second = registry.record_replacement(replacement_start_update(3, 5)).await;
+        assert!(
+            matches!(
+                second,
+                Err(RecordReplacementError::Conflict(ReplacementConflict::InProgress { by: 4, .. }))
+            ),
+            "{second:?}"
+        );
+        disk.crash(5);
+        let registry = open(&disk);
+        assert_eq!(registry.replacements(), ReplacementHistory::from_pair(3, 4));
+        registry.record_replacement(replacement_start_update(3, 4)).await.expect("repeating it is allowed");
+        registry.record_replacement(replacement_start_update(4, 5)).await.expect("node 5 replaces both");
+        registry.register(3, 30).await.expect("a node that is being replaced is not retired yet");
+    }
+
+    /// Two replacements with the same new node start concurrently on different members. Both are sent to the
+    /// new node first. In every interleaving, only the replacement that the new node accepts may be recorded
+    /// anywhere.
+    #[tokio::test]
+    async fn only_one_concurrent_replacement_gets_the_same_new_node() {
+        for interleaving in 0_u32..1 << 6 {
+            let nodes = [1, 2, 3, 4].map(|node| (node, PeerRegistry::in_memory(node)));
+            let registry_of =
+                |node: NodeId| &nodes.iter().find(|(id, _)| *id == node).expect("one of four").1;
+            let mut replacements = [((1, 4), vec![4, 2, 3]), ((2, 4), vec![4, 1, 3])];
+            for turn in 0..6 {
+                let ((old, new), members) = &mut replacements[usize::from(interleaving & 1 << turn != 0)];
+                if !members.is_empty()
+                    && registry_of(members.remove(0))
+                        .record_replacement(replacement_start_update(*old, *new))
+                        .await
+                        .is_err()
+                {
+                    members.clear();
+                }
+            }
+            let merged = nodes.iter().fold(ReplacementHistory::default(), |merged, (_, registry)| {
+                merged.merge(&registry.replacements())
+            });
+            let viable =
+                [(1, 4), (2, 4)].into_iter().filter(|&(old, new)| merged.nodes_to_remove(old, new).is_ok());
+            assert_eq!(viable.count(), 1, "{interleaving:06b}: {merged:?}");
+            assert_eq!(merged.len(), 1, "{interleaving:06b}: {merged:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn oversized_replacement_history_is_refused() {
+        let registry = PeerRegistry::in_memory(1);
+        let too_many = registry.record_replacement(retirement_update((2..10_000).collect())).await;
+        assert!(matches!(too_many, Err(RecordReplacementError::HistoryFull)), "{too_many:?}");
+        assert_eq!(registry.replacements(), ReplacementHistory::default());
+    }
+
+    #[test]
+    fn largest_registry_fits_file_size_limit() {
+        let disk = SimDisk::new();
+        let large_ids = |count: usize| (0..count as u64).map(|node| u64::from(u32::MAX) - node);
+        let instances = large_ids(PEERS_MAX).map(|node| (node, u128::MAX)).collect();
+        let pairs = large_ids(HISTORY_RECORDS_MAX).map(|node| ReplacementHistory::from_pair(node, node));
+        let replacements = pairs.fold(ReplacementHistory::default(), |merged, pair| merged.merge(&pair));
+        open(&disk).persist(RegistryData { instances, replacements }).expect("the registry fits in its file");
+    }
+
+    fn retirement_update(nodes: BTreeSet<NodeId>) -> ReplacementUpdate {
+        ReplacementUpdate { history: ReplacementHistory::from_retired(nodes), started_pair: None }
+    }
+
+    fn replacement_start_update(old: NodeId, new: NodeId) -> ReplacementUpdate {
+        ReplacementUpdate { history: ReplacementHistory::from_pair(old, new), started_pair: Some((old, new)) }
+    }
+
+    #[tokio::test]
+    async fn eviction_wakes_waiter() {
+        let registry = PeerRegistry::in_memory(1);
+        registry.evict("node 1 is registered with a different data directory");
+        assert!(registry.wait_for_eviction().await.contains("node 1"));
+    }
+}

@@ -1,0 +1,55 @@
+//! Formats products as text.
+
+use crate::admin_client::table::{self, Table};
+use crate::admin_client::{ListPage, Product, Stock};
+
+pub(super) fn format_list(products: ListPage<Product>) -> String {
+    let mut table =
+        Table::new(["product", "status", "price", "total", "available", "held", "sold", "name", "sku"]);
+    for Product { id, status, price, current_stock, name, sku, .. } in products.data {
+        let Stock { total, available, held, sold, .. } = current_stock;
+        table.push_row([
+            &id,
+            &status,
+            &price,
+            &total,
+            &available,
+            &held,
+            &sold,
+            &name,
+            &sku.unwrap_or_default(),
+        ]);
+    }
+    table::with_next_page_hint(table.render(), products.next_cursor.filter(|_| products.has_more))
+}
+
+pub(super) fn format_product(product: Product) -> String {
+    let Stock { total, available, held, sold, .. } = product.current_stock;
+    let rows = [
+        ("product", product.id),
+        ("name", product.name),
+        ("status", product.status),
+        ("stock", format!("{total} = {available} available + {held} held + {sold} sold")),
+        ("price", product.price.to_string()),
+        ("payment", product.payment),
+        ("per buyer", product.max_per_buyer.to_string()),
+        ("hold", format!("{} s", product.hold_seconds)),
+        ("opens", product.opens_at.unwrap_or_else(|| "immediately".to_owned())),
+        ("closes", product.closes_at.unwrap_or_else(|| "never".to_owned())),
+        ("revision", product.revision.to_string()),
+    ];
+    let optional_rows = [
+        ("per group", product.max_per_buyer_in_group.map(|units| units.to_string())),
+        ("lanes", (product.lanes > 1).then(|| product.lanes.to_string())),
+        ("hold edits", product.buyer_can_edit.then(|| "allowed for buyers".to_owned())),
+        ("charges", product.require_charges.then(|| "required before payment".to_owned())),
+        ("waitlist", product.waitlist.then(|| "on".to_owned())),
+        ("offer", product.offer_seconds.map(|seconds| format!("{seconds} s"))),
+        ("sku", product.sku),
+        ("image", product.image_url),
+        ("description", product.description.as_deref().map(catalog::text::abbreviate)),
+    ];
+    let present_optional_rows = optional_rows.into_iter().filter_map(|(name, value)| Some((name, value?)));
+    let metadata = product.metadata.iter().map(|(key, value)| ("metadata", format!("{key}={value}")));
+    table::render_labeled_values(rows.into_iter().chain(present_optional_rows).chain(metadata))
+}

@@ -1,0 +1,99 @@
+//! Prints an import's result.
+
+use std::collections::BTreeMap;
+
+use catalog::product::Price;
+use catalog::{ImportAction, ImportPlan, ImportReport, PlannedProduct};
+use serde::{Deserialize, Serialize};
+
+use super::execute::ImportOutcome;
+use crate::output::{self, escape_for_terminal};
+
+/// The result of an import. In a dry run, the counts say what the import would do.
+#[derive(Serialize)]
+pub(super) struct ImportSummary {
+    pub(super) dry_run: bool,
+    #[serde(flatten)]
+    pub(super) outcome: ImportOutcome,
+    #[serde(flatten)]
+    pub(super) plan: ImportPlan,
+}
+
+impl ImportSummary {
+    pub(super) fn print(&self) {
+        let ImportOutcome { created, updated, unchanged, failed } = &self.outcome;
+        print_rows_by_message(
+            "failed",
+            failed.iter().map(|failure| (failure.row, format!(": {}", failure.message))),
+        );
+        let other_counts = format!("{unchanged} unchanged, {} invalid", self.plan.report.invalid.len());
+        if self.dry_run {
+            self.plan.products.iter().filter_map(describe_planned_product).for_each(output::print_line);
+            output::print_line(format_args!(
+                "dry run: {created} to create, {updated} to update, {other_counts}"
+            ));
+        } else {
+            output::print_line(format_args!("{created} created, {updated} updated, {other_counts}"));
+        }
+    }
+}
+
+fn describe_planned_product(PlannedProduct { id, action, .. }: &PlannedProduct) -> Option<String> {
+    match action {
+        ImportAction::Unchanged => None,
+        ImportAction::Create { product } => {
+            let price = Price::deserialize(&product["price"]).ok()?;
+            let details = ["sku", "stock", "opens_at", "closes_at", "paused"].iter();
+            let details: String =
+                details.filter_map(|field| Some(format!(", {field} {}", product.get(field)?))).collect();
+            Some(format!("create {id}: {}, {price}{details}", product["name"]))
+        }
+        ImportAction::Update { changes, .. } => Some(format!(
+            "update {id}: {}",
+            changes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+        )),
+    }
+}
+
+pub(super) fn print_parse_report(report: &ImportReport) {
+    output::print_note(format_args!("layout: {:?} ({})", report.layout, report.encoding.unwrap_or("XLSX")));
+    if !report.ignored_columns.is_empty() {
+        output::print_note(format_args!(
+            "ignored columns: {}",
+            escape_for_terminal(&report.ignored_columns.join(", "))
+        ));
+    }
+    for (message, rows) in &report.warnings {
+        output::print_note(format_args!("warning: {}: {message}", format_rows(rows, 5)));
+    }
+    let issues = report.invalid.iter().map(|issue| {
+        let column = issue.column.as_ref().map(|column| format!(", column {column:?}")).unwrap_or_default();
+        (issue.row, format!("{column}: {}", issue.message))
+    });
+    print_rows_by_message("invalid", issues);
+}
+
+/// Prints each distinct message once, with its rows. One mistake, such as omitting `--currency`, can affect
+/// every row.
+fn print_rows_by_message(label: &str, messages: impl Iterator<Item = (usize, String)>) {
+    let mut groups: BTreeMap<String, Vec<usize>> = BTreeMap::new();
+    messages.for_each(|(row, message)| groups.entry(message).or_default().push(row));
+    let mut groups: Vec<_> = groups.into_iter().collect();
+    groups.sort_by_key(|(_, rows)| rows[0]);
+    for (message, rows) in groups {
+        output::print_note(format_args!(
+            "{label}: {}{}",
+            format_rows(&rows, 30),
+            escape_for_terminal(&message)
+        ));
+    }
+}
+
+fn format_rows(rows: &[usize], limit: usize) -> String {
+    let numbers = rows.iter().take(limit).map(usize::to_string).collect::<Vec<_>>().join(", ");
+    match rows.len() {
+        1 => format!("row {numbers}"),
+        count if count <= limit => format!("rows {numbers}"),
+        count => format!("rows {numbers} and {} more", count - limit),
+    }
+}

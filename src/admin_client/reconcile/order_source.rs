@@ -1,0 +1,198 @@
+//! Reads orders, reservations and refunds from the cluster's API, so that they can be compared with the
+//! payment provider's records.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use engine::{Money, OrderId, RefundId, ReservationId};
+use payment::reconcile::{CaptureState, OrderSource, PaidOrder, ReservationProgress};
+use serde::Deserialize;
+
+use crate::admin_client::{ApiClient, ApiRequest, Error, ListPage, Order, Refund};
+
+/// How long after its deadline an open payment still counts as in progress rather than stuck. The cluster
+/// cancels an overdue payment and retries a failed call at least once a minute, so this allows several tries.
+const CANCEL_GRACE_PERIOD: Duration = Duration::from_secs(15 * 60);
+
+/// The payment-related fields of a reservation.
+#[derive(Debug, Deserialize)]
+struct ReservationResponse {
+    order_id: Option<String>,
+    payment: Option<ReservationPayment>,
+}
+
+#[derive(Debug, Deserialize)]
+struct ReservationPayment {
+    status: String,
+    #[serde(rename = "try")]
+    attempt: u8,
+    pay_by: String,
+}
+
+impl ReservationPayment {
+    /// Returns whether the payment is still being processed or cancelled.
+    fn is_in_progress(&self, now: SystemTime) -> bool {
+        let is_open = !matches!(self.status.as_str(), "authorized" | "declined");
+        let pay_by = humantime::parse_rfc3339(&self.pay_by).unwrap_or(UNIX_EPOCH);
+        is_open && now < pay_by + CANCEL_GRACE_PERIOD
+    }
+}
+
+impl OrderSource for ApiClient {
+    type Error = Error;
+
+    async fn reservation_progress(&self, reservation: &str) -> Result<ReservationProgress, Error> {
+        let Ok(id) = reservation.parse::<ReservationId>() else { return Ok(ReservationProgress::Closed) };
+        let Some(fetched) =
+            get_optional::<ReservationResponse>(self, format!("/v1/reservations/{id}")).await?
+        else {
+            return Ok(ReservationProgress::Closed);
+        };
+        if let Some(payment) = fetched.payment.filter(|payment| payment.is_in_progress(SystemTime::now())) {
+            return Ok(ReservationProgress::InProgress { attempt: payment.attempt });
+        }
+        let Some(order) = fetched.order_id.and_then(|order| order.parse().ok()) else {
+            return Ok(ReservationProgress::Closed);
+        };
+        Ok(self.paid_order(order).await?.map_or(ReservationProgress::Closed, ReservationProgress::Sold))
+    }
+
+    async fn paid_order(&self, order: OrderId) -> Result<Option<PaidOrder>, Error> {
+        let order = get_optional::<Order>(self, format!("/v1/orders/{order}")).await?;
+        Ok(order.and_then(|order| to_paid_order(&order, 0)))
+    }
+
+    async fn is_refund_pending(&self, refund: &str) -> Result<bool, Error> {
+        let Ok(id) = refund.parse::<RefundId>() else { return Ok(false) };
+        let refund = get_optional::<Refund>(self, format!("/v1/refunds/{id}")).await?;
+        Ok(refund.is_some_and(|refund| refund.status == "pending"))
+    }
+}
+
+/// Fetches a resource, or returns `None` on a 404.
+async fn get_optional<T: serde::de::DeserializeOwned>(
+    api: &ApiClient,
+    path: String,
+) -> Result<Option<T>, Error> {
+    match api.api_request(ApiRequest::get(path)).await {
+        Ok(reply) => reply.json().map(Some),
+        Err(Error::Refused { status: 404, .. }) => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+/// Lists the orders paid through the provider and created at or after `fetch_since_secs`, newest first. Times are in
+/// Unix seconds.
+///
+/// Only orders created since the later time `period_start_secs` are checked for a missing payment. An older order
+/// may have been paid before `fetch_since_secs`, and the caller does not fetch those payments.
+pub(super) async fn list_paid_orders(
+    api: &ApiClient,
+    fetch_since_secs: u64,
+    period_start_secs: u64,
+) -> Result<Vec<PaidOrder>, Error> {
+    let (mut paid_orders, mut page_cursor) = (Vec::new(), None);
+    loop {
+        let request = ApiRequest::get("/v1/orders").query("limit", Some("100")).query("after", page_cursor);
+        let page: ListPage<Order> = api.api_request(request).await?.json()?;
+        for order in &page.data {
+            if created_at_secs(order) < fetch_since_secs {
+                return Ok(paid_orders);
+            }
+            paid_orders.extend(to_paid_order(order, period_start_secs));
+        }
+        match page.next_cursor.filter(|_| page.has_more) {
+            Some(cursor) => page_cursor = Some(cursor),
+            None => return Ok(paid_orders),
+        }
+    }
+}
+
+/// Returns `None` if the order was not paid through the provider. Sets `is_in_period` if the order was
+/// created at or after `period_start_secs`.
+fn to_paid_order(order: &Order, period_start_secs: u64) -> Option<PaidOrder> {
+    let capture = match order.capture.as_str() {
+        "pending" => CaptureState::Pending,
+        "captured" => CaptureState::Captured,
+        "failed" => CaptureState::Failed,
+        _ => return None,
+    };
+    Some(PaidOrder {
+        order: order.id.parse().ok()?,
+        reservation: order.reservation_id.parse().ok()?,
+        intent: order.payment_id.as_deref()?.parse().ok()?,
+        paid_amount: Money {
+            amount: order.captured_amount.unwrap_or(order.amount),
+            currency: order.currency.parse().ok()?,
+        },
+        capture,
+        refunded_amount: order.refunded_amount,
+        is_in_period: created_at_secs(order) >= period_start_secs,
+    })
+}
+
+pub(super) fn unix_secs(time: SystemTime) -> u64 {
+    time.duration_since(UNIX_EPOCH).map_or(0, |elapsed| elapsed.as_secs())
+}
+
+fn created_at_secs(order: &Order) -> u64 {
+    humantime::parse_rfc3339(&order.created_at).map_or(0, unix_secs)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// 2026-11-27T18:00:00Z
+    const CREATED_AT_SECS: u64 = 1_795_802_400;
+
+    fn order(capture_status: &str, payment_id: Option<&str>) -> Order {
+        Order {
+            id: "0193a0c0-7001-7a3b-8000-3f0c5a1d2e4f".to_owned(),
+            reservation_id: "0193a0c0-7001-7a3b-8000-3f0c5a1d2e40".to_owned(),
+            payment_id: payment_id.map(str::to_owned),
+            buyer_id: "b-1".to_owned(),
+            quantity: 1,
+            amount: 9_900,
+            currency: "usd".to_owned(),
+            status: "confirmed".to_owned(),
+            capture: capture_status.to_owned(),
+            captured_amount: None,
+            refunded_amount: 100,
+            created_at: "2026-11-27T18:00:00.250Z".to_owned(),
+        }
+    }
+
+    #[test]
+    fn only_orders_paid_through_the_provider_are_converted() {
+        let paid_order_for =
+            |capture, period_start_secs| to_paid_order(&order(capture, Some("pi_1")), period_start_secs);
+        let paid_order = paid_order_for("captured", CREATED_AT_SECS).expect("a sale");
+        assert_eq!(
+            (&*paid_order.intent, paid_order.capture, paid_order.refunded_amount, paid_order.is_in_period),
+            ("pi_1", CaptureState::Captured, 100, true)
+        );
+        assert!(
+            paid_order_for("captured", CREATED_AT_SECS + 1).is_some_and(|converted| !converted.is_in_period)
+        );
+        assert_eq!(paid_order_for("external", 0), None);
+        assert_eq!(to_paid_order(&order("captured", None), 0), None);
+        assert_eq!(created_at_secs(&order("captured", None)), CREATED_AT_SECS);
+    }
+
+    #[test]
+    fn open_payment_is_in_progress_until_grace_ends() {
+        let time = |seconds| UNIX_EPOCH + Duration::from_secs(seconds);
+        let payment = |status: &str| ReservationPayment {
+            status: status.to_owned(),
+            attempt: 1,
+            pay_by: "2026-11-27T18:00:00.000Z".to_owned(),
+        };
+        for status in ["queued", "processing", "requires_action", "cancelling", "unsettled"] {
+            assert!(payment(status).is_in_progress(time(CREATED_AT_SECS + 899)), "{status}");
+            assert!(!payment(status).is_in_progress(time(CREATED_AT_SECS + 900)), "{status}");
+        }
+        for status in ["authorized", "declined"] {
+            assert!(!payment(status).is_in_progress(time(CREATED_AT_SECS)), "{status}");
+        }
+    }
+}

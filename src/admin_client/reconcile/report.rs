@@ -1,0 +1,156 @@
+//! Formats the result of comparing the cluster's orders with the payment provider's records, as text or JSON.
+
+use std::collections::HashMap;
+
+use catalog::money::format_with_currency;
+use payment::reconcile::{Difference, ReconciliationReport};
+use serde_json::{Value, json};
+
+use crate::output::escape_for_terminal;
+
+/// Formats the result as text. `currency_by_payment` maps payment ids to currency codes.
+pub(super) fn to_text(
+    report: &ReconciliationReport,
+    currency_by_payment: &HashMap<String, String>,
+) -> String {
+    let mut lines: Vec<String> = report
+        .differences
+        .iter()
+        .map(|difference| escape_for_terminal(&describe_difference(difference, currency_by_payment)))
+        .collect();
+    if report.unlisted_difference_count > 0 {
+        lines.push(format!("and {} more", report.unlisted_difference_count));
+    }
+    let ReconciliationReport {
+        order_count, intent_count, foreign_intent_count: unrelated_payment_count, ..
+    } = report;
+    let summary = if report.is_clean() { "no differences" } else { "differences found" };
+    lines.push(format!(
+        "{summary}: {order_count} orders, {intent_count} payments, {unrelated_payment_count} unrelated payments"
+    ));
+    lines.join("\n")
+}
+
+/// Converts an amount in minor units, such as `500 usd`, to its display form, `5.00 USD`.
+fn reformat_money(money: &str) -> String {
+    let parsed = money
+        .split_once(' ')
+        .and_then(|(amount, currency)| Some(format_with_currency(amount.parse().ok()?, currency)));
+    parsed.unwrap_or_else(|| money.to_owned())
+}
+
+fn describe_difference(difference: &Difference, currency_by_payment: &HashMap<String, String>) -> String {
+    let format_money = |amount: u64, intent: &str| match currency_by_payment.get(intent) {
+        Some(currency) => format_with_currency(amount, currency),
+        None => format!("{amount} minor units"),
+    };
+    let remedy = |order| format!("run `flashsale order sync {order}` to record it");
+    match difference {
+        Difference::MissingPayment { order, intent, status } => {
+            let status = status.as_deref().unwrap_or("missing");
+            format!("order {order}: payment {intent} is {status}, but should have been captured")
+        }
+        Difference::CaptureWithoutOrder { account, intent, reservation, net_captured } => {
+            let net_captured = format_money(*net_captured, intent);
+            format!(
+                "account {account}: payment {intent} of {net_captured} for reservation {reservation} has no order"
+            )
+        }
+        Difference::AuthorizationWithoutOrder { account, intent, reservation, order, held } => {
+            let held = format_money(*held, intent);
+            let order = match order {
+                Some(order) => format!("cancelled order {order}"),
+                None => "no order".to_owned(),
+            };
+            format!(
+                "account {account}: payment {intent} for reservation {reservation} holds {held} on a card \
+                 for {order}"
+            )
+        }
+        Difference::WrongCapturedAmount { order, intent, expected, captured } => {
+            let (expected, captured) = (reformat_money(expected), reformat_money(captured));
+            format!(
+                "order {order}: payment {intent} captured {captured} instead of {expected}; {}",
+                remedy(order)
+            )
+        }
+        Difference::WrongRefundAmount { order, intent, expected, refunded } => {
+            let (expected, refunded) = (format_money(*expected, intent), format_money(*refunded, intent));
+            format!(
+                "order {order}: payment {intent} refunded {refunded} instead of {expected}; {}",
+                remedy(order)
+            )
+        }
+    }
+}
+
+pub(super) fn to_json(report: &ReconciliationReport) -> Value {
+    let differences: Vec<Value> = report.differences.iter().map(difference_json).collect();
+    json!({
+        "ok": report.is_clean(),
+        "differences": differences,
+        "unlisted": report.unlisted_difference_count,
+        "orders": report.order_count,
+        "payments": report.intent_count,
+        "payments_of_others": report.foreign_intent_count,
+    })
+}
+
+fn difference_json(difference: &Difference) -> Value {
+    match difference {
+        Difference::MissingPayment { order, intent, status } => {
+            json!({"kind": "missing_charge", "order_id": order.to_string(), "payment_id": intent, "status": status})
+        }
+        Difference::CaptureWithoutOrder { account, intent, reservation, net_captured } => json!({
+            "kind": "extra_charge", "account": account.to_string(), "payment_id": intent,
+            "reservation_id": reservation, "amount": net_captured,
+        }),
+        Difference::AuthorizationWithoutOrder { account, intent, reservation, order, held } => json!({
+            "kind": "held_charge", "account": account.to_string(), "payment_id": intent,
+            "reservation_id": reservation, "order_id": order.map(|order| order.to_string()), "amount": held,
+        }),
+        Difference::WrongCapturedAmount { order, intent, expected, captured } => json!({
+            "kind": "wrong_amount", "order_id": order.to_string(), "payment_id": intent,
+            "expected": expected, "taken": captured,
+        }),
+        Difference::WrongRefundAmount { order, intent, expected, refunded } => json!({
+            "kind": "wrong_refund", "order_id": order.to_string(), "payment_id": intent,
+            "expected": expected, "refunded": refunded,
+        }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn differences_render_as_text_and_json() {
+        let order = "0193a0c0-7001-7a3b-8000-3f0c5a1d2e4f".parse().expect("an id");
+        let missing = Difference::MissingPayment { order, intent: "pi_1".to_owned(), status: None };
+        let held = Difference::AuthorizationWithoutOrder {
+            account: "eu".parse().expect("a name"),
+            intent: "pi_2".to_owned(),
+            reservation: "r".to_owned(),
+            order: None,
+            held: 500,
+        };
+        let report = ReconciliationReport {
+            differences: vec![missing, held],
+            order_count: 1,
+            ..ReconciliationReport::default()
+        };
+        let text = to_text(&report, &HashMap::from([("pi_2".to_owned(), "usd".to_owned())]));
+        assert_eq!(reformat_money("499 usd"), "4.99 USD");
+        assert!(
+            text.contains("pi_1 is missing")
+                && text.contains("pi_2 for reservation r holds 5.00 USD on a card for no order")
+                && text.ends_with("differences found: 1 orders, 0 payments, 0 unrelated payments"),
+            "{text}"
+        );
+        let object = to_json(&report);
+        assert_eq!(object["differences"][0]["kind"], "missing_charge");
+        assert_eq!(object["differences"][1]["order_id"], Value::Null);
+        assert_eq!(super::to_json(&ReconciliationReport::default())["ok"], true);
+    }
+}

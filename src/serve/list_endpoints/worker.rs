@@ -1,0 +1,154 @@
+//! The thread that serves pages of reservations and orders. It builds and caches these lists for each shard
+//! that has a replica on this node.
+
+use std::collections::BTreeMap;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+
+use engine::ShardId;
+use engine::lists::{self, ListPage, ShardLists};
+use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
+use futures_util::future::join_all;
+use node::order_archive::ArchiveView;
+use node::{Node, PageQuery};
+use tokio::runtime::Handle;
+use tokio::sync::oneshot;
+
+/// Maximum age of the state that a page shows.
+const MAX_STALENESS: Duration = Duration::from_millis(500);
+/// A shard's lists are dropped after this long without use, because they keep an old copy-on-write view of
+/// the shard's state in memory.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+
+pub(super) enum ListRequest {
+    Reservations(PageRequest<ReservationStatus, ListPage<ReservationView>>),
+    Orders(PageRequest<OrderStatus, InMemoryOrdersPage>),
+}
+
+/// A page of the orders that are still in memory. `archives` gives access to the older orders, which have
+/// moved to files. Both come from the same state of each shard.
+pub(super) struct InMemoryOrdersPage {
+    pub(super) page: ListPage<OrderView>,
+    pub(super) archives: Vec<ArchiveView>,
+}
+
+/// The local shards that a page covers.
+#[derive(Clone)]
+pub(super) struct PageScope {
+    pub(super) shards: Vec<ShardId>,
+    /// The lists must reflect the shard's events up to at least this sequence number. It is 0 unless the
+    /// request is for a single shard.
+    pub(super) event_sequence_min: u64,
+}
+
+/// The parameters and reply channel of a page request.
+pub(super) struct PageRequest<S, T> {
+    pub(super) scope: PageScope,
+    pub(super) query: PageQuery<S>,
+    pub(super) reply: oneshot::Sender<T>,
+}
+
+struct CachedLists {
+    lists: ShardLists,
+    refreshed_at: Instant,
+    is_stale: bool,
+}
+
+pub(super) struct ListWorker {
+    node: Weak<Node>,
+    runtime: Handle,
+    is_cache_invalidated: Arc<AtomicBool>,
+    lists_by_shard: BTreeMap<ShardId, CachedLists>,
+}
+
+impl ListWorker {
+    pub(super) fn new(
+        node: Weak<Node>,
+        runtime: Handle,
+        is_cache_invalidated: Arc<AtomicBool>,
+    ) -> ListWorker {
+        ListWorker { node, runtime, is_cache_invalidated, lists_by_shard: BTreeMap::new() }
+    }
+
+    /// Serves requests until all senders are dropped.
+    pub(super) fn run(mut self, requests: &Receiver<ListRequest>) {
+        loop {
+            match requests.recv_timeout(IDLE_TIMEOUT) {
+                // A panic fails only this request. The lists may be partly refreshed, so discard them.
+                Ok(request) => {
+                    if catch_unwind(AssertUnwindSafe(|| self.handle(request))).is_err() {
+                        self.lists_by_shard.clear();
+                    }
+                }
+                Err(RecvTimeoutError::Timeout) => {}
+                Err(RecvTimeoutError::Disconnected) => return,
+            }
+            self.lists_by_shard.retain(|_, cached| cached.refreshed_at.elapsed() < IDLE_TIMEOUT);
+        }
+    }
+
+    /// Serves one request. If a replica has closed or the client has gone, drops the reply channel and
+    /// returns `None`.
+    fn handle(&mut self, request: ListRequest) -> Option<()> {
+        match request {
+            ListRequest::Reservations(PageRequest { scope, query, reply }) => {
+                self.refresh_stale_lists(&scope, &reply)?;
+                let shard_lists = scope.shards.iter().map(|shard| &self.lists_by_shard[shard].lists);
+                reply
+                    .send(lists::list_reservations(shard_lists, &query.filter, query.after, query.limit))
+                    .ok()
+            }
+            ListRequest::Orders(PageRequest { scope, query, reply }) => {
+                self.refresh_stale_lists(&scope, &reply)?;
+                let shard_lists = scope.shards.iter().map(|shard| &self.lists_by_shard[shard].lists);
+                let page = lists::list_orders(shard_lists, &query.filter, query.after, query.limit);
+                let archive = |shard: &ShardId| {
+                    ArchiveView::from_snapshot(*shard, self.lists_by_shard[shard].lists.state())
+                };
+                let archives = scope.shards.iter().map(archive).filter(|view| !view.is_empty()).collect();
+                reply.send(InMemoryOrdersPage { page, archives }).ok()
+            }
+        }
+    }
+
+    /// Refreshes the stale lists of `scope`. Returns `None` without doing so if the client has gone.
+    fn refresh_stale_lists<T>(&mut self, scope: &PageScope, reply: &oneshot::Sender<T>) -> Option<()> {
+        if reply.is_closed() {
+            return None;
+        }
+        if self.is_cache_invalidated.swap(false, Ordering::Acquire) {
+            self.lists_by_shard.values_mut().for_each(|cached| cached.is_stale = true);
+        }
+        let is_fresh = |cached: &CachedLists| {
+            !cached.is_stale
+                && cached.refreshed_at.elapsed() < MAX_STALENESS
+                && cached.lists.state().event_sequence() >= scope.event_sequence_min
+        };
+        let mut stale_shards = scope.shards.clone();
+        stale_shards.retain(|shard| !self.lists_by_shard.get(shard).is_some_and(is_fresh));
+        if stale_shards.is_empty() {
+            return Some(());
+        }
+        let (refreshed_at, node) = (Instant::now(), self.node.upgrade()?);
+        let snapshots =
+            self.runtime.block_on(join_all(stale_shards.iter().map(|&shard| node.state_snapshot(shard))));
+        drop(node);
+        for (shard, snapshot) in stale_shards.into_iter().zip(snapshots) {
+            let cached = self.lists_by_shard.remove(&shard);
+            // Indexing millions of records takes seconds, so give up if the node has stopped in the meantime.
+            let snapshot = snapshot.filter(|_| self.node.strong_count() > 0)?;
+            let lists = match cached {
+                Some(CachedLists { mut lists, .. }) => {
+                    lists.update(snapshot);
+                    lists
+                }
+                None => ShardLists::new(snapshot),
+            };
+            self.lists_by_shard.insert(shard, CachedLists { lists, refreshed_at, is_stale: false });
+        }
+        Some(())
+    }
+}

@@ -1,0 +1,186 @@
+//! Implements [`ShardClient`], through which the HTTP gateway submits commands, runs queries and reads events.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use engine::view::ProductView;
+use engine::{
+    BuyerId, CommandResult, ProductFilter, ProductId, Query, Refusal, ShardId, ShardResponse, SubmitError,
+};
+use gateway::backend_api::{
+    BatchSubmission, CommandSubmission, EventPage, EventPosition, ReadEventsError, ShardClient, StateChanges,
+};
+use node::event_journal::JournalReadError;
+use node::shard::request::ShardOp;
+use node::{Node, change_notifications};
+
+use super::list_endpoints::ListCache;
+
+/// Routes the gateway's commands and queries through this node.
+pub(super) struct NodeShardClient {
+    pub(super) node: Arc<Node>,
+    pub(super) list_cache: ListCache,
+}
+
+impl ShardClient for NodeShardClient {
+    fn shard_count(&self) -> u16 {
+        self.node.config().shard_count
+    }
+
+    fn submit(
+        &self,
+        submission: CommandSubmission,
+    ) -> impl Future<Output = Result<CommandResult, SubmitError>> {
+        let CommandSubmission { shard, command, idempotency_scope, arrived_at, deadline } = submission;
+        self.node.record_gateway_latency(shard, arrived_at.elapsed(), 1);
+        self.node.router().request_without_timeout(
+            shard,
+            ShardOp::Command(command, idempotency_scope),
+            deadline.into(),
+        )
+    }
+
+    async fn submit_delayed(&self, submission: CommandSubmission) -> Result<CommandResult, SubmitError> {
+        let CommandSubmission { shard, command, idempotency_scope, arrived_at, deadline } = submission;
+        let (op, age) = (ShardOp::Command(command, idempotency_scope), arrived_at.elapsed());
+        self.node.record_gateway_latency(shard, age, 1);
+        self.node.router().request_delayed(shard, op, age, deadline.into()).await
+    }
+
+    async fn submit_batch(&self, submission: BatchSubmission) -> Vec<Result<CommandResult, SubmitError>> {
+        let BatchSubmission { shard, commands, arrived_at, deadline } = submission;
+        self.node.record_gateway_latency(shard, arrived_at.elapsed(), commands.len());
+        let ops = commands.into_iter().map(|(command, scope)| ShardOp::Command(command, Some(scope)));
+        self.node.router().request_all(shard, ops.collect(), deadline.into()).await
+    }
+
+    async fn submit_for_order(&self, submission: CommandSubmission) -> Result<CommandResult, SubmitError> {
+        let CommandSubmission { shard, command, idempotency_scope, arrived_at, deadline } = submission;
+        self.node.record_gateway_latency(shard, arrived_at.elapsed(), 1);
+        self.node
+            .request_with_archive(shard, ShardOp::Command(command, idempotency_scope), deadline.into())
+            .await
+    }
+
+    async fn erase_buyer(
+        &self,
+        buyer: &BuyerId,
+        deadline: Instant,
+    ) -> Result<Result<(), Refusal>, SubmitError> {
+        let result = self.node.erase_buyer(buyer, deadline.into()).await;
+        self.list_cache.invalidate();
+        result
+    }
+
+    async fn query(
+        &self,
+        shard: ShardId,
+        query: Query,
+        deadline: Instant,
+    ) -> Result<Result<ShardResponse, Refusal>, SubmitError> {
+        let result = if matches!(query, Query::Order(..) | Query::Refund(_) | Query::Refunds { .. }) {
+            // Boxed to keep this function's future small. That future is embedded in the future of every
+            // reservation request, because such a request may query a product.
+            Box::pin(self.node.request_with_archive(shard, ShardOp::Query(query), deadline.into())).await?
+        } else {
+            self.node.request(shard, ShardOp::Query(query), deadline.into()).await?
+        };
+        Ok(match result {
+            CommandResult::Done { response, .. } => Ok(response),
+            CommandResult::Refused(refusal) => Err(refusal),
+        })
+    }
+
+    async fn sync_lanes(&self, product: &ProductId, deadline: Instant) -> Result<(), SubmitError> {
+        self.node.sync_lanes(product, deadline.into()).await
+    }
+
+    async fn gather_units(
+        &self,
+        product: &ProductId,
+        units: u64,
+        deadline: Instant,
+    ) -> Result<(), SubmitError> {
+        self.node.gather_units(product, units, deadline.into()).await
+    }
+
+    async fn challenge_secret(&self) -> Option<String> {
+        let key = self.node.derive_key(ShardId(0), "challenges")?;
+        Some(key.iter().map(|byte| format!("{byte:02x}")).collect())
+    }
+
+    fn queue_delay(&self, shard: ShardId) -> Duration {
+        let stats = self.node.shard_stats().nth(usize::from(shard.0));
+        stats.map_or(Duration::ZERO, |(_, stats)| stats.queue_delay())
+    }
+
+    fn cached_product(&self, product: &ProductId) -> Option<Arc<ProductView>> {
+        self.node.product_cache().product(product)
+    }
+
+    fn lane_count(&self, product: &ProductId) -> u16 {
+        self.node.product_cache().lane_count(product)
+    }
+
+    fn cached_products(
+        &self,
+        filter: &ProductFilter,
+        after: Option<&ProductId>,
+        limit: usize,
+    ) -> Vec<Arc<ProductView>> {
+        self.node.product_cache().search(filter, after, limit)
+    }
+
+    async fn wait_for_event_sequence(&self, shard: ShardId, sequence: u64) -> Option<()> {
+        self.node.require_event_sequence(shard, sequence);
+        self.node.wait_for_event_sequence(shard, sequence).await?;
+        self.list_cache.invalidate();
+        Some(())
+    }
+
+    async fn next_changes(&self) -> StateChanges {
+        match self.node.product_cache().changes().next().await {
+            None => StateChanges::Unknown,
+            Some(change_notifications::LocalChanges {
+                any_product_changed: products_changed,
+                reservation_ids: changed_reservations,
+            }) => StateChanges::Known { products_changed, changed_reservations },
+        }
+    }
+
+    async fn read_events(
+        &self,
+        shard: ShardId,
+        position: EventPosition,
+        limit: usize,
+    ) -> Result<EventPage, ReadEventsError> {
+        let read_error = |error| match error {
+            JournalReadError::Missed { .. } => ReadEventsError::NoLongerRetained,
+            JournalReadError::Unavailable => ReadEventsError::Unavailable,
+        };
+        let after_sequence = match position {
+            EventPosition::Oldest => {
+                self.node.oldest_cluster_wide_event_cursor(shard).await.map_err(read_error)?
+            }
+            EventPosition::After(sequence) => sequence,
+            EventPosition::Newest => {
+                let newest_sequence = self.node.applied_event_sequence(shard).await;
+                // A client that skips to the newest event then lists reservations and orders to catch up.
+                // Invalidate the cached lists, so that the client sees every change that it skipped.
+                self.list_cache.invalidate();
+                return Ok(EventPage {
+                    after_sequence: newest_sequence.map_err(read_error)?,
+                    events: Vec::new(),
+                });
+            }
+        };
+        Ok(EventPage {
+            after_sequence,
+            events: self.node.read_events(shard, after_sequence, limit).await.map_err(read_error)?,
+        })
+    }
+
+    async fn stream_url_key(&self, shard: ShardId) -> Option<[u8; 32]> {
+        self.node.derive_key(shard, "tickets to streams")
+    }
+}

@@ -1,0 +1,74 @@
+//! Tests refunds and disputes of orders that are already archived.
+
+use cluster::{
+    ApiRequest, ClusterSettings, NODE_IDS, Order, PaymentProviderSimulator, ProviderApi, TestCard,
+    wait_until_some,
+};
+use serde_json::{Value, json};
+
+use super::backdated_sale::{BackdatedSale, TIMEOUT, id_of};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn refunds_and_disputes_bring_orders_back_from_the_archive() {
+    let mut sale = BackdatedSale::prepare(ClusterSettings::with_payment_provider());
+    let provider = PaymentProviderSimulator::start(&sale.cluster, "").await;
+    sale.cluster.start_all().await;
+    sale.put_product("shoe", json!({ "payment": "provider" })).await;
+    let [refunded, refunded_in_dashboard, disputed, _untouched] =
+        futures_util::future::join_all(["ann", "bob", "cy", "dee"].map(|buyer| buy_with_card(&sale, buyer)))
+            .await
+            .try_into()
+            .unwrap_or_else(|_| panic!("four orders"));
+    sale.archive_and_advance_clocks(&["shoe"], 4).await;
+    sale.cluster.run_cli(&NODE_IDS, "reconcile --config cluster.toml").await.assert_success();
+
+    // Send without retries: refunding an archived order must succeed on the first request.
+    let request = cluster::refund_request(&refunded.id, "late", json!({ "amount": 300 }));
+    let refund = sale.cluster.api.client.send(2, &request).await.expect("a response");
+    assert!(refund.is_success(), "{refund:?}");
+    assert_eq!(
+        id_of(&sale.send_expecting_success(&request).await),
+        refund.str_field("id"),
+        "a retry returns the same refund"
+    );
+    let stripe_dashboard = ProviderApi::new(&sale.cluster);
+    stripe_dashboard.refund(&provider.intent(&refunded_in_dashboard.payment_id), Some(400)).await.assert_ok();
+    stripe_dashboard.open_dispute(&provider.intent(&disputed.payment_id)).await.assert_ok();
+
+    for (order, json_pointer, expected) in [
+        (refunded, "/refunded_amount", json!(300)),
+        (refunded_in_dashboard, "/refunded_amount", json!(400)),
+        (disputed, "/dispute/open", json!(true)),
+    ] {
+        wait_for_field(&sale, &format!("/v1/orders/{}", order.id), json_pointer, expected).await;
+    }
+    sale.wait_for_metric("flashsale_archive_orders", 1).await;
+    assert_eq!(sale.all_orders(3).await.len(), 4);
+    sale.assert_clean_audit().await;
+    sale.cluster.run_cli(&NODE_IDS, "reconcile --config cluster.toml").await.assert_success();
+}
+
+async fn buy_with_card(sale: &BackdatedSale, buyer: &str) -> Order {
+    let body = json!({ "quantity": 1, "payment_method": TestCard::GOOD.payment_method });
+    let reservation = sale
+        .send_expecting_success(
+            &ApiRequest::post("/v1/products/shoe/purchases").buyer(buyer).idempotency_key("buy").body(body),
+        )
+        .await;
+    let paid_reservation =
+        wait_for_field(sale, &format!("/v1/reservations/{}", id_of(&reservation)), "/status", json!("paid"))
+            .await;
+    let path = format!(
+        "/v1/orders/{}",
+        paid_reservation["order_id"].as_str().expect("a paid reservation has an order")
+    );
+    Order::from_json(&wait_for_field(sale, &path, "/capture", json!("captured")).await)
+}
+
+/// Waits until `json_pointer` of the object at `path` is `expected`, and returns the object.
+async fn wait_for_field(sale: &BackdatedSale, path: &str, json_pointer: &str, expected: Value) -> Value {
+    wait_until_some(&format!("{json_pointer} of {path} is {expected}"), TIMEOUT, || async {
+        Some(sale.get(path).await).filter(|object| object.pointer(json_pointer) == Some(&expected))
+    })
+    .await
+}

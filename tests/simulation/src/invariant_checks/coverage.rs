@@ -1,0 +1,113 @@
+//! Counts rare commands and events, so that tests can require each of them to occur in a series of simulation
+//! runs.
+
+use std::collections::BTreeMap;
+
+use engine::saga::ProviderResult;
+use engine::view::RefundStatus;
+use engine::waiting_lists::WaitingListCommand;
+use engine::{Command, Event, EventPayload, Outcome};
+
+use super::reference_shard::LogEntryEffects;
+
+/// Counters that must be incremented at least once per 50 runs. They cover replica placement, cluster changes
+/// and stock lanes. A lane is one shard's share of a product's stock.
+const COMMON_COUNTERS: [&str; 17] = [
+    "responses from nodes without a replica",
+    "responses from gateways",
+    "nodes added",
+    "nodes removed",
+    "nodes replaced",
+    "replica counts changed",
+    "replicas deleted",
+    "lanes: purchases",
+    "lanes: holds expired",
+    "lanes: restocks",
+    "lanes: stock reductions",
+    "lanes: edits synced",
+    "lanes: refunds",
+    "lanes: transfers",
+    "lanes: sold-out refusals",
+    "lanes: attempts sent to another lane",
+    "lanes: last units reserved",
+];
+/// Counters that must be incremented at least once per 200 runs.
+const RARE_COUNTERS: [&str; 6] = [
+    "replicas opened after a deletion",
+    "gateways added",
+    "additions cancelled",
+    "nodes lost",
+    "faults effective: kill in joint consensus",
+    "lanes: holds enlarged",
+];
+
+/// Returns the names of the counters that are too low for `run_count` runs. The minimums assume the
+/// simulation's default options.
+pub(crate) fn counters_below_minimum(counts: &BTreeMap<String, u64>, run_count: u64) -> Vec<&'static str> {
+    let minimum_counts = COMMON_COUNTERS
+        .map(|name| (name, run_count / 50))
+        .into_iter()
+        .chain(RARE_COUNTERS.map(|name| (name, run_count / 200)));
+    minimum_counts
+        .filter(|&(name, min)| counts.get(name).copied().unwrap_or(0) < min)
+        .map(|(name, _)| name)
+        .collect()
+}
+
+/// Returns the names of the counters to increment for an applied Raft log entry.
+pub(super) fn counters_for_entry(effects: &LogEntryEffects<'_>) -> impl Iterator<Item = &'static str> {
+    let applied = effects.batch.proposals.iter().zip(&effects.outcomes);
+    let successful_proposals = applied.filter(|(_, outcome)| matches!(outcome, Outcome::Done(_)));
+    let command_counters =
+        successful_proposals.filter_map(|(proposal, _)| counter_for_command(&proposal.command));
+    command_counters.chain(effects.events.iter().filter_map(counter_for_event))
+}
+
+fn counter_for_command(command: &Command) -> Option<&'static str> {
+    Some(match command {
+        Command::EditReservation(_) => "holds edited",
+        Command::AbandonPayment(_) => "payments abandoned",
+        Command::ReturnUnits(_) => "returns",
+        Command::SyncOrder(_) => "syncs requested",
+        Command::AdvanceProviderCursor(..) => "event polls with new events",
+        Command::ReplayEvents(_) => "replays",
+        Command::ArchiveOrders(_) => "archive files written",
+        Command::RestoreOrder(restore) if restore.order.buyer().is_erased() => "archived orders erased",
+        Command::RestoreOrder(_) => "archived orders restored",
+        Command::RewriteArchiveFile(_) => "archive files rewritten",
+        Command::EraseBuyer(_) => "erasures",
+        Command::WaitingList(command) => match **command {
+            WaitingListCommand::SetMode { .. } => "modes set",
+            WaitingListCommand::ChangeQueue(..) => "queues changed",
+            WaitingListCommand::Admit { .. } => "presales",
+            WaitingListCommand::ClearWaitlist(_) => "waitlists cleared",
+            WaitingListCommand::Join(..) => "lists joined",
+            WaitingListCommand::Leave(..) => "lists left",
+            WaitingListCommand::Shuffle { .. } => "queues shuffled",
+            WaitingListCommand::CommitDraw { .. } => "draws committed",
+            WaitingListCommand::RevealDraw { .. } => "draws revealed",
+            WaitingListCommand::AllocateDraw { .. } => "draw allocations",
+        },
+        Command::ReportTask(report) => match report.result {
+            ProviderResult::PartiallyCaptured(_) => "payments captured in part",
+            ProviderResult::RequestFailed(_) => "payment requests failed",
+            ProviderResult::TimedOut => "payments timed out",
+            ProviderResult::Compensated => "payments compensated",
+            ProviderResult::RefundReduced(..) => "refunds reduced",
+            _ => return None,
+        },
+        _ => return None,
+    })
+}
+
+fn counter_for_event(event: &Event) -> Option<&'static str> {
+    match &event.payload {
+        EventPayload::Refund(refund)
+            if *refund.is_made_at_provider && refund.status == RefundStatus::Succeeded =>
+        {
+            Some("outside refunds")
+        }
+        EventPayload::Dispute(_) => Some("dispute changes"),
+        _ => None,
+    }
+}

@@ -1,0 +1,96 @@
+//! Checks that stock is never oversold and that no unit is created or lost. Units are counted from events,
+//! independently of the shard's counters.
+
+use std::collections::BTreeMap;
+
+use engine::view::{ProductView, ReservationStatus, ReservationView};
+use engine::{Event, EventPayload, ProductId, ProductStatus, ReservationId};
+
+use super::restock::RestockTracker;
+
+/// Held and sold units per product, derived from events.
+#[derive(Debug, Default)]
+pub(crate) struct InventoryCheck {
+    /// The latest status and quantity of each reservation.
+    reservations: BTreeMap<ReservationId, (ReservationStatus, u64)>,
+    restocks: RestockTracker,
+    unit_counts_by_product: BTreeMap<ProductId, UnitCounts>,
+}
+
+#[derive(Debug, Default)]
+struct UnitCounts {
+    held: u64,
+    sold: u64,
+}
+
+impl InventoryCheck {
+    /// Processes `events`, then checks the stock of `changed_products`.
+    pub(crate) fn process_and_find_violations(
+        &mut self,
+        events: &[Event],
+        changed_products: &[ProductView],
+    ) -> Vec<String> {
+        let mut violations = Vec::new();
+        for event in events {
+            if let EventPayload::Reservation(view) = &event.payload {
+                violations.extend(self.on_reservation(view));
+            }
+            if let Some((order, units)) = self.restocks.restocked_by_event(event) {
+                self.unit_counts_by_product.entry(order.product.clone()).or_default().sold -=
+                    u64::from(units);
+            }
+        }
+        violations.extend(changed_products.iter().filter_map(|view| self.check_product(view)));
+        violations
+    }
+
+    fn on_reservation(&mut self, view: &ReservationView) -> Option<String> {
+        let counts = self.unit_counts_by_product.entry(view.product.clone()).or_default();
+        let units = u64::from(view.quantity);
+        let previous = self.reservations.insert(view.id, (view.status, units));
+        match previous {
+            Some((ReservationStatus::Held | ReservationStatus::Paying, units)) => counts.held -= units,
+            // Another event for a reservation that is already paid changes no counts. Its units were counted
+            // as sold before, and a refund or return may have restocked them since.
+            Some((ReservationStatus::Paid, _)) if view.status == ReservationStatus::Paid => return None,
+            _ => {}
+        }
+        match view.status {
+            ReservationStatus::Held | ReservationStatus::Paying => counts.held += units,
+            ReservationStatus::Paid => counts.sold += units,
+            ReservationStatus::Expired | ReservationStatus::Cancelled => {}
+        }
+        let previous_final_status = previous
+            .map(|(status, _)| status)
+            .filter(|previous| !previous.is_live() && *previous != view.status);
+        previous_final_status.map(|previous| {
+            format!(
+                "final status (I6): reservation {} changed from final status {previous:?} to {:?}",
+                view.id, view.status
+            )
+        })
+    }
+
+    fn check_product(&self, view: &ProductView) -> Option<String> {
+        let zero = UnitCounts::default();
+        let counts = self.unit_counts_by_product.get(&view.id).unwrap_or(&zero);
+        let stock = view.stock;
+        if view.status == ProductStatus::Frozen {
+            return Some(format!("unit conservation (I2): product {} is frozen: {stock:?}", view.id));
+        }
+        let is_oversold = counts.held + counts.sold > stock.total;
+        let adds_up = stock.available + stock.held + stock.sold == stock.total;
+        let matches_events = stock.held == counts.held && stock.sold == counts.sold;
+        (is_oversold || !adds_up || !matches_events).then(|| {
+            format!(
+                "stock counts (I1, I2): product {} has {stock:?}, but its reservations add up to {counts:?}",
+                view.id
+            )
+        })
+    }
+
+    /// Returns the reservations that are not in a final status.
+    pub(crate) fn live_reservations(&self) -> impl Iterator<Item = ReservationId> + '_ {
+        self.reservations.iter().filter(|(_, (status, _))| status.is_live()).map(|(id, _)| *id)
+    }
+}

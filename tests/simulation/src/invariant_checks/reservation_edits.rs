@@ -1,0 +1,32 @@
+//! Checks that an accepted edit gives a reservation the requested values and the matching total price. The
+//! simulation's other checks trust the edited quantity and expiry time, so only this one would notice a wrong
+//! value.
+
+use engine::view::{ReservationStatus, ReservationView};
+use engine::{Command, CommandSuccess, EditReservation, Outcome};
+
+use super::reference_shard::LogEntryEffects;
+use crate::clients::unit_price;
+
+pub(super) fn violations(effects: &LogEntryEffects<'_>) -> impl Iterator<Item = String> {
+    let proposals_with_outcomes = effects.batch.proposals.iter().zip(&effects.outcomes);
+    proposals_with_outcomes.filter_map(|(proposal, outcome)| match (&proposal.command, outcome) {
+        (Command::EditReservation(edit), Outcome::Done(CommandSuccess::Reservation(view)))
+            if !view_reflects_edit(edit, view) =>
+        {
+            Some(format!("hold edit: {edit:?} resulted in {view:?}"))
+        }
+        _ => None,
+    })
+}
+
+fn view_reflects_edit(edit: &EditReservation, view: &ReservationView) -> bool {
+    let extra_charges_total = view.charges.iter().flatten().map(|charge| charge.amount).sum();
+    let expected_total =
+        (unit_price().amount * u64::from(view.quantity)).checked_add_signed(extra_charges_total);
+    view.status == ReservationStatus::Held
+        && expected_total == Some(view.price.amount)
+        && edit.quantity.is_none_or(|quantity| quantity == view.quantity)
+        && edit.expires_at.is_none_or(|expires_at| expires_at == view.expires_at)
+        && edit.charges.as_ref().is_none_or(|charges| *charges == *view.charges)
+}
