@@ -187,8 +187,8 @@ impl BotScenario {
     }
 
     /// Runs the sale as a lottery draw. The draw must stay open until all buyers have entered, but its
-    /// closing time cannot be changed later. `join_duration` estimates how long they need: it is the time that
-    /// they took to join the queue in the previous sale.
+    /// closing time cannot be changed later. `join_duration` estimates how long they need: it is the time
+    /// that they took to join the queue in the previous sale.
     async fn run_draw_sale(&self, join_duration: Duration) -> Value {
         let product_group =
             &self.fixture.add_product("draw", self.stock_units, json!({ "payment": "none" })).await;

@@ -16,7 +16,8 @@ use harness::{BATCH_SIZE, DAY, Options, ROUND_COUNT, Reporter, SHARD_ID, ShardFi
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// A kind of command to measure. `build_command` creates the command for the reservation with the given number.
+/// A kind of command to measure. `build_command` creates the command for the reservation with the given
+/// number.
 struct CommandKind {
     name: &'static str,
     build_command: fn(&ShardFixture, u64) -> Command,

@@ -114,8 +114,8 @@ impl Node {
     }
 
     /// Returns an encoded [`JournalPage`] of events with sequence numbers in `after + 1..=through`. That
-    /// range must not be empty. If a buyer's erasure has a sequence number up to `through_sequence`, the page omits
-    /// that buyer's personal data.
+    /// range must not be empty. If a buyer's erasure has a sequence number up to `through_sequence`, the page
+    /// omits that buyer's personal data.
     pub async fn journal_page(
         &self,
         shard: ShardId,

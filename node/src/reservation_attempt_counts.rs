@@ -25,7 +25,8 @@ pub struct AttemptCounts {
     pub started_at: UnixMillis,
     pub counts_by_outcome: BTreeMap<String, u64>,
     /// The number of requests in each latency bucket. Every node must use the same bucket bounds, because
-    /// they are not sent. Changing the bounds requires a new RPC in place of [`call::RESERVATION_ATTEMPT_COUNTS`].
+    /// they are not sent. Changing the bounds requires a new RPC in place of
+    /// [`call::RESERVATION_ATTEMPT_COUNTS`].
     pub latency_buckets: Vec<u64>,
 }
 

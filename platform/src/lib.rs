@@ -3,8 +3,9 @@
 //! [`Platform`] covers tuning and monitoring. It has a Linux and a portable implementation, and
 //! `FLASHSALE_PLATFORM=portable` selects the portable one on Linux.
 //!
-//! `FLASHSALE_PLATFORM` does not affect [`micros_since_boot`] and [`evict_from_page_cache`]. The server's correctness
-//! depends on their using the right system call for the kernel, so that call is chosen at compile time.
+//! `FLASHSALE_PLATFORM` does not affect [`micros_since_boot`] and [`evict_from_page_cache`]. The server's
+//! correctness depends on their using the right system call for the kernel, so that call is chosen at compile
+//! time.
 //!
 //! To flush a file to disk, use [`File::sync_all`] or [`File::sync_data`], never `rustix::fs::fsync`. On
 //! macOS, plain `fsync` leaves data in the drive's cache, and only the `File` methods use `F_FULLFSYNC`

@@ -130,8 +130,8 @@ enum FailureKind {
 }
 
 impl ApiClient {
-    /// Creates a client for the nodes at `urls`. HTTPS certificates are verified against the file `ca_file`, or
-    /// else the system's roots.
+    /// Creates a client for the nodes at `urls`. HTTPS certificates are verified against the file `ca_file`,
+    /// or else the system's roots.
     pub(crate) fn new(
         urls: &[String],
         token: Option<Secret>,
@@ -172,7 +172,7 @@ impl ApiClient {
 
     /// Tries each node until one responds with a status other than 503 and 504. If none does but some node is
     /// reachable, retries for up to `RETRY_TIMEOUT`, because a Raft election may be in progress.
-    pub(crate) async fn api_request(&self, call: ApiRequest) -> Result<ApiResponse, Error> {
+    pub(crate) async fn call(&self, call: ApiRequest) -> Result<ApiResponse, Error> {
         let start = Instant::now();
         loop {
             let mut reasons = Vec::new();
@@ -207,14 +207,14 @@ impl ApiClient {
     /// send many requests.
     pub(super) async fn call_with_backoff(&self, api_request: ApiRequest) -> Result<ApiResponse, Error> {
         for delay in RATE_LIMIT_BACKOFF_MS {
-            match self.api_request(api_request.clone()).await {
+            match self.call(api_request.clone()).await {
                 Err(Error::Refused { status: 429, .. }) => {
                     tokio::time::sleep(Duration::from_millis(delay)).await
                 }
                 result => return result,
             }
         }
-        self.api_request(api_request).await
+        self.call(api_request).await
     }
 
     /// Downloads the response body to `path`, trying each node until one sends all of it.

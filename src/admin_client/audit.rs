@@ -26,7 +26,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     let reply = args
         .target
         .api_client()?
-        .api_request(ApiRequest::get("/v1/audit").query("product_id", args.product))
+        .call(ApiRequest::get("/v1/audit").query("product_id", args.product))
         .await?;
     let text = reply.raw_body.clone();
     let report: AuditReport = reply.json()?;

@@ -32,7 +32,7 @@ pub(crate) struct Args {
 
 pub(super) async fn run(args: Args) -> Result<(), Error> {
     let Args { out, target } = args;
-    let status_response = target.api_client()?.api_request(ApiRequest::get("/v1/cluster")).await?;
+    let status_response = target.api_client()?.call(ApiRequest::get("/v1/cluster")).await?;
     // Each download tries the nodes in order. Put the node that just responded first, because another may
     // hang.
     let mut node_urls: Vec<String> = target.api_client_per_node()?.into_iter().map(|(url, _)| url).collect();

@@ -93,7 +93,7 @@ async fn fetch_healthiest_status(target: &ConnectionArgs) -> Result<(String, Clu
 async fn fetch_node_status(api: &ApiClient) -> Result<(String, ClusterStatus), Error> {
     let deadline = Instant::now() + ELECTION_WAIT;
     loop {
-        let reply = api.api_request(ApiRequest::get("/v1/cluster")).await?;
+        let reply = api.call(ApiRequest::get("/v1/cluster")).await?;
         let (json, status) = (reply.raw_body.clone(), reply.json()?);
         if !leaderless_shards(&status).any(has_reachable_quorum) || Instant::now() >= deadline {
             return Ok((json, status));

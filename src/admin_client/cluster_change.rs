@@ -118,7 +118,7 @@ async fn run_change(mut body: Value, options: ChangeOptions) -> Result<(), Error
     let api = target.api_client()?;
     let (started_at, mut last_progress) = (Instant::now(), None);
     loop {
-        let reply = match api.api_request(request.clone()).await {
+        let reply = match api.call(request.clone()).await {
             Err(Error::NoResponse { reasons } | Error::Unavailable { reasons })
                 if last_progress.is_some() =>
             {
@@ -156,7 +156,7 @@ async fn run_change(mut body: Value, options: ChangeOptions) -> Result<(), Error
 /// Prints the warnings that `flashsale cluster status` would show. A failure to fetch them is ignored,
 /// because the change has already succeeded.
 pub(super) async fn print_warnings(api: &ApiClient) {
-    let reply = tokio::time::timeout(STATUS_TIMEOUT, api.api_request(ApiRequest::get("/v1/cluster"))).await;
+    let reply = tokio::time::timeout(STATUS_TIMEOUT, api.call(ApiRequest::get("/v1/cluster"))).await;
     if let Ok(Ok(status)) = reply.map(|reply| reply?.json::<ClusterStatus>()) {
         for warning in cluster::cluster_warnings(&status) {
             output::print_note(warning);

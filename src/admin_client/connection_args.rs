@@ -57,7 +57,7 @@ impl ConnectionArgs {
         request: ApiRequest,
         render: impl FnOnce(T) -> String,
     ) -> Result<(), Error> {
-        let reply = self.api_client()?.api_request(request).await?;
+        let reply = self.api_client()?.call(request).await?;
         output::print_line(if self.json { reply.raw_body } else { render(reply.json()?) });
         Ok(())
     }

@@ -170,7 +170,7 @@ struct RefundDetails {
 
 async fn show(id: &str, connection_args: &ConnectionArgs) -> Result<(), Error> {
     let api = connection_args.api_client()?;
-    let reply = api.api_request(ApiRequest::get(order_path(id, ""))).await?;
+    let reply = api.call(ApiRequest::get(order_path(id, ""))).await?;
     let mut json = reply.body.clone();
     let order = reply.json()?;
     let (refunds, refunds_json) = match list_refunds(&api, id).await {

@@ -227,7 +227,7 @@ async fn resolve_stored_sku(connection_args: &ConnectionArgs, sku: String) -> Re
     }
     let exact_matches = connection_args
         .api_client()?
-        .api_request(ApiRequest::get("/v1/products").query("sku", Some(sku.clone())))
+        .call(ApiRequest::get("/v1/products").query("sku", Some(sku.clone())))
         .await?;
     Ok(if exact_matches.body["data"][0].is_null() { normalized } else { sku })
 }

@@ -89,8 +89,8 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     }
 }
 
-/// Asks the provider for the currency of each payment that has no order, and adds it to `currency_by_intent`. Stops
-/// at the first failed call. Amounts whose currency stays unknown are printed in minor units.
+/// Asks the provider for the currency of each payment that has no order, and adds it to `currency_by_intent`.
+/// Stops at the first failed call. Amounts whose currency stays unknown are printed in minor units.
 async fn add_currencies(
     provider: &Provider,
     differences: &[Difference],

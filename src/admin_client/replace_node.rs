@@ -50,7 +50,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
         ApiRequest::put(format!("/v1/cluster/nodes/{old}/replacement"), json!({ "new": new, "peer": peer }));
     let (started_at, mut last_progress_line) = (Instant::now(), String::new());
     loop {
-        let reply = api.api_request(request.clone()).await?;
+        let reply = api.call(request.clone()).await?;
         let response_body = reply.raw_body.clone();
         let progress: ReplacementStatus = reply.json()?;
         let status = format_progress(&progress);

@@ -153,12 +153,8 @@ impl QueueOrDrawArgs {
             Some(text) if text.eq_ignore_ascii_case("now") => {}
             Some(text) => body["opens_at"] = parse_time_flag("--opens-at", text, self.timezone.as_ref())?,
             None => {
-                let current_access = group
-                    .target
-                    .api_client()?
-                    .api_request(ApiRequest::get(group.api_path("/access")))
-                    .await?
-                    .body;
+                let current_access =
+                    group.target.api_client()?.call(ApiRequest::get(group.api_path("/access"))).await?.body;
                 let opens_at =
                     current_access[mode]["opens_at"].as_str().and_then(|time| parse_time(time, None).ok());
                 if let Some(time) = opens_at.filter(|time| *time > now()) {

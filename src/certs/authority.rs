@@ -74,8 +74,8 @@ impl CertificateAuthority {
         }))
     }
 
-    /// Creates and writes a new signing CA for `cluster_name`. The new CA bundle also contains the `old_certificates`
-    /// certificates. Uses blocking I/O.
+    /// Creates and writes a new signing CA for `cluster_name`. The new CA bundle also contains the
+    /// `old_certificates` certificates. Uses blocking I/O.
     pub(super) fn create(
         paths: &CaPaths,
         cluster_name: &str,

@@ -78,8 +78,8 @@ pub(crate) fn build_report(path: &Path, node_id: Option<u64>) -> Result<ConfigRe
     Ok(ConfigReport { ok: true, path: path.display().to_string(), warnings, settings: rows, certificates })
 }
 
-/// Returns the row of `setting`. If the setting is in a repeated section such as `[[node]]`, `section_name` is that
-/// section's name or id.
+/// Returns the row of `setting`. If the setting is in a repeated section such as `[[node]]`, `section_name`
+/// is that section's name or id.
 fn build_row(
     setting: &SettingSpec,
     section_name: &str,

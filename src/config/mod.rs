@@ -1,9 +1,9 @@
 //! The cluster's configuration. All nodes share one file, and environment variables can override each
 //! setting.
 //!
-//! [`schema`] lists all settings. [`file_and_env`] merges the file and the environment into a flat map of keys and
-//! values, and [`untyped_settings`] deserializes each section from that map. [`validate`] checks constraints across
-//! settings, and [`warnings`] reports valid but risky choices.
+//! [`schema`] lists all settings. [`file_and_env`] merges the file and the environment into a flat map of
+//! keys and values, and [`untyped_settings`] deserializes each section from that map. [`validate`] checks
+//! constraints across settings, and [`warnings`] reports valid but risky choices.
 //!
 //! To add a setting, add a field to its section's struct and a row to the schema.
 

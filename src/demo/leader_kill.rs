@@ -104,7 +104,7 @@ async fn wait_for_leader(api: &ApiClient, spared_node: Option<u64>) -> Result<Op
 
 /// Returns the demo product's shard and that shard's leader.
 pub(super) async fn find_leader(api: &ApiClient) -> Result<(ShardId, Option<u64>), Error> {
-    let status: ClusterStatus = api.api_request(ApiRequest::get("/v1/cluster")).await?.json()?;
+    let status: ClusterStatus = api.call(ApiRequest::get("/v1/cluster")).await?.json()?;
     let product = ProductId::new(DemoPlan::PRODUCT_ID).expect("the product id is valid");
     let shard_count = u16::try_from(status.shards.len()).unwrap_or(u16::MAX);
     let shard = product.shard(shard_count);

@@ -47,7 +47,7 @@ pub(super) async fn set_access_mode(plan: &DemoPlan, mode: AccessMode, api: &Api
             json!({ "mode": mode, "closes_at": join_deadline, "draw_delay_seconds": DRAW_DELAY_SECONDS })
         }
     };
-    api.api_request(ApiRequest::put(product_group_path("/access"), access_settings)).await?;
+    api.call(ApiRequest::put(product_group_path("/access"), access_settings)).await?;
     Ok(())
 }
 
@@ -100,7 +100,7 @@ pub(super) async fn run_buyers(
 /// value is still unknown. A saved commitment thus proves that the cluster published it in time.
 async fn is_draw_done(api: &ApiClient, generator: &LoadGenerator) -> bool {
     let Ok(draw) = api
-        .api_request(ApiRequest::get(product_group_path("/draw")))
+        .call(ApiRequest::get(product_group_path("/draw")))
         .await
         .and_then(|reply| reply.json::<DrawResponse>())
     else {

@@ -153,7 +153,7 @@ async fn create_product(plan: &DemoPlan, cluster: &LocalCluster) -> Result<(), E
     });
     cluster
         .api_client()?
-        .api_request(ApiRequest::put(format!("/v1/products/{}", DemoPlan::PRODUCT_ID), product))
+        .call(ApiRequest::put(format!("/v1/products/{}", DemoPlan::PRODUCT_ID), product))
         .await?;
     Ok(())
 }

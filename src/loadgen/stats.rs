@@ -33,8 +33,8 @@ pub(crate) struct ClientStats {
     pub(super) rate_report: Option<RateReport>,
     /// Latencies of reservation requests in microseconds.
     pub(super) latency_histogram: Histogram<u64>,
-    /// Number of reservation requests left out of `latency_histogram` because they overlapped the outage that follows
-    /// when the demo kills the shard leader.
+    /// Number of reservation requests left out of `latency_histogram` because they overlapped the outage that
+    /// follows when the demo kills the shard leader.
     pub(super) excluded_latency_count: u64,
     pub(super) holds: Vec<HoldRecord>,
     pub(super) declined_card_count: u64,

@@ -97,7 +97,7 @@ pub(crate) async fn verify_nodes(
 }
 
 pub(crate) async fn fetch_stock(api: &ApiClient, product: &str) -> Result<Stock, Error> {
-    Ok(api.api_request(ApiRequest::get(format!("/v1/products/{product}/stock"))).await?.json()?)
+    Ok(api.call(ApiRequest::get(format!("/v1/products/{product}/stock"))).await?.json()?)
 }
 
 /// Repeats `check` until it finds no violations or `timeout` elapses, because a node may be lagging.
@@ -117,7 +117,7 @@ pub(crate) async fn retry_until_no_violations(
 
 async fn audit_violations(api: &ApiClient, workload: &Workload) -> Result<Vec<String>, Error> {
     let request = ApiRequest::get("/v1/audit").query("product_id", Some(workload.product.as_str()));
-    let report: AuditReport = api.api_request(request).await?.json()?;
+    let report: AuditReport = api.call(request).await?.json()?;
     match report.ok {
         true => Ok(Vec::new()),
         false if report.violations.is_empty() => {
@@ -153,7 +153,7 @@ struct ReservationResponse {
 async fn check_hold(api: &ApiClient, hold: &HoldRecord) -> Result<Option<String>, Error> {
     let request =
         ApiRequest::get(format!("/v1/reservations/{}", hold.reservation)).header("Buyer-Id", &hold.buyer);
-    let actual: ReservationResponse = match api.api_request(request).await {
+    let actual: ReservationResponse = match api.call(request).await {
         Ok(reply) => reply.json()?,
         Err(admin_client::Error::Refused { status: 404, .. }) => {
             return Ok(Some(format!("acknowledged hold {} of {} is missing", hold.reservation, hold.buyer)));
@@ -201,7 +201,7 @@ pub(crate) async fn fetch_orders(api: &ApiClient, product: &str) -> Result<Vec<O
     let mut page_cursor = None;
     loop {
         let request = ApiRequest::get(format!("/v1/products/{product}/orders")).query("limit", Some("100"));
-        let page: ListPage<Order> = api.api_request(request.query("after", page_cursor)).await?.json()?;
+        let page: ListPage<Order> = api.call(request.query("after", page_cursor)).await?.json()?;
         orders.extend(page.data);
         match page.next_cursor.filter(|_| page.has_more) {
             Some(cursor) => page_cursor = Some(cursor),

@@ -29,7 +29,7 @@ impl ProductCopy {
         will_pay: bool,
     ) -> Result<ProductCopy, Error> {
         let original: Value =
-            api.api_request(ApiRequest::get(admin_client::product_path(product, ""))).await?.json()?;
+            api.call(ApiRequest::get(admin_client::product_path(product, ""))).await?.json()?;
         let payment_mode = original["payment"].as_str().unwrap_or_default();
         if will_pay && payment_mode != "provider" {
             return Err(Error::NotPayable {
@@ -56,18 +56,14 @@ impl ProductCopy {
     }
 
     pub(super) async fn create(&self, api: &ApiClient) -> Result<(), admin_client::Error> {
-        api.api_request(ApiRequest::put(
-            admin_client::product_path(&self.id, ""),
-            self.create_request_body.clone(),
-        ))
-        .await
-        .map(drop)
+        api.call(ApiRequest::put(admin_client::product_path(&self.id, ""), self.create_request_body.clone()))
+            .await
+            .map(drop)
     }
 
     /// Archives the copy, if it was created.
     pub(super) async fn archive(&self, api: &ApiClient) -> Result<(), admin_client::Error> {
-        match api.api_request(ApiRequest::post(admin_client::product_path(&self.id, "/archive"), None)).await
-        {
+        match api.call(ApiRequest::post(admin_client::product_path(&self.id, "/archive"), None)).await {
             Err(admin_client::Error::Refused { status: 404, .. }) => Ok(()),
             archived => archived.map(|_| output::print_note(format_args!("archived the copy {}", self.id))),
         }

@@ -124,7 +124,7 @@ pub(crate) async fn run(args: &Args) -> Result<(), Error> {
 async fn warn_if_queue_or_lottery(api: &ApiClient, args: &Args) {
     let id = &args.product;
     let Ok(product) = id.parse::<engine::ProductId>() else { return };
-    let response_future = api.api_request(ApiRequest::get(format!("/v1/groups/{}/access", product.group())));
+    let response_future = api.call(ApiRequest::get(format!("/v1/groups/{}/access", product.group())));
     let Ok(Ok(reply)) = tokio::time::timeout(Duration::from_secs(2), response_future).await else { return };
     let access: serde_json::Value = reply.json().unwrap_or_default();
     let Some(mode @ ("queue" | "draw")) = access["mode"].as_str() else { return };
@@ -143,7 +143,7 @@ async fn warn_if_queue_or_lottery(api: &ApiClient, args: &Args) {
 /// Fails if the cluster has sinks (PostgreSQL databases or Kafka clusters that receive its events), because
 /// the test's holds and orders would stay there permanently.
 async fn check_no_sinks(api: &ApiClient) -> Result<(), Error> {
-    let SinkList { sinks } = match api.api_request(ApiRequest::get("/v1/sinks")).await {
+    let SinkList { sinks } = match api.call(ApiRequest::get("/v1/sinks")).await {
         // A release without this route has no sinks.
         Err(admin_client::Error::Refused { status: 404, .. }) => return Ok(()),
         reply => reply?.json()?,
@@ -195,8 +195,7 @@ async fn prepare_workload(
     api: &ApiClient,
     buyer_api: &ApiClient,
 ) -> Result<Workload, Error> {
-    let product: Product =
-        api.api_request(ApiRequest::get(admin_client::product_path(id, ""))).await?.json()?;
+    let product: Product = api.call(ApiRequest::get(admin_client::product_path(id, ""))).await?.json()?;
     if product.payment == "none" {
         return Err(Error::NoPaymentStep { product: product.id });
     }
@@ -211,9 +210,9 @@ async fn prepare_workload(
     }
     let workload = build_workload(args, &product)?;
     // Fail now if the token lacks the role that the audit after the test needs.
-    api.api_request(ApiRequest::get("/v1/cluster")).await?;
+    api.call(ApiRequest::get("/v1/cluster")).await?;
     let buyer = format!("{}-0", workload.buyer_prefix);
-    match buyer_api.api_request(ApiRequest::get("/v1/payment-config").header("Buyer-Id", buyer)).await {
+    match buyer_api.call(ApiRequest::get("/v1/payment-config").header("Buyer-Id", buyer)).await {
         // A 404 means that the buyer was authenticated, but no provider is configured.
         Ok(_) | Err(admin_client::Error::Refused { status: 404, .. }) => {}
         Err(admin_client::Error::NoResponse { reasons }) if !args.buyers_urls.is_empty() => {

@@ -1,4 +1,5 @@
-//! Implements [`ShardClient`], through which the HTTP gateway submits commands, runs queries and reads events.
+//! Implements [`ShardClient`], through which the HTTP gateway submits commands, runs queries and reads
+//! events.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -190,14 +190,10 @@ async fn poll_until_ready(api_clients: &[ApiClient]) -> Result<(), Error> {
 /// Returns the reason why the cluster is not ready, or `None` if it is.
 async fn not_ready_reason(api_clients: &[ApiClient]) -> Option<String> {
     for api in api_clients {
-        if let Err(error) = api.api_request(ApiRequest::get("/readyz")).await {
+        if let Err(error) = api.call(ApiRequest::get("/readyz")).await {
             return Some(error.to_string());
         }
-        match api
-            .api_request(ApiRequest::get("/v1/cluster"))
-            .await
-            .and_then(|reply| reply.json::<ClusterStatus>())
-        {
+        match api.call(ApiRequest::get("/v1/cluster")).await.and_then(|reply| reply.json::<ClusterStatus>()) {
             Err(error) => return Some(error.to_string()),
             Ok(status) => {
                 if let Some(shard) = status.shards.iter().find(|shard| shard.leader.is_none()) {

@@ -113,12 +113,12 @@ async fn supervise(cluster: &mut LocalCluster, replica_count: u16, as_json: bool
 async fn create_sample_product(cluster: &LocalCluster) -> Result<(), Error> {
     let api = cluster.api_client()?;
     let path = format!("/v1/products/{SAMPLE_PRODUCT_ID}");
-    match api.api_request(ApiRequest::get(&path)).await {
+    match api.call(ApiRequest::get(&path)).await {
         Err(admin_client::Error::Refused { status: 404, .. }) => {}
         result => return Ok(result.map(drop)?),
     }
     let product = json!({"name": "A sample", "price": {"amount": 1999, "currency": "usd"}, "stock": 100});
-    api.api_request(ApiRequest::put(path, product)).await?;
+    api.call(ApiRequest::put(path, product)).await?;
     Ok(())
 }
 

@@ -156,8 +156,8 @@ async fn sale_continues_when_links_from_followers_to_leader_break() {
     check_sale_survives_broken_links(|leader, follower| (follower, leader)).await;
 }
 
-/// Breaks one direction of the link between the leader and each follower. `link_direction` maps `(leader, follower)` to
-/// the `(source, destination)` of the direction to break.
+/// Breaks one direction of the link between the leader and each follower. `link_direction` maps `(leader,
+/// follower)` to the `(source, destination)` of the direction to break.
 async fn check_sale_survives_broken_links(link_direction: fn(u64, u64) -> (u64, u64)) {
     let mut sale = NetworkFaultFixture::start().await;
     // With `OneWay`, the source's requests arrive but it gets no responses. With the other states, it cannot

@@ -87,8 +87,8 @@ async fn receive_webhook(
     StatusCode::NO_CONTENT
 }
 
-/// Starts a cluster with one product and the webhook `shop`. `extra_webhook_config` is appended to the webhook's
-/// configuration section.
+/// Starts a cluster with one product and the webhook `shop`. `extra_webhook_config` is appended to the
+/// webhook's configuration section.
 async fn start_with_webhook(
     settings: ClusterSettings,
     extra_webhook_config: &str,
@@ -109,8 +109,8 @@ async fn start_with_webhook(
     (cluster, receiver)
 }
 
-/// Sells one unit to each of `buyer_numbers`, and returns the order ids. Each order emits three events. Each event
-/// carries `metadata_key_count` metadata values of 500 bytes.
+/// Sells one unit to each of `buyer_numbers`, and returns the order ids. Each order emits three events. Each
+/// event carries `metadata_key_count` metadata values of 500 bytes.
 async fn sell_to_buyers(
     cluster: &Cluster,
     buyer_numbers: std::ops::Range<usize>,

@@ -1,7 +1,7 @@
 //! Measures the nodes' CPU time for the same load with and without TLS. The test is ignored by default:
 //!
 //! ```text
-//! cargo test --release --test tls cpu_time_with_and_without_tls -- --ignored --nocapture
+//! cargo test --release --test tls reports_cpu_time_with_and_without_tls -- --ignored --nocapture
 //! ```
 
 use std::net::SocketAddr;
@@ -78,8 +78,8 @@ async fn open_one_shot_connections(target: NodeEndpoint) {
     }
 }
 
-/// Runs `CLIENT_COUNT` clients that perform `operation_count` operations in total, and returns the nodes' CPU time per
-/// operation in microseconds.
+/// Runs `CLIENT_COUNT` clients that perform `operation_count` operations in total, and returns the nodes' CPU
+/// time per operation in microseconds.
 async fn cpu_micros_per_op<F: Future<Output = ()> + Send + 'static>(
     cluster: &Cluster,
     operation_count: u32,

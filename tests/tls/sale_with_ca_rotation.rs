@@ -15,8 +15,8 @@ use tokio::time::timeout;
 const STOCK: u64 = 400;
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Connects to node 2's peer port, with `client_cert_and_key` as the client certificate and key. Returns all bytes that
-/// the node sends.
+/// Connects to node 2's peer port, with `client_cert_and_key` as the client certificate and key. Returns all
+/// bytes that the node sends.
 async fn probe_peer_port(cluster: &Cluster, client_cert_and_key: Option<[&Path; 2]>) -> Vec<u8> {
     let connector =
         tls_connector(&cluster.certificate_path("ca.crt"), client_cert_and_key, &[b"flashsale-peer"]);

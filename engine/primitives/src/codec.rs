@@ -2,8 +2,8 @@
 //!
 //! A value is one format byte followed by its bincode 2 encoding (little endian, variable-length integers).
 //! Data written by a released version must stay readable: new enum variants go at the end, and new struct
-//! fields are wrapped in [`AddedField`]. Any other layout change needs a new format byte and a decoder for the
-//! old format. The `samples` directories of `engine`, `raft` and `node` have examples of every format.
+//! fields are wrapped in [`AddedField`]. Any other layout change needs a new format byte and a decoder for
+//! the old format. The `samples` directories of `engine`, `raft` and `node` have examples of every format.
 
 use std::ops::Deref;
 
@@ -42,8 +42,8 @@ pub enum Error {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AddedField<T>(pub T);
 
-/// The byte that precedes a non-default [`AddedField`]. bincode reserves it: no variable-length integer starts
-/// with it.
+/// The byte that precedes a non-default [`AddedField`]. bincode reserves it: no variable-length integer
+/// starts with it.
 const EXTENSION_MARKER: u8 = 0xff;
 
 impl<T> Deref for AddedField<T> {

@@ -145,8 +145,9 @@ struct BucketKey(u32);
 const STATUS_BITS: u32 = 3;
 
 impl BucketKey {
-    /// Drops the highest bits of `indexed_value` to make room for the status. A product's storage slot never uses
-    /// those bits. A hash does, so more hashes collide, and the caller's filter removes the wrong records.
+    /// Drops the highest bits of `indexed_value` to make room for the status. A product's storage slot never
+    /// uses those bits. A hash does, so more hashes collide, and the caller's filter removes the wrong
+    /// records.
     fn new(indexed_value: u32, status: u8) -> BucketKey {
         BucketKey(indexed_value << STATUS_BITS | u32::from(status))
     }
@@ -155,7 +156,8 @@ impl BucketKey {
         self.0 >> STATUS_BITS
     }
 
-    /// Returns the bucket of `indexed_value` for `status`, or its buckets for all statuses if `status` is `None`.
+    /// Returns the bucket of `indexed_value` for `status`, or its buckets for all statuses if `status` is
+    /// `None`.
     fn for_value_and_status(indexed_value: u32, status: Option<u8>) -> impl Iterator<Item = BucketKey> {
         let statuses = status.map_or(0..1 << STATUS_BITS, |status| status..status + 1);
         statuses.map(move |status| BucketKey::new(indexed_value, status))

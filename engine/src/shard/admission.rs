@@ -28,8 +28,8 @@ impl Shard {
     }
 
     /// Checks a request to reserve or purchase against the applied state. Returns the available stock and how
-    /// much more the buyer may reserve. `has_idempotency_key` is true if the request has an idempotency key that is not
-    /// recorded yet.
+    /// much more the buyer may reserve. `has_idempotency_key` is true if the request has an idempotency key
+    /// that is not recorded yet.
     pub fn check_reservation_attempt<'a>(
         &self,
         attempt: impl Into<ReservationAttempt<'a>>,

@@ -58,8 +58,8 @@ impl Shard {
         .min()
     }
 
-    /// Returns a buyer's orders in memory, in no particular order, or `None` if there are more than `order_count_max`.
-    /// Cost: O(max).
+    /// Returns a buyer's orders in memory, in no particular order, or `None` if there are more than
+    /// `order_count_max`. Cost: O(max).
     pub fn orders_of_buyer(&self, buyer: &BuyerId, order_count_max: usize) -> Option<Vec<OrderView>> {
         let buyer = self.buyers.find(hashing::hash_text(&self.hash_key.unwrap_or_default(), buyer), buyer);
         let slots = || buyer.into_iter().flat_map(|buyer| self.orders.of_buyer(buyer));

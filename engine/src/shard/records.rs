@@ -74,9 +74,9 @@ impl Shard {
         }
     }
 
-    /// Records in `pending_payment_tasks` whether the saga still needs calls to the payment provider, and when the
-    /// polling of its succeeded refunds ends. Such refunds are polled because they can still fail at the
-    /// bank.
+    /// Records in `pending_payment_tasks` whether the saga still needs calls to the payment provider, and
+    /// when the polling of its succeeded refunds ends. Such refunds are polled because they can still fail at
+    /// the bank.
     fn index_saga_tasks(&mut self, reservation: ReservationId) {
         let Some(saga) = self.sagas.find(reservation) else { return };
         self.pending_payment_tasks.update_payment_saga(reservation, saga.is_open(self.now));

@@ -53,8 +53,9 @@ impl StateSnapshot {
     }
 
     /// Returns the orders to move to disk, grouped by archive file. An order qualifies if its product was
-    /// archived at or before `product_archive_cutoff` and the order has no pending work, such as a capture, refund or
-    /// dispute. This call selects and sorts all the orders, and the iterator then builds one file at a time.
+    /// archived at or before `product_archive_cutoff` and the order has no pending work, such as a capture,
+    /// refund or dispute. This call selects and sorts all the orders, and the iterator then builds one file
+    /// at a time.
     pub fn into_archive_files(
         self,
         product_archive_cutoff: UnixMillis,

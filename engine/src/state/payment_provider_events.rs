@@ -32,7 +32,8 @@ impl ProviderEventCounter {
         (self.received_count > self.polled_count).then_some(self.received_count)
     }
 
-    /// Returns whether a poll that started after event number `last_seen_event` covers at least one pending event.
+    /// Returns whether a poll that started after event number `last_seen_event` covers at least one pending
+    /// event.
     pub(crate) fn poll_covers_pending_event(self, last_seen_event: u64) -> bool {
         last_seen_event.min(self.received_count) > self.polled_count
     }

@@ -89,7 +89,8 @@ pub(crate) struct AttemptSettings {
     /// The total to charge. The attempt keeps its own copy, because the reservation's total can change while
     /// this attempt is still being cancelled.
     pub(crate) amount: Option<u64>,
-    /// The time allowed for the authorization, if not [`DEFAULT_PAYMENT_WINDOW`]. It is set when the attempt starts.
+    /// The time allowed for the authorization, if not [`DEFAULT_PAYMENT_WINDOW`]. It is set when the attempt
+    /// starts.
     pub(crate) authorization_window: Option<DurationMillis>,
     /// The options for the payment intent. They are kept until the intent is confirmed.
     pub(crate) intent_options: Option<Box<IntentOptions>>,

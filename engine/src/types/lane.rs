@@ -35,7 +35,7 @@ pub struct SharedProductState {
 }
 
 /// Creates a lane without stock, or updates it. Has no effect if the lane already has this or a newer
-/// [`SharedProductState::version`].
+/// [`SharedProductState::sync_version`].
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SyncLane {
     /// The index of the lane on this shard, at least 1.
@@ -49,7 +49,7 @@ pub struct ProductViewLane {
     pub index: u16,
     /// See [`LaneView::net_exported_units`].
     pub net_exported_units: i64,
-    /// The [`SharedProductState::version`] that the lane has.
+    /// The [`SharedProductState::sync_version`] that the lane has.
     pub sync_version: u64,
 }
 
@@ -111,7 +111,7 @@ pub struct LaneView {
     /// `stock.total`. For lane 0, that sum equals the product's stock over all lanes. For the other lanes, it
     /// is zero.
     pub net_exported_units: i64,
-    /// The [`SharedProductState::version`] that the lane has.
+    /// The [`SharedProductState::sync_version`] that the lane has.
     pub sync_version: u64,
     /// A counter that increases whenever units become available in this lane: from an expired or cancelled
     /// reservation, a refund, a stock adjustment or a transfer. While the counter is unchanged, available

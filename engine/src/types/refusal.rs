@@ -159,7 +159,7 @@ pub enum InvalidField {
     MaxPerBuyer,
     /// The limit per buyer across a product group: at least 1.
     MaxPerBuyerInGroup,
-    /// The hold duration: 1 second up to [`PaymentMode::hold_seconds_max`].
+    /// The hold duration: 1 second up to [`PaymentMode::hold_duration_max`].
     HoldSeconds,
     /// The end of the sale: must be after its start.
     ClosesAt,

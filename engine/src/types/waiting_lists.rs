@@ -245,8 +245,8 @@ pub enum QueueState {
 }
 
 impl QueueView {
-    /// Estimates the time until a buyer with `buyers_ahead` buyers in front is admitted. Returns `None` while the
-    /// queue is not admitting.
+    /// Estimates the time until a buyer with `buyers_ahead` buyers in front is admitted. Returns `None` while
+    /// the queue is not admitting.
     pub fn estimated_wait(&self, buyers_ahead: u32) -> Option<DurationMillis> {
         let QueueSettings { max_active, admit_per_minute, .. } = self.settings;
         let slots_needed =

@@ -14,8 +14,8 @@ const CONNECT_CONCURRENCY: usize = 256;
 /// Connections per source address. One address has only about 28,000 ephemeral ports per destination.
 const CONNECTIONS_PER_SOURCE_ADDRESS: u64 = 10_000;
 
-/// Opens `stream_count` streams to `address`. Prints a line when all are open. Then, for each stock change caused by
-/// a new reservation, prints the time at which the last stream received the change.
+/// Opens `stream_count` streams to `address`. Prints a line when all are open. Then, for each stock change
+/// caused by a new reservation, prints the time at which the last stream received the change.
 pub(super) fn run(address: &str, stream_count: u64) {
     let address: SocketAddr = address.parse().unwrap();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();

@@ -48,8 +48,8 @@ pub trait ShardClient: Send + Sync + 'static {
         submission: CommandSubmission,
     ) -> impl Future<Output = Result<CommandResult, SubmitError>> + Send;
 
-    /// Like [`ShardClient::submit`], for a command that the gateway held back after its request arrived. Fails
-    /// with `Unavailable` if the leader refused the same idempotency key after
+    /// Like [`ShardClient::submit`], for a command that the gateway held back after its request arrived.
+    /// Fails with `Unavailable` if the leader refused the same idempotency key after
     /// [`CommandSubmission::arrived_at`]. In that case the client's retry was already refused, so the
     /// original command must not take effect.
     fn submit_delayed(

@@ -72,8 +72,8 @@ impl<B: RequestBody> HttpBody for SharedBody<B> {
         let mut body = lock(&self.0);
         let (frame, suppressed_waker) =
             self_wake_filter::read_frame_suppressing_wakeups(|| Pin::new(&mut *body).poll_frame(context));
-        // hyper wakes the connection task after each frame, and `self_wake_filter` held that wakeup back. Deliver
-        // it only if the connection has more of the body to read.
+        // hyper wakes the connection task after each frame, and `self_wake_filter` held that wakeup back.
+        // Deliver it only if the connection has more of the body to read.
         if let Some(waker) = suppressed_waker.filter(|_| !body.is_end_stream()) {
             waker.wake();
         }

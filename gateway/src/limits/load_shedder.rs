@@ -165,7 +165,8 @@ mod tests {
         longest_wait: Duration,
     }
 
-    /// Simulates a shard that serves 20 requests per millisecond, for `duration_secs` seconds from `start_secs`.
+    /// Simulates a shard that serves 20 requests per millisecond, for `duration_secs` seconds from
+    /// `start_secs`.
     fn simulate(
         shedder: &LoadShedder,
         start_secs: u64,

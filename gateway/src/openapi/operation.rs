@@ -227,7 +227,8 @@ impl ApiOperation {
         responses::codes_by_status(&self.error_codes, self.body.is_some() || self.requires_empty_body)
     }
 
-    /// Pairs this operation with its handler. Drops OpenAPI links to operations that are not in `served_operation_ids`.
+    /// Pairs this operation with its handler. Drops OpenAPI links to operations that are not in
+    /// `served_operation_ids`.
     pub(crate) fn into_route<S>(
         self,
         handler: MethodRouter<S>,

@@ -84,8 +84,8 @@ impl<'c> AdmittedBuyerRequest<'c> {
         Ok(admission)
     }
 
-    /// Like [`AdmittedBuyerRequest::admit`], but skips the shard's load check. Payment requests use this, because
-    /// they must succeed even while overload causes new reservations to be rejected.
+    /// Like [`AdmittedBuyerRequest::admit`], but skips the shard's load check. Payment requests use this,
+    /// because they must succeed even while overload causes new reservations to be rejected.
     pub(super) fn admit_without_shedding<P: BackendServices>(
         context: &'c HandlerContext<P>,
         shard: ShardId,

@@ -10,7 +10,8 @@
 //!
 //! If nothing can be evicted, each client times out of the queue after a second. At that pace, the backlog
 //! would take many seconds to drain. Therefore, while more clients time out than get a slot, the newer half
-//! of the queue is refused at every [`WAITING_CLIENT_CHECK_INTERVAL`]. That refuses up to about 5,000 clients per second.
+//! of the queue is refused at every [`WAITING_CLIENT_CHECK_INTERVAL`]. That refuses up to about 5,000 clients
+//! per second.
 
 use std::collections::VecDeque;
 use std::net::IpAddr;

@@ -1,5 +1,5 @@
 //! Closes open connections so that new clients fit under the connection limit. Each open connection uses one
-//! slot of that limit. [`super::slots`] decides when to evict.
+//! slot of that limit. [`super::connection_slots`] decides when to evict.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -19,7 +19,7 @@ use crate::streams::is_sse_response;
 /// an LRU list without the lock that every request would have to take to update such a list.
 const SAMPLE_SIZE: usize = 32;
 
-/// Special values of [`ConnectionActivity::state`]. Any other value is a time.
+/// Special values of [`ConnectionActivity::idle_state`]. Any other value is a time.
 const BUSY: u64 = u64::MAX;
 const EVICTED: u64 = u64::MAX - 1;
 
@@ -168,8 +168,8 @@ impl Evictor {
         self.close_requests.pending_close_count.fetch_add(1, Relaxed);
     }
 
-    /// Lowers the number of pending closes to at most `close_count_max`. If `is_urgent` is set, a connection may
-    /// close after a successful response too, and not only after an error response.
+    /// Lowers the number of pending closes to at most `close_count_max`. If `is_urgent` is set, a connection
+    /// may close after a successful response too, and not only after an error response.
     pub(super) fn cap_close_requests(&self, close_count_max: usize, is_urgent: bool) {
         self.close_requests.pending_close_count.fetch_min(close_count_max, Relaxed);
         self.close_requests.is_urgent.store(is_urgent, Relaxed);

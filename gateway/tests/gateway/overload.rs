@@ -133,7 +133,8 @@ async fn idle_connection_of_a_buyer_with_a_reservation_is_evicted_last() {
     let (_gateway, server) = server_with_connection_limit(2).await;
     let (mut buyer_connection, mut refused) = (server.connect().await, server.connect().await);
     assert_eq!(buyer_connection.request(&raw_reservation_request("b-1")).await, 201);
-    // Leave `buyer_connection` idle for so long that a connection without a reservation would be evicted at once.
+    // Leave `buyer_connection` idle for so long that a connection without a reservation would be evicted at
+    // once.
     let until = Instant::now() + Duration::from_millis(2_100);
     assert!(repeat_request_until(&mut refused, NOT_FOUND_REQUEST, || Instant::now() > until).await);
     let (mut idle, is_done) = (server.connect().await, std::cell::Cell::new(false));

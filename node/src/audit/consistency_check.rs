@@ -30,7 +30,8 @@ const LOG_INTERVAL: Duration = Duration::from_secs(60);
 const HASHES_PER_REQUEST_MAX: usize = 64;
 
 /// Checks every shard until `stop` is cancelled, with one small call per shard and peer each second. Before a
-/// diverged node exits, it writes the `divergence_marker` file. That file prevents the node from starting again.
+/// diverged node exits, it writes the `divergence_marker` file. That file prevents the node from starting
+/// again.
 pub(crate) async fn run(
     replicas: Replicas,
     peers: PeerPool,

@@ -1,10 +1,10 @@
 //! Tracks the leader and the members of every shard, including the shards that this node has no replica of.
 //! Also distributes the cluster layout: the list of nodes and any change to that list that is in progress.
 //!
-//! Each node reports the state of its own Raft groups ([`feed`]) and long-polls the reports of all other
-//! nodes ([`peer_polling`]). A node without a replica therefore learns of a new leader one message later than
-//! the shard's members do. The merged result ([`merged_view`]) is only a routing hint: the node that receives
-//! a request checks that it is the leader.
+//! Each node reports the state of its own Raft groups ([`report_feed`]) and long-polls the reports of all
+//! other nodes ([`peer_polling`]). A node without a replica therefore learns of a new leader one message
+//! later than the shard's members do. The merged result ([`merged_view`]) is only a routing hint: the node
+//! that receives a request checks that it is the leader.
 
 mod merged_view;
 mod peer_polling;

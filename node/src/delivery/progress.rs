@@ -161,8 +161,8 @@ impl DeliveryProgress {
         failures
     }
 
-    /// Records that the `missed_count` events that follow `start_position` were dropped. Skips the events up to sequence
-    /// number `counted_until`, because this node or an earlier leader has already counted them.
+    /// Records that the `missed_count` events that follow `start_position` were dropped. Skips the events up
+    /// to sequence number `counted_until`, because this node or an earlier leader has already counted them.
     pub(super) fn record_missed(
         &self,
         shard: ShardId,

@@ -114,7 +114,8 @@ impl<D: EventDestination> ShardDeliveryLoop<'_, D> {
         let Some(mut cursor) = self.resume(start_position).await else { return };
         let mut newest_sequence = self.replica.stats.watch_event_sequence();
         // A retry reads its batch again, so that it does not send personal data that was erased in the
-        // meantime. `retry_last_sequence` makes the new batch end at the same event, so that the batch keeps its id.
+        // meantime. `retry_last_sequence` makes the new batch end at the same event, so that the batch keeps
+        // its id.
         let (mut retry_last_sequence, mut last_missed_sequence) = (u64::MAX, 0);
         loop {
             delivered_cursor.send_replace(cursor);
@@ -220,8 +221,8 @@ impl<D: EventDestination> ShardDeliveryLoop<'_, D> {
         }
     }
 
-    /// Records that `missed_count` events were dropped before delivery. Skips those that this node or an earlier
-    /// leader has already counted.
+    /// Records that `missed_count` events were dropped before delivery. Skips those that this node or an
+    /// earlier leader has already counted.
     async fn record_missed_events(&self, start_position: ConsumerPosition, missed_count: u64) {
         let counted_until = |report: &ShardDeliveryReport| match report.missed_until {
             (replay_count, sequence) if replay_count == start_position.replay_count => sequence,

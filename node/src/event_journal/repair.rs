@@ -113,7 +113,8 @@ pub(crate) async fn has_all_events_of_peer(replica: &Replica, peers: &PeerPool, 
 pub(super) async fn highest_peer_retention_floor(replica: &Replica, peers: &PeerPool) -> u64 {
     let deadline = Instant::now() + RETENTION_FLOOR_TIMEOUT;
     let fetch_floor = |node| async move {
-        // No event has the sequence number 0, so this fetches only `last_applied_sequence` and `retention_floor`.
+        // No event has the sequence number 0, so this fetches only `last_applied_sequence` and
+        // `retention_floor`.
         let body = codec::encode(&JournalRequest::Fetch(0..=0)).into();
         let response = peers.call(node, replica.shard.0, call::EVENT_JOURNAL, body, deadline).await.ok()?;
         Some(codec::decode::<FetchResponse>(&response).ok()?.retention_floor)

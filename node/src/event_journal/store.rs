@@ -319,7 +319,8 @@ impl JournalStore {
         drop(index);
         for segment in finished {
             let sealed = Segment { status: SegmentStatus::Sealed, ..segment };
-            // Ignore a missing file. The next read or background verification (`verify_segment_after`) reports it.
+            // Ignore a missing file. The next read or background verification (`verify_segment_after`)
+            // reports it.
             match self.disk.rename(&self.path_of(&segment), &self.path_of(&sealed)) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
                 _ => self.index().put_segment(sealed),

@@ -29,8 +29,9 @@ use crate::{Node, call};
 
 /// Interval between scans of the product cache. A scan does not wake the coordinator of an unchanged product.
 const SCAN_INTERVAL: Duration = Duration::from_millis(100);
-/// Minimum time between the [`CoordinatorJob::ReportHeldAndSold`] jobs of one product. Such a job checks the lanes
-/// and reports their stock counts to lane 0. A lane that needs attention before then triggers only the check.
+/// Minimum time between the [`CoordinatorJob::ReportHeldAndSold`] jobs of one product. Such a job checks the
+/// lanes and reports their stock counts to lane 0. A lane that needs attention before then triggers only the
+/// check.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum coordinators that one scan starts, so that a new leader does not read all its products at once.
 const STARTS_PER_SCAN_MAX: usize = 64;

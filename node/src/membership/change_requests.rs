@@ -116,8 +116,8 @@ impl MembershipCoordinator {
             let (mut layout, shard_memberships) =
                 match self.query_nodes_and_plan(stored.layout.as_ref(), request).await {
                     Ok(planned) => planned,
-                    // A concurrent request changed the layout. Planning may have failed only because it compared
-                    // the old layout with nodes that had already changed, so try again.
+                    // A concurrent request changed the layout. Planning may have failed only because it
+                    // compared the old layout with nodes that had already changed, so try again.
                     Err(_) if self.read_layout().await?.version != stored.version => continue,
                     Err(error) => return Err(error),
                 };

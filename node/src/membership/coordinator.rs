@@ -124,8 +124,8 @@ impl MembershipCoordinator {
         self.write_layout_and_lock(version, Some(layout), None).await
     }
 
-    /// Like [`MembershipCoordinator::write_layout`], but also stores `replacement_lock`. While a node replacement holds
-    /// this lock, other cluster changes are refused.
+    /// Like [`MembershipCoordinator::write_layout`], but also stores `replacement_lock`. While a node
+    /// replacement holds this lock, other cluster changes are refused.
     pub(super) async fn write_layout_and_lock(
         &self,
         version: u64,

@@ -189,9 +189,9 @@ impl ClusterLayout {
     }
 }
 
-/// Returns the `configured_nodes` nodes that were given no replica when the cluster was bootstrapped. The initial
-/// placement depends on the node ids, so a replacement node is counted under the id of the original node that
-/// it replaced.
+/// Returns the `configured_nodes` nodes that were given no replica when the cluster was bootstrapped. The
+/// initial placement depends on the node ids, so a replacement node is counted under the id of the original
+/// node that it replaced.
 fn initially_empty_nodes(
     configured_nodes: &ZonesByNode,
     replica_count: u16,

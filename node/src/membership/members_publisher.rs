@@ -6,8 +6,8 @@ use raft::types::StoredMembership;
 use crate::replica::Replica;
 use crate::replicas::Replicas;
 
-/// Updates three things from `stored_membership`: the node's shared copy of the shard's membership, whether the replica
-/// serves reads, and whether it may start elections. Returns whether the replica serves reads.
+/// Updates three things from `stored_membership`: the node's shared copy of the shard's membership, whether
+/// the replica serves reads, and whether it may start elections. Returns whether the replica serves reads.
 ///
 /// This function must not connect to the listed members. A Raft learner replays old memberships, which have
 /// outdated addresses and removed nodes. The `cluster_view` module opens the connections instead.

@@ -356,9 +356,9 @@ impl Node {
         }
     }
 
-    /// Notifies every member that the `outgoing_nodes` nodes are retired (removed for good). Returns a reason to
-    /// wait unless both the new node and a quorum of the other members have persisted the retirement. Waiting
-    /// for all members could block forever, because some may be lost too.
+    /// Notifies every member that the `outgoing_nodes` nodes are retired (removed for good). Returns a reason
+    /// to wait unless both the new node and a quorum of the other members have persisted the retirement.
+    /// Waiting for all members could block forever, because some may be lost too.
     async fn retire_nodes(
         &self,
         preflight: &ReplacementPreflight,

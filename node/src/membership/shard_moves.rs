@@ -78,7 +78,8 @@ impl MembershipCoordinator {
         Ok(view.take_step(replica, next_step, successors).await)
     }
 
-    /// Checks that each `incoming_nodes` node is connected, in both directions, to every other `target` voter.
+    /// Checks that each `incoming_nodes` node is connected, in both directions, to every other `target`
+    /// voter.
     ///
     /// Connections to a quorum are not enough, because every voter must be able to detect that a peer has
     /// lost its data. A node records the id of a peer's data directory when they connect, and detects the

@@ -128,9 +128,9 @@ async fn shard_status(
             hash_secret: None,
         };
     };
-    // `is_group_known` can lag behind the Raft log, so also ask Raft whether the group exists. Wrongly reporting no
-    // group would let other nodes bootstrap a second group for the shard. For the same reason, assume that
-    // the group exists if Raft has stopped and cannot answer.
+    // `is_group_known` can lag behind the Raft log, so also ask Raft whether the group exists. Wrongly
+    // reporting no group would let other nodes bootstrap a second group for the shard. For the same reason,
+    // assume that the group exists if Raft has stopped and cannot answer.
     let has_group = is_group_known || replica.raft.is_initialized().await.unwrap_or(true);
     let members = has_group
         .then(|| Some(slot.membership.get()).filter(is_from_raft_log).or(known_members).unwrap_or_default());

@@ -25,7 +25,7 @@ use super::{ARCHIVE_DIR, IndexStorage, lock};
 const FILE_NAME: &str = "index.redb";
 const CACHE_BYTES: usize = 8 << 20;
 const ENTRIES_TABLE: TableDefinition<&IndexEntry, ()> = TableDefinition::new("entries");
-/// Maps a shard and file number to that file's value in [`IndexCoverage::versions`].
+/// Maps a shard and file number to that file's value in [`IndexCoverage::file_versions`].
 const FILES_TABLE: TableDefinition<(u16, u64), u64> = TableDefinition::new("files");
 
 pub(super) type IndexEntry = [u8; 21];
@@ -104,7 +104,7 @@ impl IndexEntryBuilder {
 pub(super) struct IndexUpdate {
     pub(super) added: BTreeSet<IndexEntry>,
     pub(super) removed: BTreeSet<IndexEntry>,
-    /// New values for [`IndexCoverage::versions`]. `None` removes the file.
+    /// New values for [`IndexCoverage::file_versions`]. `None` removes the file.
     pub(super) file_versions: BTreeMap<u64, Option<u64>>,
 }
 
@@ -187,7 +187,7 @@ impl ArchiveIndex {
         drop(catch_unwind(AssertUnwindSafe(|| drop(open))));
     }
 
-    /// Returns the shard's [`IndexCoverage::versions`].
+    /// Returns the shard's [`IndexCoverage::file_versions`].
     pub(super) fn indexed_file_versions(&self, shard: ShardId) -> io::Result<BTreeMap<u64, u64>> {
         self.with_open_index(|open| {
             Ok(lock(&open.coverage).entry(shard.0).or_default().file_versions.clone())

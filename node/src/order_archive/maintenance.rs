@@ -221,8 +221,8 @@ async fn fetch_missing_files(
     )))
 }
 
-/// Looks for an intact copy of `file`, first on the local disk and then on the nodes in `source_nodes`. Returns
-/// whether it found one. Removes the nodes that do not respond from `source_nodes`.
+/// Looks for an intact copy of `file`, first on the local disk and then on the nodes in `source_nodes`.
+/// Returns whether it found one. Removes the nodes that do not respond from `source_nodes`.
 async fn recover_or_fetch_file(
     context: &ArchiveContext,
     shard: ShardId,

@@ -1,5 +1,5 @@
-//! Sends and handles [`call::ORDER_ARCHIVE`], the RPC between nodes about a shard's archive. The archive is a set
-//! of files that hold the orders of finished sales. A replicated manifest lists these files.
+//! Sends and handles [`call::ORDER_ARCHIVE`], the RPC between nodes about a shard's archive. The archive is a
+//! set of files that hold the orders of finished sales. A replicated manifest lists these files.
 
 use std::collections::BTreeSet;
 use std::io;

@@ -51,9 +51,9 @@ impl CachedLeader {
         }
     }
 
-    /// Returns a lower bound on the leader's log time at the local time `local_time`. Requests are stamped with
-    /// it, and must never appear newer than they are. The leader's clock may run up to 0.1% slow, so this
-    /// estimate runs 0.2% slow.
+    /// Returns a lower bound on the leader's log time at the local time `local_time`. Requests are stamped
+    /// with it, and must never appear newer than they are. The leader's clock may run up to 0.1% slow, so
+    /// this estimate runs 0.2% slow.
     pub fn log_time_at(&self, local_time: ClockReading) -> UnixMillis {
         let elapsed = local_time.since_boot_ms.saturating_sub(self.received_at_ms);
         self.reported_time.after(DurationMillis(elapsed - elapsed / 500))

@@ -1,8 +1,9 @@
 //! Detects process pauses and backdates the requests that are read after one.
 //!
 //! A client may retry a delayed request and be refused. The delayed original must then not take effect, so
-//! the leader rejects older requests with the same idempotency key (see [`crate::shard::refused_key_fence`]). That
-//! check fails if the original gets a timestamp later than its real arrival.
+//! the leader rejects older requests with the same idempotency key (see
+//! [`crate::shard::idempotency_key_fence`]). That check fails if the original gets a timestamp later than its
+//! real arrival.
 //!
 //! While the process or its machine is paused, requests sit in kernel buffers with unknown arrival times.
 //! Requests read shortly after a pause are therefore treated as having arrived at the start of the pause.
@@ -25,7 +26,7 @@ const PAUSE_MIN_MS: u64 = 100;
 /// After a pause, all buffered requests are assumed to have been read once the process has run this long.
 const BUFFER_DRAIN_MS: u64 = 1_000;
 
-/// Tracker of recent process pauses. All times are [`ClockReading::boot_ms`] values.
+/// Tracker of recent process pauses. All times are [`ClockReading::since_boot_ms`] values.
 #[derive(Debug)]
 pub struct PauseDetector {
     last_tick_ms: AtomicU64,

@@ -1,9 +1,9 @@
 //! Admits requests on a shard's leader, in arrival order. Each request is answered, refused, queued for the
 //! next batch of proposals, or parked (held back until it can be decided).
 //!
-//! A queued reservation request claims (sets aside) its units until it commits ([`super::stock_claims`]). A request
-//! that needs claimed units is parked until the claim commits or fails ([`super::parked_requests`]). A
-//! request is also parked if its lane (this shard's share of the product's stock) has too few units
+//! A queued reservation request claims (sets aside) its units until it commits ([`super::stock_claims`]). A
+//! request that needs claimed units is parked until the claim commits or fails ([`super::parked_requests`]).
+//! A request is also parked if its lane (this shard's share of the product's stock) has too few units
 //! ([`super::stock_lane_shortage`]).
 
 use engine::waiting_lists::WaitingListCommand;

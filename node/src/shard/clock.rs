@@ -35,7 +35,7 @@ impl ClockReading {
     }
 }
 
-/// Returns the current [`ClockReading::boot_us`]. Costs one vDSO call.
+/// Returns the current [`ClockReading::since_boot_us`]. Costs one vDSO call.
 pub(super) fn micros_since_boot() -> u64 {
     #[cfg(feature = "simulation")]
     if let Some(host) = raft::simulation::current_host() {
@@ -134,7 +134,7 @@ impl LogClock {
         self.anchor_log_time.after(DurationMillis(u64::try_from(slewed_ms).unwrap_or(0)))
     }
 
-    /// Returns the [`ClockReading::boot_ms`] at which the clock was created or last corrected.
+    /// Returns the [`ClockReading::since_boot_ms`] at which the clock was created or last corrected.
     /// [`LogClock::now`] treats an earlier reading as if it were taken at that moment.
     pub(crate) fn anchored_at_boot_ms(&self) -> u64 {
         self.anchored_at_boot_ms

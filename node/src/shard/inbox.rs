@@ -67,8 +67,8 @@ pub struct ShardInbox {
 
 /// Consecutive requests that the actor handles together.
 pub(crate) struct RequestGroup {
-    /// Arrival time of the first request, in microseconds on the [`super::clock::ClockReading::micros_since_boot`]
-    /// clock.
+    /// Arrival time of the first request, in microseconds on the
+    /// [`super::clock::ClockReading::since_boot_us`] clock.
     pub(crate) arrived_at_us: u64,
     /// Whether a quorum confirmed this node as leader after the requests were made.
     pub(crate) is_leadership_confirmed: bool,

@@ -24,8 +24,9 @@ impl WaitingListTaskPublisher {
         WaitingListTaskReceiver { tasks: self.tasks.subscribe() }
     }
 
-    /// Publishes the pending tasks of `engine`, and wakes the receivers only if the tasks changed. `last_applied_if_leader`
-    /// is the shard's last applied log entry, or `None` if this node does not lead the shard.
+    /// Publishes the pending tasks of `engine`, and wakes the receivers only if the tasks changed.
+    /// `last_applied_if_leader` is the shard's last applied log entry, or `None` if this node does not lead
+    /// the shard.
     pub(crate) fn publish(&mut self, shard: &Shard, last_applied_if_leader: Option<LogId>) {
         if self.published_log_id != last_applied_if_leader {
             self.published_log_id = last_applied_if_leader;

@@ -55,8 +55,8 @@ pub(crate) struct WaitingListTaskRunner {
     beacon_fetch_stats: Arc<BeaconFetchStats>,
     /// Maximum number of draw entries whose results are recorded in one Raft command.
     draw_entries_per_command: usize,
-    /// Separate from `ranking_thread_permits`, so that a ranking never delays a commitment. A commitment must be
-    /// recorded before the beacon publishes the draw's randomness.
+    /// Separate from `ranking_thread_permits`, so that a ranking never delays a commitment. A commitment must
+    /// be recorded before the beacon publishes the draw's randomness.
     commitment_thread_permits: Semaphore,
     ranking_thread_permits: Semaphore,
 }
@@ -255,8 +255,8 @@ impl WaitingListJob<'_> {
         Some(())
     }
 
-    /// Runs `compute` on the draw's contents, on a blocking thread limited by `thread_permits`. Returns `None` if the
-    /// draw has left its phase.
+    /// Runs `compute` on the draw's contents, on a blocking thread limited by `thread_permits`. Returns
+    /// `None` if the draw has left its phase.
     async fn compute_on_draw_contents<T: Send + 'static>(
         &self,
         draw: &DrawView,

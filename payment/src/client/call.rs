@@ -2,8 +2,8 @@
 //! from the replicated state, so every node builds the same request.
 //!
 //! If a write fails, the provider can store the failure under the request's idempotency key. A retry then
-//! needs a new key. The `exhausted_key_count` parameter of each write counts the keys that were used up in this
-//! way.
+//! needs a new key. The `exhausted_key_count` parameter of each write counts the keys that were used up in
+//! this way.
 
 use std::fmt::Display;
 
@@ -297,9 +297,9 @@ impl ProviderCall {
 /// Builds the idempotency key `{account}:{reservation}:{step}:{discriminator}`, which is well within Stripe's
 /// limit of 255 characters.
 ///
-/// `exhausted_key_count` is the number of earlier keys of this step under which the provider has stored a failure.
-/// If nonzero, the number is appended to form a new key. A key is skipped only after such a failure, so every
-/// node uses the same keys in the same order.
+/// `exhausted_key_count` is the number of earlier keys of this step under which the provider has stored a
+/// failure. If nonzero, the number is appended to form a new key. A key is skipped only after such a failure,
+/// so every node uses the same keys in the same order.
 fn build_idempotency_key(
     task: &PaymentTask,
     step: &str,

@@ -69,8 +69,8 @@ pub(super) struct TaskProgress {
 
 impl TaskProgress {
     /// Returns whether the task must fetch before its next write. Once the step is older than
-    /// `IDEMPOTENCY_KEY_AGE_MAX`, every write needs a fetch. The provider may have forgotten the idempotency key,
-    /// and would then execute a retried write a second time.
+    /// `IDEMPOTENCY_KEY_AGE_MAX`, every write needs a fetch. The provider may have forgotten the idempotency
+    /// key, and would then execute a retried write a second time.
     pub(super) fn must_fetch(&self, task: &PaymentTask, now: UnixMillis) -> bool {
         match self.fetch_state {
             FetchState::Required

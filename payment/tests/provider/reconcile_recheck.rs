@@ -50,8 +50,8 @@ fn refund_json(status: &str, metadata: &str) -> String {
     format!(r#"{{"id": "re_1", "status": "{status}", "amount": 100, "metadata": {metadata}}}"#)
 }
 
-/// Reconciles the order `listed_order` against a mock provider that sends `responses`. Returns the differences and
-/// the number of requests that the provider received.
+/// Reconciles the order `listed_order` against a mock provider that sends `responses`. Returns the
+/// differences and the number of requests that the provider received.
 async fn run_reconcile(
     listed_order: PaidOrder,
     order_source: MockOrderSource,

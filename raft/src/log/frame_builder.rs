@@ -30,7 +30,7 @@ pub(super) struct FrameBuilder {
 pub(super) struct PendingEntryLocation {
     pub(super) shard_state: Arc<SharedShardLogState>,
     pub(super) log_index: u64,
-    /// For a new entry, the id returned by [`super::shard::ShardLogState::append`]. `None` for an entry
+    /// For a new entry, the id returned by [`super::shard_state::ShardLogState::append`]. `None` for an entry
     /// copied from an older segment.
     pub(super) append_id: Option<u64>,
     pub(super) offset: u32,

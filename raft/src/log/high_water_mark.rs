@@ -58,8 +58,8 @@ impl MarkSlot {
 }
 
 impl SegmentHighWaterMark {
-    /// Opens or creates the high-water mark. `newest_segment_on_disk` is the number of the newest segment file, or 0
-    /// if there is none.
+    /// Opens or creates the high-water mark. `newest_segment_on_disk` is the number of the newest segment
+    /// file, or 0 if there is none.
     ///
     /// # Errors
     /// Fails if a recorded segment is missing, if the file is corrupt, or on an I/O error.

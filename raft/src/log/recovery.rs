@@ -173,8 +173,8 @@ impl SegmentScanner<'_> {
     }
 }
 
-/// Reads a whole segment from the device, bypassing the page cache. Reuses the buffer `reusable_buffer`, because the
-/// page faults of a new buffer would cost more than the read.
+/// Reads a whole segment from the device, bypassing the page cache. Reuses the buffer `reusable_buffer`,
+/// because the page faults of a new buffer would cost more than the read.
 ///
 /// Recovery must read only durable data. The file is synced first, because a killed process may have left its
 /// last frame unsynced. Its cached pages are then dropped: after a failed sync, the kernel marks the

@@ -37,8 +37,8 @@ pub(super) struct SegmentAllocator {
 }
 
 impl SegmentAllocator {
-    /// Creates an allocator that numbers segments from `next_segment_number`. Removes temporary and spare files left
-    /// by an earlier run.
+    /// Creates an allocator that numbers segments from `next_segment_number`. Removes temporary and spare
+    /// files left by an earlier run.
     pub(super) fn open(
         disk: Arc<dyn Disk>,
         dir: &Path,

@@ -83,8 +83,9 @@ impl SegmentPool {
         Ok(pool)
     }
 
-    /// Reports that `remaining_bytes` of the current segment's `total_bytes` bytes are free. Once less than a quarter is
-    /// free, allocation runs unthrottled, so that the next segment is ready in time even on a slow disk.
+    /// Reports that `remaining_bytes` of the current segment's `total_bytes` bytes are free. Once less than a
+    /// quarter is free, allocation runs unthrottled, so that the next segment is ready in time even on a slow
+    /// disk.
     pub(super) fn report_remaining_bytes(&mut self, remaining_bytes: u32, total_bytes: u32) {
         if remaining_bytes < total_bytes / 4 {
             self.bypass_guard.get_or_insert_with(|| self.throttle_bypass.engage());

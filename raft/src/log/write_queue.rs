@@ -16,7 +16,8 @@ use crate::types::RaftTypes;
 pub(super) struct WriteRequest {
     pub(super) shard: Arc<SharedShardLogState>,
     pub(super) record: WalRecord,
-    /// For a Raft entry, the id returned by [`super::shard::ShardLogState::append`]. 0 for other records.
+    /// For a Raft entry, the id returned by [`super::shard_state::ShardLogState::append`]. 0 for other
+    /// records.
     pub(super) append_id: u64,
     pub(super) waiter: Option<SyncWaiter>,
 }

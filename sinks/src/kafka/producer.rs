@@ -84,8 +84,9 @@ impl Producer {
         Producer { shared, _close_guard: WaitForCloseGuard(Mutex::new(all_closed_rx)) }
     }
 
-    /// Sends the messages whose index is not in `stored_indexes`. Adds a message's index to `stored_indexes` once all in-sync
-    /// replicas have stored it. To retry after an error, pass the same `messages` and `stored_indexes`.
+    /// Sends the messages whose index is not in `stored_indexes`. Adds a message's index to `stored_indexes`
+    /// once all in-sync replicas have stored it. To retry after an error, pass the same `messages` and
+    /// `stored_indexes`.
     pub async fn send(
         &self,
         messages: &[Message<'_>],

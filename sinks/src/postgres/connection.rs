@@ -16,8 +16,8 @@ use super::{ConnectionOptions, Error, tls};
 
 const CONNECTIONS_MAX: usize = 4;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// The time after which the client gives up on a transaction. The `30s` values in [`BEGIN_TRANSACTION_SQL`] and
-/// [`END_ABANDONED_TRANSACTIONS_SQL`] must equal it.
+/// The time after which the client gives up on a transaction. The `30s` values in [`BEGIN_TRANSACTION_SQL`]
+/// and [`END_ABANDONED_TRANSACTIONS_SQL`] must equal it.
 const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(30);
 /// Begins a transaction and sets its timeouts. Each shard's Raft leader writes that shard's events to the
 /// database, and may freeze while it holds locks. The idle timeout is shorter than the lock timeout, so

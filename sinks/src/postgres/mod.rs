@@ -56,8 +56,8 @@ impl Sink {
     }
 
     /// Prepares to write a shard's events, and returns the sequence number after which to continue. Migrates
-    /// the schema, and backfills the shard (copies its whole state) if necessary. `acknowledged_position` is the
-    /// position up to which the cluster has recorded the events as delivered.
+    /// the schema, and backfills the shard (copies its whole state) if necessary. `acknowledged_position` is
+    /// the position up to which the cluster has recorded the events as delivered.
     pub async fn resume(
         &self,
         writer: &WriterIdentity,
@@ -91,8 +91,8 @@ impl Sink {
 
     /// Applies consecutive `events` and advances the cursor, in one transaction.
     ///
-    /// If `events` is empty or does not directly follow `start_position`, some events were missed. Then nothing is
-    /// applied, and the next [`Sink::resume`] backfills the shard.
+    /// If `events` is empty or does not directly follow `start_position`, some events were missed. Then
+    /// nothing is applied, and the next [`Sink::resume`] backfills the shard.
     pub async fn write(
         &self,
         writer: &WriterIdentity,

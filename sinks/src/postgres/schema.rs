@@ -16,8 +16,8 @@ const CREATE_MIGRATIONS_TABLE: &str = "CREATE TABLE flashsale.migrations (
 pub(super) const SELECT_VERSION: &str = "SELECT coalesce(max(version), 0) FROM flashsale.migrations";
 
 /// Locks the schema until the transaction ends, applies pending migrations, and returns whether there were
-/// any. A dropped table is re-created only if `may_recreate_tables` is set, because the operator may prefer to restore
-/// the table from a backup.
+/// any. A dropped table is re-created only if `may_recreate_tables` is set, because the operator may prefer
+/// to restore the table from a backup.
 pub(super) async fn lock_and_migrate(
     transaction: &Transaction<'_>,
     may_recreate_tables: bool,

@@ -80,7 +80,7 @@ impl<'a> BackupDownload<'a> {
     /// Takes a cut and downloads its shards, then every other shard that is not complete yet. Returns `false`
     /// if a newer cut is needed.
     async fn download_from_cut(&mut self, attempt_number: u32) -> Result<bool, Error> {
-        let cut_shards = match self.api.api_request(ApiRequest::post("/v1/cluster/cuts", None)).await {
+        let cut_shards = match self.api.call(ApiRequest::post("/v1/cluster/cuts", None)).await {
             Ok(reply) => reply.json::<ConsistentCut>()?.shards,
             // A server release without this route does not support lanes, so it needs no cut.
             Err(Error::Refused { status: 404, .. }) => Vec::new(),

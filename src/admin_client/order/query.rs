@@ -118,11 +118,11 @@ impl Paginator<'_> {
     /// list exceeds the default limit.
     async fn fetch(&self, request: ApiRequest) -> Result<ApiResponse, Error> {
         for _ in 0..RATE_LIMIT_RETRIES_MAX {
-            match self.api.api_request(request.clone()).await {
+            match self.api.call(request.clone()).await {
                 Err(Error::Refused { status: 429, .. }) => tokio::time::sleep(RATE_LIMIT_PAUSE).await,
                 result => return result,
             }
         }
-        self.api.api_request(request).await
+        self.api.call(request).await
     }
 }

@@ -155,7 +155,7 @@ async fn add_overwrite_precondition(
 }
 
 async fn find_product(api: &ApiClient, id: &str) -> Result<Option<Value>, Error> {
-    match api.api_request(ApiRequest::get(product_path(id, ""))).await {
+    match api.call(ApiRequest::get(product_path(id, ""))).await {
         Ok(reply) => Ok(Some(reply.body)),
         // Either the product does not exist yet, or the write that follows fails too and reports the cause.
         Err(Error::Refused { .. }) => Ok(None),
@@ -203,7 +203,7 @@ pub(super) async fn write_and_print(
 ) -> Result<(), Error> {
     let api = connection.api_client()?;
     let old_product = find_product(&api, id).await?;
-    let reply = api.api_request(request).await?;
+    let reply = api.call(request).await?;
     let new_product = &reply.body;
     let summary = old_product.as_ref().map_or("created".to_owned(), |old| describe_changes(old, new_product));
     if let Some(currency) = new_product["price"]["currency"]

@@ -73,18 +73,18 @@ async fn get_optional<T: serde::de::DeserializeOwned>(
     api: &ApiClient,
     path: String,
 ) -> Result<Option<T>, Error> {
-    match api.api_request(ApiRequest::get(path)).await {
+    match api.call(ApiRequest::get(path)).await {
         Ok(reply) => reply.json().map(Some),
         Err(Error::Refused { status: 404, .. }) => Ok(None),
         Err(error) => Err(error),
     }
 }
 
-/// Lists the orders paid through the provider and created at or after `fetch_since_secs`, newest first. Times are in
-/// Unix seconds.
+/// Lists the orders paid through the provider and created at or after `fetch_since_secs`, newest first. Times
+/// are in Unix seconds.
 ///
-/// Only orders created since the later time `period_start_secs` are checked for a missing payment. An older order
-/// may have been paid before `fetch_since_secs`, and the caller does not fetch those payments.
+/// Only orders created since the later time `period_start_secs` are checked for a missing payment. An older
+/// order may have been paid before `fetch_since_secs`, and the caller does not fetch those payments.
 pub(super) async fn list_paid_orders(
     api: &ApiClient,
     fetch_since_secs: u64,
@@ -93,7 +93,7 @@ pub(super) async fn list_paid_orders(
     let (mut paid_orders, mut page_cursor) = (Vec::new(), None);
     loop {
         let request = ApiRequest::get("/v1/orders").query("limit", Some("100")).query("after", page_cursor);
-        let page: ListPage<Order> = api.api_request(request).await?.json()?;
+        let page: ListPage<Order> = api.call(request).await?.json()?;
         for order in &page.data {
             if created_at_secs(order) < fetch_since_secs {
                 return Ok(paid_orders);

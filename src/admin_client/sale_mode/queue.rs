@@ -116,7 +116,7 @@ pub(in crate::admin_client) async fn run(command: Command) -> Result<(), Error> 
         }
         Command::Remove { group, buyer } => {
             let path = group.api_path(&format!("/queue/buyers/{}", encode_segment(&buyer)));
-            group.target.api_client()?.api_request(ApiRequest::delete(path)).await?;
+            group.target.api_client()?.call(ApiRequest::delete(path)).await?;
             if group.target.json {
                 output::print_json(&json!({ "group": group.name, "buyer_id": buyer, "removed": true }));
             } else {

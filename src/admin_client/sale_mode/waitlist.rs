@@ -21,7 +21,7 @@ pub(crate) enum Command {
 }
 
 pub(in crate::admin_client) async fn run(Command::Clear { id, target }: Command) -> Result<(), Error> {
-    target.api_client()?.api_request(ApiRequest::delete(product_path(&id, "/waitlist/entries"))).await?;
+    target.api_client()?.call(ApiRequest::delete(product_path(&id, "/waitlist/entries"))).await?;
     if target.json {
         output::print_json(&json!({ "product_id": id, "cleared": true }));
     } else {

@@ -3,7 +3,8 @@
 
 use super::*;
 
-/// Returns the TOML settings of a Stripe account whose API keys have the prefixes `secret_key_prefix` and `publishable_key_prefix`.
+/// Returns the TOML settings of a Stripe account whose API keys have the prefixes `secret_key_prefix` and
+/// `publishable_key_prefix`.
 fn account_settings(name: &str, secret_key_prefix: &str, publishable_key_prefix: &str) -> String {
     format!(
         "name = \"{name}\"\nsecret_key = \"{secret_key_prefix}_{name}\"\npublishable_key = \"{publishable_key_prefix}_{name}\"\n\

@@ -115,7 +115,8 @@ pub fn provider_event_body(id: &str, event_type: &str, object: &Value) -> String
     json!({ "id": id, "object": "event", "type": event_type, "data": { "object": object } }).to_string()
 }
 
-/// Returns the `Stripe-Signature` header for `event_body`, signed with `secret` at the current time minus `age`.
+/// Returns the `Stripe-Signature` header for `event_body`, signed with `secret` at the current time minus
+/// `age`.
 pub fn stripe_signature(secret: &str, event_body: &str, age: Duration) -> String {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("clock is after the Unix epoch");
     let seconds = (now - age).as_secs();

@@ -18,7 +18,8 @@ pub struct StockSampler {
 }
 
 impl StockSampler {
-    /// Starts sampling the product whose id `current_product_id` returns. Its total stock must be `total_units`.
+    /// Starts sampling the product whose id `current_product_id` returns. Its total stock must be
+    /// `total_units`.
     pub fn start(
         api: &Api,
         total_units: u64,

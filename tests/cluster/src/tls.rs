@@ -38,7 +38,8 @@ pub(super) struct TlsProxy {
 }
 
 impl TlsProxy {
-    /// Starts a proxy to `node_address`. The trusted certificates are read from `ca_path` for each connection.
+    /// Starts a proxy to `node_address`. The trusted certificates are read from `ca_path` for each
+    /// connection.
     pub(super) fn start(node_address: SocketAddr, ca_path: PathBuf) -> TlsProxy {
         let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a free port");
         let address = listener.local_addr().expect("listener is bound");
@@ -74,8 +75,8 @@ async fn forward(mut client: TcpStream, node_address: SocketAddr, ca_path: &Path
     copy_bidirectional(&mut client, &mut upstream).await.map(drop)
 }
 
-/// Returns a TLS connector that trusts the certificates in `ca_path` and offers the ALPN `protocols`. `client_cert_and_key`
-/// is an optional client certificate and key.
+/// Returns a TLS connector that trusts the certificates in `ca_path` and offers the ALPN `protocols`.
+/// `client_cert_and_key` is an optional client certificate and key.
 pub fn tls_connector(
     ca_path: &Path,
     client_cert_and_key: Option<[&Path; 2]>,

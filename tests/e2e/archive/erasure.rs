@@ -19,8 +19,8 @@ async fn erased_buyer_is_removed_from_reads_files_and_snapshots() {
     for product in ["shoe.archived", "hat", "running"] {
         sale.put_product(product, json!({})).await;
     }
-    // `ERASED_BUYER`'s first order will stay in memory. The second will share an archive file with Bob's order, and
-    // the third will be alone in its archive file.
+    // `ERASED_BUYER`'s first order will stay in memory. The second will share an archive file with Bob's
+    // order, and the third will be alone in its archive file.
     for product in ["shoe.closed", "shoe.archived", "hat"] {
         sale.buy(product, ERASED_BUYER, product).await;
     }

@@ -53,8 +53,8 @@ pub(crate) async fn assert_voters(cluster: &Cluster, queried_node: u64, nodes: &
     }
 }
 
-/// Returns the role of `node` in each shard according to node `queried_node`, with `None` where `node` is not a
-/// member.
+/// Returns the role of `node` in each shard according to node `queried_node`, with `None` where `node` is not
+/// a member.
 pub(crate) async fn fetch_shard_roles(
     cluster: &Cluster,
     queried_node: u64,

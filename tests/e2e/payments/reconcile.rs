@@ -185,8 +185,8 @@ async fn setup_errors_have_distinct_exit_statuses() {
 }
 
 /// Makes four changes directly at the provider: a refund of `order`, an authorization and a charge that both
-/// name the `cancelled_reservation` reservation, and an unrelated charge. Returns the differences that `reconcile` must
-/// report, sorted by kind.
+/// name the `cancelled_reservation` reservation, and an unrelated charge. Returns the differences that
+/// `reconcile` must report, sorted by kind.
 async fn tamper_at_provider(
     cluster: &Cluster,
     order: &Order,

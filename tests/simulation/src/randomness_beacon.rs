@@ -33,8 +33,8 @@ struct RelayState {
     /// The number of responses that may still be stalled or forged. It is limited so that every draw can
     /// finish.
     faults_left: u64,
-    /// The number of forged responses that [`SimRandomnessBeacon::advance_time`] has not yet counted in the run's
-    /// timeline.
+    /// The number of forged responses that [`SimRandomnessBeacon::advance_time`] has not yet counted in the
+    /// run's timeline.
     forged_count: u64,
 }
 

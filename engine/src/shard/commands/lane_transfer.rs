@@ -82,8 +82,8 @@ fn conflicts_with_pending_transfer(transfer: &LaneTransfer, destination_link: &L
         && transfer.units != destination_link.units_in_transit
 }
 
-/// Validates a transfer. Returns the product's storage slot, and the `local_lane` lane's record of its transfers
-/// with the `peer_lane` lane.
+/// Validates a transfer. Returns the product's storage slot, and the `local_lane` lane's record of its
+/// transfers with the `peer_lane` lane.
 fn validate_and_find_link(
     ctx: &ApplyContext<'_>,
     transfer: &LaneTransfer,

@@ -26,7 +26,8 @@ fn set_stage(shard: &mut Shard, reservation_number: u64, stage: PaymentStage) {
         .expect("the saga exists");
 }
 
-/// Corrupts the shard and asserts that the audit reports exactly `expected` for reservation `reservation_number`.
+/// Corrupts the shard and asserts that the audit reports exactly `expected` for reservation
+/// `reservation_number`.
 fn assert_mismatches(corrupt: impl FnOnce(&mut Shard), reservation_number: u64, expected: &[MismatchKind]) {
     let mut shard = provider_payment_shard();
     assert!(audit(&shard).is_consistent(), "{:?}", audit(&shard));

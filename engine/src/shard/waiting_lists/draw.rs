@@ -135,7 +135,8 @@ pub(super) fn record_beacon_signature(
 }
 
 /// Decides whether each of the next entries in the ranking wins or loses. `entry_numbers` lists those entries
-/// in ranking order. `start_rank` must equal the number of entries decided so far, so that none is decided twice.
+/// in ranking order. `start_rank` must equal the number of entries decided so far, so that none is decided
+/// twice.
 pub(super) fn allocate_units(
     ctx: &mut ApplyContext<'_>,
     id: WaitingListId,

@@ -306,8 +306,8 @@ impl ApplyContext<'_> {
         self.run_due_waiting_list_steps();
         let is_exhausted = self.shard.waiting_lists.step_budget == 0;
         self.shard.waiting_lists.step_budget += reserved_budget;
-        // Spend the remaining quarter of the budget on the lists in reverse order. `lists_with_due_step` returns
-        // waitlists first, so many busy waitlists could otherwise starve queues and draws.
+        // Spend the remaining quarter of the budget on the lists in reverse order. `lists_with_due_step`
+        // returns waitlists first, so many busy waitlists could otherwise starve queues and draws.
         if is_exhausted {
             self.take_due_steps(|lists, now| {
                 lists.lists_with_due_step(now).rev().take(lists.step_budget).collect()

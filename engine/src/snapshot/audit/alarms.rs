@@ -75,8 +75,8 @@ impl OpenAlarms {
 
     pub(super) fn add_saga_alarms(&mut self, saga: &Saga, product: &ProductId) {
         for (attempt, payment) in saga.numbered_attempts() {
-            // Disputes and failed refunds are left to `add_order_alarms`. They can outlast the payment saga, and the
-            // order is kept longer than the saga.
+            // Disputes and failed refunds are left to `add_order_alarms`. They can outlast the payment saga,
+            // and the order is kept longer than the saga.
             let AlarmCounts { unsettled, compensating, capture_failed, .. } = payment.alarms();
             let kinds = [
                 (unsettled, &mut self.unsettled),

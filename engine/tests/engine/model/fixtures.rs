@@ -18,8 +18,9 @@ pub(crate) const FIRST_STEP_ID_NUMBER: u64 = 100;
 
 /// The numbers of the products that exist before the first random test step.
 pub(crate) const INITIAL_PRODUCTS: [u8; 5] = [0, 1, 2, 3, 4];
-/// The numbers of the extra products for `InitialState::LargeProductGroup`. The engine counts each buyer's units per
-/// product, and changes how it stores these counts above eight products. The extra products test that case.
+/// The numbers of the extra products for `InitialState::LargeProductGroup`. The engine counts each buyer's
+/// units per product, and changes how it stores these counts above eight products. The extra products test
+/// that case.
 pub(crate) const LARGE_GROUP_PRODUCTS: std::ops::Range<u8> = 6..18;
 
 pub(crate) fn product_id(number: u8) -> ProductId {

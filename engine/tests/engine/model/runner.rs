@@ -42,7 +42,8 @@ pub(crate) enum InitialState {
     ScarceStock,
 }
 
-/// The number of idempotency keys that `InitialState::NearIdempotencyKeyLimit` uses: two below the per-buyer limit.
+/// The number of idempotency keys that `InitialState::NearIdempotencyKeyLimit` uses: two below the per-buyer
+/// limit.
 const NEAR_LIMIT_KEY_COUNT: u64 = 998;
 
 pub(crate) struct LockstepRunner<'a> {

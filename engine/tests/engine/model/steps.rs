@@ -218,8 +218,8 @@ pub(crate) enum TimePace {
     Slow,
 }
 
-/// Picks a reservation that satisfies `is_preferred`, if `choice` is `Preferred` and such a reservation exists.
-/// Otherwise picks a reservation that satisfies `is_eligible`. Falls back to an unknown id.
+/// Picks a reservation that satisfies `is_preferred`, if `choice` is `Preferred` and such a reservation
+/// exists. Otherwise picks a reservation that satisfies `is_eligible`. Falls back to an unknown id.
 pub(crate) fn pick_reservation(
     choice: ExistingObjectChoice,
     model: &ModelShard,
@@ -236,8 +236,8 @@ pub(crate) fn pick_reservation(
     pick_from(&ids, choice).unwrap_or(reservation_id(0))
 }
 
-/// Picks an order that satisfies `is_preferred`, if `choice` is `Preferred` and such an order exists. Otherwise
-/// picks any order. Falls back to an unknown id.
+/// Picks an order that satisfies `is_preferred`, if `choice` is `Preferred` and such an order exists.
+/// Otherwise picks any order. Falls back to an unknown id.
 pub(crate) fn pick_order(
     choice: ExistingObjectChoice,
     model: &ModelShard,

@@ -44,7 +44,8 @@ impl JwtVerifier {
         JwtVerifier::build(policy, keys, None)
     }
 
-    /// Like [`JwtVerifier::new`], for a verifier that gets more keys through [`JwtVerifier::run_key_fetch_loop`].
+    /// Like [`JwtVerifier::new`], for a verifier that gets more keys through
+    /// [`JwtVerifier::run_key_fetch_loop`].
     pub fn with_fetched_keys(policy: ClaimsPolicy, keys: KeySet) -> JwtVerifier {
         JwtVerifier::build(policy, keys, Some(FetchSchedule::new()))
     }

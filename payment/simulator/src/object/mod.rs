@@ -1,4 +1,4 @@
-//! The Stripe API objects as the simulator stores them. [`crate::render`] converts them to API JSON.
+//! The Stripe API objects as the simulator stores them. [`crate::render_json`] converts them to API JSON.
 //!
 //! In these objects, the `serial` field is the number from which the id is derived, and the `created` field
 //! is in Unix seconds.

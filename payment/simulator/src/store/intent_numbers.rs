@@ -10,8 +10,8 @@ use std::collections::BTreeSet;
 pub(crate) struct IntentNumberAllocator {
     highest_reserved: u64,
     reserved: BTreeSet<u64>,
-    /// Numbers up to `highest_reserved` that can be reused, because the reserving request created no intent. The set's
-    /// size is bounded by the number of concurrent requests.
+    /// Numbers up to `highest_reserved` that can be reused, because the reserving request created no intent.
+    /// The set's size is bounded by the number of concurrent requests.
     reusable: BTreeSet<u64>,
 }
 

@@ -4,8 +4,8 @@ use super::account::Timer;
 use super::transaction::Transaction;
 use crate::object::{EventObject, IntentStatus, RefundStatus};
 
-/// Fires a timer that was set for `due_at_ms`. Does nothing if the authorization or refund is no longer due at
-/// that time.
+/// Fires a timer that was set for `due_at_ms`. Does nothing if the authorization or refund is no longer due
+/// at that time.
 pub(crate) fn fire_timer(txn: &mut Transaction<'_>, due_at_ms: i64, timer: &Timer) {
     match timer {
         Timer::AuthorizationExpiry(intent_id)

@@ -41,7 +41,8 @@ pub(crate) async fn run(provider: Arc<SimulatedProvider>, client: reqwest::Clien
     }
 }
 
-/// Fires due timers and prepares up to `request_count_max` due deliveries. Also returns the next time to wake up.
+/// Fires due timers and prepares up to `request_count_max` due deliveries. Also returns the next time to wake
+/// up.
 fn collect_due_deliveries(
     provider: &SimulatedProvider,
     request_count_max: usize,

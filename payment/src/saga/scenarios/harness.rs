@@ -97,8 +97,8 @@ impl SagaCoreHarness {
         self.respond_to_call(Endpoint::ListRefunds, refund_page_outcome(refunds, false))
     }
 
-    /// Simulates the arrival of webhook event `event_number`: replaces the shard's tasks with one task at `step`
-    /// that has not handled this event yet.
+    /// Simulates the arrival of webhook event `event_number`: replaces the shard's tasks with one task at
+    /// `step` that has not handled this event yet.
     pub(super) fn deliver_webhook_event(&mut self, step: PaymentTaskStep, event_number: u64) {
         self.set_tasks(vec![PaymentTask { pending_event: Some(event_number), ..task_at_step(step) }]);
     }

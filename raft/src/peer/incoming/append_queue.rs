@@ -109,8 +109,8 @@ enum PipelineExit {
 }
 
 impl AppendPipeline {
-    /// Submits an append to openraft. The `raft_input` channel is never full, because at most `QUEUED_APPENDS_MAX`
-    /// appends are in flight.
+    /// Submits an append to openraft. The `raft_input` channel is never full, because at most
+    /// `QUEUED_APPENDS_MAX` appends are in flight.
     fn submit(&mut self, incoming: IncomingAppend) {
         let IncomingAppend { append, responder, .. } = incoming;
         match self.raft_input.try_send(append) {

@@ -161,8 +161,8 @@ impl PeerPool {
 
     /// Sends an application-level RPC (a call) for `shard` to `node` and waits for the response.
     ///
-    /// At most `Options::calls_in_flight_max` calls and `Options::call_bytes_max` bytes are in flight per node. Further
-    /// calls wait for capacity until their deadline.
+    /// At most `Options::calls_in_flight_max` calls and `Options::call_bytes_max` bytes are in flight per
+    /// node. Further calls wait for capacity until their deadline.
     ///
     /// # Errors
     /// Fails immediately if the node is known to be down. [`Error::is_outcome_unknown`] indicates whether a

@@ -38,8 +38,8 @@ pub enum CredentialsError {
 }
 
 impl Credentials {
-    /// Builds the credentials of `node` in `cluster_name`. `chain` starts with the node's own certificate, and
-    /// `authorities` are the trusted CAs.
+    /// Builds the credentials of `node` in `cluster_name`. `chain` starts with the node's own certificate,
+    /// and `authorities` are the trusted CAs.
     pub fn new(
         cluster_name: &str,
         node: NodeId,

@@ -32,8 +32,8 @@ pub(crate) struct SimCatalog {
 pub(super) const HOLD_SECONDS_RANGE: RangeInclusive<u64> = 2..=12;
 
 impl SimCatalog {
-    /// Generates two to five products with a mix of scarce and ample stock. If `has_payment_provider` is set, most of
-    /// them are paid through the payment provider.
+    /// Generates two to five products with a mix of scarce and ample stock. If `has_payment_provider` is set,
+    /// most of them are paid through the payment provider.
     pub(crate) fn random(rng: &SimRng, shard_count: u16, has_payment_provider: bool) -> SimCatalog {
         let count = rng.in_range(2..=5);
         let product =

@@ -23,7 +23,8 @@ pub(super) const BUYERS_PER_PRODUCT: u64 = 8;
 /// Maximum attempts to reduce a product's stock, as in the HTTP gateway. Each attempt moves the surplus units
 /// to lane 0 and then removes them. It fails if buyers reserve those units between the two steps.
 const STOCK_REDUCTION_ATTEMPTS_MAX: u32 = 8;
-/// The most units that [`check_last_units_can_be_reserved`] reserves. Every product's per-buyer limit allows this many.
+/// The most units that [`check_last_units_can_be_reserved`] reserves. Every product's per-buyer limit allows
+/// this many.
 const REMAINDER_UNITS_MAX: u32 = 2;
 
 pub(crate) struct LaneSale {

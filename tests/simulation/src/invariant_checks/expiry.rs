@@ -119,8 +119,8 @@ impl ExpiryCheck {
         })
     }
 
-    /// Checks the first event that shows a payment attempt as timed out. `event_time` is the event's time on the
-    /// shard's replicated clock.
+    /// Checks the first event that shows a payment attempt as timed out. `event_time` is the event's time on
+    /// the shard's replicated clock.
     fn check_payment_timeout(
         &mut self,
         now: u64,

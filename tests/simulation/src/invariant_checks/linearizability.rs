@@ -95,8 +95,8 @@ fn linearization_index(
         match waiting_list_match.map_or_else(|| observation(reference, record), Observation::WaitingList) {
             Observation::WaitingList(index) => index,
             Observation::Unchecked => return Ok(None),
-            // The index may be below `from`, because a retried request gets the result of an earlier write with
-            // the same idempotency key.
+            // The index may be below `from`, because a retried request gets the result of an earlier write
+            // with the same idempotency key.
             Observation::Write(index) => (index <= to).then_some(index),
             Observation::SoldOut(product, quantity) => {
                 reference.stock_history.get(product).and_then(|versions| {

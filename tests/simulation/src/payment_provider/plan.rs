@@ -20,8 +20,9 @@ pub(crate) struct PaymentProviderPlan {
 }
 
 impl PaymentProviderPlan {
-    /// Chooses a random plan. A run with a rolling upgrade (`has_rolling_upgrade`) gets no dashboard captures, because
-    /// such a capture can be partial and state machine version 1 cannot record a partial capture.
+    /// Chooses a random plan. A run with a rolling upgrade (`has_rolling_upgrade`) gets no dashboard
+    /// captures, because such a capture can be partial and state machine version 1 cannot record a partial
+    /// capture.
     pub(crate) fn random(rng: &SimRng, has_rolling_upgrade: bool) -> PaymentProviderPlan {
         PaymentProviderPlan {
             fault_script: random_fault_script(rng),

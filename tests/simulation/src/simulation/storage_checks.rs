@@ -165,8 +165,8 @@ async fn compare_orders(
             if erased_buyers.contains(order.buyer()) {
                 return Ok(Some(format!("erasure (I15): an archive file still has {order:?}")));
             }
-            // `erased_buyers` lacks a buyer whose erasure reported failure but still took effect. The files may
-            // still contain that buyer, so redact the order before comparing it.
+            // `erased_buyers` lacks a buyer whose erasure reported failure but still took effect. The files
+            // may still contain that buyer, so redact the order before comparing it.
             state.erased_buyers().redact_order(file.id.number, &mut order);
             orders.push(order.view());
             refunds.extend(order.refund_views());

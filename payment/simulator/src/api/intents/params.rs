@@ -202,8 +202,8 @@ pub(super) fn read_three_d_secure(fields: &mut FormFields) -> Result<Option<Stri
     Ok(three_d_secure_mode)
 }
 
-/// Returns the test card that the payment method `payment_method_id` stands for. Fails if the method does not exist, or
-/// if it belongs to a customer other than `customer`.
+/// Returns the test card that the payment method `payment_method_id` stands for. Fails if the method does not
+/// exist, or if it belongs to a customer other than `customer`.
 pub(super) fn find_card(
     txn: &Transaction<'_>,
     payment_method_id: &str,

@@ -83,8 +83,8 @@ fn request_product(cluster: &mut Cluster, shard: u16, method: Method, body: Opti
     }
 }
 
-/// Makes purchases concurrently. `order_numbers_by_connection(shard)` yields one iterator per connection, with the numbers of
-/// the orders that the connection places.
+/// Makes purchases concurrently. `order_numbers_by_connection(shard)` yields one iterator per connection,
+/// with the numbers of the orders that the connection places.
 fn purchase_all<C: Iterator<Item: Iterator<Item = u64>>>(
     cluster: &Cluster,
     order_numbers_by_connection: impl Fn(u16) -> C,

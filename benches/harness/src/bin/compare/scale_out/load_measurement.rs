@@ -260,7 +260,8 @@ pub(super) fn medians_report(cases: &[LoadCase]) -> ScenarioReport {
     ScenarioReport { text, json: json!({ "loads": results }), ratio_rows: Vec::new() }
 }
 
-/// Audits each cluster in `fixtures`, and returns one report with `cases`, `ratio_rows` and the audit results.
+/// Audits each cluster in `fixtures`, and returns one report with `cases`, `ratio_rows` and the audit
+/// results.
 pub(super) fn audit_and_report(
     fixtures: &mut [ClusterFixture],
     cases: &[LoadCase],
