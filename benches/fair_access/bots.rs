@@ -221,7 +221,7 @@ impl BotScenario {
         result
     }
 
-    /// Runs the bots and the humans until all units are sold. Every bot sends `join` before any human
+    /// Runs the bots and the humans until all units are sold. Every bot sends `join_request` before any human
     /// arrives.
     async fn run_until_sold_out(
         &self,

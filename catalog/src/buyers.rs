@@ -44,8 +44,8 @@ pub enum Error {
     InvalidRow(usize, String),
 }
 
-/// Returns the buyer ids in a file, in order and without duplicates. If `column` is given, reads them from
-/// the column with that header.
+/// Returns the buyer ids in a file, in order and without duplicates. If `column_name` is given, reads them
+/// from the column with that header.
 pub fn parse_file(bytes: &[u8], column_name: Option<&str>) -> Result<Vec<String>, Error> {
     if bytes.len() > FILE_BYTES_MAX {
         return Err(Error::TooLarge);

@@ -209,7 +209,7 @@ fn join_all(fixture: &mut ShardFixture, buyer_numbers: Range<u64>, request: &Joi
 }
 
 /// Finishes a job that spans many batches, by applying empty batches while work is due, as a shard's leader
-/// does. Returns the time of each batch, starting with `first`.
+/// does. Returns the time of each batch, starting with `first_batch_timing`.
 fn finish_job(fixture: &mut ShardFixture, first_batch_timing: Timing) -> Vec<Timing> {
     let mut batch_timings = vec![first_batch_timing];
     while fixture.shard.next_deadline().is_some_and(|deadline| deadline <= fixture.now) {

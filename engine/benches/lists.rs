@@ -6,7 +6,7 @@
 
 mod harness;
 
-use engine::lists::{self, ListFilter, ShardLists};
+use engine::lists::{self, ListFilter, ShardListIndex};
 use engine::view::ReservationStatus;
 use harness::{BATCH_SIZE, BuyerMix, DAY, Options, ROUND_COUNT, Reporter, ShardFixture, Timing};
 
@@ -24,7 +24,7 @@ fn main() {
     for live_hold_count in [100_000, 1_000_000, 10_000_000].map(|live| options.scaled(live)) {
         let mut fixture = ShardFixture::new(DAY);
         fixture.fill_with_holds(live_hold_count, true);
-        let (build_time, mut index) = Timing::measure(|| ShardLists::new(fixture.shard.snapshot()));
+        let (build_time, mut index) = Timing::measure(|| ShardListIndex::new(fixture.shard.snapshot()));
         reporter.print_per_item(&format!("index {live_hold_count}, each"), build_time, live_hold_count);
         let (mut update_times, mut reserve_times) = (Vec::new(), Vec::new());
         for _ in 0..ROUND_COUNT {
@@ -66,7 +66,7 @@ fn main() {
 fn report_page_read_time(
     reporter: &Reporter,
     case: &str,
-    index: &ShardLists,
+    index: &ShardListIndex,
     filter: &ListFilter<ReservationStatus>,
 ) {
     let read = || {

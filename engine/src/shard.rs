@@ -73,8 +73,8 @@ pub struct Shard {
     pub(crate) outbox: Outbox,
     /// New events that the node has yet to collect and write to its event journal on disk. Not replicated.
     pub(crate) event_blocks: Vec<EventBlock>,
-    /// The event journal already contains the events up to this sequence number, so those events need not be
-    /// added to `event_blocks`. Not replicated.
+    /// The event journal does not need the events up to this sequence number, for example because it already
+    /// stored them. Those events need not be added to `event_blocks`. Not replicated.
     pub(crate) journaled_through: u64,
     /// The list of archive files, which hold the orders of finished sales.
     pub(crate) archive_manifest: ArchiveManifest,

@@ -275,14 +275,15 @@ impl<P: BackendServices> HandlerContext<P> {
     }
 
     async fn catch_up_shards(&self, shards: Vec<ShardId>, deadline: Instant) -> Result<(), Problem> {
-        let inventory = self.backend.shard_client();
+        let shard_client = self.backend.shard_client();
         let barriers = shards.into_iter().map(|shard| async move {
             let response = self.query(shard, Query::EventSequence, deadline).await?;
             let ShardResponse::EventSequence(sequence) = response else {
                 return Err(Problem::unexpected_response(&response));
             };
-            let caught_up =
-                with_deadline(deadline, inventory.wait_for_event_sequence(shard, sequence)).await.flatten();
+            let caught_up = with_deadline(deadline, shard_client.wait_for_event_sequence(shard, sequence))
+                .await
+                .flatten();
             caught_up.ok_or_else(|| SubmitError::Unavailable.into())
         });
         try_join_all(barriers).await.map(drop)

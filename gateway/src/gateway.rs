@@ -33,8 +33,8 @@ pub struct Gateway<I, L, C, P> {
 }
 
 impl<I: ShardClient, L: ReservationAndOrderLister, C: ClusterAdmin, P: PaymentProvider> Gateway<I, L, C, P> {
-    /// Creates a gateway and registers its metrics in `registry`. `/metrics` reads the registry on each
-    /// request, so other components can register their metrics before or after this call.
+    /// Creates a gateway and registers its metrics in `metrics_registry`. `/metrics` reads the registry on
+    /// each request, so other components can register their metrics before or after this call.
     pub fn new(
         config: Config,
         backend: Backend<I, L, C, P>,

@@ -37,10 +37,10 @@ impl<P: BackendServices> HandlerContext<P> {
     /// Returns the shard for a buyer's reservation request: the shard of the one lane that this buyer always
     /// uses (the home lane). `buyer` is `None` if authentication failed.
     pub(crate) fn shard_for_reservation(&self, product: &ProductId, buyer: Option<&BuyerId>) -> ShardId {
-        let inventory = self.backend.shard_client();
-        match (inventory.lane_count(product), buyer) {
+        let shard_client = self.backend.shard_client();
+        match (shard_client.lane_count(product), buyer) {
             (lane_count @ 2.., Some(buyer)) => {
-                lane_shard(product, home_lane(product, buyer, lane_count), inventory.shard_count())
+                lane_shard(product, home_lane(product, buyer, lane_count), shard_client.shard_count())
             }
             _ => self.shard_of(product),
         }
@@ -168,8 +168,8 @@ impl<P: BackendServices> HandlerContext<P> {
         (command, scope): (Command, IdempotencyScope),
         deadline: Instant,
     ) -> Result<CommandOutput, Problem> {
-        let (inventory, shard) = (self.backend.shard_client(), self.shard_of(id));
-        let lane_count = match inventory.cached_product(id) {
+        let (shard_client, shard) = (self.backend.shard_client(), self.shard_of(id));
+        let lane_count = match shard_client.cached_product(id) {
             Some(product) => product.terms.lane_count,
             None => self.read_lane(id, 0, deadline).await?.map_or(1, |first| first.terms.lane_count),
         };
@@ -198,7 +198,7 @@ impl<P: BackendServices> HandlerContext<P> {
                 // Lane 0 also gets its share of the remaining units, because its buyers keep reserving in the
                 // meantime.
                 let units = units_to_remove + (stock.available - units_to_remove) / u64::from(lane_count);
-                let gathered = with_deadline(deadline, inventory.gather_units(id, units, deadline)).await;
+                let gathered = with_deadline(deadline, shard_client.gather_units(id, units, deadline)).await;
                 gathered.and_then(Result::ok).ok_or(SubmitError::Unavailable)?;
             }
             match self

@@ -113,9 +113,9 @@ impl Node {
         snapshot.ok_or(BackupSnapshotError::Timeout)
     }
 
-    /// Returns an encoded [`JournalPage`] of events with sequence numbers in `after + 1..=through`. That
-    /// range must not be empty. If a buyer's erasure has a sequence number up to `through_sequence`, the page
-    /// omits that buyer's personal data.
+    /// Returns an encoded [`JournalPage`] of events with sequence numbers in `after_sequence +
+    /// 1..=through_sequence`. That range must not be empty. If a buyer's erasure has a sequence number up to
+    /// `through_sequence`, the page omits that buyer's personal data.
     pub async fn journal_page(
         &self,
         shard: ShardId,

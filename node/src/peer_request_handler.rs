@@ -38,7 +38,7 @@ use crate::shard::reply::ReplyTo;
 use crate::shard::request::{LeaderReply, NotExecutedReason};
 use crate::shard::state_machine::{Raft, ShardStateMachine};
 
-pub(crate) struct NodeHandler {
+pub(crate) struct NodePeerRequestHandler {
     pub(crate) node_id: NodeId,
     /// HTTP address for clients.
     pub(crate) http_address: String,
@@ -67,7 +67,7 @@ pub(crate) struct NodeHandler {
     pub(crate) draining: CancellationToken,
 }
 
-impl NodeHandler {
+impl NodePeerRequestHandler {
     fn replica(&self, shard: u16) -> Option<Arc<Replica>> {
         self.replicas.get(ShardId(shard))
     }
@@ -126,7 +126,7 @@ impl NodeHandler {
     }
 }
 
-impl PeerRequestHandler for NodeHandler {
+impl PeerRequestHandler for NodePeerRequestHandler {
     type StateMachine = ShardStateMachine;
     type Sink = SnapshotWriter;
 

@@ -33,7 +33,7 @@ pub trait SimulatedNodeHost: raft::simulation::SimulatedHost {
     /// Called when a replica starts from its own snapshot, which ends at `applied`.
     fn on_snapshot_restored(&self, shard: ShardId, applied: LogId, hash: u64);
 
-    /// Called after a replica installs a snapshot that ends at `applied`.
+    /// Called after a replica installs a snapshot that ends at `last_applied`.
     fn on_snapshot_installed(&self, shard: ShardId, last_applied: LogId, hash: u64);
 }
 
@@ -77,7 +77,8 @@ pub(crate) fn on_membership(shard: ShardId, stored_membership: &StoredMembership
     }
 }
 
-/// Reports that a replica has opened. If it starts from a snapshot, `applied` is the snapshot's last entry.
+/// Reports that a replica has opened. If it starts from a snapshot, `last_applied` is the snapshot's last
+/// entry.
 pub(crate) fn on_replica_opened(shard: ShardId, last_applied: Option<LogId>, state: &Shard) {
     let Some(host) = current_host() else { return };
     host.on_replica_opened(shard);

@@ -27,7 +27,7 @@ use crate::membership::coordinator::MembershipCoordinator;
 use crate::membership::{bootstrap, state_machine_upgrade};
 use crate::order_archive::Archive;
 use crate::payment_tasks::PaymentTaskQueue;
-use crate::peer_request_handler::NodeHandler;
+use crate::peer_request_handler::NodePeerRequestHandler;
 use crate::product_cache::ProductCache;
 use crate::remote_cache::RemoteShardCache;
 use crate::remote_reads::RemoteReadState;
@@ -204,9 +204,9 @@ impl Node {
             peers: peer_pool.clone(),
             peer_registry: peer_registry.clone(),
             archive: order_archive.clone(),
-            move_stages: Arc::default(),
+            replica_move_stages: Arc::default(),
         };
-        let handler = NodeHandler {
+        let handler = NodePeerRequestHandler {
             membership_coordinator: membership_coordinator.clone(),
             node_id: config.node,
             http_address: config.http_address.clone(),

@@ -26,7 +26,7 @@ pub(crate) struct NodeEndpoint {
 }
 
 impl NodeEndpoint {
-    /// Resolves `url`. `config` is used only if the scheme is `https`.
+    /// Resolves `url`. `tls_config` is used only if the scheme is `https`.
     pub(super) async fn resolve(url: &Uri, tls_config: &Arc<ClientConfig>) -> io::Result<NodeEndpoint> {
         let uses_tls = url.scheme() == Some(&Scheme::HTTPS);
         let host = url.host().unwrap_or_default().trim_matches(['[', ']']);

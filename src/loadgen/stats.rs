@@ -71,7 +71,7 @@ impl ClientStats {
     }
 
     /// Counts a completed reservation request, and records its latency unless the request overlapped
-    /// `outage`.
+    /// `outage_tracker`.
     pub(super) fn record_attempt(
         &mut self,
         sent_at: Instant,

@@ -55,7 +55,7 @@ async fn invariants_hold_under_random_kills() {
     assert!(count_unknown_outcomes(&all_request_records) > 0, "no kill interrupted a request");
 }
 
-/// Kills and restarts a node `count` times under load. Returns the records of all reservation requests.
+/// Kills and restarts a node `kill_count` times under load. Returns the records of all reservation requests.
 async fn run_round(
     cluster: &mut Cluster,
     probe: &mut AvailabilityProbe,

@@ -249,7 +249,7 @@ impl NetworkFaultFixture {
         self.assert_recovers().await;
     }
 
-    /// Sells the remaining stock and checks all invariants. `extra_records` are reservation requests made
+    /// Sells the remaining stock and checks all invariants. `extra_requests` are reservation requests made
     /// outside the load generator.
     async fn sell_out_and_check(self, extra_requests: Vec<AttemptRecord>) {
         let NetworkFaultFixture { mut cluster, load, .. } = self;

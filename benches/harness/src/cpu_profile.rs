@@ -36,8 +36,8 @@ pub struct CpuProfile {
 impl CpuProfile {
     /// Samples `pids` while `run_load` runs for `duration`.
     ///
-    /// Sampling adds overhead, so the samples give only proportions. They are scaled to `micros`, the CPU
-    /// time per request that was measured without sampling.
+    /// Sampling adds overhead, so the samples give only proportions. They are scaled to
+    /// `cpu_micros_per_request`, the CPU time per request that was measured without sampling.
     pub fn record(
         pids: &[i32],
         cpu_micros_per_request: f64,

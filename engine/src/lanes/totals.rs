@@ -26,14 +26,14 @@ impl StockBound {
     }
 }
 
-/// Returns an upper bound on the units that were available when the reads in `second` started, or `None` if a
-/// lane gained units between `first` and `second`. Each of the two has one view of every lane. All reads in
-/// `first` must have ended before any read in `second` started.
+/// Returns an upper bound on the units that were available when the reads in `second_round` started, or
+/// `None` if a lane gained units between `first_round` and `second_round`. Each of the two has one view of
+/// every lane. All reads in `first_round` must have ended before any read in `second_round` started.
 ///
 /// If a lane's `stock_increase_count` is the same in both rounds, its available stock can only have decreased
-/// since `first`. Units may be in transit between lanes when the second round starts. The sending lane's view
-/// in `first` counts those units, either as available or as in transit. So the sum over `first` is an upper
-/// bound, and a refusal based on it is linearizable.
+/// since `first_round`. Units may be in transit between lanes when the second round starts. The sending
+/// lane's view in `first_round` counts those units, either as available or as in transit. So the sum over
+/// `first_round` is an upper bound, and a refusal based on it is linearizable.
 ///
 /// Comparing the sums of the two rounds would not be enough. Both rounds can miss a unit that is released in
 /// one lane just before a unit is reserved in another lane.

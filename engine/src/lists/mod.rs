@@ -11,4 +11,4 @@ mod shard_lists;
 
 pub use cursor::ListCursor;
 pub use record::ListFilter;
-pub use shard_lists::{ListPage, ShardLists, list_orders, list_reservations};
+pub use shard_lists::{ListPage, ShardListIndex, list_orders, list_reservations};

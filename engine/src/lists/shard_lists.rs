@@ -17,7 +17,7 @@ use crate::types::view::{OrderStatus, OrderView, ReservationStatus, ReservationV
 use crate::types::{ProductId, ReservationId};
 
 /// A snapshot of one shard's reservations and orders, with the indexes that list queries need.
-pub struct ShardLists {
+pub struct ShardListIndex {
     state: StateSnapshot,
     reservation_index: RecordIndex,
     order_index: RecordIndex,
@@ -26,19 +26,19 @@ pub struct ShardLists {
     saga_slots: BTreeMap<ReservationId, StorageSlot>,
 }
 
-impl ShardLists {
+impl ShardListIndex {
     /// Indexes a snapshot. This takes up to a microsecond and 50 to 100 bytes per reservation or order.
     ///
     /// The snapshot shares copy-on-write memory pages with the live shard. While the lists keep the snapshot
     /// alive, the shard must copy a shared page before writing to it.
-    pub fn new(state: StateSnapshot) -> ShardLists {
+    pub fn new(state: StateSnapshot) -> ShardListIndex {
         let state = state.trim_for_listing();
         let reservation_index = RecordIndex::new::<Reservation>(&state);
         let order_index = RecordIndex::new::<Order>(&state);
         let product_slots =
             state.products.enumerate().map(|(slot, product)| (product.id.clone(), slot)).collect();
         let saga_slots = state.sagas.enumerate().map(|(slot, saga)| (saga.reservation, slot)).collect();
-        ShardLists { state, reservation_index, order_index, product_slots, saga_slots }
+        ShardListIndex { state, reservation_index, order_index, product_slots, saga_slots }
     }
 
     /// Returns the snapshot that the lists reflect. It has no refunds or idempotency records.
@@ -105,12 +105,12 @@ impl<T> ListPage<T> {
 /// repeated for every product that has records. With both filters, the buyer's records of other products are
 /// read and skipped.
 pub fn list_reservations<'a>(
-    shards: impl IntoIterator<Item = &'a ShardLists>,
+    shards: impl IntoIterator<Item = &'a ShardListIndex>,
     filter: &ListFilter<ReservationStatus>,
     after: Option<ListCursor>,
     limit: usize,
 ) -> ListPage<ReservationView> {
-    let view = |lists: &ShardLists, reservation: &Reservation| {
+    let view = |lists: &ShardListIndex, reservation: &Reservation| {
         let saga = lists.saga_slots.get(&reservation.id).map(|&slot| lists.state.sagas.at(slot));
         lists.state.reservation_view(reservation, saga)
     };
@@ -119,22 +119,22 @@ pub fn list_reservations<'a>(
 
 /// Like [`list_reservations`], for orders.
 pub fn list_orders<'a>(
-    shards: impl IntoIterator<Item = &'a ShardLists>,
+    shards: impl IntoIterator<Item = &'a ShardListIndex>,
     filter: &ListFilter<OrderStatus>,
     after: Option<ListCursor>,
     limit: usize,
 ) -> ListPage<OrderView> {
-    let view = |lists: &ShardLists, order: &Order| lists.state.order_view(order);
+    let view = |lists: &ShardListIndex, order: &Order| lists.state.order_view(order);
     read_page::<Order, _>(shards, filter, after, limit, |lists| &lists.order_index, view)
 }
 
 fn read_page<'a, T: ListedRecord + 'a, View>(
-    shards: impl IntoIterator<Item = &'a ShardLists>,
+    shards: impl IntoIterator<Item = &'a ShardListIndex>,
     filter: &ListFilter<T::Status>,
     after: Option<ListCursor>,
     limit: usize,
-    index_of: impl Fn(&ShardLists) -> &RecordIndex,
-    make_view: impl Fn(&ShardLists, &T) -> View,
+    index_of: impl Fn(&ShardListIndex) -> &RecordIndex,
+    make_view: impl Fn(&ShardListIndex, &T) -> View,
 ) -> ListPage<View> {
     let scans = shards.into_iter().flat_map(|lists| {
         let scans = index_of(lists).scans::<T>(&lists.state, &lists.product_slots, filter, after);

@@ -40,9 +40,9 @@ impl Shard {
         std::mem::take(&mut self.event_blocks)
     }
 
-    /// Tells the shard that the journal already has the events up to `sequence`, for example after a restart.
-    /// The shard then need not build those events again when it replays the Raft log, so
-    /// [`Shard::take_event_blocks`] may omit them.
+    /// Tells the shard that the journal does not need the events up to `sequence`, for example because it
+    /// stored them before a restart. The shard then need not build those events again when it replays the
+    /// Raft log, so [`Shard::take_event_blocks`] may omit them.
     pub fn set_journaled_through(&mut self, sequence: u64) {
         self.journaled_through = sequence;
     }

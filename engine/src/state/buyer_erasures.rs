@@ -111,8 +111,8 @@ pub(crate) fn buyer_hash(hash_key: &[u8; 16], buyer: &BuyerId) -> [u8; 16] {
     keyed_hash(hash_key, buyer.as_bytes())
 }
 
-/// Returns a copy of the command result `done` without the id and metadata of `buyer`. Returns `None` if the
-/// result contains neither.
+/// Returns a copy of the command result `result` without the id and metadata of `buyer`. Returns `None` if
+/// the result contains neither.
 pub(crate) fn redacted_result(result: &CommandSuccess, buyer: &BuyerId) -> Option<CommandSuccess> {
     let mut redacted = match result {
         CommandSuccess::Reservation(view) if view.buyer == *buyer => result.clone(),

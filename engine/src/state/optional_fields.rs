@@ -96,7 +96,7 @@ impl Annotations {
         self.edits()?.charges.as_deref()
     }
 
-    /// Adds the annotations to the hash in `mix`. Absent metadata and edits add nothing, so that a record
+    /// Adds the annotations to the hash in `mixer`. Absent metadata and edits add nothing, so that a record
     /// without them has the same hash as in earlier releases.
     pub(crate) fn mix_into(&self, mixer: DigestMixer) -> DigestMixer {
         let mixer = mixer.mix_text(self.reference().map(|reference| &**reference));

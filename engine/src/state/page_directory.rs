@@ -62,7 +62,7 @@ impl<T> PageDirectory<T> {
         self.len += 1;
     }
 
-    /// Replaces page `number`, which must exist. Other directories may hold the same `page`.
+    /// Replaces page `page_number`, which must exist. Other directories may hold the same `page`.
     pub(crate) fn replace(&mut self, page_number: usize, page: Arc<Page<T>>) {
         let index = page_number + self.head_offset;
         Arc::make_mut(&mut self.groups[index / PAGES_PER_GROUP]).pages[index % PAGES_PER_GROUP] = Some(page);

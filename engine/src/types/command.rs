@@ -21,9 +21,9 @@ use crate::codec::AddedField;
 /// A command proposed to a shard. Variant order is persisted: add new variants at the end.
 ///
 /// A new command, a newly allowed field value or an [`AddedField`] field needs a new state machine version.
-/// Raise [`MAX_STATE_MACHINE_VERSION`](crate::MAX_STATE_MACHINE_VERSION), and return the new version from
-/// [`Command::required_state_machine_version`]. Otherwise an older replica would fail to decode the command
-/// during a rolling upgrade.
+/// Raise [`MAX_STATE_MACHINE_VERSION`](crate::MAX_STATE_MACHINE_VERSION) if that version is released, and
+/// return it from [`Command::required_state_machine_version`]. Otherwise an older replica would fail to
+/// decode the command during a rolling upgrade.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Command {
     InitShard(InitShard),

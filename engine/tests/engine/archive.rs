@@ -5,7 +5,7 @@ use allocation_counter::measure;
 use engine::archive::{ArchiveOrders, ArchivedOrder, RestoreOrder};
 use engine::command::{Refund, Reserve};
 use engine::limits::{ARCHIVE_FILE_ORDERS_MAX, ARCHIVED_REFUNDS_MAX};
-use engine::lists::{self, ListCursor, ListFilter, ShardLists};
+use engine::lists::{self, ListCursor, ListFilter, ShardListIndex};
 use engine::{
     Command, ConflictState, Outcome, PaymentMode, Proposal, Refusal, SaleTerms, Shard, ShardId, UnixMillis,
 };
@@ -85,9 +85,9 @@ fn archiving_releases_the_memory_of_orders_and_buyers() {
 #[test]
 fn archiving_fills_files_in_listing_order_and_unlists_the_orders() {
     let (mut shard, mut files) = (shard_with_orders(5_000), FakeArchiveFiles::default());
-    let mut index = ShardLists::new(shard.snapshot());
+    let mut index = ShardListIndex::new(shard.snapshot());
     let listed_orders =
-        |index: &ShardLists| lists::list_orders([index], &ListFilter::default(), None, usize::MAX).items;
+        |index: &ShardListIndex| lists::list_orders([index], &ListFilter::default(), None, usize::MAX).items;
     let orders_before = listed_orders(&index);
     let orders_by_file = finish_sale(&mut shard);
     assert_eq!(

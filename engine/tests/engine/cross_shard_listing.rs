@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use engine::command::{Cancel, InitShard, Reserve};
-use engine::lists::{self, ListCursor, ListFilter, ShardLists};
+use engine::lists::{self, ListCursor, ListFilter, ShardListIndex};
 use engine::view::{ReservationStatus, ReservationView};
 use engine::{Command, DurationMillis, OrderId, Proposal, ReservationId, Shard, ShardId};
 
@@ -58,7 +58,8 @@ fn list_all(
     filter: &ListFilter<ReservationStatus>,
     page_size: usize,
 ) -> Vec<ReservationView> {
-    let shard_lists: Vec<ShardLists> = shards.iter().map(|shard| ShardLists::new(shard.snapshot())).collect();
+    let shard_lists: Vec<ShardListIndex> =
+        shards.iter().map(|shard| ShardListIndex::new(shard.snapshot())).collect();
     let cursor = |id: ReservationId| shards[usize::from(id.shard().0)].reservation_cursor(id);
     let mut items = Vec::<ReservationView>::new();
     loop {
@@ -94,7 +95,8 @@ fn list_merges_all_shards_newest_first_at_any_page_size() {
 #[test]
 fn cursor_of_purged_record_is_approximated() {
     let shards = shards_with_holds();
-    let shard_lists: Vec<ShardLists> = shards.iter().map(|shard| ShardLists::new(shard.snapshot())).collect();
+    let shard_lists: Vec<ShardListIndex> =
+        shards.iter().map(|shard| ShardListIndex::new(shard.snapshot())).collect();
     let count_after = |cursor: ListCursor| {
         lists::list_reservations(&shard_lists, &ListFilter::default(), Some(cursor), 100).items.len()
     };
@@ -108,8 +110,8 @@ fn cursor_of_purged_record_is_approximated() {
 #[test]
 fn status_change_is_listed_after_update() {
     let mut shards = shards_with_holds();
-    let mut shard_lists = ShardLists::new(shards[1].snapshot());
-    let held_count = |lists: &ShardLists| {
+    let mut shard_lists = ShardListIndex::new(shards[1].snapshot());
+    let held_count = |lists: &ShardListIndex| {
         let filter = ListFilter { status: Some(ReservationStatus::Held), ..ListFilter::default() };
         lists::list_reservations([lists], &filter, None, 100).items.len()
     };
@@ -139,7 +141,7 @@ fn lists_filter_by_reference_and_group() {
     ] {
         assert_eq!(list_all(&shards, &filter, 4).len(), count, "{filter:?}");
     }
-    let mut shard_lists = ShardLists::new(shards[1].snapshot());
+    let mut shard_lists = ShardListIndex::new(shards[1].snapshot());
     apply(&mut shards[1], 64, reserve_command(ShardId(1), 64));
     shard_lists.update(shards[1].snapshot());
     assert_eq!(lists::list_reservations([&shard_lists], &filter("cart-4", "", ""), None, 100).items.len(), 3);

@@ -84,7 +84,7 @@ pub struct AlarmCounts {
     pub disputed: u64,
 }
 
-/// The kind of a payment alarm. Each kind is described by the field of the same name in `AlarmCounts`.
+/// The kind of a payment alarm. Each kind is described by the field of the same name in `Alarms`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum AlarmKind {

@@ -120,7 +120,8 @@ pub trait ShardClient: Send + Sync + 'static {
         deadline: Instant,
     ) -> impl Future<Output = Result<(), SubmitError>> + Send;
 
-    /// Returns up to `limit` matching products from this node's cache, sorted by id, starting after `after`.
+    /// Returns up to `limit` matching products from this node's cache, sorted by id, starting after
+    /// `after_product`.
     fn cached_products(
         &self,
         filter: &ProductFilter,

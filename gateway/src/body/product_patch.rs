@@ -20,7 +20,7 @@ impl JsonBody for ProductPatch {
 }
 
 impl ProductPatch {
-    /// Returns the product that results from applying this patch to `stored`.
+    /// Returns the product that results from applying this patch to `stored_product`.
     pub(crate) fn apply(&self, stored_product: &ProductJson<'_>) -> Result<ValidatedProduct, Problem> {
         let mut product = serde_json::to_value(stored_product).map_err(|_| Problem::internal())?;
         for (name, value) in &self.0 {

@@ -68,14 +68,14 @@ impl ChallengeEnforcer {
     /// as the caller exceeds that rate. The proof of work doubles in cost each time the level doubles.
     pub(crate) fn enforce<S: ShardClient>(
         &self,
-        inventory: &S,
+        shard_client: &S,
         solution_source: &impl SolutionSource,
         scope: ChallengeScope<'_>,
         suspicion_level: u32,
     ) -> impl Future<Output = Result<(), Problem>> {
         // An unknown product needs no challenge: the request fails with `not_found`.
-        self.enforce_if(inventory, solution_source, scope, suspicion_level, |inventory, id| {
-            inventory.cached_product(id).is_some()
+        self.enforce_if(shard_client, solution_source, scope, suspicion_level, |shard_client, id| {
+            shard_client.cached_product(id).is_some()
         })
     }
 
@@ -83,12 +83,12 @@ impl ChallengeEnforcer {
     /// check that `scope.product` exists, because for a queue that field holds the id of a product group.
     pub(crate) fn enforce_on_join<S: ShardClient>(
         &self,
-        inventory: &S,
+        shard_client: &S,
         solution_source: &impl SolutionSource,
         scope: ChallengeScope<'_>,
         suspicion_level: u32,
     ) -> impl Future<Output = Result<(), Problem>> {
-        self.enforce_if(inventory, solution_source, scope, suspicion_level, |_, _| true)
+        self.enforce_if(shard_client, solution_source, scope, suspicion_level, |_, _| true)
     }
 
     pub(crate) fn is_required(&self, product: &ProductId, suspicion_level: u32) -> bool {
@@ -101,14 +101,14 @@ impl ChallengeEnforcer {
 
     async fn enforce_if<S: ShardClient>(
         &self,
-        inventory: &S,
+        shard_client: &S,
         solution_source: &impl SolutionSource,
         scope: ChallengeScope<'_>,
         suspicion_level: u32,
         applies_to: impl FnOnce(&S, &ProductId) -> bool,
     ) -> Result<(), Problem> {
         if !self.is_required(scope.product_or_group, suspicion_level)
-            || !applies_to(inventory, scope.product_or_group)
+            || !applies_to(shard_client, scope.product_or_group)
         {
             return Ok(());
         }
@@ -119,7 +119,7 @@ impl ChallengeEnforcer {
         let difficulty = suspicion_level.checked_ilog2().unwrap_or(0);
         let proof_of_work = self
             .proof_of_work
-            .get_or_try_init(async || inventory.challenge_secret().await.map(ProofOfWork).ok_or(()));
+            .get_or_try_init(async || shard_client.challenge_secret().await.map(ProofOfWork).ok_or(()));
         let proof_of_work = proof_of_work.await.map_err(|()| SubmitError::Unavailable)?;
         let detail = match solution.map(|solution| proof_of_work.verify(solution, scope, difficulty)) {
             Some(Ok(())) => {

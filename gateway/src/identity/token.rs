@@ -107,8 +107,8 @@ impl ApiTokens {
         }
     }
 
-    /// Returns the role of `presented`. Always compares against every token, unless `presented` is too long
-    /// to be valid.
+    /// Returns the role of `presented_token`. Always compares against every token, unless `presented_token`
+    /// is too long to be valid.
     pub(crate) fn role_of(&self, presented_token: &[u8]) -> Option<Role> {
         if self.roles_and_token_hashes.is_empty() || presented_token.len() > TOKEN_BYTES_MAX {
             return None;

@@ -146,15 +146,17 @@ fn plan_import<P: BackendServices>(
     file_bytes: &[u8],
     options: ImportOptions,
 ) -> Result<ImportPreview, Problem> {
-    let (inventory, signer, no_filter) =
+    let (shard_client, signer, no_filter) =
         (context.backend.shard_client(), context.stream_url_signer(), ProductFilter::default());
     let pages = std::iter::successors(
-        Some(inventory.cached_products(&no_filter, None, PRODUCT_CACHE_PAGE_SIZE)),
-        |page| Some(inventory.cached_products(&no_filter, Some(&page.last()?.id), PRODUCT_CACHE_PAGE_SIZE)),
+        Some(shard_client.cached_products(&no_filter, None, PRODUCT_CACHE_PAGE_SIZE)),
+        |page| {
+            Some(shard_client.cached_products(&no_filter, Some(&page.last()?.id), PRODUCT_CACHE_PAGE_SIZE))
+        },
     );
     let target = ImportTarget {
         existing_products: &mut pages.flatten().map(|product| json!(ProductJson::new(&product, &signer))),
-        shard_count: NonZeroU16::new(inventory.shard_count()).unwrap_or(NonZeroU16::MIN),
+        shard_count: NonZeroU16::new(shard_client.shard_count()).unwrap_or(NonZeroU16::MIN),
         has_payment_provider: context.backend.payment_provider().is_configured(),
     };
     context.backend.import_planner().plan(file_bytes, options, target).map_err(Problem::invalid_request)

@@ -218,10 +218,10 @@ impl<P: BackendServices> BatchRunner<'_, P> {
             product_or_group: &attempt.product,
             idempotency_key: &key,
         };
-        let inventory = self.context.backend.shard_client();
+        let shard_client = self.context.backend.shard_client();
         self.context
             .challenge_enforcer
-            .enforce(inventory, &challenge_solution.as_deref(), scope, suspicion_level)
+            .enforce(shard_client, &challenge_solution.as_deref(), scope, suspicion_level)
             .await?;
         submit_attempt(self.context, attempt, key, self.deadline).await
     }

@@ -76,10 +76,10 @@ async fn update_reservation<P: BackendServices>(
             );
             let challenge_scope =
                 ChallengeScope { route: PATH, buyer, product_or_group: &hold.product, idempotency_key };
-            let inventory = context.backend.shard_client();
+            let shard_client = context.backend.shard_client();
             context
                 .challenge_enforcer
-                .enforce(inventory, headers, challenge_scope, admission.suspicion_level)
+                .enforce(shard_client, headers, challenge_scope, admission.suspicion_level)
                 .await?;
         }
         let command = Command::EditReservation(Box::new(EditReservation {

@@ -95,7 +95,7 @@ async fn submit_join<P: BackendServices>(
     headers: &HeaderMap,
     deadline: Instant,
 ) -> Result<Box<EntryView>, Problem> {
-    let (shard, inventory) = (admission.shard, context.backend.shard_client());
+    let (shard, shard_client) = (admission.shard, context.backend.shard_client());
     let (route, challenged_product_or_group) = match &request {
         JoinRequest::Queue(group) => ("queue", ProductId::from(group)),
         JoinRequest::Waitlist { product, .. } => ("waitlist", product.clone()),
@@ -124,7 +124,7 @@ async fn submit_join<P: BackendServices>(
         };
         // Box this future, so that it does not enlarge `submit_join`'s future when no challenge is needed.
         Box::pin(context.challenge_enforcer.enforce_on_join(
-            inventory,
+            shard_client,
             headers,
             scope,
             admission.suspicion_level,
@@ -132,7 +132,7 @@ async fn submit_join<P: BackendServices>(
         .await?;
     }
     let is_queue = matches!(request, JoinRequest::Queue(_));
-    let _permit = context.limiter.acquire_shard_permit(shard, || inventory.queue_delay(shard))?;
+    let _permit = context.limiter.acquire_shard_permit(shard, || shard_client.queue_delay(shard))?;
     let command = Command::WaitingList(Box::new(WaitingListCommand::Join(buyer, request)));
     let result = context.submit(shard, command, None, deadline).await;
     let output = if is_queue { result.map_err(explain_group_not_found) } else { result }?;

@@ -65,7 +65,8 @@ fn publish<P: BackendServices>(context: &HandlerContext<P>, changes: &StateChang
         }
     };
     if products_changed {
-        let inventory = context.backend.shard_client();
-        stock_channels.publish(|id, previous| previous.encode_if_newer(inventory.cached_product(id)?.stock));
+        let shard_client = context.backend.shard_client();
+        stock_channels
+            .publish(|id, previous| previous.encode_if_newer(shard_client.cached_product(id)?.stock));
     }
 }

@@ -150,8 +150,8 @@ struct WebhookDeliveryJson<'a> {
     data: Vec<EventJson<'a>>,
 }
 
-/// Serializes a webhook body with `events` of `shard`, oldest first. `missed` is the number of earlier events
-/// that the receiver will never get.
+/// Serializes a webhook body with `events` of `shard`, oldest first. `missed_count` is the number of earlier
+/// events that the receiver will never get.
 pub fn webhook_body(shard: ShardId, events: &[&Event], missed_count: u64, timestamp: UnixMillis) -> Vec<u8> {
     let data = events.iter().filter_map(|event| EventJson::new(shard, event)).collect();
     let delivery =

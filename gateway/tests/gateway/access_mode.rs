@@ -6,7 +6,7 @@ use engine::UnixMillis;
 use serde_json::{Value, json};
 
 use crate::client::TestRequest;
-use crate::fixture::{ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, VIEWER_TOKEN, open_auth_gateway};
+use crate::fixture::{ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, VIEWER_TOKEN, gateway_without_buyer_auth};
 
 const ACCESS_MODE_PATH: &str = "/v1/groups/shoe/access";
 const ADMISSIONS_PATH: &str = "/v1/groups/shoe/queue/admissions";
@@ -41,7 +41,7 @@ pub(crate) fn timestamp_after_secs(gateway: &GatewayFixture, seconds: u64) -> St
 
 #[tokio::test]
 async fn access_mode_defaults_to_open() {
-    let gateway = open_auth_gateway();
+    let gateway = gateway_without_buyer_auth();
     gateway.get(ACCESS_MODE_PATH).bearer_token(VIEWER_TOKEN).await.assert_problem_detail(
         404,
         "not_found",
@@ -85,7 +85,7 @@ async fn access_mode_defaults_to_open() {
 
 #[tokio::test]
 async fn access_mode_and_queue_changes_require_the_admin_role() {
-    let gateway = with_shoe_group_in_mode(open_auth_gateway(), one_slot_queue_settings()).await;
+    let gateway = with_shoe_group_in_mode(gateway_without_buyer_auth(), one_slot_queue_settings()).await;
     let requests = || {
         [
             gateway.put(ACCESS_MODE_PATH).json(&one_slot_queue_settings()),
@@ -105,7 +105,7 @@ async fn access_mode_and_queue_changes_require_the_admin_role() {
 
 #[tokio::test]
 async fn error_for_invalid_settings_names_the_field() {
-    let gateway = with_shoe_group_in_mode(open_auth_gateway(), json!({ "mode": "open" })).await;
+    let gateway = with_shoe_group_in_mode(gateway_without_buyer_auth(), json!({ "mode": "open" })).await;
     gateway.backend.use_default_beacon();
     let (soon, later) = (timestamp_after_secs(&gateway, 60), timestamp_after_secs(&gateway, 120));
     for (settings, fragment) in [
@@ -138,7 +138,7 @@ async fn error_for_invalid_settings_names_the_field() {
 
 #[tokio::test]
 async fn mode_change_that_discards_waiting_buyers_requires_force() {
-    let gateway = with_shoe_group_in_mode(open_auth_gateway(), one_slot_queue_settings()).await;
+    let gateway = with_shoe_group_in_mode(gateway_without_buyer_auth(), one_slot_queue_settings()).await;
     for buyer in ["ann", "bob", "cy"] {
         gateway.post(QUEUE_PATH).buyer(buyer).await.assert_status(200);
     }
@@ -157,7 +157,7 @@ async fn mode_change_that_discards_waiting_buyers_requires_force() {
 
 #[tokio::test]
 async fn patch_keeps_omitted_settings_and_resets_null_ones() {
-    let gateway = with_shoe_group_in_mode(open_auth_gateway(), one_slot_queue_settings()).await;
+    let gateway = with_shoe_group_in_mode(gateway_without_buyer_auth(), one_slot_queue_settings()).await;
     let settings = json!({
         "max_active": 7, "admit_per_minute": 60, "admission_seconds": 30, "max_waiting": 9, "paused": true,
         "message": "Back soon",
@@ -185,7 +185,7 @@ async fn patch_keeps_omitted_settings_and_resets_null_ones() {
 #[tokio::test]
 async fn editing_a_lottery_draw_keeps_its_entries_and_beacon_round() {
     for delay_seconds in [1, 604_800] {
-        let gateway = with_shoe_group_in_mode(open_auth_gateway(), json!({ "mode": "open" })).await;
+        let gateway = with_shoe_group_in_mode(gateway_without_buyer_auth(), json!({ "mode": "open" })).await;
         let settings = json!({ "mode": "draw", "closes_at": "2099-01-01T00:00:00.250Z", "draw_delay_seconds": delay_seconds });
         let draw = set_access_mode(&gateway, &settings).await.assert_status(200)["draw"].take();
         assert_eq!(draw["round"], 4_070_908_800_u64 + delay_seconds + 1);
@@ -203,7 +203,7 @@ async fn editing_a_lottery_draw_keeps_its_entries_and_beacon_round() {
 
 #[tokio::test]
 async fn buyers_admitted_by_an_operator_can_buy_before_the_queue_opens() {
-    let gateway = open_auth_gateway();
+    let gateway = gateway_without_buyer_auth();
     let settings =
         json!({ "mode": "queue", "max_active": 1, "opens_at": timestamp_after_secs(&gateway, 3_600) });
     let gateway = with_shoe_group_in_mode(gateway, settings).await;
@@ -229,7 +229,7 @@ async fn buyers_admitted_by_an_operator_can_buy_before_the_queue_opens() {
 
 #[tokio::test]
 async fn removing_an_admitted_buyer_admits_the_next_one() {
-    let gateway = with_shoe_group_in_mode(open_auth_gateway(), one_slot_queue_settings()).await;
+    let gateway = with_shoe_group_in_mode(gateway_without_buyer_auth(), one_slot_queue_settings()).await;
     for buyer in ["a/n%n", "bob"] {
         gateway.post(QUEUE_PATH).buyer(buyer).await.assert_status(200);
     }

@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 
 use gateway::ErrorCode;
 
-use crate::fixture::open_auth_gateway;
+use crate::fixture::gateway_without_buyer_auth;
 
 const API_REFERENCE: &str = include_str!("../../../docs/api.md");
 
 /// Returns the routes that the server lists on its home page, `GET /`.
 pub(crate) async fn home_page_routes() -> BTreeSet<String> {
-    let page = open_auth_gateway().get("/").await;
+    let page = gateway_without_buyer_auth().get("/").await;
     let rows = page.text().split("<tr>").skip(1).map(|row| {
         let method = text_between(row, "<td>", "</td>");
         format!("{method} {}", text_between(row, "<code>", "</code>"))
@@ -70,7 +70,7 @@ fn every_error_code_is_documented() {
 
 #[tokio::test]
 async fn every_error_code_has_a_page() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     for code in ErrorCode::ALL {
         assert_eq!(code.docs_page_path(), format!("/problems/{}", code.as_str()));
         assert_eq!(code.as_str().parse(), Ok(code));
@@ -97,7 +97,7 @@ async fn error_code_explanations_are_unique() {
 
 #[tokio::test]
 async fn problems_index_links_all_error_codes_in_declared_order() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     let index = fixture.get("/problems").await;
     let positions: Vec<_> =
         ErrorCode::ALL.iter().map(|code| index.text().find(code.docs_page_path())).collect();
@@ -106,7 +106,7 @@ async fn problems_index_links_all_error_codes_in_declared_order() {
 
 #[tokio::test]
 async fn page_of_unknown_error_code_returns_404() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     for path in ["/problems/nothing", "/problems/%FF", "/problems/<script>"] {
         if let Ok(uri) = path.parse::<axum::http::Uri>() {
             fixture.get(&uri.to_string()).await.assert_problem(404, "not_found");

@@ -3,7 +3,7 @@
 use engine::saga::ProviderResult;
 use serde_json::{Value, json};
 
-use crate::fixture::{ADMIN_TOKEN, GatewayFixture, VIEWER_TOKEN, open_auth_gateway};
+use crate::fixture::{ADMIN_TOKEN, GatewayFixture, VIEWER_TOKEN, gateway_without_buyer_auth};
 
 /// Starts a purchase with the payment intent `intent`, and applies `results` as if the payment provider had
 /// returned them. Returns the reservation id.
@@ -27,7 +27,7 @@ async fn purchase_with_provider_results(
 
 #[tokio::test]
 async fn audit_covers_all_products_or_one() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     for id in ["phone", "pad"] {
         fixture.create_product(id, json!({})).await;
     }
@@ -50,7 +50,7 @@ async fn audit_covers_all_products_or_one() {
 
 #[tokio::test]
 async fn audit_counts_payments_and_lists_alarms() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     for (id, payment) in [("phone", "provider"), ("pad", "external")] {
         fixture.create_product(id, json!({ "payment": payment })).await;
     }
@@ -101,14 +101,14 @@ async fn audit_counts_payments_and_lists_alarms() {
 
 #[tokio::test]
 async fn cluster_status_is_returned() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     let cluster = fixture.get("/v1/cluster").bearer_token(VIEWER_TOKEN).await.assert_status(200);
     assert_eq!((&cluster["name"], &cluster["nodes"][0]["id"]), (&json!("test"), &json!(1)));
 }
 
 #[tokio::test]
 async fn cluster_change_is_validated_and_reports_replica_moves() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     let put_cluster_change =
         |body: &Value| fixture.put("/v1/cluster/change").bearer_token(ADMIN_TOKEN).json(body);
     let node = json!({ "id": 4, "peer": "node-4:9080" });
@@ -160,7 +160,7 @@ async fn cluster_change_is_validated_and_reports_replica_moves() {
 
 #[tokio::test]
 async fn node_replacement_reports_progress_per_shard() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     let path = "/v1/cluster/nodes/2/replacement";
     let body = json!({ "new": 4, "peer": "node-4.example.net:9080" });
     let status = fixture.put(path).bearer_token(ADMIN_TOKEN).json(&body).await.assert_status(200);
@@ -206,7 +206,7 @@ async fn node_replacement_reports_progress_per_shard() {
 
 #[tokio::test]
 async fn snapshot_download_includes_log_index() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     let path = |shard: &str| format!("/v1/cluster/shards/{shard}/snapshot");
     let response = fixture.get(&path("0")).bearer_token(ADMIN_TOKEN).await;
     assert_eq!((response.text(), response.header("log-index")), ("a snapshot", Some("7")));

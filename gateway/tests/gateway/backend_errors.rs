@@ -8,11 +8,11 @@ use gateway::BuyerAuth;
 use gateway::backend_api::SubmitError;
 
 use crate::fake_backend::Fault;
-use crate::fixture::{GatewayFixture, VIEWER_TOKEN, open_auth_gateway, test_config};
+use crate::fixture::{GatewayFixture, VIEWER_TOKEN, gateway_without_buyer_auth, test_config};
 
 #[tokio::test]
 async fn submit_errors_map_to_retryable_problems() {
-    let fixture = open_auth_gateway().with_phone_product().await;
+    let fixture = gateway_without_buyer_auth().with_phone_product().await;
     for (fault, status, code) in [
         (Fault::Error(SubmitError::Overloaded), 503, "overloaded"),
         (Fault::Error(SubmitError::Unavailable), 503, "unavailable"),
@@ -30,7 +30,7 @@ async fn submit_errors_map_to_retryable_problems() {
 
 #[tokio::test]
 async fn too_many_idempotency_keys_returns_429() {
-    let fixture = open_auth_gateway().with_phone_product().await;
+    let fixture = gateway_without_buyer_auth().with_phone_product().await;
     fixture.backend.inject_fault(Fault::Refused(Refusal::TooManyKeys));
     let response = fixture.reservation_request("phone", "b-1", "k", 1).await;
     response.assert_problem(429, "rate_limited");
@@ -39,7 +39,7 @@ async fn too_many_idempotency_keys_returns_429() {
 
 #[tokio::test]
 async fn reads_never_return_outcome_unknown() {
-    let fixture = open_auth_gateway().with_phone_product().await;
+    let fixture = gateway_without_buyer_auth().with_phone_product().await;
     for error in [SubmitError::Unavailable, SubmitError::OutcomeUnknown] {
         fixture.backend.inject_fault(Fault::Error(error));
         fixture.get("/v1/products/phone").await.assert_problem(503, "unavailable");
@@ -65,7 +65,7 @@ async fn hanging_backend_times_out() {
 
 #[tokio::test]
 async fn panic_returns_500_and_is_counted() {
-    let fixture = open_auth_gateway().with_phone_product().await;
+    let fixture = gateway_without_buyer_auth().with_phone_product().await;
     fixture.backend.inject_fault(Fault::Panic);
     let response = fixture.reservation_request("phone", "b-1", "k", 1).await;
     response.assert_problem(500, "internal_error");
@@ -78,7 +78,7 @@ async fn panic_returns_500_and_is_counted() {
 
 #[tokio::test]
 async fn mismatched_backend_response_is_an_error() {
-    let fixture = open_auth_gateway().with_phone_product().await;
+    let fixture = gateway_without_buyer_auth().with_phone_product().await;
     let product = fixture.backend.product_view("phone");
     fixture.backend.inject_fault(Fault::Response(ShardResponse::Product(Box::new(product), false)));
     fixture.reservation_request("phone", "b-1", "k", 1).await.assert_problem(500, "internal_error");

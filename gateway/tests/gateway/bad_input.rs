@@ -7,7 +7,7 @@ use futures_util::stream;
 use serde_json::{Value, json};
 
 use crate::client::{TestRequest, TestResponse};
-use crate::fixture::{ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, open_auth_gateway, product_body};
+use crate::fixture::{ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, gateway_without_buyer_auth, product_body};
 
 async fn reserve_with_raw_body(fixture: &GatewayFixture, body: &str) -> TestResponse {
     let path = "/v1/products/phone/reservations";
@@ -21,7 +21,7 @@ async fn reserve_with_raw_body(fixture: &GatewayFixture, body: &str) -> TestResp
 
 #[tokio::test]
 async fn invalid_reservation_bodies_are_rejected() {
-    let fixture = open_auth_gateway().with_phone_product().await;
+    let fixture = gateway_without_buyer_auth().with_phone_product().await;
     let deeply_nested_body = format!("{{\"quantity\":{}1{}}}", "[".repeat(5_000), "]".repeat(5_000));
     for (body, fragments) in [
         ("", ["empty", "JSON object"]),
@@ -63,7 +63,7 @@ async fn invalid_reservation_bodies_are_rejected() {
 
 #[tokio::test]
 async fn long_unknown_field_name_is_truncated() {
-    let fixture = open_auth_gateway().with_phone_product().await;
+    let fixture = gateway_without_buyer_auth().with_phone_product().await;
     let response = reserve_with_raw_body(&fixture, &format!("{{\"{}\":1}}", "x".repeat(10_000))).await;
     response.assert_invalid_request(&["unknown field `xxx"]);
     assert!(response.text().len() < 600, "{}", response.text().len());
@@ -71,7 +71,7 @@ async fn long_unknown_field_name_is_truncated() {
 
 #[tokio::test]
 async fn reference_length_limit_counts_characters_not_bytes() {
-    let fixture = open_auth_gateway().with_phone_product().await;
+    let fixture = gateway_without_buyer_auth().with_phone_product().await;
     reserve_with_raw_body(&fixture, &format!("{{\"quantity\":1,\"reference\":\"{}\"}}", "é".repeat(255)))
         .await
         .assert_status(201);
@@ -79,7 +79,7 @@ async fn reference_length_limit_counts_characters_not_bytes() {
 
 #[tokio::test]
 async fn unsupported_or_ambiguous_content_headers_are_rejected() {
-    let fixture = open_auth_gateway().with_phone_product().await;
+    let fixture = gateway_without_buyer_auth().with_phone_product().await;
     let body = "{\"quantity\":1}";
     let path = "/v1/products/phone/reservations";
     let gzip = fixture.post(path).buyer("b-1").idempotency_key("k").header("Content-Encoding", "gzip");
@@ -99,7 +99,7 @@ async fn unsupported_or_ambiguous_content_headers_are_rejected() {
 
 #[tokio::test]
 async fn dot_and_dot_dot_are_rejected_as_product_ids() {
-    let fixture = open_auth_gateway().with_phone_product().await;
+    let fixture = gateway_without_buyer_auth().with_phone_product().await;
     for id in ["%2E", "%2e%2e"] {
         fixture
             .put_product(id, json!({}))
@@ -110,7 +110,7 @@ async fn dot_and_dot_dot_are_rejected_as_product_ids() {
 
 #[tokio::test]
 async fn non_utf8_body_is_rejected() {
-    let fixture = open_auth_gateway().with_phone_product().await;
+    let fixture = gateway_without_buyer_auth().with_phone_product().await;
     let response = fixture
         .post("/v1/products/phone/reservations")
         .buyer("b-1")
@@ -123,7 +123,7 @@ async fn non_utf8_body_is_rejected() {
 
 #[tokio::test]
 async fn invalid_product_fields_are_rejected() {
-    let fixture = open_auth_gateway().with_phone_product().await;
+    let fixture = gateway_without_buyer_auth().with_phone_product().await;
     for (fields, fragments) in [
         (json!({ "name": "" }), ["`name`", "1 to 200"]),
         (json!({ "name": "a\nb" }), ["`name`", "1 to 200"]),
@@ -184,7 +184,7 @@ async fn invalid_product_fields_are_rejected() {
 
 #[tokio::test]
 async fn duplicate_fields_are_rejected() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     for (duplicate, name) in [
         ("\"stock\":10", "`stock`"),
         ("\"price\":{\"amount\":1,\"currency\":\"usd\"}", "`price`"),
@@ -210,7 +210,7 @@ async fn duplicate_fields_are_rejected() {
 
 #[tokio::test]
 async fn invalid_stock_refund_and_payment_fields_are_rejected() {
-    let fixture = open_auth_gateway().with_phone_product().await;
+    let fixture = gateway_without_buyer_auth().with_phone_product().await;
     let order_id = fixture.buy("phone", "b-1").await;
     let held_id = fixture.reserve("phone", "b-2").await;
     let adjustments_path = "/v1/products/phone/stock-adjustments".to_owned();
@@ -286,7 +286,7 @@ async fn invalid_stock_refund_and_payment_fields_are_rejected() {
 
 #[tokio::test]
 async fn bodiless_routes_accept_empty_body_or_object() {
-    let fixture = open_auth_gateway().with_phone_product().await;
+    let fixture = gateway_without_buyer_auth().with_phone_product().await;
     let path = "/v1/products/phone/pause";
     let send = async |content_type: &str, body: &str| {
         fixture
@@ -305,7 +305,7 @@ async fn bodiless_routes_accept_empty_body_or_object() {
 
 #[tokio::test]
 async fn malformed_ids_and_headers_are_rejected() {
-    let fixture = open_auth_gateway().with_phone_product().await;
+    let fixture = gateway_without_buyer_auth().with_phone_product().await;
     let overlong_id = "x".repeat(65);
     for path in [
         "/v1/products/a%20b",
@@ -343,7 +343,7 @@ async fn malformed_ids_and_headers_are_rejected() {
 
 #[tokio::test]
 async fn maximum_values_are_accepted() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     let (id, buyer, key, reference) = ("i".repeat(64), "~".repeat(255), "k".repeat(255), "r".repeat(255));
     let fields = json!({ "stock": 1_000_000_000, "max_per_buyer": 4_294_967_295_u32, "hold_seconds": 86_400,
         "name": "n".repeat(200), "price": { "amount": 5_000_000_000_u64, "currency": "jpy" } });
@@ -357,7 +357,7 @@ async fn maximum_values_are_accepted() {
 
 #[tokio::test]
 async fn body_must_be_json_of_at_most_16_kib() {
-    let fixture = open_auth_gateway().with_phone_product().await;
+    let fixture = gateway_without_buyer_auth().with_phone_product().await;
     let path = "/v1/products/phone/reservations";
     for content_type in
         ["text/plain", "application/x-www-form-urlencoded", "application/json; charset=latin1"]
@@ -385,7 +385,7 @@ async fn body_must_be_json_of_at_most_16_kib() {
 
 #[tokio::test]
 async fn chunked_body_is_size_limited() {
-    let fixture = open_auth_gateway().with_phone_product().await;
+    let fixture = gateway_without_buyer_auth().with_phone_product().await;
     let path = "/v1/products/phone/reservations";
     let chunked = |chunks: Vec<&'static str>| {
         let chunks =
@@ -406,7 +406,7 @@ async fn chunked_body_is_size_limited() {
 
 #[tokio::test]
 async fn unknown_methods_and_paths_are_rejected() {
-    let fixture = open_auth_gateway().with_phone_product().await;
+    let fixture = gateway_without_buyer_auth().with_phone_product().await;
     let patch = TestRequest::new(&fixture.app, Method::PATCH, "/v1/products/phone/stock").await;
     patch.assert_problem_detail(405, "invalid_request", &["PATCH"]);
     let allow = patch.header("allow").expect("Allow header is set");

@@ -7,7 +7,8 @@ use serde_json::json;
 use crate::client::TestRequest;
 use crate::fake_backend::Fault;
 use crate::fixture::{
-    ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, VIEWER_TOKEN, open_auth_gateway, service_auth_gateway,
+    ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, VIEWER_TOKEN, gateway_without_buyer_auth,
+    service_auth_gateway,
 };
 use crate::jwt;
 
@@ -35,7 +36,7 @@ async fn sell_and_archive_phone(fixture: &GatewayFixture, buyer: &str) -> String
 async fn any_buyer_id_can_be_erased_by_either_route() {
     for buyer in ["alice", "a/b?c#d", "100%", "%41", "a+b", ".", "..", "/", "erase"] {
         for erase_request in [erase_by_path, erase_by_body] {
-            let fixture = open_auth_gateway();
+            let fixture = gateway_without_buyer_auth();
             let order_id = sell_and_archive_phone(&fixture, buyer).await;
             let body = erase_request(&fixture, buyer).bearer_token(ADMIN_TOKEN).await.assert_status(200);
             assert_eq!(body, json!({ "buyer_id": buyer, "erased": true }));
@@ -48,12 +49,16 @@ async fn any_buyer_id_can_be_erased_by_either_route() {
         }
     }
     // Erases an unknown buyer with the id `erase`. The path must not be mistaken for `/v1/buyers/erase`.
-    open_auth_gateway().post("/v1/buyers/erase/erase").bearer_token(ADMIN_TOKEN).await.assert_status(200);
+    gateway_without_buyer_auth()
+        .post("/v1/buyers/erase/erase")
+        .bearer_token(ADMIN_TOKEN)
+        .await
+        .assert_status(200);
 }
 
 #[tokio::test]
 async fn refused_erasure_names_the_cause() {
-    let fixture = open_auth_gateway().with_phone_product().await;
+    let fixture = gateway_without_buyer_auth().with_phone_product().await;
     fixture.reserve("phone", "alice").await;
     fixture.buy("phone", "bob").await;
     for erase_request in [erase_by_path, erase_by_body] {
@@ -87,7 +92,7 @@ async fn refused_erasure_names_the_cause() {
 
 #[tokio::test]
 async fn event_feed_does_not_publish_erasures() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     sell_and_archive_phone(&fixture, "alice").await;
     let path = format!("/v1/events?types={}", EventType::ALL.map(EventType::as_str).join(","));
     let cursor = fixture.get(&path).bearer_token(SERVICE_TOKEN).await.string_field("next_cursor");
@@ -102,7 +107,7 @@ async fn event_feed_does_not_publish_erasures() {
 async fn request_made_as_the_erased_placeholder_buyer_is_forbidden() {
     let jwt = jwt::buyer_token(ERASED_BUYER_ID);
     for (fixture, token) in [
-        (open_auth_gateway(), None),
+        (gateway_without_buyer_auth(), None),
         (service_auth_gateway(), Some(SERVICE_TOKEN)),
         (jwt::jwt_auth_gateway(), Some(SERVICE_TOKEN)),
         (jwt::jwt_auth_gateway(), Some(jwt.as_str())),

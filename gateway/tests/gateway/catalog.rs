@@ -4,7 +4,7 @@ use gateway::backend_api::SubmitError;
 use serde_json::{Value, json};
 
 use crate::fake_backend::Fault;
-use crate::fixture::{ADMIN_TOKEN, GatewayFixture, VIEWER_TOKEN, open_auth_gateway, product_body};
+use crate::fixture::{ADMIN_TOKEN, GatewayFixture, VIEWER_TOKEN, gateway_without_buyer_auth, product_body};
 
 async fn field_of_each_listed_item(fixture: &GatewayFixture, path: &str, field: &str) -> Value {
     let page = fixture.get(path).bearer_token(VIEWER_TOKEN).await.assert_status(200);
@@ -13,7 +13,7 @@ async fn field_of_each_listed_item(fixture: &GatewayFixture, path: &str, field: 
 
 #[tokio::test]
 async fn sku_with_special_characters_is_stored_searchable_and_copied_to_orders() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     for (id, sku) in [
         ("bell.1", "Bell - Brass - 22/25"),
         ("bell.2", "Größe-M"),
@@ -43,7 +43,7 @@ async fn sku_with_special_characters_is_stored_searchable_and_copied_to_orders()
 
 #[tokio::test]
 async fn metadata_and_long_ids_pass_to_the_order_and_its_event() {
-    let fixture = open_auth_gateway().with_phone_product().await;
+    let fixture = gateway_without_buyer_auth().with_phone_product().await;
     fixture.buy("phone", "bob").await;
     let (buyer, reference) = ("b".repeat(255), "r".repeat(255));
     let metadata = json!({ "address": "Straße 1\n50667 Köln", "line2": "" });
@@ -75,7 +75,7 @@ async fn metadata_and_long_ids_pass_to_the_order_and_its_event() {
 
 #[tokio::test]
 async fn utc_offsets_upper_case_currencies_byte_order_marks_and_trailing_slashes_are_accepted() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     let body = product_body(
         json!({ "opens_at": "2030-01-01T10:00:00+01:00", "price": { "amount": 1, "currency": "EUR" } }),
     );
@@ -92,7 +92,7 @@ async fn utc_offsets_upper_case_currencies_byte_order_marks_and_trailing_slashes
 
 #[tokio::test]
 async fn product_details_are_accepted_up_to_their_limits() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     let largest_details = json!({ "sku": "ß".repeat(255), "description": "語".repeat(20_000), "image_url": "https://shop.example/Größe M.png" });
     fixture.create_product("phone", largest_details).await;
     for (name, value) in [
@@ -114,7 +114,7 @@ async fn product_details_are_accepted_up_to_their_limits() {
 
 #[tokio::test]
 async fn refunds_of_an_order_are_paged() {
-    let fixture = open_auth_gateway().with_phone_product().await;
+    let fixture = gateway_without_buyer_auth().with_phone_product().await;
     let path = format!("/v1/orders/{}/refunds", fixture.buy("phone", "alice").await);
     for amount in 1..=3 {
         fixture
@@ -137,7 +137,7 @@ async fn refunds_of_an_order_are_paged() {
 
 #[tokio::test]
 async fn consistent_list_requires_viewer_token_and_reachable_leader() {
-    let fixture = open_auth_gateway().with_phone_product().await;
+    let fixture = gateway_without_buyer_auth().with_phone_product().await;
     for list_path in ["products", "orders", "reservations", "products/phone/orders"] {
         let path = format!("/v1/{list_path}?consistent=true");
         fixture.get(&path).buyer("alice").await.assert_problem(401, "unauthenticated");

@@ -5,7 +5,7 @@ use gateway::{BuyerAuth, Config, CorsPolicy};
 
 use crate::access_mode::{QUEUE_PATH, one_slot_queue_settings, with_shoe_group_in_mode};
 use crate::client::{TestRequest, TestResponse};
-use crate::fixture::{GatewayFixture, SERVICE_TOKEN, open_auth_gateway, test_config};
+use crate::fixture::{GatewayFixture, SERVICE_TOKEN, gateway_without_buyer_auth, test_config};
 
 const SHOP_ORIGIN: &str = "https://shop.example";
 
@@ -99,7 +99,7 @@ async fn wildcard_allows_any_origin() {
 
 #[tokio::test]
 async fn cors_is_disabled_by_default_and_always_disabled_for_admin_listener() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     let response = send_preflight(&fixture, SHOP_ORIGIN).await;
     response.assert_problem(405, "invalid_request");
     let admin_app = gateway_with_cors(cors_allowing(&["*"]), 100).gateway.admin_app();

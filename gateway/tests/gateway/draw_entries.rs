@@ -4,14 +4,14 @@ use serde_json::{Value, json};
 
 use crate::access_mode::{set_access_mode, timestamp_after_secs};
 use crate::client::TestRequest;
-use crate::fixture::{ADMIN_TOKEN, GatewayFixture, open_auth_gateway};
+use crate::fixture::{ADMIN_TOKEN, GatewayFixture, gateway_without_buyer_auth};
 
 const DRAW_ENTRIES_PATH: &str = "/v1/groups/shoe/draw/entries";
 
 /// Returns a gateway with a draw for one unit. The draw opens in 10 seconds and closes in 60. The public
 /// random value that picks the winner is published 300 seconds after the close.
 async fn gateway_with_scheduled_draw() -> GatewayFixture {
-    let fixture = open_auth_gateway().with_phone_product().await;
+    let fixture = gateway_without_buyer_auth().with_phone_product().await;
     fixture.create_product("shoe.42", json!({ "stock": 1, "max_per_buyer": 2 })).await;
     let (opens_at, closes_at) = (timestamp_after_secs(&fixture, 10), timestamp_after_secs(&fixture, 60));
     let settings =

@@ -11,7 +11,9 @@ use crate::client::TestRequest;
 use crate::fake_backend::{
     BEACON_CHAIN_HASH, DRAW_COMMITMENT, Fault, ReplicaState, RequestGate, beacon_signature,
 };
-use crate::fixture::{ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, open_auth_gateway, service_auth_gateway};
+use crate::fixture::{
+    ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, gateway_without_buyer_auth, service_auth_gateway,
+};
 
 const DRAW_PATH: &str = "/v1/groups/phone/draw";
 pub(crate) const PROOF_PATH: &str = "/v1/groups/phone/draw/proof";
@@ -88,7 +90,7 @@ async fn draw_is_public_in_every_phase() {
 
 #[tokio::test]
 async fn commitment_made_after_the_beacon_round_is_marked_late() {
-    let fixture = open_auth_gateway().with_phone_product().await;
+    let fixture = gateway_without_buyer_auth().with_phone_product().await;
     open_draw(&fixture, &["ann"]).await;
     fixture.backend.advance_secs(600);
     fixture.backend.run_queue_and_draw_tasks();
@@ -138,7 +140,7 @@ async fn requests_for_an_unfinished_proof_rarely_reach_the_leader() {
 
 #[tokio::test]
 async fn only_the_signature_of_the_round_decides_the_draw() {
-    let fixture = open_auth_gateway().with_phone_product().await;
+    let fixture = gateway_without_buyer_auth().with_phone_product().await;
     submit_beacon_signature(&fixture, &signature_body(1)).await.assert_problem_detail(
         404,
         "not_found",
@@ -183,7 +185,7 @@ async fn only_the_signature_of_the_round_decides_the_draw() {
 
 #[tokio::test]
 async fn submission_succeeds_if_the_leader_fetches_the_signature_first() {
-    let fixture = open_auth_gateway().with_phone_product().await;
+    let fixture = gateway_without_buyer_auth().with_phone_product().await;
     let round = open_draw(&fixture, &["ann"]).await;
     close_and_commit_draw(&fixture);
     let (read_gate, command_gate) = (RequestGate::new(), RequestGate::new());

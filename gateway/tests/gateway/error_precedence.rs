@@ -4,7 +4,7 @@ use serde_json::json;
 
 use crate::client::TestRequest;
 use crate::fixture::{
-    ADMIN_TOKEN, GatewayFixture, VIEWER_TOKEN, open_auth_gateway, product_body, service_auth_gateway,
+    ADMIN_TOKEN, GatewayFixture, VIEWER_TOKEN, gateway_without_buyer_auth, product_body, service_auth_gateway,
 };
 
 fn reservation_request(fixture: &GatewayFixture, product: &str) -> TestRequest {
@@ -38,7 +38,7 @@ async fn malformed_request_is_reported_before_bad_credentials() {
 
 #[tokio::test]
 async fn invalid_field_is_reported_before_missing_idempotency_key() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     reservation_request(&fixture, "nothing")
         .json(&json!({ "quantity": 0 }))
         .await
@@ -61,7 +61,7 @@ async fn bad_credentials_are_reported_before_not_found() {
 
 #[tokio::test]
 async fn idempotency_key_is_checked_before_sale_state() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     fixture.create_product("phone", json!({ "max_per_buyer": 5 })).await;
     fixture.reservation_request("phone", "b-1", "k", 1).await.assert_status(201);
     fixture.admin_post("/v1/products/phone/pause", "p").await.assert_status(200);
@@ -72,7 +72,7 @@ async fn idempotency_key_is_checked_before_sale_state() {
 
 #[tokio::test]
 async fn sale_window_is_checked_first_and_stock_last() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     let fields = |opens_at: &str| json!({ "stock": 1, "opens_at": opens_at });
     fixture.create_product("phone", fields("2099-01-01T00:00:00Z")).await;
     fixture.admin_post("/v1/products/phone/pause", "p").await.assert_status(200);
@@ -87,7 +87,7 @@ async fn sale_window_is_checked_first_and_stock_last() {
 
 #[tokio::test]
 async fn failed_precondition_is_reported_before_conflict() {
-    let fixture = open_auth_gateway().with_phone_product().await;
+    let fixture = gateway_without_buyer_auth().with_phone_product().await;
     let body = product_body(json!({ "stock": 99 }));
     let put = |etag: &str| {
         fixture.put("/v1/products/phone").bearer_token(ADMIN_TOKEN).header("If-Match", etag).json(&body)

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use crate::client::TestRequest;
 use crate::fake_backend::Fault;
-use crate::fixture::{ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, VIEWER_TOKEN, open_auth_gateway};
+use crate::fixture::{ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, VIEWER_TOKEN, gateway_without_buyer_auth};
 
 fn replay_request(gateway: &GatewayFixture, sink_name: &str, from: &str) -> TestRequest {
     gateway.post(&format!("/v1/sinks/{sink_name}/replay")).json(&json!({ "from": from }))
@@ -14,7 +14,7 @@ fn replay_request(gateway: &GatewayFixture, sink_name: &str, from: &str) -> Test
 
 #[tokio::test]
 async fn viewer_reads_sink_status() {
-    let gateway = open_auth_gateway();
+    let gateway = gateway_without_buyer_auth();
     gateway.get("/v1/sinks").buyer("alice").await.assert_problem(401, "unauthenticated");
     let expected = json!({"sinks": [{
         "name": "reports", "type": "postgres", "lag_events": 7, "lag_seconds": 1.5, "missed_events": 0,
@@ -28,7 +28,7 @@ async fn viewer_reads_sink_status() {
 
 #[tokio::test]
 async fn replay_starts_at_oldest_event_or_now_or_given_time() {
-    let gateway = open_auth_gateway();
+    let gateway = gateway_without_buyer_auth();
     for (from, expected) in [
         ("oldest", ReplayFrom::Oldest),
         ("now", ReplayFrom::Now),
@@ -43,7 +43,7 @@ async fn replay_starts_at_oldest_event_or_now_or_given_time() {
 
 #[tokio::test]
 async fn refused_replay_names_the_cause() {
-    let gateway = open_auth_gateway();
+    let gateway = gateway_without_buyer_auth();
     replay_request(&gateway, "reports", "now")
         .bearer_token(SERVICE_TOKEN)
         .await

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::fake_backend::SHARD_COUNT;
 use crate::fixture::{
-    ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, VIEWER_TOKEN, open_auth_gateway, test_config,
+    ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, VIEWER_TOKEN, gateway_without_buyer_auth, test_config,
 };
 
 /// Fetches a page and returns its events, `next_cursor` and `has_more`.
@@ -31,7 +31,7 @@ fn type_and_status_of_each(events: &[Value]) -> Vec<String> {
 
 #[tokio::test]
 async fn default_event_types_are_listed_in_order() {
-    let fixture = open_auth_gateway().with_phone_product().await;
+    let fixture = gateway_without_buyer_auth().with_phone_product().await;
     let order = fixture.buy("phone", "alice").await;
     let refund = json!({ "amount": null, "restock": true });
     let refund = fixture
@@ -86,7 +86,7 @@ async fn default_event_types_are_listed_in_order() {
 
 #[tokio::test]
 async fn pages_across_shards_have_no_gap_or_overlap() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     let products = ["phone", "pad", "pod", "pen", "pin"];
     for product in products {
         fixture.create_product(product, json!({})).await;
@@ -123,7 +123,7 @@ async fn pages_across_shards_have_no_gap_or_overlap() {
 
 #[tokio::test]
 async fn after_now_returns_only_later_events() {
-    let fixture = open_auth_gateway().with_phone_product().await;
+    let fixture = gateway_without_buyer_auth().with_phone_product().await;
     let (empty, cursor, _) = fetch_page(&fixture, "?after=now").await;
     assert_eq!(empty, Vec::<Value>::new());
     fixture.reserve("phone", "alice").await;
@@ -135,7 +135,7 @@ async fn after_now_returns_only_later_events() {
 
 #[tokio::test]
 async fn cursor_before_discarded_events_returns_410() {
-    let fixture = open_auth_gateway().with_phone_product().await;
+    let fixture = gateway_without_buyer_auth().with_phone_product().await;
     let (_, cursor, _) = fetch_page(&fixture, "?limit=1").await;
     for shard in 0..SHARD_COUNT {
         // Discard the retained events by unsubscribing `events`, the consumer behind `GET /v1/events`. A
@@ -170,7 +170,7 @@ async fn cursor_before_discarded_events_returns_410() {
 
 #[tokio::test]
 async fn listing_requires_service_role_and_cursor_from_this_cluster() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     fixture.get("/v1/events").buyer("alice").await.assert_problem(401, "unauthenticated");
     fixture.get("/v1/events").bearer_token(VIEWER_TOKEN).await.assert_problem(403, "forbidden");
     fixture.get("/v1/events").bearer_token(ADMIN_TOKEN).await.assert_status(200);
@@ -197,7 +197,7 @@ async fn fetch_all_pages(fixture: &GatewayFixture, query: &str) -> Vec<Value> {
 
 #[tokio::test]
 async fn filtered_pages_have_no_gap_or_overlap() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     for product in ["phone", "pad", "pod", "pen", "pin"] {
         fixture.create_product(product, json!({})).await;
         for buyer in ["a", "b"] {
@@ -230,7 +230,7 @@ async fn filtered_pages_have_no_gap_or_overlap() {
 // applies.
 #[tokio::test(start_paused = true)]
 async fn request_scans_a_bounded_number_of_filtered_out_events() {
-    let fixture = open_auth_gateway().with_phone_product().await;
+    let fixture = gateway_without_buyer_auth().with_phone_product().await;
     fixture.reserve("phone", "alice").await;
     fixture.backend.repeat_newest_event(fixture.backend.product_view("phone").id.shard(SHARD_COUNT), 150_000);
     let (events, cursor, has_more) = fetch_page(&fixture, "?types=order").await;
@@ -241,7 +241,7 @@ async fn request_scans_a_bounded_number_of_filtered_out_events() {
 
 #[tokio::test]
 async fn full_page_does_not_scan_later_events_of_other_shards() {
-    let fixture = open_auth_gateway().with_phone_product().await;
+    let fixture = gateway_without_buyer_auth().with_phone_product().await;
     let shard_of = |id: &str| id.parse::<ProductId>().expect("valid id").shard(SHARD_COUNT);
     let other_product = ["pad", "pod", "pen", "pin"].into_iter().find(|id| shard_of(id) != shard_of("phone"));
     let other_product = other_product.expect("a product on another shard");
@@ -256,7 +256,7 @@ async fn full_page_does_not_scan_later_events_of_other_shards() {
 
 #[tokio::test]
 async fn unknown_event_type_is_rejected() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     for types in ["", "orders", "order,", "order;refund"] {
         let response = fixture.get(&format!("/v1/events?types={types}")).bearer_token(SERVICE_TOKEN).await;
         response.assert_invalid_request(&["`types`", "dispute, return"]);

@@ -4,10 +4,10 @@
 use serde_json::{Value, json};
 
 use crate::client::TestResponse;
-use crate::fixture::{ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, open_auth_gateway};
+use crate::fixture::{ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, gateway_without_buyer_auth};
 
 async fn gateway_with_reservation() -> (GatewayFixture, String) {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     fixture.create_product("phone", json!({ "hold_seconds": 600 })).await;
     let id = fixture.reserve("phone", "b-1").await;
     (fixture, id)

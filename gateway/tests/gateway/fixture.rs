@@ -40,7 +40,7 @@ pub(crate) fn test_config(buyer_auth: BuyerAuth) -> Config {
 }
 
 /// Returns a gateway that trusts the `Buyer-Id` header without a token.
-pub(crate) fn open_auth_gateway() -> GatewayFixture {
+pub(crate) fn gateway_without_buyer_auth() -> GatewayFixture {
     GatewayFixture::new(test_config(BuyerAuth::Open))
 }
 

@@ -5,11 +5,11 @@ use gateway::{App, BuyerAuth, Config, OperatorListener};
 use serde_json::json;
 
 use crate::client::TestRequest;
-use crate::fixture::{ADMIN_TOKEN, GatewayFixture, VIEWER_TOKEN, open_auth_gateway, test_config};
+use crate::fixture::{ADMIN_TOKEN, GatewayFixture, VIEWER_TOKEN, gateway_without_buyer_auth, test_config};
 
 #[tokio::test]
 async fn node_is_ready_until_drain() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     let (alive, ready) = (fixture.get("/healthz").await, fixture.get("/readyz").await);
     assert_eq!((alive.status, alive.text()), (200, "ok"));
     assert_eq!(ready.status, 200);
@@ -26,7 +26,7 @@ async fn node_is_ready_until_drain() {
 
 #[tokio::test]
 async fn metrics_show_reservation_outcomes_and_latency_by_route() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     fixture.create_product("phone", json!({ "stock": 1 })).await;
     fixture.reserve("phone", "b-1").await;
     fixture.reserve("phone", "b-1").await;
@@ -56,7 +56,7 @@ async fn metrics_show_reservation_outcomes_and_latency_by_route() {
 
 #[tokio::test]
 async fn home_page_links_resolve() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     let page = fixture.get("/").await;
     assert_eq!((page.status, page.header("content-type")), (200, Some("text/html; charset=utf-8")));
     for path in ["/healthz", "/readyz", "/problems", "/docs"] {

@@ -2,11 +2,11 @@
 
 use serde_json::json;
 
-use crate::fixture::{SERVICE_TOKEN, open_auth_gateway, service_auth_gateway};
+use crate::fixture::{SERVICE_TOKEN, gateway_without_buyer_auth, service_auth_gateway};
 
 #[tokio::test]
 async fn retry_returns_original_response() {
-    let fixture = open_auth_gateway().with_phone_product().await;
+    let fixture = gateway_without_buyer_auth().with_phone_product().await;
     let first = fixture.reservation_request("phone", "b-1", "k", 1).await;
     let id = first.string_field("id");
     fixture.delete(&format!("/v1/reservations/{id}")).buyer("b-1").await.assert_status(200);
@@ -21,7 +21,7 @@ async fn retry_returns_original_response() {
 
 #[tokio::test]
 async fn body_formatting_does_not_affect_replay() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     fixture.create_product("phone", json!({ "max_per_buyer": 5 })).await;
     fixture.reservation_request("phone", "b-1", "k", 1).await.assert_status(201);
     let path = "/v1/products/phone/reservations";
@@ -38,7 +38,7 @@ async fn body_formatting_does_not_affect_replay() {
 
 #[tokio::test]
 async fn keys_are_scoped_by_buyer_and_path() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     for id in ["phone", "pad"] {
         fixture.create_product(id, json!({})).await;
     }
@@ -51,7 +51,7 @@ async fn keys_are_scoped_by_buyer_and_path() {
 
 #[tokio::test]
 async fn retry_of_a_refused_request_is_executed_again() {
-    let fixture = open_auth_gateway().with_phone_product().await;
+    let fixture = gateway_without_buyer_auth().with_phone_product().await;
     fixture.admin_post("/v1/products/phone/pause", "k").await.assert_status(200);
     fixture.reservation_request("phone", "b-1", "k", 1).await.assert_problem(403, "sale_paused");
     fixture.admin_post("/v1/products/phone/resume", "k").await.assert_status(200);
@@ -78,7 +78,7 @@ async fn buyer_whose_id_is_service_does_not_share_keys_with_the_service_token() 
 
 #[tokio::test]
 async fn retry_with_percent_encoded_path_is_replayed() {
-    let fixture = open_auth_gateway().with_phone_product().await;
+    let fixture = gateway_without_buyer_auth().with_phone_product().await;
     fixture.reservation_request("phone", "b-1", "k", 1).await.assert_status(201);
     let retry = fixture.reservation_request("%70hone", "b-1", "k", 1).await;
     assert_eq!(retry.header("idempotent-replayed"), Some("true"));

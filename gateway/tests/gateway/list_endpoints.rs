@@ -2,10 +2,10 @@
 
 use serde_json::{Value, json};
 
-use crate::fixture::{GatewayFixture, SERVICE_TOKEN, VIEWER_TOKEN, open_auth_gateway};
+use crate::fixture::{GatewayFixture, SERVICE_TOKEN, VIEWER_TOKEN, gateway_without_buyer_auth};
 
 async fn gateway_with_sales() -> GatewayFixture {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     for product in ["phone", "pad"] {
         fixture.create_product(product, json!({})).await;
     }

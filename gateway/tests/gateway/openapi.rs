@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::api_reference::{api_reference_sections, home_page_routes};
 use crate::client::TestRequest;
-use crate::fixture::{ADMIN_TOKEN, GatewayFixture, open_auth_gateway, test_config};
+use crate::fixture::{ADMIN_TOKEN, GatewayFixture, gateway_without_buyer_auth, test_config};
 
 async fn fetch_document(fixture: &GatewayFixture) -> Value {
     let response = fixture.get("/openapi.json").await;
@@ -39,7 +39,7 @@ fn collect_fields<'d>(value: &'d Value, name: &str, values: &mut Vec<&'d Value>)
 
 #[tokio::test]
 async fn document_matches_router() {
-    let document = fetch_document(&open_auth_gateway()).await;
+    let document = fetch_document(&gateway_without_buyer_auth()).await;
     assert_eq!(document["openapi"], "3.1.0");
     let documented_routes: BTreeSet<String> =
         operations(&document).into_iter().map(|(route, _)| route).collect();
@@ -59,7 +59,7 @@ async fn references_and_links_resolve() {
     )
     .await;
     for document in [
-        fetch_document(&open_auth_gateway()).await,
+        fetch_document(&gateway_without_buyer_auth()).await,
         fetch_document(&fixture_with_admin_listener).await,
         admin_response.assert_status(200),
     ] {
@@ -104,7 +104,7 @@ fn error_codes(document: &Value, operation: &Value) -> BTreeSet<String> {
 /// A route validates the body first, so a 404 or 409 also shows that the body is valid.
 #[tokio::test]
 async fn request_examples_are_accepted() {
-    let (fixture, mut checked_count) = (open_auth_gateway(), 0);
+    let (fixture, mut checked_count) = (gateway_without_buyer_auth(), 0);
     let document = fetch_document(&fixture).await;
     fixture.create_product("phone", json!({})).await;
     fixture
@@ -135,7 +135,7 @@ async fn request_examples_are_accepted() {
 
 #[tokio::test]
 async fn document_lists_error_codes_from_api_reference() {
-    let document = fetch_document(&open_auth_gateway()).await;
+    let document = fetch_document(&gateway_without_buyer_auth()).await;
     let operations = operations(&document);
     let mut checked_count = 0;
     for (route, section) in api_reference_sections() {

@@ -3,13 +3,13 @@
 use engine::saga::ProviderResult;
 use serde_json::json;
 
-use crate::fixture::{ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, open_auth_gateway};
+use crate::fixture::{ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, gateway_without_buyer_auth};
 use crate::payments::{authorize_payment, gateway_with_provider_product};
 
 /// Creates a gateway with one order of three units, the most that a buyer may buy. Returns the gateway and
 /// the order's id.
 async fn gateway_with_order() -> (GatewayFixture, String) {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     fixture.create_product("phone", json!({ "max_per_buyer": 3 })).await;
     let reservation = fixture.reservation_request("phone", "b-1", "k", 3).await.string_field("id");
     let order = fixture.confirm_payment(&reservation, 299_700, "usd").await.string_field("order_id");

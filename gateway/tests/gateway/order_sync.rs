@@ -6,7 +6,7 @@ use engine::saga::{ObservedPayment, ObservedRefund, ProviderResult};
 use engine::view::{Dispute, RefundStatus};
 use serde_json::{Value, json};
 
-use crate::fixture::{ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, VIEWER_TOKEN, open_auth_gateway};
+use crate::fixture::{ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, VIEWER_TOKEN, gateway_without_buyer_auth};
 use crate::payments::{authorize_payment, gateway_with_provider_product};
 
 /// A gateway with one order, whose payment of 99,900 cents has been captured.
@@ -111,7 +111,7 @@ async fn order_shows_captured_amount_only_after_capture() {
 
 #[tokio::test]
 async fn order_sync_is_refused_without_a_provider_payment() {
-    let gateway = open_auth_gateway().with_phone_product().await;
+    let gateway = gateway_without_buyer_auth().with_phone_product().await;
     let sync = |id: String| gateway.post(&format!("/v1/orders/{id}/sync")).bearer_token(ADMIN_TOKEN);
     let refused = sync(gateway.buy("phone", "b-1").await).await;
     refused.assert_problem_detail(409, "conflict", &["no payment at the payment provider"]);

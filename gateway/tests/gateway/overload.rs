@@ -171,8 +171,8 @@ async fn after_a_waiting_client_times_out_newer_clients_are_refused_early() {
 }
 
 /// Checks that buyer `b-1` can pay for the reservation `id` while new reservation requests fail with
-/// `status`. Also checks that a client loses this priority if it sends forged or stalled payment requests,
-/// and that other clients keep it.
+/// `overload_status`. Also checks that a client loses this priority if it sends forged or stalled payment
+/// requests, and that other clients keep it.
 async fn assert_payments_have_priority(gateway: &GatewayFixture, id: &str, overload_status: u16) {
     assert_eq!(gateway.reservation_request("phone", "b-3", "k", 1).await.status, overload_status);
     let path = |id: &str| format!("/v1/reservations/{id}");

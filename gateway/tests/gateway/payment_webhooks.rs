@@ -6,7 +6,7 @@ use gateway::{BuyerAuth, Config};
 use tokio::task::JoinSet;
 
 use crate::client::TestRequest;
-use crate::fixture::{GatewayFixture, open_auth_gateway, test_config};
+use crate::fixture::{GatewayFixture, gateway_without_buyer_auth, test_config};
 
 const WEBHOOK_PATH: &str = "/v1/webhooks/stripe";
 /// JSON with unusual formatting. The signature covers the exact bytes, so they must reach the backend
@@ -23,7 +23,7 @@ async fn assert_counted_once(fixture: &GatewayFixture, outcome: &str) {
 
 #[tokio::test]
 async fn body_is_forwarded_unchanged() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     let response = signed_event_request(&fixture, EVENT_BODY).await;
     assert_eq!((response.status, response.text()), (200, ""));
     let received = fixture.backend.with_provider(|provider| std::mem::take(&mut provider.received_webhooks));
@@ -33,7 +33,7 @@ async fn body_is_forwarded_unchanged() {
 
 #[tokio::test]
 async fn invalid_signature_is_refused_and_counted() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     let reason = "the signature was made with another secret".to_owned();
     fixture
         .backend
@@ -44,7 +44,7 @@ async fn invalid_signature_is_refused_and_counted() {
 
 #[tokio::test]
 async fn unsigned_event_is_not_forwarded() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     let unsigned = fixture.post(WEBHOOK_PATH).body(Body::from(EVENT_BODY)).await;
     unsigned.assert_invalid_request(&["Stripe-Signature"]);
     assert!(fixture.backend.with_provider(|provider| provider.received_webhooks.is_empty()));
@@ -53,7 +53,7 @@ async fn unsigned_event_is_not_forwarded() {
 
 #[tokio::test]
 async fn webhook_returns_503_if_backend_is_unavailable() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     fixture
         .backend
         .with_provider(|provider| provider.webhook_result = Err(ProviderWebhookError::Unavailable));
@@ -63,7 +63,7 @@ async fn webhook_returns_503_if_backend_is_unavailable() {
 
 #[tokio::test]
 async fn webhook_body_limit_exceeds_api_body_limit() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     let large_body = vec![b'x'; 200_000];
     let response = signed_event_request(&fixture, large_body).await;
     assert_eq!(response.status, 200);
@@ -71,7 +71,7 @@ async fn webhook_body_limit_exceeds_api_body_limit() {
 
 #[tokio::test]
 async fn oversized_event_is_refused() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     let oversized_body = vec![b'x'; 300_000];
     let response = signed_event_request(&fixture, oversized_body).await;
     response.assert_problem(413, "invalid_request");
@@ -80,7 +80,7 @@ async fn oversized_event_is_refused() {
 
 #[tokio::test]
 async fn truncated_event_is_refused_and_counted() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     let truncated_stream = futures_util::stream::iter([Ok("{"), Err(std::io::Error::other("gone"))]);
     let event = signed_event_request(&fixture, Body::from_stream(truncated_stream));
     event.await.assert_problem(400, "invalid_request");
@@ -92,7 +92,7 @@ async fn unknown_and_ignored_events_return_200_and_are_counted() {
     for (result, outcome) in
         [(ProviderWebhookOutcome::UnknownPayment, "unknown"), (ProviderWebhookOutcome::Ignored, "ignored")]
     {
-        let fixture = open_auth_gateway();
+        let fixture = gateway_without_buyer_auth();
         fixture.backend.with_provider(|provider| provider.webhook_result = Ok(result));
         assert_eq!(signed_event_request(&fixture, EVENT_BODY).await.status, 200);
         assert_counted_once(&fixture, outcome).await;
@@ -116,7 +116,7 @@ async fn stalled_webhooks_do_not_block_other_clients() {
 
 #[tokio::test]
 async fn webhook_returns_404_without_provider() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     fixture
         .backend
         .with_provider(|provider| provider.webhook_result = Err(ProviderWebhookError::NotConfigured));

@@ -6,11 +6,12 @@ use serde_json::{Value, json};
 
 use crate::client::TestResponse;
 use crate::fixture::{
-    ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, VIEWER_TOKEN, open_auth_gateway, service_auth_gateway,
+    ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, VIEWER_TOKEN, gateway_without_buyer_auth,
+    service_auth_gateway,
 };
 
 pub(crate) async fn gateway_with_provider_product() -> GatewayFixture {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     fixture.create_product("phone", json!({ "payment": "provider", "hold_seconds": 600 })).await;
     fixture
 }
@@ -71,7 +72,7 @@ pub(crate) async fn authorize_payment(fixture: &GatewayFixture) -> (String, Stri
 
 #[tokio::test]
 async fn payment_mode_defaults_to_provider() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     let mut body = crate::fixture::product_body(json!({}));
     body.as_object_mut().expect("JSON object").remove("payment");
     let put = fixture.put("/v1/products/phone").bearer_token(ADMIN_TOKEN).json(&body).await;
@@ -275,7 +276,7 @@ async fn payment_requires_own_unexpired_reservation() {
 
 #[tokio::test]
 async fn externally_paid_product_refuses_provider_payment() {
-    let fixture = open_auth_gateway().with_phone_product().await;
+    let fixture = gateway_without_buyer_auth().with_phone_product().await;
     let id = fixture.reserve("phone", "b-1").await;
     pay(&fixture, &id, "k", "pm_card_visa").await.assert_problem(409, "conflict");
 }
@@ -310,7 +311,7 @@ async fn provider_refund_is_pending_until_reported() {
 
 #[tokio::test]
 async fn payment_config_returns_provider_account_assigned_to_buyer() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     let config = fixture.get("/v1/payment-config").buyer("b-1").await.assert_status(200);
     assert_eq!(config, json!({ "account": "odd", "publishable_key": "pk_test_odd" }));
     let config =
@@ -320,7 +321,7 @@ async fn payment_config_returns_provider_account_assigned_to_buyer() {
 
 #[tokio::test]
 async fn provider_payments_are_refused_if_no_provider_is_configured() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     fixture.backend.with_provider(|provider| provider.is_configured = false);
     for payment in [json!("provider"), Value::Null] {
         let put = fixture.put_product("phone", json!({ "payment": payment })).await;
@@ -401,7 +402,7 @@ async fn declined_payment_keeps_its_amount_after_reservation_is_edited() {
 
 #[tokio::test]
 async fn product_can_require_extra_charges_to_be_set_before_payment() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     fixture.create_product("phone", json!({ "payment": "provider", "require_charges": true })).await;
     let bought =
         purchase(&fixture, "phone", json!({ "quantity": 1, "payment_method": "pm_card_visa" })).await;

@@ -4,11 +4,11 @@ use serde_json::{Value, json};
 
 use crate::client::TestResponse;
 use crate::fake_backend::{Fault, RequestGate};
-use crate::fixture::{ADMIN_TOKEN, GatewayFixture, open_auth_gateway, product_body};
+use crate::fixture::{ADMIN_TOKEN, GatewayFixture, gateway_without_buyer_auth, product_body};
 
 #[tokio::test]
 async fn patch_changes_only_given_fields() {
-    let gateway = open_auth_gateway();
+    let gateway = gateway_without_buyer_auth();
     let fields = json!({ "opens_at": "2999-01-01T00:00:00Z", "max_per_buyer": 3, "sku": "A", "metadata": { "a": "1", "b": "2", "c": "3" } });
     let mut expected = gateway.create_product("phone", fields).await;
     let patched =
@@ -27,7 +27,7 @@ async fn patch_changes_only_given_fields() {
 
 #[tokio::test]
 async fn patch_is_validated_with_stored_fields() {
-    let gateway = open_auth_gateway();
+    let gateway = gateway_without_buyer_auth();
     gateway.patch_product("phone", &json!({})).await.assert_problem(404, "not_found");
     gateway.create_product("phone", json!({ "price": { "amount": 1, "currency": "usd" } })).await;
     for (patch, cause) in [
@@ -42,7 +42,7 @@ async fn patch_is_validated_with_stored_fields() {
 
 #[tokio::test]
 async fn patch_preserves_concurrent_edit() {
-    let gateway = open_auth_gateway().with_phone_product().await;
+    let gateway = gateway_without_buyer_auth().with_phone_product().await;
     let (read_gate, write_gate) = (RequestGate::new(), RequestGate::new());
     read_gate.release_one();
     gateway.backend.inject_fault(Fault::Blocked(read_gate));
@@ -57,7 +57,7 @@ async fn patch_preserves_concurrent_edit() {
 
 #[tokio::test]
 async fn put_keeps_omitted_details() {
-    let gateway = open_auth_gateway();
+    let gateway = gateway_without_buyer_auth();
     let fields = json!({ "sku": "A", "description": "Text", "metadata": { "a": "1" }, "paused": true, "max_per_buyer": 3 });
     gateway.create_product("phone", fields).await;
     let summary = |product: &Value| {
@@ -80,7 +80,7 @@ async fn put_keeps_omitted_details() {
 
 #[tokio::test]
 async fn group_is_paused_scheduled_and_resumed() {
-    let gateway = open_auth_gateway();
+    let gateway = gateway_without_buyer_auth();
     for id in ["shoe.1", "shoe.2", "shoes"] {
         gateway.create_product(id, json!({})).await;
     }
@@ -106,7 +106,7 @@ async fn group_is_paused_scheduled_and_resumed() {
 
 #[tokio::test]
 async fn stock_adjustment_accepts_total_or_on_hand_count() {
-    let gateway = open_auth_gateway().with_phone_product().await;
+    let gateway = gateway_without_buyer_auth().with_phone_product().await;
     gateway.buy("phone", "alice").await;
     gateway.reserve("phone", "bob").await;
     let adjust = |mut body: Value| {
@@ -130,7 +130,7 @@ async fn stock_adjustment_accepts_total_or_on_hand_count() {
 
 #[tokio::test]
 async fn if_match_applies_to_every_change_of_a_product() {
-    let gateway = open_auth_gateway().with_phone_product().await;
+    let gateway = gateway_without_buyer_auth().with_phone_product().await;
     let stale = gateway.patch_product("phone", &json!({ "name": "New" })).header("If-Match", "\"2\"");
     stale.await.assert_problem(412, "precondition_failed");
     for (verb, body, status) in [
@@ -164,7 +164,7 @@ async fn put_with_precondition(
 
 #[tokio::test]
 async fn matching_precondition_allows_update() {
-    let gateway = open_auth_gateway();
+    let gateway = gateway_without_buyer_auth();
     put_with_precondition(&gateway, "If-None-Match", "*", 1).await.assert_status(201);
     put_with_precondition(&gateway, "If-Match", "\"1\"", 2).await.assert_status(200);
     put_with_precondition(&gateway, "If-Match", "*", 3).await.assert_status(200);
@@ -174,7 +174,7 @@ async fn matching_precondition_allows_update() {
 
 #[tokio::test]
 async fn failed_precondition_prevents_update() {
-    let gateway = open_auth_gateway();
+    let gateway = gateway_without_buyer_auth();
     for value in ["*", "\"1\"", "\"1\", \"2\"", "\"other\""] {
         let problem = put_with_precondition(&gateway, "If-Match", value, 1)
             .await
@@ -199,7 +199,7 @@ async fn failed_precondition_prevents_update() {
 
 #[tokio::test]
 async fn malformed_precondition_is_rejected() {
-    let gateway = open_auth_gateway();
+    let gateway = gateway_without_buyer_auth();
     put_with_precondition(&gateway, "If-Match", "1", 1).await.assert_invalid_request(&["`If-Match`"]);
     put_with_precondition(&gateway, "If-None-Match", "\"1\"", 1)
         .await

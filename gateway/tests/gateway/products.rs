@@ -3,12 +3,12 @@
 use serde_json::{Value, json};
 
 use crate::fixture::{
-    ADMIN_TOKEN, SERVICE_TOKEN, VIEWER_TOKEN, open_auth_gateway, product_body, service_auth_gateway,
+    ADMIN_TOKEN, SERVICE_TOKEN, VIEWER_TOKEN, gateway_without_buyer_auth, product_body, service_auth_gateway,
 };
 
 #[tokio::test]
 async fn product_is_created_with_defaults() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     let response = fixture.put_product("phone", json!({})).await;
     let json = response.assert_status(201);
     assert_eq!(response.header("location"), Some("/v1/products/phone"));
@@ -32,7 +32,7 @@ async fn product_is_created_with_defaults() {
 
 #[tokio::test]
 async fn repeated_put_changes_nothing() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     let first = fixture.create_product("phone", json!({})).await;
     fixture.backend.advance_secs(5);
     let repeated = fixture.put_product("phone", json!({})).await;
@@ -43,7 +43,7 @@ async fn repeated_put_changes_nothing() {
 
 #[tokio::test]
 async fn read_then_put_changes_nothing() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     let variants =
         [json!({}), json!({ "opens_at": "2026-01-01T00:00:00Z", "closes_at": "2099-01-01T00:00:00Z" })];
     for (id, fields) in ["phone", "pad"].into_iter().zip(variants) {
@@ -63,7 +63,7 @@ async fn read_then_put_changes_nothing() {
 
 #[tokio::test]
 async fn put_updates_fields_except_initial_stock() {
-    let fixture = open_auth_gateway().with_phone_product().await;
+    let fixture = gateway_without_buyer_auth().with_phone_product().await;
     let fields = json!({
         "name": "Phone 2", "price": { "amount": 5, "currency": "eur" }, "max_per_buyer": 3,
         "max_per_buyer_in_group": 4, "hold_seconds": 86_400, "opens_at": "2026-01-01T00:00:00Z",
@@ -87,7 +87,7 @@ async fn put_updates_fields_except_initial_stock() {
 
 #[tokio::test]
 async fn products_are_paginated() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     for n in 0..5 {
         fixture.create_product(&format!("p-{n}"), json!({})).await;
     }
@@ -137,7 +137,7 @@ async fn put_requires_admin_and_reads_require_token_in_service_mode() {
 
 #[tokio::test]
 async fn price_outside_provider_limits_is_rejected() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     let price = |amount: u64, currency: &str| json!({ "amount": amount, "currency": currency });
     for (price, buyer_limits, error_fragments) in [
         (price(0, "usd"), (1, None), ["`price.amount`", "from 50 to 99999999: "]),
@@ -179,7 +179,7 @@ async fn price_outside_provider_limits_is_rejected() {
 
 #[tokio::test]
 async fn updates_keep_omitted_checkout_settings() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     let settings =
         |product: Value| [&product["buyer_can_edit"], &product["require_charges"]].map(Clone::clone);
     assert_eq!(
@@ -197,7 +197,7 @@ async fn updates_keep_omitted_checkout_settings() {
 
 #[tokio::test]
 async fn only_external_payment_allows_hold_of_two_weeks() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     let product = fixture.create_product("phone", json!({ "hold_seconds": 1_209_600 })).await;
     assert_eq!(product["hold_seconds"], 1_209_600);
     let patched = fixture.patch_product("phone", &json!({ "payment": "provider" })).await;

@@ -7,7 +7,9 @@ use gateway::backend_api::SubmitError;
 use serde_json::{Value, json};
 
 use crate::fake_backend::{Fault, ReplicaState};
-use crate::fixture::{ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, open_auth_gateway, service_auth_gateway};
+use crate::fixture::{
+    ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, gateway_without_buyer_auth, service_auth_gateway,
+};
 use crate::raw_http::TestServer;
 use crate::sse_client::SseClient;
 
@@ -70,7 +72,8 @@ async fn status_needs_no_credentials_and_is_cacheable() {
 
 #[tokio::test]
 async fn status_of_a_product_group_without_a_queue_has_null_fields() {
-    let status = open_auth_gateway().with_phone_product().await.get(STATUS_PATH).await.assert_status(200);
+    let status =
+        gateway_without_buyer_auth().with_phone_product().await.get(STATUS_PATH).await.assert_status(200);
     assert_eq!(
         [&status["mode"], &status["state"], &status["waiting"]],
         [&json!("open"), &Value::Null, &Value::Null]
@@ -79,7 +82,7 @@ async fn status_of_a_product_group_without_a_queue_has_null_fields() {
 
 #[tokio::test(start_paused = true)]
 async fn concurrent_requests_share_one_read() {
-    let fixture = queue_for_one_phone(open_auth_gateway()).await;
+    let fixture = queue_for_one_phone(gateway_without_buyer_auth()).await;
     let status_path = |_| STATUS_PATH.to_owned();
     assert_eq!(get_concurrently(&fixture, 100, status_path).await, (vec![200; 100], (1, 0)));
     assert_eq!(get_concurrently(&fixture, 100, status_path).await, (vec![200; 100], (0, 0)));
@@ -104,7 +107,7 @@ async fn concurrent_requests_share_one_read() {
 
 #[tokio::test(start_paused = true)]
 async fn slow_or_abandoned_read_delays_no_other_request() {
-    let fixture = queue_for_one_phone(open_auth_gateway()).await;
+    let fixture = queue_for_one_phone(gateway_without_buyer_auth()).await;
     let first = fixture.get(STATUS_PATH).await.assert_status(200);
     fixture.post("/v1/groups/phone/queue").buyer("cyd").await.assert_status(200);
     fixture.backend.set_replica_state(ReplicaState::Unavailable);
@@ -119,7 +122,7 @@ async fn slow_or_abandoned_read_delays_no_other_request() {
 
 #[tokio::test(start_paused = true)]
 async fn requests_do_not_queue_behind_a_stuck_read() {
-    let fixture = queue_for_one_phone(open_auth_gateway()).await;
+    let fixture = queue_for_one_phone(gateway_without_buyer_auth()).await;
     fixture.backend.set_replica_state(ReplicaState::Unavailable);
     fixture.backend.inject_fault(Fault::Hang);
     let mut stuck = Box::pin(fixture.get(STATUS_PATH).send());
@@ -133,7 +136,7 @@ async fn requests_do_not_queue_behind_a_stuck_read() {
 
 #[tokio::test]
 async fn requests_for_unknown_product_groups_rarely_query_the_leader() {
-    let fixture = open_auth_gateway().with_phone_product().await;
+    let fixture = gateway_without_buyer_auth().with_phone_product().await;
     for route in ["queue/status", "queue/status/stream", "draw", "draw/proof"] {
         let (statuses, (local_query_count, leader_query_count)) =
             get_concurrently(&fixture, 300, |index| format!("/v1/groups/g{index}/{route}")).await;

@@ -2,10 +2,10 @@
 
 use serde_json::json;
 
-use crate::fixture::{ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, VIEWER_TOKEN, open_auth_gateway};
+use crate::fixture::{ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, VIEWER_TOKEN, gateway_without_buyer_auth};
 
 async fn gateway_with_order() -> (GatewayFixture, String) {
-    let fixture = open_auth_gateway().with_phone_product().await;
+    let fixture = gateway_without_buyer_auth().with_phone_product().await;
     let order_id = fixture.buy("phone", "b-1").await;
     (fixture, order_id)
 }

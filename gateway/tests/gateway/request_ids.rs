@@ -3,11 +3,11 @@
 use gateway::{BuyerAuth, Config};
 
 use crate::fake_backend::Fault;
-use crate::fixture::{GatewayFixture, open_auth_gateway, test_config};
+use crate::fixture::{GatewayFixture, gateway_without_buyer_auth, test_config};
 
 #[tokio::test]
 async fn request_id_is_echoed_on_every_status() {
-    let fixture = open_auth_gateway().with_phone_product().await;
+    let fixture = gateway_without_buyer_auth().with_phone_product().await;
     let overloaded_fixture = GatewayFixture::new(Config { in_flight_max: 0, ..test_config(BuyerAuth::Open) });
     fixture.backend.inject_fault(Fault::Panic);
     for (status, request) in [
@@ -23,7 +23,7 @@ async fn request_id_is_echoed_on_every_status() {
 
 #[tokio::test]
 async fn missing_or_invalid_request_id_is_generated() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     let first = fixture.get("/healthz").await;
     let second = fixture.get("/healthz").header("X-Request-Id", "two words").await;
     let ids = [&first, &second].map(|response| response.header("x-request-id").expect("header is set"));

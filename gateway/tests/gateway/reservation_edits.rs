@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use crate::client::TestRequest;
-use crate::fixture::{GatewayFixture, SERVICE_TOKEN, open_auth_gateway};
+use crate::fixture::{GatewayFixture, SERVICE_TOKEN, gateway_without_buyer_auth};
 
 /// A gateway on which buyer `b-1` has reserved one unit, priced at 99,900 cents.
 struct HoldFixture {
@@ -16,7 +16,7 @@ struct HoldFixture {
 
 impl HoldFixture {
     async fn new(product_fields: Value) -> HoldFixture {
-        let gateway = open_auth_gateway();
+        let gateway = gateway_without_buyer_auth();
         gateway.create_product("phone", product_fields).await;
         HoldFixture { reservation_id: gateway.reserve("phone", "b-1").await, gateway }
     }

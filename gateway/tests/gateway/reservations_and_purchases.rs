@@ -3,11 +3,13 @@
 
 use serde_json::{Value, json};
 
-use crate::fixture::{ADMIN_TOKEN, SERVICE_TOKEN, VIEWER_TOKEN, open_auth_gateway, service_auth_gateway};
+use crate::fixture::{
+    ADMIN_TOKEN, SERVICE_TOKEN, VIEWER_TOKEN, gateway_without_buyer_auth, service_auth_gateway,
+};
 
 #[tokio::test]
 async fn reservation_is_created_read_and_cancelled() {
-    let gateway = open_auth_gateway();
+    let gateway = gateway_without_buyer_auth();
     gateway.create_product("phone", json!({ "max_per_buyer": 2 })).await;
     let response = gateway
         .post("/v1/products/phone/reservations")
@@ -46,7 +48,7 @@ async fn reservation_is_created_read_and_cancelled() {
 
 #[tokio::test]
 async fn hold_expires() {
-    let gateway = open_auth_gateway();
+    let gateway = gateway_without_buyer_auth();
     gateway.create_product("phone", json!({ "hold_seconds": 60 })).await;
     let id = gateway.reserve("phone", "b-1").await;
     gateway.backend.advance_secs(60);
@@ -57,7 +59,7 @@ async fn hold_expires() {
 
 #[tokio::test]
 async fn free_product_is_paid_immediately() {
-    let gateway = open_auth_gateway();
+    let gateway = gateway_without_buyer_auth();
     gateway.create_product("slot", json!({ "payment": "none", "max_per_buyer": 2 })).await;
     let bought = gateway
         .post("/v1/products/slot/purchases")
@@ -81,7 +83,7 @@ async fn free_product_is_paid_immediately() {
 
 #[tokio::test]
 async fn externally_paid_product_refuses_purchase() {
-    let gateway = open_auth_gateway().with_phone_product().await;
+    let gateway = gateway_without_buyer_auth().with_phone_product().await;
     let body = json!({ "quantity": 1, "payment_method": "pm_card_visa" });
     for is_configured in [true, false] {
         gateway.backend.with_provider(|provider| provider.is_configured = is_configured);
@@ -95,7 +97,7 @@ async fn externally_paid_product_refuses_purchase() {
 
 #[tokio::test]
 async fn refusals_include_limit_and_availability() {
-    let gateway = open_auth_gateway();
+    let gateway = gateway_without_buyer_auth();
     gateway.create_product("phone", json!({ "stock": 2 })).await;
     let held_id = gateway.reserve("phone", "b-1").await;
     let problem =
@@ -123,7 +125,7 @@ async fn refusals_include_limit_and_availability() {
 
 #[tokio::test]
 async fn refusal_for_product_group_limit_has_in_group_flag() {
-    let gateway = open_auth_gateway();
+    let gateway = gateway_without_buyer_auth();
     for id in ["shoe.42", "shoe.43"] {
         gateway.create_product(id, json!({ "max_per_buyer_in_group": 1 })).await;
     }
@@ -135,7 +137,7 @@ async fn refusal_for_product_group_limit_has_in_group_flag() {
 
 #[tokio::test]
 async fn unknown_ids_return_404() {
-    let gateway = open_auth_gateway();
+    let gateway = gateway_without_buyer_auth();
     gateway.reservation_request("nothing", "b-1", "k", 1).await.assert_problem(404, "not_found");
     // The second id encodes a shard that the cluster does not have.
     for id in ["0193a0c0-7001-7000-8000-3f0c5a1d2e4f", "0193a0c0-7001-7fff-8000-3f0c5a1d2e4f"] {

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::client::TestRequest;
 use crate::fixture::{
-    ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, VIEWER_TOKEN, open_auth_gateway, product_body,
+    ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, VIEWER_TOKEN, gateway_without_buyer_auth, product_body,
     service_auth_gateway,
 };
 use crate::jwt;
@@ -144,7 +144,7 @@ async fn assert_access_matrix(fixture: &GatewayFixture, expected: impl Fn(&Acces
 
 #[tokio::test]
 async fn open_mode_enforces_access_matrix() {
-    assert_access_matrix(&open_auth_gateway(), |rule| rule.expected_in_open_mode).await;
+    assert_access_matrix(&gateway_without_buyer_auth(), |rule| rule.expected_in_open_mode).await;
 }
 
 #[tokio::test]
@@ -181,7 +181,7 @@ async fn buyer_jwt_grants_only_buyer_routes() {
 
 #[tokio::test]
 async fn bad_credentials_are_not_treated_as_anonymous() {
-    let fixture = open_auth_gateway().with_phone_product().await;
+    let fixture = gateway_without_buyer_auth().with_phone_product().await;
     for authorization in
         ["Bearer nobody", "Bearer ", "Basic YTpi", "viewer-token", "Bearer viewer-token-2", ""]
     {
@@ -199,7 +199,7 @@ async fn bad_credentials_are_not_treated_as_anonymous() {
 
 #[tokio::test]
 async fn buyers_list_only_their_own_records_and_operators_list_all() {
-    let fixture = open_auth_gateway().with_phone_product().await;
+    let fixture = gateway_without_buyer_auth().with_phone_product().await;
     fixture.reserve("phone", "b-1").await;
     let order = fixture.buy("phone", "b-2").await;
     let count = async |path: &str, token: Option<&str>, buyer: Option<&str>| {

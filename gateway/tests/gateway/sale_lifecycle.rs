@@ -2,11 +2,11 @@
 
 use serde_json::json;
 
-use crate::fixture::{ADMIN_TOKEN, SERVICE_TOKEN, VIEWER_TOKEN, open_auth_gateway};
+use crate::fixture::{ADMIN_TOKEN, SERVICE_TOKEN, VIEWER_TOKEN, gateway_without_buyer_auth};
 
 #[tokio::test]
 async fn product_is_paused_resumed_and_archived() {
-    let gateway = open_auth_gateway().with_phone_product().await;
+    let gateway = gateway_without_buyer_auth().with_phone_product().await;
     let paused = gateway.admin_post("/v1/products/phone/pause", "k-1").await;
     assert_eq!(paused.assert_status(200)["status"], "paused");
     assert!(paused.header("etag").is_some());
@@ -26,7 +26,7 @@ async fn product_is_paused_resumed_and_archived() {
 
 #[tokio::test]
 async fn replayed_pause_has_no_effect() {
-    let gateway = open_auth_gateway().with_phone_product().await;
+    let gateway = gateway_without_buyer_auth().with_phone_product().await;
     gateway.admin_post("/v1/products/phone/pause", "k").await.assert_status(200);
     gateway.admin_post("/v1/products/phone/resume", "k").await.assert_status(200);
     let replayed = gateway.admin_post("/v1/products/phone/pause", "k").await;
@@ -37,7 +37,7 @@ async fn replayed_pause_has_no_effect() {
 
 #[tokio::test]
 async fn sale_opens_and_closes_by_the_backend_clock() {
-    let gateway = open_auth_gateway();
+    let gateway = gateway_without_buyer_auth();
     let timestamp_after_secs = |seconds: u64| {
         let time = std::time::UNIX_EPOCH
             + std::time::Duration::from_millis(gateway.backend.now().0 + seconds * 1_000);
@@ -60,7 +60,7 @@ async fn sale_opens_and_closes_by_the_backend_clock() {
 
 #[tokio::test]
 async fn status_changes_require_admin_and_existing_product() {
-    let gateway = open_auth_gateway().with_phone_product().await;
+    let gateway = gateway_without_buyer_auth().with_phone_product().await;
     for verb in ["pause", "resume", "archive"] {
         let path = format!("/v1/products/phone/{verb}");
         gateway.post(&path).idempotency_key("k").await.assert_problem(401, "unauthenticated");

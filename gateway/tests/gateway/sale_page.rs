@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 use crate::client::TestRequest;
 use crate::fake_backend::{Fault, RequestGate};
 use crate::fixture::{
-    ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, VIEWER_TOKEN, open_auth_gateway, test_config,
+    ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, VIEWER_TOKEN, gateway_without_buyer_auth, test_config,
 };
 use crate::jwt;
 
@@ -97,8 +97,10 @@ async fn sale_page_data_has_only_public_fields_and_reflects_changes() {
 
 #[tokio::test]
 async fn product_groups_without_a_sale_page_are_not_found() {
-    let (page_disabled, phone_page_only) =
-        (open_auth_gateway(), GatewayFixture::new(config_with_sale_page(phone_only_sale_page_config())));
+    let (page_disabled, phone_page_only) = (
+        gateway_without_buyer_auth(),
+        GatewayFixture::new(config_with_sale_page(phone_only_sale_page_config())),
+    );
     for (fixture, hint) in [(page_disabled, "shop.enabled"), (phone_page_only, "shop.groups")] {
         fixture.create_product("secret", json!({})).await;
         for group in ["secret", "phone"] {

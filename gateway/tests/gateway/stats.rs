@@ -3,11 +3,11 @@
 use gateway::{BuyerAuth, Config, LimiterConfig};
 use serde_json::json;
 
-use crate::fixture::{ADMIN_TOKEN, GatewayFixture, VIEWER_TOKEN, open_auth_gateway, test_config};
+use crate::fixture::{ADMIN_TOKEN, GatewayFixture, VIEWER_TOKEN, gateway_without_buyer_auth, test_config};
 
 #[tokio::test]
 async fn viewer_reads_stats_of_all_products_or_one_product_group() {
-    let fixture = open_auth_gateway().with_phone_product().await;
+    let fixture = gateway_without_buyer_auth().with_phone_product().await;
     fixture.create_product("shoe.42", json!({})).await;
     let queue_settings = json!({ "mode": "queue", "max_active": 1, "paused": true });
     fixture

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use crate::client::TestResponse;
-use crate::fixture::{ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, open_auth_gateway};
+use crate::fixture::{ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, gateway_without_buyer_auth};
 
 async fn adjust_stock(gateway: &GatewayFixture, idempotency_key: &str, delta: i64) -> TestResponse {
     let body = json!({ "delta": delta, "reason": "a delivery" });
@@ -17,7 +17,7 @@ async fn adjust_stock(gateway: &GatewayFixture, idempotency_key: &str, delta: i6
 
 #[tokio::test]
 async fn adjustments_add_and_remove_units() {
-    let gateway = open_auth_gateway().with_phone_product().await;
+    let gateway = gateway_without_buyer_auth().with_phone_product().await;
     let version_before = gateway.get("/v1/products/phone/stock").await.assert_status(200)["version"].as_u64();
     let added = adjust_stock(&gateway, "k-1", 50).await.assert_status(201);
     assert_eq!((&added["product_id"], &added["delta"]), (&json!("phone"), &json!(50)));
@@ -32,7 +32,7 @@ async fn adjustments_add_and_remove_units() {
 
 #[tokio::test]
 async fn retried_adjustment_returns_the_original_response() {
-    let gateway = open_auth_gateway().with_phone_product().await;
+    let gateway = gateway_without_buyer_auth().with_phone_product().await;
     let first = adjust_stock(&gateway, "k", 5).await.assert_status(201);
     adjust_stock(&gateway, "k-2", 5).await.assert_status(201);
     let retry = adjust_stock(&gateway, "k", 5).await;
@@ -44,7 +44,7 @@ async fn retried_adjustment_returns_the_original_response() {
 
 #[tokio::test]
 async fn held_and_sold_units_cannot_be_removed() {
-    let gateway = open_auth_gateway().with_phone_product().await;
+    let gateway = gateway_without_buyer_auth().with_phone_product().await;
     gateway.reserve("phone", "b-1").await;
     gateway.buy("phone", "b-2").await;
     let refused = adjust_stock(&gateway, "k", -9).await.assert_problem(409, "stock_committed");
@@ -55,7 +55,7 @@ async fn held_and_sold_units_cannot_be_removed() {
 
 #[tokio::test]
 async fn adjustment_requires_admin() {
-    let gateway = open_auth_gateway().with_phone_product().await;
+    let gateway = gateway_without_buyer_auth().with_phone_product().await;
     let body = json!({ "delta": 1, "reason": "r" });
     let path = "/v1/products/phone/stock-adjustments";
     gateway

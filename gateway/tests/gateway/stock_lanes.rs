@@ -3,12 +3,12 @@
 use serde_json::{Value, json};
 
 use crate::fake_backend::{Fault, RequestGate};
-use crate::fixture::{ADMIN_TOKEN, GatewayFixture, open_auth_gateway};
+use crate::fixture::{ADMIN_TOKEN, GatewayFixture, gateway_without_buyer_auth};
 
 /// Creates the product `shoe` with 10 units, all in lane 1. The buyers `dora` and `frank` reserve from that
 /// lane.
 async fn gateway_with_lanes() -> GatewayFixture {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     assert_eq!(fixture.create_product("shoe", json!({ "lanes": 3 })).await["lanes"], 3);
     fixture.backend.move_all_units(&"shoe".parse().expect("valid id"), 0, 1);
     fixture

@@ -9,7 +9,7 @@ use axum::body::{Body, Bytes};
 use gateway::{BuyerAuth, Config, LimiterConfig};
 
 use crate::client::TestRequest;
-use crate::fixture::{GatewayFixture, open_auth_gateway, test_config};
+use crate::fixture::{GatewayFixture, gateway_without_buyer_auth, test_config};
 
 /// Adds a body to `request`, and returns a flag that is set when the body is read.
 fn with_tracked_body(request: TestRequest) -> (TestRequest, Arc<AtomicBool>) {
@@ -32,8 +32,8 @@ async fn refused_request_body_is_drained() {
     for (status, request) in [
         (429, rate_limited_gateway.post(path).client_ip("203.0.113.7")),
         (503, overloaded_gateway.post(path)),
-        (400, open_auth_gateway().post("/v1/products/a%20b/reservations")),
-        (404, open_auth_gateway().post("/v1/nothing")),
+        (400, gateway_without_buyer_auth().post("/v1/products/a%20b/reservations")),
+        (404, gateway_without_buyer_auth().post("/v1/nothing")),
     ] {
         let (request, was_read) = with_tracked_body(request);
         assert_eq!(request.await.status, status);

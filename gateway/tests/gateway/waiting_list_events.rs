@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 
 use crate::draw_proof::{close_and_commit_draw, open_draw};
-use crate::fixture::{ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, open_auth_gateway};
+use crate::fixture::{ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, gateway_without_buyer_auth};
 
 const WAITING_LIST_TYPES_QUERY: &str = "?types=admission,offer,draw_win,draw_loss";
 
@@ -20,7 +20,7 @@ fn event_types(events: &[Value]) -> Vec<&str> {
 
 #[tokio::test]
 async fn admission_event_is_opt_in_and_redacted_after_erasure() {
-    let gateway = open_auth_gateway();
+    let gateway = gateway_without_buyer_auth();
     gateway.create_product("phone.red", json!({})).await;
     let settings = json!({ "mode": "queue", "max_active": 1 });
     gateway.put("/v1/groups/phone/access").bearer_token(ADMIN_TOKEN).json(&settings).await.assert_status(200);
@@ -44,7 +44,7 @@ async fn admission_event_is_opt_in_and_redacted_after_erasure() {
 
 #[tokio::test]
 async fn draw_reports_wins_losses_and_later_offers() {
-    let gateway = open_auth_gateway();
+    let gateway = gateway_without_buyer_auth();
     gateway.create_product("phone", json!({ "stock": 1 })).await;
     open_draw(&gateway, &["ann", "bob"]).await;
     close_and_commit_draw(&gateway);

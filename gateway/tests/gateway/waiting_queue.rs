@@ -6,7 +6,8 @@ use crate::access_mode::{
     QUEUE_PATH, one_slot_queue_settings, patch_queue, timestamp_after_secs, with_shoe_group_in_mode,
 };
 use crate::fixture::{
-    ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, VIEWER_TOKEN, open_auth_gateway, service_auth_gateway,
+    ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, VIEWER_TOKEN, gateway_without_buyer_auth,
+    service_auth_gateway,
 };
 use crate::jwt;
 
@@ -21,7 +22,7 @@ async fn get_queue_entry(fixture: &GatewayFixture, buyer: &str) -> Value {
 #[tokio::test]
 async fn buyer_waits_is_admitted_and_buys() {
     let fixture = with_shoe_group_in_mode(
-        open_auth_gateway(),
+        gateway_without_buyer_auth(),
         json!({ "mode": "queue", "max_active": 1, "message": "Hello" }),
     )
     .await;
@@ -60,7 +61,7 @@ async fn buyer_waits_is_admitted_and_buys() {
 
 #[tokio::test]
 async fn every_way_to_reserve_requires_queue_admission() {
-    let fixture = with_shoe_group_in_mode(open_auth_gateway(), one_slot_queue_settings()).await;
+    let fixture = with_shoe_group_in_mode(gateway_without_buyer_auth(), one_slot_queue_settings()).await;
     fixture.create_product("shoe.free", json!({ "payment": "none" })).await;
     fixture.create_product("shoe.gone", json!({ "stock": 0 })).await;
     fixture.create_product("shoe.pair", json!({ "max_per_buyer": 2 })).await;
@@ -90,9 +91,11 @@ async fn every_way_to_reserve_requires_queue_admission() {
 
 #[tokio::test]
 async fn refused_queue_join_reports_the_cause() {
-    let fixture =
-        with_shoe_group_in_mode(open_auth_gateway().with_phone_product().await, one_slot_queue_settings())
-            .await;
+    let fixture = with_shoe_group_in_mode(
+        gateway_without_buyer_auth().with_phone_product().await,
+        one_slot_queue_settings(),
+    )
+    .await;
     let join_group = |group: &str| fixture.post(&format!("/v1/groups/{group}/queue")).buyer("cy");
     join_group("hat").await.assert_problem_detail(404, "not_found", &["no products"]);
     join_group("shoe.42").await.assert_invalid_request(&["`group`"]);
@@ -114,7 +117,7 @@ async fn refused_queue_join_reports_the_cause() {
 
 #[tokio::test]
 async fn buyers_who_join_before_opening_have_no_position_until_the_queue_is_shuffled() {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     let opens_at = timestamp_after_secs(&fixture, 3_600);
     let fixture =
         with_shoe_group_in_mode(fixture, json!({ "mode": "queue", "max_active": 1, "opens_at": opens_at }))
@@ -138,7 +141,7 @@ async fn buyers_who_join_before_opening_have_no_position_until_the_queue_is_shuf
 #[tokio::test]
 async fn poll_delay_shrinks_towards_the_front_of_the_queue() {
     let settings = json!({ "mode": "queue", "max_active": 1_000, "admit_per_minute": 15, "paused": true });
-    let fixture = with_shoe_group_in_mode(open_auth_gateway(), settings).await;
+    let fixture = with_shoe_group_in_mode(gateway_without_buyer_auth(), settings).await;
     for buyer in 0..100 {
         join_queue(&fixture, &format!("b-{buyer}")).await;
     }

@@ -3,12 +3,12 @@
 use serde_json::{Value, json};
 
 use crate::access_mode::{one_slot_queue_settings, set_access_mode, timestamp_after_secs};
-use crate::fixture::{ADMIN_TOKEN, GatewayFixture, open_auth_gateway};
+use crate::fixture::{ADMIN_TOKEN, GatewayFixture, gateway_without_buyer_auth};
 
 const WAITLIST_PATH: &str = "/v1/products/shoe.42/waitlist";
 
 async fn gateway_with_sold_out_product() -> GatewayFixture {
-    let fixture = open_auth_gateway();
+    let fixture = gateway_without_buyer_auth();
     let fields = json!({ "stock": 0, "max_per_buyer": 2, "waitlist": true, "offer_seconds": 90 });
     fixture.create_product("shoe.42", fields).await;
     fixture

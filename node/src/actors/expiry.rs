@@ -40,8 +40,8 @@ pub struct ExpiryScheduler {
 }
 
 impl ExpiryScheduler {
-    /// Decides whether to request a batch that advances the shard's time to `now`. The leader may lose that
-    /// batch, so the request is repeated until `deadlines` shows that a batch was applied.
+    /// Decides whether to request a batch that advances the shard's time to `shard_time`. The leader may lose
+    /// that batch, so the request is repeated until `deadlines` shows that a batch was applied.
     pub fn poll(
         &mut self,
         clock_reading: ClockReading,

@@ -74,7 +74,7 @@ impl Default for DeliveryTiming {
 }
 
 impl DeliveryTiming {
-    /// Returns the retry delay after `failures` consecutive failures.
+    /// Returns the retry delay after `failure_count` consecutive failures.
     pub(super) fn backoff(&self, failure_count: u32) -> Duration {
         let factor = 1_u32.checked_shl(failure_count.saturating_sub(1)).unwrap_or(u32::MAX);
         self.backoff_min.saturating_mul(factor).min(self.backoff_max)

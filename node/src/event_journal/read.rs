@@ -102,9 +102,9 @@ impl Node {
         Ok(sequence)
     }
 
-    /// Reads consecutive events from `after + 1` up to at most `last`, about 1 MiB per call, for a backup.
-    /// The result is empty if this replica has applied none of those events. Unlike [`Node::read_events`],
-    /// this keeps the personal data of erased buyers.
+    /// Reads consecutive events from `after + 1` up to at most `last_sequence`, about 1 MiB per call, for a
+    /// backup. The result is empty if this replica has applied none of those events. Unlike
+    /// [`Node::read_events`], this keeps the personal data of erased buyers.
     pub async fn read_event_blocks(
         &self,
         shard: ShardId,

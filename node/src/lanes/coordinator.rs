@@ -222,7 +222,7 @@ impl LaneCoordinator {
         outcome_counter.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Answers the requests whose lane has enough units, counting the `completed` transfers. Reading the lane
+    /// Answers the requests whose lane has enough units, counting the `completed_transfers`. Reading the lane
     /// again would not show the transferred units, because waiting buyers reserve them at once.
     fn answer_satisfied_requests(
         &mut self,

@@ -131,8 +131,8 @@ fn take_superseded_change(
     }
 }
 
-/// Scales back the superseded change if, without `removed`, too few nodes remain to store the replicas. First
-/// cancels the removal of nodes that still respond, then lowers the replica count, down to
+/// Scales back the superseded change if, without `removed_node`, too few nodes remain to store the replicas.
+/// First cancels the removal of nodes that still respond, then lowers the replica count, down to
 /// `replica_count_min`.
 fn fit_change_to_remaining_nodes(
     layout: &mut ClusterLayout,

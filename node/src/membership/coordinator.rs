@@ -65,7 +65,7 @@ pub(crate) struct MembershipCoordinator {
     pub(crate) archive: Archive,
     /// Each shard's progress in the last change that this node drove, with the version of the layout that
     /// describes the change.
-    pub(crate) move_stages: Arc<Mutex<(u64, MoveStages)>>,
+    pub(crate) replica_move_stages: Arc<Mutex<(u64, MoveStages)>>,
 }
 
 /// The value that is encoded in the register. If both fields are `None`, the register holds no bytes instead.
@@ -183,7 +183,7 @@ impl MembershipCoordinator {
     }
 
     fn lock_move_stages(&self) -> MutexGuard<'_, (u64, MoveStages)> {
-        self.move_stages.lock().unwrap_or_else(PoisonError::into_inner)
+        self.replica_move_stages.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn leader(&self, shard: ShardId) -> Option<NodeId> {

@@ -145,7 +145,8 @@ impl ClusterLayout {
         self.removed_nodes.extend(leaving_nodes);
     }
 
-    /// Replaces the `outgoing` nodes with `new`, both in the list of nodes and in the preferred leaders.
+    /// Replaces the `outgoing` nodes with `new_node_id`, both in the list of nodes and in the preferred
+    /// leaders.
     pub(crate) fn replace_nodes(
         &mut self,
         outgoing: &BTreeSet<NodeId>,

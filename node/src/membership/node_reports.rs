@@ -77,7 +77,7 @@ impl MembershipCoordinator {
         decode_report(self.peers.call(node, 0, call::NODE_REPORT, Bytes::new(), deadline).await)
     }
 
-    /// Fetches the reports of `members` and of `joining_nodes`, which maps node ids to addresses. Only the
+    /// Fetches the reports of `member_ids` and of `joining_nodes`, which maps node ids to addresses. Only the
     /// members' reports go into the merged fields, because a joining node may describe another cluster.
     pub(super) async fn collect_cluster_report(
         &self,

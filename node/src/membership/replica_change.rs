@@ -93,9 +93,9 @@ pub(crate) async fn take_replacement_step(
 }
 
 /// Checks that the new node has no data from another cluster, by comparing its shard secret with this
-/// cluster's `secret`. Returns the stage to report if the check does not pass. Data from this cluster is
-/// allowed: an earlier leader may have added the node and sent it data, and then lost that membership entry
-/// in a leader change.
+/// cluster's `leader_secret`. Returns the stage to report if the check does not pass. Data from this cluster
+/// is allowed: an earlier leader may have added the node and sent it data, and then lost that membership
+/// entry in a leader change.
 pub(crate) fn check_new_node_state(
     new: NodeId,
     new_node_state: Option<NewNodeState>,

@@ -78,8 +78,8 @@ impl MembershipCoordinator {
         Ok(view.take_step(replica, next_step, successors).await)
     }
 
-    /// Checks that each `incoming_nodes` node is connected, in both directions, to every other `target`
-    /// voter.
+    /// Checks that each of `incoming_nodes` is connected, in both directions, to every other node in
+    /// `target_voters`.
     ///
     /// Connections to a quorum are not enough, because every voter must be able to detect that a peer has
     /// lost its data. A node records the id of a peer's data directory when they connect, and detects the
@@ -113,7 +113,7 @@ impl MembershipCoordinator {
     }
 }
 
-/// Computes the next step toward the `target` voters, given with their addresses. `lags` has an entry for
+/// Computes the next step toward the voters in `target_addresses`. `lags` has an entry for
 /// each target node that `leader` is connected to: its lag in log entries, if known.
 fn next_step(
     members: &Members,

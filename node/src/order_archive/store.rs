@@ -183,7 +183,8 @@ impl ArchiveFileStore {
         self.has_changed_files.store(true, Ordering::Release);
     }
 
-    /// Marks the file as damaged if `read` is an error, so that a good copy is fetched from another node.
+    /// Marks the file as damaged if `read_result` is an error, so that a good copy is fetched from another
+    /// node.
     fn mark_damaged_on_error<T>(&self, id: ArchiveFileId, read_result: io::Result<T>) -> io::Result<T> {
         read_result.map_err(|error| {
             let error = self.with_error_context("read", id, &error);

@@ -104,7 +104,7 @@ pub struct ForwarderTask {
 impl Forwarder {
     /// Creates a forwarder and its task, which the caller must run.
     ///
-    /// `leader` tracks the shard's known leader. When it changes, calls to the previous leader end with an
+    /// `leader_rx` tracks the shard's known leader. When it changes, calls to the previous leader end with an
     /// unknown outcome.
     pub fn new(
         shard: ShardId,
@@ -270,7 +270,7 @@ impl LeaderClient {
     }
 }
 
-/// Waits until a node other than `node` is known to be the leader.
+/// Waits until a node other than `old_leader` is known to be the leader.
 async fn wait_for_new_leader(leader_rx: &mut watch::Receiver<Option<NodeId>>, old_leader: NodeId) {
     let has_changed =
         leader_rx.wait_for(|leader| leader.is_some_and(|leader| leader != old_leader)).await.is_ok();

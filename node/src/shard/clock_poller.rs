@@ -105,10 +105,10 @@ impl ClockPoller {
 
 /// Adjusts a response for its round-trip time `rtt`, or discards it if it is too old.
 ///
-/// The peer read its clocks at an unknown point during the round trip, so its wall clock has since advanced
-/// by up to `rtt`. If `local_wall` is in that range, the two clocks may agree, so `local_wall` replaces the
-/// peer's reading. The leader steers log time toward these readings, so log time would otherwise lag by the
-/// network delay. A reading that is not replaced may lag the peer's clock, but is never ahead of it.
+/// The leader steers log time toward the peers' wall clock readings, so unadjusted readings would make log
+/// time lag by the network delay. The peer's wall clock is now between its reading and its reading plus
+/// `rtt`. If `local_wall` is in that range, the two clocks may agree, so `local_wall` replaces the reading.
+/// A reading that is not replaced may lag the peer's clock, but is never ahead of it.
 ///
 /// The call's timeout is not enough to discard old responses: when this process resumes after a pause, the
 /// response and the timeout become ready together.

@@ -53,8 +53,8 @@ pub struct ShardStateMachine {
 }
 
 impl ShardStateMachine {
-    /// Creates a state machine that passes entries to the actor behind `inbox`. `snapshot` describes the
-    /// snapshot that the actor's state was loaded from, and is `None` if that state is empty.
+    /// Creates a state machine that passes entries to the actor behind `inbox`. `loaded_snapshot_meta`
+    /// describes the snapshot that the actor's state was loaded from, and is `None` if that state is empty.
     pub(crate) fn new(
         shard: ShardId,
         inbox: Arc<ShardInbox>,

@@ -59,8 +59,8 @@ impl Node {
     }
 }
 
-/// Runs the closure `queries` on the replica's state. `query_count` is the number of queries that the closure
-/// answers. Returns `None` if the replica stops.
+/// Runs the closure `answer_queries` on the replica's state. `query_count` is the number of queries that the
+/// closure answers. Returns `None` if the replica stops.
 pub(crate) async fn run_queries<T: Send + 'static>(
     replica: &Replica,
     query_count: usize,

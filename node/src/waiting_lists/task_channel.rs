@@ -24,7 +24,7 @@ impl WaitingListTaskPublisher {
         WaitingListTaskReceiver { tasks: self.tasks.subscribe() }
     }
 
-    /// Publishes the pending tasks of `engine`, and wakes the receivers only if the tasks changed.
+    /// Publishes the pending tasks of `shard`, and wakes the receivers only if the tasks changed.
     /// `last_applied_if_leader` is the shard's last applied log entry, or `None` if this node does not lead
     /// the shard.
     pub(crate) fn publish(&mut self, shard: &Shard, last_applied_if_leader: Option<LogId>) {

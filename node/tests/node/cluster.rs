@@ -37,7 +37,7 @@ impl Cluster {
         Cluster::start_with_env(RAFT_TIMING, |_, _| NodeEnvironment::real()).await
     }
 
-    /// Starts each node with the environment that `env` returns for its id and the member addresses.
+    /// Starts each node with the environment that `make_env` returns for its id and the member addresses.
     pub(crate) async fn start_with_env(
         timing: RaftTiming,
         make_env: impl Fn(u64, &BTreeMap<u64, String>) -> NodeEnvironment,

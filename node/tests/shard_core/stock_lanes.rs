@@ -36,7 +36,7 @@ fn make_lane_leader(mut shard: ShardHarness, stock_units: u64, payment: PaymentM
     shard
 }
 
-/// Returns the leader of lane 0, with `stock` units.
+/// Returns the leader of lane 0, with `stock_units` units.
 fn lane_leader_with_stock(stock_units: u64) -> ShardHarness {
     make_lane_leader(ShardHarness::new(), stock_units, PaymentMode::External)
 }

@@ -28,7 +28,8 @@ pub(super) struct EndpointQueue<W> {
 }
 
 impl<W> EndpointQueue<W> {
-    /// Returns the first waiter's key that is at least `from`, if the endpoint's bucket has a token at `now`.
+    /// Returns the first waiter's key that is at least `min_key`, if the endpoint's bucket has a token at
+    /// `now`.
     fn first_ready_key(&self, now: Duration, min_key: QueueKey) -> Option<QueueKey> {
         if self.bucket.ready_at() > now {
             return None;

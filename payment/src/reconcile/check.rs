@@ -132,7 +132,8 @@ impl RefundTotals {
         self.succeeded.saturating_add(self.pending)
     }
 
-    /// Returns whether the locally recorded amount `refunded` lies between the succeeded sum and the total.
+    /// Returns whether the locally recorded amount `recorded_refund_amount` lies between the succeeded sum
+    /// and the total.
     pub(super) fn is_consistent_with(self, recorded_refund_amount: u64) -> bool {
         (self.succeeded..=self.total()).contains(&recorded_refund_amount)
     }

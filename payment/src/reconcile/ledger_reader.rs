@@ -43,7 +43,7 @@ pub(super) struct LedgerReader<'a> {
 }
 
 impl LedgerReader<'_> {
-    /// Fetches one page of intents, newest first, starting after the id `after`.
+    /// Fetches one page of intents, newest first, starting after the id `starting_after`.
     pub(super) async fn fetch_intents_page(
         self,
         period: ReconcilePeriod,

@@ -39,8 +39,8 @@ impl WebhookVerifier {
         WebhookVerifier(secrets)
     }
 
-    /// Verifies the signature and timestamp of the raw `body`, then parses it. `now` is the local time in
-    /// Unix seconds.
+    /// Verifies the signature and timestamp of the raw `body`, then parses it. `now_secs` is the local time
+    /// in Unix seconds.
     ///
     /// # Errors
     /// Returns [`VerifyError`] if the signature is invalid, the timestamp is out of tolerance, or the body is

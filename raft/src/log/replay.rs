@@ -211,8 +211,8 @@ impl EntryLocations {
     }
 }
 
-/// Returns the frame at `offset` if it is intact and has the `expected` sequence number (any, if `None`).
-/// `bytes` must be the full contents of `segment`.
+/// Returns the frame at `offset` if it is intact and has the sequence number `expected_sequence` (any, if
+/// `None`). `bytes` must be the full contents of `segment`.
 pub(super) fn verified_frame_at<'a>(
     segment: &'a Arc<Segment>,
     bytes: &Bytes,

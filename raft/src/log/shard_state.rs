@@ -207,7 +207,7 @@ impl ShardLogState {
         self.cached_bytes
     }
 
-    /// Evicts the oldest cached entries until `bytes` are freed or an entry that is not yet stored is
+    /// Evicts the oldest cached entries until `bytes_to_free` are freed or an entry that is not yet stored is
     /// reached. Returns the number of bytes freed.
     pub(super) fn evict(&mut self, bytes_to_free: usize) -> usize {
         let initial_bytes = self.cached_bytes;

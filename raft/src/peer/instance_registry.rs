@@ -99,7 +99,7 @@ pub enum RecordReplacementError {
 pub struct RegistryReadError(#[from] atomic_file::Error);
 
 impl PeerRegistry {
-    /// Opens the registry in the data directory `dir`, whose own instance id is `instance`.
+    /// Opens the registry in the data directory `dir`, whose own instance id is `own_instance_id`.
     ///
     /// # Errors
     /// Fails if the registry file cannot be read.

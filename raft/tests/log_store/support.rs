@@ -94,7 +94,7 @@ pub(crate) fn entry(term: u64, index: u64, payload: impl Into<Bytes>) -> Entry {
     Entry { log_id: log_id(term, index), payload: EntryPayload::Normal(Payload::from(payload.into())) }
 }
 
-/// Returns entries of `term` at `indexes`, each with a distinct payload padded to `bytes` bytes.
+/// Returns entries of `term` at `indexes`, each with a distinct payload padded to `payload_bytes` bytes.
 pub(crate) fn entries(term: u64, indexes: std::ops::Range<u64>, payload_bytes: usize) -> Vec<Entry> {
     let payload = |index: u64| {
         let mut payload = format!("{term}.{index}.").into_bytes();

@@ -66,8 +66,8 @@ pub(in crate::admin_client) async fn run(command: Command) -> Result<(), Error> 
     }
 }
 
-/// Downloads the draw's proof to a temporary file, then copies it to `out` or stdout. A failed download can
-/// therefore restart on another node, and never prints half a proof or overwrites `out`.
+/// Downloads the draw's proof to a temporary file, then copies it to `out_path` or stdout. A failed download
+/// can therefore restart on another node, and never prints half a proof or overwrites `out_path`.
 async fn download_proof(group_args: &GroupArgs, out_path: Option<PathBuf>) -> Result<(), Error> {
     let write_error = |path: PathBuf| |source| Error::WriteFile { path, source };
     let mut proof_file = tempfile::NamedTempFile::new().map_err(write_error(std::env::temp_dir()))?;

@@ -54,7 +54,7 @@ pub(super) struct EventDeliveryTasks {
 }
 
 impl EventDeliveryTasks {
-    /// Starts the tasks. Deliveries run on `runtime`, and webhooks use `client`.
+    /// Starts the tasks. Deliveries run on `runtime`, and webhooks use `webhook_http_client`.
     pub(super) fn start(
         config: &Config,
         node: &Arc<Node>,

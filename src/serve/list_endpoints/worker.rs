@@ -9,7 +9,7 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use engine::ShardId;
-use engine::lists::{self, ListPage, ShardLists};
+use engine::lists::{self, ListPage, ShardListIndex};
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
 use futures_util::future::join_all;
 use node::order_archive::ArchiveView;
@@ -52,7 +52,7 @@ pub(super) struct PageRequest<S, T> {
 }
 
 struct CachedLists {
-    lists: ShardLists,
+    lists: ShardListIndex,
     refreshed_at: Instant,
     is_stale: bool,
 }
@@ -145,7 +145,7 @@ impl ListWorker {
                     lists.update(snapshot);
                     lists
                 }
-                None => ShardLists::new(snapshot),
+                None => ShardListIndex::new(snapshot),
             };
             self.lists_by_shard.insert(shard, CachedLists { lists, refreshed_at, is_stale: false });
         }

@@ -172,7 +172,8 @@ impl CheckoutClient {
         futures_util::stream::iter(runs).buffer_unordered(concurrency).collect().await
     }
 
-    /// Reserves and pays as `customer`. `number` and the test's seed determine which nodes get the requests.
+    /// Reserves and pays as `customer`. `customer_number` and the test's seed determine which nodes get the
+    /// requests.
     pub async fn run(&self, customer: &Customer, customer_number: u64) -> AttemptRecord {
         let mut rng = TestRng::new(self.seed, customer_number);
         let result = self

@@ -139,7 +139,7 @@ impl ApiResponse {
 }
 
 impl ClusterClient {
-    /// Creates a client. All `nodes` are members until [`ClusterClient::set_members`] is called.
+    /// Creates a client. All `node_addresses` are members until [`ClusterClient::set_members`] is called.
     pub fn new(node_addresses: Vec<(u64, SocketAddr)>) -> ClusterClient {
         let member_ids = Arc::new(Mutex::new(node_addresses.iter().map(|&(node, _)| node).collect()));
         let http = http_client_builder().timeout(REQUEST_TIMEOUT).build().expect("HTTP client builds");

@@ -254,8 +254,8 @@ pub async fn run_one_buyer(
     record
 }
 
-/// Sends a request that ends a hold, and asserts that the reservation then has `status`. Returns `None` if
-/// the retries time out with the outcome still unknown.
+/// Sends a request that ends a hold, and asserts that the reservation then has `expected_status`. Returns
+/// `None` if the retries time out with the outcome still unknown.
 async fn end_hold(
     api: &Api,
     request: &ApiRequest,

@@ -142,8 +142,8 @@ impl ClusterLossScenario {
         self.cluster.api.wait_for_payment_tasks(&NEW_NODE_IDS, 0, PAYMENT_TIMEOUT).await;
     }
 
-    /// Asserts that `flashsale reconcile` reports exactly the payments with these `numbers`: uncaptured ones
-    /// as `held_charge` and the others as `extra_charge`.
+    /// Asserts that `flashsale reconcile` reports exactly the payments with these `payment_numbers`:
+    /// uncaptured ones as `held_charge` and the others as `extra_charge`.
     pub(crate) async fn assert_reconcile_reports(&self, payment_numbers: &[u64]) {
         let ledger = self.payment_simulator.ledger();
         let intents = ledger.iter().filter(|intent| payment_numbers.contains(&intent.sequence_number));

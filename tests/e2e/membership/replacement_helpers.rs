@@ -13,7 +13,7 @@ pub(crate) fn replace_command_args(cluster: &Cluster, old: u64, new: u64) -> Str
     format!("cluster replace --old {old} --new {new} --peer {}", cluster.ports.peer_address(new))
 }
 
-/// Runs `cluster replace` against the URLs of `nodes`, and returns its output even if it fails.
+/// Runs `cluster replace` against the URLs of `api_nodes`, and returns its output even if it fails.
 pub(crate) async fn try_replace_node(cluster: &Cluster, api_nodes: &[u64], old: u64, new: u64) -> CliOutput {
     cluster.run_cli(api_nodes, &replace_command_args(cluster, old, new)).await
 }

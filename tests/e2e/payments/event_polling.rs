@@ -71,7 +71,7 @@ impl CallLog {
         std::mem::take(&mut self.0.lock().expect("lock is not poisoned"))
     }
 
-    /// Waits for `count` further polls, and returns all calls that were made meanwhile.
+    /// Waits for `poll_count` further polls, and returns all calls that were made meanwhile.
     async fn collect_calls_during_polls(&self, poll_count: usize) -> Vec<ProviderCall> {
         self.take();
         wait_until("the events are polled", PAYMENT_WAIT_TIMEOUT, || {

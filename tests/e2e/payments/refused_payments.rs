@@ -111,8 +111,8 @@ fn request_failed_error() -> Value {
     json!({ "code": "payment_request_failed", "decline_code": null })
 }
 
-/// Starts Alice's payment attempt `number` for the reservation `held`. Checks that the attempt fails and that
-/// the reservation stays held, and returns the payment's error.
+/// Starts Alice's payment attempt `attempt_number` for the reservation `reservation_id`. Checks that the
+/// attempt fails and that the reservation stays held, and returns the payment's error.
 async fn pay_expecting_failure(
     client: &ShopClient<'_>,
     reservation_id: &str,

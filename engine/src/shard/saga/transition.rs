@@ -215,7 +215,8 @@ impl ApplyContext<'_> {
         });
     }
 
-    /// Returns whether the reservation is `Paying` and `attempt` is the number of its latest payment attempt.
+    /// Returns whether the reservation is `Paying` and `attempt_number` is the number of its latest payment
+    /// attempt.
     pub(super) fn is_paying_with_attempt(&self, reservation_slot: StorageSlot, attempt_number: u8) -> bool {
         let reservation = self.shard.reservations.at(reservation_slot);
         let last_attempt = self.shard.sagas.find(reservation.id).map(Saga::last_attempt_number);

@@ -51,8 +51,8 @@ impl Shard {
             .is_some_and(|first| PriorityTier::Early.contains_key(first.sort_key))
     }
 
-    /// Frees the admission slot, if any, of the queue entry at storage index `slot`. Call this before the
-    /// admission ends.
+    /// Frees the admission slot, if any, of the queue entry at storage index `entry_slot`. Call this before
+    /// the admission ends.
     pub(super) fn release_admission_slot(&mut self, entry_slot: StorageSlot) {
         let (entry, now) = (self.waiting_lists.entry(entry_slot), self.now);
         if entry.has_admission_slot() {

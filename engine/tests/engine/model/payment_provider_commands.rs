@@ -127,8 +127,8 @@ fn candidate_results(reservation: ReservationId, attempt: u8) -> Vec<ProviderRes
     ]
 }
 
-/// Builds a report of a provider call for a refund. If `is_matching` is false, the payment attempt number is
-/// deliberately one too high.
+/// Builds a report of a provider call for a refund. If `has_correct_attempt` is false, the payment attempt
+/// number is deliberately one too high.
 pub(crate) fn build_refund_report(
     refund_choice: ExistingObjectChoice,
     result_index: u8,

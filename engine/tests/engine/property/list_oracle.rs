@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use engine::lists::{self, ListFilter, ShardLists};
+use engine::lists::{self, ListFilter, ShardListIndex};
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
 use engine::{BuyerId, Event, EventPayload, OrderId, ProductId, Query, ReservationId, Shard, ShardResponse};
 use proptest::prelude::*;
@@ -11,7 +11,7 @@ use proptest::prelude::*;
 /// Incrementally updated lists, and every id that could appear in them.
 #[derive(Default)]
 pub(crate) struct ListOracle {
-    shard_lists: Option<ShardLists>,
+    shard_lists: Option<ShardListIndex>,
     reservations: BTreeSet<ReservationId>,
     orders: BTreeSet<OrderId>,
     products: BTreeSet<ProductId>,
@@ -38,7 +38,7 @@ impl ListOracle {
     pub(crate) fn check(&mut self, shard: &Shard) -> Result<(), TestCaseError> {
         match &mut self.shard_lists {
             Some(shard_lists) => shard_lists.update(shard.snapshot()),
-            None => self.shard_lists = Some(ShardLists::new(shard.snapshot())),
+            None => self.shard_lists = Some(ShardListIndex::new(shard.snapshot())),
         }
         self.check_count += 1;
         let filter_choice = self.check_count;

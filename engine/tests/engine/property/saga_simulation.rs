@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use engine::command::{AbandonPayment, Pay, ProviderEvent, Purchase, Refund, Reserve, ReturnUnits};
-use engine::lists::{self, ListFilter, ShardLists};
+use engine::lists::{self, ListFilter, ShardListIndex};
 use engine::saga::{PaymentParams, PaymentTask, PaymentTaskReport, PaymentTaskStep};
 use engine::view::{AlarmCounts, CaptureStatus, OrderStatus, OrderView};
 use engine::{Command, EditReservation, ExtraChargeKind, ExtraChargeLine, Proposal, Shard, UnixMillis};
@@ -230,7 +230,7 @@ impl SagaSimulation {
     }
 
     fn list_orders(&self) -> Vec<OrderView> {
-        let lists = ShardLists::new(self.shard.snapshot());
+        let lists = ShardListIndex::new(self.shard.snapshot());
         lists::list_orders([&lists], &ListFilter::default(), None, usize::MAX).items
     }
 

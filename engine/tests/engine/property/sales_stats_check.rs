@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use engine::lists::{self, ListFilter, ShardLists};
+use engine::lists::{self, ListFilter, ShardListIndex};
 use engine::view::{OrderStatus, ReservationStatus};
 use engine::{ProductId, SalesStats, Shard};
 use proptest::prelude::*;
@@ -26,7 +26,7 @@ impl StatsOracle {
     pub(crate) fn check(&mut self, shard: &mut Shard) -> Result<(), TestCaseError> {
         self.0.extend(shard.take_changed_stats());
         prop_assert!(shard.take_changed_stats().is_empty());
-        let shard_lists = ShardLists::new(shard.snapshot());
+        let shard_lists = ShardListIndex::new(shard.snapshot());
         let reservations =
             lists::list_reservations([&shard_lists], &ListFilter::default(), None, usize::MAX).items;
         let orders = lists::list_orders([&shard_lists], &ListFilter::default(), None, usize::MAX).items;

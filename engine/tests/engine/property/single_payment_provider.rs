@@ -66,7 +66,7 @@ impl SinglePaymentProvider {
         self.events.push(None);
     }
 
-    /// Runs a task and returns the results to report, in order. A new refund starts with `status`.
+    /// Runs a task and returns the results to report, in order. A new refund starts with `new_refund_status`.
     pub(crate) fn execute(
         &mut self,
         task: &PaymentTask,

@@ -96,8 +96,9 @@ impl JwtVerifier {
 
     /// Verifies `token` at `now` and returns its buyer.
     ///
-    /// A cached token costs one hash. Any other token costs a signature check. An ES256 check costs more than
-    /// all the other work of refusing a reservation request (see `gateway/benches/tokens.rs`).
+    /// A cached token costs one hash. Any other token costs a signature check. The cache matters because
+    /// most requests of a sale are refused as sold out, and an ES256 check costs more than all the other work
+    /// of such a request (see `gateway/benches/tokens.rs`).
     ///
     /// # Errors
     /// Returns a [`JwtError`] whose message is suitable for the client.

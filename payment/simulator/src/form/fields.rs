@@ -29,7 +29,7 @@ impl FormFields {
         FormFields::with_version(ApiVersion::default(), root)
     }
 
-    /// Wraps the top-level fields of a request made with `version`.
+    /// Wraps the top-level fields of a request made with `api_version`.
     pub(crate) fn with_version(api_version: ApiVersion, root: BTreeMap<String, FormValue>) -> FormFields {
         FormFields { parent_field_name: String::new(), unread: root, api_version }
     }

@@ -32,7 +32,7 @@ pub(super) struct DirChange {
 }
 
 impl DiskState {
-    /// Fails if the power is off. Given the caller's `boot` number, also fails if the process has since
+    /// Fails if the power is off. Given the caller's `boot_number`, also fails if the process has since
     /// crashed or been killed.
     pub(super) fn check_alive(&self, boot_number: Option<u64>) -> io::Result<()> {
         if self.faults_and_counters.is_powered_off() {

@@ -43,9 +43,9 @@ impl MatchIndex {
         }
     }
 
-    /// Checks a follower's report that it lacks the entry `missing`. `acked_before` is the follower's match
-    /// index at the time the append request was sent. If `missing` is at or below that index, the follower
-    /// has lost data: this method then returns an error, and logs the loss once per term.
+    /// Checks a follower's report that it lacks the entry `missing`. `match_index_at_send` is the follower's
+    /// match index at the time the append request was sent. If `missing` is at or below that index, the
+    /// follower has lost data: this method then returns an error, and logs the loss once per term.
     pub(super) fn check_conflict(
         &self,
         (node, shard): (NodeId, u16),

@@ -28,7 +28,7 @@ impl TestCa {
         Self { issuer: Issuer::new(params, key), certificate }
     }
 
-    /// Issues a certificate for the URI `name` that is valid through `last_year`.
+    /// Issues a certificate for the URI `uri` that is valid through `last_year`.
     pub(crate) fn issue(&self, uri: &str, last_year: i32) -> CertAndKey {
         let mut params = CertificateParams::new(vec!["localhost".to_owned()]).unwrap();
         params.subject_alt_names.push(SanType::URI(uri.try_into().unwrap()));

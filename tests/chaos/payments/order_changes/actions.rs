@@ -245,7 +245,7 @@ impl OrderWorkload<'_> {
         }
     }
 
-    /// Sends a request to a random node, and asserts that the response has one of the `allowed` statuses.
+    /// Sends a request to a random node, and asserts that the response has one of the `allowed_statuses`.
     async fn send(&self, request: &ApiRequest, rng: &mut TestRng, allowed_statuses: &[u16]) -> ApiResponse {
         let response = self.api.call(rng.pick(&NODE_IDS), request).await;
         assert!(

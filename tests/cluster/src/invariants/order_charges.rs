@@ -10,7 +10,7 @@ use std::collections::HashMap;
 use crate::ledger_intent::LedgerIntent;
 use crate::order::Order;
 
-/// Compares the provider's payment intents (`ledger`) with the orders, and describes each mismatch.
+/// Compares the provider's payment intents (`provider_intents`) with the orders, and describes each mismatch.
 pub fn violations(provider_intents: &[LedgerIntent], orders: &[Order]) -> Vec<String> {
     let orders_by_payment_id: HashMap<&str, &Order> =
         orders.iter().map(|order| (order.payment_id.as_str(), order)).collect();

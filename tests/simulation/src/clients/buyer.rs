@@ -52,7 +52,7 @@ impl Buyer {
         self.buy(product, purchase_number).await;
     }
 
-    /// Reserves units, then pays, cancels or gives up. The idempotency key is derived from `number`.
+    /// Reserves units, then pays, cancels or gives up. The idempotency key is derived from `purchase_number`.
     pub(super) async fn buy(&self, product: &SimProduct, purchase_number: u64) {
         if let Some(view) = self.reserve(product, purchase_number).await {
             self.pay_cancel_or_abandon(product, &view).await;

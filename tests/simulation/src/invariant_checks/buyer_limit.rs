@@ -21,7 +21,7 @@ pub(crate) struct BuyerLimitCheck {
 }
 
 impl BuyerLimitCheck {
-    /// Processes an event that was emitted by the Raft log entry at `index`.
+    /// Processes an event that was emitted by the Raft log entry at `log_index`.
     pub(super) fn on_event(&mut self, log_index: u64, event: &Event) {
         if let EventPayload::Reservation(view) = &event.payload {
             let has_ended = matches!(view.status, ReservationStatus::Expired | ReservationStatus::Cancelled);

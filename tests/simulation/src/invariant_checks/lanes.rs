@@ -95,7 +95,7 @@ impl LaneCheck {
         }
     }
 
-    /// Processes a log entry that was first applied at `now`, and returns any violations. `entry` is the
+    /// Processes a log entry that was first applied at `now`, and returns any violations. `entry_id` is the
     /// entry's shard and log index.
     pub(super) fn check_entry(
         &mut self,

@@ -50,7 +50,7 @@ pub(crate) enum NodeState {
 }
 
 impl SimProcess {
-    /// Starts a node in `env`, with a payment worker if there is a `provider`.
+    /// Starts a node in `env`, with a payment worker if there is a `payment_provider`.
     pub(crate) fn start(
         host: Rc<SimHost>,
         env: NodeEnvironment,

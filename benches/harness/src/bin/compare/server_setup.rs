@@ -54,7 +54,7 @@ impl LoadSetup {
         self
     }
 
-    /// Makes the load send batches of `batch_size` reservation requests over `connections` connections.
+    /// Makes the load send batches of `batch_size` reservation requests over `connection_count` connections.
     pub(crate) fn with_batches(mut self, batch_size: usize, connection_count: usize) -> LoadSetup {
         (self.load.workload.batch_size, self.load.connection_count) = (Some(batch_size), connection_count);
         self

@@ -105,8 +105,8 @@ impl ExpectedWaitingList {
         Ok(entry)
     }
 
-    /// Checks that the shard has a matching entry for each expected entry. `find` looks up a buyer's entry in
-    /// the shard. Forgets the entries that the shard has purged after their retention period.
+    /// Checks that the shard has a matching entry for each expected entry. `find_in_shard` looks up a buyer's
+    /// entry in the shard. Forgets the entries that the shard has purged after their retention period.
     pub(super) fn compare_with_shard(
         &mut self,
         now: UnixMillis,

@@ -215,8 +215,8 @@ impl ProductGroupModel {
     }
 
     /// Checks an event that admits a buyer from the queue, offers units to a waitlisted buyer, or decides a
-    /// draw entry. Returns the name of the case that occurred, for test coverage statistics. `available` is
-    /// the number of available units before the event.
+    /// draw entry. Returns the name of the case that occurred, for test coverage statistics.
+    /// `available_units` is the number of available units before the event.
     pub(super) fn on_waiting_list_event(
         &mut self,
         WaitingListEvent { list, buyer, entry: view }: &WaitingListEvent,
