@@ -278,7 +278,7 @@ export type webhooks = Record<string, never>;
 export interface components {
     schemas: {
         /**
-         * @description The way in which buyers get a group's units.
+         * @description The way in which buyers get the units of a product group.
          * @example {
          *       "draw": null,
          *       "group": "sneaker",
@@ -315,8 +315,8 @@ export interface components {
             waitlisted: number;
         };
         /**
-         * @description A group's mode and its settings. A queue requires `max_active`, and a draw requires `closes_at`. A field of
-         *     another mode is an error.
+         * @description A product group's mode and its settings. A queue requires `max_active`, and a draw requires `closes_at`.
+         *     Setting a field that belongs to another mode is an error.
          * @example {
          *       "admission_seconds": 120,
          *       "max_active": 200,
@@ -376,7 +376,10 @@ export interface components {
             /** @description Must be true to stop admissions, or false. */
             paused?: boolean | null;
         };
-        /** @description A buyer's admission, waitlist offer, or win or loss in a draw. Fields that do not apply are null. */
+        /**
+         * @description A buyer was admitted from a queue, was offered units by a waitlist, or won or lost a lottery draw. Fields
+         *     that do not apply are null.
+         */
         AccessResult: {
             /** @example alice */
             buyer_id: string;
@@ -549,7 +552,7 @@ export interface components {
             not_reached: number[];
             /** @description Whether a quorum of replicas was reached and all reached replicas are consistent. */
             ok: boolean;
-            /** @description Provider payment totals for all audited products. */
+            /** @description Totals of the payments made through the payment provider, for all audited products. */
             payments: components["schemas"]["PaymentAudit"];
             /** @description The counts for each product on each replica. */
             products: components["schemas"]["ProductAudit"][];
@@ -729,9 +732,9 @@ export interface components {
             /** @description Must be the beacon's signature of the draw's round, as 96 hexadecimal digits. */
             signature: string;
         };
-        /** @description The CAPTCHA widget that solves challenges. */
+        /** @description The CAPTCHA widget that the sale page shows to suspected bots. */
         CaptchaWidget: {
-            /** @description The action that the widget must report. */
+            /** @description The action name that the page passes to the widget. The CAPTCHA service must report it back. */
             action: string | null;
             /** @enum {string} */
             service: "turnstile" | "hcaptcha" | "recaptcha";
@@ -845,7 +848,7 @@ export interface components {
          *     }
          */
         ClusterChange: {
-            /** @description Whether to only check the change and return its moves. */
+            /** @description Whether to only check the change and return the replica moves that it would make. */
             dry_run?: boolean | null;
             /**
              * Format: int32
@@ -963,12 +966,12 @@ export interface components {
             /** @description Must be up to 255 characters of text without control characters, or null. */
             state?: string | null;
         };
-        /** @description The shards that were captured together for a backup. */
+        /** @description A set of shard snapshots for a backup, taken while no stock moved between the shards. */
         Cut: {
-            /** @description The shards that have a lane of any product. */
+            /** @description The shards that hold a lane (a share of the stock) of a product that is split across shards. */
             shards: components["schemas"]["CutShard"][];
         };
-        /** @description A shard of a cut. */
+        /** @description One shard's snapshot in a set that was taken together for a backup. */
         CutShard: {
             /** @description The name under which the shard's snapshot can be downloaded. */
             capture: string;
@@ -1031,35 +1034,42 @@ export interface components {
              */
             stage: "done";
         };
-        /** @description A draw for the units of a group. */
+        /** @description A lottery draw for the units of a product group. */
         Draw: {
-            /** @description The hash that identifies the drand beacon, in hexadecimal. */
+            /** @description The hash that identifies the drand beacon (a public source of randomness), in hexadecimal. */
             chain: string;
             /** Format: date-time */
             closes_at: string;
-            /** @description The hash of the entries and the stock, in hexadecimal. Save it before `round_due_at` to check the proof. */
+            /**
+             * @description The hash of the entries and the stock, in hexadecimal. Save it before `round_due_at`, so that you can
+             *     later check the draw's published proof against it.
+             */
             commitment: string | null;
             /** Format: date-time */
             committed_at: string | null;
             /**
              * Format: int64
-             * @description The time from `closes_at` to `round_due_at`. Setting the mode again with this value keeps the round.
+             * @description The time from `closes_at` to `round_due_at`. To keep the same round when you update the draw's
+             *     settings, send this value again.
              */
             draw_delay_seconds: number;
             /**
              * Format: int32
-             * @description The number of entries.
+             * @description The number of buyers who have entered the draw.
              */
             entries: number;
             /** @example sneaker */
             group: string;
-            /** @description Whether the round was already due at the commitment. The result of such a draw is unproven. */
+            /**
+             * @description Whether `commitment` was made when the round was already due. The round's random value could then have
+             *     been known, so the draw cannot be proven fair.
+             */
             late: boolean;
             /** @description The operator's message to buyers. */
             message: string | null;
             /**
              * Format: int64
-             * @description The duration of a winner's hold. If null, the product's `offer_seconds` applies.
+             * @description How long the units stay reserved for a winner. If null, the product's `offer_seconds` applies.
              */
             offer_seconds: number | null;
             /** Format: date-time */
@@ -1082,7 +1092,7 @@ export interface components {
             winners: number;
         };
         /**
-         * @description A buyer's entry in a draw.
+         * @description A buyer's entry in a lottery draw.
          * @example {
          *       "expires_at": null,
          *       "group": "sneaker",
@@ -1105,7 +1115,10 @@ export interface components {
             reservation_id: string | null;
             /** @enum {string} */
             status: "entered" | "won" | "lost";
-            /** @description The entry's identifier in the draw's proof: 32 random bytes in hexadecimal. */
+            /**
+             * @description The entry's identifier in the document that lets anyone verify the draw: 32 random bytes in
+             *     hexadecimal.
+             */
             ticket: string;
         };
         /**
@@ -1140,7 +1153,7 @@ export interface components {
              */
             type: "draw_loss";
         };
-        /** @description The state of a group's latest draw, or the sum over several groups. */
+        /** @description The counts of a product group's latest lottery draw, or their sums over several groups. */
         DrawTotals: {
             /**
              * Format: int64
@@ -1182,8 +1195,8 @@ export interface components {
             buyer_id: string;
         };
         /**
-         * @description A change to a product, its stock, a reservation, an order, a refund or a dispute, a return of units, or a
-         *     buyer's result in a queue, a waitlist or a draw.
+         * @description A change to a product, its stock, a reservation, an order, a refund or a dispute. An event can also report
+         *     returned units, or a buyer's result in a queue, a waitlist or a lottery draw.
          * @example {
          *       "created_at": "2026-11-27T18:01:15.630Z",
          *       "data": {
@@ -1278,7 +1291,7 @@ export interface components {
             | components["schemas"]["DrawWinEvent"]
             | components["schemas"]["DrawLossEvent"];
         /**
-         * @description The result of a change to a group.
+         * @description The result of a change to all products of a product group.
          * @example {
          *       "changed": 8,
          *       "group": "sneaker",
@@ -1300,11 +1313,11 @@ export interface components {
             products: number;
             /**
              * Format: int32
-             * @description The number of products skipped because they are archived or frozen.
+             * @description The number of products skipped because they are archived, or frozen after a failed stock check.
              */
             skipped: number;
         };
-        /** @description The sum over a group's products. */
+        /** @description The totals of one product group. */
         GroupStats: {
             /** @example sneaker */
             group: string;
@@ -1347,12 +1360,12 @@ export interface components {
             invalid: components["schemas"]["InvalidImportRow"][];
             /** @description The detected set of columns: `plain`, `shopify`, `woocommerce` or `vendure`. */
             layout: string;
-            /** @description One item for each valid row. Their requests can be sent in any order. */
+            /** @description One item for each valid row. The API requests of different rows can be sent in any order. */
             products: components["schemas"]["ImportRow"][];
             /** @description The warnings about rows that can be imported. */
             warnings: components["schemas"]["ImportWarning"][];
         };
-        /** @description The requests that import a valid row. */
+        /** @description The API requests that would import a valid row. */
         ImportRow: {
             /** @enum {string} */
             action: "create" | "update" | "unchanged";
@@ -1384,7 +1397,7 @@ export interface components {
         InvalidImportRow: {
             /** @description The column's header, or the field's name if the file has no such column. */
             column?: string | null;
-            /** @description The cause and the remedy. */
+            /** @description What is wrong with the row, and how to fix it. */
             message: string;
             /** @description The row as a spreadsheet numbers it, or the line of a JSON Lines file. */
             row: number;
@@ -1437,8 +1450,9 @@ export interface components {
         /** @description The reservation and purchase requests that a node has answered since it started. */
         NodeStats: {
             /**
-             * @description The count of each outcome that has occurred: `granted`, `replayed` or an error code.
-             *     `shed_before_routing` and `limited_before_routing` count refused requests of any route.
+             * @description The count of each outcome that has occurred: `granted`, `replayed` or an error code. Two keys cover
+             *     requests of any route: `shed_before_routing` counts those refused because of overload, and
+             *     `limited_before_routing` counts those refused by a rate limit.
              */
             attempts: {
                 [key: string]: number;
@@ -1448,7 +1462,7 @@ export interface components {
              * @description The node's ID.
              */
             id: number;
-            /** @description The number of requests in each latency bucket, not cumulative. The last is above the last bound. */
+            /** @description The number of requests in each latency bucket, not cumulative. The last bucket has no upper bound. */
             latency_buckets: number[];
             /** Format: date-time */
             started_at: string;
@@ -1471,7 +1485,10 @@ export interface components {
             pid?: number | null;
             /** @description Whether the responding node could reach this node. */
             reachable: boolean;
-            /** @description The peer address that the cluster has recorded, if the responding node's configuration has another. */
+            /**
+             * @description The peer address that the cluster has recorded for this node. Set only if it differs from the address
+             *     in the responding node's configuration.
+             */
             recorded_peer?: string | null;
             /** @description Whether the node can hold replicas. */
             role: components["schemas"]["NodeRole"];
@@ -1655,7 +1672,8 @@ export interface components {
         Payment: {
             /**
              * Format: int64
-             * @description The total of this attempt. It differs from the reservation's `amount` if that was changed afterwards.
+             * @description The total of this attempt. It differs from the reservation's `amount` if the reservation changed
+             *     later.
              */
             amount: number;
             error?: components["schemas"]["PaymentProblem"] | null;
@@ -1934,7 +1952,8 @@ export interface components {
             name: string;
             /**
              * Format: int64
-             * @description The duration of a hold that the waitlist offers. Null means `hold_seconds`.
+             * @description The duration of the hold that a waitlisted buyer gets when units become free. Null means
+             *     `hold_seconds`.
              */
             offer_seconds?: number | null;
             /** Format: date-time */
@@ -1965,10 +1984,7 @@ export interface components {
             /** @description Whether buyers can join the product's waitlist. */
             waitlist: boolean;
         };
-        /**
-         * @description A product's stored stock counters on one replica, and the result of recounting its reservations and
-         *     orders.
-         */
+        /** @description A product's stock counters on one replica, and the result of recounting its reservations and orders. */
         ProductAudit: {
             /**
              * Format: int64
@@ -1985,7 +2001,7 @@ export interface components {
              * @description The number of sold units, recounted from orders.
              */
             counted_sold: number;
-            /** @description Whether the product is frozen because of an inconsistency. */
+            /** @description Whether the product was taken off sale because of an inconsistency. */
             frozen: boolean;
             /**
              * Format: int64
@@ -2007,7 +2023,7 @@ export interface components {
              * @description The number of orders.
              */
             orders: number;
-            /** @description The product's provider payment totals. */
+            /** @description Totals of the product's payments made through the payment provider. */
             payments: components["schemas"]["PaymentCounts"];
             /** @description The ID of the product. */
             product_id: string;
@@ -2056,7 +2072,8 @@ export interface components {
             image_url?: string | null;
             /**
              * Format: int64
-             * @description The number of shards that share the stock, at most the cluster's number of shards. It cannot be changed.
+             * @description The number of shards that share the stock, at most the cluster's number of shards. It cannot be
+             *     changed.
              */
             lanes?: number | null;
             /**
@@ -2286,7 +2303,7 @@ export interface components {
         Queue: {
             /**
              * Format: int32
-             * @description The number of slots in use.
+             * @description The number of admitted buyers who count against `max_active`.
              */
             active: number;
             /** Format: int64 */
@@ -2305,7 +2322,8 @@ export interface components {
             message: string | null;
             /**
              * Format: int64
-             * @description The number of those that ended without a hold or an order although units were free.
+             * @description The number of admitted buyers whose turn ended without a reservation or an order, although units were
+             *     available.
              */
             no_show_total: number;
             /** Format: date-time */
@@ -2361,7 +2379,7 @@ export interface components {
             paused?: boolean | null;
         };
         /**
-         * @description The state of a group's queue. In the other modes, every field after `mode` is null.
+         * @description The state of a product group's queue. Unless `mode` is `queue`, every field after `mode` is null.
          * @example {
          *       "admitted_total": 360,
          *       "estimated_wait_seconds": 810,
@@ -2409,21 +2427,21 @@ export interface components {
              */
             waiting: number | null;
         };
-        /** @description The state of a queue, or the sum over several. */
+        /** @description The counts of one waiting-room queue, or their sums over several queues. */
         QueueTotals: {
             /**
              * Format: int64
-             * @description The number of slots in use.
+             * @description The number of admitted buyers who currently count against the queue's `max_active` limit.
              */
             active: number;
             /**
              * Format: int64
-             * @description The number of admissions so far, not counting those by an operator.
+             * @description The number of admissions so far, not counting those made manually by an operator.
              */
             admitted_total: number;
             /**
              * Format: int64
-             * @description The number of those that ended without a hold or an order although units were free.
+             * @description The number of admitted buyers who neither reserved nor bought anything although units were available.
              */
             no_show_total: number;
             /**
@@ -2680,7 +2698,7 @@ export interface components {
             /** @description URL of a server-sent event stream of changes to this object, for use with `new EventSource(stream_url)`. Open it within one minute. Null in events, or if the node cannot sign the URL yet. */
             stream_url?: string | null;
         };
-        /** @description The number of reservations in each status. Finished ones are counted for one day. */
+        /** @description The number of reservations in each status. A finished reservation stays in the count for one day. */
         ReservationCounts: {
             /** Format: int64 */
             cancelled: number;
@@ -2823,7 +2841,7 @@ export interface components {
              */
             quantity: number;
         };
-        /** @description The revenue in one currency, in its smallest unit. */
+        /** @description The revenue in one currency. Amounts are in the currency's smallest unit. */
         Revenue: {
             /**
              * Format: int64
@@ -2896,7 +2914,7 @@ export interface components {
             now: string;
             products: components["schemas"]["SalePageProductStock"][];
         };
-        /** @description The sum over the products of a group, or over all products, as the answering node has applied them. */
+        /** @description The totals of one product group, or of all products, according to the node that answered. */
         SaleStats: {
             draw: components["schemas"]["DrawTotals"] | null;
             orders: components["schemas"]["OrderCounts"];
@@ -2919,7 +2937,8 @@ export interface components {
             waitlisted: number;
         };
         /**
-         * @description A sale window. An omitted field keeps each product's value.
+         * @description The times at which the sale of a product group opens and closes. If a field is omitted, each product keeps
+         *     its current value.
          * @example {
          *       "closes_at": "2026-11-29T18:00:00Z",
          *       "opens_at": "2026-11-27T18:00:00Z"
@@ -3048,7 +3067,7 @@ export interface components {
             error?: string | null;
             /**
              * Format: int64
-             * @description The number of consecutive failed attempts.
+             * @description The number of consecutive failed delivery attempts.
              */
             failures: number;
             /**
@@ -3086,7 +3105,7 @@ export interface components {
             lag_seconds: number;
             /**
              * Format: int64
-             * @description The number of events that were dropped before delivery, as counted by the current leaders.
+             * @description The number of events that were dropped before delivery, as counted by the current shard leaders.
              */
             missed_events: number;
             /** @description The name in the configuration. */
@@ -3113,15 +3132,15 @@ export interface components {
              */
             answered_by: number;
             /**
-             * @description Up to 100 groups, whatever the `group` parameter: first those on sale, then the scheduled ones, each by
-             *     their number of stock changes.
+             * @description Up to 100 product groups, regardless of the `group` query parameter. Groups on sale come first, then
+             *     scheduled groups. Each part is sorted by the number of stock changes.
              */
             groups: components["schemas"]["GroupStats"][];
             /** @description The inclusive upper bound of each latency bucket except the last, in milliseconds. */
             latency_bounds_ms: number[];
             /** @description The counters of each node, for all products. */
             nodes: components["schemas"]["NodeStats"][];
-            /** @description The IDs of the members that are missing from `nodes`, because they are down, slow or of an older release. */
+            /** @description The IDs of the nodes that are missing from `nodes` because they are down, slow or on an older release. */
             not_reached: number[];
             /** Format: date-time */
             now: string;
