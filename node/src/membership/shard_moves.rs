@@ -81,10 +81,8 @@ impl MembershipCoordinator {
     /// Checks that each of `incoming_nodes` is connected, in both directions, to every other node in
     /// `target_voters`.
     ///
-    /// Connections to a quorum are not enough, because every voter must be able to detect that a peer has
-    /// lost its data. A node records the id of a peer's data directory when they connect, and detects the
-    /// loss when that id changes. A voter that never saw the original id could form a quorum with the emptied
-    /// peer.
+    /// Voters that cannot reach each other tolerate fewer failures than their number suggests. Connecting
+    /// also makes each node record the id of the other's data directory, to detect a later loss of its data.
     pub(crate) async fn check_connections(
         &self,
         target_voters: &BTreeSet<NodeId>,

@@ -4,7 +4,8 @@
 //! rejoined under its old id, acknowledged writes could be lost and two leaders could be elected in one term.
 //! Each node therefore records a peer's instance id before the two exchange their first Raft message, or
 //! earlier if the peer is known to belong to the cluster. From then on, the node rejects that peer if it
-//! presents a different instance id.
+//! presents a different instance id. A follower also records the instance ids of its shards' voters, which
+//! the leader sends before a membership.
 //!
 //! When an operator replaces one node with another, the registry records both ids before the replacement
 //! starts. On completion, it records the old node's id as *retired*: that id is never accepted again.
@@ -30,6 +31,12 @@ const PEERS_MAX: usize = 1_000;
 /// Maximum number of records in the replacement history. A replacement adds two: its `(old, new)` pair when
 /// it starts, and the retired id when it completes.
 const HISTORY_RECORDS_MAX: usize = 2_000;
+/// Stored in place of the instance id of a node that was seen with two data directories. No version 4 UUID
+/// has this value.
+const CONFLICTING_INSTANCES: u128 = u128::MAX;
+
+/// The instance id of each node.
+pub(crate) type InstanceIds = BTreeMap<NodeId, u128>;
 
 /// This node's instance id, those of its peers, and the replacement history.
 #[derive(Clone)]
@@ -51,8 +58,7 @@ struct Inner {
 /// Contents of the registry file.
 #[derive(Clone, Debug, Default, Encode, Decode)]
 struct RegistryData {
-    /// Data directory instance id of each peer.
-    instances: BTreeMap<NodeId, u128>,
+    instances: InstanceIds,
     replacements: ReplacementHistory,
 }
 
@@ -64,6 +70,11 @@ pub(crate) enum RegisterError {
          `flashsale cluster replace` for a storage node, or `remove-node` and `add-node` for a gateway"
     )]
     InstanceMismatch { node: NodeId },
+    #[error(
+        "node {node} has run with two data directories, so it may have lost acknowledged writes; replace it with \
+         an unused id: `flashsale cluster replace`"
+    )]
+    InstanceConflict { node: NodeId },
     #[error(
         "node {node} was replaced by another node or removed, so its id and data are no longer valid; to add \
          the machine, give it an unused id and an empty directory"
@@ -78,7 +89,7 @@ pub(crate) enum RegisterError {
 impl RegisterError {
     /// Returns whether the peer is permanently excluded from the cluster and must exit.
     pub(crate) fn is_permanent(&self) -> bool {
-        matches!(self, Self::InstanceMismatch { .. } | Self::Retired { .. })
+        matches!(self, Self::InstanceMismatch { .. } | Self::InstanceConflict { .. } | Self::Retired { .. })
     }
 }
 
@@ -198,6 +209,42 @@ impl PeerRegistry {
         self.persist(data).map_err(|source| RegisterError::Write { node, source })
     }
 
+    /// Returns the registered instance ids of `nodes`. Omits unknown and retired nodes.
+    pub(crate) fn instance_ids(&self, nodes: &[NodeId]) -> InstanceIds {
+        let data = self.0.data.borrow();
+        let active_nodes = nodes.iter().filter(|node| !data.replacements.retired_nodes().contains(node));
+        active_nodes.filter_map(|node| Some((*node, *data.instances.get(node)?))).collect()
+    }
+
+    /// Durably registers the instance ids that a leader has for a shard's voters.
+    ///
+    /// If a voter is already registered with another id, this node cannot tell which directory has the
+    /// voter's data. It then disconnects from the voter and rejects both directories.
+    pub(crate) async fn register_voters(&self, voters: InstanceIds) -> Result<(), RegisterError> {
+        let this = self.clone();
+        let result = blocking::run(move || this.register_voters_blocking(voters)).await;
+        result.expect("the registration task does not panic and is not cancelled")
+    }
+
+    fn register_voters_blocking(&self, voters: InstanceIds) -> Result<(), RegisterError> {
+        let _guard = lock(&self.0.write_lock);
+        let mut data = self.0.data.borrow().clone();
+        let mut last_changed_node = None;
+        for (node, instance) in voters {
+            let registered = data.instances.get(&node).copied();
+            let merged =
+                if registered.is_none_or(|id| id == instance) { instance } else { CONFLICTING_INSTANCES };
+            if data.instances.insert(node, merged) != Some(merged) {
+                last_changed_node = Some(node);
+            }
+            if data.instances.len() > PEERS_MAX {
+                return Err(RegisterError::TooManyPeers { node });
+            }
+        }
+        let Some(node) = last_changed_node else { return Ok(()) };
+        self.persist(data).map_err(|source| RegisterError::Write { node, source })
+    }
+
     /// Durably records a replacement update, rewriting the whole file if anything is new. A node that the
     /// update retires is disconnected from this node and cannot connect again.
     ///
@@ -237,10 +284,15 @@ impl PeerRegistry {
         self.0.data.borrow().replacements.retired_nodes().clone()
     }
 
-    pub(crate) async fn wait_until_retired(&self, node: NodeId) {
+    /// Waits until `node` is rejected with any data directory, and returns the reason.
+    pub(crate) async fn wait_until_excluded(&self, node: NodeId) -> RegisterError {
         let mut data = self.0.data.subscribe();
-        let retired = data.wait_for(|data| data.replacements.retired_nodes().contains(&node)).await;
-        retired.expect("the registry owns the sender");
+        loop {
+            if let Some(reason) = data.borrow_and_update().exclusion_reason(node) {
+                return reason;
+            }
+            data.changed().await.expect("the registry owns the sender");
+        }
     }
 
     /// Writes `data` to disk, then publishes it to readers.
@@ -256,11 +308,19 @@ impl PeerRegistry {
 impl RegistryData {
     /// Checks `instance` against the one registered for `node`. Returns `None` if the node is new.
     fn verify(&self, node: NodeId, instance: u128) -> Option<Result<(), RegisterError>> {
-        if self.replacements.retired_nodes().contains(&node) {
-            return Some(Err(RegisterError::Retired { node }));
+        if let Some(reason) = self.exclusion_reason(node) {
+            return Some(Err(reason));
         }
         let registered = *self.instances.get(&node)?;
         Some(if registered == instance { Ok(()) } else { Err(RegisterError::InstanceMismatch { node }) })
+    }
+
+    fn exclusion_reason(&self, node: NodeId) -> Option<RegisterError> {
+        if self.replacements.retired_nodes().contains(&node) {
+            return Some(RegisterError::Retired { node });
+        }
+        let has_conflict = self.instances.get(&node) == Some(&CONFLICTING_INSTANCES);
+        has_conflict.then_some(RegisterError::InstanceConflict { node })
     }
 }
 
@@ -300,12 +360,33 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn instance_ids_from_a_leader_are_durable_and_a_conflict_rejects_both() {
+        let disk = SimDisk::new();
+        let registry = open(&disk);
+        registry.register(2, 20).await.expect("new");
+        registry.register(3, 31).await.expect("new");
+        registry.register_voters([(2, 20), (3, 30), (4, 40)].into()).await.expect("stored");
+        registry.register_voters([(3, 30)].into()).await.expect("repeating it is allowed");
+        disk.crash(5);
+        let registry = open(&disk);
+        registry.verify(2, 20).expect("the leader has the same id");
+        for instance in [30, 31, CONFLICTING_INSTANCES] {
+            assert!(matches!(registry.verify(3, instance), Err(RegisterError::InstanceConflict { node: 3 })));
+        }
+        registry.verify(4, 40).expect("the leader's id");
+        assert!(matches!(registry.verify(4, 41), Err(RegisterError::InstanceMismatch { node: 4 })));
+        let too_many = registry.register_voters((5..5_000).map(|node| (node, 1)).collect()).await;
+        assert!(matches!(too_many, Err(RegisterError::TooManyPeers { .. })), "{too_many:?}");
+        assert_eq!(registry.instance_ids(&[2, 5]), [(2, 20)].into());
+    }
+
+    #[tokio::test]
     async fn retired_node_is_always_rejected() {
         let disk = SimDisk::new();
         let registry = open(&disk);
         registry.register(2, 20).await.expect("new");
         registry.record_replacement(retirement_update([2, 9].into())).await.expect("recorded");
-        registry.wait_until_retired(2).await;
+        registry.wait_until_excluded(2).await;
         assert!(matches!(registry.register(2, 20).await, Err(RegisterError::Retired { node: 2 })));
         disk.crash(5);
         let registry = open(&disk);

@@ -29,6 +29,7 @@ pub(crate) mod wire;
 
 pub use error::{Error, Refusal};
 pub use incoming::{CallResponder, IncomingCall, PeerRequestHandler, PeerServer};
+pub(crate) use instance_registry::InstanceIds;
 pub use instance_registry::{PeerRegistry, RecordReplacementError, RegistryReadError};
 pub use options::Options;
 pub use outgoing::{MatchIndex, NetworkFactory, PeerPool, RaftClient, RefusedDialTimes};
@@ -38,7 +39,13 @@ pub use tls::{Credentials, Tls};
 pub use traffic_counters::{Direction, TrafficCounters};
 pub use transport::{Listener, SplitStream, TcpTransport, Transport};
 
-/// Identifies the kind of an application-level RPC (a "call"). The application defines the values, and this
-/// module only carries them.
+/// Identifies the kind of an application-level RPC (a "call"). The application defines the values,
+/// except for [`CallKind::VOTER_INSTANCES`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CallKind(pub u8);
+
+impl CallKind {
+    /// Sends a follower the data directory ids of a shard's voters. The transport handles it. It is a call
+    /// because release 0.1.0 refuses an unknown call, but closes the connection at an unknown frame kind.
+    pub const VOTER_INSTANCES: CallKind = CallKind(255);
+}

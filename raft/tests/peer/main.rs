@@ -10,3 +10,4 @@ mod hostile_peers;
 mod replication;
 mod support;
 mod tls;
+mod voter_instances;

@@ -1,7 +1,11 @@
 //! Tests the status check, membership, restore and node replacement on clusters of 1 to 7 nodes.
 
+use std::time::Duration;
+
 use cluster::invariants::check_cluster_state;
-use cluster::{AttemptRecord, BuyerLoad, Cluster, ClusterSettings, LinkState, LoadProfile, Product};
+use cluster::{
+    AttemptRecord, BuyerLoad, Cluster, ClusterSettings, LinkState, LoadProfile, Product, wait_until,
+};
 use serde_json::Value;
 
 use crate::membership::replacement_helpers::{replace_node, start_replacement_node, try_replace_node};
@@ -115,4 +119,29 @@ async fn two_lost_nodes_of_five_are_replaced() {
     check_cluster_state(&cluster, &request_records).await;
     cluster.kill(&[3, 4]);
     run_sale(&cluster, "boot").await;
+}
+
+/// Node 2 never connects to the new node's original directory. If it accepted the empty one, it could win an
+/// election with that node's vote and without the writes that the original directory held.
+#[tokio::test]
+async fn node_that_missed_a_replacement_rejects_the_new_node_with_an_empty_directory() {
+    let settings =
+        ClusterSettings { storage_node_count: 5, spare_nodes: &[6], ..ClusterSettings::light_load() };
+    let mut cluster = Cluster::start(settings).await;
+    cluster.kill(&[1, 2]);
+    let new_node_config = start_replacement_node(&mut cluster, 1, 6).await;
+    replace_node(&cluster, &[3, 4, 5], 1, 6).await;
+    cluster.kill(&[6]);
+    cluster.start_and_wait(&[2]).await;
+    wait_until("node 2 has applied the replacement", Duration::from_secs(30), || async {
+        let Some(shard) = cluster.api.shard(3, 0).await else { return false };
+        let applied_index = |node| shard.replica(node).map(|replica| replica.applied_index);
+        applied_index(3).is_some() && applied_index(2) >= applied_index(3)
+    })
+    .await;
+
+    cluster.kill(&[3, 4, 5]);
+    std::fs::remove_dir_all(cluster.data_dir(6)).expect("remove data directory");
+    let new_node_run = cluster.node(6).run_until_exit(&new_node_config).await;
+    new_node_run.assert_last_stderr_line(1, &["node 6 is registered with a different data directory"]);
 }

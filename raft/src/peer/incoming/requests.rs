@@ -13,7 +13,7 @@ use tokio::time::timeout;
 
 use super::handler::{IncomingCall, PeerRequestHandler};
 use super::responder::{CallResponder, Responder};
-use crate::peer::{Refusal, wire};
+use crate::peer::{PeerRegistry, Refusal, wire};
 use crate::types::RaftTypes;
 
 /// A request that openraft handles directly.
@@ -68,6 +68,15 @@ async fn handle_heartbeat<M: RaftStateMachine<RaftTypes>>(
             None => Err(Refusal::failed("conflict on a heartbeat without a previous log id")),
         },
     }
+}
+
+/// Stores the data directory ids of a shard's voters, which the leader sends before a membership.
+pub(super) async fn handle_voter_instances(registry: PeerRegistry, body: Bytes, responder: CallResponder) {
+    let registration = async {
+        let instance_ids = wire::decode(&body).map_err(Refusal::failed)?;
+        registry.register_voters(instance_ids).await.map_err(Refusal::failed)
+    };
+    responder.send(registration.await.map(|()| Bytes::new())).await;
 }
 
 pub(super) async fn handle_call<H: PeerRequestHandler>(

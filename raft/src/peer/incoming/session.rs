@@ -17,7 +17,7 @@ use super::handler::{IncomingCall, PeerRequestHandler};
 use super::receive_snapshot::{
     IncomingSnapshot, SnapshotMessage, SnapshotTransferInfo, SnapshotTransferLimits,
 };
-use super::requests::{RaftRequest, handle_call, handle_raft_request};
+use super::requests::{RaftRequest, handle_call, handle_raft_request, handle_voter_instances};
 use super::responder::{CallResponder, Responder, ResponseSink};
 use crate::peer::instance_registry::RegisterError;
 use crate::peer::stream::{
@@ -40,8 +40,6 @@ pub(super) enum CloseReason {
     IdleTimeout,
     #[error("this node is shutting down")]
     Stopping,
-    #[error("the peer was replaced and is no longer a member")]
-    PeerReplaced,
     #[error(transparent)]
     Registry(#[from] RegisterError),
     #[error("malformed {kind:?} frame: {error}")]
@@ -55,12 +53,7 @@ impl CloseReason {
         match self {
             Self::Read(error) => error.is_protocol_violation(),
             Self::Malformed { .. } | Self::NotARequest(_) => true,
-            Self::Closed
-            | Self::Write(_)
-            | Self::IdleTimeout
-            | Self::Stopping
-            | Self::PeerReplaced
-            | Self::Registry(_) => false,
+            Self::Closed | Self::Write(_) | Self::IdleTimeout | Self::Stopping | Self::Registry(_) => false,
         }
     }
 }
@@ -124,7 +117,7 @@ where
         reason = session.read_loop(established.reader) => reason,
         written = writing => written.map_or_else(CloseReason::Write, |()| CloseReason::Closed),
         () = stop.cancelled() => CloseReason::Stopping,
-        () = registry.wait_until_retired(from) => CloseReason::PeerReplaced,
+        reason = registry.wait_until_excluded(from) => reason.into(),
     };
     session.closed.cancel();
     session.snapshot_transfers.clear();
@@ -405,7 +398,12 @@ impl<H: PeerRequestHandler> Session<H> {
                 time_left: header.time_left(),
             };
             let call_responder = CallResponder::new(responder, body_bytes_max(self.options.frame_bytes_max));
-            if let Some((incoming, call_responder)) = self.handler.call_inline(incoming, call_responder) {
+            if kind == CallKind::VOTER_INSTANCES {
+                let registry = self.options.peer_registry.clone();
+                self.tasks.spawn(handle_voter_instances(registry, incoming.body, call_responder));
+            } else if let Some((incoming, call_responder)) =
+                self.handler.call_inline(incoming, call_responder)
+            {
                 self.tasks.spawn(handle_call(self.handler.clone(), incoming, call_responder));
             }
         }

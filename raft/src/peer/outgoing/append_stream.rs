@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep_until};
 use super::append::{Follower, SentAppend, last_log_id};
 use super::append_coalescing::{COALESCE_DELAY, can_delay_commit_index, can_delay_entries};
 use super::connection::{OutgoingRequest, PeerConnection, SentRequest};
+use super::voter_instances::{send_voter_instances, voters_in_entries};
 use crate::peer::stream::body_size_bytes;
 use crate::peer::{Error, FrameKind, Options, PeerPool, wire};
 use crate::types::{LogId, RaftTypes};
@@ -200,6 +201,11 @@ where
             // End the stream, because later appends would skip the entries that were trimmed off. openraft
             // then opens a new stream that starts with those entries.
             self.input = None;
+        }
+        let voters = voters_in_entries(&append.entries);
+        if !voters.is_empty() {
+            // Box the rare path to keep the future of every append small.
+            Box::pin(send_voter_instances(&self.connection, &self.options, &voters)).await?;
         }
         let body = wire::encode_append(self.stream_id, append);
         let bytes = body_size_bytes(&body);

@@ -14,6 +14,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout_at};
 
 use super::pending_requests::{PendingRequests, ResponseResult};
+use super::voter_instances::SentInstanceIds;
 use crate::peer::stream::{
     BudgetPermit, EstablishedConnection, Frame, FrameBody, FrameHeader, FrameKind, FrameReader,
     InflightBudget, OutgoingFrame, Priority, SendQueue, body_bytes_max, body_size_bytes, new_send_queue,
@@ -26,7 +27,8 @@ use crate::types::NodeId;
 /// An outgoing connection. Responses may arrive in any order.
 #[derive(Debug)]
 pub(super) struct PeerConnection {
-    node: NodeId,
+    pub(super) node: NodeId,
+    pub(super) sent_instance_ids: SentInstanceIds,
     frame_bytes_max: usize,
     send_queue: SendQueue,
     pending_requests: PendingRequests,
@@ -73,6 +75,7 @@ impl PeerConnection {
         );
         let connection = Arc::new(Self {
             node: established.node,
+            sent_instance_ids: SentInstanceIds::default(),
             frame_bytes_max: options.frame_bytes_max,
             send_queue,
             pending_requests: PendingRequests::new(),
@@ -86,6 +89,7 @@ impl PeerConnection {
         let reason: Arc<str> = tokio::select! {
             reason = connection.read_loop(established.reader) => reason,
             reason = connection.ping_loop(options.ping_interval, options.silent_intervals_max) => reason,
+            reason = options.peer_registry.wait_until_excluded(connection.node) => reason.to_string().into(),
             written = write_frames(established.writer, queued_frames, options.write_timeout, counters) => match written {
                 Ok(()) => "the send queue closed".into(),
                 Err(error) => format!("write failed: {error}").into(),

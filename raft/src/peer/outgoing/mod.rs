@@ -12,6 +12,7 @@ mod peer;
 mod peer_pool;
 mod pending_requests;
 mod send_snapshot;
+mod voter_instances;
 
 pub use match_index::MatchIndex;
 pub use network::{NetworkFactory, RaftClient};

@@ -20,6 +20,7 @@ use super::append::{Follower, SentAppend};
 use super::append_stream;
 use super::connection::{OutgoingRequest, decode_response};
 use super::send_snapshot::{Snapshot, send_snapshot};
+use super::voter_instances::{send_voter_instances, voters_in_entries};
 use crate::members::SharedMembership;
 use crate::peer::stream::FrameBody;
 use crate::peer::{Error, FrameKind, PeerPool, SnapshotSource, wire};
@@ -121,6 +122,12 @@ impl<S: SnapshotSource> RaftClient<S> {
     ) -> Result<AppendEntriesResponse<RaftTypes>, Error> {
         let options = self.peers.options();
         let (sent_append, is_complete) = SentAppend::trim_to_frame(&mut append, &self.follower(), options)?;
+        let voters = voters_in_entries(&append.entries);
+        if !voters.is_empty() {
+            let peer = self.peers.get_or_start_peer(self.target)?;
+            let connection = peer.connection(Instant::now() + timeout).await?;
+            Box::pin(send_voter_instances(&connection, options, &voters)).await?;
+        }
         let kind = if append.entries.is_empty() { FrameKind::Heartbeat } else { FrameKind::Append };
         let stream_id = self.peers.next_stream_id();
         let body = self.request(kind, wire::encode_append(stream_id, append), timeout).await?;

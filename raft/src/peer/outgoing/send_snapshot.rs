@@ -10,9 +10,10 @@ use openraft::{ErrorSubject, ErrorVerb, RPCTypes, StorageError};
 use tokio::time::Instant;
 
 use super::connection::{OutgoingRequest, PeerConnection, decode_response};
+use super::voter_instances::send_voter_instances;
 use crate::peer::stream::FrameBody;
 use crate::peer::{Error, FrameKind, PeerPool, SnapshotSource, wire};
-use crate::types::{NodeId, RaftTypes, Vote};
+use crate::types::{NodeId, RaftTypes, SnapshotMeta, Vote};
 
 pub(super) type Snapshot<S> = openraft::alias::SnapshotOf<RaftTypes, S>;
 
@@ -29,9 +30,9 @@ pub(super) async fn send_snapshot<S: SnapshotSource>(
     let map_error = |error: Error| to_streaming_error(options.node, node, &error);
     let chunk_timeout = options.snapshot_chunk_timeout.max(timeout_min);
     let chunk_bytes = options.snapshot_chunk_bytes.min(options.frame_bytes_max / 2);
-    let begin_message = wire::SnapshotBegin::new(vote, &snapshot.meta);
-    let mut transfer =
-        OutgoingSnapshot::start(peers, node, shard, begin_message, chunk_timeout).await.map_err(map_error)?;
+    let mut transfer = OutgoingSnapshot::start(peers, node, shard, vote, &snapshot.meta, chunk_timeout)
+        .await
+        .map_err(map_error)?;
     let mut offset = 0;
     loop {
         let bytes = snapshot.snapshot.read_at(offset, chunk_bytes).await.map_err(to_storage_error)?;
@@ -60,12 +61,15 @@ impl OutgoingSnapshot {
         peers: &PeerPool,
         node: NodeId,
         shard: u16,
-        begin_message: wire::SnapshotBegin,
+        vote: Vote,
+        meta: &SnapshotMeta,
         timeout: Duration,
     ) -> Result<Self, Error> {
         let deadline = Instant::now() + timeout;
         let connection = peers.get_or_start_peer(node)?.connection(deadline).await?;
-        let body = wire::encode(&begin_message);
+        send_voter_instances(&connection, peers.options(), &Vec::from_iter(meta.last_membership.voter_ids()))
+            .await?;
+        let body = wire::encode(&wire::SnapshotBegin::new(vote, meta));
         let mut sent = connection
             .send(OutgoingRequest { kind: FrameKind::SnapshotBegin, shard, body, deadline })
             .await?;

@@ -77,8 +77,9 @@ impl TestNode {
         storage: PersistentState,
         addresses: &BTreeMap<NodeId, String>,
     ) -> Self {
-        let peers = PeerPool::new(peer_options(id), addresses.clone());
-        let (server, handler) = start_server(peer_options(id), address).await;
+        let options = peer_options(id);
+        let peers = PeerPool::new(options.clone(), addresses.clone());
+        let (server, handler) = start_server(options, address).await;
         let network = network_factory(&peers);
         let raft = Raft::new(id, raft_config(), network, storage.log.clone(), storage.state_machine.clone())
             .await

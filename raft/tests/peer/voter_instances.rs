@@ -1,0 +1,126 @@
+//! Tests that a follower learns a voter's data directory from the leader, without having met that voter.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::future::pending;
+
+use openraft::network::RaftNetworkV2;
+use openraft::raft::AppendEntriesRequest;
+use openraft::storage::Snapshot;
+use openraft::{BasicNode, EntryPayload, Membership};
+use raft::peer::{CallKind, Error, Options, PeerPool, PeerRegistry};
+use raft::types::{Entry, NodeId, RaftTypes, SnapshotMeta, StoredMembership};
+
+use crate::support::follower_fixture::{
+    FOLLOWER, FollowerFixture, LEADER, TERM, append_request, leader_vote, log_id, rpc_option,
+    send_appends_and_collect, single_append_stream,
+};
+use crate::support::node::{ANY_PORT, call_node_2, client_for_node, start_server};
+use crate::support::request_handler::{ECHO_CALL, HOSTED_SHARD};
+use crate::support::state_machine::MemorySnapshot;
+use crate::support::{CALL_TIMEOUT_MS, deadline_in_ms, peer_options, wait_until};
+
+const NEW_VOTER: NodeId = 3;
+const ORIGINAL_DIRECTORY: u64 = 30;
+const EMPTY_DIRECTORY: u64 = 31;
+
+fn new_voter_options(directory_id: u64) -> Options {
+    Options { peer_registry: PeerRegistry::in_memory(directory_id), ..peer_options(NEW_VOTER) }
+}
+
+/// Starts a follower, and a leader that has connected to the new voter's original directory.
+async fn start_leader_and_follower() -> FollowerFixture {
+    let fixture = FollowerFixture::start().await;
+    let (new_voter, _) = start_server(new_voter_options(ORIGINAL_DIRECTORY), ANY_PORT).await;
+    let leader = &fixture.leader_peer_pool;
+    leader.set_address(NEW_VOTER, &new_voter.address().to_string());
+    leader.call(NEW_VOTER, 0, ECHO_CALL, Vec::new().into(), deadline_in_ms(CALL_TIMEOUT_MS)).await.unwrap();
+    leader.remove(NEW_VOTER);
+    new_voter.shutdown().await;
+    fixture
+}
+
+fn membership() -> Membership<NodeId, BasicNode> {
+    let voters = BTreeSet::from([LEADER, FOLLOWER, NEW_VOTER]);
+    let nodes = BTreeMap::from_iter(voters.iter().map(|&node| (node, BasicNode::default())));
+    Membership::new(vec![voters], nodes).unwrap()
+}
+
+fn membership_append(index: u64) -> AppendEntriesRequest<RaftTypes> {
+    let entry = Entry { log_id: log_id(index), payload: EntryPayload::Membership(membership()) };
+    AppendEntriesRequest { entries: vec![entry], ..append_request(index..index, 0) }
+}
+
+fn new_voter_client(fixture: &FollowerFixture, directory_id: u64) -> PeerPool {
+    client_for_node(new_voter_options(directory_id), FOLLOWER, fixture.follower_node.server.address())
+}
+
+async fn call_follower_as_new_voter(fixture: &FollowerFixture, directory_id: u64) -> Result<(), Error> {
+    let client = new_voter_client(fixture, directory_id);
+    let result = call_node_2(&client, ECHO_CALL).await;
+    client.shutdown().await;
+    result.map(drop)
+}
+
+async fn assert_only_original_directory_is_accepted(fixture: FollowerFixture) {
+    let error = call_follower_as_new_voter(&fixture, EMPTY_DIRECTORY).await.unwrap_err();
+    assert!(error.to_string().contains("different data directory"), "{error}");
+    call_follower_as_new_voter(&fixture, ORIGINAL_DIRECTORY).await.unwrap();
+    fixture.stop().await;
+}
+
+#[tokio::test]
+async fn append_stream_sends_voter_directories_once() {
+    let fixture = start_leader_and_follower().await;
+    let mut client = fixture.raft_client().await;
+    for index in 0..2 {
+        let appends = single_append_stream(membership_append(index));
+        assert_eq!(send_appends_and_collect(&mut client, appends).await, [Ok(Some(log_id(index)))]);
+    }
+    assert_eq!(fixture.follower_node.server.counters().calls(CallKind::VOTER_INSTANCES), 1);
+    assert_only_original_directory_is_accepted(fixture).await;
+}
+
+#[tokio::test]
+async fn single_append_sends_voter_directories() {
+    let fixture = start_leader_and_follower().await;
+    fixture.raft_client().await.append_entries(membership_append(0), rpc_option()).await.unwrap();
+    assert_only_original_directory_is_accepted(fixture).await;
+}
+
+#[tokio::test]
+async fn snapshot_sends_voter_directories() {
+    let fixture = start_leader_and_follower().await;
+    let last_membership = StoredMembership::new(Some(log_id(0)), membership());
+    let meta = SnapshotMeta { last_log_id: Some(log_id(7)), last_membership };
+    let snapshot = Snapshot { meta, snapshot: MemorySnapshot::default() };
+    let mut client = fixture.raft_client().await;
+    client.full_snapshot(leader_vote(TERM), snapshot, pending(), rpc_option()).await.unwrap();
+    assert_only_original_directory_is_accepted(fixture).await;
+}
+
+/// The follower met the voter only after the voter had lost its data.
+#[tokio::test]
+async fn follower_that_registered_another_directory_disconnects_from_the_voter() {
+    let fixture = start_leader_and_follower().await;
+    let follower = &fixture.follower_node.peers;
+    let (emptied_voter_server, _) = start_server(new_voter_options(EMPTY_DIRECTORY), ANY_PORT).await;
+    follower.set_address(NEW_VOTER, &emptied_voter_server.address().to_string());
+    follower.fetch_vote(NEW_VOTER, HOSTED_SHARD, deadline_in_ms(CALL_TIMEOUT_MS)).await.unwrap();
+    let emptied_voter_client = new_voter_client(&fixture, EMPTY_DIRECTORY);
+    emptied_voter_client.fetch_vote(FOLLOWER, HOSTED_SHARD, deadline_in_ms(CALL_TIMEOUT_MS)).await.unwrap();
+
+    fixture.raft_client().await.append_entries(membership_append(0), rpc_option()).await.unwrap();
+
+    let is_rejected = |result: Result<_, Error>| {
+        result.is_err_and(|error| error.to_string().contains("has run with two data directories"))
+    };
+    wait_until("both connections are closed and cannot reopen", async || {
+        let deadline = deadline_in_ms(CALL_TIMEOUT_MS);
+        is_rejected(follower.fetch_vote(NEW_VOTER, HOSTED_SHARD, deadline).await)
+            && is_rejected(emptied_voter_client.fetch_vote(FOLLOWER, HOSTED_SHARD, deadline).await)
+    })
+    .await;
+    emptied_voter_client.shutdown().await;
+    emptied_voter_server.shutdown().await;
+    fixture.stop().await;
+}
