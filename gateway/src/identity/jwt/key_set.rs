@@ -25,8 +25,9 @@ impl KeySet {
     /// # Errors
     /// Returns [`KeyError`] if the secret is shorter than 32 bytes or the set already has four secrets.
     pub fn add_hs256_secret(&mut self, secret: &str) -> Result<(), KeyError> {
-        self.0.push(VerificationKey::from_secret(secret.as_bytes())?);
-        self.check_limits()
+        let key = VerificationKey::from_secret(secret.as_bytes())?;
+        *self = KeySet::new(self.0.iter().cloned().chain([key]).collect())?;
+        Ok(())
     }
 
     /// Parses a JWKS (RFC 7517), a PEM file of public keys and certificates, or a JSON object that maps each
