@@ -8,8 +8,8 @@ use std::time::SystemTime;
 
 use engine::command::{Confirm, InitShard, PutProduct, Reserve, UpgradeStateMachine};
 use engine::{
-    Batch, Command, DurationMillis, IdempotencyFingerprint, MAX_STATE_MACHINE_VERSION, Money, OrderId,
-    Outcome, PaymentMode, ProductId, Proposal, ReservationId, SaleTerms, Shard, ShardId, UnixMillis,
+    ApplyOutcome, Batch, Command, DurationMillis, IdempotencyFingerprint, MAX_STATE_MACHINE_VERSION, Money,
+    OrderId, PaymentMode, ProductId, Proposal, ReservationId, SaleTerms, Shard, ShardId, UnixMillis,
 };
 use openraft::{BasicNode, Membership};
 use raft::data_dir::{DataDir, DataDirOwner};
@@ -135,5 +135,5 @@ fn apply(shard: &mut Shard, now_ms: u64, proposals: Vec<Proposal>) {
         Batch { now: UnixMillis(now_ms), state_machine_version: shard.state_machine_version(), proposals };
     let mut outcomes = Vec::new();
     shard.apply_without_events(&batch, &mut outcomes);
-    assert!(outcomes.iter().all(|outcome| matches!(outcome, Outcome::Done(_))), "{outcomes:?}");
+    assert!(outcomes.iter().all(|outcome| matches!(outcome, ApplyOutcome::Done(_))), "{outcomes:?}");
 }

@@ -14,7 +14,7 @@ use engine::{
     UnixMillis, codec,
 };
 use harness::{LoadResult, RunningDeployment, zero_padded_digits};
-use node::call;
+use node::call_kind;
 use node::route::{ForwardRequest, ForwardResponse};
 use node::shard::leader_info::LeaderInfoResponse;
 use node::shard::request::{LeaderReply, LeaderRequest, ShardOp};
@@ -175,7 +175,7 @@ impl ShardCaller {
         let requests: Vec<LeaderRequest> = ops.map(request).collect();
         let body = ForwardRequest { requests, traces: Vec::new(), sender_votes_for_leader: false }.to_bytes();
         let response =
-            call_node(&self.peers, leader_term.node, self.shard, call::FORWARD_REQUESTS, body).await;
+            call_node(&self.peers, leader_term.node, self.shard, call_kind::FORWARD_REQUESTS, body).await;
         let ForwardResponse { leader_info, replies } = codec::decode(&response).unwrap();
         let leader_info = match leader_info {
             Some(leader_info) => leader_info,
@@ -224,7 +224,7 @@ fn scope_template(product: &str) -> IdempotencyScope {
 async fn find_leader(peers: &PeerPool, shard: ShardId) -> LeaderInfoResponse {
     loop {
         for node in 1..=3 {
-            let response = call_node(peers, node, shard, call::LEADER_INFO, Bytes::new()).await;
+            let response = call_node(peers, node, shard, call_kind::LEADER_INFO, Bytes::new()).await;
             if let Some(leader_info) = codec::decode::<Option<LeaderInfoResponse>>(&response).unwrap() {
                 return leader_info;
             }

@@ -12,7 +12,7 @@ use std::collections::{BTreeSet, VecDeque};
 use engine::command::{Confirm, Reserve};
 use engine::waiting_lists::{EntryStatus, EntryView, JoinRequest, QueueSettings, SaleMode, WaitingListName};
 use engine::{
-    Command, CommandSuccess, DurationMillis, EventPayload, Outcome, PaymentMode, Proposal, UnixMillis,
+    ApplyOutcome, Command, CommandSuccess, DurationMillis, EventPayload, PaymentMode, Proposal, UnixMillis,
 };
 use harness::fixture::{order_id, parse_text, reservation_id, splitmix64, usd};
 use harness::waiting_lists::{
@@ -146,7 +146,7 @@ impl QueueSimulation {
             .flatten();
         let batch = self.fixture.build_batch(command.map(Proposal::new).into_iter().collect());
         self.fixture.apply(&batch);
-        if let (ScheduledAction::Reserve(buyer_number), [Outcome::Done(CommandSuccess::Reserved(_))]) =
+        if let (ScheduledAction::Reserve(buyer_number), [ApplyOutcome::Done(CommandSuccess::Reserved(_))]) =
             (action, &self.fixture.outcomes[..])
             && deterministic_random(buyer_number, 2, 10) > 0
         {

@@ -8,7 +8,7 @@ mod harness;
 
 use engine::command::{AbandonCheckout, AdjustStock, Cancel, Checkout, Confirm, Pay, ProviderEvent, Refund};
 use engine::saga::{PaymentParams, PaymentTaskReport, ProviderResult};
-use engine::{AdjustmentId, Command, Outcome, PaymentMode, Proposal, RefundId};
+use engine::{AdjustmentId, ApplyOutcome, Command, PaymentMode, Proposal, RefundId};
 use harness::fixture::{fingerprint, order_id, parse_text, reservation_id, splitmix64, usd};
 use harness::{BATCH_SIZE, DAY, Options, ROUND_COUNT, Reporter, SHARD_ID, ShardFixture, Timing};
 
@@ -122,7 +122,7 @@ fn time_batch(fixture: &mut ShardFixture, kind: &CommandKind, first: u64, key_sa
     });
     let batch = fixture.build_batch(proposals.collect());
     let timing = fixture.apply(&batch);
-    let is_done = |outcome: &Outcome| matches!(outcome, Outcome::Done(_));
+    let is_done = |outcome: &ApplyOutcome| matches!(outcome, ApplyOutcome::Done(_));
     let unexpected_outcome = fixture.outcomes.iter().find(|outcome| is_done(outcome) != kind.succeeds);
     assert!(unexpected_outcome.is_none(), "{}: {unexpected_outcome:?}", kind.name);
     timing

@@ -6,7 +6,7 @@
 
 mod harness;
 
-use engine::lists::{self, ListFilter, ShardListIndex};
+use engine::record_lists::{self, ListFilter, ShardListIndex};
 use engine::view::ReservationStatus;
 use harness::{BATCH_SIZE, BuyerMix, DAY, Options, ROUND_COUNT, Reporter, ShardFixture, Timing};
 
@@ -71,7 +71,7 @@ fn report_page_read_time(
 ) {
     let read = || {
         (0..PAGE_READ_COUNT)
-            .map(|_| lists::list_reservations([index], filter, None, 100).items.len())
+            .map(|_| record_lists::list_reservations([index], filter, None, 100).items.len())
             .sum::<usize>()
     };
     let (read_time, item_count) = Timing::measure(read);

@@ -7,7 +7,7 @@
 
 mod harness;
 
-use engine::{Command, PREFETCH_WINDOW, PaymentMode, Refusal};
+use engine::{Command, PREFETCH_LOOKUP_COUNT, PaymentMode, Refusal};
 use harness::{BATCH_SIZE, BuyerMix, DAY, Options, ROUND_COUNT, Reporter, ShardFixture, Timing};
 
 /// The same allocator as the server.
@@ -58,7 +58,9 @@ fn time_batch_check(fixture: &mut ShardFixture, buyer_mix: BuyerMix) -> Timing {
         .map(|proposal| proposal.command);
     let commands: Vec<Command> = commands.collect();
     Timing::measure(|| {
-        commands.chunks(PREFETCH_WINDOW).for_each(|requests| check_reservation_requests(fixture, requests))
+        commands
+            .chunks(PREFETCH_LOOKUP_COUNT)
+            .for_each(|requests| check_reservation_requests(fixture, requests))
     })
     .0
 }

@@ -6,29 +6,30 @@
 //! `engine/clippy.toml` enforces this.
 
 pub mod lanes;
-pub mod lists;
+pub mod record_lists;
 mod shard;
 pub mod snapshot;
 mod state;
 pub mod types;
 
-pub use codec::AddedField;
+pub use codec::OmittedIfDefault;
 pub use primitives::codec;
 #[cfg(feature = "injected-bugs")]
 pub use primitives::injected_bugs;
-pub use shard::{Availability, DrawSnapshot, PREFETCH_WINDOW, Shard, StockClaim};
+pub use shard::{Availability, LotterySnapshot, PREFETCH_LOOKUP_COUNT, Shard, UncommittedStockClaim};
 pub use snapshot::{PaymentAudit, PaymentTotals, ProductAudit, SnapshotLoader, StateSnapshot};
 pub use state::archive::ArchiveManifest;
 pub use state::buyer_erasures::ErasedBuyers;
 pub use types::{
-    AccountName, AdjustmentId, AdjustmentReason, AmountLimits, Batch, BuyerId, Command, CommandResult,
-    CommandSuccess, ConflictState, ConsumerName, Currency, CustomerId, DeclineCode, DisputeCode, DisputeId,
-    DurationMillis, EditReservation, EmailAddress, Event, EventBlock, EventId, EventPayload, ExtraChargeKind,
-    ExtraChargeLine, GroupId, INITIAL_STATE_MACHINE_VERSION, IdempotencyFingerprint, IdempotencyScope,
-    ImageUrl, IntentId, InvalidField, InvalidMetadata, LongText, MAX_STATE_MACHINE_VERSION,
-    MerchantReference, Metadata, MetadataPatch, Money, NextAction, OperatorMessage, OrderId, Outcome,
-    PaymentMethod, PaymentMode, PaymentReference, ProductDetails, ProductFilter, ProductId, ProductName,
-    ProductStatus, Proposal, ProviderEventId, ProviderRefundId, Query, RefundId, Refusal, ReservationId,
-    ReturnId, ReturnUrl, Revenue, SaleTerms, SalesStats, ShardId, ShardResponse, Sku, Stock, SubmitError,
-    UnixMillis, archive, command, command_policy, lane, limits, saga, view, waiting_lists,
+    AccountName, AdjustmentId, AdjustmentReason, AmountLimits, ApplyOutcome, Batch, BuyerId, Command,
+    CommandResult, CommandSuccess, ConflictingStatus, ConsumerName, Currency, CustomerId, DeclineCode,
+    DisputeCode, DisputeId, DurationMillis, EditReservation, EmailAddress, Event, EventBlock, EventId,
+    EventPayload, ExtraChargeKind, ExtraChargeLine, GroupId, INITIAL_STATE_MACHINE_VERSION,
+    IdempotencyFingerprint, IdempotencyScope, ImageUrl, IntentId, InvalidField, InvalidMetadata, LongText,
+    MAX_STATE_MACHINE_VERSION, MerchantReference, MessageToBuyers, Metadata, MetadataPatch, Money,
+    NextAction, OrderId, PaymentMethod, PaymentMode, PaymentReference, ProductDetails, ProductFilter,
+    ProductId, ProductName, ProductStatus, Proposal, ProviderEventId, ProviderRefundId, Query, RefundId,
+    Refusal, ReservationId, ReturnId, ReturnUrl, Revenue, SaleTerms, SalesStats, ShardId, ShardResponse, Sku,
+    Stock, SubmitError, UnixMillis, archive, command, command_policy, lane, limits, saga, view,
+    waiting_lists,
 };

@@ -19,9 +19,9 @@ mod waiting_lists;
 
 use std::collections::BTreeMap;
 
-pub use commands::reservation_checks::{Availability, StockClaim};
-pub use prefetch::PREFETCH_WINDOW;
-pub use waiting_lists::DrawSnapshot;
+pub use commands::reservation_checks::{Availability, UncommittedStockClaim};
+pub use prefetch::PREFETCH_LOOKUP_COUNT;
+pub use waiting_lists::LotterySnapshot;
 
 use crate::state::archive::{ArchiveManifest, ArchivedUnitsTable};
 use crate::state::buyer::Buyers;
@@ -168,7 +168,7 @@ impl Shard {
     /// Returns the state hash in O(1), because it is maintained incrementally. Equal states have equal
     /// hashes.
     pub fn state_hash(&self) -> u64 {
-        scalars_digest(self.now, self.state_machine_version, self.hash_key, self.event_sequence)
+        scalar_fields_digest(self.now, self.state_machine_version, self.hash_key, self.event_sequence)
             .wrapping_add(self.digest.sum())
     }
 
@@ -205,7 +205,7 @@ impl Shard {
 }
 
 /// Returns the contribution of the shard's scalar fields to the state hash.
-pub(crate) fn scalars_digest(
+pub(crate) fn scalar_fields_digest(
     now: UnixMillis,
     state_machine_version: u16,
     hash_key: Option<[u8; 16]>,

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::assets::Assets;
-use crate::challenge::ChallengeConfig;
+use crate::bot_challenge::BotChallengeConfig;
 use crate::cors::CorsPolicy;
 use crate::identity::{ApiTokens, BuyerAuth};
 use crate::limits::LimiterConfig;
@@ -27,7 +27,7 @@ pub struct Config {
     pub body_bytes_max: usize,
     pub limiter_config: LimiterConfig,
     /// Conditions under which a reservation request requires a solved anti-bot challenge.
-    pub challenges: ChallengeConfig,
+    pub challenges: BotChallengeConfig,
     pub operator_listener: OperatorListener,
     /// Origins allowed to call the public listener from a browser.
     pub cors: CorsPolicy,
@@ -49,7 +49,7 @@ impl Default for Config {
             streams_max: 10_000,
             body_bytes_max: 16 * 1024,
             limiter_config: LimiterConfig::default(),
-            challenges: ChallengeConfig::default(),
+            challenges: BotChallengeConfig::default(),
             operator_listener: OperatorListener::PublicListener,
             cors: CorsPolicy::default(),
             assets: Assets::default(),

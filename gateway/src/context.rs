@@ -17,7 +17,7 @@ use tokio::sync::Semaphore;
 use crate::assets::Assets;
 use crate::backend::BackendServices;
 use crate::backend_api::{BatchSubmission, CommandResult, CommandSubmission, ShardClient, SubmitError};
-use crate::challenge::ChallengeEnforcer;
+use crate::bot_challenge::ChallengeEnforcer;
 use crate::identity::{Authenticator, Role};
 use crate::limits::{BatchCapacity, Limiter};
 use crate::metrics::Metrics;
@@ -33,12 +33,12 @@ use crate::time;
 const DEADLINE_GRACE: Duration = Duration::from_millis(250);
 
 /// A reference-counted handle to [`HandlerState`].
-pub(crate) struct HandlerContext<P>(Arc<HandlerState<P>>);
+pub(crate) struct HandlerContext<B>(Arc<HandlerState<B>>);
 
 /// State shared by all handlers.
-pub(crate) struct HandlerState<P> {
+pub(crate) struct HandlerState<B> {
     pub(crate) cluster_name: String,
-    pub(crate) backend: P,
+    pub(crate) backend: B,
     pub(crate) assets: Assets,
     /// Whether the listeners serve HTTPS.
     pub(crate) is_tls: bool,
@@ -86,27 +86,27 @@ impl DrainFlag {
     }
 }
 
-impl<P> HandlerContext<P> {
-    pub(crate) fn new(state: HandlerState<P>) -> HandlerContext<P> {
+impl<B> HandlerContext<B> {
+    pub(crate) fn new(state: HandlerState<B>) -> HandlerContext<B> {
         HandlerContext(Arc::new(state))
     }
 }
 
-impl<P> Clone for HandlerContext<P> {
-    fn clone(&self) -> HandlerContext<P> {
+impl<B> Clone for HandlerContext<B> {
+    fn clone(&self) -> HandlerContext<B> {
         HandlerContext(Arc::clone(&self.0))
     }
 }
 
-impl<P> Deref for HandlerContext<P> {
-    type Target = HandlerState<P>;
+impl<B> Deref for HandlerContext<B> {
+    type Target = HandlerState<B>;
 
-    fn deref(&self) -> &HandlerState<P> {
+    fn deref(&self) -> &HandlerState<B> {
         &self.0
     }
 }
 
-impl<P: BackendServices> HandlerContext<P> {
+impl<B: BackendServices> HandlerContext<B> {
     pub(crate) fn shard_of(&self, product: &ProductId) -> ShardId {
         product.shard(self.backend.shard_client().shard_count())
     }

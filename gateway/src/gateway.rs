@@ -6,10 +6,9 @@ use prometheus_client::registry::Registry;
 use tokio::sync::Semaphore;
 
 use crate::app::{App, AppState};
-use crate::attempt_counters::AttemptCounters;
 use crate::backend::Backend;
 use crate::backend_api::{ClusterAdmin, PaymentProvider, ReservationAndOrderLister, ShardClient};
-use crate::challenge::ChallengeEnforcer;
+use crate::bot_challenge::ChallengeEnforcer;
 use crate::config::{Config, OperatorListener};
 use crate::context::{DrainFlag, HandlerContext, HandlerState};
 use crate::cors::CorsPolicy;
@@ -17,6 +16,7 @@ use crate::identity::{Authenticator, BuyerAuth};
 use crate::limits::{AdaptiveBackoff, BatchCapacity, Limiter};
 use crate::metrics::Metrics;
 use crate::product_group_status_cache::GroupStatusCache;
+use crate::reservation_attempt_counters::ReservationAttemptCounters;
 use crate::routes::{CONCURRENT_WEBHOOKS_MAX, RouteSet, build_fast_path_handler, router};
 use crate::sale_page::SalePageState;
 use crate::server::ConnectionConfig;
@@ -97,8 +97,8 @@ impl<I: ShardClient, L: ReservationAndOrderLister, C: ClusterAdmin, P: PaymentPr
     }
 
     /// Returns a handle to the counters of reservation and purchase requests.
-    pub fn attempt_counters(&self) -> AttemptCounters {
-        AttemptCounters(self.context.metrics.clone())
+    pub fn attempt_counters(&self) -> ReservationAttemptCounters {
+        ReservationAttemptCounters(self.context.metrics.clone())
     }
 
     /// Returns the buyer authentication mode, including the JWT verifier if one is configured.

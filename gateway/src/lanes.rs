@@ -33,7 +33,7 @@ const REDUCTION_RETRY_PAUSE: Duration = Duration::from_millis(25);
 /// Maximum number of products whose lanes are updated concurrently after a change to a product group.
 const CONCURRENT_SYNCS_MAX: usize = 16;
 
-impl<P: BackendServices> HandlerContext<P> {
+impl<B: BackendServices> HandlerContext<B> {
     /// Returns the shard for a buyer's reservation request: the shard of the one lane that this buyer always
     /// uses (the home lane). `buyer` is `None` if authentication failed.
     pub(crate) fn shard_for_reservation(&self, product: &ProductId, buyer: Option<&BuyerId>) -> ShardId {

@@ -113,7 +113,7 @@ impl PublicGroupStatus {
     }
 }
 
-impl<P: BackendServices> HandlerContext<P> {
+impl<B: BackendServices> HandlerContext<B> {
     /// Returns a group's public status, which can be about a second out of date.
     pub(crate) async fn public_group_status(&self, group: &GroupId, deadline: Instant) -> ReadResult {
         let cached = match self.group_status_cache.find(group) {

@@ -12,7 +12,7 @@ use engine::{
     Batch, Command, DurationMillis, IdempotencyScope, Money, OrderId, PaymentMode, ReservationId, SaleTerms,
     Shard, ShardId, UnixMillis, codec,
 };
-use node::shard::clock::{ClockReading, NodeTime};
+use node::shard::clock::{ClockReading, NodeClockReport};
 use node::shard::core::{RandomSeeds, ShardCore};
 use node::shard::message::{CommittedEntry, ShardAction, ShardMessage};
 use node::shard::request::{LeaderReply, LeaderRequest, LeaderTerm, ShardOp, ShardSecret};
@@ -84,7 +84,7 @@ impl LeaderBench {
         self.handle(ShardMessage::LocalLeaderChanged(Some(LEADER_TERM)));
         let log_id = self.next_log_id();
         self.handle(ShardMessage::Committed(vec![CommittedEntry { log_id, batch: None }]));
-        let times = vec![NodeTime { estimate: None, wall: START_TIME }];
+        let times = vec![NodeClockReport { estimate: None, wall: START_TIME }];
         self.handle(ShardMessage::NodeTimes(times));
         self.execute(Vec::new());
         self.handle(ShardMessage::Tick);

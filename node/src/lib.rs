@@ -16,7 +16,7 @@
 pub mod actors;
 mod audit;
 mod backup;
-pub mod call;
+pub mod call_kind;
 pub mod change_notifications;
 mod cluster_view;
 mod config;

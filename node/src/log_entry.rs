@@ -122,7 +122,7 @@ mod tests {
         };
         [
             Command::Reserve(Reserve {
-                metadata: engine::AddedField(metadata),
+                metadata: engine::OmittedIfDefault(metadata),
                 ..reserve_without_reference.clone()
             }),
             Command::Reserve(reserve_without_reference),

@@ -18,7 +18,7 @@ use tracing::{info, warn};
 use crate::replicas::Replicas;
 use crate::shard::inbox::InternalWork;
 use crate::shard::message::ShardMessage;
-use crate::{Node, call};
+use crate::{Node, call_kind};
 
 /// Interval between polls of the peers. At full load, a node's memory grows by about 50 MB in this time.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -77,6 +77,6 @@ pub(crate) async fn run(
 /// Returns `node` if it is short of memory.
 async fn poll_peer_shortage(peers: &PeerPool, node: NodeId) -> Option<NodeId> {
     let deadline = Instant::now() + POLL_INTERVAL;
-    let response = peers.call(node, 0, call::MEMORY_SHORTAGE, Vec::new().into(), deadline).await.ok()?;
+    let response = peers.call(node, 0, call_kind::MEMORY_SHORTAGE, Vec::new().into(), deadline).await.ok()?;
     codec::decode::<bool>(&response).ok()?.then_some(node)
 }

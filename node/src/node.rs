@@ -30,7 +30,7 @@ use crate::remote_cache::RemoteShardCache;
 use crate::remote_reads::RemoteReadState;
 use crate::replicas::{ReplicaSlot, Replicas};
 use crate::reservation_attempt_counts::AttemptCountsReader;
-use crate::route::Router;
+use crate::route::ShardRouter;
 use crate::shard::clock::ClockReading;
 use crate::shard::request::ShardOp;
 use crate::shard::stats::ShardStats;
@@ -44,7 +44,7 @@ pub struct Node {
     pub(crate) replicas: Replicas,
     /// The leader and members of every shard, as known to this node.
     pub(crate) cluster_view: ClusterView,
-    pub(crate) router: Router,
+    pub(crate) router: ShardRouter,
     /// Records and carries out cluster changes: adding nodes, removing nodes and rebalancing.
     pub(crate) membership_coordinator: MembershipCoordinator,
     pub(crate) product_cache: Arc<ProductCache>,
@@ -84,7 +84,7 @@ pub struct Node {
 }
 
 impl Node {
-    /// Sends an operation to the leader of `shard`; see [`Router::request`].
+    /// Sends an operation to the leader of `shard`; see [`ShardRouter::request`].
     ///
     /// # Errors
     /// [`SubmitError`] indicates whether the operation may have taken effect.
@@ -98,11 +98,11 @@ impl Node {
     }
 
     /// Returns the router to the shard leaders.
-    pub fn router(&self) -> &Router {
+    pub fn router(&self) -> &ShardRouter {
         &self.router
     }
 
-    /// Returns whether this process has just resumed from a stall; see [`Router::was_recently_paused`].
+    /// Returns whether this process has just resumed from a stall; see [`ShardRouter::was_recently_paused`].
     pub fn was_recently_paused(&self) -> bool {
         self.router.was_recently_paused()
     }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use engine::{ShardId, codec};
 use raft::blocking;
 use raft::peer::{
-    CallKind, CallResponder, IncomingCall, PeerPool, PeerRegistry, PeerRequestHandler, Refusal,
+    CallKind, CallResponder, IncomingCall, PeerPool, PeerRefusal, PeerRegistry, PeerRequestHandler,
 };
 use raft::snapshot::{SnapshotStore, SnapshotWriter};
 use raft::types::{LogId, NodeId, SnapshotMeta, Vote};
@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::audit::{consistency_check, log_loss_check, replica_report};
-use crate::call;
+use crate::call_kind;
 use crate::cluster_view::ClusterView;
 use crate::delivery::DeliveryProgressByConsumer;
 use crate::event_journal::repair;
@@ -32,7 +32,7 @@ use crate::replica::Replica;
 use crate::replicas::{ReplicaSlot, Replicas};
 use crate::reservation_attempt_counts::AttemptCountsReader;
 use crate::route::{ForwardRequest, ForwardResponse};
-use crate::shard::clock::{ClockReading, NodeTime};
+use crate::shard::clock::{ClockReading, NodeClockReport};
 use crate::shard::leader_info::{LeaderInfo, LeaderInfoResponse};
 use crate::shard::reply::ReplyTo;
 use crate::shard::request::{LeaderReply, NotExecutedReason};
@@ -85,8 +85,8 @@ impl NodePeerRequestHandler {
         Some((leader.into(), index))
     }
 
-    async fn handle_status(&self, body: &[u8]) -> Result<Bytes, Refusal> {
-        let request = codec::decode(body).map_err(Refusal::failed)?;
+    async fn handle_status(&self, body: &[u8]) -> Result<Bytes, PeerRefusal> {
+        let request = codec::decode(body).map_err(PeerRefusal::failed)?;
         let status = status::local_status(
             self.node_id,
             &self.http_address,
@@ -107,21 +107,21 @@ impl NodePeerRequestHandler {
         from: NodeId,
         kind: CallKind,
         body: &Bytes,
-    ) -> Result<Bytes, Refusal> {
+    ) -> Result<Bytes, PeerRefusal> {
         match kind {
-            call::LEADER_INFO => Ok(codec::encode(&leader_info_response(&replica.leader_info)).into()),
-            call::NODE_TIME => Ok(codec::encode(&node_time(replica).await?).into()),
-            call::STATE_HASHES => consistency_check::handle_hashes_request(replica, body).await,
-            call::MATCH_INDEX => Ok(codec::encode(&self.match_index(from, replica.shard.0)).into()),
-            call::EVENT_JOURNAL => repair::handle_call(replica, body).await,
-            call::ORDER_ARCHIVE => self.order_archive.handle_call(replica, body).await,
-            call::DELIVERY_STATUS => self.delivery_progress.handle_call(replica.shard, body),
-            call::REPLICA_REPORT => replica_report::handle_report_request(replica, body).await,
-            call::REPLICA_REPORT_PAGE => replica_report::handle_audit_page_request(replica, body),
-            call::REPLACEMENT_STEP => {
+            call_kind::LEADER_INFO => Ok(codec::encode(&leader_info_response(&replica.leader_info)).into()),
+            call_kind::NODE_TIME => Ok(codec::encode(&node_time(replica).await?).into()),
+            call_kind::STATE_HASHES => consistency_check::handle_hashes_request(replica, body).await,
+            call_kind::MATCH_INDEX => Ok(codec::encode(&self.match_index(from, replica.shard.0)).into()),
+            call_kind::EVENT_JOURNAL => repair::handle_call(replica, body).await,
+            call_kind::ORDER_ARCHIVE => self.order_archive.handle_call(replica, body).await,
+            call_kind::DELIVERY_STATUS => self.delivery_progress.handle_call(replica.shard, body),
+            call_kind::REPLICA_REPORT => replica_report::handle_report_request(replica, body).await,
+            call_kind::REPLICA_REPORT_PAGE => replica_report::handle_audit_page_request(replica, body),
+            call_kind::REPLACEMENT_STEP => {
                 replace::handle_replacement_step(replica, &self.peers, &self.order_archive, body).await
             }
-            _ => Err(Refusal::UnknownCallKind),
+            _ => Err(PeerRefusal::UnknownCallKind),
         }
     }
 }
@@ -171,41 +171,49 @@ impl PeerRequestHandler for NodePeerRequestHandler {
         incoming: IncomingCall,
         responder: CallResponder,
     ) -> Option<(IncomingCall, CallResponder)> {
-        if incoming.kind != call::FORWARD_REQUESTS {
+        if incoming.kind != call_kind::FORWARD_REQUESTS {
             return Some((incoming, responder));
         }
         match self.replica(incoming.shard) {
             Some(replica) => handle_forwarded(&replica, incoming.from, &incoming.body, responder),
-            None => responder.send_now(Err(Refusal::UnknownShard)),
+            None => responder.send_now(Err(PeerRefusal::UnknownShard)),
         }
         None
     }
 
-    async fn call(&self, from: NodeId, shard: u16, kind: CallKind, body: Bytes) -> Result<Bytes, Refusal> {
+    async fn call(
+        &self,
+        from: NodeId,
+        shard: u16,
+        kind: CallKind,
+        body: Bytes,
+    ) -> Result<Bytes, PeerRefusal> {
         match kind {
-            call::REMOTE_READ => return self.remote_reads.handle_call(ShardId(shard), &body).await,
-            call::NODE_STATUS => return self.handle_status(&body).await,
-            call::POLL_CLUSTER_VIEW | call::CONFIRMED_MEMBERS => {
+            call_kind::REMOTE_READ => return self.remote_reads.handle_call(ShardId(shard), &body).await,
+            call_kind::NODE_STATUS => return self.handle_status(&body).await,
+            call_kind::POLL_CLUSTER_VIEW | call_kind::CONFIRMED_MEMBERS => {
                 return self.cluster_view.handle_call(from, ShardId(shard), kind, &body).await;
             }
-            call::POLL_PRODUCT_CHANGES
-            | call::LOCAL_QUERIES
-            | call::WAITING_LIST_VIEWS
-            | call::DRAW_PROOF => {
+            call_kind::POLL_PRODUCT_CHANGES
+            | call_kind::LOCAL_QUERIES
+            | call_kind::WAITING_LIST_VIEWS
+            | call_kind::DRAW_PROOF => {
                 return self.remote_cache.handle_call(ShardId(shard), kind, &body).await;
             }
-            call::NODE_REPORT | call::ADVANCE_REPLICA_MOVE | call::REPLICA_MOVE_PROGRESS => {
+            call_kind::NODE_REPORT | call_kind::ADVANCE_REPLICA_MOVE | call_kind::REPLICA_MOVE_PROGRESS => {
                 return self.membership_coordinator.handle_call(ShardId(shard), kind).await;
             }
-            call::STATE_MACHINE_VERSION => return Ok(codec::encode(&self.max_state_machine_version).into()),
-            call::CAN_LEAD => return Ok(codec::encode(&self.can_accept_leadership()).into()),
-            call::REQUEST_LANE_STOCK => return self.stock_lanes.handle_call(&body).await,
-            call::RESERVATION_ATTEMPT_COUNTS => return self.attempt_counts_reader.handle_call(),
-            call::MEMORY_SHORTAGE => {
+            call_kind::STATE_MACHINE_VERSION => {
+                return Ok(codec::encode(&self.max_state_machine_version).into());
+            }
+            call_kind::CAN_LEAD => return Ok(codec::encode(&self.can_accept_leadership()).into()),
+            call_kind::REQUEST_LANE_STOCK => return self.stock_lanes.handle_call(&body).await,
+            call_kind::RESERVATION_ATTEMPT_COUNTS => return self.attempt_counts_reader.handle_call(),
+            call_kind::MEMORY_SHORTAGE => {
                 return Ok(codec::encode(&self.is_short_of_memory.load(Ordering::Relaxed)).into());
             }
-            call::REPLACEMENT_HISTORY => {
-                let update = codec::decode(&body).map_err(Refusal::failed)?;
+            call_kind::REPLACEMENT_HISTORY => {
+                let update = codec::decode(&body).map_err(PeerRefusal::failed)?;
                 let conflict =
                     replace::record_replacements(self.node_id, &self.peer_registry, &self.peers, update)
                         .await?;
@@ -213,9 +221,9 @@ impl PeerRequestHandler for NodePeerRequestHandler {
             }
             _ => {}
         }
-        let replica = self.replica(shard).ok_or(Refusal::UnknownShard)?;
+        let replica = self.replica(shard).ok_or(PeerRefusal::UnknownShard)?;
         let response = replica.while_open(self.handle_replica_call(&replica, from, kind, &body)).await;
-        response.unwrap_or(Err(Refusal::Abandoned))
+        response.unwrap_or(Err(PeerRefusal::Abandoned))
     }
 }
 
@@ -223,14 +231,14 @@ fn leader_info_response(leader_info: &watch::Receiver<Option<LeaderInfo>>) -> Op
     leader_info.borrow().as_ref().map(|leader_info| leader_info.to_response(ClockReading::now()))
 }
 
-async fn node_time(replica: &Replica) -> Result<NodeTime, Refusal> {
-    replica.inbox.inspect(|core| core.node_time(ClockReading::now())).await.ok_or(Refusal::Stopping)
+async fn node_time(replica: &Replica) -> Result<NodeClockReport, PeerRefusal> {
+    replica.inbox.inspect(|core| core.node_time(ClockReading::now())).await.ok_or(PeerRefusal::Stopping)
 }
 
 fn handle_forwarded(replica: &Replica, from: NodeId, body: &[u8], responder: CallResponder) {
     let ForwardRequest { requests, traces, sender_votes_for_leader } = match codec::decode(body) {
         Ok(forward) => forward,
-        Err(error) => return responder.send_now(Err(Refusal::failed(error))),
+        Err(error) => return responder.send_now(Err(PeerRefusal::failed(error))),
     };
     let leader_info = replica.leader_info.clone();
     let respond = move |replies: Vec<LeaderReply>| {

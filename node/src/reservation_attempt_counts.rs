@@ -9,11 +9,11 @@ use bincode::{Decode, Encode};
 use bytes::Bytes;
 use engine::{UnixMillis, codec};
 use futures_util::future::join_all;
-use raft::peer::Refusal;
+use raft::peer::PeerRefusal;
 use raft::types::NodeId;
 use tokio::time::Instant;
 
-use crate::{Node, call};
+use crate::{Node, call_kind};
 
 /// Timeout for fetching a peer's counters. It is short because clients poll the counters every second, and a
 /// hung peer must not delay them.
@@ -26,7 +26,7 @@ pub struct AttemptCounts {
     pub counts_by_outcome: BTreeMap<String, u64>,
     /// The number of requests in each latency bucket. Every node must use the same bucket bounds, because
     /// they are not sent. Changing the bounds requires a new RPC in place of
-    /// [`call::RESERVATION_ATTEMPT_COUNTS`].
+    /// [`call_kind::RESERVATION_ATTEMPT_COUNTS`].
     pub latency_buckets: Vec<u64>,
 }
 
@@ -39,9 +39,9 @@ impl AttemptCountsReader {
         self.0.get().map(|read| read())
     }
 
-    /// Handles [`call::RESERVATION_ATTEMPT_COUNTS`].
-    pub(crate) fn handle_call(&self) -> Result<Bytes, Refusal> {
-        let counts = self.read().ok_or_else(|| Refusal::failed("the node does not serve HTTP yet"))?;
+    /// Handles [`call_kind::RESERVATION_ATTEMPT_COUNTS`].
+    pub(crate) fn handle_call(&self) -> Result<Bytes, PeerRefusal> {
+        let counts = self.read().ok_or_else(|| PeerRefusal::failed("the node does not serve HTTP yet"))?;
         Ok(codec::encode(&counts).into())
     }
 }
@@ -59,8 +59,10 @@ impl Node {
         counts.insert(self.config.node, self.attempt_counts_reader.read());
         let deadline = Instant::now() + PEER_TIMEOUT;
         let fetch = |peer| async move {
-            let response =
-                self.peer_pool.call(peer, 0, call::RESERVATION_ATTEMPT_COUNTS, Bytes::new(), deadline).await;
+            let response = self
+                .peer_pool
+                .call(peer, 0, call_kind::RESERVATION_ATTEMPT_COUNTS, Bytes::new(), deadline)
+                .await;
             (peer, response.ok().and_then(|response| codec::decode(&response).ok()))
         };
         let connected = self.peer_pool.connected_nodes().into_iter().filter(|peer| counts.contains_key(peer));

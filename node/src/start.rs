@@ -36,7 +36,7 @@ use crate::replicas::Replicas;
 use crate::replicas::lifecycle::ReplicaLifecycle;
 use crate::replicas::store::ReplicaStore;
 use crate::reservation_attempt_counts::AttemptCountsReader;
-use crate::route::Router;
+use crate::route::ShardRouter;
 use crate::shard::payment_admission::SharedPaymentAdmission;
 use crate::waiting_lists::task_runner::WaitingListTaskRunner;
 use crate::waiting_lists::views;
@@ -195,7 +195,7 @@ impl Node {
             peer_pool.clone(),
             Arc::clone(&product_cache),
         );
-        let router = Router::start(&replicas, &peer_pool, &background_tasks, &stop_token);
+        let router = ShardRouter::start(&replicas, &peer_pool, &background_tasks, &stop_token);
         let membership_coordinator = MembershipCoordinator {
             config: Arc::new(config.clone()),
             replicas: replicas.clone(),

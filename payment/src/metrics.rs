@@ -94,7 +94,7 @@ fn result_label(endpoint: Endpoint, outcome: &CallOutcome) -> &'static str {
         CallOutcome::Success(_) => RESULT_DONE,
         CallOutcome::Declined(_) => RESULT_DECLINED,
         CallOutcome::Refused(_) => "refused",
-        CallOutcome::KeyExhausted { .. } => "spent",
+        CallOutcome::IdempotencyKeyUnusable { .. } => "spent",
         CallOutcome::Retry(retry) => retry.reason.name(),
     }
 }
@@ -112,7 +112,7 @@ mod tests {
         metrics.record_call(Endpoint::ConfirmIntent, &key_in_use, Duration::from_millis(11));
         metrics.record_call(
             Endpoint::CancelIntent,
-            &CallOutcome::KeyExhausted { status: 500 },
+            &CallOutcome::IdempotencyKeyUnusable { status: 500 },
             Duration::from_secs(81),
         );
         let snapshot = metrics.snapshot();

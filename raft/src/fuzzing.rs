@@ -8,7 +8,7 @@ use primitives::codec;
 
 use crate::log;
 use crate::peer::stream::{FrameReader, Hello, HelloRejection};
-use crate::peer::{InstanceIds, Options, Refusal, TrafficCounters, wire};
+use crate::peer::{InstanceIds, Options, PeerRefusal, TrafficCounters, wire};
 
 /// Splits `bytes` into peer frames, tries every decoder on each body and returns the number of successes.
 /// `count_rpc_decodings` is also called on each body. It returns how many of the application's own RPC
@@ -37,7 +37,7 @@ fn count_decodings(body: &Bytes) -> usize {
         wire::decode::<wire::SnapshotBegin>(body).is_ok_and(|begin| begin.validate(1).is_ok()),
         wire::decode::<wire::SnapshotInstalled>(body).is_ok(),
         wire::decode::<InstanceIds>(body).is_ok(),
-        codec::decode::<Refusal>(body).is_ok(),
+        codec::decode::<PeerRefusal>(body).is_ok(),
         codec::decode::<Hello>(body).is_ok(),
         codec::decode::<HelloRejection>(body).is_ok(),
     ];

@@ -19,18 +19,18 @@ pub(crate) struct Args {
     #[arg(long, value_name = "ID")]
     product: Option<String>,
     #[command(flatten)]
-    target: ConnectionArgs,
+    connection: ConnectionArgs,
 }
 
 pub(super) async fn run(args: Args) -> Result<(), Error> {
     let reply = args
-        .target
+        .connection
         .api_client()?
         .call(ApiRequest::get("/v1/audit").query("product_id", args.product))
         .await?;
     let text = reply.raw_body.clone();
     let report: AuditReport = reply.json()?;
-    output::print_line(if args.target.json { text } else { format_report(&report) });
+    output::print_line(if args.connection.json { text } else { format_report(&report) });
     if report.ok { Ok(()) } else { Err(Error::AuditViolations { count: report.violations.len() }) }
 }
 

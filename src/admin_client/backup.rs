@@ -27,17 +27,18 @@ pub(crate) struct Args {
     #[arg(long, value_name = "DIR")]
     out: PathBuf,
     #[command(flatten)]
-    target: ConnectionArgs,
+    connection: ConnectionArgs,
 }
 
 pub(super) async fn run(args: Args) -> Result<(), Error> {
-    let Args { out, target } = args;
-    let status_response = target.api_client()?.call(ApiRequest::get("/v1/cluster")).await?;
+    let Args { out, connection } = args;
+    let status_response = connection.api_client()?.call(ApiRequest::get("/v1/cluster")).await?;
     // Each download tries the nodes in order. Put the node that just responded first, because another may
     // hang.
-    let mut node_urls: Vec<String> = target.api_client_per_node()?.into_iter().map(|(url, _)| url).collect();
+    let mut node_urls: Vec<String> =
+        connection.api_client_per_node()?.into_iter().map(|(url, _)| url).collect();
     node_urls.sort_by_key(|url| url.trim_end_matches('/') != status_response.url.trim_end_matches('/'));
-    let (api, status) = (target.api_client_for(&node_urls)?, status_response.json::<ClusterStatus>()?);
+    let (api, status) = (connection.api_client_for(&node_urls)?, status_response.json::<ClusterStatus>()?);
     ensure_empty_dir(&out)?;
     let shard_count = u16::try_from(status.shards.len()).unwrap_or(u16::MAX);
     let manifest_shards = BackupDownload::new(&api, &out, shard_count).run().await?;
@@ -45,7 +46,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
         status.nodes.iter().map(|node| manifest::ManifestNode { id: node.id, http: node.http.clone() });
     let manifest = Manifest::new(status.name, nodes.collect(), manifest_shards);
     manifest.clone().write(&out)?;
-    if target.json {
+    if connection.json {
         output::print_json(&json!({ "out": out.display().to_string(), "manifest": manifest }));
     } else {
         let bytes: u64 = manifest.shards.iter().map(manifest::ManifestShard::total_bytes).sum();

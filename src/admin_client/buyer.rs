@@ -18,13 +18,13 @@ pub(crate) enum Command {
         /// The buyer's id. Put `--` before an id that starts with a hyphen.
         id: String,
         #[command(flatten)]
-        target: ConnectionArgs,
+        connection: ConnectionArgs,
     },
 }
 
-pub(super) async fn run(Command::Erase { id, target }: Command) -> Result<(), Error> {
+pub(super) async fn run(Command::Erase { id, connection }: Command) -> Result<(), Error> {
     // Send the id in the body, not in the URL path. A path cannot carry the valid ids `.` and `..`, and
     // proxies would log the id.
     let request = ApiRequest::post("/v1/buyers/erase", Some(json!({ "buyer_id": id })));
-    target.call_and_print(request, |IgnoredAny| format!("buyer {id} is erased")).await
+    connection.call_and_print(request, |IgnoredAny| format!("buyer {id} is erased")).await
 }

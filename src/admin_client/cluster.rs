@@ -31,7 +31,7 @@ pub(crate) enum Command {
         #[arg(long)]
         check: bool,
         #[command(flatten)]
-        target: ConnectionArgs,
+        connection: ConnectionArgs,
     },
     AddNode(cluster_change::AddNodeArgs),
     RemoveNode(cluster_change::RemoveNodeArgs),
@@ -41,9 +41,9 @@ pub(crate) enum Command {
 
 pub(super) async fn run(command: Command) -> Result<(), Error> {
     match command {
-        Command::Status { check: true, target } => check_health(&target).await,
-        Command::Status { check: false, target } => {
-            target.call_and_print(ApiRequest::get("/v1/cluster"), format_status).await
+        Command::Status { check: true, connection } => check_health(&connection).await,
+        Command::Status { check: false, connection } => {
+            connection.call_and_print(ApiRequest::get("/v1/cluster"), format_status).await
         }
         Command::AddNode(args) => cluster_change::add_nodes(args).await,
         Command::RemoveNode(args) => cluster_change::remove_node(args).await,

@@ -77,7 +77,7 @@ struct ChangeOptions {
     #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = parse_duration)]
     within: Duration,
     #[command(flatten)]
-    target: ConnectionArgs,
+    connection: ConnectionArgs,
 }
 
 fn parse_node_id_and_address(text: &str) -> Result<(u32, String), &'static str> {
@@ -109,13 +109,13 @@ pub(super) async fn rebalance(args: RebalanceArgs) -> Result<(), Error> {
 /// Starts the change that `body` describes, and prints its progress to stderr until it is done. Repeating the
 /// same request returns the progress, so this function polls by resending it.
 async fn run_change(mut body: Value, options: ChangeOptions) -> Result<(), Error> {
-    let ChangeOptions { dry_run, within, target } = options;
+    let ChangeOptions { dry_run, within, connection } = options;
     body["dry_run"] = dry_run.into();
     let request = ApiRequest::put("/v1/cluster/change", body);
     if dry_run {
-        return target.call_and_print(request, |change: ClusterChange| format_plan(&change)).await;
+        return connection.call_and_print(request, |change: ClusterChange| format_plan(&change)).await;
     }
-    let api = target.api_client()?;
+    let api = connection.api_client()?;
     let (started_at, mut last_progress) = (Instant::now(), None);
     loop {
         let reply = match api.call(request.clone()).await {
@@ -129,7 +129,7 @@ async fn run_change(mut body: Value, options: ChangeOptions) -> Result<(), Error
         let raw_body = reply.raw_body.clone();
         let change: ClusterChange = reply.json()?;
         if change.done {
-            output::print_line(if target.json {
+            output::print_line(if connection.json {
                 raw_body
             } else {
                 format!("done: {}", describe_change(&change))

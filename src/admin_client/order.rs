@@ -30,14 +30,14 @@ pub(crate) enum Command {
         #[arg(long, value_name = "CURSOR")]
         after: Option<String>,
         #[command(flatten)]
-        target: ConnectionArgs,
+        connection: ConnectionArgs,
     },
     /// Shows an order with its charges (such as shipping), dispute, metadata and refunds.
     Show {
         /// The order's id.
         id: String,
         #[command(flatten)]
-        target: ConnectionArgs,
+        connection: ConnectionArgs,
     },
     Export(export::Args),
     /// Refunds an order through the payment provider. If the order was paid elsewhere, only records the
@@ -52,7 +52,7 @@ pub(crate) enum Command {
         #[arg(long)]
         restock: bool,
         #[command(flatten)]
-        target: ConnectionArgs,
+        connection: ConnectionArgs,
     },
     /// Puts returned units of an order back on sale. It refunds no money; use `refund` for that.
     Return {
@@ -62,7 +62,7 @@ pub(crate) enum Command {
         #[arg(long, value_name = "UNITS")]
         quantity: u32,
         #[command(flatten)]
-        target: ConnectionArgs,
+        connection: ConnectionArgs,
     },
     /// Makes the cluster read an order's captured amount, refunds and disputes from the payment provider.
     ///
@@ -73,35 +73,35 @@ pub(crate) enum Command {
         /// The order's id.
         id: String,
         #[command(flatten)]
-        target: ConnectionArgs,
+        connection: ConnectionArgs,
     },
 }
 
 pub(super) async fn run(command: Command) -> Result<(), Error> {
     match command {
-        Command::List { filter, limit, after, target } => {
+        Command::List { filter, limit, after, connection } => {
             let request = filter
                 .list_request()
                 .query("limit", limit.map(|limit| limit.to_string()))
                 .query("after", after);
-            target.call_and_print(request, format_list).await
+            connection.call_and_print(request, format_list).await
         }
-        Command::Show { id, target } => show(&id, &target).await,
+        Command::Show { id, connection } => show(&id, &connection).await,
         Command::Export(args) => export::run(args).await,
-        Command::Refund { id, amount, restock, target } => {
+        Command::Refund { id, amount, restock, connection } => {
             let body = json!({"amount": amount, "restock": restock});
-            target
+            connection
                 .call_and_print(ApiRequest::post(order_path(&id, "/refunds"), Some(body)), format_refund)
                 .await
         }
-        Command::Return { id, quantity, target } => {
+        Command::Return { id, quantity, connection } => {
             let request = ApiRequest::post(order_path(&id, "/returns"), Some(json!({"quantity": quantity})));
-            target.call_and_print(request, format_return).await
+            connection.call_and_print(request, format_return).await
         }
-        Command::Sync { id, target } => {
+        Command::Sync { id, connection } => {
             let render =
                 |Order { id, .. }| format!("sync requested; `flashsale order show {id}` shows the result");
-            target.call_and_print(ApiRequest::post(order_path(&id, "/sync"), None), render).await
+            connection.call_and_print(ApiRequest::post(order_path(&id, "/sync"), None), render).await
         }
     }
 }

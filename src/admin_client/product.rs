@@ -50,14 +50,14 @@ pub(crate) enum Command {
         #[arg(long, value_name = "CURSOR")]
         after: Option<String>,
         #[command(flatten)]
-        target: ConnectionArgs,
+        connection: ConnectionArgs,
     },
     /// Shows a product.
     Show {
         /// The product's id.
         id: String,
         #[command(flatten)]
-        target: ConnectionArgs,
+        connection: ConnectionArgs,
     },
     /// Changes a product's stock by a number of units, or sets it. Held and sold units cannot be removed.
     #[command(group = ArgGroup::new("units").required(true))]
@@ -82,7 +82,7 @@ pub(crate) enum Command {
         #[command(flatten)]
         precondition: IfMatchArgs,
         #[command(flatten)]
-        target: ConnectionArgs,
+        connection: ConnectionArgs,
     },
     /// Stops new reservations for a product or a group. Existing holds and payments continue.
     Pause(ProductOrGroupArgs),
@@ -103,7 +103,7 @@ pub(crate) enum Command {
         #[command(flatten)]
         precondition: IfMatchArgs,
         #[command(flatten)]
-        target: ConnectionArgs,
+        connection: ConnectionArgs,
     },
 }
 
@@ -119,7 +119,7 @@ pub(crate) struct ProductOrGroupArgs {
     #[command(flatten)]
     precondition: IfMatchArgs,
     #[command(flatten)]
-    target: ConnectionArgs,
+    connection: ConnectionArgs,
 }
 
 /// The response to a change of all products in a group.
@@ -135,7 +135,7 @@ impl ProductOrGroupArgs {
     /// `/schedule` has a `body`, and that route exists only for product groups. To schedule a single product,
     /// this sends the `body` in a PATCH of the product.
     async fn send(self, action: &str, body: Option<Value>) -> Result<(), Error> {
-        let ProductOrGroupArgs { precondition, target, .. } = self;
+        let ProductOrGroupArgs { precondition, connection, .. } = self;
         let id = self.id.unwrap_or_default();
         match (self.group, body) {
             (Some(group), body) => {
@@ -146,18 +146,18 @@ impl ProductOrGroupArgs {
                 };
                 let request =
                     ApiRequest::post(format!("/v1/groups/{}{action}", encode_segment(&group)), body);
-                target.call_and_print(request, render).await
+                connection.call_and_print(request, render).await
             }
             (None, Some(body)) => {
                 edit::write_and_print(
-                    &target,
+                    &connection,
                     &id,
                     precondition.add_if_match_header(ApiRequest::patch(path(&id, ""), body)),
                 )
                 .await
             }
             (None, None) => {
-                target
+                connection
                     .call_and_print(
                         precondition.add_if_match_header(ApiRequest::post(path(&id, action), None)),
                         format_product,
@@ -173,20 +173,20 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
         Command::Import(args) => import::run(args).await,
         Command::Put(args) => edit::put(args).await,
         Command::Update(args) => edit::update(args).await,
-        Command::List { sku, group, limit, after, target } => {
+        Command::List { sku, group, limit, after, connection } => {
             let sku = match sku {
-                Some(sku) => Some(resolve_stored_sku(&target, sku).await?),
+                Some(sku) => Some(resolve_stored_sku(&connection, sku).await?),
                 None => None,
             };
             let request =
                 ApiRequest::get("/v1/products").query("limit", limit.map(|limit| limit.to_string()));
             let request = request.query("after", after).query("sku", sku).query("group", group);
-            target.call_and_print(request, format_list).await
+            connection.call_and_print(request, format_list).await
         }
-        Command::Show { id, target } => {
-            target.call_and_print(ApiRequest::get(path(&id, "")), format_product).await
+        Command::Show { id, connection } => {
+            connection.call_and_print(ApiRequest::get(path(&id, "")), format_product).await
         }
-        Command::Adjust { id, delta, total, on_hand, expected_sold, reason, precondition, target } => {
+        Command::Adjust { id, delta, total, on_hand, expected_sold, reason, precondition, connection } => {
             let body = object_without_empty_members([
                 ("delta", json!(delta)),
                 ("total", json!(total)),
@@ -198,7 +198,7 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
             let render = |adjustment: StockAdjustment| {
                 format!("{id}: {:+} units ({})", adjustment.delta, adjustment.reason)
             };
-            target.call_and_print(precondition.add_if_match_header(request), render).await
+            connection.call_and_print(precondition.add_if_match_header(request), render).await
         }
         Command::Pause(selection) => selection.send("/pause", None).await,
         Command::Resume(selection) => selection.send("/resume", None).await,
@@ -207,8 +207,8 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
             schedule.apply_to_body(&mut body)?;
             selection.send("/schedule", Some(body)).await
         }
-        Command::Archive { id, precondition, target } => {
-            target
+        Command::Archive { id, precondition, connection } => {
+            connection
                 .call_and_print(
                     precondition.add_if_match_header(ApiRequest::post(path(&id, "/archive"), None)),
                     format_product,

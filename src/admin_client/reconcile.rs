@@ -44,7 +44,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "ZONE", value_parser = catalog::time::parse_zone)]
     timezone: Option<TimeZone>,
     #[command(flatten)]
-    target: ConnectionArgs,
+    connection: ConnectionArgs,
 }
 
 pub(super) async fn run(args: Args) -> Result<(), Error> {
@@ -58,7 +58,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     let since = since.map_err(|error| Error::Usage(format!("--since: {error}")))?;
     let since = since.map_or(0, |since| u64::try_from(since.as_second()).unwrap_or(0));
     let fetch_since_secs = since.saturating_sub(LOOKBACK_SECS);
-    let api = args.target.api_client()?;
+    let api = args.connection.api_client()?;
     let paid_orders = order_source::list_paid_orders(&api, fetch_since_secs, since).await?;
     let period = ReconcilePeriod { since: fetch_since_secs, until: unix_secs(SystemTime::now()) };
     let mut currency_by_intent = paid_orders
@@ -67,7 +67,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
         .collect();
     let result = payment::reconcile::reconcile(&provider, paid_orders, &api, period).await;
     if let Ok(result) = &result
-        && !args.target.json
+        && !args.connection.json
     {
         add_currencies(&provider, &result.differences, &mut currency_by_intent).await;
     }
@@ -76,7 +76,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
         ReconcileError::ReadProviderLedger(source) => Error::ListProviderPayments { source },
         ReconcileError::ReadClusterOrders(error) => error,
     })?;
-    if args.target.json {
+    if args.connection.json {
         crate::output::print_json(&report::to_json(&result));
     } else {
         crate::output::print_line(report::to_text(&result, &currency_by_intent));

@@ -35,7 +35,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = parse_duration)]
     within: Duration,
     #[command(flatten)]
-    target: ConnectionArgs,
+    connection: ConnectionArgs,
 }
 
 pub(super) fn parse_duration(text: &str) -> Result<Duration, humantime::DurationError> {
@@ -44,8 +44,8 @@ pub(super) fn parse_duration(text: &str) -> Result<Duration, humantime::Duration
 
 /// Repeats the replacement request until the replacement is complete, and prints progress to stderr.
 pub(super) async fn run(args: Args) -> Result<(), Error> {
-    let Args { old, new, peer, within, target } = args;
-    let api = target.api_client()?;
+    let Args { old, new, peer, within, connection } = args;
+    let api = connection.api_client()?;
     let request =
         ApiRequest::put(format!("/v1/cluster/nodes/{old}/replacement"), json!({ "new": new, "peer": peer }));
     let (started_at, mut last_progress_line) = (Instant::now(), String::new());
@@ -60,7 +60,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
         }
         if progress.done {
             let message = format!("node {new} has replaced node {old} in every shard");
-            output::print_line(if target.json { response_body } else { message });
+            output::print_line(if connection.json { response_body } else { message });
             cluster_change::print_warnings(&api).await;
             return Ok(());
         }

@@ -70,7 +70,7 @@ pub(crate) struct GroupArgs {
     #[arg(value_name = "GROUP")]
     name: String,
     #[command(flatten)]
-    target: ConnectionArgs,
+    connection: ConnectionArgs,
 }
 
 #[derive(Debug, clap::Args)]
@@ -127,7 +127,7 @@ impl GroupArgs {
     /// Sends a request that returns the group's mode and the state of its queue or draw, and prints the
     /// response.
     async fn call_and_print(&self, request: ApiRequest) -> Result<(), Error> {
-        self.target.call_and_print(request, display::format_sale_mode).await
+        self.connection.call_and_print(request, display::format_sale_mode).await
     }
 }
 
@@ -153,8 +153,12 @@ impl QueueOrDrawArgs {
             Some(text) if text.eq_ignore_ascii_case("now") => {}
             Some(text) => body["opens_at"] = parse_time_flag("--opens-at", text, self.timezone.as_ref())?,
             None => {
-                let current_access =
-                    group.target.api_client()?.call(ApiRequest::get(group.api_path("/access"))).await?.body;
+                let current_access = group
+                    .connection
+                    .api_client()?
+                    .call(ApiRequest::get(group.api_path("/access")))
+                    .await?
+                    .body;
                 let opens_at =
                     current_access[mode]["opens_at"].as_str().and_then(|time| parse_time(time, None).ok());
                 if let Some(time) = opens_at.filter(|time| *time > now()) {

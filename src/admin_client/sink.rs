@@ -19,7 +19,7 @@ pub(crate) enum Command {
     /// Shows how far each webhook and sink is behind, and why delivery fails.
     Status {
         #[command(flatten)]
-        target: ConnectionArgs,
+        connection: ConnectionArgs,
     },
     /// Moves a webhook's or sink's delivery position, to deliver events again or to skip them.
     ///
@@ -35,7 +35,7 @@ pub(crate) enum Command {
         #[arg(long, value_name = "ZONE", value_parser = catalog::time::parse_zone)]
         timezone: Option<TimeZone>,
         #[command(flatten)]
-        target: ConnectionArgs,
+        connection: ConnectionArgs,
     },
 }
 
@@ -47,17 +47,17 @@ struct ReplayResponse {
 
 pub(super) async fn run(command: Command) -> Result<(), Error> {
     match command {
-        Command::Status { target } => {
-            target.call_and_print(ApiRequest::get("/v1/sinks"), format_status).await
+        Command::Status { connection } => {
+            connection.call_and_print(ApiRequest::get("/v1/sinks"), format_status).await
         }
-        Command::Replay { name, from, timezone, target } => {
+        Command::Replay { name, from, timezone, connection } => {
             let from = parse_replay_position(&from, timezone.as_ref(), Timestamp::now())
                 .map_err(|reason| Error::Usage(format!("--from: {reason}")))?;
             let path = format!("/v1/sinks/{}/replay", url_path::encode_segment(&name));
             let render = |ReplayResponse { name, events }| {
                 format!("{name} continues from {from}, {events} events behind; see `flashsale sink status`")
             };
-            target.call_and_print(ApiRequest::post(path, Some(json!({ "from": from }))), render).await
+            connection.call_and_print(ApiRequest::post(path, Some(json!({ "from": from }))), render).await
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gateway::{ChallengeConfig, ConnectionConfig, ForwardedHeader, LimiterConfig, Rate, TrustedProxies};
+use gateway::{BotChallengeConfig, ConnectionConfig, ForwardedHeader, LimiterConfig, Rate, TrustedProxies};
 use http::Uri;
 use ipnet::IpNet;
 use serde::{Deserialize, Deserializer};
@@ -49,7 +49,7 @@ pub(crate) struct LimitsConfig {
     pub(crate) rate_limits: LimiterConfig,
     /// Determines which reservation requests must pass a bot challenge.
     #[serde(skip)]
-    pub(crate) challenges: ChallengeConfig,
+    pub(crate) challenges: BotChallengeConfig,
     /// External CAPTCHA service to use instead of the built-in proof-of-work challenge.
     #[serde(skip)]
     pub(crate) captcha: Option<CaptchaConfig>,
@@ -74,7 +74,7 @@ pub(crate) struct CaptchaConfig {
     pub(crate) hostnames: Vec<String>,
 }
 
-/// The `[limits]` settings that go into the gateway's `LimiterConfig` and `ChallengeConfig`.
+/// The `[limits]` settings that go into the gateway's `LimiterConfig` and `BotChallengeConfig`.
 #[derive(Deserialize)]
 struct GatewayLimits {
     #[serde(deserialize_with = "rate")]
@@ -130,7 +130,7 @@ pub(super) fn read(settings: &RawSettings) -> Result<LimitsConfig, Error> {
             proxies,
             queue_delay_target: queue_delay,
         },
-        challenges: ChallengeConfig {
+        challenges: BotChallengeConfig {
             suspicious_rate: gateway_limits.suspicious,
             always_required_products: gateway_limits.challenge_always,
             captcha_verifier: None,

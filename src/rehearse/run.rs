@@ -71,7 +71,7 @@ pub(crate) struct Args {
     #[arg(long = "buyers-url", value_name = "URL")]
     buyers_urls: Vec<String>,
     #[command(flatten)]
-    target: ConnectionArgs,
+    connection: ConnectionArgs,
 }
 
 fn parse_duration(text: &str) -> Result<u64, String> {
@@ -85,7 +85,7 @@ fn parse_duration(text: &str) -> Result<u64, String> {
 pub(crate) async fn run(args: &Args) -> Result<(), Error> {
     args.batch.check_rate(args.rate)?;
     let mut signals = ShutdownSignals::install()?;
-    let api = args.target.api_client()?;
+    let api = args.connection.api_client()?;
     if !args.allow_sinks {
         tokio::select! {
             checked = check_no_sinks(&api) => checked?,
@@ -160,9 +160,9 @@ async fn run_load_test(
     signals: &mut ShutdownSignals,
 ) -> Result<(), Error> {
     let buyer_api = if args.buyers_urls.is_empty() {
-        args.target.api_client()
+        args.connection.api_client()
     } else {
-        args.target.api_client_for(&args.buyers_urls)
+        args.connection.api_client_for(&args.buyers_urls)
     }?;
     let workload = tokio::select! {
         workload = prepare_workload(args, product, api, &buyer_api) => workload?,
@@ -235,7 +235,7 @@ async fn verify_and_report(
     buyer_count: u64,
 ) -> Result<(), Error> {
     let nodes = args
-        .target
+        .connection
         .api_client_per_node()?
         .into_iter()
         .map(|(name, api)| NodeToVerify { name, api: Arc::new(api) });
@@ -248,7 +248,7 @@ async fn verify_and_report(
     let conditions = RunConditions { buyer_count, ..RunConditions::default() };
     let report =
         LoadReport::new(workload, conditions, stats, &LeaderOutageTracker::default(), totals, verification);
-    output::print_report(&report, args.target.json);
+    output::print_report(&report, args.connection.json);
     match report.violations() {
         violations if violations.is_empty() => Ok(()),
         violations => Err(Error::VerificationFailed { reasons: violations.join("; ") }),

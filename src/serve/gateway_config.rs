@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use gateway::backend_api::CaptchaVerifier;
 use gateway::{
-    ApiTokens, BuyerAuth, ChallengeConfig, Config as GatewayConfig, ConnectionConfig, HttpsAcceptor,
+    ApiTokens, BotChallengeConfig, BuyerAuth, Config as GatewayConfig, ConnectionConfig, HttpsAcceptor,
     OperatorListener, Role,
 };
 use tokio::runtime::Handle;
@@ -41,7 +41,7 @@ pub(super) fn build(
         streams_max: config.limits.streams,
         body_bytes_max: config.limits.body_bytes,
         limiter_config: config.limits.rate_limits.clone(),
-        challenges: ChallengeConfig { captcha_verifier, ..config.limits.challenges.clone() },
+        challenges: BotChallengeConfig { captcha_verifier, ..config.limits.challenges.clone() },
         operator_listener: if has_admin_listener {
             OperatorListener::AdminListener
         } else {

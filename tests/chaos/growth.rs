@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 
 use cluster::invariants::{check_settled_payments, unknown_outcome_violations};
 use cluster::{
-    AttemptRecord, AvailabilityProbe, BackgroundTask, CardPaymentFixture, CheckoutClient, Cluster,
-    ClusterSettings, Customer, MachineShare, NodeRole, Product, TestCard, TestRng, env_number,
+    AvailabilityProbe, BackgroundTask, CardPaymentFixture, CheckoutClient, Cluster, ClusterSettings,
+    Customer, MachineShare, NodeRole, Product, ReservationAttempt, TestCard, TestRng, env_number,
     if_short_run_else, let_time_pass, wait_until, wait_until_empty,
 };
 use futures_util::future::join_all;
@@ -98,7 +98,7 @@ fn start_purchases(
     checkout: CheckoutClient,
     products: Vec<String>,
     customer_count: Arc<AtomicUsize>,
-) -> BackgroundTask<Vec<AttemptRecord>> {
+) -> BackgroundTask<Vec<ReservationAttempt>> {
     BackgroundTask::spawn(|stop| async move {
         let buy_repeatedly = |_| async {
             let mut request_history = Vec::new();
@@ -163,8 +163,8 @@ async fn kill_and_restart(cluster: &mut Cluster, probe: &mut AvailabilityProbe, 
 
 /// Checks that every node serves an event for every order. This shows that a shard's stored events are copied
 /// when its replica moves to another node.
-async fn check_order_events(cluster: &Cluster, request_history: &[AttemptRecord]) {
-    let orders: Vec<&str> = request_history.iter().filter_map(AttemptRecord::order).collect();
+async fn check_order_events(cluster: &Cluster, request_history: &[ReservationAttempt]) {
+    let orders: Vec<&str> = request_history.iter().filter_map(ReservationAttempt::order).collect();
     assert!(!orders.is_empty(), "nothing was sold");
     for node in cluster.api.client.members() {
         wait_until_empty(&format!("node {node} serves an event for these orders"), TIMEOUT, || async {

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use cluster::invariants::{check_cluster_state, check_idempotent_replays};
 use cluster::{
-    AttemptRecord, AvailabilityProbe, BuyerLoad, Cluster, ClusterSettings, KillCycle, KillTarget,
-    LoadProfile, Product, TestRng, count_granted, count_unknown_outcomes, env_number, if_short_run_else,
+    AvailabilityProbe, BuyerLoad, Cluster, ClusterSettings, KillCycle, KillTarget, LoadProfile, Product,
+    ReservationAttempt, TestRng, count_granted, count_unknown_outcomes, env_number, if_short_run_else,
 };
 
 const UNITS_PER_PRODUCT: u64 = 60;
@@ -62,7 +62,7 @@ async fn run_round(
     rng: &mut TestRng,
     kills_done: u64,
     kill_count: u64,
-) -> Vec<AttemptRecord> {
+) -> Vec<ReservationAttempt> {
     let product = Product::new(format!("drop-{kills_done}"), UNITS_PER_PRODUCT);
     let profile = LoadProfile {
         buyer_count: 32,

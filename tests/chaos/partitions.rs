@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use cluster::invariants::{check_all_invariants, grant_order};
 use cluster::{
-    Api, AttemptRecord, AvailabilityProbe, BuyerLoad, Cluster, ClusterClient, ClusterSettings, LinkState,
-    LoadProfile, Product, ReservationRequest, TestRng, assert_no_violations, count_granted,
+    Api, AvailabilityProbe, BuyerLoad, Cluster, ClusterClient, ClusterSettings, LinkState, LoadProfile,
+    Product, ReservationAttempt, ReservationRequest, TestRng, assert_no_violations, count_granted,
     if_short_run_else, let_time_pass, run_one_buyer, shard_of, wait_until,
 };
 use tokio::task::JoinSet;
@@ -178,7 +178,7 @@ async fn check_sale_survives_broken_links(link_direction: fn(u64, u64) -> (u64, 
 
 /// Starts buyers that never fail over. Each retries one reservation request on `node` with the same
 /// idempotency key, and neither pays for nor cancels the reservation.
-fn start_pinned_buyers(cluster: &Cluster, node: u64, round: u64) -> JoinSet<AttemptRecord> {
+fn start_pinned_buyers(cluster: &Cluster, node: u64, round: u64) -> JoinSet<ReservationAttempt> {
     let client = ClusterClient::new(vec![(node, cluster.ports.http_address(node))])
         .with_timeout(Duration::from_secs(2));
     let profile = LoadProfile { cancel_percent: 0, pay_percent: 0, ..LoadProfile::default() };
@@ -251,7 +251,7 @@ impl NetworkFaultFixture {
 
     /// Sells the remaining stock and checks all invariants. `extra_requests` are reservation requests made
     /// outside the load generator.
-    async fn sell_out_and_check(self, extra_requests: Vec<AttemptRecord>) {
+    async fn sell_out_and_check(self, extra_requests: Vec<ReservationAttempt>) {
         let NetworkFaultFixture { mut cluster, load, .. } = self;
         cluster.wait_until_ready().await;
         load.disable_delay_between_buyers();

@@ -10,7 +10,8 @@ pub(crate) struct RecordedCall {
     method: String,
     pub(crate) path: String,
     buyer: Option<String>,
-    key: Option<String>,
+    #[serde(rename = "key")]
+    idempotency_key: Option<String>,
     body: Option<Value>,
     status: u16,
     pub(crate) response: Value,
@@ -22,13 +23,13 @@ impl RecordedCall {
         let ApiResponse { status, body: response, .. } = send_as_admin(api, node, request.clone()).await;
         let ApiRequest { method, path, buyer, idempotency_key, body, .. } = request;
         assert!(status < 300, "{method} {path}: {response}");
-        RecordedCall { method: method.to_string(), path, buyer, key: idempotency_key, body, status, response }
+        RecordedCall { method: method.to_string(), path, buyer, idempotency_key, body, status, response }
     }
 
     /// Repeats the request and returns how the response differs from the recorded one. If the request has an
     /// idempotency key, the server must mark the response as a replay.
     pub(crate) async fn replay_and_compare(&self, api: &Api, node: u64) -> Vec<String> {
-        let RecordedCall { method, path, buyer, key: idempotency_key, body, status, response } = self.clone();
+        let RecordedCall { method, path, buyer, idempotency_key, body, status, response } = self.clone();
         let location = format!("node {node}: {method} {path} ");
         let request = ApiRequest {
             buyer,
@@ -37,7 +38,7 @@ impl RecordedCall {
             ..ApiRequest::new(method.parse().expect("a method"), path)
         };
         let actual = send_as_admin(api, node, request).await;
-        if (actual.status, actual.is_idempotent_replay) != (status, self.key.is_some()) {
+        if (actual.status, actual.is_idempotent_replay) != (status, self.idempotency_key.is_some()) {
             return vec![format!("{location}returned {actual:?}")];
         }
         breaking_differences(&location, &response, &actual.body)

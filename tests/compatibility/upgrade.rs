@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use cluster::invariants::{check_cluster_state, check_idempotent_replays, replica_hashes};
 use cluster::{
-    Api, ApiRequest, AttemptRecord, BackgroundTask, BuyerLoad, Cluster, ClusterSettings, LoadProfile,
-    NODE_IDS, PaymentProviderSimulator, Product, StopSignal, wait_until, wait_until_empty,
+    Api, ApiRequest, BackgroundTask, BuyerLoad, Cluster, ClusterSettings, LoadProfile, NODE_IDS,
+    PaymentProviderSimulator, Product, ReservationAttempt, StopSignal, wait_until, wait_until_empty,
 };
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -252,14 +252,14 @@ async fn verify_events(
     stored_events: &[Value],
     polled_events: &[Value],
     receiver: &WebhookReceiver,
-    buyer_request_history: &[AttemptRecord],
+    buyer_request_history: &[ReservationAttempt],
 ) {
     let event_object_ids: BTreeSet<&str> =
         stored_events.iter().map(|event| json_str(&event["data"]["id"])).collect();
     assert!(
         buyer_request_history
             .iter()
-            .filter_map(AttemptRecord::reservation)
+            .filter_map(ReservationAttempt::reservation)
             .all(|id| event_object_ids.contains(id))
     );
     let event_ids: Value = stored_events.iter().map(|event| (json_str(&event["id"]), json!({}))).collect();

@@ -2,8 +2,9 @@
 
 use engine::command::{InitShard, PutProduct, Reserve, UpgradeStateMachine};
 use engine::{
-    Batch, Command, DurationMillis, Event, IdempotencyFingerprint, MAX_STATE_MACHINE_VERSION, Money, OrderId,
-    Outcome, PaymentMode, ProductId, Proposal, ReservationId, SaleTerms, Shard, ShardId, UnixMillis, limits,
+    ApplyOutcome, Batch, Command, DurationMillis, Event, IdempotencyFingerprint, MAX_STATE_MACHINE_VERSION,
+    Money, OrderId, PaymentMode, ProductId, Proposal, ReservationId, SaleTerms, Shard, ShardId, UnixMillis,
+    limits,
 };
 
 use super::{BATCH_SIZE, Timing};
@@ -25,7 +26,7 @@ pub(crate) enum BuyerMix {
 pub(crate) struct ShardFixture {
     pub(crate) shard: Shard,
     pub(crate) now: UnixMillis,
-    pub(crate) outcomes: Vec<Outcome>,
+    pub(crate) outcomes: Vec<ApplyOutcome>,
     pub(crate) events: Vec<Event>,
     products: Vec<ProductId>,
     next_reservation_number: u64,
@@ -137,7 +138,7 @@ impl ShardFixture {
     /// Applies `batch` and asserts that every command was executed.
     pub(crate) fn apply_expecting_success(&mut self, batch: &Batch) -> Timing {
         let timing = self.apply(batch);
-        let refused = self.outcomes.iter().find(|outcome| !matches!(outcome, Outcome::Done(_)));
+        let refused = self.outcomes.iter().find(|outcome| !matches!(outcome, ApplyOutcome::Done(_)));
         assert!(refused.is_none(), "{refused:?}");
         timing
     }

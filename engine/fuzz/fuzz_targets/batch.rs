@@ -2,12 +2,12 @@
 
 #![no_main]
 
-#[path = "../entry.rs"]
-mod entry;
+#[path = "../harness.rs"]
+mod harness;
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
-    entry::decode_command(bytes);
-    if let Some(batch) = entry::decode_batch(bytes) {
-        entry::apply_to_new_shard(&batch);
+    harness::decode_command(bytes);
+    if let Some(batch) = harness::decode_batch(bytes) {
+        harness::apply_to_new_shard(&batch);
     }
 });

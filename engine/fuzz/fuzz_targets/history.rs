@@ -2,10 +2,10 @@
 
 #![no_main]
 
-#[path = "../entry.rs"]
-mod entry;
+#[path = "../harness.rs"]
+mod harness;
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
-    entry::decode_event_block(bytes);
-    entry::decode_archived_order(bytes);
+    harness::decode_event_block(bytes);
+    harness::decode_archived_order(bytes);
 });

@@ -2,11 +2,11 @@
 
 #![no_main]
 
-#[path = "../entry.rs"]
-mod entry;
+#[path = "../harness.rs"]
+mod harness;
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
-    if let Some(shard) = entry::load_snapshot(bytes) {
-        entry::check_state_hash(&shard);
+    if let Some(shard) = harness::load_snapshot(bytes) {
+        harness::check_state_hash(&shard);
     }
 });

@@ -2,7 +2,7 @@
 //!
 //! A value is one format byte followed by its bincode 2 encoding (little endian, variable-length integers).
 //! Data written by a released version must stay readable: new enum variants go at the end, and new struct
-//! fields are wrapped in [`AddedField`]. Any other layout change needs a new format byte and a decoder for
+//! fields are wrapped in [`OmittedIfDefault`]. Any other layout change needs a new format byte and a decoder for
 //! the old format. The `samples` directories of `engine`, `raft` and `node` have examples of every format.
 
 use std::ops::Deref;
@@ -38,15 +38,15 @@ pub enum Error {
 ///
 /// The decoder detects the field by that byte, so the next field's encoding must never start with 0xFF. The
 /// next field can be a string, an `Option`, an enum, a `bool` or an integer wider than a byte. It must not be
-/// a UUID or another `AddedField`.
+/// a UUID or another `OmittedIfDefault`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct AddedField<T>(pub T);
+pub struct OmittedIfDefault<T>(pub T);
 
-/// The byte that precedes a non-default [`AddedField`]. bincode reserves it: no variable-length integer
+/// The byte that precedes a non-default [`OmittedIfDefault`]. bincode reserves it: no variable-length integer
 /// starts with it.
 const EXTENSION_MARKER: u8 = 0xff;
 
-impl<T> Deref for AddedField<T> {
+impl<T> Deref for OmittedIfDefault<T> {
     type Target = T;
 
     fn deref(&self) -> &T {
@@ -54,23 +54,23 @@ impl<T> Deref for AddedField<T> {
     }
 }
 
-impl<T: Encode + Default + PartialEq> Encode for AddedField<T> {
+impl<T: Encode + Default + PartialEq> Encode for OmittedIfDefault<T> {
     fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
         if self.0 == T::default() { Ok(()) } else { (EXTENSION_MARKER, &self.0).encode(encoder) }
     }
 }
 
-impl<C, T: Decode<C> + Default> Decode<C> for AddedField<T> {
+impl<C, T: Decode<C> + Default> Decode<C> for OmittedIfDefault<T> {
     fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Self, DecodeError> {
         if !matches!(decoder.reader().peek_read(1), Some([EXTENSION_MARKER])) {
-            return Ok(AddedField::default());
+            return Ok(OmittedIfDefault::default());
         }
         decoder.reader().consume(1);
-        T::decode(decoder).map(AddedField)
+        T::decode(decoder).map(OmittedIfDefault)
     }
 }
 
-impl<'de, C, T: Decode<C> + Default> BorrowDecode<'de, C> for AddedField<T> {
+impl<'de, C, T: Decode<C> + Default> BorrowDecode<'de, C> for OmittedIfDefault<T> {
     fn borrow_decode<D: BorrowDecoder<'de, Context = C>>(decoder: &mut D) -> Result<Self, DecodeError> {
         Self::decode(decoder)
     }
@@ -174,8 +174,8 @@ mod tests {
     #[test]
     fn default_extension_adds_no_bytes() {
         for next_field in [0, 250, 255, 65_535, u64::MAX] {
-            assert_eq!(encode(&(AddedField(0_u8), next_field)), encode(&next_field));
-            for value in [(AddedField(0_u8), next_field), (AddedField(255), next_field)] {
+            assert_eq!(encode(&(OmittedIfDefault(0_u8), next_field)), encode(&next_field));
+            for value in [(OmittedIfDefault(0_u8), next_field), (OmittedIfDefault(255), next_field)] {
                 assert_eq!(decode(&encode(&value)), Ok(value));
             }
         }

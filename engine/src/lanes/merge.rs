@@ -1,7 +1,7 @@
 //! Combines the views of a product's lanes into one view of the product. A lane is one shard's share of a
 //! product's stock.
 
-use crate::codec::AddedField;
+use crate::codec::OmittedIfDefault;
 use crate::types::lane::LaneUsage;
 use crate::types::view::ProductView;
 use crate::types::{ProductStatus, Stock};
@@ -51,5 +51,5 @@ pub(crate) fn whole_product_view(
         status => status,
     };
     let stock = Stock { total, available, held, sold, version };
-    ProductView { lane: AddedField(None), status, stock, ..lane_zero }
+    ProductView { lane: OmittedIfDefault(None), status, stock, ..lane_zero }
 }

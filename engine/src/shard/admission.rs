@@ -126,8 +126,8 @@ impl Shard {
                 CommandSuccess::PaymentStarted { reservation: reservation().id, attempt }
             }
             ResultKind::RefundStarted => CommandSuccess::RefundStarted(self.refunds.at(record.subject).id),
-            ResultKind::Stored => {
-                self.idempotency.stored_result(record.subject).cloned().unwrap_or(CommandSuccess::Internal)
+            ResultKind::StoredInFull => {
+                self.idempotency.stored_result(record.subject).cloned().unwrap_or(CommandSuccess::NoResponse)
             }
         }
     }

@@ -5,7 +5,7 @@ use smallvec::SmallVec;
 
 use super::Shard;
 use super::context::ApplyContext;
-use super::prefetch::PREFETCH_WINDOW;
+use super::prefetch::PREFETCH_LOOKUP_COUNT;
 use crate::state::{InvariantViolation, StorageSlot};
 use crate::types::limits::RECORD_RETENTION;
 use crate::types::{Event, UnixMillis};
@@ -60,10 +60,10 @@ impl Shard {
         }
     }
 
-    /// Returns up to [`PREFETCH_WINDOW`] reservations whose retention period has ended.
-    fn next_purgeable_reservations(&self) -> SmallVec<[StorageSlot; PREFETCH_WINDOW]> {
+    /// Returns up to [`PREFETCH_LOOKUP_COUNT`] reservations whose retention period has ended.
+    fn next_purgeable_reservations(&self) -> SmallVec<[StorageSlot; PREFETCH_LOOKUP_COUNT]> {
         let is_due = |&slot: &StorageSlot| self.reservations.at(slot).retained_until() <= self.now;
-        self.timers.retained_slots().take(PREFETCH_WINDOW).take_while(is_due).collect()
+        self.timers.retained_slots().take(PREFETCH_LOOKUP_COUNT).take_while(is_due).collect()
     }
 
     /// Removes a reservation, or retains it for another day if a call to the payment provider is still
@@ -86,7 +86,7 @@ impl ApplyContext<'_> {
         let id = |slot: StorageSlot| self.shard.reservations.at(slot).id;
         let mut due = self.shard.timers.slots_due_at(due_at).map(|slot| (id(slot), slot)).collect::<Vec<_>>();
         due.sort_unstable();
-        for due in due.chunks(PREFETCH_WINDOW) {
+        for due in due.chunks(PREFETCH_LOOKUP_COUNT) {
             self.shard.prefetch_timeouts(due.iter().map(|&(_, slot)| slot));
             due.iter().for_each(|&(_, slot)| self.fire_reservation_timer(due_at, slot));
         }

@@ -1,10 +1,10 @@
 //! Applies a batch, the commands of one Raft log entry.
 
 use super::context::ApplyContext;
-use super::prefetch::PREFETCH_WINDOW;
+use super::prefetch::PREFETCH_LOOKUP_COUNT;
 use super::{Shard, commands};
 use crate::types::command::Command;
-use crate::types::{Batch, Event, Outcome, Proposal, Refusal};
+use crate::types::{ApplyOutcome, Batch, Event, Proposal, Refusal};
 
 impl Shard {
     /// Applies a batch: fires all timers that are due at `batch.now`, then executes the proposals in order.
@@ -15,25 +15,25 @@ impl Shard {
     /// The caller must not pass a batch that activates a state machine version above
     /// [`MAX_STATE_MACHINE_VERSION`](crate::MAX_STATE_MACHINE_VERSION). This replica would refuse a command
     /// that the other replicas execute, and diverge.
-    pub fn apply(&mut self, batch: &Batch, outcomes: &mut Vec<Outcome>, events: &mut Vec<Event>) {
+    pub fn apply(&mut self, batch: &Batch, outcomes: &mut Vec<ApplyOutcome>, events: &mut Vec<Event>) {
         self.apply_batch(batch, outcomes, Some(events));
     }
 
     /// Like [`Shard::apply`], without returning events. If the shard has event subscribers, it still buffers
     /// the events so that the node can write them to disk.
-    pub fn apply_without_events(&mut self, batch: &Batch, outcomes: &mut Vec<Outcome>) {
+    pub fn apply_without_events(&mut self, batch: &Batch, outcomes: &mut Vec<ApplyOutcome>) {
         self.apply_batch(batch, outcomes, None);
     }
 
     fn apply_batch(
         &mut self,
         batch: &Batch,
-        outcomes: &mut Vec<Outcome>,
+        outcomes: &mut Vec<ApplyOutcome>,
         mut events: Option<&mut Vec<Event>>,
     ) {
         self.advance_time(batch.now, events.as_deref_mut());
         outcomes.reserve(batch.proposals.len());
-        for proposals in batch.proposals.chunks(PREFETCH_WINDOW) {
+        for proposals in batch.proposals.chunks(PREFETCH_LOOKUP_COUNT) {
             let commands =
                 proposals.iter().map(|proposal| (&proposal.command, proposal.key_fingerprint.as_ref()));
             let buyer_hashes = self.prefetch_commands(commands);
@@ -52,17 +52,17 @@ impl Shard {
         buyer_hash: Option<u64>,
         batch_state_machine_version: u16,
         events: Option<&mut Vec<Event>>,
-    ) -> Outcome {
+    ) -> ApplyOutcome {
         if !self.is_ready_for(&proposal.command, batch_state_machine_version) {
-            return Outcome::Refused(Refusal::NotReady);
+            return ApplyOutcome::Refused(Refusal::NotReady);
         }
         let recorded_result =
             proposal.key_fingerprint.as_ref().and_then(|key| self.lookup_idempotency_key(key));
         if let Some(Ok(success)) = recorded_result {
-            return Outcome::Replayed(success);
+            return ApplyOutcome::Replayed(success);
         }
         if proposal.not_after < self.now {
-            return Outcome::Refused(Refusal::TooLate);
+            return ApplyOutcome::Refused(Refusal::TooLate);
         }
         let is_key_reused = recorded_result.is_some();
         let mut ctx = ApplyContext {
@@ -74,9 +74,9 @@ impl Shard {
         let outcome = match commands::run(&mut ctx, &proposal.command) {
             Ok((success, idempotency_target)) => {
                 ctx.record_result(&success, idempotency_target);
-                Outcome::Done(success)
+                ApplyOutcome::Done(success)
             }
-            Err(refusal) => Outcome::Refused(refusal),
+            Err(refusal) => ApplyOutcome::Refused(refusal),
         };
         ctx.run_due_waiting_list_steps();
         outcome

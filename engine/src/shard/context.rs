@@ -37,7 +37,7 @@ pub(crate) enum IdempotencyTarget {
 pub(crate) type HandlerResult = Result<(CommandSuccess, IdempotencyTarget), Refusal>;
 
 /// The result of a successful command that has no response.
-pub(crate) const OK_NO_RESPONSE: HandlerResult = Ok((CommandSuccess::Internal, IdempotencyTarget::Admin));
+pub(crate) const OK_NO_RESPONSE: HandlerResult = Ok((CommandSuccess::NoResponse, IdempotencyTarget::Admin));
 
 impl<'a> ApplyContext<'a> {
     pub(crate) fn new(shard: &'a mut Shard, events: Option<&'a mut Vec<Event>>) -> ApplyContext<'a> {
@@ -175,7 +175,7 @@ impl<'a> ApplyContext<'a> {
             self.extend_retention(slot);
         }
         let kind = result_kind(success);
-        let subject = if kind == ResultKind::Stored {
+        let subject = if kind == ResultKind::StoredInFull {
             self.shard.idempotency.store_result(success.clone())
         } else {
             subject
@@ -206,7 +206,7 @@ impl<'a> ApplyContext<'a> {
 
 fn result_kind(success: &CommandSuccess) -> ResultKind {
     match success {
-        CommandSuccess::Internal
+        CommandSuccess::NoResponse
         | CommandSuccess::Product { .. }
         | CommandSuccess::Adjusted(_)
         | CommandSuccess::Group(_)
@@ -214,7 +214,7 @@ fn result_kind(success: &CommandSuccess) -> ResultKind {
         | CommandSuccess::Returned(_)
         | CommandSuccess::SyncRequested(_)
         | CommandSuccess::WaitingLists(_)
-        | CommandSuccess::Entry(_) => ResultKind::Stored,
+        | CommandSuccess::Entry(_) => ResultKind::StoredInFull,
         CommandSuccess::Reserved(_) => ResultKind::Reserved,
         CommandSuccess::Ordered(_) => ResultKind::Ordered,
         CommandSuccess::Cancelled(_) => ResultKind::Cancelled,

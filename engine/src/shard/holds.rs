@@ -6,7 +6,7 @@ use crate::state::stock::StockCounter;
 use crate::state::{InvariantViolation, NO_SLOT, StorageSlot};
 use crate::types::limits::RECORD_RETENTION;
 use crate::types::view::ReservationStatus;
-use crate::types::{CommandSuccess, ConflictState, Refusal};
+use crate::types::{CommandSuccess, ConflictingStatus, Refusal};
 
 impl ApplyContext<'_> {
     /// Refuses a command if the reservation's status is not in `allowed`, or if its product is frozen (taken
@@ -20,7 +20,7 @@ impl ApplyContext<'_> {
         match reservation.status {
             status if allowed.contains(&status) => self.check_not_frozen(reservation.product_slot),
             ReservationStatus::Expired => Err(Refusal::ReservationExpired),
-            status => Err(Refusal::Conflict(ConflictState::Reservation(status))),
+            status => Err(Refusal::Conflict(ConflictingStatus::Reservation(status))),
         }
     }
 

@@ -7,21 +7,21 @@
 use smallvec::SmallVec;
 
 use super::Shard;
-pub use crate::state::hash_index::PREFETCH_WINDOW;
+pub use crate::state::hash_index::PREFETCH_LOOKUP_COUNT;
 use crate::state::{StorageSlot, hashing};
 use crate::types::command::Command;
-use crate::types::{CommandSuccess, IdempotencyFingerprint, OrderId, Outcome, ReservationId};
+use crate::types::{ApplyOutcome, CommandSuccess, IdempotencyFingerprint, OrderId, ReservationId};
 
 /// Minimum number of buyers for prefetching. Smaller states fit in the CPU caches and gain nothing.
 const PREFETCH_BUYERS_MIN: usize = 16_384;
 
-type StorageSlots = SmallVec<[StorageSlot; PREFETCH_WINDOW]>;
+type StorageSlots = SmallVec<[StorageSlot; PREFETCH_LOOKUP_COUNT]>;
 /// The hash of the buyer id in each prefetched command, or `None` if the command is not a reservation
 /// request.
-pub(super) type BuyerHashes = [Option<u64>; PREFETCH_WINDOW];
+pub(super) type BuyerHashes = [Option<u64>; PREFETCH_LOOKUP_COUNT];
 
 impl Shard {
-    /// Prefetches the data for up to [`PREFETCH_WINDOW`] commands that are about to be validated: first the
+    /// Prefetches the data for up to [`PREFETCH_LOOKUP_COUNT`] commands that are about to be validated: first the
     /// hash index buckets, then the records, then the data that the records refer to.
     pub fn prefetch<'a>(
         &self,
@@ -36,13 +36,13 @@ impl Shard {
         &self,
         commands: impl Iterator<Item = (&'a Command, Option<&'a IdempotencyFingerprint>)> + Clone,
     ) -> BuyerHashes {
-        let mut buyer_hashes = [None; PREFETCH_WINDOW];
+        let mut buyer_hashes = [None; PREFETCH_LOOKUP_COUNT];
         let Some(hash_secret) = self.hash_key.as_ref().filter(|_| self.buyers.len() >= PREFETCH_BUYERS_MIN)
         else {
             return buyer_hashes;
         };
         let idempotency_scope_hashes = commands.clone().filter_map(|(_, key)| Some(&key?.scope_hash));
-        let commands = commands.take(PREFETCH_WINDOW).map(|(command, _)| command);
+        let commands = commands.take(PREFETCH_LOOKUP_COUNT).map(|(command, _)| command);
         for (hash, command) in buyer_hashes.iter_mut().zip(commands.clone()) {
             *hash = command
                 .reservation_attempt()
@@ -68,12 +68,12 @@ impl Shard {
         buyer_hashes
     }
 
-    /// Prefetches the reservations needed to build the responses for up to [`PREFETCH_WINDOW`] outcomes.
+    /// Prefetches the reservations needed to build the responses for up to [`PREFETCH_LOOKUP_COUNT`] outcomes.
     /// Applying a large batch of commands pushes those reservations out of the CPU caches.
-    pub fn prefetch_responses(&self, outcomes: &[Outcome]) {
+    pub fn prefetch_responses(&self, outcomes: &[ApplyOutcome]) {
         let ids = || {
             outcomes.iter().filter_map(|outcome| match outcome {
-                Outcome::Done(CommandSuccess::Reserved(id) | CommandSuccess::Ordered(id)) => Some(*id),
+                ApplyOutcome::Done(CommandSuccess::Reserved(id) | CommandSuccess::Ordered(id)) => Some(*id),
                 _ => None,
             })
         };
@@ -81,7 +81,7 @@ impl Shard {
         ids().for_each(|id| _ = self.reservations.prefetch_record(id));
     }
 
-    /// Prefetches for up to [`PREFETCH_WINDOW`] reservations that are about to time out.
+    /// Prefetches for up to [`PREFETCH_LOOKUP_COUNT`] reservations that are about to time out.
     pub(super) fn prefetch_timeouts(&self, slots: impl Iterator<Item = StorageSlot> + Clone) {
         slots.clone().for_each(|slot| self.buyers.prefetch_counters(self.reservations.at(slot).buyer_slot));
         slots.for_each(|slot| self.prefetch_timer_and_buyer(slot));

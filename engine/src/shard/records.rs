@@ -2,8 +2,8 @@
 //! updates the state hash (`digest`), the sales statistics and the index of pending payment provider calls.
 
 use super::Shard;
-use crate::state::archive::ArchivedUnits;
-use crate::state::idempotency::{IdempotencyRecord, ResultKind, SubjectKind, digest_of_result};
+use crate::state::archive::ArchivedPurchaseUnits;
+use crate::state::idempotency::{IdempotencyRecord, ResultKind, ResultObjectKind, digest_of_result};
 use crate::state::order::{Order, ProviderPayment};
 use crate::state::payment_provider_events::{RecentEventHashes, digest_of_cursor};
 use crate::state::purchase_limit_usage::UsageKey;
@@ -159,11 +159,11 @@ impl Shard {
     /// Sets how many units of `product` the buyer has in orders that were moved to archive files. Those units
     /// still count against the per-buyer purchase limits.
     pub(crate) fn set_archived_units(&mut self, buyer: StorageSlot, product: StorageSlot, units: u32) {
-        let old = ArchivedUnits { buyer, product, units: self.archived_units.get(buyer, product) };
+        let old = ArchivedPurchaseUnits { buyer, product, units: self.archived_units.get(buyer, product) };
         if old.units == units {
             return;
         }
-        let new = ArchivedUnits { units, ..old };
+        let new = ArchivedPurchaseUnits { units, ..old };
         let (product_hash, buyer_hash) = (self.products.at(product).id_hash, self.buyers.hash(buyer));
         let usage_key = self.purchase_limit_key(product);
         self.archived_units.set(new);
@@ -233,7 +233,7 @@ impl Shard {
     /// the state hash, and releases the stored result and the buyer that the record refers to.
     pub(crate) fn release_idempotency_record(&mut self, record: &IdempotencyRecord) {
         self.digest.subtract(self.idempotency_digest(record));
-        if record.kind == ResultKind::Stored {
+        if record.kind == ResultKind::StoredInFull {
             self.idempotency.remove_result(record.subject);
         }
         if record.owner != NO_SLOT {
@@ -242,15 +242,15 @@ impl Shard {
     }
 
     pub(crate) fn idempotency_digest(&self, record: &IdempotencyRecord) -> u64 {
-        let subject_digest = match record.kind.subject_kind() {
-            SubjectKind::StoredResult => {
+        let result_object_digest = match record.kind.subject_kind() {
+            ResultObjectKind::StoredResult => {
                 self.idempotency.stored_result(record.subject).map_or(0, digest_of_result)
             }
-            SubjectKind::Refund => state_hash::id_digest(self.refunds.at(record.subject).id.0),
-            SubjectKind::Reservation => state_hash::id_digest(self.reservations.at(record.subject).id.0),
+            ResultObjectKind::Refund => state_hash::id_digest(self.refunds.at(record.subject).id.0),
+            ResultObjectKind::Reservation => state_hash::id_digest(self.reservations.at(record.subject).id.0),
         };
         let owner_hash = if record.owner == NO_SLOT { 0 } else { self.buyers.hash(record.owner) };
-        record.digest(subject_digest, owner_hash)
+        record.digest(result_object_digest, owner_hash)
     }
 
     fn reservation_digest(&self, reservation: &Reservation) -> u64 {

@@ -18,7 +18,7 @@ impl Shard {
         let response_with_status =
             |id: &ReservationId, status| self.reservation_response(*id, status, |_, _| None);
         match success {
-            CommandSuccess::Internal => ShardResponse::Empty,
+            CommandSuccess::NoResponse => ShardResponse::Empty,
             CommandSuccess::Product { created, product } => ShardResponse::Product(product.clone(), *created),
             CommandSuccess::Adjusted(adjustment) => ShardResponse::Adjustment(adjustment.clone()),
             CommandSuccess::Group(summary) => ShardResponse::Group(*summary),

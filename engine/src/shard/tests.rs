@@ -15,9 +15,9 @@ use crate::types::command::{
 use crate::types::saga::{PaymentParams, PaymentTask, PaymentTaskReport, PaymentTaskStep, ProviderResult};
 use crate::types::view::ReservationStatus;
 use crate::types::{
-    AdjustmentId, Batch, ConflictState, DurationMillis, Event, EventPayload, INITIAL_STATE_MACHINE_VERSION,
-    Money, OrderId, Outcome, PaymentMode, ProductId, ProductStatus, Proposal, RefundId, Refusal,
-    ReservationId, SaleTerms, ShardId, Stock, UnixMillis,
+    AdjustmentId, ApplyOutcome, Batch, ConflictingStatus, DurationMillis, Event, EventPayload,
+    INITIAL_STATE_MACHINE_VERSION, Money, OrderId, PaymentMode, ProductId, ProductStatus, Proposal, RefundId,
+    Refusal, ReservationId, SaleTerms, ShardId, Stock, UnixMillis,
 };
 
 const START_TIME: UnixMillis = UnixMillis(1_000_000);
@@ -101,7 +101,7 @@ fn adjust_stock(delta: i64) -> Command {
     Command::AdjustStock(AdjustStock { id, product: product_id(), delta, reason: parse_text("why") })
 }
 
-fn apply(shard: &mut Shard, now: UnixMillis, commands: Vec<Command>) -> (Vec<Outcome>, Vec<Event>) {
+fn apply(shard: &mut Shard, now: UnixMillis, commands: Vec<Command>) -> (Vec<ApplyOutcome>, Vec<Event>) {
     let proposals = commands.into_iter().map(Proposal::new).collect();
     let (mut outcomes, mut events) = (Vec::new(), Vec::new());
     shard.apply(
@@ -115,7 +115,7 @@ fn apply(shard: &mut Shard, now: UnixMillis, commands: Vec<Command>) -> (Vec<Out
 /// Applies the commands and asserts that each was executed.
 fn apply_expecting_success(shard: &mut Shard, now: UnixMillis, commands: Vec<Command>) {
     let (outcomes, _) = apply(shard, now, commands);
-    assert!(outcomes.iter().all(|outcome| matches!(outcome, Outcome::Done(_))), "{outcomes:?}");
+    assert!(outcomes.iter().all(|outcome| matches!(outcome, ApplyOutcome::Done(_))), "{outcomes:?}");
 }
 
 fn reservation_slot(shard: &Shard, number: u64) -> StorageSlot {
@@ -145,7 +145,7 @@ fn product_status(shard: &Shard) -> ProductStatus {
 fn assert_freezes(mut shard: Shard, command: Command) -> Shard {
     let before = *stock_mut(&mut shard);
     let (outcomes, events) = apply(&mut shard, START_TIME, vec![command]);
-    assert_eq!(outcomes, [Outcome::Refused(Refusal::SalePaused)]);
+    assert_eq!(outcomes, [ApplyOutcome::Refused(Refusal::SalePaused)]);
     assert!(
         matches!(&events[..], [Event { payload: EventPayload::Product(view), .. }] if view.status == ProductStatus::Frozen)
     );
@@ -243,9 +243,9 @@ fn frozen_product_can_only_be_archived() {
     let commands = [reserve(9), cancel(1), checkout(1), abandon_checkout(3), confirm(1), refund(4)];
     for command in commands {
         let (outcomes, _) = apply(&mut shard, START_TIME, vec![command]);
-        assert_eq!(outcomes, [Outcome::Refused(Refusal::SalePaused)]);
+        assert_eq!(outcomes, [ApplyOutcome::Refused(Refusal::SalePaused)]);
     }
-    let frozen = Refusal::Conflict(ConflictState::Product(ProductStatus::Frozen));
+    let frozen = Refusal::Conflict(ConflictingStatus::Product(ProductStatus::Frozen));
     for command in [
         Command::PauseProduct(product_id()),
         Command::ResumeProduct(product_id()),
@@ -253,10 +253,10 @@ fn frozen_product_can_only_be_archived() {
         put_product(),
     ] {
         let (outcomes, _) = apply(&mut shard, START_TIME, vec![command]);
-        assert_eq!(outcomes, [Outcome::Refused(frozen.clone())]);
+        assert_eq!(outcomes, [ApplyOutcome::Refused(frozen.clone())]);
     }
     let (outcomes, _) = apply(&mut shard, START_TIME, vec![Command::ArchiveProduct(product_id())]);
-    assert!(matches!(outcomes[..], [Outcome::Done(_)]));
+    assert!(matches!(outcomes[..], [ApplyOutcome::Done(_)]));
     assert_eq!(product_status(&shard), ProductStatus::Archived);
 }
 
@@ -388,7 +388,7 @@ fn frozen_product_refuses_payments_and_restocks() {
     let id = RefundId::new(ShardId(0), 0, 9);
     let refund = Command::Refund(Refund { id, order: order_id(3), amount: None, restock: true });
     let (outcomes, _) = apply(&mut shard, START_TIME, vec![refund]);
-    assert_eq!(outcomes, [Outcome::Refused(Refusal::SalePaused)]);
+    assert_eq!(outcomes, [ApplyOutcome::Refused(Refusal::SalePaused)]);
 }
 
 #[test]

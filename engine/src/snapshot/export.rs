@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::StateSnapshot;
 use crate::codec;
-use crate::lists::ListCursor;
+use crate::record_lists::ListCursor;
 use crate::state::StorageSlot;
 use crate::state::archive::ArchiveManifest;
 use crate::state::archived_order::{ArchivedOrder, can_archive_order};

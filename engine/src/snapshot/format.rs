@@ -8,7 +8,7 @@
 
 use bincode::{Decode, Encode};
 
-use crate::codec::AddedField;
+use crate::codec::OmittedIfDefault;
 use crate::state::buyer_erasures::Tombstone;
 use crate::state::idempotency::ResultKind;
 use crate::state::optional_fields::ReservationEdits;
@@ -84,9 +84,9 @@ pub(super) struct Header {
 pub(super) struct ProductRow {
     pub(super) id: ProductId,
     pub(super) terms: SaleTerms,
-    pub(super) details: AddedField<ProductDetails>,
+    pub(super) details: OmittedIfDefault<ProductDetails>,
     pub(super) revision: u64,
-    pub(super) archived_at: AddedField<Option<UnixMillis>>,
+    pub(super) archived_at: OmittedIfDefault<Option<UnixMillis>>,
     pub(super) stock: Stock,
     pub(super) created_at: UnixMillis,
     pub(super) paused: bool,
@@ -109,9 +109,9 @@ pub(super) struct ReservationRow {
     pub(super) sequence_or_purge_time: u64,
     pub(super) created_at: UnixMillis,
     pub(super) price: Money,
-    pub(super) metadata: AddedField<Metadata>,
+    pub(super) metadata: OmittedIfDefault<Metadata>,
     pub(super) reference: Option<MerchantReference>,
-    pub(super) edits: AddedField<ReservationEdits>,
+    pub(super) edits: OmittedIfDefault<ReservationEdits>,
     pub(super) product: u32,
     pub(super) buyer: u32,
     pub(super) quantity: u32,
@@ -123,18 +123,18 @@ pub(super) struct ReservationRow {
 pub(super) struct OrderRow {
     pub(super) id: OrderId,
     pub(super) reservation: ReservationId,
-    pub(super) metadata: AddedField<Metadata>,
+    pub(super) metadata: OmittedIfDefault<Metadata>,
     pub(super) reference: Option<MerchantReference>,
-    pub(super) sku: AddedField<Option<Sku>>,
+    pub(super) sku: OmittedIfDefault<Option<Sku>>,
     pub(super) payment: Option<PaymentReference>,
     pub(super) created_at: UnixMillis,
     pub(super) price: Money,
     pub(super) refunded_amount: u64,
-    pub(super) edits: AddedField<ReservationEdits>,
+    pub(super) edits: OmittedIfDefault<ReservationEdits>,
     pub(super) product: u32,
     pub(super) buyer: u32,
     pub(super) quantity: u32,
-    pub(super) returned_units: AddedField<u32>,
+    pub(super) returned_units: OmittedIfDefault<u32>,
     pub(super) status: OrderStatus,
     pub(super) restocked: bool,
 }

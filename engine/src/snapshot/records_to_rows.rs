@@ -5,9 +5,9 @@ use super::format::{
     ArchivedUnitsRow, IdempotencyRow, LaneRow, OrderRow, ProductRow, ProviderPaymentRow, ProviderRefundRow,
     RefundRow, ReservationRow,
 };
-use crate::codec::AddedField;
-use crate::state::archive::ArchivedUnits;
-use crate::state::idempotency::{IdempotencyRecord, SubjectKind};
+use crate::codec::OmittedIfDefault;
+use crate::state::archive::ArchivedPurchaseUnits;
+use crate::state::idempotency::{IdempotencyRecord, ResultObjectKind};
 use crate::state::order::Order;
 use crate::state::paged_slab::SlotRanks;
 use crate::state::product::Product;
@@ -32,9 +32,9 @@ impl RankMaps {
             sequence_or_purge_time: record.sequence_or_purge_time,
             created_at: record.created_at,
             price: record.price(),
-            metadata: AddedField(record.annotations.metadata()),
+            metadata: OmittedIfDefault(record.annotations.metadata()),
             reference: record.annotations.reference().cloned(),
-            edits: AddedField(record.annotations.edits().cloned().unwrap_or_default()),
+            edits: OmittedIfDefault(record.annotations.edits().cloned().unwrap_or_default()),
             product: self.products.rank_of(record.product_slot),
             buyer: self.buyers.rank_of(record.buyer_slot),
             quantity: record.quantity,
@@ -47,18 +47,18 @@ impl RankMaps {
         OrderRow {
             id: record.id,
             reservation: record.reservation,
-            metadata: AddedField(record.annotations.metadata()),
+            metadata: OmittedIfDefault(record.annotations.metadata()),
             reference: record.annotations.reference().cloned(),
-            sku: AddedField(record.sku.clone()),
+            sku: OmittedIfDefault(record.sku.clone()),
             payment: record.payment_reference.clone(),
             created_at: record.created_at,
             price: record.price(),
             refunded_amount: record.refunded_amount,
-            edits: AddedField(record.annotations.edits().cloned().unwrap_or_default()),
+            edits: OmittedIfDefault(record.annotations.edits().cloned().unwrap_or_default()),
             product: self.products.rank_of(record.product),
             buyer: self.buyers.rank_of(record.buyer),
             quantity: record.quantity,
-            returned_units: AddedField(record.returned_units),
+            returned_units: OmittedIfDefault(record.returned_units),
             status: record.status,
             restocked: record.restocked,
         }
@@ -76,7 +76,7 @@ impl RankMaps {
 
     pub(super) fn archived_units_row(
         &self,
-        &ArchivedUnits { buyer, product, units }: &ArchivedUnits,
+        &ArchivedPurchaseUnits { buyer, product, units }: &ArchivedPurchaseUnits,
     ) -> ArchivedUnitsRow {
         ArchivedUnitsRow { buyer: self.buyers.rank_of(buyer), product: self.products.rank_of(product), units }
     }
@@ -109,9 +109,9 @@ impl RankMaps {
 
     pub(super) fn idempotency_row(&self, record: &IdempotencyRecord) -> IdempotencyRow {
         let ranks = match record.kind.subject_kind() {
-            SubjectKind::StoredResult => &self.stored_results,
-            SubjectKind::Refund => &self.refunds,
-            SubjectKind::Reservation => &self.reservations,
+            ResultObjectKind::StoredResult => &self.stored_results,
+            ResultObjectKind::Refund => &self.refunds,
+            ResultObjectKind::Reservation => &self.reservations,
         };
         IdempotencyRow {
             key: record.key_fingerprint,
@@ -134,6 +134,6 @@ pub(super) fn product_row(record: &Product) -> ProductRow {
         paused: record.paused,
         frozen: record.frozen,
         archived: record.archived,
-        archived_at: AddedField(record.archived_at),
+        archived_at: OmittedIfDefault(record.archived_at),
     }
 }

@@ -13,8 +13,8 @@ use super::format::{
 };
 use super::load::SnapshotLoader;
 use crate::state::buyer_erasures::Tombstone;
-use crate::state::hash_index::PREFETCH_WINDOW;
-use crate::state::idempotency::{IdempotencyRecord, SubjectKind};
+use crate::state::hash_index::PREFETCH_LOOKUP_COUNT;
+use crate::state::idempotency::{IdempotencyRecord, ResultObjectKind};
 use crate::state::optional_fields::Annotations;
 use crate::state::order::Order;
 use crate::state::outbox::{JournalState, OutboxPage};
@@ -104,7 +104,7 @@ impl SnapshotLoader {
             // Prefetch the reservations, because each order looks up its reservation and would miss the CPU
             // cache.
             self.shard.reservations.prefetch(rows.as_slice().iter().map(|row| row.reservation));
-            rows.by_ref().take(PREFETCH_WINDOW).try_for_each(|row| self.restore_order(row))?;
+            rows.by_ref().take(PREFETCH_LOOKUP_COUNT).try_for_each(|row| self.restore_order(row))?;
         }
         Ok(())
     }
@@ -287,9 +287,9 @@ impl SnapshotLoader {
 
     pub(super) fn restore_idempotency_record(&mut self, row: &IdempotencyRow) -> Result<(), Error> {
         let subject_count = match row.kind.subject_kind() {
-            SubjectKind::StoredResult => self.shard.idempotency.stored_results_len(),
-            SubjectKind::Refund => self.shard.refunds.len(),
-            SubjectKind::Reservation => self.shard.reservations.len(),
+            ResultObjectKind::StoredResult => self.shard.idempotency.stored_results_len(),
+            ResultObjectKind::Refund => self.shard.refunds.len(),
+            ResultObjectKind::Reservation => self.shard.reservations.len(),
         };
         check_in_range(row.subject, subject_count)?;
         if let Some(owner) = row.owner {

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::shard::{Shard, scalars_digest};
-use crate::state::archive::{ArchiveManifest, ArchivedUnits};
+use crate::shard::{Shard, scalar_fields_digest};
+use crate::state::archive::{ArchiveManifest, ArchivedPurchaseUnits};
 use crate::state::buyer_erasures::Tombstones;
-use crate::state::idempotency::{IdempotencyRecord, SubjectKind, digest_of_result};
+use crate::state::idempotency::{IdempotencyRecord, ResultObjectKind, digest_of_result};
 use crate::state::order::Order;
 use crate::state::outbox::{Outbox, digest_of_consumer};
 use crate::state::paged_slab::SlabSnapshot;
@@ -42,7 +42,7 @@ pub struct StateSnapshot {
     pub(super) stored_results: SlabSnapshot<Arc<CommandSuccess>>,
     pub(super) outbox: Outbox,
     pub(crate) archive: ArchiveManifest,
-    pub(super) archived_units: SlabSnapshot<ArchivedUnits>,
+    pub(super) archived_units: SlabSnapshot<ArchivedPurchaseUnits>,
     pub(super) erasure_tombstones: Tombstones,
     /// The queues (waiting rooms), waitlists and lottery draws.
     pub(super) waiting_lists: WaitingListsSnapshot,
@@ -108,13 +108,13 @@ impl StateSnapshot {
         self.products.iter().for_each(|product| digest.add(self.product_digest(product)));
         for reservation in self.reservations.iter() {
             digest.add(reservation.digest(
-                self.product_hash(reservation.product_slot),
-                self.buyer_hash(reservation.buyer_slot),
+                self.product_id_hash(reservation.product_slot),
+                self.buyer_id_hash(reservation.buyer_slot),
             ));
         }
         self.sagas.iter().for_each(|saga| digest.add(saga.digest()));
         for order in self.orders.iter() {
-            digest.add(order.digest(self.product_hash(order.product), self.buyer_hash(order.buyer)));
+            digest.add(order.digest(self.product_id_hash(order.product), self.buyer_id_hash(order.buyer)));
         }
         self.refunds.iter().for_each(|refund| digest.add(refund.digest(self.orders.at(refund.order).id)));
         self.idempotency_records.iter().for_each(|record| digest.add(self.idempotency_digest(record)));
@@ -130,10 +130,10 @@ impl StateSnapshot {
         digest.add(self.waiting_lists.digest());
         digest.add(state_hash::cas_value_digest(&self.cas_value));
         for units in self.archived_units.iter() {
-            digest.add(units.digest(self.product_hash(units.product), self.buyer_hash(units.buyer)));
+            digest.add(units.digest(self.product_id_hash(units.product), self.buyer_id_hash(units.buyer)));
         }
         self.erasure_tombstones.iter().for_each(|tombstone| digest.add(tombstone.digest()));
-        scalars_digest(self.now, self.state_machine_version, self.hash_key, self.event_sequence)
+        scalar_fields_digest(self.now, self.state_machine_version, self.hash_key, self.event_sequence)
             .wrapping_add(digest.sum())
     }
 
@@ -143,20 +143,20 @@ impl StateSnapshot {
     }
 
     fn idempotency_digest(&self, record: &IdempotencyRecord) -> u64 {
-        let subject_digest = match record.kind.subject_kind() {
-            SubjectKind::StoredResult => digest_of_result(self.stored_results.at(record.subject)),
-            SubjectKind::Refund => state_hash::id_digest(self.refunds.at(record.subject).id.0),
-            SubjectKind::Reservation => state_hash::id_digest(self.reservations.at(record.subject).id.0),
+        let result_object_digest = match record.kind.subject_kind() {
+            ResultObjectKind::StoredResult => digest_of_result(self.stored_results.at(record.subject)),
+            ResultObjectKind::Refund => state_hash::id_digest(self.refunds.at(record.subject).id.0),
+            ResultObjectKind::Reservation => state_hash::id_digest(self.reservations.at(record.subject).id.0),
         };
-        let owner_hash = if record.owner == NO_SLOT { 0 } else { self.buyer_hash(record.owner) };
-        record.digest(subject_digest, owner_hash)
+        let owner_hash = if record.owner == NO_SLOT { 0 } else { self.buyer_id_hash(record.owner) };
+        record.digest(result_object_digest, owner_hash)
     }
 
-    fn product_hash(&self, slot: StorageSlot) -> u64 {
+    fn product_id_hash(&self, slot: StorageSlot) -> u64 {
         hashing::hash_text(&self.hash_key_or_zero(), &self.products.at(slot).id)
     }
 
-    pub(crate) fn buyer_hash(&self, slot: StorageSlot) -> u64 {
+    pub(crate) fn buyer_id_hash(&self, slot: StorageSlot) -> u64 {
         hashing::hash_text(&self.hash_key_or_zero(), self.buyers.at(slot))
     }
 

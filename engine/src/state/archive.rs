@@ -79,13 +79,13 @@ fn digest_of_file(file: &ArchiveFile) -> u64 {
 /// The units that a buyer has in archived orders of one product. They count against the per-buyer purchase
 /// limit of the product's group.
 #[derive(Clone, Copy)]
-pub(crate) struct ArchivedUnits {
+pub(crate) struct ArchivedPurchaseUnits {
     pub(crate) buyer: StorageSlot,
     pub(crate) product: StorageSlot,
     pub(crate) units: u32,
 }
 
-impl ArchivedUnits {
+impl ArchivedPurchaseUnits {
     pub(crate) fn digest(&self, product_hash: u64, buyer_hash: u64) -> u64 {
         DigestMixer::new(DigestKind::ArchivedUnits)
             .mix_u64(product_hash)
@@ -95,10 +95,10 @@ impl ArchivedUnits {
     }
 }
 
-/// All [`ArchivedUnits`], by buyer and product.
+/// All [`ArchivedPurchaseUnits`], by buyer and product.
 #[derive(Default)]
 pub(crate) struct ArchivedUnitsTable {
-    entries: PagedSlab<ArchivedUnits>,
+    entries: PagedSlab<ArchivedPurchaseUnits>,
     /// Created on first use, because an empty index is large and most shards never need it.
     index: Option<HashIndex>,
 }
@@ -109,7 +109,7 @@ impl ArchivedUnitsTable {
     }
 
     /// Stores `entry`, or removes it if it has no units.
-    pub(crate) fn set(&mut self, entry: ArchivedUnits) {
+    pub(crate) fn set(&mut self, entry: ArchivedPurchaseUnits) {
         let (old, hash) =
             (self.find(entry.buyer, entry.product), buyer_product_hash(entry.buyer, entry.product));
         let index = self.index.get_or_insert_default();
@@ -122,7 +122,7 @@ impl ArchivedUnitsTable {
         }
     }
 
-    pub(crate) fn snapshot(&self) -> SlabSnapshot<ArchivedUnits> {
+    pub(crate) fn snapshot(&self) -> SlabSnapshot<ArchivedPurchaseUnits> {
         self.entries.snapshot()
     }
 

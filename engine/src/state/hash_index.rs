@@ -10,7 +10,7 @@ use std::hint::black_box;
 use super::StorageSlot;
 
 /// Number of lookups that are prefetched together. Their data should fit in the L1 cache.
-pub const PREFETCH_WINDOW: usize = 32;
+pub const PREFETCH_LOOKUP_COUNT: usize = 32;
 /// Number of partitions. With ten million entries in the index, growing one partition moves only about five
 /// thousand entries.
 const PARTITION_COUNT: usize = 1 << 11;
@@ -56,9 +56,10 @@ impl HashIndex {
     }
 
     /// Loads buckets into the CPU cache ahead of lookups or inserts. For each of the first
-    /// [`PREFETCH_WINDOW`] hashes, loads the home bucket and the buckets that it overflows into.
+    /// [`PREFETCH_LOOKUP_COUNT`] hashes, loads the home bucket and the buckets that it overflows into.
     pub(crate) fn prefetch(&self, hashes: impl Iterator<Item = u64>) {
-        let (mut bucket_runs, mut run_count): ([&[Bucket]; PREFETCH_WINDOW], _) = ([&[]; PREFETCH_WINDOW], 0);
+        let (mut bucket_runs, mut run_count): ([&[Bucket]; PREFETCH_LOOKUP_COUNT], _) =
+            ([&[]; PREFETCH_LOOKUP_COUNT], 0);
         for (run, hash) in bucket_runs.iter_mut().zip(hashes) {
             let partition = &self.partitions[usize::from(partition_of(hash))];
             *run = &partition.buckets[partition.home_bucket(tag_of(hash))..];

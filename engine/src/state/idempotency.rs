@@ -27,7 +27,7 @@ pub(crate) enum ResultKind {
     CheckoutAbandonedAndExpired,
     Refunded,
     /// The whole result is stored. Used for rare commands, such as operator commands and reservation edits.
-    Stored,
+    StoredInFull,
     /// A payment attempt started. The value is the attempt's number.
     PaymentStarted(u8),
     RefundStarted,
@@ -45,24 +45,24 @@ impl ResultKind {
             ResultKind::CheckoutAbandoned => 5,
             ResultKind::CheckoutAbandonedAndExpired => 6,
             ResultKind::Refunded => 7,
-            ResultKind::Stored => 8,
+            ResultKind::StoredInFull => 8,
             ResultKind::RefundStarted => 9,
             ResultKind::PaymentStarted(attempt) => 10 | u64::from(attempt) << 8,
         }
     }
 
-    pub(crate) fn subject_kind(self) -> SubjectKind {
+    pub(crate) fn subject_kind(self) -> ResultObjectKind {
         match self {
-            ResultKind::Stored => SubjectKind::StoredResult,
-            ResultKind::Refunded | ResultKind::RefundStarted => SubjectKind::Refund,
-            _ => SubjectKind::Reservation,
+            ResultKind::StoredInFull => ResultObjectKind::StoredResult,
+            ResultKind::Refunded | ResultKind::RefundStarted => ResultObjectKind::Refund,
+            _ => ResultObjectKind::Reservation,
         }
     }
 }
 
 /// The kind of object that a record's `subject` slot refers to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum SubjectKind {
+pub(crate) enum ResultObjectKind {
     Reservation,
     Refund,
     /// A whole [`CommandSuccess`], kept in the [`IdempotencyStore`].
@@ -87,13 +87,13 @@ impl IdempotencyRecord {
         self.created_at.after(RECORD_RETENTION)
     }
 
-    pub(crate) fn digest(&self, subject_digest: u64, owner_hash: u64) -> u64 {
+    pub(crate) fn digest(&self, result_object_digest: u64, owner_hash: u64) -> u64 {
         DigestMixer::new(DigestKind::Idempotency)
             .mix_id(self.key_fingerprint.scope_hash)
             .mix_id(self.key_fingerprint.request_hash)
             .mix_u64(self.created_at.0)
             .mix_u64(self.kind.hash_code())
-            .mix_u64(subject_digest)
+            .mix_u64(result_object_digest)
             .mix_u64(owner_hash)
             .finish()
     }

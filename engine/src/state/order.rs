@@ -14,7 +14,7 @@ use super::product::Product;
 use super::slot_lists::SlotLists;
 use super::state_hash::{DigestKind, DigestMixer};
 use super::{NO_SLOT, StorageSlot, hashing};
-use crate::codec::AddedField;
+use crate::codec::OmittedIfDefault;
 use crate::types::view::{CaptureStatus, Dispute, OrderStatus, OrderView};
 use crate::types::{
     AccountName, BuyerId, Currency, INITIAL_STATE_MACHINE_VERSION, IntentId, Money, OrderId,
@@ -29,7 +29,7 @@ pub(crate) struct ProviderPayment {
     /// The number of the payment attempt that was authorized.
     pub(crate) attempt_number: u8,
     /// Boxed because it is `None` for most payments.
-    pub(crate) changes_at_provider: AddedField<Option<Box<ChangesAtProvider>>>,
+    pub(crate) changes_at_provider: OmittedIfDefault<Option<Box<ChangesAtProvider>>>,
     pub(crate) capture_status: CaptureStatus,
     /// The amount in pending refunds, in minor units.
     pub(crate) pending_refund_amount: u64,
@@ -180,23 +180,23 @@ impl Order {
         OrderView {
             id: self.id,
             reservation: self.reservation,
-            sku: AddedField(self.sku.as_ref().or(product_sku).cloned()),
+            sku: OmittedIfDefault(self.sku.as_ref().or(product_sku).cloned()),
             product: product.clone(),
             buyer: buyer.clone(),
-            charges: AddedField(self.annotations.charges().map(<[_]>::to_vec)),
+            charges: OmittedIfDefault(self.annotations.charges().map(<[_]>::to_vec)),
             quantity: self.quantity,
-            returned_units: AddedField(returned),
+            returned_units: OmittedIfDefault(returned),
             price: self.price(),
-            metadata: AddedField(self.annotations.metadata()),
+            metadata: OmittedIfDefault(self.annotations.metadata()),
             reference: self.annotations.reference().cloned(),
             payment: match &self.provider_payment {
                 Some(payment) => Some(PaymentReference::from(&payment.intent)),
                 None => self.payment_reference.clone(),
             },
             status: self.status,
-            uncaptured_amount: AddedField(self.amount - self.paid_amount()),
+            uncaptured_amount: OmittedIfDefault(self.amount - self.paid_amount()),
             capture: self.capture_status(),
-            dispute: AddedField(dispute.cloned().map(Box::new)),
+            dispute: OmittedIfDefault(dispute.cloned().map(Box::new)),
             refunded_amount: self.refunded_amount,
             created_at: self.created_at,
         }

@@ -8,18 +8,19 @@ use super::state_hash::{DigestKind, DigestMixer, DigestSum};
 use super::stock::{self, StockCounter};
 use super::stock_lane::Lane;
 use super::{InvariantViolation, StorageSlot, hashing};
-use crate::codec::AddedField;
+use crate::codec::OmittedIfDefault;
 use crate::lanes::whole_product_view;
 use crate::types::view::ProductView;
 use crate::types::{
-    ConflictState, GroupId, ProductDetails, ProductId, ProductStatus, Refusal, SaleTerms, Stock, UnixMillis,
+    ConflictingStatus, GroupId, ProductDetails, ProductId, ProductStatus, Refusal, SaleTerms, Stock,
+    UnixMillis,
 };
 
 #[derive(Clone)]
 pub(crate) struct Product {
     pub(crate) id: ProductId,
     pub(crate) terms: SaleTerms,
-    pub(crate) details: AddedField<ProductDetails>,
+    pub(crate) details: OmittedIfDefault<ProductDetails>,
     pub(crate) revision: u64,
     pub(crate) stock: Stock,
     pub(crate) created_at: UnixMillis,
@@ -62,8 +63,8 @@ impl Product {
         let units = terms.stock;
         Product {
             stock: Stock { total: units, available: units, held: 0, sold: 0, version: 1 },
-            catalog_digest: digest_of_catalog_data(&id, &terms, &AddedField::default()),
-            details: AddedField::default(),
+            catalog_digest: digest_of_catalog_data(&id, &terms, &OmittedIfDefault::default()),
+            details: OmittedIfDefault::default(),
             id,
             terms,
             lane: None,
@@ -85,12 +86,12 @@ impl Product {
     }
 
     pub(crate) fn with_details(self, details: ProductDetails) -> Product {
-        let details = AddedField(details);
+        let details = OmittedIfDefault(details);
         Product { catalog_digest: digest_of_catalog_data(&self.id, &self.terms, &details), details, ..self }
     }
 
     pub(crate) fn revise(&mut self, terms: SaleTerms, details: ProductDetails) {
-        self.details = AddedField(details);
+        self.details = OmittedIfDefault(details);
         self.catalog_digest = digest_of_catalog_data(&self.id, &terms, &self.details);
         self.terms = terms;
         self.revision += 1;
@@ -133,7 +134,7 @@ impl Product {
 
     /// Returns the refusal for a command that the product's payment mode does not support.
     pub(crate) fn payment_mode_mismatch(&self, now: UnixMillis) -> Refusal {
-        Refusal::Conflict(ConflictState::PaymentModeMismatch(self.status(now), self.terms.payment_mode))
+        Refusal::Conflict(ConflictingStatus::PaymentModeMismatch(self.status(now), self.terms.payment_mode))
     }
 
     pub(crate) fn view(&self, now: UnixMillis) -> ProductView {
@@ -142,7 +143,7 @@ impl Product {
             terms: self.terms.clone(),
             details: self.details.clone(),
             revision: self.revision,
-            lane: AddedField(self.lane.as_deref().map(Lane::to_product_view_lane)),
+            lane: OmittedIfDefault(self.lane.as_deref().map(Lane::to_product_view_lane)),
             status: self.status(now),
             stock: self.stock,
             created_at: self.created_at,
@@ -178,7 +179,7 @@ impl Product {
 pub(crate) fn digest_of_catalog_data(
     id: &ProductId,
     terms: &SaleTerms,
-    details: &AddedField<ProductDetails>,
+    details: &OmittedIfDefault<ProductDetails>,
 ) -> u64 {
     DigestMixer::new(DigestKind::Text).mix_text(Some(id)).mix_encoded(&(terms, details)).finish()
 }

@@ -9,7 +9,7 @@ use super::paged_slab::{PagedSlab, SlabSnapshot};
 use super::payment_provider_events::{ProviderEventCounter, RecentEventHashes};
 use super::state_hash::{DigestKind, DigestMixer};
 use super::{StorageSlot, hashing};
-use crate::codec::AddedField;
+use crate::codec::OmittedIfDefault;
 use crate::types::limits::REFUND_RECHECK_PERIOD;
 use crate::types::view::{RefundStatus, RefundView};
 use crate::types::{Currency, DeclineCode, Money, OrderId, ProviderRefundId, RefundId, UnixMillis};
@@ -18,7 +18,7 @@ use crate::types::{Currency, DeclineCode, Money, OrderId, ProviderRefundId, Refu
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct ProviderRefund {
     pub(crate) status: RefundStatus,
-    pub(crate) origin: AddedField<RefundOrigin>,
+    pub(crate) origin: OmittedIfDefault<RefundOrigin>,
     /// The provider's refund id, once the refund exists there.
     pub(crate) id: Option<ProviderRefundId>,
     pub(crate) error: Option<DeclineCode>,
@@ -43,7 +43,7 @@ impl ProviderRefund {
     pub(crate) fn new(origin: RefundOrigin) -> ProviderRefund {
         ProviderRefund {
             status: RefundStatus::Pending,
-            origin: AddedField(origin),
+            origin: OmittedIfDefault(origin),
             id: None,
             error: None,
             event_counter: ProviderEventCounter::default(),
@@ -127,7 +127,7 @@ impl Refund {
             id: self.id,
             order,
             price: Money { amount: self.amount, currency },
-            is_made_at_provider: AddedField(self.origin() == RefundOrigin::AtProvider),
+            is_made_at_provider: OmittedIfDefault(self.origin() == RefundOrigin::AtProvider),
             restock: self.wants_restock,
             status: self.status(),
             error: self.provider_refund.as_ref().and_then(|provider| provider.error.clone()),

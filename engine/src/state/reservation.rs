@@ -8,7 +8,7 @@ use super::optional_fields::{Annotations, OriginalHold, ReservationEdits};
 use super::paged_slab::{PagedSlab, SlabSnapshot};
 use super::state_hash::{DigestKind, DigestMixer};
 use super::{StorageSlot, hashing};
-use crate::codec::AddedField;
+use crate::codec::OmittedIfDefault;
 use crate::types::limits::{EXTERNAL_PAYMENT_GRACE, PROVIDER_PAYMENT_GRACE};
 use crate::types::view::{PaymentView, ReservationStatus, ReservationView};
 use crate::types::{BuyerId, Currency, DurationMillis, Money, OrderId, ProductId, ReservationId, UnixMillis};
@@ -67,10 +67,10 @@ impl Reservation {
             id: self.id,
             product: product.clone(),
             buyer: buyer.clone(),
-            charges: AddedField(self.annotations.charges().map(<[_]>::to_vec)),
+            charges: OmittedIfDefault(self.annotations.charges().map(<[_]>::to_vec)),
             quantity: self.quantity,
             price: self.price(),
-            metadata: AddedField(self.annotations.metadata()),
+            metadata: OmittedIfDefault(self.annotations.metadata()),
             reference: self.annotations.reference().cloned(),
             status,
             created_at: self.created_at,

@@ -12,7 +12,7 @@ use super::paged_slab::{PagedSlab, SlabSnapshot};
 use super::payment_provider_events::{ProviderEventCounter, RecentEventHashes};
 use super::state_hash::{DigestKind, DigestMixer};
 use super::{StorageSlot, hashing};
-use crate::codec::AddedField;
+use crate::codec::OmittedIfDefault;
 use crate::types::limits::{
     DEFAULT_PAYMENT_WINDOW, FINAL_PAYMENT_CHECK_GRACE, PAYMENT_ATTEMPTS_HARD_MAX, PAYMENT_ATTEMPTS_MAX,
     REFUND_RECHECK_PERIOD,
@@ -60,7 +60,7 @@ pub(crate) enum PaymentStage {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct PaymentAttempt {
     pub(crate) account: AccountName,
-    pub(crate) settings: AddedField<AttemptSettings>,
+    pub(crate) settings: OmittedIfDefault<AttemptSettings>,
     /// The payment method, kept until the intent is confirmed.
     pub(crate) payment_method: Option<PaymentMethod>,
     pub(crate) return_url: Option<ReturnUrl>,
@@ -105,7 +105,7 @@ impl PaymentAttempt {
     ) -> PaymentAttempt {
         PaymentAttempt {
             account: params.account.clone(),
-            settings: AddedField(settings),
+            settings: OmittedIfDefault(settings),
             payment_method: Some(params.method.clone()),
             return_url: params.return_url.clone(),
             order,
@@ -196,7 +196,7 @@ impl PaymentAttempt {
             _ => None,
         };
         let (pay_by, error) = (self.pay_by(release_by), self.error.clone());
-        let amount = AddedField(self.settings.amount);
+        let amount = OmittedIfDefault(self.settings.amount);
         PaymentView {
             status: self.status(is_paying),
             attempt: attempt_number,
@@ -283,7 +283,7 @@ impl Saga {
     /// Returns a view of an attempt as it was when requested. The amount is omitted, because at that time it
     /// equalled the reservation's total.
     pub(crate) fn initial_view(attempt_number: u8, release_by: UnixMillis) -> PaymentView {
-        let (status, amount) = (PaymentStatus::Queued, AddedField(None));
+        let (status, amount) = (PaymentStatus::Queued, OmittedIfDefault(None));
         PaymentView {
             status,
             attempt: attempt_number,

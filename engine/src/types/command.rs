@@ -16,11 +16,11 @@ use super::text::{
 };
 use super::time::UnixMillis;
 use super::waiting_lists::WaitingListCommand;
-use crate::codec::AddedField;
+use crate::codec::OmittedIfDefault;
 
 /// A command proposed to a shard. Variant order is persisted: add new variants at the end.
 ///
-/// A new command, a newly allowed field value or an [`AddedField`] field needs a new state machine version.
+/// A new command, a newly allowed field value or an [`OmittedIfDefault`] field needs a new state machine version.
 /// Raise [`MAX_STATE_MACHINE_VERSION`](crate::MAX_STATE_MACHINE_VERSION) if that version is released, and
 /// return it from [`Command::required_state_machine_version`]. Otherwise an older replica would fail to
 /// decode the command during a rolling upgrade.
@@ -252,7 +252,7 @@ pub struct Reserve {
     pub buyer: BuyerId,
     pub quantity: u32,
     /// Contact and shipping data supplied with the reservation.
-    pub metadata: AddedField<Metadata>,
+    pub metadata: OmittedIfDefault<Metadata>,
     /// The merchant's own id for the reservation.
     pub reference: Option<MerchantReference>,
     /// Whether the buyer requests an immediate order without a payment method. Only products with payment
@@ -346,7 +346,7 @@ pub struct AcknowledgeEvents {
     pub consumer: ConsumerName,
     /// The number of [`ReplayEvents`] commands that had been applied to this consumer when it read the
     /// events. If another has been applied since then, this command has no effect.
-    pub replay_count: AddedField<u32>,
+    pub replay_count: OmittedIfDefault<u32>,
     /// The sequence number of the last processed event.
     pub sequence: u64,
 }

@@ -33,15 +33,15 @@ pub use id::{AdjustmentId, EventId, OrderId, RefundId, ReservationId, ReturnId, 
 pub use idempotency::{IdempotencyFingerprint, IdempotencyScope};
 pub use metadata::{InvalidMetadata, Metadata};
 pub use money::{AmountLimits, Currency, Money};
-pub use outcome::{CommandResult, CommandSuccess, Outcome, SubmitError};
+pub use outcome::{ApplyOutcome, CommandResult, CommandSuccess, SubmitError};
 pub use product::{PaymentMode, ProductDetails, ProductFilter, ProductStatus, SaleTerms, Stock};
 pub use query::{Query, ShardResponse};
-pub use refusal::{ConflictState, InvalidField, Refusal};
+pub use refusal::{ConflictingStatus, InvalidField, Refusal};
 pub use reservation_edit::{EditReservation, ExtraChargeKind, ExtraChargeLine, MetadataPatch};
 pub use stats::{Revenue, SalesStats};
 pub use text::{
     AccountName, AdjustmentReason, BuyerId, ConsumerName, CustomerId, DeclineCode, DisputeCode, DisputeId,
-    EmailAddress, GroupId, ImageUrl, IntentId, LongText, MerchantReference, NextAction, OperatorMessage,
+    EmailAddress, GroupId, ImageUrl, IntentId, LongText, MerchantReference, MessageToBuyers, NextAction,
     PaymentMethod, PaymentReference, ProductId, ProductName, ProviderEventId, ProviderRefundId, ReturnUrl,
     Sku,
 };

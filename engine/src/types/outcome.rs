@@ -11,7 +11,7 @@ use super::waiting_lists::{EntryView, WaitingListsView};
 
 /// The outcome of applying a command.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum Outcome {
+pub enum ApplyOutcome {
     Done(CommandSuccess),
     /// The idempotency key was already used for this request. Contains the original result.
     Replayed(CommandSuccess),
@@ -23,7 +23,7 @@ pub enum Outcome {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum CommandSuccess {
     /// An internal command, which has no response.
-    Internal,
+    NoResponse,
     /// A product was created, changed, paused, resumed or archived.
     Product {
         created: bool,

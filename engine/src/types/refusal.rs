@@ -57,7 +57,7 @@ pub enum Refusal {
         may_become_available: bool,
     },
     /// The object's state does not allow the command.
-    Conflict(ConflictState),
+    Conflict(ConflictingStatus),
     /// The stock adjustment would reduce the total stock below the number of held and sold units.
     StockCommitted {
         /// Units in holds.
@@ -97,7 +97,7 @@ pub enum Refusal {
 
 /// The state that caused a [`Refusal::Conflict`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum ConflictState {
+pub enum ConflictingStatus {
     Product(ProductStatus),
     Reservation(ReservationStatus),
     Order(OrderStatus),

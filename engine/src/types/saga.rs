@@ -14,7 +14,7 @@ use super::text::{
 };
 use super::time::{DurationMillis, UnixMillis};
 use super::view::{Dispute, RefundStatus};
-use crate::codec::AddedField;
+use crate::codec::OmittedIfDefault;
 
 /// A buyer's parameters for a payment through the provider.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -22,7 +22,7 @@ pub struct PaymentParams {
     /// The provider account that the card was tokenized for. A merchant can have several accounts, and a hash
     /// of the buyer's id selects one.
     pub account: AccountName,
-    pub options: AddedField<PaymentOptions>,
+    pub options: OmittedIfDefault<PaymentOptions>,
     /// The provider's id of the payment method, or of a confirmation token if `options` says so.
     pub method: PaymentMethod,
     /// The URL that the provider redirects the buyer to after a required action.
@@ -138,7 +138,7 @@ pub enum PaymentTaskStep {
         refund: Option<RefundId>,
     },
     /// Read the captured amount, refunds and disputes of an order's intent, which can change in the
-    /// provider's dashboard or at the buyer's bank. Report them as [`ProviderResult::Synced`].
+    /// provider's dashboard or at the buyer's bank. Report them as [`ProviderResult::PaymentObserved`].
     Sync { intent: IntentId, order: OrderId },
 }
 
@@ -214,7 +214,7 @@ pub enum ProviderResult {
     /// A refund of the remaining amount was refused, because only this amount remains at the provider.
     RefundReduced(RefundId, u64),
     /// The result of a [`PaymentTaskStep::Sync`].
-    Synced(Box<ObservedPayment>),
+    PaymentObserved(Box<ObservedPayment>),
 }
 
 impl ProviderResult {
@@ -227,18 +227,18 @@ impl ProviderResult {
             ProviderResult::RequestFailed(code) => ProviderResult::Rejected(code),
             ProviderResult::TimedOut => ProviderResult::Unchanged,
             ProviderResult::PartiallyCaptured(_) => ProviderResult::Captured,
-            // `RefundReduced` and `Synced` need no downgrade, because no task of version 1 produces them.
+            // `RefundReduced` and `PaymentObserved` need no downgrade, because no task of version 1 produces them.
             result => result,
         }
     }
 
     pub(super) fn required_state_machine_version(&self) -> u16 {
         use ProviderResult::{
-            PartiallyCaptured, RefundReduced, RequestFailed, StartedWithWindow, Synced, TimedOut,
+            PartiallyCaptured, PaymentObserved, RefundReduced, RequestFailed, StartedWithWindow, TimedOut,
         };
         match self {
             StartedWithWindow(_) | RequestFailed(_) | TimedOut | PartiallyCaptured(_) | RefundReduced(..)
-            | Synced(_) => 2,
+            | PaymentObserved(_) => 2,
             _ => 1,
         }
     }

@@ -160,7 +160,7 @@ validated_string!(
 
 validated_string!(
     /// An operator's plain-text message to waiting buyers.
-    OperatorMessage,
+    MessageToBuyers,
     1..=1_000,
     |c| !c.is_control() || matches!(c, '\n' | '\r' | '\t'),
     "1 to 1000 characters of text without control characters other than line breaks and tabs"

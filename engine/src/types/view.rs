@@ -13,20 +13,20 @@ use super::text::{
     PaymentReference, ProductId, Sku,
 };
 use super::time::UnixMillis;
-use crate::codec::AddedField;
+use crate::codec::OmittedIfDefault;
 
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ProductView {
     pub id: ProductId,
     pub terms: SaleTerms,
     /// The SKU, description, image and other optional settings.
-    pub details: AddedField<ProductDetails>,
+    pub details: OmittedIfDefault<ProductDetails>,
     /// The revision of the sale terms and details, starting at 1.
     pub revision: u64,
     /// Set if `status` and `stock` describe only one lane (one shard's share of the product's stock).
     /// [`merge_lane_views`](crate::lanes::merge_lane_views) combines the lanes' views into a view of the
     /// whole product.
-    pub lane: AddedField<Option<ProductViewLane>>,
+    pub lane: OmittedIfDefault<Option<ProductViewLane>>,
     pub status: ProductStatus,
     pub stock: Stock,
     pub created_at: UnixMillis,
@@ -46,7 +46,7 @@ pub struct GroupSummary {
     pub product_count: u32,
     /// Whether any product of the group keeps part of its stock on other shards. If so, the pause, resumption
     /// or schedule must still be copied to those shards.
-    pub has_lanes: AddedField<bool>,
+    pub has_lanes: OmittedIfDefault<bool>,
     /// The number of products that changed.
     pub changed_count: u32,
     /// The number of products skipped because they are archived, or [frozen](ProductStatus::Frozen) after an
@@ -81,12 +81,12 @@ pub struct ReservationView {
     pub product: ProductId,
     pub buyer: BuyerId,
     /// The amounts that the merchant added, such as shipping or tax, or `None` if none were set.
-    pub charges: AddedField<Option<Vec<ExtraChargeLine>>>,
+    pub charges: OmittedIfDefault<Option<Vec<ExtraChargeLine>>>,
     pub quantity: u32,
     /// The total: the unit price at the time of the reservation times `quantity`, plus `charges`.
     pub price: Money,
     /// Contact and shipping data supplied with the reservation.
-    pub metadata: AddedField<Metadata>,
+    pub metadata: OmittedIfDefault<Metadata>,
     /// The merchant's own id for the reservation.
     pub reference: Option<MerchantReference>,
     pub status: ReservationStatus,
@@ -108,7 +108,7 @@ pub struct PaymentView {
     /// The attempt number, starting at 1.
     pub attempt: u8,
     /// The total that this attempt charges. `None` means the reservation's current total.
-    pub amount: AddedField<Option<u64>>,
+    pub amount: OmittedIfDefault<Option<u64>>,
     /// The authorization deadline.
     pub pay_by: UnixMillis,
     /// The action that the buyer must complete, such as 3-D Secure authentication.
@@ -178,28 +178,28 @@ pub struct OrderView {
     /// The originating reservation.
     pub reservation: ReservationId,
     /// The product's SKU when the order was created or, if it had none then, its current SKU.
-    pub sku: AddedField<Option<Sku>>,
+    pub sku: OmittedIfDefault<Option<Sku>>,
     pub product: ProductId,
     pub buyer: BuyerId,
     /// The amounts that the merchant added, such as shipping or tax, or `None` if none were set.
-    pub charges: AddedField<Option<Vec<ExtraChargeLine>>>,
+    pub charges: OmittedIfDefault<Option<Vec<ExtraChargeLine>>>,
     pub quantity: u32,
     /// The number of units that went back on sale after a return, a refund or a failed capture.
-    pub returned_units: AddedField<u32>,
+    pub returned_units: OmittedIfDefault<u32>,
     /// The total price.
     pub price: Money,
     /// Contact and shipping data supplied with the reservation.
-    pub metadata: AddedField<Metadata>,
+    pub metadata: OmittedIfDefault<Metadata>,
     /// The merchant's own id for the reservation.
     pub reference: Option<MerchantReference>,
     /// The payment's id in the system that collected it.
     pub payment: Option<PaymentReference>,
     pub status: OrderStatus,
     /// The part of the total that a partial capture left uncollected, in the smallest currency unit.
-    pub uncaptured_amount: AddedField<u64>,
+    pub uncaptured_amount: OmittedIfDefault<u64>,
     pub capture: CaptureStatus,
     /// The newest open dispute or, if none is open, the newest closed dispute.
-    pub dispute: AddedField<Option<Box<Dispute>>>,
+    pub dispute: OmittedIfDefault<Option<Box<Dispute>>>,
     /// The refunded amount, in the smallest currency unit.
     pub refunded_amount: u64,
     pub created_at: UnixMillis,
@@ -212,7 +212,7 @@ pub struct RefundView {
     pub price: Money,
     /// Whether the refund was made outside this server, directly at the provider (for example, in its
     /// dashboard).
-    pub is_made_at_provider: AddedField<bool>,
+    pub is_made_at_provider: OmittedIfDefault<bool>,
     /// Whether the units go back on sale once the order is fully refunded.
     pub restock: bool,
     pub status: RefundStatus,
@@ -274,7 +274,7 @@ pub struct ReturnView {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct AlarmCounts {
     /// Orders with an open dispute.
-    pub disputed: AddedField<u64>,
+    pub disputed: OmittedIfDefault<u64>,
     /// Payments whose units were released, although the provider has not confirmed the cancellation.
     pub unsettled: u64,
     /// Payments that were captured although they should have been cancelled, and are not yet refunded.
@@ -290,7 +290,7 @@ impl AlarmCounts {
     /// Returns the field-wise saturating sum.
     pub fn saturating_add(self, other: AlarmCounts) -> AlarmCounts {
         AlarmCounts {
-            disputed: AddedField(self.disputed.saturating_add(*other.disputed)),
+            disputed: OmittedIfDefault(self.disputed.saturating_add(*other.disputed)),
             unsettled: self.unsettled.saturating_add(other.unsettled),
             compensating: self.compensating.saturating_add(other.compensating),
             capture_failed: self.capture_failed.saturating_add(other.capture_failed),

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use bincode::{Decode, Encode};
 
 use super::id::ReservationId;
-use super::text::{BuyerId, GroupId, OperatorMessage, ProductId};
+use super::text::{BuyerId, GroupId, MessageToBuyers, ProductId};
 use super::time::{DurationMillis, UnixMillis};
 
 /// Identifies a list within its shard. Ids are never reused.
@@ -52,7 +52,7 @@ pub struct QueueSettings {
     /// The maximum number of waiting buyers.
     pub max_waiting: u32,
     pub paused: bool,
-    pub message: Option<OperatorMessage>,
+    pub message: Option<MessageToBuyers>,
 }
 
 /// Changes to a queue's settings. `None` keeps the value.
@@ -63,7 +63,7 @@ pub struct QueuePatch {
     pub admission_duration: Option<DurationMillis>,
     pub max_waiting: Option<u32>,
     pub paused: Option<bool>,
-    pub message: Option<Option<OperatorMessage>>,
+    pub message: Option<Option<MessageToBuyers>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -75,7 +75,7 @@ pub struct DrawSettings {
     /// How long a winner's units are held for payment. If `None`, the product's setting for waitlist offers
     /// applies.
     pub offer_duration: Option<DurationMillis>,
-    pub message: Option<OperatorMessage>,
+    pub message: Option<MessageToBuyers>,
 }
 
 /// The round of a public randomness beacon that decides a draw.

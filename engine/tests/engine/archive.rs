@@ -5,9 +5,10 @@ use allocation_counter::measure;
 use engine::archive::{ArchiveOrders, ArchivedOrder, RestoreOrder};
 use engine::command::{Refund, Reserve};
 use engine::limits::{ARCHIVE_FILE_ORDERS_MAX, ARCHIVED_REFUNDS_MAX};
-use engine::lists::{self, ListCursor, ListFilter, ShardListIndex};
+use engine::record_lists::{self, ListCursor, ListFilter, ShardListIndex};
 use engine::{
-    Command, ConflictState, Outcome, PaymentMode, Proposal, Refusal, SaleTerms, Shard, ShardId, UnixMillis,
+    ApplyOutcome, Command, ConflictingStatus, PaymentMode, Proposal, Refusal, SaleTerms, Shard, ShardId,
+    UnixMillis,
 };
 
 use crate::archive_files::FakeArchiveFiles;
@@ -18,7 +19,8 @@ use crate::fixtures::{
 use crate::sample_shards;
 
 const TWO_DAYS_LATER: UnixMillis = UnixMillis(START_TIME.0 + 2 * 86_400_000);
-const STALE_ARCHIVE_REFUSAL: Outcome = Outcome::Refused(Refusal::Conflict(ConflictState::ArchiveChanged));
+const STALE_ARCHIVE_REFUSAL: ApplyOutcome =
+    ApplyOutcome::Refused(Refusal::Conflict(ConflictingStatus::ArchiveChanged));
 
 /// Returns a shard in which each of `count` buyers has ordered one ticket, with an idempotency key.
 fn shard_with_orders(count: u32) -> Shard {
@@ -46,7 +48,7 @@ fn finish_sale(shard: &mut Shard) -> Vec<Vec<ArchivedOrder>> {
     shard.snapshot().into_archive_files(TWO_DAYS_LATER).collect()
 }
 
-fn apply_two_days_later(shard: &mut Shard, command: Command) -> Outcome {
+fn apply_two_days_later(shard: &mut Shard, command: Command) -> ApplyOutcome {
     apply(shard, TWO_DAYS_LATER, [Proposal::new(command)]).outcomes.remove(0)
 }
 
@@ -86,8 +88,9 @@ fn archiving_releases_the_memory_of_orders_and_buyers() {
 fn archiving_fills_files_in_listing_order_and_unlists_the_orders() {
     let (mut shard, mut files) = (shard_with_orders(5_000), FakeArchiveFiles::default());
     let mut index = ShardListIndex::new(shard.snapshot());
-    let listed_orders =
-        |index: &ShardListIndex| lists::list_orders([index], &ListFilter::default(), None, usize::MAX).items;
+    let listed_orders = |index: &ShardListIndex| {
+        record_lists::list_orders([index], &ListFilter::default(), None, usize::MAX).items
+    };
     let orders_before = listed_orders(&index);
     let orders_by_file = finish_sale(&mut shard);
     assert_eq!(

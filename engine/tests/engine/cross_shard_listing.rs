@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use engine::command::{Cancel, InitShard, Reserve};
-use engine::lists::{self, ListCursor, ListFilter, ShardListIndex};
+use engine::record_lists::{self, ListCursor, ListFilter, ShardListIndex};
 use engine::view::{ReservationStatus, ReservationView};
 use engine::{Command, DurationMillis, OrderId, Proposal, ReservationId, Shard, ShardId};
 
@@ -63,7 +63,7 @@ fn list_all(
     let cursor = |id: ReservationId| shards[usize::from(id.shard().0)].reservation_cursor(id);
     let mut items = Vec::<ReservationView>::new();
     loop {
-        let page = lists::list_reservations(
+        let page = record_lists::list_reservations(
             &shard_lists,
             filter,
             items.last().map(|last| cursor(last.id)),
@@ -98,7 +98,7 @@ fn cursor_of_purged_record_is_approximated() {
     let shard_lists: Vec<ShardListIndex> =
         shards.iter().map(|shard| ShardListIndex::new(shard.snapshot())).collect();
     let count_after = |cursor: ListCursor| {
-        lists::list_reservations(&shard_lists, &ListFilter::default(), Some(cursor), 100).items.len()
+        record_lists::list_reservations(&shard_lists, &ListFilter::default(), Some(cursor), 100).items.len()
     };
     let existing_cursor = shards[0].reservation_cursor(skewed_reservation_id(ShardId(0), 30));
     assert_eq!(count_after(existing_cursor), 30, "the cursor of an existing record uses log time");
@@ -113,7 +113,7 @@ fn status_change_is_listed_after_update() {
     let mut shard_lists = ShardListIndex::new(shards[1].snapshot());
     let held_count = |lists: &ShardListIndex| {
         let filter = ListFilter { status: Some(ReservationStatus::Held), ..ListFilter::default() };
-        lists::list_reservations([lists], &filter, None, 100).items.len()
+        record_lists::list_reservations([lists], &filter, None, 100).items.len()
     };
     let cancel = Cancel { reservation: skewed_reservation_id(ShardId(1), 1), buyer: None };
     apply(&mut shards[1], 61, Command::Cancel(cancel));
@@ -144,5 +144,8 @@ fn lists_filter_by_reference_and_group() {
     let mut shard_lists = ShardListIndex::new(shards[1].snapshot());
     apply(&mut shards[1], 64, reserve_command(ShardId(1), 64));
     shard_lists.update(shards[1].snapshot());
-    assert_eq!(lists::list_reservations([&shard_lists], &filter("cart-4", "", ""), None, 100).items.len(), 3);
+    assert_eq!(
+        record_lists::list_reservations([&shard_lists], &filter("cart-4", "", ""), None, 100).items.len(),
+        3
+    );
 }

@@ -3,7 +3,7 @@
 
 use engine::command::Refund;
 use engine::limits::IDEMPOTENCY_KEYS_PER_BUYER;
-use engine::{Command, Outcome, PaymentMode, Proposal, SaleTerms, Shard, ShardId, codec};
+use engine::{ApplyOutcome, Command, PaymentMode, Proposal, SaleTerms, Shard, ShardId, codec};
 
 use crate::fixtures::{
     INIT_SHARD, START_TIME, UPGRADE_STATE_MACHINE_TO_V2, apply, cancel_reservation_command, order_id,
@@ -74,5 +74,5 @@ fn idempotency_keys_of_erased_buyers_do_not_block_refunds() {
     let refund = Refund { id: refund_id(1), order: order_id(2), amount: None, restock: false };
     let refund = proposal(Some(IDEMPOTENCY_KEYS_PER_BUYER), Command::Refund(refund));
     let outcomes = apply(&mut reload_from_snapshot(&shard), START_TIME, [refund.clone(), refund]).outcomes;
-    assert!(matches!(outcomes[..], [Outcome::Done(_), Outcome::Replayed(_)]), "{outcomes:?}");
+    assert!(matches!(outcomes[..], [ApplyOutcome::Done(_), ApplyOutcome::Replayed(_)]), "{outcomes:?}");
 }

@@ -7,10 +7,9 @@ use engine::command::{Cancel, InitShard, PutProduct, Reserve, SaveProduct, Upgra
 use engine::saga::PaymentParams;
 use engine::waiting_lists::{BeaconRound, DrawSettings, QueueSettings, SaleMode, WaitingListCommand};
 use engine::{
-    AdjustmentId, Batch, Command, DurationMillis, Event, EventBlock, IdempotencyFingerprint,
-    IdempotencyScope, Money, OrderId, Outcome, PaymentMode, ProductDetails, Proposal, RefundId,
-    ReservationId, ReturnId, SaleTerms, Shard, ShardId, ShardResponse, SnapshotLoader, UnixMillis, limits,
-    snapshot,
+    AdjustmentId, ApplyOutcome, Batch, Command, DurationMillis, Event, EventBlock, IdempotencyFingerprint,
+    IdempotencyScope, Money, OrderId, PaymentMode, ProductDetails, Proposal, RefundId, ReservationId,
+    ReturnId, SaleTerms, Shard, ShardId, ShardResponse, SnapshotLoader, UnixMillis, limits, snapshot,
 };
 
 /// Friday, 27 November 2026, midnight.
@@ -166,7 +165,7 @@ pub(crate) fn proposal(key: Option<u32>, command: Command) -> Proposal {
 /// The outcomes and events of some commands.
 #[derive(Debug, Default, PartialEq)]
 pub(crate) struct ApplyOutput {
-    pub(crate) outcomes: Vec<Outcome>,
+    pub(crate) outcomes: Vec<ApplyOutcome>,
     pub(crate) events: Vec<Event>,
 }
 
@@ -174,7 +173,7 @@ impl ApplyOutput {
     #[track_caller]
     pub(crate) fn assert_all_succeeded(&self) {
         let outcomes = &self.outcomes;
-        assert!(outcomes.iter().all(|outcome| matches!(outcome, Outcome::Done(_))), "{outcomes:?}");
+        assert!(outcomes.iter().all(|outcome| matches!(outcome, ApplyOutcome::Done(_))), "{outcomes:?}");
     }
 }
 

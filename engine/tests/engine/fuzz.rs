@@ -3,8 +3,8 @@
 //! Runs the fuzz targets of `engine/fuzz` on mutated samples and random bytes. A failure prints its seed.
 //! `FUZZ_SEED` sets the first seed, and `FUZZ_CASES` the number of cases.
 
-#[path = "../../fuzz/entry.rs"]
-mod entry;
+#[path = "../../fuzz/harness.rs"]
+mod harness;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -15,8 +15,8 @@ use engine::command::{
     SaveProduct, StatusChange, StockChange, UpgradeStateMachine,
 };
 use engine::{
-    AddedField, Batch, Command, DurationMillis, MAX_STATE_MACHINE_VERSION, Metadata, Outcome, ProductDetails,
-    Proposal, Shard, UnixMillis, codec,
+    ApplyOutcome, Batch, Command, DurationMillis, MAX_STATE_MACHINE_VERSION, Metadata, OmittedIfDefault,
+    ProductDetails, Proposal, Shard, UnixMillis, codec,
 };
 
 use crate::fixtures::{
@@ -37,10 +37,10 @@ const SNAPSHOT_LOADER_ALLOCATION_BYTES: usize = 512 * 1_024;
 fn command_and_batch_decoders_never_panic() {
     fuzz_decoder(&encoded_command_samples(), |bytes| {
         let (command, batch) = (
-            decode_within_memory_limit(bytes, 0, entry::decode_command),
-            decode_within_memory_limit(bytes, 0, entry::decode_batch),
+            decode_within_memory_limit(bytes, 0, harness::decode_command),
+            decode_within_memory_limit(bytes, 0, harness::decode_batch),
         );
-        batch.iter().for_each(entry::apply_to_new_shard);
+        batch.iter().for_each(harness::apply_to_new_shard);
         command.is_some() || batch.is_some()
     });
 }
@@ -52,7 +52,7 @@ fn checkout_commands_with_arbitrary_values_never_panic() {
     let proposals = sample_shards::checkout_commands().into_iter().map(Proposal::new).collect();
     let batch = Batch { now: START_TIME, state_machine_version: MAX_STATE_MACHINE_VERSION, proposals };
     fuzz_decoder(&[codec::encode(&batch)], |bytes| {
-        entry::decode_batch(bytes).inspect(entry::apply_to_new_shard).is_some()
+        harness::decode_batch(bytes).inspect(harness::apply_to_new_shard).is_some()
     });
 }
 
@@ -64,12 +64,12 @@ fn waiting_list_commands_with_arbitrary_values_never_panic() {
         sample_waiting_lists::sample_commands().into_iter().flatten().map(Proposal::new).collect();
     let batch = Batch { now: START_TIME, state_machine_version: MAX_STATE_MACHINE_VERSION, proposals };
     fuzz_decoder(&[codec::encode(&batch)], |bytes| {
-        let Some(Batch { now, proposals, .. }) = entry::decode_batch(bytes) else { return false };
+        let Some(Batch { now, proposals, .. }) = harness::decode_batch(bytes) else { return false };
         let mut shard = Shard::new(sample_shards::SHARD);
         apply(&mut shard, START_TIME, [INIT_SHARD, UPGRADE_STATE_MACHINE_TO_V2].map(Proposal::new));
         for now in [now, sample_waiting_lists::QUEUE_OPENS_AT, UnixMillis::NEVER] {
             apply(&mut shard, now, proposals.clone());
-            entry::check_state_hash(&shard);
+            harness::check_state_hash(&shard);
         }
         true
     });
@@ -86,11 +86,11 @@ fn snapshot_loader_never_panics() {
         sample_shards::archived_sample().shard,
         sample_waiting_lists::build_sample_shard(),
     ]
-    .map(|shard| entry::encode_snapshot_chunks(&sample_shards::snapshot_chunks(&shard)));
+    .map(|shard| harness::encode_snapshot_chunks(&sample_shards::snapshot_chunks(&shard)));
     fuzz_decoder(&samples, |bytes| {
         let loaded =
-            decode_within_memory_limit(bytes, SNAPSHOT_LOADER_ALLOCATION_BYTES, entry::load_snapshot);
-        loaded.iter().for_each(entry::check_state_hash);
+            decode_within_memory_limit(bytes, SNAPSHOT_LOADER_ALLOCATION_BYTES, harness::load_snapshot);
+        loaded.iter().for_each(harness::check_state_hash);
         loaded.is_some()
     });
 }
@@ -104,7 +104,7 @@ fn event_block_decoder_never_panics() {
         starts.filter_map(|first| block.slice(&(first..=first + 2)))
     });
     fuzz_decoder(&samples.map(|block| codec::encode(&block)).collect::<Vec<_>>(), |bytes| {
-        decode_within_memory_limit(bytes, 0, entry::decode_event_block).is_some()
+        decode_within_memory_limit(bytes, 0, harness::decode_event_block).is_some()
     });
 }
 
@@ -116,7 +116,7 @@ fn restoring_an_arbitrary_order_never_panics() {
     let chunks = sample_shards::snapshot_chunks(&shard);
     let samples: Vec<_> = archived_orders.iter().map(|restore| codec::encode(&restore.order)).collect();
     fuzz_decoder(&samples, |bytes| {
-        let Some(order) = decode_within_memory_limit(bytes, 0, entry::decode_archived_order) else {
+        let Some(order) = decode_within_memory_limit(bytes, 0, harness::decode_archived_order) else {
             return false;
         };
         let view = order.view();
@@ -132,7 +132,7 @@ fn restoring_an_arbitrary_order_never_panics() {
         ];
         let mut shard = load_snapshot(sample_shards::SHARD, &chunks).expect("the sample should load");
         apply(&mut shard, START_TIME, commands.map(Proposal::new));
-        entry::check_state_hash(&shard);
+        harness::check_state_hash(&shard);
         true
     });
 }
@@ -231,7 +231,7 @@ fn catalog_commands() -> Vec<Command> {
             Command::SaveProduct(Box::new(SaveProduct { put: *put, details: details.clone(), paused: None }))
         }
         Command::Reserve(reserve) => {
-            Command::Reserve(Reserve { metadata: AddedField(metadata.clone()), ..reserve })
+            Command::Reserve(Reserve { metadata: OmittedIfDefault(metadata.clone()), ..reserve })
         }
         Command::PauseProduct(product) => {
             Command::ChangeStatus(ChangeStatus { product, change: StatusChange::Pause, if_revision: 1 })
@@ -267,7 +267,7 @@ fn shard_with_catalog_fields() -> Shard {
         };
         shard.apply_without_events(&batch, &mut outcomes);
     }
-    assert!(outcomes.iter().all(|outcome| matches!(outcome, Outcome::Done(_))), "{outcomes:?}");
+    assert!(outcomes.iter().all(|outcome| matches!(outcome, ApplyOutcome::Done(_))), "{outcomes:?}");
     shard
 }
 

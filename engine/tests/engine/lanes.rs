@@ -7,7 +7,8 @@ use engine::lane::{LaneTransfer, LaneUsage, LaneView, SharedProductState, SyncLa
 use engine::lanes::{home_lane, merge_lane_views, total_units};
 use engine::view::ProductView;
 use engine::{
-    Command, CommandSuccess, EventPayload, Outcome, ProductId, Proposal, Refusal, SaleTerms, Shard, ShardId,
+    ApplyOutcome, Command, CommandSuccess, EventPayload, ProductId, Proposal, Refusal, SaleTerms, Shard,
+    ShardId,
 };
 use proptest::prelude::*;
 use proptest::sample::Index;
@@ -77,7 +78,7 @@ struct LanesAndModel {
     terms_history: Vec<SharedProductState>,
 }
 
-fn apply_and_check_invariants(shard: &mut Shard, command: Command) -> Outcome {
+fn apply_and_check_invariants(shard: &mut Shard, command: Command) -> ApplyOutcome {
     let mut applied = apply(shard, START_TIME, [Proposal::new(command)]);
     let is_lane_0 = shard.lane_view(&parse_valid(PRODUCT_ID)).is_none_or(|view| view.lane == 0);
     for event in &applied.events {
@@ -95,12 +96,12 @@ fn without_lane_details(mut view: ProductView) -> ProductView {
     view
 }
 
-fn comparable_outcome(mut outcome: Outcome) -> Outcome {
+fn comparable_outcome(mut outcome: ApplyOutcome) -> ApplyOutcome {
     match &mut outcome {
-        Outcome::Done(CommandSuccess::Product { product, .. }) => {
+        ApplyOutcome::Done(CommandSuccess::Product { product, .. }) => {
             **product = without_lane_details((**product).clone())
         }
-        Outcome::Done(CommandSuccess::Adjusted(adjustment)) => adjustment.stock.version = 0,
+        ApplyOutcome::Done(CommandSuccess::Adjusted(adjustment)) => adjustment.stock.version = 0,
         _ => {}
     }
     outcome
@@ -128,7 +129,7 @@ impl LanesAndModel {
         system
     }
 
-    fn apply_to_lane(&mut self, lane: u16, command: Command) -> Outcome {
+    fn apply_to_lane(&mut self, lane: u16, command: Command) -> ApplyOutcome {
         apply_and_check_invariants(&mut self.lanes[usize::from(lane)], command)
     }
 
@@ -137,13 +138,14 @@ impl LanesAndModel {
     /// all lanes, so it might accept the command.
     fn apply_and_compare(&mut self, lane: u16, command: Command, model_command: Command) -> bool {
         let outcome = comparable_outcome(self.apply_to_lane(lane, command));
-        if !matches!(outcome, Outcome::Refused(Refusal::SoldOut { .. } | Refusal::StockCommitted { .. })) {
+        if !matches!(outcome, ApplyOutcome::Refused(Refusal::SoldOut { .. } | Refusal::StockCommitted { .. }))
+        {
             assert_eq!(
                 outcome,
                 comparable_outcome(apply_and_check_invariants(&mut self.model, model_command))
             );
         }
-        matches!(outcome, Outcome::Done(_))
+        matches!(outcome, ApplyOutcome::Done(_))
     }
 
     fn put_product_with_buyer_limit(&mut self, limit: u32) {
@@ -167,7 +169,7 @@ impl LanesAndModel {
                 lane,
                 shared_state: self.terms_history[terms_index].clone(),
             }));
-            assert_eq!(self.apply_to_lane(lane, command), Outcome::Done(CommandSuccess::Internal));
+            assert_eq!(self.apply_to_lane(lane, command), ApplyOutcome::Done(CommandSuccess::NoResponse));
         }
     }
 
@@ -193,7 +195,7 @@ impl LanesAndModel {
                 let wrong_lane_outcome = self.apply_to_lane((lane + 1) % LANE_COUNT, command.clone());
                 assert_eq!(
                     wrong_lane_outcome,
-                    Outcome::Refused(Refusal::WrongLane { lane_count: LANE_COUNT })
+                    ApplyOutcome::Refused(Refusal::WrongLane { lane_count: LANE_COUNT })
                 );
                 if self.apply_and_compare(lane, command.clone(), command) {
                     self.holds.push((lane, quantity));
@@ -228,8 +230,10 @@ impl LanesAndModel {
                     number: transfer_number,
                     units,
                 };
-                if matches!(self.apply_to_lane(from, Command::SendUnits(transfer.clone())), Outcome::Done(_))
-                {
+                if matches!(
+                    self.apply_to_lane(from, Command::SendUnits(transfer.clone())),
+                    ApplyOutcome::Done(_)
+                ) {
                     self.transfers.push(transfer);
                 }
             }
@@ -237,7 +241,7 @@ impl LanesAndModel {
                 let transfer = index.get(&self.transfers).clone();
                 assert_eq!(
                     self.apply_to_lane(transfer.to, Command::ReceiveUnits(transfer.clone())),
-                    Outcome::Done(CommandSuccess::Internal)
+                    ApplyOutcome::Done(CommandSuccess::NoResponse)
                 );
                 if completes_transfer {
                     self.apply_to_lane(transfer.from, Command::SettleUnits(transfer));

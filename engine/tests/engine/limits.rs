@@ -3,8 +3,8 @@
 
 use engine::command::{AdjustStock, Confirm, PutProduct, Reserve, SaveProduct};
 use engine::{
-    Command, CommandSuccess, ConflictState, EditReservation, InvalidField, Outcome, ProductDetails, Proposal,
-    Refusal, SaleTerms, Shard, ShardId, UnixMillis, limits,
+    ApplyOutcome, Command, CommandSuccess, ConflictingStatus, EditReservation, InvalidField, ProductDetails,
+    Proposal, Refusal, SaleTerms, Shard, ShardId, UnixMillis, limits,
 };
 
 use crate::fixtures::{
@@ -26,11 +26,11 @@ impl TestShard {
         test_shard
     }
 
-    fn send(&mut self, idempotency_key: Option<u32>, command: Command) -> Outcome {
+    fn send(&mut self, idempotency_key: Option<u32>, command: Command) -> ApplyOutcome {
         self.apply(vec![proposal(idempotency_key, command)]).remove(0)
     }
 
-    fn apply(&mut self, proposals: Vec<Proposal>) -> Vec<Outcome> {
+    fn apply(&mut self, proposals: Vec<Proposal>) -> Vec<ApplyOutcome> {
         apply(&mut self.shard, self.now, proposals).outcomes
     }
 
@@ -73,7 +73,7 @@ fn buyer_at_idempotency_key_limit_is_refused_and_keeps_old_keys() {
         test_shard.send_expecting_success(Some(2 * key + 1), cancel_reservation_command(number));
         test_shard.now.0 += 1;
     }
-    let too_many_keys = Outcome::Refused(Refusal::TooManyKeys);
+    let too_many_keys = ApplyOutcome::Refused(Refusal::TooManyKeys);
     assert_eq!(test_shard.send(Some(9_000), reserve("alice", 9_000, 1)), too_many_keys);
     assert_eq!(
         test_shard.send(Some(9_000), reserve("alice", 9_000, 0)),
@@ -98,14 +98,14 @@ fn buyer_at_idempotency_key_limit_is_refused_and_keeps_old_keys() {
         "the leader's check should agree with apply"
     );
     let first_result = CommandSuccess::Reserved(reservation_id(0));
-    assert_eq!(test_shard.send(Some(0), reserve("alice", 9_000, 1)), Outcome::Replayed(first_result));
+    assert_eq!(test_shard.send(Some(0), reserve("alice", 9_000, 1)), ApplyOutcome::Replayed(first_result));
 
     // Alice is at her key limit. That does not affect requests without a key, other buyers or operators.
     test_shard.send_expecting_success(None, reserve("alice", 9_000, 1));
     // A hold can be cancelled even at the limit, and repeating the cancellation has the same result.
     test_shard.send_expecting_success(Some(9_010), cancel_reservation_command(9_000));
     assert!(
-        matches!(test_shard.send(Some(9_010), cancel_reservation_command(9_000)), Outcome::Done(_)),
+        matches!(test_shard.send(Some(9_010), cancel_reservation_command(9_000)), ApplyOutcome::Done(_)),
         "executed but not recorded"
     );
     test_shard.send_expecting_success(Some(9_001), reserve("bob", 9_001, 1));
@@ -131,9 +131,12 @@ fn operators_share_one_idempotency_key_limit() {
         let delta = if key % 2 == 0 { 1 } else { -1 };
         test_shard.send_expecting_success(Some(key), adjust_stock(delta));
     }
-    assert_eq!(test_shard.send(Some(1_000_000), adjust_stock(1)), Outcome::Refused(Refusal::TooManyKeys));
+    assert_eq!(
+        test_shard.send(Some(1_000_000), adjust_stock(1)),
+        ApplyOutcome::Refused(Refusal::TooManyKeys)
+    );
     test_shard.send_expecting_success(Some(1_000_000), reserve("alice", 1, 1));
-    assert!(matches!(test_shard.send(Some(7), adjust_stock(-1)), Outcome::Replayed(_)));
+    assert!(matches!(test_shard.send(Some(7), adjust_stock(-1)), ApplyOutcome::Replayed(_)));
 }
 
 #[test]
@@ -144,7 +147,7 @@ fn products_per_shard_are_limited() {
     }
     assert_eq!(
         test_shard.send(None, put_open_product("one-more")),
-        Outcome::Refused(Refusal::Invalid(InvalidField::Products))
+        ApplyOutcome::Refused(Refusal::Invalid(InvalidField::Products))
     );
     test_shard.send_expecting_success(None, put_open_product("p-1"));
     assert_eq!(test_shard.shard.take_changed_products().len(), limits::PRODUCTS_PER_SHARD);
@@ -193,10 +196,10 @@ fn prefetching_does_not_change_outcomes() {
     );
     assert_eq!(batched_shard.shard.state_hash(), unbatched_shard.shard.state_hash());
     let count_outcomes =
-        |predicate: fn(&Outcome) -> bool| outcomes.iter().filter(|outcome| predicate(outcome)).count();
-    assert!(count_outcomes(|outcome| matches!(outcome, Outcome::Done(_))) > 5_000);
-    assert!(count_outcomes(|outcome| matches!(outcome, Outcome::Replayed(_))) > 1_000);
-    assert!(count_outcomes(|outcome| matches!(outcome, Outcome::Refused(_))) > 5_000);
+        |predicate: fn(&ApplyOutcome) -> bool| outcomes.iter().filter(|outcome| predicate(outcome)).count();
+    assert!(count_outcomes(|outcome| matches!(outcome, ApplyOutcome::Done(_))) > 5_000);
+    assert!(count_outcomes(|outcome| matches!(outcome, ApplyOutcome::Replayed(_))) > 1_000);
+    assert!(count_outcomes(|outcome| matches!(outcome, ApplyOutcome::Refused(_))) > 5_000);
 }
 
 fn buyer_id(number: u32) -> String {
@@ -211,7 +214,7 @@ fn provider_cursor_limit_refuses_only_new_accounts() {
     test_shard.send_expecting_success(None, UPGRADE_STATE_MACHINE_TO_V2);
     (0..limits::PROVIDER_CURSORS_MAX)
         .for_each(|number| test_shard.send_expecting_success(None, advance_cursor(number)));
-    let refused = Outcome::Refused(Refusal::Invalid(InvalidField::ProviderCursors));
+    let refused = ApplyOutcome::Refused(Refusal::Invalid(InvalidField::ProviderCursors));
     assert_eq!(test_shard.send(None, advance_cursor(limits::PROVIDER_CURSORS_MAX)), refused);
     test_shard.send_expecting_success(None, advance_cursor(0));
 }
@@ -240,7 +243,7 @@ fn buyer_edit_limit_survives_a_reload_and_does_not_apply_to_the_shop() {
     (0..limits::BUYER_EDITS_MAX)
         .for_each(|number| test_shard.send_expecting_success(None, edit(number, true)));
     test_shard.shard = reload_from_snapshot(&test_shard.shard);
-    let refused = Outcome::Refused(Refusal::Conflict(ConflictState::BuyerEditsExhausted));
+    let refused = ApplyOutcome::Refused(Refusal::Conflict(ConflictingStatus::BuyerEditsExhausted));
     assert_eq!(test_shard.send(None, edit(0, true)), refused);
     test_shard.send_expecting_success(None, edit(0, false));
 }

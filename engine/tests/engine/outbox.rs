@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use engine::command::{AcknowledgeEvents, AdjustStock, ReplayEvents};
 use engine::limits::OUTBOX_BYTES_MAX;
 use engine::{
-    AddedField, AdjustmentId, Command, ConsumerName, Event, EventBlock, EventId, InvalidField, Outcome,
-    Proposal, Refusal, Shard, ShardId, UnixMillis,
+    AdjustmentId, ApplyOutcome, Command, ConsumerName, Event, EventBlock, EventId, InvalidField,
+    OmittedIfDefault, Proposal, Refusal, Shard, ShardId, UnixMillis,
 };
 use proptest::prelude::*;
 
@@ -68,7 +68,7 @@ impl ShardAndModel {
         system
     }
 
-    fn apply(&mut self, commands: Vec<Command>) -> Vec<Outcome> {
+    fn apply(&mut self, commands: Vec<Command>) -> Vec<ApplyOutcome> {
         let has_consumers = self.shard.consumers().next().is_some();
         let applied = apply(&mut self.shard, START_TIME, commands.into_iter().map(Proposal::new));
         let journaled_count = self.write_journal();
@@ -103,7 +103,7 @@ impl ShardAndModel {
                 let Some(state) = self.consumers.get_mut(&consumer_name(number)) else {
                     return assert_eq!(
                         self.apply(vec![acknowledge_command(number, 0, 0)]),
-                        [Outcome::Refused(Refusal::NotFound)]
+                        [ApplyOutcome::Refused(Refusal::NotFound)]
                     );
                 };
                 state.cursor += (newest_sequence - state.cursor) * percent / 100;
@@ -147,10 +147,10 @@ impl ShardAndModel {
             None => Refusal::NotFound,
             Some(state) => {
                 (state.cursor, state.replay_count) = (sequence, state.replay_count + 1);
-                return assert!(matches!(outcomes[..], [Outcome::Done(_)]), "{outcomes:?}");
+                return assert!(matches!(outcomes[..], [ApplyOutcome::Done(_)]), "{outcomes:?}");
             }
         };
-        assert_eq!(outcomes, [Outcome::Refused(refusal)]);
+        assert_eq!(outcomes, [ApplyOutcome::Refused(refusal)]);
     }
 
     fn check_invariants(&self) -> Result<(), TestCaseError> {
@@ -178,7 +178,7 @@ fn consumer_name(consumer_number: u8) -> ConsumerName {
 fn acknowledge_command(consumer_number: u8, sequence: u64, replay_count: u32) -> Command {
     Command::AcknowledgeEvents(AcknowledgeEvents {
         consumer: consumer_name(consumer_number),
-        replay_count: AddedField(replay_count),
+        replay_count: OmittedIfDefault(replay_count),
         sequence,
     })
 }
@@ -311,9 +311,9 @@ fn consumers_per_shard_are_limited() {
     let mut system = ShardAndModel::new();
     let outcomes = system.apply((0..17).map(|number| Command::Subscribe(consumer_name(number))).collect());
     let (accepted, last) = outcomes.split_at(16);
-    assert!(accepted.iter().all(|outcome| matches!(outcome, Outcome::Done(_))));
-    assert_eq!(last, [Outcome::Refused(Refusal::Invalid(InvalidField::Consumers))]);
+    assert!(accepted.iter().all(|outcome| matches!(outcome, ApplyOutcome::Done(_))));
+    assert_eq!(last, [ApplyOutcome::Refused(Refusal::Invalid(InvalidField::Consumers))]);
     let future_sequence = system.shard.event_sequence() + 1;
     let outcomes = system.apply(vec![acknowledge_command(0, future_sequence, 0)]);
-    assert_eq!(outcomes, [Outcome::Refused(Refusal::Invalid(InvalidField::Sequence))]);
+    assert_eq!(outcomes, [ApplyOutcome::Refused(Refusal::Invalid(InvalidField::Sequence))]);
 }

@@ -10,8 +10,8 @@ use engine::saga::{
 };
 use engine::view::{Dispute, RefundStatus};
 use engine::{
-    AddedField, AdjustmentId, AmountLimits, Command, DurationMillis, EditReservation, ExtraChargeKind,
-    ExtraChargeLine, Metadata, MetadataPatch, OrderId, PaymentMode, ProductDetails, RefundId, ReservationId,
+    AdjustmentId, AmountLimits, Command, DurationMillis, EditReservation, ExtraChargeKind, ExtraChargeLine,
+    Metadata, MetadataPatch, OmittedIfDefault, OrderId, PaymentMode, ProductDetails, RefundId, ReservationId,
     ReturnId, SaleTerms, Shard, ShardId, UnixMillis,
 };
 
@@ -103,7 +103,7 @@ pub(crate) fn shard_with_checkout() -> Shard {
 /// Returns the commands that [`shard_with_checkout`] applies after it activates state machine version 2.
 pub(crate) fn checkout_commands() -> Vec<Command> {
     let order = OrderId::new(SHARD, START_TIME.0, 20);
-    let options = AddedField(PaymentOptions {
+    let options = OmittedIfDefault(PaymentOptions {
         is_confirmation_token: true,
         customer: Some(parse_valid("cus-1")),
         receipt_email: Some(parse_valid("a@b.example")),
@@ -138,7 +138,7 @@ pub(crate) fn checkout_commands() -> Vec<Command> {
             20,
             ProviderResult::RefundReduced(RefundId::new(SHARD, START_TIME.0, 20), 250),
         ),
-        report_provider_result(20, ProviderResult::Synced(Box::new(observed_payment(order)))),
+        report_provider_result(20, ProviderResult::PaymentObserved(Box::new(observed_payment(order)))),
         Command::PaymentChanged(Box::new(payment_changed)),
         Command::SyncOrder(order),
         Command::ReturnUnits(ReturnUnits { id: ReturnId::new(SHARD, START_TIME.0, 1), order, quantity: 1 }),
@@ -209,7 +209,7 @@ pub(crate) fn archived_sample() -> ArchivedSample {
         Command::ReplayEvents(ReplayEvents { consumer: parse_valid("shop"), sequence: 1 }),
     );
     let acknowledge =
-        AcknowledgeEvents { consumer: parse_valid("shop"), replay_count: AddedField(1), sequence: 2 };
+        AcknowledgeEvents { consumer: parse_valid("shop"), replay_count: OmittedIfDefault(1), sequence: 2 };
     apply_and_record(&mut shard, later_elapsed_ms, Command::AcknowledgeEvents(acknowledge));
     commands.drain(..sales_to_archive().len());
     ArchivedSample { archived_orders: archive_files.restore_commands(&shard), shard, commands }
@@ -231,7 +231,7 @@ fn sales_to_archive() -> Vec<Command> {
     ];
     for number in 30..33 {
         let reserve = reserve("card", &format!("buyer-{number}"), number);
-        commands.push(Command::Reserve(Reserve { metadata: AddedField(metadata.clone()), ..reserve }));
+        commands.push(Command::Reserve(Reserve { metadata: OmittedIfDefault(metadata.clone()), ..reserve }));
         commands.push(Command::EditReservation(Box::new(EditReservation {
             reservation: reservation_id(number),
             charges: Some(Some(vec![ExtraChargeLine { kind: ExtraChargeKind::Shipping, amount: 100 }])),
@@ -255,7 +255,7 @@ fn sales_to_archive() -> Vec<Command> {
         report_provider_result(31, ProviderResult::RefundCreated(refund_id, parse_valid("re-31"))),
         report_provider_result(31, ProviderResult::RefundSucceeded(refund_id)),
         Command::SyncOrder(order),
-        report_provider_result(31, ProviderResult::Synced(Box::new(payment))),
+        report_provider_result(31, ProviderResult::PaymentObserved(Box::new(payment))),
         Command::ReturnUnits(ReturnUnits { id: ReturnId::new(SHARD, START_TIME.0, 1), order, quantity: 1 }),
     ]);
     commands.extend(["card", "shoe.43", "slot"].map(|product| Command::ArchiveProduct(parse_valid(product))));

@@ -2,7 +2,7 @@
 //! return an error or the original state, and must never panic.
 
 use engine::command::{InitShard, Reserve, UpgradeStateMachine};
-use engine::lists::{self, ListFilter, ShardListIndex};
+use engine::record_lists::{self, ListFilter, ShardListIndex};
 use engine::snapshot::Error;
 use engine::{
     Batch, Command, INITIAL_STATE_MACHINE_VERSION, PaymentMode, Proposal, Query, SaleTerms, Shard, ShardId,
@@ -54,11 +54,11 @@ fn loaded_shard_reports_pending_payment_tasks_as_changed_once() {
 fn listed_reservations_and_orders_match_queries_by_id() {
     let shard = shard();
     let lists = ShardListIndex::new(shard.snapshot());
-    for view in lists::list_reservations([&lists], &ListFilter::default(), None, usize::MAX).items {
+    for view in record_lists::list_reservations([&lists], &ListFilter::default(), None, usize::MAX).items {
         let response = shard.query(&Query::Reservation(view.id, None));
         assert_eq!(response, Ok(ShardResponse::Reservation(Box::new(view))));
     }
-    for view in lists::list_orders([&lists], &ListFilter::default(), None, usize::MAX).items {
+    for view in record_lists::list_orders([&lists], &ListFilter::default(), None, usize::MAX).items {
         assert_eq!(shard.query(&Query::Order(view.id, None)), Ok(ShardResponse::Order(Box::new(view))));
     }
 }

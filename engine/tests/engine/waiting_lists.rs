@@ -14,7 +14,7 @@ use engine::waiting_lists::{
     WaitingListCommand, WaitingListName,
 };
 use engine::{
-    Batch, BuyerId, Command, DurationMillis, Event, EventPayload, Outcome, Proposal, Refusal, SaleTerms,
+    ApplyOutcome, Batch, BuyerId, Command, DurationMillis, Event, EventPayload, Proposal, Refusal, SaleTerms,
     Shard, ShardId, UnixMillis,
 };
 
@@ -198,7 +198,7 @@ fn large_queue_is_shuffled_admitted_and_purged_over_several_batches() {
     let last_buyer_reserve = Command::Reserve(reserve_one_unit(1, "x", &buyer(LARGE_BUYER_COUNT)));
     assert!(matches!(
         test_shard.apply_and_compare_with_reloaded([last_buyer_reserve]).outcomes[0],
-        Outcome::Refused(Refusal::NotAdmitted(_))
+        ApplyOutcome::Refused(Refusal::NotAdmitted(_))
     ));
     test_shard.apply_until_idle();
     assert_eq!(
@@ -236,7 +236,7 @@ fn reservations_get_only_units_beyond_waitlist_demand() {
     for number in 0..20 {
         commands.push(Command::Reserve(reserve_one_unit(number, "x", &format!("bot-{number}"))));
         let applied = test_shard.apply_and_compare_with_reloaded(std::mem::take(&mut commands));
-        reserved.push(matches!(applied.outcomes.last(), Some(Outcome::Done(_))));
+        reserved.push(matches!(applied.outcomes.last(), Some(ApplyOutcome::Done(_))));
         events.extend(applied.events);
         assert!(number > SPARE_UNITS.into() || test_shard.has_due_work(), "offers should still be pending");
     }
@@ -373,7 +373,7 @@ fn large_lottery_is_decided_over_several_commands_and_purged() {
     };
     let too_many =
         test_shard.apply_and_compare_with_reloaded(allocate(0, &ranking[..=DRAW_ALLOCATION_ENTRIES_MAX]));
-    assert!(matches!(too_many.outcomes[0], Outcome::Refused(_)));
+    assert!(matches!(too_many.outcomes[0], ApplyOutcome::Refused(_)));
     let mut events = Vec::new();
     for part in ranking.chunks(DRAW_ALLOCATION_ENTRIES_MAX) {
         events.extend(
@@ -456,7 +456,7 @@ fn full_queue_refuses_only_new_buyers() {
     let new_buyer_join =
         || join_commands(WAITING_LIST_ENTRIES_MAX..WAITING_LIST_ENTRIES_MAX + 1, queue_request("x"));
     let commands = new_buyer_join().chain([admit(vec![buyer(WAITING_LIST_ENTRIES_MAX)])]).map(Proposal::new);
-    let full = Outcome::Refused(Refusal::ListFull { limit: WAITING_LIST_ENTRIES_MAX });
+    let full = ApplyOutcome::Refused(Refusal::ListFull { limit: WAITING_LIST_ENTRIES_MAX });
     assert_eq!(apply(&mut test_shard.shard, START_TIME, commands).outcomes, [full.clone(), full]);
     test_shard.execute(join_commands(0..1, queue_request("x")));
     test_shard.execute([waiting_list_command(WaitingListCommand::Leave(

@@ -9,7 +9,7 @@ use std::rc::Rc;
 use engine::command::Reserve;
 use engine::lane::{LaneTransfer, LaneView, SyncLane};
 use engine::lanes::{LaneDemand, Rebalancer, available_units, home_lane, total_units};
-use engine::{Command, Outcome, ProductId, Proposal, Refusal, SaleTerms, Shard, ShardId};
+use engine::{ApplyOutcome, Command, ProductId, Proposal, Refusal, SaleTerms, Shard, ShardId};
 
 use crate::fixtures::{
     self, INIT_SHARD, START_TIME, UPGRADE_STATE_MACHINE_TO_V2, cancel_reservation_command, parse_valid,
@@ -256,8 +256,8 @@ impl SystemState {
         let reserve =
             Reserve { quantity: plan.quantity, ..reserve_one_unit(reservation_number, PRODUCT_ID, &name) };
         self.buyers[index] = match self.apply_to_lane(plan.home_lane, Command::Reserve(reserve)) {
-            Outcome::Done(_) => BuyerState::Holding,
-            Outcome::Refused(Refusal::SoldOut { .. }) => BuyerState::Waiting { was_sold_out: false },
+            ApplyOutcome::Done(_) => BuyerState::Holding,
+            ApplyOutcome::Refused(Refusal::SoldOut { .. }) => BuyerState::Waiting { was_sold_out: false },
             other => panic!("expected a hold or a sold-out refusal, got {other:?}"),
         };
     }
@@ -308,14 +308,14 @@ impl SystemState {
             Command::SettleUnits(LaneTransfer { from, .. }) => (from, None),
             other => panic!("expected a step of a transfer, got {other:?}"),
         };
-        let is_done = matches!(self.apply_to_lane(lane, command), Outcome::Done(_));
+        let is_done = matches!(self.apply_to_lane(lane, command), ApplyOutcome::Done(_));
         match next.filter(|_| is_done && gets_response) {
             Some(next) => self.pending_transfers[index].command = next,
             None => drop(self.pending_transfers.remove(index)),
         }
     }
 
-    fn apply_to_lane(&mut self, lane: u16, command: Command) -> Outcome {
+    fn apply_to_lane(&mut self, lane: u16, command: Command) -> ApplyOutcome {
         let index = usize::from(lane);
         Rc::make_mut(&mut self.lane_logs[index]).push(command);
         let (shard, outcomes) = replay_log(lane, &self.lane_logs[index]);
@@ -364,7 +364,7 @@ fn lane_view(shard: &Shard) -> LaneView {
     view
 }
 
-fn replay_log(lane: u16, log: &[Command]) -> (Shard, Vec<Outcome>) {
+fn replay_log(lane: u16, log: &[Command]) -> (Shard, Vec<ApplyOutcome>) {
     let mut shard = Shard::new(ShardId(lane));
     let apply = |command: &Command| {
         fixtures::apply(&mut shard, START_TIME, [Proposal::new(command.clone())]).outcomes

@@ -21,7 +21,7 @@ pub(crate) fn parse_task_report(words: &mut Tokenizer<'_>) -> PaymentTaskReport 
             "try" => attempt = words.parse("a number"),
             "seen-event" => last_seen_event = words.parse("a number"),
             "refund" | "own-refund" | "dispute" => {
-                let Some(ProviderResult::Synced(payment)) = &mut parsed_result else {
+                let Some(ProviderResult::PaymentObserved(payment)) = &mut parsed_result else {
                     words.panic_expected("synced first")
                 };
                 match word {
@@ -70,7 +70,7 @@ fn parse_provider_result(word: &str, words: &mut Tokenizer<'_>) -> Option<Provid
         "timed-out" => ProviderResult::TimedOut,
         "captured-only" => ProviderResult::PartiallyCaptured(words.parse_amount()),
         "refund-reduced" => ProviderResult::RefundReduced(words.parse_refund_id(), words.parse_amount()),
-        "synced" => ProviderResult::Synced(Box::new(ObservedPayment {
+        "synced" => ProviderResult::PaymentObserved(Box::new(ObservedPayment {
             order: words.parse_order_id(),
             captured_amount: words.parse_amount(),
             refunds: Vec::new(),

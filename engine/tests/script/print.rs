@@ -10,7 +10,7 @@ use engine::view::{
     RefundView, ReservationStatus, ReservationView, ReturnView,
 };
 use engine::{
-    Availability, ConflictState, Event, EventPayload, ExtraChargeLine, InvalidField, Money, PaymentMode,
+    Availability, ConflictingStatus, Event, EventPayload, ExtraChargeLine, InvalidField, Money, PaymentMode,
     PaymentTotals, ProductAudit, Refusal, SalesStats, ShardResponse, Stock, UnixMillis, limits,
 };
 
@@ -348,40 +348,42 @@ pub(crate) fn format_refusal(refusal: &Refusal) -> String {
     }
 }
 
-fn format_conflict(conflict_state: &ConflictState) -> String {
+fn format_conflict(conflict_state: &ConflictingStatus) -> String {
     match conflict_state {
-        ConflictState::Product(status) => format!("conflict, the product is {}", variant_to_words(status)),
-        ConflictState::Reservation(status) => format!("conflict, it is {}", variant_to_words(status)),
-        ConflictState::Order(status) => format!("conflict, the order is {}", variant_to_words(status)),
-        ConflictState::PaymentModeMismatch(_, payment) => {
+        ConflictingStatus::Product(status) => {
+            format!("conflict, the product is {}", variant_to_words(status))
+        }
+        ConflictingStatus::Reservation(status) => format!("conflict, it is {}", variant_to_words(status)),
+        ConflictingStatus::Order(status) => format!("conflict, the order is {}", variant_to_words(status)),
+        ConflictingStatus::PaymentModeMismatch(_, payment) => {
             format!("conflict, the product is paid {}", variant_to_words(payment))
         }
-        ConflictState::TransferMismatch { last_number: newest } => {
+        ConflictingStatus::TransferMismatch { last_number: newest } => {
             format!("conflict, the newest transfer is number {newest}")
         }
-        ConflictState::PaymentAttemptsExhausted => {
+        ConflictingStatus::PaymentAttemptsExhausted => {
             format!("conflict, {} payments were tried", limits::PAYMENT_ATTEMPTS_MAX)
         }
-        ConflictState::ChargesRequired
-        | ConflictState::ChargesSet
-        | ConflictState::BuyerEditsExhausted
-        | ConflictState::ArchiveChanged
-        | ConflictState::BuyerHasOpenHold
-        | ConflictState::BuyerHasOpenPayment
-        | ConflictState::BuyerIsWaiting
-        | ConflictState::LanesWithGroupLimit
-        | ConflictState::LanesWithWaitlist
-        | ConflictState::BuyerCountsAgainstLimit => {
+        ConflictingStatus::ChargesRequired
+        | ConflictingStatus::ChargesSet
+        | ConflictingStatus::BuyerEditsExhausted
+        | ConflictingStatus::ArchiveChanged
+        | ConflictingStatus::BuyerHasOpenHold
+        | ConflictingStatus::BuyerHasOpenPayment
+        | ConflictingStatus::BuyerIsWaiting
+        | ConflictingStatus::LanesWithGroupLimit
+        | ConflictingStatus::LanesWithWaitlist
+        | ConflictingStatus::BuyerCountsAgainstLimit => {
             format!("conflict, {}", variant_to_words(conflict_state))
         }
-        ConflictState::NoPendingAction(status) => {
+        ConflictingStatus::NoPendingAction(status) => {
             format!("conflict, no pending action, it is {}", variant_to_words(status))
         }
-        ConflictState::WaitingList(conflict) => {
+        ConflictingStatus::WaitingList(conflict) => {
             format!("conflict, {}", waiting_lists::format_conflict(*conflict))
         }
-        ConflictState::CapturePending(_) => "conflict, the capture is pending".into(),
-        ConflictState::NoProviderPayment(_) => "conflict, the order has no provider payment".into(),
+        ConflictingStatus::CapturePending(_) => "conflict, the capture is pending".into(),
+        ConflictingStatus::NoProviderPayment(_) => "conflict, the order has no provider payment".into(),
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use engine::command::ReservationAttempt;
 use engine::{
-    Batch, Command, ConsumerName, Event, INITIAL_STATE_MACHINE_VERSION, IdempotencyFingerprint, Outcome,
+    ApplyOutcome, Batch, Command, ConsumerName, Event, INITIAL_STATE_MACHINE_VERSION, IdempotencyFingerprint,
     ProductId, Proposal, Query, Refusal, ReservationId, SalesStats, Shard, ShardResponse, Stock, UnixMillis,
 };
 
@@ -206,8 +206,8 @@ impl ScriptSession {
         let ApplyOutput { outcomes, events } = apply_batch(&mut self.shard, &batch);
         if let Some(answer) = unlogged_response {
             let applied = match &outcomes[0] {
-                Outcome::Done(done) | Outcome::Replayed(done) => Ok(self.shard.response(done)),
-                Outcome::Refused(refusal) => Err(refusal.clone()),
+                ApplyOutcome::Done(done) | ApplyOutcome::Replayed(done) => Ok(self.shard.response(done)),
+                ApplyOutcome::Refused(refusal) => Err(refusal.clone()),
             };
             assert_eq!(answer, applied, "the leader's answer should agree with apply");
         }
@@ -302,13 +302,15 @@ impl ScriptSession {
         lines
     }
 
-    fn format_outcome(&self, outcome: &Outcome) -> String {
+    fn format_outcome(&self, outcome: &ApplyOutcome) -> String {
         match outcome {
-            Outcome::Done(done) => format!("done: {}", print::format_response(&self.shard.response(done))),
-            Outcome::Replayed(done) => {
+            ApplyOutcome::Done(done) => {
+                format!("done: {}", print::format_response(&self.shard.response(done)))
+            }
+            ApplyOutcome::Replayed(done) => {
                 format!("again: {}", print::format_response(&self.shard.response(done)))
             }
-            Outcome::Refused(refusal) => format_refused(refusal),
+            ApplyOutcome::Refused(refusal) => format_refused(refusal),
         }
     }
 

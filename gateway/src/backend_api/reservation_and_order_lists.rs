@@ -1,6 +1,6 @@
 //! The interface through which the gateway lists reservations and orders.
 
-pub use engine::lists::{ListFilter, ListPage};
+pub use engine::record_lists::{ListFilter, ListPage};
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
 use engine::{OrderId, ReservationId};
 

@@ -5,7 +5,7 @@ use engine::limits::{
     ADMIT_BUYERS_MAX, EXTERNAL_HOLD_DURATION_MAX, HOLD_DURATION_MAX, WAITING_LIST_ENTRIES_MAX,
 };
 use engine::waiting_lists::{BeaconRound, DrawSettings, QueuePatch, QueueSettings, SaleMode, SaleModeKind};
-use engine::{BuyerId, DurationMillis, OperatorMessage, UnixMillis};
+use engine::{BuyerId, DurationMillis, MessageToBuyers, UnixMillis};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
@@ -279,7 +279,7 @@ fn validate_duration(name: &str, seconds: u64, max: DurationMillis) -> Result<Du
 }
 
 /// An empty string clears the message, like `null`.
-fn parse_message(text: Option<&str>) -> Result<Option<OperatorMessage>, Problem> {
+fn parse_message(text: Option<&str>) -> Result<Option<MessageToBuyers>, Problem> {
     AccessModeBody::parse_optional_field("message", text.filter(|text| !text.is_empty()))
 }
 

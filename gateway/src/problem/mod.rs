@@ -10,4 +10,4 @@ mod waiting_lists;
 pub use code::{ErrorCode, UnknownErrorCode};
 pub use explanation::ErrorExplanation;
 pub(crate) use refusal::revision_mismatch_problem;
-pub(crate) use response::{ClientChallenge, Problem, ProblemExtension, ProblemStyle};
+pub(crate) use response::{BotChallenge, Problem, ProblemExtension, ProblemVerbosity};

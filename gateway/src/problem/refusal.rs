@@ -5,7 +5,7 @@ use std::borrow::Cow;
 
 use engine::view::{OrderStatus, ReservationStatus};
 use engine::{
-    AmountLimits, ConflictState, InvalidField, PaymentMode, ProductStatus, Refusal, ReservationId,
+    AmountLimits, ConflictingStatus, InvalidField, PaymentMode, ProductStatus, Refusal, ReservationId,
     ShardResponse, UnixMillis, limits,
 };
 
@@ -151,74 +151,74 @@ fn sold_out_problem(available: u64, may_become_available: bool) -> Problem {
         .with_extension(ProblemExtension::SoldOut { available, may_become_available })
 }
 
-fn conflict_problem(state: ConflictState) -> Problem {
+fn conflict_problem(state: ConflictingStatus) -> Problem {
     let (object, status_name) = match state {
-        ConflictState::Product(status) => ("product", status.api_name()),
-        ConflictState::Reservation(status) => ("reservation", status.api_name()),
-        ConflictState::Order(status) => ("order", status.api_name()),
-        ConflictState::PaymentAttemptsExhausted => return payment_attempt_limit_problem(),
-        ConflictState::PaymentModeMismatch(status, payment) => {
+        ConflictingStatus::Product(status) => ("product", status.api_name()),
+        ConflictingStatus::Reservation(status) => ("reservation", status.api_name()),
+        ConflictingStatus::Order(status) => ("order", status.api_name()),
+        ConflictingStatus::PaymentAttemptsExhausted => return payment_attempt_limit_problem(),
+        ConflictingStatus::PaymentModeMismatch(status, payment) => {
             return wrong_payment_mode_problem(status, payment);
         }
-        ConflictState::ChargesRequired => {
+        ConflictingStatus::ChargesRequired => {
             let detail = "this product requires `charges` before payment; create a reservation, set them \
                  with PATCH /v1/reservations/{id} and a service token, then pay";
             return conflict_with_status(ReservationStatus::Held, detail);
         }
-        ConflictState::BuyerEditsExhausted => {
+        ConflictingStatus::BuyerEditsExhausted => {
             let detail = format!(
                 "a buyer can change a reservation {} times; the shop must make the change",
                 limits::BUYER_EDITS_MAX
             );
             return conflict_with_status(ReservationStatus::Held, detail);
         }
-        ConflictState::ChargesSet => {
+        ConflictingStatus::ChargesSet => {
             let detail = "a buyer cannot change a reservation whose `charges` are set; the shop must make \
                  the change, or set `charges` to null";
             return conflict_with_status(ReservationStatus::Held, detail);
         }
-        ConflictState::NoPendingAction(status) => {
+        ConflictingStatus::NoPendingAction(status) => {
             let detail = "only a payment whose status is `requires_action` can be abandoned; retrieve the \
                  reservation and check `payment`";
             return conflict_with_status(status, detail);
         }
-        ConflictState::CapturePending(status) => {
+        ConflictingStatus::CapturePending(status) => {
             let detail = "units cannot be returned while the order's `capture` is `pending`; retry when it \
                  is `captured`";
             return conflict_with_status(status, detail);
         }
-        ConflictState::NoProviderPayment(status) => {
+        ConflictingStatus::NoProviderPayment(status) => {
             let detail = "the order has no payment at the payment provider; only an order whose `capture` is \
                  `pending` or `captured` can be synced";
             return conflict_with_status(status, detail);
         }
-        ConflictState::BuyerHasOpenHold => {
+        ConflictingStatus::BuyerHasOpenHold => {
             return Problem::new(
                 ErrorCode::Conflict,
                 "the buyer has an open hold; cancel it or wait until it ends",
             );
         }
-        ConflictState::BuyerHasOpenPayment => {
+        ConflictingStatus::BuyerHasOpenPayment => {
             return Problem::new(
                 ErrorCode::Conflict,
                 "the buyer has a payment or refund in progress; wait until it ends",
             );
         }
-        ConflictState::BuyerCountsAgainstLimit => {
+        ConflictingStatus::BuyerCountsAgainstLimit => {
             return Problem::new(
                 ErrorCode::Conflict,
                 "the buyer's orders count against the per-buyer limit of a running sale; list the buyer's orders to \
                  find the product, and retry after its `closes_at`",
             );
         }
-        ConflictState::BuyerIsWaiting => {
+        ConflictingStatus::BuyerIsWaiting => {
             return Problem::new(
                 ErrorCode::Conflict,
                 "the buyer is in a queue, on a waitlist or in an undecided draw; remove the place or entry \
                  with DELETE, or wait until it ends",
             );
         }
-        ConflictState::LanesWithGroupLimit => {
+        ConflictingStatus::LanesWithGroupLimit => {
             return Problem::new(
                 ErrorCode::Conflict,
                 "a group cannot have both `max_per_buyer_in_group` and a product with `lanes` above 1, because the \
@@ -226,30 +226,30 @@ fn conflict_problem(state: ConflictState) -> Problem {
                  limit, or create the new product in another group (the part of its id before the first dot)",
             );
         }
-        ConflictState::LanesWithWaitlist => {
+        ConflictingStatus::LanesWithWaitlist => {
             return Problem::new(
                 ErrorCode::Conflict,
                 "a product with `lanes` above 1 cannot have a `waitlist`, because a waitlist offers the units of one \
                  shard; set `waitlist` to false, or use a product with one lane",
             );
         }
-        ConflictState::WaitingList(conflict) => return waiting_lists::conflict_problem(conflict),
+        ConflictingStatus::WaitingList(conflict) => return waiting_lists::conflict_problem(conflict),
         // Only a node's internal order-archiving commands cause this, so clients should never see it.
-        ConflictState::ArchiveChanged => {
+        ConflictingStatus::ArchiveChanged => {
             return Problem::new(ErrorCode::Conflict, "the archive changed during the request; retry it");
         }
         // Only internal stock transfers between shards cause this, so clients should never see it.
-        ConflictState::TransferMismatch { last_number: last_transfer_number } => {
+        ConflictingStatus::TransferMismatch { last_number: last_transfer_number } => {
             let detail =
                 format!("the latest transfer between these two lanes is number {last_transfer_number}");
             return Problem::new(ErrorCode::Conflict, detail);
         }
     };
     let remedy = match state {
-        ConflictState::Reservation(ReservationStatus::Paying) => {
+        ConflictingStatus::Reservation(ReservationStatus::Paying) => {
             "; wait for the payment to end, abandon 3-D Secure with DELETE /v1/reservations/{id}/payment, or release an external payment"
         }
-        ConflictState::Order(OrderStatus::Refunded) => {
+        ConflictingStatus::Order(OrderStatus::Refunded) => {
             "; to put its units back on sale, use POST /v1/orders/{id}/returns"
         }
         _ => "",

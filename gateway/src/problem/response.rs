@@ -28,7 +28,7 @@ pub(crate) struct Problem {
 
 /// Selects the fields to serialize when a problem is one of the results in a batch response.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ProblemStyle {
+pub(crate) enum ProblemVerbosity {
     /// Omits `type` and `title`, and also `detail` if it only repeats the other fields.
     Compact,
     Full,
@@ -90,7 +90,7 @@ pub(crate) enum ProblemExtension {
     RateLimit(Arc<RateLimitPolicy>),
     /// The name of an exceeded limit that has no `RateLimit` headers, such as the connection limit.
     NamedLimit(&'static str),
-    Challenge(ClientChallenge),
+    Challenge(BotChallenge),
 }
 
 impl Problem {
@@ -192,13 +192,13 @@ impl Problem {
     /// Serializes the problem as the result of one reservation or purchase request in a batch.
     pub(crate) fn serialize_as_batch_result<S: Serializer>(
         &self,
-        style: ProblemStyle,
+        style: ProblemVerbosity,
         serializer: S,
     ) -> Result<S::Ok, S::Error> {
         let mut map = serializer.serialize_map(None)?;
         map.serialize_entry("status", &self.status.as_u16())?;
         map.serialize_entry("code", self.code.as_str())?;
-        if style == ProblemStyle::Full {
+        if style == ProblemVerbosity::Full {
             map.serialize_entry("type", self.code.docs_page_path())?;
             map.serialize_entry("title", self.code.title())?;
         }
@@ -214,7 +214,7 @@ impl Problem {
                 | ErrorCode::Overloaded
                 | ErrorCode::OutcomeUnknown
         );
-        if style == ProblemStyle::Full || !is_detail_redundant {
+        if style == ProblemVerbosity::Full || !is_detail_redundant {
             map.serialize_entry("detail", &self.detail)?;
         }
         self.extension.serialize_members(&mut map)?;
@@ -308,18 +308,18 @@ impl IntoResponse for Problem {
 
 /// Challenge that the client must complete before retrying.
 #[derive(Clone, Debug)]
-pub(crate) enum ClientChallenge {
+pub(crate) enum BotChallenge {
     /// An ALTCHA challenge to solve.
     ProofOfWork(Box<altcha::Challenge>),
     /// A token to obtain from the external CAPTCHA service.
     Captcha(Arc<dyn CaptchaVerifier>),
 }
 
-impl Serialize for ClientChallenge {
+impl Serialize for BotChallenge {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self {
-            ClientChallenge::ProofOfWork(challenge) => challenge.serialize(serializer),
-            ClientChallenge::Captcha(verifier) => {
+            BotChallenge::ProofOfWork(challenge) => challenge.serialize(serializer),
+            BotChallenge::Captcha(verifier) => {
                 serde_json::json!({ "site_key": verifier.site_key() }).serialize(serializer)
             }
         }

@@ -27,7 +27,7 @@ const ACCESS_MODE_PATH: &str = "/v1/groups/{group}/access";
 /// escaped with a backslash.
 const ADMISSIONS_BODY_BYTES_MAX: usize = 512 * 1024;
 
-pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
     get(ACCESS_MODE_PATH, "get_access", "Retrieve a group's access mode")
         .requires_auth(AuthRequirement::Role(Role::Viewer))
         .json_response::<AccessModeJson<'_>>(200, "Returns the mode, and the state of the queue or draw.")
@@ -68,8 +68,8 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
 }
 
 /// Returns a product group's access mode. The read is linearizable.
-async fn get_access_mode<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn get_access_mode<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(group): PathId<GroupId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -78,8 +78,8 @@ async fn get_access_mode<P: BackendServices>(
     access_mode_response(context.query(shard, Query::WaitingLists(group), request.deadline).await)
 }
 
-async fn set_access_mode<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn set_access_mode<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(group): PathId<GroupId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -94,8 +94,8 @@ async fn set_access_mode<P: BackendServices>(
     .await
 }
 
-async fn update_queue<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn update_queue<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(group): PathId<GroupId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -109,8 +109,8 @@ async fn update_queue<P: BackendServices>(
     .await
 }
 
-async fn admit_buyers<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn admit_buyers<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(group): PathId<GroupId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -127,8 +127,8 @@ async fn admit_buyers<P: BackendServices>(
     .await
 }
 
-async fn remove_buyer<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn remove_buyer<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathIds(group, buyer): PathIds<GroupId, BuyerId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -136,8 +136,8 @@ async fn remove_buyer<P: BackendServices>(
     waiting_list_entries::remove_entry(&context, WaitingListName::Queue(group), buyer, request.deadline).await
 }
 
-async fn submit_waiting_list_command<P: BackendServices>(
-    context: &HandlerContext<P>,
+async fn submit_waiting_list_command<B: BackendServices>(
+    context: &HandlerContext<B>,
     group: &GroupId,
     request: ApiRequest,
     command: WaitingListCommand,

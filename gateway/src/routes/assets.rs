@@ -13,7 +13,7 @@ use crate::html::{self, ContentSecurityPolicy, HtmlPage};
 use crate::openapi::{get, parameters};
 use crate::problem::Problem;
 
-pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
     get("/console", "get_console", "Open the console")
         .raw_response("text/html", "Returns an HTML page, which asks for a token.")
         .register(table, RouteCategory::Operator, get_console_page);
@@ -43,7 +43,7 @@ pub(super) fn is_sale_page_asset(path: &str) -> bool {
     matches!(path, "/assets/shop.js" | "/assets/shop.css" | "/assets/icon.svg")
 }
 
-async fn get_console_page<P: BackendServices>(State(context): State<HandlerContext<P>>) -> HtmlPage {
+async fn get_console_page<B: BackendServices>(State(context): State<HandlerContext<B>>) -> HtmlPage {
     html::render_app_shell(
         &context.assets,
         "Console · flashsale",
@@ -52,8 +52,8 @@ async fn get_console_page<P: BackendServices>(State(context): State<HandlerConte
     )
 }
 
-async fn get_asset<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn get_asset<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     name: Result<Path<String>, PathRejection>,
     RawQuery(query): RawQuery,
     headers: HeaderMap,

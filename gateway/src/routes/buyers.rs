@@ -19,7 +19,7 @@ use crate::path_id::PathId;
 use crate::problem::{ErrorCode, Problem};
 use crate::responses::json_response;
 
-pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
     post("/v1/buyers/{id}/erase", "erase_buyer", "Erase a buyer")
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .description(
@@ -55,8 +55,8 @@ struct ErasureJson<'a> {
 
 impl ResponseObject for ErasureJson<'_> {}
 
-async fn erase_by_path<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn erase_by_path<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(buyer): PathId<BuyerId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -64,16 +64,16 @@ async fn erase_by_path<P: BackendServices>(
     erase(&context, &buyer, request).await
 }
 
-async fn erase_by_body<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn erase_by_body<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     let buyer = request.parse_body::<ErasureBody>().await?.validate()?;
     erase(&context, &buyer, request).await
 }
 
-async fn erase<P: BackendServices>(
-    context: &HandlerContext<P>,
+async fn erase<B: BackendServices>(
+    context: &HandlerContext<B>,
     buyer: &BuyerId,
     request: ApiRequest,
 ) -> Result<Response, Problem> {

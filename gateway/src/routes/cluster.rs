@@ -43,7 +43,7 @@ const FILE_NAME_EXPECTED: &str = "the name of an archive file, as `NUMBER-VERSIO
 const CUT_SNAPSHOT_NAME_EXPECTED: &str = "a `capture` from the response to `POST /v1/cluster/cuts`";
 const OPENMETRICS_MEDIA_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
-pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
     get("/v1/audit", "audit", "Run a consistency audit")
         .requires_auth(AuthRequirement::Role(Role::Viewer))
         .description(
@@ -156,8 +156,8 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
     }
 }
 
-async fn run_audit<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn run_audit<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     let product =
@@ -171,8 +171,8 @@ async fn run_audit<P: BackendServices>(
     Ok(json_response(StatusCode::OK, &report.ok_or(SubmitError::Unavailable)?))
 }
 
-async fn get_cluster_status<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn get_cluster_status<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
@@ -180,8 +180,8 @@ async fn get_cluster_status<P: BackendServices>(
     Ok(json_response(StatusCode::OK, &status.ok_or(SubmitError::Unavailable)?))
 }
 
-async fn change_cluster<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn change_cluster<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     let (change, is_dry_run) = request.parse_body::<ClusterChangeBody>().await?.validate()?;
@@ -199,8 +199,8 @@ async fn change_cluster<P: BackendServices>(
 }
 
 /// Advances a node replacement. The client repeats the request until it is done.
-async fn replace_node<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn replace_node<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(old_node_id): PathId<NodeId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -225,8 +225,8 @@ async fn replace_node<P: BackendServices>(
 }
 
 /// Streams a snapshot that includes every write acknowledged before the request.
-async fn download_snapshot<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn download_snapshot<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(shard): PathId<ShardNumber>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -237,8 +237,8 @@ async fn download_snapshot<P: BackendServices>(
 
 /// Takes a consistent cut (a set of mutually consistent snapshots) for a backup. A product's stock can be
 /// split across shards, so those shards are snapshotted while no units move between them.
-async fn create_consistent_cut<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn create_consistent_cut<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     context.authenticator.authorize_role(&request.headers, Role::Admin)?;
@@ -251,8 +251,8 @@ async fn create_consistent_cut<P: BackendServices>(
 }
 
 /// Streams one of the shard snapshots that [`create_consistent_cut`] took.
-async fn download_cut_snapshot<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn download_cut_snapshot<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(shard): PathId<ShardNumber>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -280,8 +280,8 @@ async fn stream_snapshot(
 }
 
 /// Returns a page of a shard's events, for a backup.
-async fn download_journal_page<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn download_journal_page<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(shard): PathId<ShardNumber>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -297,8 +297,8 @@ async fn download_journal_page<P: BackendServices>(
     binary_response(context.backend.cluster_admin().read_journal_page(shard, after, through)).await
 }
 
-async fn download_archive_file<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn download_archive_file<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(shard): PathId<ShardNumber>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -335,16 +335,16 @@ fn export_problem(error: SnapshotExportError) -> Problem {
 }
 
 /// Returns the metrics to a caller with any API token.
-async fn get_metrics<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn get_metrics<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     context.authenticator.require_api_token(&request.headers)?;
     render_metrics(&context.metrics_registry)
 }
 
-async fn get_metrics_without_token<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn get_metrics_without_token<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
 ) -> Result<Response, Problem> {
     render_metrics(&context.metrics_registry)
 }

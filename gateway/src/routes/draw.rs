@@ -29,7 +29,7 @@ use crate::view::{AccessModeJson, DrawJson};
 /// because the product group's next draw uses the same URL.
 const CACHE_FOR_A_MINUTE: HeaderValue = HeaderValue::from_static("public, max-age=60");
 
-pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
     get("/v1/groups/{group}/draw", "get_draw", "Retrieve a draw")
         .description("The response is the same for every client, and a CDN can cache it for a second.")
         .json_response::<DrawJson<'_>>(
@@ -63,8 +63,8 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
 
 impl ResponseObject for DrawJson<'_> {}
 
-async fn get_draw<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn get_draw<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(group): PathId<GroupId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -79,8 +79,8 @@ async fn get_draw<P: BackendServices>(
     Ok(cacheable_json_response(body.clone(), CACHE_FOR_A_SECOND))
 }
 
-async fn get_draw_proof<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn get_draw_proof<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(group): PathId<GroupId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -130,8 +130,8 @@ fn matches_etag(headers: &HeaderMap, etag: &str) -> bool {
     tags.any(|tag| tag == "*" || tag.strip_prefix("W/").unwrap_or(tag) == etag)
 }
 
-async fn submit_beacon_signature<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn submit_beacon_signature<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(group): PathId<GroupId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {

@@ -6,9 +6,9 @@ use engine::waiting_lists::{JoinRequest, WaitingListName};
 use engine::{GroupId, ProductId};
 use utoipa::openapi::Response as OpenApiResponse;
 
-use super::polls;
 use super::route_table::{RouteCategory, RouteTable};
 use super::waiting_list_entries::{self, AcceptedJoinRequest, entry_response, join_operation};
+use super::waiting_list_polls;
 use crate::api_request::ApiRequest;
 use crate::backend::BackendServices;
 use crate::body::DrawEntryBody;
@@ -21,7 +21,7 @@ use crate::view::DrawEntryJson;
 
 const DRAW_ENTRIES_PATH: &str = "/v1/groups/{group}/draw/entries";
 
-pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
     join_operation(DRAW_ENTRIES_PATH, "enter_draw", "Enter a draw")
         .description("A buyer has one entry per group. Repeating the request returns the same entry.")
         .request_body::<DrawEntryBody>()
@@ -42,8 +42,8 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
         .register(table, RouteCategory::Shop, withdraw_from_draw);
 }
 
-async fn enter_draw<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn enter_draw<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(group): PathId<GroupId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -60,17 +60,18 @@ async fn enter_draw<P: BackendServices>(
         .await)
 }
 
-async fn get_draw_entry<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn get_draw_entry<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(group): PathId<GroupId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let entry = polls::read_waiting_list_entry(&context, WaitingListName::Draw(group), request).await?;
+    let entry =
+        waiting_list_polls::read_waiting_list_entry(&context, WaitingListName::Draw(group), request).await?;
     entry_response(DrawEntryJson::new(&entry))
 }
 
-async fn withdraw_from_draw<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn withdraw_from_draw<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(group): PathId<GroupId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {

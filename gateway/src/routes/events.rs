@@ -31,7 +31,7 @@ const READS_PER_SHARD_MAX: usize = 100;
 /// Time after which a request returns the matches that it has found, so that a slow disk causes no timeout.
 const SCAN_TIME_MAX: Duration = Duration::from_millis(500);
 
-pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
     get("/v1/events", "list_events", "List events")
         .requires_auth(AuthRequirement::Role(Role::Service))
         .description(
@@ -54,8 +54,8 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
 
 /// Returns the events after a cursor, merged across shards by time. Each shard's events stay in sequence
 /// order.
-async fn list_events<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn list_events<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     let query = request.parse_query(&["limit", "after", "types"])?;
@@ -101,9 +101,9 @@ impl ShardScan {
     }
 
     /// Examines the next `count` events.
-    async fn advance<P: BackendServices>(
+    async fn advance<B: BackendServices>(
         &mut self,
-        context: &HandlerContext<P>,
+        context: &HandlerContext<B>,
         types: &[EventType],
         count: usize,
         deadline: Instant,
@@ -131,8 +131,8 @@ fn feed_sort_key(shard: ShardId, event: &Event) -> (UnixMillis, ShardId, u64) {
 
 /// Advances `scans` until it is known which `limit` matches are the oldest, and whether more matches follow.
 /// Stops earlier after [`READS_PER_SHARD_MAX`] reads per shard or after [`SCAN_TIME_MAX`].
-async fn scan_shards<P: BackendServices>(
-    context: &HandlerContext<P>,
+async fn scan_shards<B: BackendServices>(
+    context: &HandlerContext<B>,
     scans: &mut [ShardScan],
     types: &[EventType],
     limit: usize,
@@ -205,8 +205,8 @@ fn start_positions(
     }
 }
 
-async fn read_events<P: BackendServices>(
-    context: &HandlerContext<P>,
+async fn read_events<B: BackendServices>(
+    context: &HandlerContext<B>,
     shard: ShardId,
     position: EventPosition,
     limit: usize,

@@ -21,7 +21,7 @@ use crate::stream_ticket::ResponseAudience;
 use crate::view::ReservationJson;
 use crate::{ids, responses};
 
-pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
     let step_operation = |path, id, summary| {
         post(path, id, summary)
             .requires_auth(AuthRequirement::Role(Role::Service))
@@ -64,8 +64,8 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
 }
 
 /// Marks an external payment as started.
-async fn start_checkout<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn start_checkout<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(reservation): PathId<ReservationId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -76,8 +76,8 @@ async fn start_checkout<P: BackendServices>(
 }
 
 /// Records a successful external payment and creates the order.
-async fn confirm_payment<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn confirm_payment<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(reservation): PathId<ReservationId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -96,8 +96,8 @@ async fn confirm_payment<P: BackendServices>(
 }
 
 /// Records that an external payment failed or was abandoned.
-async fn release_payment<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn release_payment<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(reservation): PathId<ReservationId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -120,8 +120,8 @@ struct ExternalPaymentRequest {
 }
 
 impl ExternalPaymentRequest {
-    fn new<P>(
-        context: &HandlerContext<P>,
+    fn new<B>(
+        context: &HandlerContext<B>,
         request: ApiRequest,
         reservation: ReservationId,
         action: &'static str,
@@ -131,9 +131,9 @@ impl ExternalPaymentRequest {
         Ok(ExternalPaymentRequest { request, reservation, action, caller, idempotency_key })
     }
 
-    async fn submit<P: BackendServices>(
+    async fn submit<B: BackendServices>(
         self,
-        context: &HandlerContext<P>,
+        context: &HandlerContext<B>,
         command: Command,
     ) -> Result<Response, Problem> {
         let shard = context.check_shard_exists(self.reservation.shard())?;

@@ -40,7 +40,7 @@ const RESERVE_PATH_PARTS: (&str, &str) = split_at_parameter(reservations::CREATE
 const QUEUE_PATH_PARTS: (&str, &str) = split_at_parameter(queue::QUEUE_PATH);
 
 /// Returns a handler that behaves like the router's handlers, and records the same latency metrics.
-pub(crate) fn build_fast_path_handler<P: BackendServices>(context: HandlerContext<P>) -> FastPathHandler {
+pub(crate) fn build_fast_path_handler<B: BackendServices>(context: HandlerContext<B>) -> FastPathHandler {
     let reserve_metrics = context.metrics.route_metrics("POST", reservations::CREATE_RESERVATION_PATH);
     let [join_metrics, poll_metrics] =
         ["POST", "GET"].map(|method| context.metrics.route_metrics(method, queue::QUEUE_PATH));

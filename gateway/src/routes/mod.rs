@@ -13,7 +13,6 @@ mod external_payments;
 mod fast_path;
 mod orders;
 mod payments;
-mod polls;
 mod probes_and_error_pages;
 mod product_edits;
 mod product_groups;
@@ -36,14 +35,15 @@ mod stats;
 mod stock;
 mod streams;
 mod waiting_list_entries;
+mod waiting_list_polls;
 mod waitlist;
 mod webhooks;
 
 use axum::Router;
 pub(crate) use fast_path::{BoxResponseFuture, FastPathHandler, build_fast_path_handler, match_fast_path};
-pub(crate) use polls::{is_poll, is_polled_path, is_public_download};
 pub(crate) use route_table::RouteSet;
 use route_table::RouteTable;
+pub(crate) use waiting_list_polls::{is_poll, is_polled_path, is_public_download};
 pub(crate) use webhooks::{CONCURRENT_WEBHOOKS_MAX, PROVIDER_WEBHOOK_PATH};
 
 use crate::backend::BackendServices;
@@ -58,7 +58,7 @@ pub(crate) const RESERVE_AND_PURCHASE_PATHS: [&str; 3] = [
 
 /// Builds the router for a set of routes. The sections of the OpenAPI document are declared in the same order
 /// as in `docs/api.md`.
-pub(crate) fn router<P: BackendServices>(context: &HandlerContext<P>, route_set: RouteSet) -> Router {
+pub(crate) fn router<B: BackendServices>(context: &HandlerContext<B>, route_set: RouteSet) -> Router {
     let mut table = RouteTable::new(context.clone(), route_set);
     table.start_section(
         "Products",

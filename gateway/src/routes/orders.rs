@@ -23,7 +23,7 @@ use crate::responses::{self, json_response};
 use crate::view::{OrderJson, RefundJson, ReturnJson};
 use crate::{ids, schemas};
 
-pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
     get("/v1/orders", "list_orders", "List orders, newest first")
         .requires_auth(AuthRequirement::BuyerOrApiToken)
         .parameters([
@@ -36,7 +36,7 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
         .register(
             table,
             RouteCategory::SharedRead,
-            reservation_and_order_lists::list_for_buyer::<OrderView, P>,
+            reservation_and_order_lists::list_for_buyer::<OrderView, B>,
         );
     get("/v1/orders/{id}", "get_order", "Retrieve an order")
         .requires_auth(AuthRequirement::BuyerOrApiToken)
@@ -80,8 +80,8 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
 }
 
 /// Returns an order, read linearizably.
-async fn get_order<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn get_order<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(id): PathId<OrderId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -92,8 +92,8 @@ async fn get_order<P: BackendServices>(
     Ok(json_response(StatusCode::OK, &OrderJson::from(&*order)))
 }
 
-async fn create_refund<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn create_refund<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(order): PathId<OrderId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -113,8 +113,8 @@ async fn create_refund<P: BackendServices>(
     Ok(responses::with_replayed_header(response, output.replayed))
 }
 
-async fn list_refunds<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn list_refunds<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(order): PathId<OrderId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -136,8 +136,8 @@ async fn list_refunds<P: BackendServices>(
 }
 
 /// Returns a refund, read linearizably.
-async fn get_refund<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn get_refund<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(id): PathId<RefundId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -148,8 +148,8 @@ async fn get_refund<P: BackendServices>(
     Ok(json_response(StatusCode::OK, &RefundJson::from(&*refund)))
 }
 
-async fn create_return<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn create_return<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(order): PathId<OrderId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -172,8 +172,8 @@ async fn create_return<P: BackendServices>(
 
 /// Asks the shard to read the order's payment again from the payment provider. Repeating that read is
 /// harmless, so this route needs no idempotency key.
-async fn sync_order<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn sync_order<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(id): PathId<OrderId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {

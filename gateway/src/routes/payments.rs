@@ -5,7 +5,7 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
 use engine::command::{AbandonPayment, Pay};
 use engine::saga::PaymentParams;
-use engine::{AddedField, BuyerId, Command, ReservationId};
+use engine::{BuyerId, Command, OmittedIfDefault, ReservationId};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -26,7 +26,7 @@ use crate::responses::{self, json_response};
 use crate::stream_ticket::ResponseAudience;
 use crate::view::ReservationJson;
 
-pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
     get("/v1/payment-config", "get_payment_config", "Retrieve a buyer's payment configuration")
         .requires_auth(AuthRequirement::Buyer)
         .json_response::<PaymentConfigJson<'_>>(
@@ -76,8 +76,8 @@ struct PaymentConfigJson<'a> {
 
 impl ResponseObject for PaymentConfigJson<'_> {}
 
-async fn get_payment_config<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn get_payment_config<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     let buyer = context.authenticator.authorize_buyer(&request.headers)?;
@@ -86,8 +86,8 @@ async fn get_payment_config<P: BackendServices>(
     Ok(json_response(StatusCode::OK, &body))
 }
 
-async fn pay_reservation<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn pay_reservation<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(reservation): PathId<ReservationId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -113,8 +113,8 @@ async fn pay_reservation<P: BackendServices>(
 
 /// Abandons a payment that is waiting for the buyer's action, such as 3-D Secure, so that the buyer can use
 /// another card.
-async fn abandon_payment<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn abandon_payment<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(reservation): PathId<ReservationId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -140,8 +140,8 @@ async fn abandon_payment<P: BackendServices>(
 
 /// Builds a payment's parameters, and chooses the merchant's Stripe account that receives it. Only the shop's
 /// backend may set the `customer` and `account` fields.
-pub(super) fn payment_params<P: BackendServices>(
-    context: &HandlerContext<P>,
+pub(super) fn payment_params<B: BackendServices>(
+    context: &HandlerContext<B>,
     headers: &HeaderMap,
     buyer: &BuyerId,
     PaymentDetails { method, return_url, options, account }: PaymentDetails,
@@ -157,11 +157,11 @@ pub(super) fn payment_params<P: BackendServices>(
         Some(name) if context.backend.payment_provider().has_account(&name) => name,
         Some(_) => return Err(PaymentDetailsBody::invalid_field("account")),
     };
-    Ok(PaymentParams { account, options: AddedField(options), method, return_url })
+    Ok(PaymentParams { account, options: OmittedIfDefault(options), method, return_url })
 }
 
-fn account_for<P: BackendServices>(
-    context: &HandlerContext<P>,
+fn account_for<B: BackendServices>(
+    context: &HandlerContext<B>,
     buyer: &BuyerId,
 ) -> Result<PaymentAccount, Problem> {
     context.backend.payment_provider().account_for(buyer).ok_or_else(no_provider_problem)

@@ -14,7 +14,7 @@ use crate::problem::{ErrorCode, Problem, help_page};
 
 const RETRY_AFTER_SECS: u64 = 1;
 
-pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
     get("/healthz", "get_health", "Check liveness")
         .raw_response("text/plain", "The process is running.")
         .register(table, RouteCategory::Probe, liveness_probe);
@@ -36,7 +36,7 @@ async fn liveness_probe() -> &'static str {
 }
 
 /// Succeeds if this node can route reservation requests and is not draining.
-async fn readiness_probe<P: BackendServices>(State(context): State<HandlerContext<P>>) -> Response {
+async fn readiness_probe<B: BackendServices>(State(context): State<HandlerContext<B>>) -> Response {
     let readiness = match context.drain_flag.is_draining() {
         true => Err("this node is draining".to_owned()),
         false => context.backend.cluster_admin().check_ready(),
@@ -49,12 +49,12 @@ async fn readiness_probe<P: BackendServices>(State(context): State<HandlerContex
     }
 }
 
-async fn get_problem_index<P: BackendServices>(State(context): State<HandlerContext<P>>) -> HtmlPage {
+async fn get_problem_index<B: BackendServices>(State(context): State<HandlerContext<B>>) -> HtmlPage {
     help_page::render_index(&context.assets)
 }
 
-async fn get_problem_page<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn get_problem_page<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     code: Result<Path<String>, PathRejection>,
 ) -> Result<HtmlPage, Problem> {
     let code = code.ok().and_then(|Path(code)| code.parse::<ErrorCode>().ok());

@@ -31,7 +31,7 @@ use crate::{price_limits, responses, schemas};
 /// if the client escapes every character.
 const PRODUCT_BODY_BYTES_MAX: usize = 512 << 10;
 
-pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
     put("/v1/products/{id}", "put_product", "Create or replace a product")
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .description(
@@ -75,7 +75,7 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
             .response_headers(&[ETAG_HEADER_DOC, REPLAYED_HEADER_DOC])
             .error_codes(&[ErrorCode::PreconditionFailed, ErrorCode::Conflict])
             .register(table, RouteCategory::Operator, move |context, id, request| {
-                change_status::<P>(context, id, request, change)
+                change_status::<B>(context, id, request, change)
             });
     };
     declare_status_route(
@@ -100,8 +100,8 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
 
 /// Creates a product or replaces its sale terms (name, price, limits and so on). If the request omits the
 /// SKU, description, image, metadata, `paused`, `waitlist` or `offer_seconds`, the stored value is kept.
-async fn put_product<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn put_product<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(id): PathId<ProductId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -146,8 +146,8 @@ async fn put_product<P: BackendServices>(
 }
 
 /// Changes only the given fields.
-async fn update_product<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn update_product<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(id): PathId<ProductId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -168,8 +168,8 @@ async fn update_product<P: BackendServices>(
 }
 
 /// Pauses, resumes or archives a product.
-async fn change_status<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn change_status<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(product): PathId<ProductId>,
     mut request: ApiRequest,
     change: StatusChange,
@@ -212,8 +212,8 @@ fn raise_body_limit_for_admin(authenticator: &Authenticator, request: &mut ApiRe
 ///
 /// `edit` runs in the gateway, not in the shard's state machine, because only the gateway can check the
 /// result against the payment provider's price limits.
-async fn compare_and_swap_product<P: BackendServices>(
-    context: &HandlerContext<P>,
+async fn compare_and_swap_product<B: BackendServices>(
+    context: &HandlerContext<B>,
     id: &ProductId,
     precondition: &Precondition,
     deadline: Instant,
@@ -264,8 +264,8 @@ fn saved_product_response(output: CommandOutput, signer: &StreamUrlSigner<'_>) -
 
 /// Reduces a precondition to the single revision that a command can require. `Some(0)` means that the product
 /// must not exist, and `None` that any revision is accepted.
-pub(super) async fn required_revision<P: BackendServices>(
-    context: &HandlerContext<P>,
+pub(super) async fn required_revision<B: BackendServices>(
+    context: &HandlerContext<B>,
     id: &ProductId,
     deadline: Instant,
     precondition: &Precondition,

@@ -22,7 +22,7 @@ use crate::problem::{ErrorCode, Problem};
 use crate::responses::{self, json_response};
 use crate::view::ProductGroupChangeJson;
 
-pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
     let group_operation = |path, id, summary| {
         post(path, id, summary)
             .requires_auth(AuthRequirement::Role(Role::Admin))
@@ -33,20 +33,20 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
     group_operation("/v1/groups/{group}/pause", "pause_group", "Pause a group")
         .requires_empty_body()
         .register(table, RouteCategory::Operator, |context, group, request| {
-            set_paused::<P>(context, group, request, true)
+            set_paused::<B>(context, group, request, true)
         });
     group_operation("/v1/groups/{group}/resume", "resume_group", "Resume a group")
         .requires_empty_body()
         .register(table, RouteCategory::Operator, |context, group, request| {
-            set_paused::<P>(context, group, request, false)
+            set_paused::<B>(context, group, request, false)
         });
     group_operation("/v1/groups/{group}/schedule", "schedule_group", "Schedule a group")
         .request_body::<ScheduleBody>()
         .register(table, RouteCategory::Operator, schedule_group);
 }
 
-async fn set_paused<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn set_paused<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(group): PathId<GroupId>,
     mut request: ApiRequest,
     paused: bool,
@@ -56,8 +56,8 @@ async fn set_paused<P: BackendServices>(
     submit_group_change(&context, group, request, if paused { "pause" } else { "resume" }, change).await
 }
 
-async fn schedule_group<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn schedule_group<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(group): PathId<GroupId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -65,8 +65,8 @@ async fn schedule_group<P: BackendServices>(
     submit_group_change(&context, group, request, "schedule", change).await
 }
 
-async fn submit_group_change<P: BackendServices>(
-    context: &HandlerContext<P>,
+async fn submit_group_change<B: BackendServices>(
+    context: &HandlerContext<B>,
     group: GroupId,
     request: ApiRequest,
     action: &str,

@@ -33,7 +33,7 @@ const UPLOAD_TIMEOUT: Duration = Duration::from_secs(120);
 /// lock short.
 const PRODUCT_CACHE_PAGE_SIZE: usize = 1_000;
 
-pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
     post("/v1/product-imports/preview", "preview_product_import", "Preview the import of a product file")
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .description(
@@ -105,8 +105,8 @@ fn parse_options(request: &ApiRequest) -> Result<ImportOptions, Problem> {
     })
 }
 
-async fn preview_import<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn preview_import<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     let options = parse_options(&request)?;
@@ -141,8 +141,8 @@ async fn preview_import<P: BackendServices>(
     })?
 }
 
-fn plan_import<P: BackendServices>(
-    context: &HandlerContext<P>,
+fn plan_import<B: BackendServices>(
+    context: &HandlerContext<B>,
     file_bytes: &[u8],
     options: ImportOptions,
 ) -> Result<ImportPreview, Problem> {

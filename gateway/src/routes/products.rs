@@ -24,7 +24,7 @@ use crate::view::ProductJson;
 pub(super) const ETAG_HEADER_DOC: (&str, &str) =
     ("ETag", "The product's revision. Send it in `If-Match` to make an update conditional.");
 
-pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
     get("/v1/products", "list_products", "List products, sorted by ID")
         .requires_auth(AuthRequirement::CatalogReader)
         .parameters([
@@ -46,8 +46,8 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
 }
 
 /// Lists products from this node's cache.
-async fn list_products<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn list_products<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     let query = request.parse_query(&["limit", "after", "sku", "group", "consistent"])?;
@@ -82,8 +82,8 @@ async fn list_products<P: BackendServices>(
 }
 
 /// Returns a product, read linearizably.
-async fn get_product<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn get_product<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(id): PathId<ProductId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -94,8 +94,8 @@ async fn get_product<P: BackendServices>(
 
 /// Checks that a product exists. The cache can be a second out of date, so a miss is confirmed with a shard's
 /// leader. A product's stock may be split across shards (lanes); the check reads lane 0, which always exists.
-pub(super) async fn check_product_exists<P: BackendServices>(
-    context: &HandlerContext<P>,
+pub(super) async fn check_product_exists<B: BackendServices>(
+    context: &HandlerContext<B>,
     id: &ProductId,
     deadline: Instant,
 ) -> Result<(), Problem> {
@@ -106,8 +106,8 @@ pub(super) async fn check_product_exists<P: BackendServices>(
 }
 
 /// Returns the stock from this node's cache, or from the leader if the product is not cached yet.
-pub(super) async fn read_stock<P: BackendServices>(
-    context: &HandlerContext<P>,
+pub(super) async fn read_stock<B: BackendServices>(
+    context: &HandlerContext<B>,
     id: &ProductId,
     deadline: Instant,
 ) -> Result<Stock, Problem> {

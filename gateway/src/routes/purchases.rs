@@ -15,7 +15,7 @@ use crate::api_request::ApiRequest;
 use crate::backend::BackendServices;
 use crate::backend_api::{PaymentProvider, ShardClient};
 use crate::body::{PaymentDetails, PurchaseBody};
-use crate::challenge::ChallengeScope;
+use crate::bot_challenge::ChallengeScope;
 use crate::context::{CommandOutput, HandlerContext};
 use crate::idempotency::IdempotencyKey;
 use crate::path_id::PathId;
@@ -24,7 +24,7 @@ use crate::view::ReservationJson;
 
 pub(super) const CREATE_PURCHASE_PATH: &str = "/v1/products/{id}/purchases";
 
-pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
     reservation_steps::attempt_operation(CREATE_PURCHASE_PATH, "purchase", "Reserve and pay in one request")
         .description(
             "If the product's `payment` is `provider`, `payment_method` or `confirmation_token` is \
@@ -44,8 +44,8 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
 }
 
 /// Reserves units and pays by card, or creates the order immediately if the product needs no payment.
-async fn create_purchase<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn create_purchase<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(product): PathId<ProductId>,
     mut request: ApiRequest,
 ) -> Response {
@@ -60,8 +60,8 @@ async fn create_purchase<P: BackendServices>(
     }
 }
 
-async fn submit_purchase<P: BackendServices>(
-    context: &HandlerContext<P>,
+async fn submit_purchase<B: BackendServices>(
+    context: &HandlerContext<B>,
     product: ProductId,
     buyer: Result<BuyerId, Problem>,
     request: &mut ApiRequest,
@@ -89,8 +89,8 @@ async fn submit_purchase<P: BackendServices>(
 /// Decides whether the purchase starts a payment. The card is ignored if the product needs no payment or no
 /// payment provider is configured. The cached product used here can be a second out of date. That is safe,
 /// because the shard checks the product's payment mode again when it applies the command.
-fn attempt_kind<P: BackendServices>(
-    context: &HandlerContext<P>,
+fn attempt_kind<B: BackendServices>(
+    context: &HandlerContext<B>,
     headers: &HeaderMap,
     product: &ProductId,
     buyer: &BuyerId,

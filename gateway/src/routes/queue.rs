@@ -6,9 +6,9 @@ use engine::waiting_lists::{JoinRequest, WaitingListName};
 use engine::{GroupId, ProductId};
 use utoipa::openapi::Response as OpenApiResponse;
 
-use super::polls;
 use super::route_table::{RouteCategory, RouteTable};
 use super::waiting_list_entries::{self, AcceptedJoinRequest, entry_response, join_operation};
+use super::waiting_list_polls;
 use crate::api_request::ApiRequest;
 use crate::backend::BackendServices;
 use crate::context::HandlerContext;
@@ -19,7 +19,7 @@ use crate::view::QueuePlaceJson;
 
 pub(super) const QUEUE_PATH: &str = "/v1/groups/{group}/queue";
 
-pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
     join_operation(QUEUE_PATH, "join_queue", "Join a queue")
         .description(
             "A buyer has one place, and joining again returns it. A buyer whose admission expired gets a new \
@@ -42,8 +42,8 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
 }
 
 /// To save routing time, `fast_path.rs` also calls this handler directly, without the axum router.
-pub(super) async fn join_queue<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+pub(super) async fn join_queue<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(group): PathId<GroupId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -58,18 +58,19 @@ pub(super) async fn join_queue<P: BackendServices>(
 }
 
 /// To save routing time, `fast_path.rs` also calls this handler directly, without the axum router.
-pub(super) async fn get_place<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+pub(super) async fn get_place<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(group): PathId<GroupId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     let entry =
-        polls::read_waiting_list_entry(&context, WaitingListName::Queue(group.clone()), request).await?;
+        waiting_list_polls::read_waiting_list_entry(&context, WaitingListName::Queue(group.clone()), request)
+            .await?;
     entry_response(QueuePlaceJson::new(&group, &entry))
 }
 
-async fn leave_queue<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn leave_queue<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(group): PathId<GroupId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {

@@ -18,7 +18,7 @@ use crate::responses::{CACHE_FOR_A_SECOND, cacheable_json_response};
 use crate::streams::{QueueEventSource, SseSubscriber, StreamKind};
 use crate::view::QueueStatusJson;
 
-pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
     get("/v1/groups/{group}/queue/status", "get_queue_status", "Retrieve a queue's status")
         .description("The response is the same for every client, and a CDN can cache it for a second.")
         .json_response::<QueueStatusJson<'_>>(
@@ -39,8 +39,8 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
 
 impl ResponseObject for QueueStatusJson<'_> {}
 
-async fn get_queue_status<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn get_queue_status<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(group): PathId<GroupId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -49,8 +49,8 @@ async fn get_queue_status<P: BackendServices>(
     Ok(cacheable_json_response(group_status.queue_status_json.clone(), CACHE_FOR_A_SECOND))
 }
 
-async fn stream_queue_status<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn stream_queue_status<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(group): PathId<GroupId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {

@@ -18,8 +18,8 @@ pub(super) struct BuyerOrShop {
 }
 
 impl BuyerOrShop {
-    pub(super) fn authorize<P>(
-        context: &HandlerContext<P>,
+    pub(super) fn authorize<B>(
+        context: &HandlerContext<B>,
         headers: &HeaderMap,
     ) -> Result<BuyerOrShop, Problem> {
         let buyer = context.authenticator.authorize_buyer_or_service(headers)?;
@@ -48,6 +48,6 @@ impl BuyerOrShop {
 
 /// Returns the caller's role if the caller has a `service` or `admin` token. Such a caller is the shop, even
 /// if it names a buyer in the `Buyer-Id` header.
-pub(super) fn shop_role<P>(context: &HandlerContext<P>, headers: &HeaderMap) -> Option<Role> {
+pub(super) fn shop_role<B>(context: &HandlerContext<B>, headers: &HeaderMap) -> Option<Role> {
     context.authenticator.authorize_role(headers, Role::Service).ok().map(|operator| operator.role)
 }

@@ -30,7 +30,7 @@ use crate::schemas;
 use crate::stream_ticket::{ResponseAudience, StreamUrlSigner};
 use crate::view::{OrderJson, ReservationJson};
 
-pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
     let buyer_parameter = || {
         parameters::optional_query_parameter(
             "buyer_id",
@@ -51,7 +51,7 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
         parameters::consistent_read_flag(),
     ])
     .list_response::<ReservationJson<'_>>(schemas::uuid())
-    .register(table, RouteCategory::Operator, list_for_product::<ReservationView, P>);
+    .register(table, RouteCategory::Operator, list_for_product::<ReservationView, B>);
     get("/v1/products/{id}/orders", "list_orders_of_product", "List a product's orders, newest first")
         .requires_auth(AuthRequirement::Role(Role::Viewer))
         .parameters([
@@ -61,7 +61,7 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
             parameters::consistent_read_flag(),
         ])
         .list_response::<OrderJson<'_>>(schemas::uuid())
-        .register(table, RouteCategory::Operator, list_for_product::<OrderView, P>);
+        .register(table, RouteCategory::Operator, list_for_product::<OrderView, B>);
 }
 
 /// An object type that has list endpoints.
@@ -144,8 +144,8 @@ impl ListItem for OrderView {
 
 /// Lists the calling buyer's reservations or orders. If the caller has an API token and sends no `Buyer-Id`
 /// header, lists those of all buyers.
-pub(super) async fn list_for_buyer<T: ListItem, P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+pub(super) async fn list_for_buyer<T: ListItem, B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     let query = request.parse_query(&["limit", "after", "status", "reference", "group", "consistent"])?;
@@ -163,12 +163,12 @@ pub(super) async fn list_for_buyer<T: ListItem, P: BackendServices>(
             .await?;
     }
     let filter = ListFilter { product: None, group: product_group, reference, buyer, status };
-    page_response::<T, P>(&context, request.deadline, filter, after, limit, audience).await
+    page_response::<T, B>(&context, request.deadline, filter, after, limit, audience).await
 }
 
 /// Lists a product's reservations or orders.
-async fn list_for_product<T: ListItem, P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn list_for_product<T: ListItem, B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(product): PathId<ProductId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -182,11 +182,11 @@ async fn list_for_product<T: ListItem, P: BackendServices>(
         context.catch_up_product_group(&request.headers, Some(product.clone()), request.deadline).await?;
     }
     let filter = ListFilter { product: Some(product), group: None, reference, buyer, status };
-    page_response::<T, P>(&context, request.deadline, filter, after, limit, ResponseAudience::Observer).await
+    page_response::<T, B>(&context, request.deadline, filter, after, limit, ResponseAudience::Observer).await
 }
 
-async fn page_response<T: ListItem, P: BackendServices>(
-    context: &HandlerContext<P>,
+async fn page_response<T: ListItem, B: BackendServices>(
+    context: &HandlerContext<B>,
     deadline: Instant,
     filter: ListFilter<T::Status>,
     after: Option<T::Id>,

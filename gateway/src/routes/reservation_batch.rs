@@ -27,13 +27,13 @@ use crate::api_request::ApiRequest;
 use crate::backend::BackendServices;
 use crate::backend_api::SubmitError;
 use crate::body::{self, BatchAttempt, BatchBody};
-use crate::challenge::ChallengeScope;
+use crate::bot_challenge::ChallengeScope;
 use crate::context::{CommandOutput, HandlerContext, with_deadline};
 use crate::idempotency::IdempotencyKey;
 use crate::identity::Role;
 use crate::limits::ShardPermit;
 use crate::openapi::{AuthRequirement, parameters, post};
-use crate::problem::{Problem, ProblemStyle};
+use crate::problem::{Problem, ProblemVerbosity};
 use crate::view::{AttemptResultJson, BatchResultsJson, GrantedReservation};
 use crate::{responses, schemas};
 
@@ -44,7 +44,7 @@ const BODY_BYTES_MAX: usize = 8 << 20;
 /// takes hundreds of hashes, so verifying a thousand in a row would delay other requests.
 const CHALLENGES_PER_YIELD: usize = 32;
 
-pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
     post(BATCH_RESERVATION_PATH, "reserve_batch", "Create reservations in a batch")
         .requires_auth(AuthRequirement::ShopBackend)
         .description(
@@ -65,15 +65,15 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
         .register(table, RouteCategory::Shop, reserve_batch);
 }
 
-async fn reserve_batch<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn reserve_batch<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     // Unlike the non-batch endpoint, authorize before reading the body, because the body is large.
     let role = context.authenticator.authorize_batch(&request.headers)?;
     let problem_style = match request.parse_query(&["problems"])?.get("problems") {
-        None | Some("compact") => ProblemStyle::Compact,
-        Some("full") => ProblemStyle::Full,
+        None | Some("compact") => ProblemVerbosity::Compact,
+        Some("full") => ProblemVerbosity::Full,
         Some(_) => return Err(Problem::invalid_field("problems", "\"compact\" or \"full\"")),
     };
     body::check_json_content_type(&request.headers)?;
@@ -105,8 +105,8 @@ async fn reserve_batch<P: BackendServices>(
 }
 
 /// What the attempts of one request have in common.
-struct BatchRunner<'c, P> {
-    context: &'c HandlerContext<P>,
+struct BatchRunner<'c, B> {
+    context: &'c HandlerContext<B>,
     role: Option<Role>,
     client_ip: Option<IpAddr>,
     deadline: Instant,
@@ -131,7 +131,7 @@ struct ShardAttempts<'c> {
 /// The outcomes of some attempts, each with its position in the request.
 type IndexedOutputs = Vec<(usize, Result<CommandOutput, Problem>)>;
 
-impl<P: BackendServices> BatchRunner<'_, P> {
+impl<B: BackendServices> BatchRunner<'_, B> {
     /// Submits the attempts to their shards in request order. Writes each result to `results` on arrival, so
     /// the caller keeps the finished results if it drops this future at the deadline.
     async fn run(&self, attempts: &[&RawValue], results: &mut [Option<Result<GrantedReservation, Problem>>]) {

@@ -13,7 +13,7 @@ use crate::api_request::ApiRequest;
 use crate::backend::BackendServices;
 use crate::backend_api::PaymentProvider;
 use crate::body::ReservationPatch;
-use crate::challenge::ChallengeScope;
+use crate::bot_challenge::ChallengeScope;
 use crate::context::HandlerContext;
 use crate::idempotency::IdempotencyKey;
 use crate::openapi::{AuthRequirement, REPLAYED_HEADER_DOC, patch};
@@ -24,7 +24,7 @@ use crate::view::ReservationJson;
 
 const PATH: &str = "/v1/reservations/{id}";
 
-pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
     patch(PATH, "update_reservation", "Update a reservation")
         .requires_auth(AuthRequirement::BuyerOrService)
         .accepts_idempotency_key()
@@ -42,8 +42,8 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
         .register(table, RouteCategory::Shop, update_reservation);
 }
 
-async fn update_reservation<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn update_reservation<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(reservation): PathId<ReservationId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {

@@ -9,7 +9,7 @@ use axum::response::{IntoResponse, Response};
 use engine::command::{Purchase, Reserve};
 use engine::saga::PaymentParams;
 use engine::view::ReservationStatus;
-use engine::{AddedField, BuyerId, Command, IdempotencyScope, ProductId, ReservationId, ShardId};
+use engine::{BuyerId, Command, IdempotencyScope, OmittedIfDefault, ProductId, ReservationId, ShardId};
 use futures_util::FutureExt;
 use futures_util::future::{Either, ready};
 use telemetry::traces::Span;
@@ -72,8 +72,8 @@ impl<'c> AdmittedBuyerRequest<'c> {
     ///
     /// This does not take one of the permits that limit the shard's concurrent requests. [`prepare_attempt`]
     /// takes the permit after the body is read, so that slow senders cannot block other buyers.
-    pub(super) fn admit<P: BackendServices>(
-        context: &'c HandlerContext<P>,
+    pub(super) fn admit<B: BackendServices>(
+        context: &'c HandlerContext<B>,
         shard: ShardId,
         buyer: Option<&BuyerId>,
         client_ip: Option<IpAddr>,
@@ -86,8 +86,8 @@ impl<'c> AdmittedBuyerRequest<'c> {
 
     /// Like [`AdmittedBuyerRequest::admit`], but skips the shard's load check. Payment requests use this,
     /// because they must succeed even while overload causes new reservations to be rejected.
-    pub(super) fn admit_without_shedding<P: BackendServices>(
-        context: &'c HandlerContext<P>,
+    pub(super) fn admit_without_shedding<B: BackendServices>(
+        context: &'c HandlerContext<B>,
         shard: ShardId,
         buyer: Option<&BuyerId>,
         client_ip: Option<IpAddr>,
@@ -136,8 +136,8 @@ impl AttemptKind {
 }
 
 /// Submits an attempt to its shard and waits for the result until `deadline`.
-pub(super) fn submit_attempt<P: BackendServices>(
-    context: &HandlerContext<P>,
+pub(super) fn submit_attempt<B: BackendServices>(
+    context: &HandlerContext<B>,
     attempt: ReservationAttempt,
     key: IdempotencyKey,
     deadline: Instant,
@@ -153,8 +153,8 @@ pub(super) fn submit_attempt<P: BackendServices>(
 
 /// Builds an attempt's command and takes the shard's concurrency permit, which the caller must hold until the
 /// result arrives.
-pub(super) fn prepare_attempt<P: BackendServices>(
-    context: &HandlerContext<P>,
+pub(super) fn prepare_attempt<B: BackendServices>(
+    context: &HandlerContext<B>,
     attempt: ReservationAttempt,
     key: IdempotencyKey,
 ) -> Result<(Command, IdempotencyScope, ShardPermit<'_>), Problem> {
@@ -171,7 +171,7 @@ pub(super) fn prepare_attempt<P: BackendServices>(
         product,
         buyer,
         quantity,
-        metadata: AddedField(metadata),
+        metadata: OmittedIfDefault(metadata),
         reference,
         order_immediately,
     };
@@ -182,7 +182,7 @@ pub(super) fn prepare_attempt<P: BackendServices>(
     Ok((command, scope, permit))
 }
 
-pub(super) fn record_outcome<P>(context: &HandlerContext<P>, result: &Result<CommandOutput, Problem>) {
+pub(super) fn record_outcome<B>(context: &HandlerContext<B>, result: &Result<CommandOutput, Problem>) {
     match result {
         Ok(CommandOutput { replayed, .. }) => context.metrics.record_reservation_granted(*replayed),
         Err(problem) => context.metrics.record_reservation_refused(problem.code()),
@@ -191,8 +191,8 @@ pub(super) fn record_outcome<P>(context: &HandlerContext<P>, result: &Result<Com
 
 /// Records the attempt's outcome in the metrics and builds the response: 202 if a payment is in progress,
 /// otherwise 201.
-pub(super) fn record_and_respond<P>(
-    context: &HandlerContext<P>,
+pub(super) fn record_and_respond<B>(
+    context: &HandlerContext<B>,
     result: Result<CommandOutput, Problem>,
 ) -> Result<Response, Problem> {
     record_outcome(context, &result);

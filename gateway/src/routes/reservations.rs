@@ -17,7 +17,7 @@ use super::{reservation_and_order_lists, streams};
 use crate::api_request::ApiRequest;
 use crate::backend::BackendServices;
 use crate::body::ReservationBody;
-use crate::challenge::ChallengeScope;
+use crate::bot_challenge::ChallengeScope;
 use crate::context::{CommandOutput, HandlerContext};
 use crate::idempotency::IdempotencyKey;
 use crate::openapi::{AuthRequirement, EVENT_STREAM_MEDIA_TYPE, delete, get, parameters};
@@ -29,7 +29,7 @@ use crate::{responses, schemas};
 
 pub(super) const CREATE_RESERVATION_PATH: &str = "/v1/products/{id}/reservations";
 
-pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
     reservation_steps::attempt_operation(CREATE_RESERVATION_PATH, "reserve", "Create a reservation")
         .description(
             "Holds units for the buyer for the product's `hold_seconds`. If the buyer does not pay in time, \
@@ -54,7 +54,7 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
         .register(
             table,
             RouteCategory::SharedRead,
-            reservation_and_order_lists::list_for_buyer::<ReservationView, P>,
+            reservation_and_order_lists::list_for_buyer::<ReservationView, B>,
         );
     get("/v1/reservations/{id}", "get_reservation", "Retrieve a reservation")
         .requires_auth(AuthRequirement::BuyerOrApiToken)
@@ -84,8 +84,8 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
 
 /// Reserves units for a buyer. For speed, `fast_path.rs` also calls this handler without the axum router.
 #[expect(clippy::manual_async_fn, reason = "an `async fn` would store the call twice")]
-pub(super) fn create_reservation<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+pub(super) fn create_reservation<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(product): PathId<ProductId>,
     mut request: ApiRequest,
 ) -> impl Future<Output = Response> {
@@ -102,8 +102,8 @@ pub(super) fn create_reservation<P: BackendServices>(
     }
 }
 
-async fn submit_reservation<P: BackendServices>(
-    context: &HandlerContext<P>,
+async fn submit_reservation<B: BackendServices>(
+    context: &HandlerContext<B>,
     product: ProductId,
     buyer: Result<BuyerId, Problem>,
     request: &mut ApiRequest,
@@ -133,8 +133,8 @@ async fn submit_reservation<P: BackendServices>(
 }
 
 /// Returns a reservation, read linearizably.
-async fn get_reservation<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn get_reservation<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(id): PathId<ReservationId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -152,8 +152,8 @@ async fn get_reservation<P: BackendServices>(
 }
 
 /// Cancels a reservation. The operation is idempotent, so it needs no idempotency key.
-async fn cancel_reservation<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn cancel_reservation<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(id): PathId<ReservationId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {

@@ -66,9 +66,9 @@ impl RouteSet {
 }
 
 /// The routes declared so far for one listener.
-pub(super) struct RouteTable<P> {
+pub(super) struct RouteTable<B> {
     pub(super) route_set: RouteSet,
-    context: HandlerContext<P>,
+    context: HandlerContext<B>,
     current_tag: Tag,
     routes: Vec<Route>,
 }
@@ -83,10 +83,10 @@ struct Route {
 
 impl ApiOperation {
     /// Adds the described route to `table`, with `handler` serving it.
-    pub(super) fn register<P, H, T>(self, table: &mut RouteTable<P>, category: RouteCategory, handler: H)
+    pub(super) fn register<B, H, T>(self, table: &mut RouteTable<B>, category: RouteCategory, handler: H)
     where
-        P: BackendServices,
-        H: Handler<T, HandlerContext<P>, Future: Unpin>,
+        B: BackendServices,
+        H: Handler<T, HandlerContext<B>, Future: Unpin>,
         T: 'static,
     {
         let (filter, method) = method_filter_and_name(&self.method);
@@ -96,8 +96,8 @@ impl ApiOperation {
     }
 }
 
-impl<P> RouteTable<P> {
-    pub(super) fn new(context: HandlerContext<P>, route_set: RouteSet) -> RouteTable<P> {
+impl<B> RouteTable<B> {
+    pub(super) fn new(context: HandlerContext<B>, route_set: RouteSet) -> RouteTable<B> {
         RouteTable { route_set, context, current_tag: Tag::default(), routes: Vec::new() }
     }
 

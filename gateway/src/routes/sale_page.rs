@@ -23,7 +23,7 @@ use crate::responses::{self, CACHE_FOR_A_SECOND, cacheable_json_response};
 use crate::stream_ticket::ResponseAudience;
 use crate::view::{ReservationJson, SalePageJson, SalePageStockJson};
 
-pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
     let not_found_response = ResponseBuilder::new()
         .description("Returns the same page, which tells the buyer that there is no such sale.")
         .content("text/html", Content::new(Some(Object::with_type(Type::String))));
@@ -69,8 +69,8 @@ impl ResponseObject for SalePageStockJson<'_> {}
 
 /// Returns the sale page's HTML even if the product group cannot be loaded. The page's script then explains
 /// the error to the buyer, and retries if that can help.
-async fn get_sale_page_html<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn get_sale_page_html<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     group: Result<PathId<GroupId>, Problem>,
     request: ApiRequest,
 ) -> Response {
@@ -85,8 +85,8 @@ async fn get_sale_page_html<P: BackendServices>(
     (status, context.sale_page.page.clone()).into_response()
 }
 
-async fn get_settings_and_products<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn get_settings_and_products<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(group): PathId<GroupId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -96,8 +96,8 @@ async fn get_settings_and_products<P: BackendServices>(
     ))
 }
 
-async fn get_stock<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn get_stock<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(group): PathId<GroupId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -107,8 +107,8 @@ async fn get_stock<P: BackendServices>(
     ))
 }
 
-async fn put_contact<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn put_contact<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(reservation_id): PathId<ReservationId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -137,8 +137,8 @@ async fn put_contact<P: BackendServices>(
 /// Reads the reservation first, to learn its product group and to detect a retry that changes nothing. Such a
 /// retry succeeds without an edit. An edit could be refused, because buyers may not edit a reservation after
 /// the merchant has added `charges` (such as shipping).
-async fn store_contact<P: BackendServices>(
-    context: &HandlerContext<P>,
+async fn store_contact<B: BackendServices>(
+    context: &HandlerContext<B>,
     reservation: ReservationId,
     buyer: BuyerId,
     contact: MetadataPatch,

@@ -21,7 +21,7 @@ use crate::schemas;
 
 const SESSION_PATH: &str = "/v1/session";
 
-pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
     let session_header = || {
         let header_schema = ObjectBuilder::new().schema_type(Type::String).enum_values(Some(["1"])).build();
         let description = "Prevents cross-site request forgery. Without it, a session cookie is ignored.";
@@ -80,8 +80,8 @@ fn role_schema() -> Object {
         .build()
 }
 
-async fn sign_in<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn sign_in<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     check_origin(&request.headers)?;
@@ -95,8 +95,8 @@ async fn sign_in<P: BackendServices>(
     Ok(with_cookies(session_response(&context, session), &cookies, context.is_tls, &request.headers))
 }
 
-async fn get_session<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn get_session<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     let session = context.authenticator.api_tokens().session_signer().verify(&request.headers);
@@ -107,8 +107,8 @@ async fn get_session<P: BackendServices>(
     })
 }
 
-async fn sign_out<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn sign_out<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     check_origin(&request.headers)?;
@@ -122,7 +122,7 @@ fn check_origin(headers: &HeaderMap) -> Result<(), Problem> {
     if is_same_origin_script(headers) { Ok(()) } else { Err(Problem::new(ErrorCode::Forbidden, detail)) }
 }
 
-fn session_response<P>(context: &HandlerContext<P>, Session { role, expires_at }: Session) -> Response {
+fn session_response<B>(context: &HandlerContext<B>, Session { role, expires_at }: Session) -> Response {
     let cluster_name = &context.cluster_name;
     json_response(
         StatusCode::OK,

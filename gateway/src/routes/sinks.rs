@@ -21,7 +21,7 @@ use crate::problem::Problem;
 use crate::responses::json_response;
 use crate::time;
 
-pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
     get("/v1/sinks", "list_sinks", "Retrieve the status of webhooks and sinks")
         .requires_auth(AuthRequirement::Role(Role::Viewer))
         .json_response::<SinkList>(200, "Returns the lag and errors of every webhook and sink.")
@@ -57,8 +57,8 @@ struct ReplayJson<'a> {
 impl ResponseObject for SinkList {}
 impl ResponseObject for ReplayJson<'_> {}
 
-async fn list_sinks<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn list_sinks<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
@@ -66,8 +66,8 @@ async fn list_sinks<P: BackendServices>(
     Ok(json_response(StatusCode::OK, &SinkList { sinks: sink_statuses.ok_or(SubmitError::Unavailable)? }))
 }
 
-async fn replay_events<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn replay_events<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(sink_name): PathId<ConsumerName>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {

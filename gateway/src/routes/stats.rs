@@ -17,7 +17,7 @@ use crate::responses::json_response;
 use crate::schemas;
 use crate::view::StatsJson;
 
-pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
     get("/v1/stats", "get_stats", "Retrieve live statistics")
         .requires_auth(AuthRequirement::Role(Role::Viewer))
         .description("Works without a quorum, and is cheap enough to poll every second.")
@@ -34,8 +34,8 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
         .register(table, RouteCategory::Operator, get_stats);
 }
 
-async fn get_stats<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn get_stats<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     let product_group = request.parse_query(&["group"])?.group()?;

@@ -23,7 +23,7 @@ use crate::problem::{ErrorCode, Problem};
 use crate::responses::{self, json_response};
 use crate::view::{AdjustmentJson, StockJson};
 
-pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
     get("/v1/products/{id}/stock", "get_stock", "Retrieve a product's stock")
         .requires_auth(AuthRequirement::CatalogReader)
         .json_response::<StockJson>(
@@ -52,8 +52,8 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
         .register(table, RouteCategory::Operator, adjust_stock);
 }
 
-async fn get_stock<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn get_stock<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(id): PathId<ProductId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -63,8 +63,8 @@ async fn get_stock<P: BackendServices>(
 }
 
 /// Adds units to the stock, removes units from it, or sets it to a given number.
-async fn adjust_stock<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn adjust_stock<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(product): PathId<ProductId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {

@@ -17,8 +17,8 @@ use crate::problem::{ErrorCode, Problem};
 use crate::stream_ticket::{ResponseAudience, StreamTicketSubject};
 use crate::streams::{FINAL_EVENT_ID, ReservationEventSource, SseSubscriber, StreamKind, StreamSlot};
 
-pub(super) async fn stream_stock<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+pub(super) async fn stream_stock<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(id): PathId<ProductId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -42,8 +42,8 @@ pub(super) async fn stream_stock<P: BackendServices>(
 }
 
 /// Streams a reservation until its status is final.
-pub(super) async fn stream_reservation<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+pub(super) async fn stream_reservation<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(id): PathId<ReservationId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -67,8 +67,8 @@ pub(super) async fn stream_reservation<P: BackendServices>(
 }
 
 /// Counts a new stream against the per-client and per-node limits, until the returned slot is dropped.
-pub(super) fn acquire_stream_slot<P: BackendServices>(
-    context: &HandlerContext<P>,
+pub(super) fn acquire_stream_slot<B: BackendServices>(
+    context: &HandlerContext<B>,
     request: &ApiRequest,
     kind: StreamKind,
 ) -> Result<StreamSlot, Problem> {
@@ -90,8 +90,8 @@ fn presented_tickets(request: &ApiRequest) -> Result<Option<[String; 2]>, Proble
 
 /// Verifies the tickets, if there are any, and returns the kind of caller that the first valid ticket was
 /// issued to.
-async fn verify_tickets<P: BackendServices>(
-    context: &HandlerContext<P>,
+async fn verify_tickets<B: BackendServices>(
+    context: &HandlerContext<B>,
     tickets: Option<[String; 2]>,
     shard: ShardId,
     subject: StreamTicketSubject<'_>,

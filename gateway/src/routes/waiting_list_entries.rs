@@ -14,7 +14,7 @@ use super::reservation_steps::{self, AdmittedBuyerRequest};
 use crate::api_request::ApiRequest;
 use crate::backend::BackendServices;
 use crate::backend_api::ShardClient;
-use crate::challenge::{ChallengeEnforcer, ChallengeScope};
+use crate::bot_challenge::{ChallengeEnforcer, ChallengeScope};
 use crate::context::{HandlerContext, with_deadline};
 use crate::idempotency::IdempotencyKey;
 use crate::openapi::{ApiOperation, AuthRequirement, post};
@@ -35,8 +35,8 @@ pub(super) fn join_operation(
         .error_codes(&errors)
 }
 
-pub(super) fn shard_of_list<P: BackendServices>(
-    context: &HandlerContext<P>,
+pub(super) fn shard_of_list<B: BackendServices>(
+    context: &HandlerContext<B>,
     list: &WaitingListName,
 ) -> ShardId {
     match list {
@@ -48,20 +48,20 @@ pub(super) fn shard_of_list<P: BackendServices>(
 }
 
 /// A request to join that has passed the same rate limits and load checks as a reservation request.
-pub(super) struct AcceptedJoinRequest<'c, P> {
-    context: &'c HandlerContext<P>,
+pub(super) struct AcceptedJoinRequest<'c, B> {
+    context: &'c HandlerContext<B>,
     /// The authenticated buyer. An authentication error is kept here, and is returned only after the body has
     /// been validated.
     buyer: Result<BuyerId, Problem>,
     admission: AdmittedBuyerRequest<'c>,
 }
 
-impl<'c, P: BackendServices> AcceptedJoinRequest<'c, P> {
+impl<'c, B: BackendServices> AcceptedJoinRequest<'c, B> {
     pub(super) fn admit(
-        context: &'c HandlerContext<P>,
+        context: &'c HandlerContext<B>,
         shard: ShardId,
         api_request: &ApiRequest,
-    ) -> Result<AcceptedJoinRequest<'c, P>, Problem> {
+    ) -> Result<AcceptedJoinRequest<'c, B>, Problem> {
         let buyer = context.authenticator.authorize_buyer(&api_request.headers);
         let admission =
             AdmittedBuyerRequest::admit(context, shard, buyer.as_ref().ok(), api_request.client_ip)?;
@@ -87,8 +87,8 @@ impl<'c, P: BackendServices> AcceptedJoinRequest<'c, P> {
     }
 }
 
-async fn submit_join<P: BackendServices>(
-    context: &HandlerContext<P>,
+async fn submit_join<B: BackendServices>(
+    context: &HandlerContext<B>,
     admission: &AdmittedBuyerRequest<'_>,
     buyer: BuyerId,
     request: JoinRequest,
@@ -140,8 +140,8 @@ async fn submit_join<P: BackendServices>(
 }
 
 /// Removes the calling buyer's entry from `list`.
-pub(super) async fn remove_own_entry<P: BackendServices>(
-    context: &HandlerContext<P>,
+pub(super) async fn remove_own_entry<B: BackendServices>(
+    context: &HandlerContext<B>,
     list: WaitingListName,
     api_request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -149,8 +149,8 @@ pub(super) async fn remove_own_entry<P: BackendServices>(
     remove_entry(context, list, buyer, api_request.deadline).await
 }
 
-pub(super) async fn remove_entry<P: BackendServices>(
-    context: &HandlerContext<P>,
+pub(super) async fn remove_entry<B: BackendServices>(
+    context: &HandlerContext<B>,
     list: WaitingListName,
     buyer: BuyerId,
     deadline: Instant,

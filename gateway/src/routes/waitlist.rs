@@ -6,9 +6,9 @@ use engine::waiting_lists::{JoinRequest, WaitingListCommand, WaitingListName};
 use engine::{Command, ProductId};
 use utoipa::openapi::Response as OpenApiResponse;
 
-use super::polls;
 use super::route_table::{RouteCategory, RouteTable};
 use super::waiting_list_entries::{self, AcceptedJoinRequest, entry_response, join_operation};
+use super::waiting_list_polls;
 use crate::api_request::ApiRequest;
 use crate::backend::BackendServices;
 use crate::body::WaitlistBody;
@@ -22,7 +22,7 @@ use crate::view::WaitlistEntryJson;
 
 const PATH: &str = "/v1/products/{id}/waitlist";
 
-pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
     join_operation(PATH, "join_waitlist", "Join a waitlist")
         .description(
             "Registers the buyer before the sale opens or while too few units are available. Free units become \
@@ -49,8 +49,8 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
         .register(table, RouteCategory::Operator, clear_waitlist);
 }
 
-async fn join_waitlist<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn join_waitlist<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(product): PathId<ProductId>,
     mut api_request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -64,25 +64,27 @@ async fn join_waitlist<P: BackendServices>(
         .await)
 }
 
-async fn get_waitlist_entry<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn get_waitlist_entry<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(product): PathId<ProductId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let entry = polls::read_waiting_list_entry(&context, WaitingListName::Waitlist(product), request).await?;
+    let entry =
+        waiting_list_polls::read_waiting_list_entry(&context, WaitingListName::Waitlist(product), request)
+            .await?;
     entry_response(WaitlistEntryJson::new(&entry))
 }
 
-async fn leave_waitlist<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn leave_waitlist<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(product): PathId<ProductId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     waiting_list_entries::remove_own_entry(&context, WaitingListName::Waitlist(product), request).await
 }
 
-async fn clear_waitlist<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn clear_waitlist<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     PathId(product): PathId<ProductId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {

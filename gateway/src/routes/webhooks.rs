@@ -29,7 +29,7 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(1);
 const SIGNATURE_HEADER: HeaderName = HeaderName::from_static("stripe-signature");
 const EXPECTED_SIGNATURE_FORMAT: &str = "the provider's signature of the body, in the form t=…,v1=…";
 
-pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
     post(PROVIDER_WEBHOOK_PATH, "receive_stripe_event", "Receive a Stripe webhook event")
         .description(
             "Called by the payment provider. The event must be signed and no larger than 256 KiB. After \
@@ -48,8 +48,8 @@ pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
 
 /// Handles a webhook and counts its outcome. A 2xx response means that the event was recorded durably or
 /// needs no action. The work that a recorded event requires is done later, in the background.
-async fn handle_event<P: BackendServices>(
-    State(context): State<HandlerContext<P>>,
+async fn handle_event<B: BackendServices>(
+    State(context): State<HandlerContext<B>>,
     request: ApiRequest,
 ) -> Result<StatusCode, Problem> {
     let outcome = receive_event(&context, request).await;
@@ -65,8 +65,8 @@ async fn handle_event<P: BackendServices>(
     outcome.map(|_| StatusCode::OK)
 }
 
-async fn receive_event<P: BackendServices>(
-    context: &HandlerContext<P>,
+async fn receive_event<B: BackendServices>(
+    context: &HandlerContext<B>,
     mut request: ApiRequest,
 ) -> Result<ProviderWebhookOutcome, Problem> {
     let signature = read_signature_header(&request)?;

@@ -112,7 +112,7 @@ impl SalePageData {
     }
 }
 
-impl<P: BackendServices> HandlerContext<P> {
+impl<B: BackendServices> HandlerContext<B> {
     /// Returns the data of a group's page, which can be about a second out of date.
     pub(crate) async fn sale_page_data(
         &self,

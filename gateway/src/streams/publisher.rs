@@ -24,7 +24,7 @@ pub(crate) trait StreamPublisher: Send + Sync {
     fn close(&self);
 }
 
-impl<P: BackendServices> StreamPublisher for HandlerContext<P> {
+impl<B: BackendServices> StreamPublisher for HandlerContext<B> {
     fn run(&self) -> BoxFuture<'static, ()> {
         let context = self.clone();
         async move {
@@ -42,7 +42,7 @@ impl<P: BackendServices> StreamPublisher for HandlerContext<P> {
 }
 
 /// Publishes changes of stock and reservations, until the future is dropped.
-async fn publish_changes<P: BackendServices>(context: &HandlerContext<P>) {
+async fn publish_changes<B: BackendServices>(context: &HandlerContext<B>) {
     loop {
         context.streams.slots.wait_until_any_in_use().await;
         let changes = context.backend.shard_client().next_changes().await;
@@ -52,7 +52,7 @@ async fn publish_changes<P: BackendServices>(context: &HandlerContext<P>) {
     }
 }
 
-fn publish<P: BackendServices>(context: &HandlerContext<P>, changes: &StateChanges) {
+fn publish<B: BackendServices>(context: &HandlerContext<B>, changes: &StateChanges) {
     let StreamHub { stock_channels, reservation_channels, .. } = &context.streams;
     let products_changed = match changes {
         StateChanges::Unknown => {

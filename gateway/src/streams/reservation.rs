@@ -23,22 +23,22 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Source of reservation updates. This node's change notifications are only hints: the state is always read
 /// from the shard leader. An older state therefore never follows a newer one, even if this node's replica
 /// lags.
-pub(crate) struct ReservationEventSource<P> {
-    context: HandlerContext<P>,
+pub(crate) struct ReservationEventSource<B> {
+    context: HandlerContext<B>,
     change_notifications: Subscription<ReservationId, ()>,
     permission: ReadPermission,
     latest_view: Box<ReservationView>,
     needs_reread: bool,
 }
 
-impl<P: BackendServices> ReservationEventSource<P> {
+impl<B: BackendServices> ReservationEventSource<B> {
     /// Opens the source, if `permission` allows reading the reservation.
     pub(crate) async fn open(
-        context: &HandlerContext<P>,
+        context: &HandlerContext<B>,
         id: ReservationId,
         permission: ReadPermission,
         deadline: Instant,
-    ) -> Result<ReservationEventSource<P>, Problem> {
+    ) -> Result<ReservationEventSource<B>, Problem> {
         // Subscribe before reading, so that a change during the read is not missed.
         let change_notifications = context.streams.reservation_channels.subscribe(id, || ())?;
         let latest_view = read_reservation(context, id, &permission, deadline).await?;
@@ -63,7 +63,7 @@ impl<P: BackendServices> ReservationEventSource<P> {
     }
 }
 
-impl<P: BackendServices> SseSource for ReservationEventSource<P> {
+impl<B: BackendServices> SseSource for ReservationEventSource<B> {
     async fn next(&mut self) -> Option<Bytes> {
         while self.latest_view.status.is_live() {
             if !self.needs_reread {
@@ -98,8 +98,8 @@ impl<P: BackendServices> SseSource for ReservationEventSource<P> {
     }
 }
 
-async fn read_reservation<P: BackendServices>(
-    context: &HandlerContext<P>,
+async fn read_reservation<B: BackendServices>(
+    context: &HandlerContext<B>,
     id: ReservationId,
     permission: &ReadPermission,
     deadline: Instant,

@@ -10,7 +10,7 @@ use utoipa::{PartialSchema, ToSchema};
 
 use super::ReservationJson;
 use crate::openapi;
-use crate::problem::{Problem, ProblemStyle};
+use crate::problem::{Problem, ProblemVerbosity};
 use crate::stream_ticket::{ResponseAudience, StreamTicketKeys};
 
 /// The results of a batch.
@@ -29,7 +29,7 @@ pub(crate) struct GrantedReservation {
 
 pub(crate) struct AttemptResultJson<'a> {
     pub(crate) result: Result<GrantedReservation, Problem>,
-    pub(crate) problem_style: ProblemStyle,
+    pub(crate) problem_style: ProblemVerbosity,
     pub(crate) stream_ticket_keys: &'a StreamTicketKeys,
 }
 

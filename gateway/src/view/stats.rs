@@ -14,7 +14,7 @@ use crate::backend_api::{
 };
 use crate::json::{SerializeAsString, Timestamp};
 use crate::openapi::ResponseObject;
-use crate::{attempt_counters, schemas};
+use crate::{reservation_attempt_counters, schemas};
 
 /// The cluster's request counters and the figures of a sale. Compute rates from the difference between two
 /// responses.
@@ -166,7 +166,7 @@ impl<'a> From<&'a LiveStats> for StatsJson<'a> {
             answered_by: stats.responding_node,
             not_reached,
             nodes,
-            latency_bounds_ms: attempt_counters::latency_bounds_ms(),
+            latency_bounds_ms: reservation_attempt_counters::latency_bounds_ms(),
             sale: SaleStatsJson::from(&stats.sale),
             groups: stats.most_active_groups.iter().map(GroupStatsJson::from).collect(),
             alarms: stats.payment_alarm_counts.into(),

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use gateway::{BuyerAuth, ChallengeConfig, Config, LimiterConfig};
+use gateway::{BotChallengeConfig, BuyerAuth, Config, LimiterConfig};
 use proptest::prelude::*;
 use proptest::strategy::ValueTree;
 use proptest::test_runner::TestRunner;
@@ -235,8 +235,10 @@ async fn attempts_beyond_a_slow_shards_limit_are_refused_as_overloaded() {
 
 #[tokio::test]
 async fn challenge_solution_is_valid_for_one_attempt_on_either_route() {
-    let challenges =
-        ChallengeConfig { always_required_products: vec!["phone".to_owned()], ..ChallengeConfig::default() };
+    let challenges = BotChallengeConfig {
+        always_required_products: vec!["phone".to_owned()],
+        ..BotChallengeConfig::default()
+    };
     let fixture = GatewayFixture::new(Config { challenges, ..test_config(BuyerAuth::Service) })
         .with_phone_product()
         .await;

@@ -7,14 +7,14 @@ use altcha::{Challenge, Payload, SolveChallengeOptions, solve_challenge};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use gateway::backend_api::{CaptchaVerdictFuture, CaptchaVerifier};
-use gateway::{BuyerAuth, ChallengeConfig, Config};
+use gateway::{BotChallengeConfig, BuyerAuth, Config};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
 use crate::access_mode::{QUEUE_PATH, one_slot_queue_settings, with_shoe_group_in_mode};
 use crate::fixture::{ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, test_config};
 
-async fn gateway_with_challenges(challenges: ChallengeConfig) -> GatewayFixture {
+async fn gateway_with_challenges(challenges: BotChallengeConfig) -> GatewayFixture {
     GatewayFixture::new(Config { challenges, ..test_config(BuyerAuth::Open) }).with_phone_product().await
 }
 
@@ -28,9 +28,9 @@ pub(crate) fn solve_proof_of_work(problem: &Value) -> String {
 
 #[tokio::test]
 async fn product_can_always_require_challenge() {
-    let fixture = gateway_with_challenges(ChallengeConfig {
+    let fixture = gateway_with_challenges(BotChallengeConfig {
         always_required_products: vec!["sneaker".to_owned()],
-        ..ChallengeConfig::default()
+        ..BotChallengeConfig::default()
     })
     .await;
     for product in ["sneaker.42", "sneaker.43"] {
@@ -84,10 +84,10 @@ impl CaptchaVerifier for FakeCaptcha {
 #[tokio::test]
 async fn captcha_token_is_verified_externally() {
     let (required_products, captcha) = (vec!["phone".to_owned()], Arc::<FakeCaptcha>::default());
-    let fixture = gateway_with_challenges(ChallengeConfig {
+    let fixture = gateway_with_challenges(BotChallengeConfig {
         always_required_products: required_products,
         captcha_verifier: Some(captcha),
-        ..ChallengeConfig::default()
+        ..BotChallengeConfig::default()
     })
     .await;
     let reserve = |key, token: &str| {
@@ -118,9 +118,9 @@ async fn captcha_token_is_verified_externally() {
 
 #[tokio::test]
 async fn frequent_requests_are_challenged_by_buyer_and_address() {
-    let fixture = gateway_with_challenges(ChallengeConfig {
+    let fixture = gateway_with_challenges(BotChallengeConfig {
         suspicious_rate: "3/h".parse().ok(),
-        ..ChallengeConfig::default()
+        ..BotChallengeConfig::default()
     })
     .await;
     let reserve = |buyer: &str, ip: &str| fixture.reservation_request("phone", buyer, "k", 1).client_ip(ip);
@@ -140,9 +140,9 @@ async fn frequent_requests_are_challenged_by_buyer_and_address() {
 
 #[tokio::test]
 async fn difficulty_grows_with_request_count() {
-    let fixture = gateway_with_challenges(ChallengeConfig {
+    let fixture = gateway_with_challenges(BotChallengeConfig {
         suspicious_rate: "1/h".parse().ok(),
-        ..ChallengeConfig::default()
+        ..BotChallengeConfig::default()
     })
     .await;
     let mut costs = Vec::new();
@@ -155,9 +155,9 @@ async fn difficulty_grows_with_request_count() {
 
 #[tokio::test]
 async fn quantity_change_by_buyer_requires_challenge() {
-    let fixture = gateway_with_challenges(ChallengeConfig {
+    let fixture = gateway_with_challenges(BotChallengeConfig {
         suspicious_rate: "1/h".parse().ok(),
-        ..ChallengeConfig::default()
+        ..BotChallengeConfig::default()
     })
     .await;
     fixture.create_product("pad", json!({ "buyer_can_edit": true, "max_per_buyer": 5 })).await;
@@ -188,9 +188,11 @@ async fn quantity_change_by_buyer_requires_challenge() {
 #[tokio::test]
 async fn joining_queue_waitlist_or_draw_can_require_challenge() {
     let always_required_products = ["shoe", "hat", "cap"].map(str::to_owned).to_vec();
-    let fixture =
-        gateway_with_challenges(ChallengeConfig { always_required_products, ..ChallengeConfig::default() })
-            .await;
+    let fixture = gateway_with_challenges(BotChallengeConfig {
+        always_required_products,
+        ..BotChallengeConfig::default()
+    })
+    .await;
     let fixture = with_shoe_group_in_mode(fixture, one_slot_queue_settings()).await;
     fixture.create_product("hat.red", json!({ "stock": 0, "waitlist": true })).await;
     fixture.create_product("cap.red", json!({})).await;
@@ -211,9 +213,9 @@ async fn joining_queue_waitlist_or_draw_can_require_challenge() {
 
 #[tokio::test]
 async fn frequent_queue_joins_are_challenged() {
-    let fixture = gateway_with_challenges(ChallengeConfig {
+    let fixture = gateway_with_challenges(BotChallengeConfig {
         suspicious_rate: "1/h".parse().ok(),
-        ..ChallengeConfig::default()
+        ..BotChallengeConfig::default()
     })
     .await;
     let fixture = with_shoe_group_in_mode(fixture, one_slot_queue_settings()).await;
@@ -224,9 +226,9 @@ async fn frequent_queue_joins_are_challenged() {
 
 #[tokio::test]
 async fn repeated_join_needs_no_challenge_until_queue_entry_expires() {
-    let fixture = gateway_with_challenges(ChallengeConfig {
+    let fixture = gateway_with_challenges(BotChallengeConfig {
         always_required_products: vec!["shoe".to_owned()],
-        ..ChallengeConfig::default()
+        ..BotChallengeConfig::default()
     })
     .await;
     let fixture = with_shoe_group_in_mode(fixture, one_slot_queue_settings()).await;

@@ -34,7 +34,7 @@ impl CapturedOrderFixture {
         let payment = ObservedPayment { order, captured_amount: 99_900, refunds, disputes };
         self.gateway
             .backend
-            .report_provider_result(&self.reservation_id, ProviderResult::Synced(Box::new(payment)));
+            .report_provider_result(&self.reservation_id, ProviderResult::PaymentObserved(Box::new(payment)));
     }
 
     async fn fetch_list(&self, path: &str) -> Value {

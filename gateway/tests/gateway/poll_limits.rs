@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use gateway::{BuyerAuth, ChallengeConfig, Config, LimiterConfig};
+use gateway::{BotChallengeConfig, BuyerAuth, Config, LimiterConfig};
 use serde_json::json;
 
 use crate::access_mode::{QUEUE_PATH, one_slot_queue_settings, set_access_mode, with_shoe_group_in_mode};
@@ -25,7 +25,7 @@ async fn rate_limited_gateway(buyer_auth: BuyerAuth) -> GatewayFixture {
         global: "1/h burst 10".parse().ok(),
         ..LimiterConfig::default()
     };
-    let challenges = ChallengeConfig { suspicious_rate: rate, ..ChallengeConfig::default() };
+    let challenges = BotChallengeConfig { suspicious_rate: rate, ..BotChallengeConfig::default() };
     with_shoe_group_in_mode(
         GatewayFixture::new(Config { limiter_config, challenges, ..test_config(buyer_auth) }),
         one_slot_queue_settings(),

@@ -10,14 +10,14 @@ use futures_util::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver;
 use raft::data_dir::DivergenceMarker;
 use raft::fatal_exit;
-use raft::peer::{PeerPool, Refusal};
+use raft::peer::{PeerPool, PeerRefusal};
 use raft::types::NodeId;
 use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info};
 
 use crate::audit::hash_comparison::{self, HashComparison, HashSamples, HashVerdict};
-use crate::call;
+use crate::call_kind;
 use crate::replica::Replica;
 use crate::replicas::Replicas;
 
@@ -86,22 +86,24 @@ async fn fetch_hashes(
     indexes: &Vec<u64>,
     deadline: Instant,
 ) -> Option<(NodeId, HashSamples)> {
-    let response =
-        peers.call(node, shard.0, call::STATE_HASHES, codec::encode(indexes).into(), deadline).await.ok()?;
+    let response = peers
+        .call(node, shard.0, call_kind::STATE_HASHES, codec::encode(indexes).into(), deadline)
+        .await
+        .ok()?;
     Some((node, codec::decode(&response).ok()?))
 }
 
-pub(crate) async fn handle_hashes_request(replica: &Replica, body: &[u8]) -> Result<Bytes, Refusal> {
-    let indexes: Vec<u64> = codec::decode(body).map_err(Refusal::failed)?;
+pub(crate) async fn handle_hashes_request(replica: &Replica, body: &[u8]) -> Result<Bytes, PeerRefusal> {
+    let indexes: Vec<u64> = codec::decode(body).map_err(PeerRefusal::failed)?;
     if indexes.len() > HASHES_PER_REQUEST_MAX {
-        return Err(Refusal::failed("too many hashes requested"));
+        return Err(PeerRefusal::failed("too many hashes requested"));
     }
     let hashes = replica.inbox.inspect(move |core| {
         let hashes = core.hash_history();
         let samples = indexes.into_iter().filter_map(|index| Some((index, hashes.get(index)?)));
         samples.collect::<HashSamples>()
     });
-    Ok(codec::encode(&hashes.await.ok_or(Refusal::Stopping)?).into())
+    Ok(codec::encode(&hashes.await.ok_or(PeerRefusal::Stopping)?).into())
 }
 
 fn handle_comparison(

@@ -14,7 +14,7 @@ use raft::types::Vote;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use crate::call;
+use crate::call_kind;
 use crate::replica::Replica;
 use crate::replicas::Replicas;
 use crate::shard::request::LeaderTerm;
@@ -75,7 +75,7 @@ async fn run_check_loop(replica: Arc<Replica>, peers: &PeerPool, divergence_mark
 async fn check_against_leader(replica: &Replica, peers: &PeerPool) -> Option<LogLoss> {
     let leader = (*replica.leader_id_sender.borrow()).filter(|leader| leader != replica.raft.node_id())?;
     let deadline = Instant::now() + REQUEST_TIMEOUT;
-    let response = peers.call(leader, replica.shard.0, call::MATCH_INDEX, Vec::new().into(), deadline);
+    let response = peers.call(leader, replica.shard.0, call_kind::MATCH_INDEX, Vec::new().into(), deadline);
     let (leader_term, acked_index) = codec::decode::<MatchIndexResponse>(&response.await.ok()?).ok()??;
     let raft_state = replica
         .raft

@@ -166,7 +166,7 @@ mod tests {
             refunds_pending: max,
             refunds_failed: max,
             alarms: AlarmCounts {
-                disputed: engine::AddedField(max),
+                disputed: engine::OmittedIfDefault(max),
                 unsettled: max,
                 compensating: max,
                 capture_failed: max,

@@ -10,14 +10,14 @@ use engine::{ProductId, ShardId, codec};
 use futures_util::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver;
 use raft::blocking;
-use raft::peer::{CallKind, PeerPool, Refusal};
+use raft::peer::{CallKind, PeerPool, PeerRefusal};
 use raft::types::{LogId, NodeId};
 use tokio::time::Instant;
 use tracing::debug;
 
 use crate::audit::pagination::AuditContinuation;
 use crate::replica::Replica;
-use crate::{Node, call};
+use crate::{Node, call_kind};
 
 /// Timeout for a peer's status report if the report includes an audit.
 const AUDIT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -110,9 +110,9 @@ pub(crate) async fn local_report(replica: &Replica, request: ReportRequest) -> O
     })
 }
 
-pub(crate) async fn handle_report_request(replica: &Replica, body: &[u8]) -> Result<Bytes, Refusal> {
-    let request = codec::decode(body).map_err(Refusal::failed)?;
-    let mut report = local_report(replica, request).await.ok_or(Refusal::Stopping)?;
+pub(crate) async fn handle_report_request(replica: &Replica, body: &[u8]) -> Result<Bytes, PeerRefusal> {
+    let request = codec::decode(body).map_err(PeerRefusal::failed)?;
+    let mut report = local_report(replica, request).await.ok_or(PeerRefusal::Stopping)?;
     let continuation = report
         .audit
         .as_mut()
@@ -120,10 +120,10 @@ pub(crate) async fn handle_report_request(replica: &Replica, body: &[u8]) -> Res
     Ok(codec::encode(&ReportResponse { report, continuation }).into())
 }
 
-pub(crate) fn handle_audit_page_request(replica: &Replica, body: &[u8]) -> Result<Bytes, Refusal> {
-    let request = codec::decode(body).map_err(Refusal::failed)?;
+pub(crate) fn handle_audit_page_request(replica: &Replica, body: &[u8]) -> Result<Bytes, PeerRefusal> {
+    let request = codec::decode(body).map_err(PeerRefusal::failed)?;
     let page = replica.audit_pages.page(request);
-    let page = page.ok_or_else(|| Refusal::failed("audit page is not cached; request a new audit"))?;
+    let page = page.ok_or_else(|| PeerRefusal::failed("audit page is not cached; request a new audit"))?;
     Ok(codec::encode(&page).into())
 }
 
@@ -136,15 +136,21 @@ pub(crate) async fn fetch_report(
     deadline: Instant,
 ) -> Option<ReplicaReport> {
     let response =
-        call_peer(peers, node, shard, call::REPLICA_REPORT, codec::encode(request), deadline).await?;
+        call_peer(peers, node, shard, call_kind::REPLICA_REPORT, codec::encode(request), deadline).await?;
     let ReportResponse { mut report, continuation } = codec::decode(&response).ok()?;
     let (Some(audit), Some(continuation)) = (&mut report.audit, continuation) else {
         return Some(report);
     };
     while let Some(page_request) = continuation.next_page(&audit.products) {
-        let response =
-            call_peer(peers, node, shard, call::REPLICA_REPORT_PAGE, codec::encode(&page_request), deadline)
-                .await?;
+        let response = call_peer(
+            peers,
+            node,
+            shard,
+            call_kind::REPLICA_REPORT_PAGE,
+            codec::encode(&page_request),
+            deadline,
+        )
+        .await?;
         if !continuation.append_page(&mut audit.products, codec::decode(&response).ok()?) {
             debug!(%shard, node, "replica report failed: invalid audit page");
             return None;

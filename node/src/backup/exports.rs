@@ -14,7 +14,7 @@ use engine::{ShardId, StateSnapshot, codec};
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared, ready};
 use raft::blocking;
-use raft::peer::Refusal;
+use raft::peer::PeerRefusal;
 use raft::snapshot::{SnapshotFile, SnapshotStore, SnapshotWriter};
 use raft::types::{NodeId, SnapshotMeta};
 use tokio::sync::Semaphore;
@@ -110,7 +110,7 @@ impl SnapshotExports {
         shard: ShardId,
         request: BackupRequest,
         deadline: Instant,
-    ) -> Result<Bytes, Refusal> {
+    ) -> Result<Bytes, PeerRefusal> {
         let response = match request {
             BackupRequest::PauseLaneTransfers { id } => {
                 self.pause_lanes(node, id).await.map(|()| codec::encode(&()))?
@@ -145,18 +145,19 @@ impl SnapshotExports {
             BackupRequest::ReadChunk { id, offset } => {
                 let file = self.wait_for_file(shard, id).await?;
                 let file =
-                    file.ok_or_else(|| Refusal::failed("the snapshot has expired; download it again"))?;
-                codec::encode(&&read_chunk(file, offset).await.map_err(Refusal::failed)?[..])
+                    file.ok_or_else(|| PeerRefusal::failed("the snapshot has expired; download it again"))?;
+                codec::encode(&&read_chunk(file, offset).await.map_err(PeerRefusal::failed)?[..])
             }
         };
         Ok(response.into())
     }
 
     /// Waits for the lane commands in progress on this node, and holds back new ones.
-    async fn pause_lanes(&self, node: &Node, cut_id: u64) -> Result<(), Refusal> {
+    async fn pause_lanes(&self, node: &Node, cut_id: u64) -> Result<(), PeerRefusal> {
         let ends_at = Instant::now() + LANE_PAUSE_MAX;
         let guard = timeout_at(ends_at, Arc::clone(&node.stock_lanes.backup_pause_lock).write_owned()).await;
-        let guard = guard.map_err(|_| Refusal::failed("a command between lanes did not finish in time"))?;
+        let guard =
+            guard.map_err(|_| PeerRefusal::failed("a command between lanes did not finish in time"))?;
         let pause_task = tokio::spawn(async move {
             sleep_until(ends_at).await;
             drop(guard);
@@ -177,13 +178,13 @@ impl SnapshotExports {
     }
 
     /// Waits until the snapshot is written. Returns `None` if it is unknown or has expired.
-    async fn wait_for_file(&self, shard: ShardId, id: u64) -> Result<Option<SnapshotFile>, Refusal> {
+    async fn wait_for_file(&self, shard: ShardId, id: u64) -> Result<Option<SnapshotFile>, PeerRefusal> {
         let pending = self.state().snapshots.get_mut(&(shard, id)).map(|kept| {
             kept.expires_at = Instant::now() + IDLE_TTL;
             kept.file.clone()
         });
         let Some(pending) = pending else { return Ok(None) };
-        pending.await.map(Some).map_err(Refusal::failed)
+        pending.await.map(Some).map_err(PeerRefusal::failed)
     }
 }
 
@@ -197,18 +198,18 @@ async fn snapshot_as_leader(
     node: &Node,
     shard: ShardId,
     deadline: Instant,
-) -> Result<(SnapshotMeta, StateSnapshot), Refusal> {
-    let replica = node.replicas.get_serving(shard).ok_or(Refusal::UnknownShard)?;
+) -> Result<(SnapshotMeta, StateSnapshot), PeerRefusal> {
+    let replica = node.replicas.get_serving(shard).ok_or(PeerRefusal::UnknownShard)?;
     let term = || replica.leader_info.borrow().as_ref().map(|info| info.leader_term);
     let term_before = term();
     // The result of this query is unused. Running it confirms with a quorum that this node is the leader.
-    node.newest_event_sequence(shard, deadline).await.map_err(Refusal::failed)?;
+    node.newest_event_sequence(shard, deadline).await.map_err(PeerRefusal::failed)?;
     if term_before.is_none() || term() != term_before {
-        return Err(Refusal::failed("this node no longer leads the shard"));
+        return Err(PeerRefusal::failed("this node no longer leads the shard"));
     }
     let applied_id_and_state =
         replica.inbox.inspect(|core| (core.last_applied(), core.engine().snapshot())).await;
-    let (last_log_id, state) = applied_id_and_state.ok_or(Refusal::Stopping)?;
+    let (last_log_id, state) = applied_id_and_state.ok_or(PeerRefusal::Stopping)?;
     // The snapshot needs no Raft membership, because restoring a backup sets a new membership.
     Ok((SnapshotMeta { last_log_id, ..SnapshotMeta::default() }, state))
 }

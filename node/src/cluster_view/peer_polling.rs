@@ -11,14 +11,14 @@ use engine::{ShardId, codec};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use openraft::async_runtime::watch::WatchReceiver;
-use raft::peer::{Error, Refusal};
+use raft::peer::{Error, PeerRefusal};
 use raft::types::NodeId;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::ClusterView;
 use super::report_feed::{FeedCursor, FeedRequest, FeedUpdate, RaftGroupReport};
-use crate::call;
+use crate::call_kind;
 use crate::replica::Replica;
 
 /// Time after which a long poll returns without an update. It can be long, because a hung peer is detected
@@ -56,9 +56,9 @@ impl ClusterView {
         stop.run_until_cancelled(work).await;
     }
 
-    /// Handles [`call::POLL_CLUSTER_VIEW`].
-    pub(super) async fn handle_poll(&self, from: NodeId, body: &[u8]) -> Result<Bytes, Refusal> {
-        let request: FeedRequest = codec::decode(body).map_err(Refusal::failed)?;
+    /// Handles [`call_kind::POLL_CLUSTER_VIEW`].
+    pub(super) async fn handle_poll(&self, from: NodeId, body: &[u8]) -> Result<Bytes, PeerRefusal> {
+        let request: FeedRequest = codec::decode(body).map_err(PeerRefusal::failed)?;
         let mut feed = self.0.report_feed.subscribe();
         drop(timeout(LONG_POLL_WAIT, feed.wait_for(|feed| feed.has_update(request))).await);
         let update = feed.borrow().update_for(request, self.0.config.peer_addresses.contains_key(&from));
@@ -170,9 +170,9 @@ impl ClusterView {
         let request =
             FeedRequest { cursor: *cursor, layout_version: self.layout().map(|layout| layout.version) };
         let (body, deadline) = (codec::encode(&request).into(), Instant::now() + POLL_TIMEOUT);
-        let response = match self.0.peers.call(node, 0, call::POLL_CLUSTER_VIEW, body, deadline).await {
+        let response = match self.0.peers.call(node, 0, call_kind::POLL_CLUSTER_VIEW, body, deadline).await {
             Ok(response) => response,
-            Err(Error::Refused { refusal: Refusal::UnknownCallKind, .. }) => return OLD_RELEASE_PAUSE,
+            Err(Error::Refused { refusal: PeerRefusal::UnknownCallKind, .. }) => return OLD_RELEASE_PAUSE,
             Err(_) => return RECONNECT_PAUSE,
         };
         let Ok(update) = codec::decode::<FeedUpdate>(&response) else { return OLD_RELEASE_PAUSE };

@@ -6,12 +6,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use engine::{ShardId, SubmitError, codec};
 use raft::members::Members;
-use raft::peer::{CallKind, Error, Refusal};
+use raft::peer::{CallKind, Error, PeerRefusal};
 use raft::types::NodeId;
 use tokio::time::{Instant, sleep_until};
 
 use super::ClusterView;
-use crate::call;
+use crate::call_kind;
 
 /// Timeout for asking a shard's leader to confirm the membership.
 const CONFIRM_MEMBERS_TIMEOUT: Duration = Duration::from_secs(1);
@@ -19,18 +19,20 @@ const CONFIRM_MEMBERS_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 impl ClusterView {
-    /// Handles [`call::POLL_CLUSTER_VIEW`] and [`call::CONFIRMED_MEMBERS`].
+    /// Handles [`call_kind::POLL_CLUSTER_VIEW`] and [`call_kind::CONFIRMED_MEMBERS`].
     pub(crate) async fn handle_call(
         &self,
         from: NodeId,
         shard: ShardId,
         kind: CallKind,
         body: &[u8],
-    ) -> Result<Bytes, Refusal> {
+    ) -> Result<Bytes, PeerRefusal> {
         match kind {
-            call::POLL_CLUSTER_VIEW => self.handle_poll(from, body).await,
-            call::CONFIRMED_MEMBERS => Ok(codec::encode(&self.confirm_members_as_leader(shard).await).into()),
-            _ => Err(Refusal::UnknownCallKind),
+            call_kind::POLL_CLUSTER_VIEW => self.handle_poll(from, body).await,
+            call_kind::CONFIRMED_MEMBERS => {
+                Ok(codec::encode(&self.confirm_members_as_leader(shard).await).into())
+            }
+            _ => Err(PeerRefusal::UnknownCallKind),
         }
     }
 
@@ -46,7 +48,7 @@ impl ClusterView {
         }
         let deadline = Instant::now() + CONFIRM_MEMBERS_TIMEOUT;
         let response =
-            self.0.peers.call(leader, shard.0, call::CONFIRMED_MEMBERS, Bytes::new(), deadline).await;
+            self.0.peers.call(leader, shard.0, call_kind::CONFIRMED_MEMBERS, Bytes::new(), deadline).await;
         codec::decode::<Option<Members>>(&response.ok()?).ok()?
     }
 
@@ -128,6 +130,6 @@ fn is_permanent_rejection(error: &Error) -> bool {
     matches!(
         error,
         Error::TooLarge { .. }
-            | Error::Refused { refusal: Refusal::Failed { .. } | Refusal::UnknownCallKind, .. }
+            | Error::Refused { refusal: PeerRefusal::Failed { .. } | PeerRefusal::UnknownCallKind, .. }
     )
 }

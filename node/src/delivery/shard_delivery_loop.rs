@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use engine::command::AcknowledgeEvents;
-use engine::{AddedField, Command, ConsumerName, ShardId};
+use engine::{Command, ConsumerName, OmittedIfDefault, ShardId};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{sleep, timeout};
 
@@ -252,7 +252,7 @@ impl<D: EventDestination> ShardDeliveryLoop<'_, D> {
             delivered_cursor.wait_for(|&cursor| cursor > committed_cursor).await.map(|cursor| *cursor)
         {
             let (consumer, replay_count) =
-                (self.consumer_name.clone(), AddedField(start_position.replay_count));
+                (self.consumer_name.clone(), OmittedIfDefault(start_position.replay_count));
             let command = Command::AcknowledgeEvents(AcknowledgeEvents { consumer, replay_count, sequence });
             if propose_consumer_command(self.node, self.shard, command).await {
                 committed_cursor = sequence;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use engine::{CommandResult, ConsumerName, Query, ShardId, ShardResponse, SubmitError, UnixMillis, codec};
 use futures_util::future::join_all;
-use raft::peer::Refusal;
+use raft::peer::PeerRefusal;
 use raft::types::NodeId;
 use tokio::time::Instant;
 
@@ -17,7 +17,7 @@ use super::progress::{DeliveryProgress, DeliveryStats, ShardDeliveryReport};
 use crate::event_journal::JournalReadError;
 use crate::remote_reads::RemoteRead;
 use crate::shard::request::ShardOp;
-use crate::{Node, call};
+use crate::{Node, call_kind};
 
 /// Timeout for a call to a peer. It is short, so that a client that requests the delivery status gets a
 /// response in time even if a peer hangs.
@@ -25,7 +25,7 @@ const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 
 const NO_REPLICA_ERROR: &str = "no replica reported the cursor; run `flashsale cluster status`";
 
-/// One node's response to [`call::DELIVERY_STATUS`]: an entry for each consumer in its configuration.
+/// One node's response to [`call_kind::DELIVERY_STATUS`]: an entry for each consumer in its configuration.
 pub(super) type NodeDeliveryReport = BTreeMap<ConsumerName, ShardDeliveryReport>;
 
 /// The progress of each consumer that this node is configured with. Clones share it.
@@ -46,8 +46,8 @@ impl DeliveryProgressByConsumer {
         self.consumers().iter().map(|(name, progress)| (name.clone(), progress.report(shard))).collect()
     }
 
-    /// Handles [`call::DELIVERY_STATUS`].
-    pub(crate) fn handle_call(&self, shard: ShardId, _body: &[u8]) -> Result<Bytes, Refusal> {
+    /// Handles [`call_kind::DELIVERY_STATUS`].
+    pub(crate) fn handle_call(&self, shard: ShardId, _body: &[u8]) -> Result<Bytes, PeerRefusal> {
         Ok(codec::encode(&self.report(shard)).into())
     }
 }
@@ -131,7 +131,8 @@ impl Node {
     pub(super) async fn delivery_reports(&self, shard: ShardId) -> BTreeMap<NodeId, NodeDeliveryReport> {
         let deadline = Instant::now() + PEER_TIMEOUT;
         let fetch = |peer| async move {
-            let response = self.peer_pool.call(peer, shard.0, call::DELIVERY_STATUS, Bytes::new(), deadline);
+            let response =
+                self.peer_pool.call(peer, shard.0, call_kind::DELIVERY_STATUS, Bytes::new(), deadline);
             Some((peer, codec::decode(&response.await.ok()?).ok()?))
         };
         let (members, mut peers) = (self.cluster_view.members(shard), self.peer_pool.connected_nodes());

@@ -1,5 +1,5 @@
 //! Repairs a replica's journal (the files that store its events) by fetching missing events from peers. Also
-//! answers such requests from peers ([`call::EVENT_JOURNAL`]).
+//! answers such requests from peers ([`call_kind::EVENT_JOURNAL`]).
 
 use std::time::Duration;
 
@@ -7,14 +7,14 @@ use bincode::{Decode, Encode};
 use bytes::Bytes;
 use engine::{EventBlock, codec};
 use futures_util::future::join_all;
-use raft::peer::{Error, PeerPool, Refusal};
+use raft::peer::{Error, PeerPool, PeerRefusal};
 use raft::types::NodeId;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 use tracing::warn;
 
 use super::sequence_ranges::SequenceRange;
-use crate::call;
+use crate::call_kind;
 use crate::replica::Replica;
 
 const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
@@ -52,9 +52,9 @@ pub(crate) struct FetchResponse {
     pub(crate) retention_floor: u64,
 }
 
-pub(crate) async fn handle_call(replica: &Replica, body: &[u8]) -> Result<Bytes, Refusal> {
+pub(crate) async fn handle_call(replica: &Replica, body: &[u8]) -> Result<Bytes, PeerRefusal> {
     let (journal, store) = (&replica.event_journal, &replica.event_journal.store);
-    match codec::decode(body).map_err(Refusal::failed)? {
+    match codec::decode(body).map_err(PeerRefusal::failed)? {
         JournalRequest::Fetch(sequences) => {
             let (first_stored, last_applied_sequence, retention_floor) = {
                 let index = store.index();
@@ -62,7 +62,7 @@ pub(crate) async fn handle_call(replica: &Replica, body: &[u8]) -> Result<Bytes,
             };
             let blocks = match first_stored {
                 Some(first) => {
-                    journal.read_blocks(first..=*sequences.end()).await.map_err(Refusal::failed)?
+                    journal.read_blocks(first..=*sequences.end()).await.map_err(PeerRefusal::failed)?
                 }
                 None => Vec::new(),
             };
@@ -73,7 +73,7 @@ pub(crate) async fn handle_call(replica: &Replica, body: &[u8]) -> Result<Bytes,
             // Wake the repair task, because the calling peer may have events that this replica marked as
             // lost.
             store.repair_needed.notify_one();
-            journal.sync().await.map_err(Refusal::failed)?;
+            journal.sync().await.map_err(PeerRefusal::failed)?;
             Ok(codec::encode(&gaps).into())
         }
     }
@@ -83,12 +83,12 @@ pub(crate) async fn handle_call(replica: &Replica, body: &[u8]) -> Result<Bytes,
 /// an older release without a journal, because such a node keeps its events in the replicated state.
 pub(crate) async fn peer_has_all_local_events(replica: &Replica, peers: &PeerPool, node: NodeId) -> bool {
     let (body, deadline) = (codec::encode(&JournalRequest::Gaps).into(), Instant::now() + GAPS_TIMEOUT);
-    match peers.call(node, replica.shard.0, call::EVENT_JOURNAL, body, deadline).await {
+    match peers.call(node, replica.shard.0, call_kind::EVENT_JOURNAL, body, deadline).await {
         Ok(response) => codec::decode::<Vec<SequenceRange>>(&response).is_ok_and(|gaps| {
             let index = replica.event_journal.store.index();
             gaps.iter().all(|gap| index.first_stored(gap).is_none())
         }),
-        Err(error) => matches!(error, Error::Refused { refusal: Refusal::UnknownCallKind, .. }),
+        Err(error) => matches!(error, Error::Refused { refusal: PeerRefusal::UnknownCallKind, .. }),
     }
 }
 
@@ -116,7 +116,8 @@ pub(super) async fn highest_peer_retention_floor(replica: &Replica, peers: &Peer
         // No event has the sequence number 0, so this fetches only `last_applied_sequence` and
         // `retention_floor`.
         let body = codec::encode(&JournalRequest::Fetch(0..=0)).into();
-        let response = peers.call(node, replica.shard.0, call::EVENT_JOURNAL, body, deadline).await.ok()?;
+        let response =
+            peers.call(node, replica.shard.0, call_kind::EVENT_JOURNAL, body, deadline).await.ok()?;
         Some(codec::decode::<FetchResponse>(&response).ok()?.retention_floor)
     };
     let (members, mut nodes) = (replica.membership.get(), peers.connected_nodes());
@@ -219,11 +220,12 @@ async fn fetch_from(
     gap: &SequenceRange,
 ) -> Result<Vec<EventBlock>, FetchFailure> {
     let body = codec::encode(&JournalRequest::Fetch(gap.clone())).into();
-    let response =
-        peers.call(node, replica.shard.0, call::EVENT_JOURNAL, body, Instant::now() + FETCH_TIMEOUT).await;
+    let response = peers
+        .call(node, replica.shard.0, call_kind::EVENT_JOURNAL, body, Instant::now() + FETCH_TIMEOUT)
+        .await;
     let response = response.map_err(|error| match error {
         // A release without a journal will never serve the events.
-        Error::Refused { refusal: Refusal::UnknownCallKind, .. } => {
+        Error::Refused { refusal: PeerRefusal::UnknownCallKind, .. } => {
             FetchFailure::NotStored { last_applied_sequence: u64::MAX, retention_floor: 0 }
         }
         Error::Unreachable { .. } | Error::NoAddress { .. } => FetchFailure::Unreachable,

@@ -8,13 +8,13 @@ use engine::codec;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{Instant as _, ServerState};
 use raft::fatal_exit;
-use raft::peer::{Error, PeerPool, Refusal};
+use raft::peer::{Error, PeerPool, PeerRefusal};
 use raft::types::NodeId;
 use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info};
 
-use crate::call;
+use crate::call_kind;
 use crate::cluster_view::ClusterView;
 use crate::membership::members_publisher;
 use crate::replica::Replica;
@@ -110,10 +110,12 @@ async fn balance_shard_leader(replica: Arc<Replica>, cluster_view: &ClusterView,
 /// Asks `node` whether it can accept leadership. Returns `true` if the node runs an older release that does
 /// not know this RPC.
 pub(crate) async fn can_lead(peers: &PeerPool, node: NodeId) -> bool {
-    match peers.call(node, 0, call::CAN_LEAD, Vec::new().into(), Instant::now() + CAN_LEAD_CALL_TIMEOUT).await
+    match peers
+        .call(node, 0, call_kind::CAN_LEAD, Vec::new().into(), Instant::now() + CAN_LEAD_CALL_TIMEOUT)
+        .await
     {
         Ok(response) => codec::decode(&response).unwrap_or(false),
-        Err(error) => matches!(error, Error::Refused { refusal: Refusal::UnknownCallKind, .. }),
+        Err(error) => matches!(error, Error::Refused { refusal: PeerRefusal::UnknownCallKind, .. }),
     }
 }
 

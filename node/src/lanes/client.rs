@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout_at};
 use tracing::debug;
 
 use crate::Node;
-use crate::route::Router;
+use crate::route::ShardRouter;
 use crate::shard::request::ShardOp;
 
 /// Timeout for one read or command while stock is rebalanced between lanes. A lane whose shard has no leader
@@ -22,7 +22,7 @@ pub(super) const LANE_REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Clone)]
 pub(super) struct LaneClient {
-    router: Router,
+    router: ShardRouter,
     shard_count: u16,
     /// Each command holds the read lock, so a backup can pause the commands by taking the write lock.
     backup_pause_lock: Arc<RwLock<()>>,

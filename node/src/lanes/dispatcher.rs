@@ -25,7 +25,7 @@ use super::coordinator::{CoordinatorJob, LaneCoordinator, QUEUED_JOBS_MAX};
 use super::{LaneStats, PendingUnitsRequest, REQUEST_TIMEOUT};
 use crate::product_cache::ProductCache;
 use crate::replicas::{ReplicaSlot, Replicas};
-use crate::{Node, call};
+use crate::{Node, call_kind};
 
 /// Interval between scans of the product cache. A scan does not wake the coordinator of an unchanged product.
 const SCAN_INTERVAL: Duration = Duration::from_millis(100);
@@ -186,7 +186,8 @@ async fn forward_to_leader(
 ) {
     let Some(node) = *leader.borrow() else { return };
     let deadline = Instant::now() + REQUEST_TIMEOUT;
-    let call = peers.call(node, shard, call::REQUEST_LANE_STOCK, codec::encode(&request).into(), deadline);
+    let call =
+        peers.call(node, shard, call_kind::REQUEST_LANE_STOCK, codec::encode(&request).into(), deadline);
     let leader_replaced =
         async { leader.wait_for(|leader| leader.is_some_and(|leader| leader != node)).await.is_ok() };
     let response = tokio::select! {

@@ -17,7 +17,7 @@ use bytes::Bytes;
 use engine::lane::LaneView;
 use engine::lanes::{LaneDemand, StockBound};
 use engine::{ProductId, SubmitError, codec};
-use raft::peer::Refusal;
+use raft::peer::PeerRefusal;
 use tokio::sync::{RwLock, mpsc, oneshot};
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -97,9 +97,9 @@ impl LanesHandle {
     }
 
     /// Handles [`crate::call::REQUEST_LANE_STOCK`].
-    pub(crate) async fn handle_call(&self, body: &[u8]) -> Result<Bytes, Refusal> {
-        let request = codec::decode(body).map_err(Refusal::failed)?;
-        let answer = self.send(request, true).await.map_err(Refusal::failed)?;
+    pub(crate) async fn handle_call(&self, body: &[u8]) -> Result<Bytes, PeerRefusal> {
+        let request = codec::decode(body).map_err(PeerRefusal::failed)?;
+        let answer = self.send(request, true).await.map_err(PeerRefusal::failed)?;
         Ok(codec::encode(&answer).into())
     }
 

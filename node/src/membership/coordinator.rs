@@ -14,7 +14,7 @@ use bytes::Bytes;
 use engine::command::CasRegister;
 use engine::{Command, CommandResult, Query, ShardId, ShardResponse, codec};
 use futures_util::{StreamExt, stream};
-use raft::peer::{CallKind, PeerPool, PeerRegistry, Refusal};
+use raft::peer::{CallKind, PeerPool, PeerRefusal, PeerRegistry};
 use raft::replacement_history::{ReplacementHistory, ReplacementUpdate};
 use raft::types::NodeId;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -29,9 +29,9 @@ use crate::membership::replace::record_replacements;
 use crate::membership::replica_change::ReplicaChangeStage;
 use crate::order_archive::Archive;
 use crate::replicas::Replicas;
-use crate::route::Router;
+use crate::route::ShardRouter;
 use crate::shard::request::ShardOp;
-use crate::{Config, call};
+use crate::{Config, call_kind};
 
 /// The shard whose register holds the layout.
 const LAYOUT_SHARD: ShardId = ShardId(0);
@@ -59,7 +59,7 @@ pub(crate) struct MembershipCoordinator {
     pub(crate) config: Arc<Config>,
     pub(crate) replicas: Replicas,
     pub(crate) cluster_view: ClusterView,
-    pub(crate) router: Router,
+    pub(crate) router: ShardRouter,
     pub(crate) peers: PeerPool,
     pub(crate) peer_registry: PeerRegistry,
     pub(crate) archive: Archive,
@@ -89,12 +89,12 @@ impl MembershipCoordinator {
         stop.run_until_cancelled(async { tokio::join!(self.watch_layout(), self.drive_changes()) }).await;
     }
 
-    pub(crate) async fn handle_call(&self, shard: ShardId, kind: CallKind) -> Result<Bytes, Refusal> {
+    pub(crate) async fn handle_call(&self, shard: ShardId, kind: CallKind) -> Result<Bytes, PeerRefusal> {
         Ok(Bytes::from(match kind {
-            call::NODE_REPORT => codec::encode(&self.local_report()),
-            call::ADVANCE_REPLICA_MOVE => codec::encode(&self.advance_move_locally(shard).await),
-            call::REPLICA_MOVE_PROGRESS => codec::encode(&*self.lock_move_stages()),
-            _ => return Err(Refusal::UnknownCallKind),
+            call_kind::NODE_REPORT => codec::encode(&self.local_report()),
+            call_kind::ADVANCE_REPLICA_MOVE => codec::encode(&self.advance_move_locally(shard).await),
+            call_kind::REPLICA_MOVE_PROGRESS => codec::encode(&*self.lock_move_stages()),
+            _ => return Err(PeerRefusal::UnknownCallKind),
         }))
     }
 
@@ -313,7 +313,7 @@ impl MembershipCoordinator {
         let response = self.peers.call(
             leader,
             shard.0,
-            call::ADVANCE_REPLICA_MOVE,
+            call_kind::ADVANCE_REPLICA_MOVE,
             Bytes::new(),
             Instant::now() + STEP_TIMEOUT,
         );
@@ -350,7 +350,7 @@ impl MembershipCoordinator {
             codec::decode(
                 &self
                     .peers
-                    .call(leader, 0, call::REPLICA_MOVE_PROGRESS, Bytes::new(), deadline)
+                    .call(leader, 0, call_kind::REPLICA_MOVE_PROGRESS, Bytes::new(), deadline)
                     .await
                     .ok()?,
             )

@@ -7,12 +7,12 @@ use bytes::Bytes;
 use engine::codec;
 use futures_util::future::join_all;
 use raft::members::Members;
-use raft::peer::{CallKind, Error, Refusal};
+use raft::peer::{CallKind, Error, PeerRefusal};
 use raft::replacement_history::ReplacementHistory;
 use raft::types::NodeId;
 use tokio::time::Instant;
 
-use crate::call;
+use crate::call_kind;
 use crate::config::NodeAttributes;
 use crate::membership::coordinator::MembershipCoordinator;
 use crate::membership::layout::LayoutNode;
@@ -74,7 +74,7 @@ impl MembershipCoordinator {
             return Ok(self.local_report());
         }
         let deadline = Instant::now() + STATUS_TIMEOUT;
-        decode_report(self.peers.call(node, 0, call::NODE_REPORT, Bytes::new(), deadline).await)
+        decode_report(self.peers.call(node, 0, call_kind::NODE_REPORT, Bytes::new(), deadline).await)
     }
 
     /// Fetches the reports of `member_ids` and of `joining_nodes`, which maps node ids to addresses. Only the
@@ -116,7 +116,7 @@ impl MembershipCoordinator {
         }
         let deadline = Instant::now() + STATUS_TIMEOUT;
         decode_report(
-            self.call_joining_node(node, peer_address, call::NODE_REPORT, Bytes::new(), deadline).await,
+            self.call_joining_node(node, peer_address, call_kind::NODE_REPORT, Bytes::new(), deadline).await,
         )
     }
 
@@ -143,7 +143,7 @@ impl MembershipCoordinator {
 fn decode_report(response: Result<Bytes, Error>) -> Result<NodeReport, String> {
     match response {
         Ok(response) => codec::decode(&response).map_err(|error| error.to_string()),
-        Err(Error::Refused { refusal: Refusal::UnknownCallKind, .. }) => {
+        Err(Error::Refused { refusal: PeerRefusal::UnknownCallKind, .. }) => {
             Err("it runs an older release".to_owned())
         }
         Err(error) => Err(error.to_string()),

@@ -14,7 +14,7 @@ use engine::{ShardId, codec};
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use raft::members::Members;
-use raft::peer::{PeerPool, PeerRegistry, RecordReplacementError, Refusal};
+use raft::peer::{PeerPool, PeerRefusal, PeerRegistry, RecordReplacementError};
 use raft::replacement_history::{ReplacementHistory, ReplacementUpdate};
 use raft::types::NodeId;
 use tokio::time::Instant;
@@ -27,7 +27,7 @@ use crate::membership::replica_change::{self, MembershipChangeRequest, NewNodeSt
 use crate::membership::status::{self, PeerShardStatus, PeerStatus, STATUS_TIMEOUT, StatusRequest};
 use crate::order_archive::Archive;
 use crate::replica::Replica;
-use crate::{Node, Role, call};
+use crate::{Node, Role, call_kind};
 
 /// Timeout of one call to [`Node::replace_node`]. Shorter than the client's timeout.
 const REPLACE_TIMEOUT: Duration = Duration::from_secs(4);
@@ -179,7 +179,7 @@ impl Node {
         let (body, deadline) = (Bytes::from(codec::encode(&request)), Instant::now() + STATUS_TIMEOUT);
         let response = self
             .membership_coordinator
-            .call_joining_node(*new, address, call::NODE_STATUS, body, deadline)
+            .call_joining_node(*new, address, call_kind::NODE_STATUS, body, deadline)
             .await;
         let response = response.map_err(|error| refuse(error.to_string()))?;
         let status = codec::decode::<PeerStatus>(&response).map_err(|error| refuse(error.to_string()))?;
@@ -317,7 +317,7 @@ impl Node {
             return result.map_err(|refusal| refusal.to_string());
         }
         let body = Bytes::from(codec::encode(update));
-        let call_kind = call::REPLACEMENT_HISTORY;
+        let call_kind = call_kind::REPLACEMENT_HISTORY;
         let response = match address {
             Some(address) => {
                 self.membership_coordinator.call_joining_node(node, address, call_kind, body, deadline).await
@@ -348,7 +348,8 @@ impl Node {
             }
             (Some(leader), _) => {
                 let body = Bytes::from(codec::encode(&request));
-                match self.peer_pool.call(leader, shard.0, call::REPLACEMENT_STEP, body, deadline).await {
+                match self.peer_pool.call(leader, shard.0, call_kind::REPLACEMENT_STEP, body, deadline).await
+                {
                     Ok(response) => codec::decode(&response).unwrap_or_else(|_| timed_out()),
                     Err(error) => ReplicaChangeStage::Waiting(error.to_string()),
                 }
@@ -420,8 +421,8 @@ pub(crate) async fn handle_replacement_step(
     peers: &PeerPool,
     archive: &Archive,
     body: &[u8],
-) -> Result<Bytes, Refusal> {
-    let request: MembershipChangeRequest = codec::decode(body).map_err(Refusal::failed)?;
+) -> Result<Bytes, PeerRefusal> {
+    let request: MembershipChangeRequest = codec::decode(body).map_err(PeerRefusal::failed)?;
     Ok(codec::encode(&replica_change::take_replacement_step(replica, peers, archive, &request).await).into())
 }
 
@@ -432,7 +433,7 @@ pub(crate) async fn record_replacements(
     registry: &PeerRegistry,
     peers: &PeerPool,
     update: ReplacementUpdate,
-) -> Result<Option<String>, Refusal> {
+) -> Result<Option<String>, PeerRefusal> {
     let retired = update.history.retired_nodes().clone();
     if retired.contains(&own_id) {
         registry.evict(&format!("node {own_id} was replaced by another node"));
@@ -441,7 +442,7 @@ pub(crate) async fn record_replacements(
     match registry.record_replacement(update).await {
         Ok(()) => {}
         Err(RecordReplacementError::Conflict(conflict)) => return Ok(Some(conflict.to_string())),
-        Err(error) => return Err(Refusal::failed(error)),
+        Err(error) => return Err(PeerRefusal::failed(error)),
     }
     retired.into_iter().for_each(|node| peers.remove(node));
     Ok(None)

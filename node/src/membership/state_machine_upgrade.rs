@@ -10,13 +10,13 @@ use std::time::Duration;
 use engine::command::UpgradeStateMachine;
 use engine::{Command, UnixMillis, codec};
 use futures_util::future::join_all;
-use raft::peer::{Error, PeerPool, Refusal};
+use raft::peer::{Error, PeerPool, PeerRefusal};
 use raft::types::NodeId;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 
-use crate::call;
+use crate::call_kind;
 use crate::replica::Replica;
 use crate::replicas::Replicas;
 use crate::shard::clock::ClockReading;
@@ -85,10 +85,10 @@ async fn try_upgrade(replica: &Replica, peers: &PeerPool, max_state_machine_vers
 
 /// Returns the newest state machine version that `node` supports, or `None` if it does not respond.
 async fn fetch_supported_version(peers: &PeerPool, node: NodeId, deadline: Instant) -> Option<u16> {
-    match peers.call(node, 0, call::STATE_MACHINE_VERSION, Vec::new().into(), deadline).await {
+    match peers.call(node, 0, call_kind::STATE_MACHINE_VERSION, Vec::new().into(), deadline).await {
         Ok(response) => codec::decode(&response).ok(),
         // Releases that support only version 1 do not have this call.
-        Err(Error::Refused { refusal: Refusal::UnknownCallKind, .. }) => Some(1),
+        Err(Error::Refused { refusal: PeerRefusal::UnknownCallKind, .. }) => Some(1),
         Err(_) => None,
     }
 }

@@ -7,7 +7,7 @@ use bincode::{Decode, Encode};
 use bytes::Bytes;
 use engine::{ShardId, codec};
 use raft::members::Members;
-use raft::peer::{Error, PeerPool, PeerRegistry, Refusal};
+use raft::peer::{Error, PeerPool, PeerRefusal, PeerRegistry};
 use raft::replacement_history::ReplacementHistory;
 use raft::types::NodeId;
 use tokio::time::Instant;
@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use crate::cluster_view::ClusterView;
 use crate::replica::Replica;
 use crate::replicas::{ReplicaSlot, Replicas};
-use crate::{Node, call};
+use crate::{Node, call_kind};
 
 pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -154,6 +154,6 @@ pub(crate) async fn fetch_status(
     deadline: Instant,
 ) -> Result<PeerStatus, Error> {
     let body = Bytes::from(codec::encode(&request));
-    let response = peers.call(node, 0, call::NODE_STATUS, body, deadline).await?;
-    codec::decode(&response).map_err(|error| Error::Refused { node, refusal: Refusal::failed(error) })
+    let response = peers.call(node, 0, call_kind::NODE_STATUS, body, deadline).await?;
+    codec::decode(&response).map_err(|error| Error::Refused { node, refusal: PeerRefusal::failed(error) })
 }

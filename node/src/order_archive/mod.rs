@@ -41,7 +41,7 @@ use tracing::{error, info, warn};
 
 use crate::Node;
 use crate::replicas::Replicas;
-use crate::route::Router;
+use crate::route::ShardRouter;
 
 /// The archive's subdirectory of the data directory.
 const ARCHIVE_DIR: &str = "archive";
@@ -135,7 +135,7 @@ struct ArchiveContext {
     archive: Archive,
     replicas: Replicas,
     peers: PeerPool,
-    router: Router,
+    router: ShardRouter,
 }
 
 impl Archive {
@@ -174,7 +174,7 @@ impl Archive {
         self,
         replicas: Replicas,
         peers: PeerPool,
-        router: Router,
+        router: ShardRouter,
         archive_after: Option<Duration>,
         stop: CancellationToken,
     ) {

@@ -1,4 +1,4 @@
-//! Sends and handles [`call::ORDER_ARCHIVE`], the RPC between nodes about a shard's archive. The archive is a
+//! Sends and handles [`call_kind::ORDER_ARCHIVE`], the RPC between nodes about a shard's archive. The archive is a
 //! set of files that hold the orders of finished sales. A replicated manifest lists these files.
 
 use std::collections::BTreeSet;
@@ -11,14 +11,14 @@ use engine::archive::ArchiveFileId;
 use engine::{INITIAL_STATE_MACHINE_VERSION, ProductId, ShardId, codec};
 use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use raft::peer::{self, PeerPool, Refusal};
+use raft::peer::{self, PeerPool, PeerRefusal};
 use raft::types::NodeId;
 use tokio::time::{Instant, timeout};
 
 use super::{Archive, ArchiveContext, ArchiveView, file_name, maintenance};
 use crate::replica::Replica;
 use crate::replicas::ReplicaSlot;
-use crate::{Node, call};
+use crate::{Node, call_kind};
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long to wait for the remaining nodes once a quorum has stored a file. A node that misses the file
@@ -50,10 +50,10 @@ struct DamageReport {
 }
 
 impl Archive {
-    /// Handles [`call::ORDER_ARCHIVE`].
-    pub(crate) async fn handle_call(&self, replica: &Replica, body: &[u8]) -> Result<Bytes, Refusal> {
+    /// Handles [`call_kind::ORDER_ARCHIVE`].
+    pub(crate) async fn handle_call(&self, replica: &Replica, body: &[u8]) -> Result<Bytes, PeerRefusal> {
         let shard = replica.shard;
-        let response = match codec::decode(body).map_err(Refusal::failed)? {
+        let response = match codec::decode(body).map_err(PeerRefusal::failed)? {
             ArchiveRequest::Store(id, bytes) => {
                 self.run_blocking(shard, move |shard, _| shard.files.write(id, &bytes).map(|()| Vec::new()))
                     .await
@@ -65,13 +65,13 @@ impl Archive {
                 Ok(codec::encode(&ids.iter().all(|&id| self.shard(shard).files.has_intact_file(id))))
             }
             ArchiveRequest::Audit(product) => {
-                Ok(codec::encode(&self.audit(replica, product.as_ref()).await.ok_or(Refusal::Stopping)?))
+                Ok(codec::encode(&self.audit(replica, product.as_ref()).await.ok_or(PeerRefusal::Stopping)?))
             }
             ArchiveRequest::StateMachineVersion => {
                 Ok(codec::encode(&replica.stats.active_state_machine_version()))
             }
         };
-        response.map(Bytes::from).map_err(Refusal::failed)
+        response.map(Bytes::from).map_err(PeerRefusal::failed)
     }
 
     /// Returns whether `node` has all of the shard's archive files. `node` may be this node. A file is
@@ -227,7 +227,7 @@ pub(super) async fn leader_runs_initial_state_machine(
         .call(
             leader,
             slot.shard.0,
-            call::ORDER_ARCHIVE,
+            call_kind::ORDER_ARCHIVE,
             encode_request(&ArchiveRequest::StateMachineVersion),
             deadline,
         )
@@ -236,7 +236,7 @@ pub(super) async fn leader_runs_initial_state_machine(
         Ok(response) => {
             codec::decode::<u16>(&response).is_ok_and(|version| version == INITIAL_STATE_MACHINE_VERSION)
         }
-        Err(error) => matches!(error, peer::Error::Refused { refusal: Refusal::UnknownCallKind, .. }),
+        Err(error) => matches!(error, peer::Error::Refused { refusal: PeerRefusal::UnknownCallKind, .. }),
     }
 }
 
@@ -255,5 +255,5 @@ async fn send_request(
     shard: ShardId,
     request: Bytes,
 ) -> Result<Bytes, peer::Error> {
-    peers.call(node, shard.0, call::ORDER_ARCHIVE, request, Instant::now() + CALL_TIMEOUT).await
+    peers.call(node, shard.0, call_kind::ORDER_ARCHIVE, request, Instant::now() + CALL_TIMEOUT).await
 }

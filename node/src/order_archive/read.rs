@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::archive::{ArchiveFile, ArchivedOrder, RestoreOrder};
-use engine::lists::{ListCursor, ListFilter, ListPage};
+use engine::record_lists::{ListCursor, ListFilter, ListPage};
 use engine::view::{OrderStatus, OrderView};
 use engine::{ArchiveManifest, ErasedBuyers, OrderId, Query, Shard, ShardId, ShardResponse, StateSnapshot};
 use tokio::time::timeout;

@@ -19,7 +19,7 @@ use super::index::OrderKey;
 use super::{ArchiveView, peer_calls};
 use crate::Node;
 use crate::remote_reads::RemoteRead;
-use crate::route::Router;
+use crate::route::ShardRouter;
 use crate::shard::request::ShardOp;
 
 /// Pause before the local replica or archive is read again, or a command is retried. After refusing a
@@ -307,7 +307,7 @@ impl Node {
 /// Submits the command that restores `order`. A refusal is ignored, because it only means that the archive
 /// has changed. The caller's next lookup sees that change.
 pub(super) async fn restore_order(
-    router: &Router,
+    router: &ShardRouter,
     shard: ShardId,
     order: RestoreOrder,
     deadline: Instant,

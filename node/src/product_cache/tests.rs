@@ -1,5 +1,5 @@
 use engine::lane::ProductViewLane;
-use engine::{AddedField, DurationMillis, Money, PaymentMode, SaleTerms, Stock, UnixMillis, codec};
+use engine::{DurationMillis, Money, OmittedIfDefault, PaymentMode, SaleTerms, Stock, UnixMillis, codec};
 
 use super::*;
 use crate::change_notifications::CHANGED_RESERVATIONS_MAX;
@@ -99,7 +99,7 @@ fn stock_lanes_on_several_shards_are_merged_into_one_product() {
     let lane = |index, net_exported_units, total, sold| {
         let mut view = product_view("a", ProductStatus::Open);
         view.terms.lane_count = 3;
-        view.lane = AddedField(Some(ProductViewLane { index, net_exported_units, sync_version: 1 }));
+        view.lane = OmittedIfDefault(Some(ProductViewLane { index, net_exported_units, sync_version: 1 }));
         view.stock = Stock { total, available: total - sold, held: 0, sold, version: 1 };
         view
     };

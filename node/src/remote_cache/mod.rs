@@ -19,7 +19,7 @@ use bytes::Bytes;
 use engine::view::AlarmCounts;
 use engine::{ShardId, codec};
 use futures_util::future::join_all;
-use raft::peer::{CallKind, PeerPool, Refusal};
+use raft::peer::{CallKind, PeerPool, PeerRefusal};
 use raft::types::NodeId;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -34,7 +34,7 @@ use crate::replicas::Replicas;
 use crate::waiting_lists::draw_proof_cache::ProofCache;
 use crate::waiting_lists::views::RemoteWaitingListsViews;
 use crate::waiting_lists::{local_reads, views};
-use crate::{Config, Node, call};
+use crate::{Config, Node, call_kind};
 
 /// Cached data from the shards of which this node has no voting replica. Clones share the state.
 #[derive(Clone)]
@@ -116,26 +116,26 @@ impl RemoteShardCache {
             .ok()
     }
 
-    /// Handles [`call::POLL_PRODUCT_CHANGES`], [`call::LOCAL_QUERIES`], [`call::WAITING_LIST_VIEWS`] and
-    /// [`call::DRAW_PROOF`].
+    /// Handles [`call_kind::POLL_PRODUCT_CHANGES`], [`call_kind::LOCAL_QUERIES`], [`call_kind::WAITING_LIST_VIEWS`] and
+    /// [`call_kind::DRAW_PROOF`].
     pub(crate) async fn handle_call(
         &self,
         shard: ShardId,
         kind: CallKind,
         body: &[u8],
-    ) -> Result<Bytes, Refusal> {
+    ) -> Result<Bytes, PeerRefusal> {
         // The local replica may be missing or out of date. `UnknownShard` makes the caller try another one.
-        let replica = self.up_to_date_replica(shard).ok_or(Refusal::UnknownShard)?;
+        let replica = self.up_to_date_replica(shard).ok_or(PeerRefusal::UnknownShard)?;
         let respond = async {
             let response = match kind {
-                call::POLL_PRODUCT_CHANGES => {
+                call_kind::POLL_PRODUCT_CHANGES => {
                     codec::encode(&poller::handle_poll(&self.product_cache, shard, decode(body)?).await)
                 }
-                call::LOCAL_QUERIES => {
+                call_kind::LOCAL_QUERIES => {
                     codec::encode(&queries::handle_queries(&replica, decode(body)?).await?)
                 }
-                call::WAITING_LIST_VIEWS => {
-                    let shard_count = u16::try_from(self.shards.len()).map_err(Refusal::failed)?;
+                call_kind::WAITING_LIST_VIEWS => {
+                    let shard_count = u16::try_from(self.shards.len()).map_err(PeerRefusal::failed)?;
                     codec::encode(
                         &views::handle_views_request(
                             &replica,
@@ -146,14 +146,14 @@ impl RemoteShardCache {
                         .await?,
                     )
                 }
-                call::DRAW_PROOF => {
+                call_kind::DRAW_PROOF => {
                     codec::encode(&self.draw_proofs.handle_chunk_request(&replica, decode(body)?).await?)
                 }
-                _ => return Err(Refusal::UnknownCallKind),
+                _ => return Err(PeerRefusal::UnknownCallKind),
             };
             Ok(Bytes::from(response))
         };
-        replica.while_open(respond).await.unwrap_or(Err(Refusal::UnknownShard))
+        replica.while_open(respond).await.unwrap_or(Err(PeerRefusal::UnknownShard))
     }
 
     /// Returns the local replica if it is a voter, is in contact with a leader and is not catching up.
@@ -168,8 +168,8 @@ impl RemoteShardCache {
     }
 }
 
-fn decode<T: Decode<()>>(body: &[u8]) -> Result<T, Refusal> {
-    codec::decode(body).map_err(Refusal::failed)
+fn decode<T: Decode<()>>(body: &[u8]) -> Result<T, PeerRefusal> {
+    codec::decode(body).map_err(PeerRefusal::failed)
 }
 
 impl Node {

@@ -9,7 +9,7 @@ use engine::ShardId;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 use super::{RemoteShardCache, RemoteShardState};
-use crate::call;
+use crate::call_kind;
 use crate::product_cache::{ChangesPage, ChangesRequest, ProductCache, ShardSummary};
 use crate::replicas::ReplicaSlot;
 
@@ -108,10 +108,10 @@ async fn fetch_page(
     shard: ShardId,
     request: ChangesPollRequest,
 ) -> Option<ChangesPage> {
-    remote_cache.call_replica(shard, call::POLL_PRODUCT_CHANGES, &request, CALL_TIMEOUT).await
+    remote_cache.call_replica(shard, call_kind::POLL_PRODUCT_CHANGES, &request, CALL_TIMEOUT).await
 }
 
-/// Answers another node's poll ([`call::POLL_PRODUCT_CHANGES`]).
+/// Answers another node's poll ([`call_kind::POLL_PRODUCT_CHANGES`]).
 pub(super) async fn handle_poll(
     cache: &ProductCache,
     shard: ShardId,

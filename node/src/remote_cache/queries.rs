@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use engine::{Query, ShardId};
 use futures_util::{StreamExt, stream};
-use raft::peer::Refusal;
+use raft::peer::PeerRefusal;
 use tokio::sync::{Mutex, mpsc, oneshot};
 
 use super::RemoteShardCache;
-use crate::call;
+use crate::call_kind;
 use crate::replica::Replica;
 use crate::waiting_lists::local_reads::{self, QUEUED_QUERIES_MAX, QueryResult};
 
@@ -61,7 +61,7 @@ async fn send_batch(remote_cache: &RemoteShardCache, shard: ShardId, mut batch: 
     }
     let (queries, reply_senders): (Vec<Query>, Vec<_>) = batch.into_iter().unzip();
     let results: Option<Vec<Option<QueryResult>>> =
-        remote_cache.call_replica(shard, call::LOCAL_QUERIES, &queries, CALL_TIMEOUT).await;
+        remote_cache.call_replica(shard, call_kind::LOCAL_QUERIES, &queries, CALL_TIMEOUT).await;
     for (reply_to, result) in reply_senders.into_iter().zip(results.unwrap_or_default()) {
         if let Some(result) = result {
             // The caller may have stopped waiting.
@@ -70,16 +70,16 @@ async fn send_batch(remote_cache: &RemoteShardCache, shard: ShardId, mut batch: 
     }
 }
 
-/// Answers a batch of queries that another node sent in a [`call::LOCAL_QUERIES`] call.
+/// Answers a batch of queries that another node sent in a [`call_kind::LOCAL_QUERIES`] call.
 pub(super) async fn handle_queries(
     replica: &Replica,
     queries: Vec<Query>,
-) -> Result<Vec<Option<QueryResult>>, Refusal> {
+) -> Result<Vec<Option<QueryResult>>, PeerRefusal> {
     if queries.len() > QUEUED_QUERIES_MAX {
-        return Err(Refusal::failed(format!("a batch has at most {QUEUED_QUERIES_MAX} queries")));
+        return Err(PeerRefusal::failed(format!("a batch has at most {QUEUED_QUERIES_MAX} queries")));
     }
     let results = local_reads::run_queries(replica, queries.len(), move |engine| {
         queries.iter().map(|query| local_reads::answer_query(engine, query)).collect()
     });
-    results.await.ok_or(Refusal::Stopping)
+    results.await.ok_or(PeerRefusal::Stopping)
 }

@@ -1,4 +1,4 @@
-//! Forwards reads of a shard that this node does not store, using the peer call [`call::REMOTE_READ`].
+//! Forwards reads of a shard that this node does not store, using the peer call [`call_kind::REMOTE_READ`].
 //!
 //! If a read method of [`Node`] finds no usable local replica, it sends a [`RemoteRead`] to a node that has
 //! one. There, [`Node::serve_remote_reads`] runs the same method.
@@ -15,7 +15,7 @@ use bytes::Bytes;
 use engine::archive::ArchiveFileId;
 use engine::view::{OrderStatus, ReservationStatus};
 use engine::{BuyerId, OrderId, ReservationId, ShardId, SubmitError, UnixMillis, codec};
-use raft::peer::{PeerPool, Refusal};
+use raft::peer::{PeerPool, PeerRefusal};
 use raft::types::NodeId;
 pub use reservation_and_order_pages::{LocalReservationsAndOrders, PageQuery};
 use tokio::sync::{mpsc, oneshot};
@@ -23,7 +23,7 @@ use tokio::time::{Instant, timeout_at};
 use tracing::debug;
 
 use crate::order_archive::OrderRef;
-use crate::{Node, call};
+use crate::{Node, call_kind};
 
 /// Timeout for a read that needs a few disk accesses. It must be shorter than the client's timeout. This node
 /// learns to avoid a hung replica only when this timeout expires, not when the client gives up.
@@ -111,7 +111,7 @@ impl RemoteReadRequest {
 struct QueuedRead {
     shard: ShardId,
     request: RemoteReadRequest,
-    reply: oneshot::Sender<Result<Bytes, Refusal>>,
+    reply: oneshot::Sender<Result<Bytes, PeerRefusal>>,
 }
 
 /// Queues the reads that other nodes send to this node, and tracks how up to date a replica must be to answer
@@ -136,15 +136,15 @@ impl RemoteReadState {
         }
     }
 
-    /// Handles [`call::REMOTE_READ`].
-    pub(crate) async fn handle_call(&self, shard: ShardId, body: &[u8]) -> Result<Bytes, Refusal> {
+    /// Handles [`call_kind::REMOTE_READ`].
+    pub(crate) async fn handle_call(&self, shard: ShardId, body: &[u8]) -> Result<Bytes, PeerRefusal> {
         let (request, (reply, response)) =
-            (codec::decode(body).map_err(Refusal::failed)?, oneshot::channel());
+            (codec::decode(body).map_err(PeerRefusal::failed)?, oneshot::channel());
         self.queue_sender.try_send(QueuedRead { shard, request, reply }).map_err(|error| match error {
-            mpsc::error::TrySendError::Full(_) => Refusal::Busy,
-            mpsc::error::TrySendError::Closed(_) => Refusal::Stopping,
+            mpsc::error::TrySendError::Full(_) => PeerRefusal::Busy,
+            mpsc::error::TrySendError::Closed(_) => PeerRefusal::Stopping,
         })?;
-        response.await.map_err(|_| Refusal::Stopping)?
+        response.await.map_err(|_| PeerRefusal::Stopping)?
     }
 }
 
@@ -168,9 +168,9 @@ impl BackupPeerClient {
         let body = RemoteReadRequest::to_bytes(RemoteRead::Backup(request), 0, deadline);
         let response = if self.is_local {
             let response = timeout_at(deadline, self.remote_reads.handle_call(shard, &body)).await;
-            response.unwrap_or(Err(Refusal::Expired)).map_err(|refusal| refusal.to_string())?
+            response.unwrap_or(Err(PeerRefusal::Expired)).map_err(|refusal| refusal.to_string())?
         } else {
-            let response = self.peers.call(self.node, shard.0, call::REMOTE_READ, body, deadline).await;
+            let response = self.peers.call(self.node, shard.0, call_kind::REMOTE_READ, body, deadline).await;
             response.map_err(|error| error.to_string())?
         };
         codec::decode(&response).map_err(|error| error.to_string())
@@ -201,7 +201,7 @@ impl Node {
         let body = RemoteReadRequest::to_bytes(read, sequence_min.load(Ordering::Relaxed), deadline);
         // Boxed so that this path does not enlarge the futures of local reads.
         let response =
-            Box::pin(self.cluster_view.call_replica(shard, call::REMOTE_READ, body, deadline)).await?;
+            Box::pin(self.cluster_view.call_replica(shard, call_kind::REMOTE_READ, body, deadline)).await?;
         codec::decode(&response).map_err(|error| {
             debug!(%shard, %error, "cannot decode the response to a remote read");
             SubmitError::Unavailable

@@ -1,7 +1,7 @@
 //! Reads pages of a shard's reservations or orders from another node that has a replica of the shard.
 
 use bincode::{Decode, Encode};
-use engine::lists::{ListCursor, ListFilter, ListPage};
+use engine::record_lists::{ListCursor, ListFilter, ListPage};
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
 use engine::{ReservationId, ShardId, SubmitError};
 

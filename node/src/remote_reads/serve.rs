@@ -8,7 +8,7 @@ use bytes::Bytes;
 use engine::{ShardId, codec};
 use futures_util::StreamExt;
 use futures_util::stream::poll_fn;
-use raft::peer::Refusal;
+use raft::peer::PeerRefusal;
 use tokio::time::{Instant, timeout};
 
 use super::{LocalReservationsAndOrders, PENDING_READS_MAX, QueuedRead, RemoteRead, RemoteReadRequest};
@@ -50,7 +50,7 @@ impl Node {
         snapshot_exports: &SnapshotExports,
         shard: ShardId,
         RemoteReadRequest { sequence_min, timeout_ms, read }: RemoteReadRequest,
-    ) -> Result<Bytes, Refusal> {
+    ) -> Result<Bytes, PeerRefusal> {
         let deadline = Instant::now() + Duration::from_millis(timeout_ms.into());
         if !matches!(read, RemoteRead::Backup(_)) {
             self.wait_until_event_applied(shard, sequence_min).await?;
@@ -99,30 +99,32 @@ impl Node {
         }
     }
 
-    async fn wait_until_event_applied(&self, shard: ShardId, sequence: u64) -> Result<(), Refusal> {
-        let replica = self.replicas.get_serving(shard).ok_or(Refusal::UnknownShard)?;
+    async fn wait_until_event_applied(&self, shard: ShardId, sequence: u64) -> Result<(), PeerRefusal> {
+        let replica = self.replicas.get_serving(shard).ok_or(PeerRefusal::UnknownShard)?;
         let mut applied = replica.stats.watch_event_sequence();
         drop(replica);
         let caught_up = timeout(CATCH_UP_TIMEOUT, applied.wait_for(|&applied| applied >= sequence)).await;
-        if matches!(caught_up, Ok(Ok(_))) { Ok(()) } else { Err(Refusal::UnknownShard) }
+        if matches!(caught_up, Ok(Ok(_))) { Ok(()) } else { Err(PeerRefusal::UnknownShard) }
     }
 }
 
 /// Encodes `response`. For `None`, returns a refusal that makes the caller try another replica.
-fn encode_response<T: Encode>(response: Option<T>) -> Result<Bytes, Refusal> {
-    Ok(codec::encode(&response.ok_or(Refusal::UnknownShard)?).into())
+fn encode_response<T: Encode>(response: Option<T>) -> Result<Bytes, PeerRefusal> {
+    Ok(codec::encode(&response.ok_or(PeerRefusal::UnknownShard)?).into())
 }
 
-fn encode_journal_response<T: Encode>(result: Result<T, JournalReadError>) -> Result<Bytes, Refusal> {
+fn encode_journal_response<T: Encode>(result: Result<T, JournalReadError>) -> Result<Bytes, PeerRefusal> {
     encode_response(Some(result).filter(|result| !matches!(result, Err(JournalReadError::Unavailable))))
 }
 
 /// Encodes a file's bytes as `Some`. Encodes `None` for an outdated archive file: either a newer version has
 /// replaced it, or it still holds data that must be removed, such as that of an erased buyer.
-fn encode_file_response(result: Result<Bytes, BackupReadError>) -> Result<Bytes, Refusal> {
+fn encode_file_response(result: Result<Bytes, BackupReadError>) -> Result<Bytes, PeerRefusal> {
     match result {
         Ok(bytes) => encode_response(Some(Some(&bytes[..]))),
         Err(BackupReadError::FileOutdated) => encode_response(Some(None::<&[u8]>)),
-        Err(BackupReadError::UnknownShard | BackupReadError::Unavailable(_)) => Err(Refusal::UnknownShard),
+        Err(BackupReadError::UnknownShard | BackupReadError::Unavailable(_)) => {
+            Err(PeerRefusal::UnknownShard)
+        }
     }
 }

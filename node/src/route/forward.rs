@@ -19,7 +19,7 @@ use super::leader_cache::LeaderCache;
 use crate::shard::leader_info::LeaderInfoResponse;
 use crate::shard::request::{LeaderReply, LeaderRequest, LeaderTerm, ShardOp};
 use crate::shard::stats::ShardStats;
-use crate::{call, log_entry};
+use crate::{call_kind, log_entry};
 
 /// Capacity of each shard's forwarding queue. By default, a node handles up to 40,000 reservation or purchase
 /// requests at a time: 20,000 sent individually and 20,000 sent in HTTP batch requests. The remaining
@@ -234,7 +234,7 @@ impl LeaderClient {
         let call = self.peers.call(
             leader_term.node,
             self.shard.0,
-            call::FORWARD_REQUESTS,
+            call_kind::FORWARD_REQUESTS,
             body,
             latest_deadline + RESPONSE_GRACE,
         );

@@ -11,7 +11,7 @@ use raft::types::NodeId;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::call;
+use crate::call_kind;
 use crate::shard::clock::ClockReading;
 use crate::shard::leader_info::{LeaderInfo, LeaderInfoResponse};
 use crate::shard::request::{LeaderTerm, ShardSecret};
@@ -116,8 +116,11 @@ impl LeaderCache {
 
     async fn fetch(&self, leader: NodeId) -> Option<CachedLeader> {
         let deadline = Instant::now() + FETCH_TIMEOUT;
-        let response =
-            self.peers.call(leader, self.shard.0, call::LEADER_INFO, Bytes::new(), deadline).await.ok()?;
+        let response = self
+            .peers
+            .call(leader, self.shard.0, call_kind::LEADER_INFO, Bytes::new(), deadline)
+            .await
+            .ok()?;
         self.update(codec::decode::<Option<LeaderInfoResponse>>(&response).ok()??);
         self.get(leader, ClockReading::now())
     }

@@ -10,5 +10,5 @@ mod stock_lane_redirect;
 pub use forward::{ForwardRequest, ForwardResponse, Forwarder};
 pub use leader_cache::LeaderCache;
 pub use pause_detector::PauseDetector;
-pub use router::Router;
+pub use router::ShardRouter;
 pub use send::ShardRoute;

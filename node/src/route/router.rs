@@ -26,28 +26,28 @@ const BACKOFF_MIN: Duration = Duration::from_millis(2);
 const BACKOFF_MAX: Duration = Duration::from_millis(20);
 /// Extra time to wait after the deadline, so that the leader's own timeout reply can arrive.
 const RESPONSE_GRACE: Duration = Duration::from_millis(200);
-/// How long [`Router::request_all`] waits for slow operations before it starts to retry the failed ones.
+/// How long [`ShardRouter::request_all`] waits for slow operations before it starts to retry the failed ones.
 const FIRST_SEND_WAIT_MAX: Duration = Duration::from_millis(250);
 /// Maximum wait for a shard to activate the state machine version that a request needs. A new or restored
 /// shard activates the newest version just after it elects a leader.
 const STATE_MACHINE_UPGRADE_WAIT_MS: u64 = 1_000;
 
 #[derive(Clone)]
-pub struct Router {
+pub struct ShardRouter {
     routes: Arc<[ShardRoute]>,
-    /// A second route to each shard, used by [`Router::for_lane_refills`].
+    /// A second route to each shard, used by [`ShardRouter::for_lane_refills`].
     lane_refill_routes: Arc<[ShardRoute]>,
     pause_detector: Arc<PauseDetector>,
 }
 
-impl Router {
+impl ShardRouter {
     /// Creates a router to all shards. Its tasks finish once `stop` is cancelled and the router is dropped.
     pub(crate) fn start(
         replicas: &Replicas,
         peers: &PeerPool,
         tasks: &TaskTracker,
         stop: &CancellationToken,
-    ) -> Router {
+    ) -> ShardRouter {
         let pause_detector = Arc::new(PauseDetector::new(ClockReading::now()));
         let (detector, stop) = (Arc::clone(&pause_detector), stop.clone());
         tasks.spawn(abort_on_panic(async move { detector.run(stop).await }));
@@ -71,7 +71,7 @@ impl Router {
         };
         let (routes, lane_refill_routes): (Vec<ShardRoute>, Vec<ShardRoute>) =
             replicas.slots().iter().map(build_both_routes).unzip();
-        Router { routes: routes.into(), lane_refill_routes: lane_refill_routes.into(), pause_detector }
+        ShardRouter { routes: routes.into(), lane_refill_routes: lane_refill_routes.into(), pause_detector }
     }
 
     /// Returns a router for the reads and stock transfers that refill a stock lane (one shard's share of a
@@ -80,8 +80,8 @@ impl Router {
     /// Reservation requests can wait for a refill, so the refill must not queue behind them. This router
     /// therefore has its own queues for forwarding to leaders. A shared queue could block the refill, because
     /// a queue limits its calls in flight and answers each batch as a whole.
-    pub(crate) fn for_lane_refills(&self) -> Router {
-        Router { routes: Arc::clone(&self.lane_refill_routes), ..self.clone() }
+    pub(crate) fn for_lane_refills(&self) -> ShardRouter {
+        ShardRouter { routes: Arc::clone(&self.lane_refill_routes), ..self.clone() }
     }
 
     /// Returns whether this process has just resumed from a pause. Requests then count as having arrived at
@@ -107,7 +107,7 @@ impl Router {
         result.unwrap_or(Err(SubmitError::OutcomeUnknown))
     }
 
-    /// Like [`Router::request`], for callers that enforce the deadline with their own timer, as the gateway
+    /// Like [`ShardRouter::request`], for callers that enforce the deadline with their own timer, as the gateway
     /// does for reservation requests. The result may arrive as late as that of the slowest request in the
     /// same forwarded batch.
     pub fn request_without_timeout(
@@ -120,7 +120,7 @@ impl Router {
         self.send_with_retries(shard, op, (self.pause_detector.earliest_arrival(now), now), false, deadline)
     }
 
-    /// Like [`Router::request_without_timeout`], for a request that arrived `age` ago. The leader rejects the
+    /// Like [`ShardRouter::request_without_timeout`], for a request that arrived `age` ago. The leader rejects the
     /// request if it has refused the same idempotency key after that arrival.
     pub fn request_delayed(
         &self,
@@ -135,7 +135,7 @@ impl Router {
         self.send_with_retries(shard, op, (ClockReading { since_boot_ms, ..now }, now), false, deadline)
     }
 
-    /// Like [`Router::request`] for many operations, whose results are returned in order.
+    /// Like [`ShardRouter::request`] for many operations, whose results are returned in order.
     ///
     /// Most operations succeed on the first send, so only those that fail or are slow get a future of their
     /// own. Retries start once all first sends have finished or have turned out to be slow.

@@ -20,12 +20,12 @@ use crate::membership::replica_change::{MembershipChangeRequest, NewNodeState};
 use crate::membership::status::{PeerShardStatus, PeerStatus, StatusRequest};
 use crate::reservation_attempt_counts::AttemptCounts;
 use crate::route::{ForwardRequest, ForwardResponse};
-use crate::shard::clock::{LogTimeEstimate, NodeTime};
+use crate::shard::clock::{LogTimeEstimate, NodeClockReport};
 use crate::shard::leader_info::LeaderInfoResponse;
 use crate::shard::request::{
     LeaderReply, LeaderRequest, LeaderTerm, NotExecutedReason, ShardOp, ShardSecret,
 };
-use crate::{AuditResult, ReplicaChangeStage, ReplicaReport, call};
+use crate::{AuditResult, ReplicaChangeStage, ReplicaReport, call_kind};
 
 const NOW: UnixMillis = UnixMillis(1_795_737_600_000);
 const LEADER_TERM: LeaderTerm = LeaderTerm { term: 4, node: 300 };
@@ -41,7 +41,7 @@ pub(super) fn samples() -> Vec<FrameSample> {
     });
     vec![
         FrameSample::call(
-            call::FORWARD_REQUESTS,
+            call_kind::FORWARD_REQUESTS,
             "call: forward",
             ForwardRequest {
                 requests: forwarded_requests(),
@@ -52,34 +52,38 @@ pub(super) fn samples() -> Vec<FrameSample> {
         FrameSample::response("answer to forwarding", forward_response(leader_info)),
         FrameSample::response("answer to forwarding: leads no more", forward_response(None)),
         FrameSample::response("answer to forwarding: settled", superseded_response()),
-        FrameSample::raw(FrameKind::Call, "call: standing", &[call::LEADER_INFO.0]),
+        FrameSample::raw(FrameKind::Call, "call: standing", &[call_kind::LEADER_INFO.0]),
         FrameSample::response("answer about standing: leads", leader_info),
         FrameSample::response("answer about standing: does not", None::<LeaderInfoResponse>),
-        FrameSample::call(call::REPLICA_REPORT, "call: report", report_request()),
+        FrameSample::call(call_kind::REPLICA_REPORT, "call: report", report_request()),
         FrameSample::response("answer with a report", report_response(None)),
         FrameSample::response("answer with a recount", report_response(Some(audit_result()))),
         FrameSample::call(
-            call::REPLICA_REPORT_PAGE,
+            call_kind::REPLICA_REPORT_PAGE,
             "call: page of a recount",
             AuditPageRequest { audit_id: 7, offset: 16_384 },
         ),
         FrameSample::response("answer with a page of a recount", audit_result().products),
-        FrameSample::call(call::STATE_HASHES, "call: hashes", vec![90_001_u64, 90_000, 89_984]),
+        FrameSample::call(call_kind::STATE_HASHES, "call: hashes", vec![90_001_u64, 90_000, 89_984]),
         FrameSample::response("answer with hashes", vec![(90_000_u64, u64::MAX), (89_984, 7)]),
-        FrameSample::raw(FrameKind::Call, "call: room", &[call::CAN_LEAD.0]),
+        FrameSample::raw(FrameKind::Call, "call: room", &[call_kind::CAN_LEAD.0]),
         FrameSample::response("answer about room", true),
-        FrameSample::raw(FrameKind::Call, "call: rules", &[call::STATE_MACHINE_VERSION.0]),
+        FrameSample::raw(FrameKind::Call, "call: rules", &[call_kind::STATE_MACHINE_VERSION.0]),
         FrameSample::response("answer about rules", 300_u16),
-        FrameSample::call(call::NODE_STATUS, "call: about", StatusRequest { include_hash_secrets: true }),
+        FrameSample::call(
+            call_kind::NODE_STATUS,
+            "call: about",
+            StatusRequest { include_hash_secrets: true },
+        ),
         FrameSample::response("answer about a node", node_status()),
-        FrameSample::call(call::REPLACEMENT_STEP, "call: swap", membership_change_request()),
+        FrameSample::call(call_kind::REPLACEMENT_STEP, "call: swap", membership_change_request()),
         FrameSample::response("answer to a swap", ReplicaChangeStage::CatchingUp(Some(90_000))),
         FrameSample::response(
             "answer to a swap: waits",
             ReplicaChangeStage::Waiting("node 3 is not connected".into()),
         ),
         FrameSample::call(
-            call::REPLACEMENT_HISTORY,
+            call_kind::REPLACEMENT_HISTORY,
             "call: turnover",
             ReplacementUpdate { history: replacement_history(), started_pair: Some((300, 4)) },
         ),
@@ -88,15 +92,15 @@ pub(super) fn samples() -> Vec<FrameSample> {
             "answer to a turnover: not now",
             Some("node 5 is taking the place of node 3".to_owned()),
         ),
-        FrameSample::raw(FrameKind::Call, "call: acknowledged", &[call::MATCH_INDEX.0]),
+        FrameSample::raw(FrameKind::Call, "call: acknowledged", &[call_kind::MATCH_INDEX.0]),
         FrameSample::response("answer about what was acknowledged", Some((LEADER_TERM, 90_001_u64))),
-        FrameSample::raw(FrameKind::Call, "call: estimate", &[call::NODE_TIME.0]),
+        FrameSample::raw(FrameKind::Call, "call: estimate", &[call_kind::NODE_TIME.0]),
         FrameSample::response(
             "answer to an estimate",
-            NodeTime { estimate: Some(LOG_TIME_ESTIMATE), wall: UnixMillis(NOW.0 + 3) },
+            NodeClockReport { estimate: Some(LOG_TIME_ESTIMATE), wall: UnixMillis(NOW.0 + 3) },
         ),
-        FrameSample::response("answer to an estimate: unled", NodeTime { estimate: None, wall: NOW }),
-        FrameSample::raw(FrameKind::Call, "call: attempt counts", &[call::RESERVATION_ATTEMPT_COUNTS.0]),
+        FrameSample::response("answer to an estimate: unled", NodeClockReport { estimate: None, wall: NOW }),
+        FrameSample::raw(FrameKind::Call, "call: attempt counts", &[call_kind::RESERVATION_ATTEMPT_COUNTS.0]),
         FrameSample::response("answer with attempt counts", attempt_counts()),
     ]
 }

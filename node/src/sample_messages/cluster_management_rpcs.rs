@@ -16,7 +16,7 @@ use crate::cluster_view::report_feed::{FeedCursor, FeedRequest, FeedUpdate, Raft
 use crate::membership::layout::{ActiveChange, ClusterChange, ClusterLayout, LayoutNode, PlannedMove};
 use crate::membership::node_reports::NodeReport;
 use crate::shard::request::LeaderTerm;
-use crate::{ReplicaChangeStage, Role, call};
+use crate::{ReplicaChangeStage, Role, call_kind};
 
 const VIEW_FEED_CURSOR: FeedCursor = FeedCursor { epoch: 90_000, report_number: 7 };
 
@@ -27,7 +27,7 @@ pub(super) fn samples() -> Vec<FrameSample> {
     let replica_change_stages =
         BTreeMap::from([(0_u16, ReplicaChangeStage::Done), (513, ReplicaChangeStage::Swapping)]);
     vec![
-        FrameSample::call(call::POLL_CLUSTER_VIEW, "call: directory", request),
+        FrameSample::call(call_kind::POLL_CLUSTER_VIEW, "call: directory", request),
         FrameSample::response("directory update: add", cluster_view_update(add_node_change)),
         FrameSample::response(
             "directory update: remove",
@@ -37,13 +37,13 @@ pub(super) fn samples() -> Vec<FrameSample> {
             "directory update: rebalance",
             cluster_view_update(ClusterChange::Rebalance { replica_count: None }),
         ),
-        FrameSample::raw(FrameKind::Call, "call: confirmed members", &[call::CONFIRMED_MEMBERS.0]),
+        FrameSample::raw(FrameKind::Call, "call: confirmed members", &[call_kind::CONFIRMED_MEMBERS.0]),
         FrameSample::response("confirmed members", Some(members())),
-        FrameSample::raw(FrameKind::Call, "call: node report", &[call::NODE_REPORT.0]),
+        FrameSample::raw(FrameKind::Call, "call: node report", &[call_kind::NODE_REPORT.0]),
         FrameSample::response("node report", node_report()),
-        FrameSample::raw(FrameKind::Call, "call: move step", &[call::ADVANCE_REPLICA_MOVE.0]),
+        FrameSample::raw(FrameKind::Call, "call: move step", &[call_kind::ADVANCE_REPLICA_MOVE.0]),
         FrameSample::response("move step", ReplicaChangeStage::TransferringLeadership),
-        FrameSample::raw(FrameKind::Call, "call: move stages", &[call::REPLICA_MOVE_PROGRESS.0]),
+        FrameSample::raw(FrameKind::Call, "call: move stages", &[call_kind::REPLICA_MOVE_PROGRESS.0]),
         FrameSample::response("move stages", (300_u64, replica_change_stages)),
     ]
 }

@@ -8,7 +8,8 @@
 
 use engine::waiting_lists::WaitingListCommand;
 use engine::{
-    Command, IdempotencyFingerprint, PREFETCH_WINDOW, Proposal, Refusal, Shard, ShardResponse, UnixMillis,
+    Command, IdempotencyFingerprint, PREFETCH_LOOKUP_COUNT, Proposal, Refusal, Shard, ShardResponse,
+    UnixMillis,
 };
 use smallvec::{SmallVec, smallvec};
 
@@ -46,9 +47,10 @@ impl<R> LeaderState<R> {
         self.queued_commands.reserve(request_count);
         let mut remaining_requests = requests.into_iter();
         while !remaining_requests.as_slice().is_empty() {
-            let window = &remaining_requests.as_slice()[..remaining_requests.len().min(PREFETCH_WINDOW)];
+            let window =
+                &remaining_requests.as_slice()[..remaining_requests.len().min(PREFETCH_LOOKUP_COUNT)];
             // Check the term and deadline first, so that rejected requests skip the prefetch.
-            let validated: SmallVec<[Result<UnixMillis, NotExecutedReason>; PREFETCH_WINDOW]> =
+            let validated: SmallVec<[Result<UnixMillis, NotExecutedReason>; PREFETCH_LOOKUP_COUNT]> =
                 window.iter().map(|(request, _)| self.validate(ctx.clock_reading, request)).collect();
             prefetch(engine, window, &validated);
             for (validated, (request, reply_to)) in validated.into_iter().zip(remaining_requests.by_ref()) {

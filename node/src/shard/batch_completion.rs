@@ -6,7 +6,7 @@
 
 use std::hint::black_box;
 
-use engine::{Outcome, PREFETCH_WINDOW, Refusal, Shard};
+use engine::{ApplyOutcome, PREFETCH_LOOKUP_COUNT, Refusal, Shard};
 
 use super::inflight_batches::{InflightBatch, PendingProposal};
 use super::leader_state::LeaderState;
@@ -25,7 +25,7 @@ impl<R> LeaderState<R> {
         engine: &Shard,
         ctx: &mut CoreContext<'_, R>,
         inflight: InflightBatch<R>,
-        outcomes: &[Outcome],
+        outcomes: &[ApplyOutcome],
     ) {
         let proposals = &inflight.batch.batch.proposals;
         // Release the units claimed by the batch in a separate pass, so that the CPU can overlap the cache
@@ -34,14 +34,14 @@ impl<R> LeaderState<R> {
         for (index, ((proposal, meta), outcome)) in
             proposals.iter().zip(inflight.metas).zip(outcomes).enumerate()
         {
-            if outcomes.len() >= PREFETCH_BATCH_MIN && index.is_multiple_of(PREFETCH_WINDOW) {
-                let window = index..outcomes.len().min(index + PREFETCH_WINDOW);
+            if outcomes.len() >= PREFETCH_BATCH_MIN && index.is_multiple_of(PREFETCH_LOOKUP_COUNT) {
+                let window = index..outcomes.len().min(index + PREFETCH_LOOKUP_COUNT);
                 engine.prefetch_responses(&outcomes[window.clone()]);
                 let keys = proposals[window].iter().filter_map(|proposal| proposal.key_fingerprint.as_ref());
                 keys.for_each(|key| _ = black_box(self.inflight_keys.contains(key)));
             }
-            if !matches!(outcome, Outcome::Done(_)) {
-                if let Outcome::Refused(refusal) = outcome
+            if !matches!(outcome, ApplyOutcome::Done(_)) {
+                if let ApplyOutcome::Refused(refusal) = outcome
                     && let Some(product) = product_with_short_lane(engine, &proposal.command, refusal)
                 {
                     self.park_again(ctx, product, PendingProposal { proposal: proposal.clone(), meta });
@@ -51,19 +51,19 @@ impl<R> LeaderState<R> {
             }
             let waiters = self.take_waiters(proposal, meta);
             let (success, replayed) = match outcome {
-                Outcome::Done(success) => (success, false),
-                Outcome::Replayed(success) => (success, true),
+                ApplyOutcome::Done(success) => (success, false),
+                ApplyOutcome::Replayed(success) => (success, true),
                 // The command missed its deadline or needs a newer state machine version. Reply "not
                 // executed" instead of refusing, so that the senders can retry. A retry can succeed even
                 // after a missed deadline, because the waiters may include duplicate requests with later
                 // deadlines.
-                Outcome::Refused(Refusal::TooLate | Refusal::NotReady) => {
+                ApplyOutcome::Refused(Refusal::TooLate | Refusal::NotReady) => {
                     let reply = LeaderReply::NotExecuted(NotExecutedReason::Expired);
                     waiters.into_iter().for_each(|waiter| ctx.reply(waiter.reply_to, reply.clone()));
                     continue;
                 }
                 // The refusal is committed, so it can be sent without confirming that this node still leads.
-                Outcome::Refused(refusal) => {
+                ApplyOutcome::Refused(refusal) => {
                     if let (Some(key), Some(now)) = (&proposal.key_fingerprint, self.now(ctx.clock_reading)) {
                         self.refused_key_fence.record_refusal(key.scope_hash, now);
                     }

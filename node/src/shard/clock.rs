@@ -46,7 +46,7 @@ pub(super) fn micros_since_boot() -> u64 {
 
 /// The times that a node reports to its peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct NodeTime {
+pub struct NodeClockReport {
     /// The node's estimate of log time. A leader reads it from its own clock, and a follower derives it from
     /// a recent response of the leader. A new leader starts its clock from these estimates.
     pub estimate: Option<LogTimeEstimate>,
@@ -68,13 +68,13 @@ pub struct LogTimeEstimate {
     pub log_time: UnixMillis,
 }
 
-impl NodeTime {
+impl NodeClockReport {
     /// Returns these times advanced by `duration`.
-    pub fn after(self, duration: DurationMillis) -> NodeTime {
+    pub fn after(self, duration: DurationMillis) -> NodeClockReport {
         let estimate = self
             .estimate
             .map(|estimate| LogTimeEstimate { log_time: estimate.log_time.after(duration), ..estimate });
-        NodeTime { estimate, wall: self.wall.after(duration) }
+        NodeClockReport { estimate, wall: self.wall.after(duration) }
     }
 
     /// Returns the estimated log time, falling back to the wall clock.
@@ -111,7 +111,7 @@ impl LogClock {
     pub fn from_quorum_times(
         reading: ClockReading,
         last_entry_time: UnixMillis,
-        times: &[NodeTime],
+        times: &[NodeClockReport],
     ) -> LogClock {
         // Log time has reached at least `last_entry_time`, so raise an earlier estimate to that.
         let estimate = times
@@ -142,7 +142,7 @@ impl LogClock {
 
     /// Slews toward the lower median of the plausible wall clocks, by at most [`SLEW_MAX_PPM`]. Returns the
     /// difference between the earliest and latest wall clock.
-    pub fn slew_toward_median(&mut self, reading: ClockReading, times: &[NodeTime]) -> DurationMillis {
+    pub fn slew_toward_median(&mut self, reading: ClockReading, times: &[NodeClockReport]) -> DurationMillis {
         let now = self.now(reading);
         *self = LogClock { anchor_log_time: now, anchored_at_boot_ms: reading.since_boot_ms, slew_ppm: 0 };
         let wall_clocks = times.iter().map(|time| time.wall);
@@ -161,7 +161,7 @@ impl LogClock {
 /// A clock far behind log time is ignored. Otherwise it would hold log time back, and log time would jump
 /// forward under the next leader. No clock is ignored if most are far behind, because then log time itself
 /// must be ahead. That happens after several clocks were wrong at once.
-fn median_wall_clock(times: &[NodeTime], log_time: UnixMillis) -> Option<UnixMillis> {
+fn median_wall_clock(times: &[NodeClockReport], log_time: UnixMillis) -> Option<UnixMillis> {
     let wall_clocks = times.iter().map(|time| time.wall);
     let is_behind = |wall: &UnixMillis| log_time.since(*wall) > WALL_CLOCK_GAP_MAX;
     if wall_clocks.clone().filter(is_behind).count() * 2 > times.len() {
@@ -186,12 +186,12 @@ mod tests {
         ClockReading { since_boot_ms, ..ClockReading::default() }
     }
 
-    fn wall_clock_only(wall: UnixMillis) -> NodeTime {
-        NodeTime { estimate: None, wall }
+    fn wall_clock_only(wall: UnixMillis) -> NodeClockReport {
+        NodeClockReport { estimate: None, wall }
     }
 
-    fn with_estimate(term: u64, log_time: u64, wall: u64) -> NodeTime {
-        NodeTime {
+    fn with_estimate(term: u64, log_time: u64, wall: u64) -> NodeClockReport {
+        NodeClockReport {
             estimate: Some(LogTimeEstimate { term, log_time: UnixMillis(log_time) }),
             wall: UnixMillis(wall),
         }
@@ -267,7 +267,7 @@ mod tests {
 
     #[test]
     fn wall_clocks_correct_only_small_lag() {
-        let start_time = |times: &[NodeTime]| {
+        let start_time = |times: &[NodeClockReport]| {
             LogClock::from_quorum_times(reading_at(0), UnixMillis(0), times).now(reading_at(0)).0
         };
         assert_eq!(start_time(&[with_estimate(4, 5_000, 9_000), wall_clock_only(UnixMillis(9_010))]), 9_000);
@@ -298,7 +298,7 @@ mod tests {
     #[test]
     fn start_time_ignores_wall_clock_far_behind() {
         let (newest_entry_time, now) = (UnixMillis(2 * DAY_MS), UnixMillis(2 * DAY_MS + 7_000));
-        let start_time = |times: &[NodeTime]| {
+        let start_time = |times: &[NodeClockReport]| {
             LogClock::from_quorum_times(reading_at(0), newest_entry_time, times).now(reading_at(0))
         };
         assert_eq!(
@@ -306,7 +306,7 @@ mod tests {
             now,
             "the shard was only idle"
         );
-        let stale_estimate = NodeTime {
+        let stale_estimate = NodeClockReport {
             estimate: Some(LogTimeEstimate { term: 4, log_time: newest_entry_time }),
             wall: UnixMillis(DAY_MS),
         };
@@ -329,7 +329,8 @@ mod tests {
     fn log_time_ahead_of_most_wall_clocks_keeps_advancing() {
         let newest_entry_time = UnixMillis(2 * DAY_MS);
         for times in [&[DAY_MS, DAY_MS][..], &[DAY_MS, DAY_MS, 3 * DAY_MS], &[DAY_MS]] {
-            let times: Vec<NodeTime> = times.iter().map(|&time| wall_clock_only(UnixMillis(time))).collect();
+            let times: Vec<NodeClockReport> =
+                times.iter().map(|&time| wall_clock_only(UnixMillis(time))).collect();
             let mut clock = LogClock::from_quorum_times(reading_at(0), newest_entry_time, &times);
             assert_eq!(clock.now(reading_at(0)), newest_entry_time);
             clock.slew_toward_median(reading_at(0), &times);

@@ -13,9 +13,9 @@ use raft::peer::PeerPool;
 use raft::types::NodeId;
 use tokio::time::Instant;
 
-use super::clock::{ClockReading, NodeTime};
+use super::clock::{ClockReading, NodeClockReport};
 use super::request::LeaderTerm;
-use crate::call;
+use crate::call_kind;
 
 const QUORUM_TIMEOUT: Duration = Duration::from_millis(300);
 /// Extra wait for the remaining nodes once a quorum has responded. The leader steers log time toward the
@@ -47,7 +47,11 @@ impl ClockPoller {
 
     /// Returns the clock readings of at least a quorum of voters. They include `own_time`, which this node
     /// read at `read_at`. Returns `None` if no quorum responds in time.
-    pub async fn poll_quorum(&self, read_at: ClockReading, own_time: NodeTime) -> Option<Vec<NodeTime>> {
+    pub async fn poll_quorum(
+        &self,
+        read_at: ClockReading,
+        own_time: NodeClockReport,
+    ) -> Option<Vec<NodeClockReport>> {
         let membership = self.membership.get();
         let mut other_voters = membership.all_voters();
         other_voters.remove(&self.local_id);
@@ -71,7 +75,7 @@ impl ClockPoller {
         }
         // Advance each sample by the time since it was received.
         let now_ms = ClockReading::now().since_boot_ms;
-        let advance = |(time, received_at): (NodeTime, ClockReading)| {
+        let advance = |(time, received_at): (NodeClockReport, ClockReading)| {
             time.after(DurationMillis(now_ms.saturating_sub(received_at.since_boot_ms)))
         };
         membership.is_quorum(&responded_nodes).then(|| samples.into_iter().map(advance).collect())
@@ -86,14 +90,14 @@ impl ClockPoller {
         (estimate.term == leader_term.term).then_some(estimate.log_time)
     }
 
-    async fn poll_node(&self, node: NodeId, deadline: Instant) -> (NodeId, Option<NodeTime>) {
+    async fn poll_node(&self, node: NodeId, deadline: Instant) -> (NodeId, Option<NodeClockReport>) {
         (node, self.fetch_node_time(node, deadline).await)
     }
 
-    async fn fetch_node_time(&self, node: NodeId, deadline: Instant) -> Option<NodeTime> {
+    async fn fetch_node_time(&self, node: NodeId, deadline: Instant) -> Option<NodeClockReport> {
         let sent_at = ClockReading::now();
         let response =
-            self.peers.call(node, self.shard.0, call::NODE_TIME, Bytes::new(), deadline).await.ok()?;
+            self.peers.call(node, self.shard.0, call_kind::NODE_TIME, Bytes::new(), deadline).await.ok()?;
         let received_at = ClockReading::now();
         adjust_for_rtt(
             codec::decode(&response).ok()?,
@@ -112,10 +116,14 @@ impl ClockPoller {
 ///
 /// The call's timeout is not enough to discard old responses: when this process resumes after a pause, the
 /// response and the timeout become ready together.
-fn adjust_for_rtt(response: NodeTime, rtt: DurationMillis, local_wall: UnixMillis) -> Option<NodeTime> {
+fn adjust_for_rtt(
+    response: NodeClockReport,
+    rtt: DurationMillis,
+    local_wall: UnixMillis,
+) -> Option<NodeClockReport> {
     let possible_peer_wall_range = response.wall..=response.wall.after(rtt);
     let wall = if possible_peer_wall_range.contains(&local_wall) { local_wall } else { response.wall };
-    (rtt <= RTT_MAX).then_some(NodeTime { wall, ..response })
+    (rtt <= RTT_MAX).then_some(NodeClockReport { wall, ..response })
 }
 
 #[cfg(test)]
@@ -123,7 +131,7 @@ mod tests {
     use super::*;
     use crate::shard::clock::LogTimeEstimate;
 
-    const RESPONSE: NodeTime = NodeTime {
+    const RESPONSE: NodeClockReport = NodeClockReport {
         estimate: Some(LogTimeEstimate { term: 1, log_time: UnixMillis(5_000) }),
         wall: UnixMillis(5_000),
     };

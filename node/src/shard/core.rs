@@ -10,7 +10,7 @@ use engine::{Command, DurationMillis, Proposal, Shard, UnixMillis};
 use raft::types::LogId;
 use tracing::warn;
 
-use super::clock::{ClockReading, LogTimeEstimate, NodeTime};
+use super::clock::{ClockReading, LogTimeEstimate, NodeClockReport};
 use super::inflight_batches::{PendingProposal, ProposalMeta};
 use super::leader_clock::LeaderClockEstimate;
 use super::leader_info::LeaderInfo;
@@ -281,7 +281,7 @@ impl<R> ShardCore<R> {
         }
     }
 
-    fn on_node_times(&mut self, reading: ClockReading, times: Vec<NodeTime>) {
+    fn on_node_times(&mut self, reading: ClockReading, times: Vec<NodeClockReport>) {
         let Some(leader) = &mut self.leader_state else { return };
         let Some(clock_spread) = leader.on_node_times(reading, self.engine.now(), times) else { return };
         leader.clock_spread = clock_spread;
@@ -369,12 +369,12 @@ impl<R> ShardCore<R> {
     }
 
     /// Returns this node's wall clock and its estimate of log time.
-    pub fn node_time(&self, reading: ClockReading) -> NodeTime {
+    pub fn node_time(&self, reading: ClockReading) -> NodeClockReport {
         let own_estimate = self.leader_state.as_ref().and_then(|leader| {
             let clock = leader.clock.as_ref()?;
             Some(LogTimeEstimate { term: leader.leader_term.term, log_time: clock.now(reading) })
         });
-        NodeTime {
+        NodeClockReport {
             estimate: own_estimate.or_else(|| self.leader_clock_estimate.now(reading)),
             wall: UnixMillis(reading.wall_ms),
         }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use engine::{Proposal, StockClaim};
+use engine::{Proposal, UncommittedStockClaim};
 
 use super::inflight_keys::Waiter;
 use crate::log_entry::BatchWithNonce;
@@ -26,7 +26,7 @@ pub(super) struct ProposalMeta<R> {
     pub(super) waiter: Option<Waiter<R>>,
     /// The units set aside for the command until it commits. They count against the stock and the buyer's
     /// purchase limit. Set when the command is queued.
-    pub(super) claim: Option<StockClaim>,
+    pub(super) claim: Option<UncommittedStockClaim>,
     /// When the command arrived, in microseconds since boot.
     pub(super) arrived_at_us: u64,
     /// Whether capacity at the payment provider is reserved for the command.

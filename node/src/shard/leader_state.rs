@@ -4,10 +4,11 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use engine::{
-    Batch, DurationMillis, IdempotencyFingerprint, Proposal, Refusal, Shard, StockClaim, UnixMillis, limits,
+    Batch, DurationMillis, IdempotencyFingerprint, Proposal, Refusal, Shard, UncommittedStockClaim,
+    UnixMillis, limits,
 };
 
-use super::clock::{ClockReading, LogClock, NodeTime};
+use super::clock::{ClockReading, LogClock, NodeClockReport};
 use super::idempotency_key_fence::IdempotencyKeyFence;
 #[cfg(feature = "injected-bugs")]
 use super::inflight_batches;
@@ -33,7 +34,7 @@ pub(super) struct LeaderState<R> {
     pub(super) clock_spread: DurationMillis,
     /// The clock readings of a quorum, and when they were received. Anchoring also needs the timestamp of the
     /// newest log entry, which is known only once `is_ready` is set. The readings wait here until then.
-    pending_node_times: Option<(ClockReading, Vec<NodeTime>)>,
+    pending_node_times: Option<(ClockReading, Vec<NodeClockReport>)>,
     /// Commands waiting for the next batch.
     pub(super) queued_commands: VecDeque<PendingProposal<R>>,
     pub(super) inflight_batches: InflightBatches<R>,
@@ -130,7 +131,7 @@ impl<R> LeaderState<R> {
         &mut self,
         reading: ClockReading,
         last_entry_time: UnixMillis,
-        times: Vec<NodeTime>,
+        times: Vec<NodeClockReport>,
     ) -> Option<DurationMillis> {
         if let Some(clock) = &mut self.clock {
             return Some(clock.slew_toward_median(reading, &times));
@@ -146,7 +147,7 @@ impl<R> LeaderState<R> {
     pub(super) fn try_anchor_clock(&mut self, reading: ClockReading, last_entry_time: UnixMillis) {
         let Some((received_at, times)) = self.pending_node_times.take_if(|_| self.is_ready) else { return };
         let elapsed = DurationMillis(reading.since_boot_ms.saturating_sub(received_at.since_boot_ms));
-        let times: Vec<NodeTime> = times.into_iter().map(|time| time.after(elapsed)).collect();
+        let times: Vec<NodeClockReport> = times.into_iter().map(|time| time.after(elapsed)).collect();
         let clock = LogClock::from_quorum_times(reading, last_entry_time, &times);
         self.refused_key_fence.start_term(clock.now(reading));
         self.clock = Some(clock);
@@ -210,7 +211,7 @@ impl<R> LeaderState<R> {
     }
 
     /// Queues `pending` for the next batch, and sets aside the units in `claim` for it.
-    pub(super) fn enqueue(&mut self, mut pending: PendingProposal<R>, claim: Option<StockClaim>) {
+    pub(super) fn enqueue(&mut self, mut pending: PendingProposal<R>, claim: Option<UncommittedStockClaim>) {
         claim.iter().for_each(|claim| self.stock_claims.acquire(claim));
         pending.meta.claim = claim;
         self.queued_commands.push_back(pending);

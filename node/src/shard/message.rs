@@ -6,7 +6,7 @@ use engine::lanes::{LaneDemand, StockBound};
 use engine::{Event, ProductId, UnixMillis};
 use raft::types::{LogId, Payload};
 
-use super::clock::{ClockReading, NodeTime};
+use super::clock::{ClockReading, NodeClockReport};
 use super::request::{LeaderReply, LeaderRequest, LeaderTerm};
 use super::stats::RequestStage;
 use crate::log_entry::BatchWithNonce;
@@ -45,7 +45,7 @@ pub enum ShardMessage<R> {
     },
     /// The result of [`ShardAction::PollNodeTimes`]: the clock readings of a quorum that includes this node.
     /// Empty if no quorum responded.
-    NodeTimes(Vec<NodeTime>),
+    NodeTimes(Vec<NodeClockReport>),
     /// The shard's leader reported its log time (the clock that timestamps its log entries).
     LeaderTime {
         leader_term: LeaderTerm,

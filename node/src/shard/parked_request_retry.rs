@@ -1,7 +1,7 @@
 //! Retries parked requests (requests that the shard's leader holds back until stock is free), in arrival
 //! order.
 
-use engine::{Availability, ProductId, Proposal, Refusal, Shard, StockClaim};
+use engine::{Availability, ProductId, Proposal, Refusal, Shard, UncommittedStockClaim};
 
 use super::clock::ClockReading;
 use super::inflight_batches::PendingProposal;
@@ -13,7 +13,7 @@ use super::stock_lane_shortage::requested_units;
 
 enum UnparkDecision {
     /// Queues the request for the next batch. The claim, if any, sets its units aside until it commits.
-    Propose(Option<StockClaim>),
+    Propose(Option<UncommittedStockClaim>),
     /// Answers the request without proposing it. Delayed duplicates with the same idempotency key are
     /// rejected from then on.
     Reply(LeaderReply),

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
 use std::time::Duration;
 
 use engine::view::AlarmCounts;
-use engine::{AddedField, DurationMillis};
+use engine::{DurationMillis, OmittedIfDefault};
 use raft::types::LogId;
 use telemetry::metrics::{BucketLayout, Histogram};
 use tokio::sync::watch;
@@ -178,7 +178,7 @@ impl ShardStats {
         let [disputed, unsettled, compensating, capture_failed, refund_returned] =
             self.payment_alarm_counts.each_ref().map(|count| count.load(Ordering::Relaxed));
         AlarmCounts {
-            disputed: AddedField(disputed),
+            disputed: OmittedIfDefault(disputed),
             unsettled,
             compensating,
             capture_failed,

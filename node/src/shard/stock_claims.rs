@@ -3,7 +3,7 @@
 
 use std::collections::hash_map::Entry;
 
-use engine::{Availability, StockClaim};
+use engine::{Availability, UncommittedStockClaim};
 
 use super::prehashed_map::PrehashedMap;
 
@@ -32,13 +32,13 @@ impl PendingClaims {
                 .is_none_or(|(group_buyer_hash, free_units)| fits(group_buyer_hash, free_units))
     }
 
-    pub(super) fn acquire(&mut self, claim: &StockClaim) {
+    pub(super) fn acquire(&mut self, claim: &UncommittedStockClaim) {
         for key in limit_keys(claim) {
             *self.claimed_units.entry(key).or_default() += u64::from(claim.units);
         }
     }
 
-    pub(super) fn release(&mut self, claim: &StockClaim) {
+    pub(super) fn release(&mut self, claim: &UncommittedStockClaim) {
         for key in limit_keys(claim) {
             let Entry::Occupied(mut entry) = self.claimed_units.entry(key) else {
                 panic!("claim released without being acquired");
@@ -51,6 +51,6 @@ impl PendingClaims {
     }
 }
 
-fn limit_keys(claim: &StockClaim) -> impl Iterator<Item = u64> {
+fn limit_keys(claim: &UncommittedStockClaim) -> impl Iterator<Item = u64> {
     [claim.product_hash, claim.product_buyer_hash].into_iter().chain(claim.group_buyer_hash)
 }

@@ -10,7 +10,8 @@ use std::collections::BTreeSet;
 use engine::lanes::{LaneDemand, StockBound};
 use engine::view::{ReservationStatus, ReservationView};
 use engine::{
-    Command, IdempotencyFingerprint, ProductId, Proposal, Query, Refusal, Shard, ShardResponse, StockClaim,
+    Command, IdempotencyFingerprint, ProductId, Proposal, Query, Refusal, Shard, ShardResponse,
+    UncommittedStockClaim,
 };
 
 use super::inflight_batches::PendingProposal;
@@ -77,7 +78,7 @@ pub(super) fn product_with_short_lane(
 
 /// Returns a claim that sets aside the units that `command` sends to another lane, so that they are not
 /// promised to a later request.
-pub(super) fn outgoing_claim(engine: &Shard, command: &Command) -> Option<StockClaim> {
+pub(super) fn outgoing_claim(engine: &Shard, command: &Command) -> Option<UncommittedStockClaim> {
     let Command::SendUnits(transfer) = command else { return None };
     Some(engine.stock_availability(&transfer.product, u32::try_from(transfer.units).ok()?)?.claim)
 }

@@ -9,13 +9,13 @@ use bincode::{Decode, Encode};
 use bytes::Bytes;
 use engine::ShardId;
 use engine::waiting_lists::{DrawPhase, DrawView, WaitingListId};
-use raft::peer::Refusal;
+use raft::peer::PeerRefusal;
 use tokio::time::{sleep, timeout};
 
 use super::draw_proof::build_proof;
 use crate::remote_cache::RemoteShardCache;
 use crate::replica::Replica;
-use crate::{Node, call};
+use crate::{Node, call_kind};
 
 /// Maximum wait for the local replica to catch up with the draw phase that the shard's leader reported.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
@@ -57,17 +57,18 @@ impl Node {
 }
 
 impl ProofCache {
-    /// Handles [`call::DRAW_PROOF`]. A chunk that is shorter than [`CHUNK_BYTES`] is the last.
+    /// Handles [`call_kind::DRAW_PROOF`]. A chunk that is shorter than [`CHUNK_BYTES`] is the last.
     pub(crate) async fn handle_chunk_request(
         self: &Arc<Self>,
         replica: &Replica,
         request: ProofChunkRequest,
-    ) -> Result<Vec<u8>, Refusal> {
+    ) -> Result<Vec<u8>, PeerRefusal> {
         let document = self.get_or_build(replica, request.draw).await;
         let document =
-            document.ok_or_else(|| Refusal::failed("the replica does not have the draw's proof"))?;
-        let rest =
-            document.get(request.offset..).ok_or_else(|| Refusal::failed("the offset is past the end"))?;
+            document.ok_or_else(|| PeerRefusal::failed("the replica does not have the draw's proof"))?;
+        let rest = document
+            .get(request.offset..)
+            .ok_or_else(|| PeerRefusal::failed("the offset is past the end"))?;
         Ok(rest[..rest.len().min(CHUNK_BYTES)].to_vec())
     }
 
@@ -132,7 +133,7 @@ async fn fetch_proof(remote_cache: RemoteShardCache, shard: ShardId, draw: DrawV
         loop {
             let request = ProofChunkRequest { draw: draw.clone(), offset: document.len() };
             let chunk: Vec<u8> =
-                remote_cache.call_replica(shard, call::DRAW_PROOF, &request, CHUNK_TIMEOUT).await?;
+                remote_cache.call_replica(shard, call_kind::DRAW_PROOF, &request, CHUNK_TIMEOUT).await?;
             document.extend_from_slice(&chunk);
             if chunk.len() < CHUNK_BYTES {
                 return Some(

@@ -30,7 +30,7 @@ use super::{BeaconFetchStats, RandomnessBeacon, draw_proof};
 use crate::Node;
 use crate::replica::Replica;
 use crate::replicas::Replicas;
-use crate::route::Router;
+use crate::route::ShardRouter;
 use crate::shard::clock::ClockReading;
 use crate::shard::request::ShardOp;
 
@@ -50,7 +50,7 @@ const COMPUTE_THREADS_MAX: usize = 2;
 
 pub(crate) struct WaitingListTaskRunner {
     replicas: Replicas,
-    router: Router,
+    router: ShardRouter,
     randomness_beacon: RandomnessBeacon,
     beacon_fetch_stats: Arc<BeaconFetchStats>,
     /// Maximum number of draw entries whose results are recorded in one Raft command.

@@ -9,7 +9,7 @@ use bincode::{Decode, Encode};
 use engine::waiting_lists::{SaleModeKind, WaitingListsView};
 use engine::{GroupId, ShardId};
 use futures_util::future::join_all;
-use raft::peer::Refusal;
+use raft::peer::PeerRefusal;
 use raft::types::LogId;
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep};
@@ -19,7 +19,7 @@ use crate::product_cache::ProductCache;
 use crate::remote_cache::RemoteShardCache;
 use crate::replica::Replica;
 use crate::replicas::Replicas;
-use crate::{Node, call};
+use crate::{Node, call_kind};
 
 /// Maximum product groups read in one step. A full step blocks the shard for under a millisecond.
 const GROUPS_PER_STEP: usize = 1_024;
@@ -128,7 +128,7 @@ async fn fetch_remote_views(remote_cache: &RemoteShardCache, shard: ShardId) -> 
             after_group: views.last().map(|view| view.group.clone()),
         };
         let page: WaitingListsViewsPage =
-            remote_cache.call_replica(shard, call::WAITING_LIST_VIEWS, &request, FETCH_TIMEOUT).await?;
+            remote_cache.call_replica(shard, call_kind::WAITING_LIST_VIEWS, &request, FETCH_TIMEOUT).await?;
         oldest_index = oldest_index.min(page.read_at_index);
         if oldest_index <= *read_at_index {
             return Some(());
@@ -143,15 +143,15 @@ async fn fetch_remote_views(remote_cache: &RemoteShardCache, shard: ShardId) -> 
     }
 }
 
-/// Answers another node's request for one page of views ([`call::WAITING_LIST_VIEWS`]).
+/// Answers another node's request for one page of views ([`call_kind::WAITING_LIST_VIEWS`]).
 pub(crate) async fn handle_views_request(
     replica: &Replica,
     product_cache: &ProductCache,
     shard_count: u16,
     request: WaitingListsViewsRequest,
-) -> Result<WaitingListsViewsPage, Refusal> {
+) -> Result<WaitingListsViewsPage, PeerRefusal> {
     if request.after_group.is_none() {
-        refresh_views(replica, product_cache, shard_count).await.ok_or(Refusal::Stopping)?;
+        refresh_views(replica, product_cache, shard_count).await.ok_or(PeerRefusal::Stopping)?;
     }
     let last_update = replica.waiting_list_views.last_update.lock().await;
     let read_at_index = last_update.and_then(|last| last.applied_log_id).map_or(0, |applied| applied.index);

@@ -13,7 +13,7 @@ use engine::{
 };
 use node::actors::expiry::{ExpiryDecision, ExpiryScheduler};
 use node::log_entry::{self, BatchWithNonce};
-use node::shard::clock::{ClockReading, NodeTime};
+use node::shard::clock::{ClockReading, NodeClockReport};
 use node::shard::core::{RandomSeeds, ShardCore};
 use node::shard::message::{CommittedEntry, ShardAction, ShardMessage};
 use node::shard::payment_admission::SharedPaymentAdmission;
@@ -147,7 +147,7 @@ impl ShardHarness {
         self.handle_message(ShardMessage::LocalLeaderChanged(Some(self.leader_term)));
         self.commit_blank_entry();
         let now = UnixMillis(self.clock_reading.wall_ms);
-        self.handle_message(ShardMessage::NodeTimes(vec![NodeTime { estimate: None, wall: now }]));
+        self.handle_message(ShardMessage::NodeTimes(vec![NodeClockReport { estimate: None, wall: now }]));
         self.flush();
     }
 

@@ -2,7 +2,7 @@
 //! failovers, restarts and the expiry of many reservations at once.
 
 use engine::{DurationMillis, ShardResponse, UnixMillis};
-use node::shard::clock::{LogTimeEstimate, NodeTime};
+use node::shard::clock::{LogTimeEstimate, NodeClockReport};
 use node::shard::message::ShardMessage;
 use node::shard::request::LeaderReply;
 
@@ -46,7 +46,7 @@ fn log_time_continues_across_failover_despite_wrong_wall_clock() {
     assert_eq!(own_estimate, before.after(DurationMillis(500)));
     let previous_term = shard.leader_term.term - 1;
     let wall = UnixMillis(shard.clock_reading.wall_ms);
-    let node_time_with_delay = |delay_ms: u64| NodeTime {
+    let node_time_with_delay = |delay_ms: u64| NodeClockReport {
         estimate: Some(LogTimeEstimate {
             term: previous_term,
             log_time: before.after(DurationMillis(500 - delay_ms)),
@@ -56,7 +56,7 @@ fn log_time_continues_across_failover_despite_wrong_wall_clock() {
     shard.handle_message(ShardMessage::NodeTimes(vec![
         node_time_with_delay(20),
         node_time_with_delay(10),
-        NodeTime { estimate: None, wall },
+        NodeClockReport { estimate: None, wall },
     ]));
     assert_eq!(shard.now(), before.after(DurationMillis(490)), "the estimate with the least delay wins");
 }
@@ -91,7 +91,7 @@ fn new_leader_sets_its_clock_after_applying_the_newest_entry() {
     shard.clock_reading.wall_ms += 7_000;
     let correct_time = UnixMillis(shard.clock_reading.wall_ms);
     let node_times = [correct_time.0 - 3_600_000, correct_time.0]
-        .map(|wall| NodeTime { estimate: None, wall: UnixMillis(wall) });
+        .map(|wall| NodeClockReport { estimate: None, wall: UnixMillis(wall) });
     let old_term = shard.leader_term;
     shard.leader_term.term += 1;
     shard.handle_message(ShardMessage::LocalLeaderChanged(Some(shard.leader_term)));
@@ -122,7 +122,7 @@ fn follower_uses_leader_time_over_wall_clock() {
 #[test]
 fn clock_correction_stops_without_quorum() {
     let mut shard = ShardHarness::leader_with_stock(1);
-    let clock_ahead = NodeTime { estimate: None, wall: shard.now().after(DurationMillis(60_000)) };
+    let clock_ahead = NodeClockReport { estimate: None, wall: shard.now().after(DurationMillis(60_000)) };
     shard.handle_message(ShardMessage::NodeTimes(vec![clock_ahead]));
     let before = shard.now();
     shard.clock_reading.since_boot_ms += 10_000;

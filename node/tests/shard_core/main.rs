@@ -16,7 +16,7 @@ mod stock_lanes;
 use engine::command::Cancel;
 use engine::{Command, Refusal, ReservationId, ShardId, UnixMillis};
 use harness::ShardHarness;
-use node::shard::clock::NodeTime;
+use node::shard::clock::NodeClockReport;
 use node::shard::message::ShardMessage;
 use node::shard::request::{LeaderReply, LeaderRequest, LeaderTerm, NotExecutedReason, ShardOp};
 
@@ -36,7 +36,7 @@ fn is_not_executed(reply: Option<&LeaderReply>, reason: NotExecutedReason) -> bo
 fn leader_is_not_ready_before_first_entry_of_term() {
     let mut shard = ShardHarness::new();
     shard.handle_message(ShardMessage::LocalLeaderChanged(Some(shard.leader_term)));
-    shard.handle_message(ShardMessage::NodeTimes(vec![NodeTime {
+    shard.handle_message(ShardMessage::NodeTimes(vec![NodeClockReport {
         estimate: None,
         wall: harness::START_TIME,
     }]));
@@ -389,7 +389,7 @@ fn leader_term_survives_snapshot_install() {
     assert_eq!(shard.replies.get("inflight"), Some(&LeaderReply::Unknown));
     shard.commit_blank_entry();
     let wall = UnixMillis(shard.clock_reading.wall_ms);
-    shard.handle_message(ShardMessage::NodeTimes(vec![NodeTime { estimate: None, wall }]));
+    shard.handle_message(ShardMessage::NodeTimes(vec![NodeClockReport { estimate: None, wall }]));
     assert_eq!(shard.core.leader_info().map(|info| info.leader_term), Some(shard.leader_term));
 }
 

@@ -16,7 +16,7 @@ pub enum CallOutcome {
     Refused(RefusedRequest),
     /// The idempotency key is no longer usable: the provider stored a failure for it, or forbade retrying
     /// with it. The payment intent or refund can still be read, but another write needs a new key.
-    KeyExhausted { status: u16 },
+    IdempotencyKeyUnusable { status: u16 },
     /// The result is unknown, or nothing was executed. Retry with the same key.
     Retry(Retry),
 }

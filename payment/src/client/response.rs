@@ -61,14 +61,16 @@ impl ErrorResponse<'_> {
         // The provider replays a stored failure for as long as it keeps the key. Only a new key can succeed,
         // whatever `Stripe-Should-Retry` says.
         if self.status >= 500 && self.header("idempotent-replayed") == Some("true") {
-            return CallOutcome::KeyExhausted { status: self.status };
+            return CallOutcome::IdempotencyKeyUnusable { status: self.status };
         }
         match self.header("stripe-should-retry") {
             Some("true") => {
                 return self
                     .retry_outcome(self.transient_reason().unwrap_or(RetryReason::ShouldRetry(self.status)));
             }
-            Some("false") if self.status >= 500 => return CallOutcome::KeyExhausted { status: self.status },
+            Some("false") if self.status >= 500 => {
+                return CallOutcome::IdempotencyKeyUnusable { status: self.status };
+            }
             // A 429 is caused by other traffic, not by this call, so it is retried despite the header.
             Some("false") if self.status != 429 => return self.into_non_transient_outcome(),
             _ => {}
@@ -105,7 +107,7 @@ impl ErrorResponse<'_> {
         }
         // The key was used with a different body, perhaps by another flashsale release, and is now unusable.
         if kind == "idempotency_error" {
-            return CallOutcome::KeyExhausted { status };
+            return CallOutcome::IdempotencyKeyUnusable { status };
         }
         let error_code = ErrorTypeAndCode { kind, code: error.code };
         let message = error.message.map(|message| message.chars().take(ERROR_MESSAGE_CHARS_MAX).collect());
@@ -280,19 +282,19 @@ mod tests {
         let api_error = error_body("api_error", "");
         assert_eq!(
             classify_response(500, &[("idempotent-replayed", "true")], &api_error),
-            CallOutcome::KeyExhausted { status: 500 }
+            CallOutcome::IdempotencyKeyUnusable { status: 500 }
         );
         assert_eq!(
             classify_response(502, &[("stripe-should-retry", "false")], ""),
-            CallOutcome::KeyExhausted { status: 502 }
+            CallOutcome::IdempotencyKeyUnusable { status: 502 }
         );
         let reused = error_body("idempotency_error", "");
-        assert_eq!(classify_response(400, &[], &reused), CallOutcome::KeyExhausted { status: 400 });
+        assert_eq!(classify_response(400, &[], &reused), CallOutcome::IdempotencyKeyUnusable { status: 400 });
         let should_retry = [("idempotent-replayed", "true"), ("stripe-should-retry", "true")];
         let replayed = classify_response(500, &should_retry, &api_error);
         assert_eq!(
             replayed,
-            CallOutcome::KeyExhausted { status: 500 },
+            CallOutcome::IdempotencyKeyUnusable { status: 500 },
             "the failure would be replayed for a day"
         );
     }

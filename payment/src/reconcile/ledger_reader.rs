@@ -100,7 +100,7 @@ impl LedgerReader<'_> {
                 }
                 CallOutcome::Retry(retry) => sleep(retry.delay_min.unwrap_or(backoff)).await,
                 // The provider returned a 5xx with `Stripe-Should-Retry: false`.
-                CallOutcome::KeyExhausted { status } if status >= 500 => {
+                CallOutcome::IdempotencyKeyUnusable { status } if status >= 500 => {
                     break format!("status {status}; try again later");
                 }
                 other => break format!("{other:?}"),

@@ -25,7 +25,7 @@ pub(super) fn on_outcome(
             order_sync::on_disputes_forbidden(handler)
         }
         CallOutcome::Retry(retry) => handler.on_retryable_error(&retry),
-        CallOutcome::KeyExhausted { status } => handler.on_key_exhausted(is_read, status),
+        CallOutcome::IdempotencyKeyUnusable { status } => handler.on_key_exhausted(is_read, status),
         CallOutcome::Success(object) => match object {
             ProviderObject::Intent(intent) if is_order_sync => order_sync::on_intent(handler, &intent),
             ProviderObject::Intent(intent) if is_refund => refund::on_compensation_intent(handler, &intent),

@@ -39,7 +39,7 @@ pub(super) fn on_disputes(handler: &mut OutcomeHandler<'_>, disputes: &[Dispute]
         disputes,
     };
     handler.progress.require_fetch();
-    TaskDecision::Report(vec![ProviderResult::Synced(Box::new(payment))])
+    TaskDecision::Report(vec![ProviderResult::PaymentObserved(Box::new(payment))])
 }
 
 /// Handles an API key that lacks the permission to list disputes. If the charge is not disputed, the payment

@@ -80,7 +80,7 @@ async fn transport_failures_and_invalid_responses_are_retryable() {
 async fn errors_are_classified_using_headers() {
     let replayed_headers = vec![("Idempotent-Replayed", "true")];
     let exhausted = outcome_for_response(MockResponse::Http(500, replayed_headers, String::new())).await;
-    assert_eq!(exhausted, CallOutcome::KeyExhausted { status: 500 });
+    assert_eq!(exhausted, CallOutcome::IdempotencyKeyUnusable { status: 500 });
     let rate_limit_headers = vec![("Stripe-Rate-Limited-Reason", "global-rate"), ("Retry-After", "3")];
     let retry = Retry {
         delay_min: Some(Duration::from_secs(3)),

@@ -40,7 +40,7 @@ pub enum Error {
     TooLarge { node: NodeId, bytes: usize, bytes_max: usize },
     /// The node did not execute the request, or did not complete it.
     #[error("node {node} refused: {refusal}")]
-    Refused { node: NodeId, refusal: Refusal },
+    Refused { node: NodeId, refusal: PeerRefusal },
     /// The request was sent, but no response arrived before the deadline.
     #[error("node {node} did not respond within {after:?}; the request may have taken effect")]
     Timeout { node: NodeId, after: Duration },
@@ -92,7 +92,7 @@ impl Error {
 
 /// Response of a node that did not execute a request, or did not complete it.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, thiserror::Error)]
-pub enum Refusal {
+pub enum PeerRefusal {
     /// The node does not host the shard. Not executed.
     #[error("the node does not host the shard")]
     UnknownShard,
@@ -119,8 +119,8 @@ pub enum Refusal {
     Failed { reason: String },
 }
 
-impl Refusal {
-    /// Creates a [`Refusal::Failed`], truncating the reason to 512 bytes.
+impl PeerRefusal {
+    /// Creates a [`PeerRefusal::Failed`], truncating the reason to 512 bytes.
     pub fn failed(reason: impl ToString) -> Self {
         let mut reason = reason.to_string();
         reason.truncate(reason.floor_char_boundary(REASON_BYTES_MAX));

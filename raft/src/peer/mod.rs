@@ -27,7 +27,7 @@ mod traffic_counters;
 mod transport;
 pub(crate) mod wire;
 
-pub use error::{Error, Refusal};
+pub use error::{Error, PeerRefusal};
 pub use incoming::{CallResponder, IncomingCall, PeerRequestHandler, PeerServer};
 pub(crate) use instance_registry::InstanceIds;
 pub use instance_registry::{PeerRegistry, RecordReplacementError, RegistryReadError};

@@ -11,7 +11,7 @@ use openraft::raft::{
 use openraft::{BasicNode, EntryPayload, Membership};
 
 use super::sample::FrameSample;
-use crate::peer::Refusal;
+use crate::peer::PeerRefusal;
 use crate::peer::stream::{FrameKind, Hello, HelloRejection};
 use crate::peer::wire::{self, SnapshotBegin, SnapshotChunk, SnapshotInstalled};
 use crate::types::{Entry, LeaderId, LogId, Payload, RaftTypes, SnapshotMeta, StoredMembership, Vote};
@@ -39,14 +39,14 @@ fn connection_frames() -> Vec<FrameSample> {
     let rejection =
         HelloRejection { reason: "node 1 belongs to another cluster".to_owned(), is_permanent: false };
     let refusals = [
-        ("refusal: unknown shard", Refusal::UnknownShard),
-        ("refusal: unknown kind", Refusal::UnknownCallKind),
-        ("refusal: busy", Refusal::Busy),
-        ("refusal: stopping", Refusal::Stopping),
-        ("refusal: behind failed", Refusal::PipelineFailed),
-        ("refusal: expired", Refusal::Expired),
-        ("refusal: abandoned", Refusal::Abandoned),
-        ("refusal: failed", Refusal::failed("the disk is full")),
+        ("refusal: unknown shard", PeerRefusal::UnknownShard),
+        ("refusal: unknown kind", PeerRefusal::UnknownCallKind),
+        ("refusal: busy", PeerRefusal::Busy),
+        ("refusal: stopping", PeerRefusal::Stopping),
+        ("refusal: behind failed", PeerRefusal::PipelineFailed),
+        ("refusal: expired", PeerRefusal::Expired),
+        ("refusal: abandoned", PeerRefusal::Abandoned),
+        ("refusal: failed", PeerRefusal::failed("the disk is full")),
     ];
     let mut samples = vec![
         FrameSample::with_codec(FrameKind::Hello, "hello", hello),

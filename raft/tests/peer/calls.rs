@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use raft::peer::{
-    CallKind, Direction, Error, FrameKind, Options, PeerPool, PeerRegistry, PeerServer, Refusal,
+    CallKind, Direction, Error, FrameKind, Options, PeerPool, PeerRefusal, PeerRegistry, PeerServer,
 };
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
@@ -75,7 +75,7 @@ async fn deadline_cancels_caller_and_handler() {
     let error = peers.call(2, 0, NEVER_ANSWERED_CALL, Bytes::new(), deadline_in_ms(100)).await.unwrap_err();
     assert!(matches!(
         error,
-        Error::Timeout { node: 2, .. } | Error::Refused { refusal: Refusal::Expired, .. }
+        Error::Timeout { node: 2, .. } | Error::Refused { refusal: PeerRefusal::Expired, .. }
     ));
     assert!(error.is_outcome_unknown());
     wait_until("the handler was dropped", async || handler.running_call_count() == 0).await;
@@ -91,8 +91,8 @@ async fn call_handled_without_own_task_is_answered_or_refused() {
     };
     assert_eq!(call("3").await, Ok(Bytes::from_static(&[0; 3])));
     let oversized = call("9437184").await.unwrap_err();
-    assert!(matches!(oversized, Error::Refused { refusal: Refusal::Failed { .. }, .. }), "{oversized}");
-    assert_eq!(call("").await, Err(Error::Refused { node: 2, refusal: Refusal::Abandoned }));
+    assert!(matches!(oversized, Error::Refused { refusal: PeerRefusal::Failed { .. }, .. }), "{oversized}");
+    assert_eq!(call("").await, Err(Error::Refused { node: 2, refusal: PeerRefusal::Abandoned }));
     peers.shutdown().await;
     server.shutdown().await;
 }
@@ -101,13 +101,13 @@ async fn call_handled_without_own_task_is_answered_or_refused() {
 async fn errors_indicate_whether_call_may_have_run() {
     let (server, _, peers) = start_server_and_client().await;
     let unknown_kind_error = call_node_2(&peers, CallKind(99)).await.unwrap_err();
-    assert_eq!(unknown_kind_error, Error::Refused { node: 2, refusal: Refusal::UnknownCallKind });
+    assert_eq!(unknown_kind_error, Error::Refused { node: 2, refusal: PeerRefusal::UnknownCallKind });
     assert!(!unknown_kind_error.is_outcome_unknown());
     let panicked = call_node_2(&peers, PANICKING_CALL).await.unwrap_err();
-    assert_eq!(panicked, Error::Refused { node: 2, refusal: Refusal::Abandoned });
+    assert_eq!(panicked, Error::Refused { node: 2, refusal: PeerRefusal::Abandoned });
     assert!(panicked.is_outcome_unknown());
     let oversized = call_node_2(&peers, OVERSIZED_RESPONSE_CALL).await.unwrap_err();
-    assert!(matches!(oversized, Error::Refused { refusal: Refusal::Failed { .. }, .. }), "{oversized}");
+    assert!(matches!(oversized, Error::Refused { refusal: PeerRefusal::Failed { .. }, .. }), "{oversized}");
     let unknown_node =
         peers.call(3, 0, ECHO_CALL, Bytes::new(), deadline_in_ms(CALL_TIMEOUT_MS)).await.unwrap_err();
     assert_eq!(unknown_node, Error::NoAddress { node: 3 });
@@ -159,7 +159,7 @@ async fn server_limits_calls_per_connection() {
     let unanswered_calls = [(); 2].map(|()| spawn_unanswered_call(&peers, CALL_TIMEOUT_MS));
     wait_until("both calls are running", async || handler.running_call_count() == 2).await;
     let error = call_node_2(&peers, ECHO_CALL).await.unwrap_err();
-    assert_eq!(error, Error::Refused { node: 2, refusal: Refusal::Busy });
+    assert_eq!(error, Error::Refused { node: 2, refusal: PeerRefusal::Busy });
     peers.shutdown().await;
     for call in unanswered_calls {
         let error = call.await.unwrap().unwrap_err();

@@ -33,7 +33,7 @@ pub(crate) struct Args {
     #[command(flatten)]
     csv: csv_writer::CsvOptions,
     #[command(flatten)]
-    target: ConnectionArgs,
+    connection: ConnectionArgs,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, clap::ValueEnum)]
@@ -44,13 +44,14 @@ enum ExportFormat {
 }
 
 pub(super) async fn run(args: Args) -> Result<(), Error> {
-    let is_jsonl = args.target.json || args.format == ExportFormat::Jsonl;
+    let is_jsonl = args.connection.json || args.format == ExportFormat::Jsonl;
     if is_jsonl && args.csv != csv_writer::CsvOptions::default() {
         return Err(Error::Usage("--metadata-keys, --delimiter and --bom need --format csv".to_owned()));
     }
     let since = args.since.map(|text| catalog::time::parse(&text, args.timezone.as_ref())).transpose();
     let since = since.map_err(|error| Error::Usage(format!("--since: {error}")))?;
-    let export = OrderExport { api: args.target.api_client()?, filter: args.filter, created_since: since };
+    let export =
+        OrderExport { api: args.connection.api_client()?, filter: args.filter, created_since: since };
     export.check_group_has_products().await?;
     let result =
         if is_jsonl { export.write_jsonl().await } else { export.write_csv(args.csv, args.timezone).await };

@@ -39,7 +39,7 @@ pub(crate) struct PutArgs {
     #[command(flatten)]
     precondition: IfMatchArgs,
     #[command(flatten)]
-    target: ConnectionArgs,
+    connection: ConnectionArgs,
 }
 
 /// Arguments of `product update`.
@@ -59,7 +59,7 @@ pub(crate) struct UpdateArgs {
     #[command(flatten)]
     precondition: IfMatchArgs,
     #[command(flatten)]
-    target: ConnectionArgs,
+    connection: ConnectionArgs,
 }
 
 /// The `--if-match` flag, which makes a write conditional on the product's revision.
@@ -107,7 +107,7 @@ pub(super) async fn put(args: PutArgs) -> Result<(), Error> {
     } else {
         args.precondition.add_if_match_header(request)
     };
-    write_and_print(&args.target, &args.id, conditional_request).await
+    write_and_print(&args.connection, &args.id, conditional_request).await
 }
 
 /// Adds a precondition to a PUT whose `input` is the output of `product show --json`, so that it cannot
@@ -119,7 +119,7 @@ async fn add_overwrite_precondition(
 ) -> Result<ApiRequest, Error> {
     let id = &args.id;
     let has_if_match = args.precondition.if_match.is_some();
-    let Some(current_product) = find_product(&args.target.api_client()?, id).await? else {
+    let Some(current_product) = find_product(&args.connection.api_client()?, id).await? else {
         return Ok(if has_if_match {
             args.precondition.add_if_match_header(request)
         } else {
@@ -175,7 +175,7 @@ pub(super) async fn update(args: UpdateArgs) -> Result<(), Error> {
         return Err(Error::Usage("nothing to update; pass a field, such as --price".to_owned()));
     }
     let request = ApiRequest::patch(product_path(&args.id, ""), body);
-    write_and_print(&args.target, &args.id, args.precondition.add_if_match_header(request)).await
+    write_and_print(&args.connection, &args.id, args.precondition.add_if_match_header(request)).await
 }
 
 fn build_body(fields: &ProductFieldArgs, file: Option<&Path>) -> Result<Value, Error> {

@@ -54,7 +54,10 @@ pub(crate) enum Command {
 pub(in crate::admin_client) async fn run(command: Command) -> Result<(), Error> {
     match command {
         Command::Status(group) => {
-            group.target.call_and_print(ApiRequest::get(group.api_path("/draw")), display::format_draw).await
+            group
+                .connection
+                .call_and_print(ApiRequest::get(group.api_path("/draw")), display::format_draw)
+                .await
         }
         Command::Proof { group, out } => {
             download_proof(&group, out.filter(|out| out != Path::new("-"))).await
@@ -72,7 +75,7 @@ async fn download_proof(group_args: &GroupArgs, out_path: Option<PathBuf>) -> Re
     let write_error = |path: PathBuf| |source| Error::WriteFile { path, source };
     let mut proof_file = tempfile::NamedTempFile::new().map_err(write_error(std::env::temp_dir()))?;
     group_args
-        .target
+        .connection
         .api_client()?
         .download(&ApiRequest::get(group_args.api_path("/draw/proof")), proof_file.path())
         .await?;
@@ -90,7 +93,7 @@ async fn download_proof(group_args: &GroupArgs, out_path: Option<PathBuf>) -> Re
     let copy_result = File::create(&path).and_then(|mut file| io::copy(&mut proof_file, &mut file));
     let byte_count = copy_result.map_err(write_error(path.clone()))?;
     let path = path.to_string_lossy();
-    if group_args.target.json {
+    if group_args.connection.json {
         output::print_json(&json!({ "group": group_args.name, "path": path, "bytes": byte_count }));
     } else {
         output::print_line(format_args!(

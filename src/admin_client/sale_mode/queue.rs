@@ -96,7 +96,7 @@ pub(in crate::admin_client) async fn run(command: Command) -> Result<(), Error> 
     match command {
         Command::Status(group) => {
             group
-                .target
+                .connection
                 .call_and_print(
                     ApiRequest::get(group.api_path("/queue/status")),
                     display::format_queue_status,
@@ -116,8 +116,8 @@ pub(in crate::admin_client) async fn run(command: Command) -> Result<(), Error> 
         }
         Command::Remove { group, buyer } => {
             let path = group.api_path(&format!("/queue/buyers/{}", encode_segment(&buyer)));
-            group.target.api_client()?.call(ApiRequest::delete(path)).await?;
-            if group.target.json {
+            group.connection.api_client()?.call(ApiRequest::delete(path)).await?;
+            if group.connection.json {
                 output::print_json(&json!({ "group": group.name, "buyer_id": buyer, "removed": true }));
             } else {
                 output::print_line(format_args!("buyer {buyer} is removed from the queue of {}", group.name));

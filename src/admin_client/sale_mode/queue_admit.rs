@@ -53,10 +53,10 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     let buyer_count = buyer_ids.len();
     if args.dry_run {
         let json = || json!({ "group": group.name, "admitted": 0, "buyer_ids": buyer_ids }).to_string();
-        output::print_line(if group.target.json { json() } else { buyer_ids.join("\n") });
+        output::print_line(if group.connection.json { json() } else { buyer_ids.join("\n") });
         return Ok(());
     }
-    let (api, mut admitted_count) = (group.target.api_client()?, 0);
+    let (api, mut admitted_count) = (group.connection.api_client()?, 0);
     for chunk in buyer_ids.chunks(ADMIT_BUYERS_MAX) {
         let body = json!({ "buyer_ids": chunk, "expires_at": expires_at });
         match api.call_with_backoff(ApiRequest::post(group.api_path("/queue/admissions"), Some(body))).await {
@@ -71,7 +71,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
             }
         }
     }
-    if group.target.json {
+    if group.connection.json {
         output::print_json(&json!({ "group": group.name, "admitted": buyer_count }));
     } else {
         let noun = if buyer_count == 1 { "buyer" } else { "buyers" };

@@ -16,13 +16,13 @@ pub(crate) enum Command {
         /// The product's id.
         id: String,
         #[command(flatten)]
-        target: ConnectionArgs,
+        connection: ConnectionArgs,
     },
 }
 
-pub(in crate::admin_client) async fn run(Command::Clear { id, target }: Command) -> Result<(), Error> {
-    target.api_client()?.call(ApiRequest::delete(product_path(&id, "/waitlist/entries"))).await?;
-    if target.json {
+pub(in crate::admin_client) async fn run(Command::Clear { id, connection }: Command) -> Result<(), Error> {
+    connection.api_client()?.call(ApiRequest::delete(product_path(&id, "/waitlist/entries"))).await?;
+    if connection.json {
         output::print_json(&json!({ "product_id": id, "cleared": true }));
     } else {
         output::print_line(format_args!("the waitlist of {id} is cleared"));

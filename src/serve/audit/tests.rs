@@ -3,7 +3,7 @@
 
 use engine::lane::{LaneTransferState, LaneView};
 use engine::snapshot::OpenAlarm;
-use engine::{AddedField, OrderId, PaymentAudit, ReservationId};
+use engine::{OmittedIfDefault, OrderId, PaymentAudit, ReservationId};
 use gateway::backend_api::{self, AlarmKind};
 
 use super::*;
@@ -107,7 +107,8 @@ fn lane_reports(lane: u16, units: u64, net_exported_units: i64) -> Vec<ReplicaRe
     };
     let mut report = replica_report(1, 5);
     let product = &mut report.audit.as_mut().expect("the report has audit data").products[0];
-    (product.lane, product.stock, product.counted_sold) = (AddedField(Some(Box::new(view))), stock, units);
+    (product.lane, product.stock, product.counted_sold) =
+        (OmittedIfDefault(Some(Box::new(view))), stock, units);
     vec![report]
 }
 

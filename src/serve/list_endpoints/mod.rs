@@ -11,7 +11,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use engine::lanes::lane_shard;
-use engine::lists::ListCursor;
+use engine::record_lists::ListCursor;
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
 use engine::{BuyerId, OrderId, ReservationId, ShardId};
 use futures_util::TryFutureExt;

@@ -9,7 +9,7 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use engine::ShardId;
-use engine::lists::{self, ListPage, ShardListIndex};
+use engine::record_lists::{self, ListPage, ShardListIndex};
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
 use futures_util::future::join_all;
 use node::order_archive::ArchiveView;
@@ -98,13 +98,18 @@ impl ListWorker {
                 self.refresh_stale_lists(&scope, &reply)?;
                 let shard_lists = scope.shards.iter().map(|shard| &self.lists_by_shard[shard].lists);
                 reply
-                    .send(lists::list_reservations(shard_lists, &query.filter, query.after, query.limit))
+                    .send(record_lists::list_reservations(
+                        shard_lists,
+                        &query.filter,
+                        query.after,
+                        query.limit,
+                    ))
                     .ok()
             }
             ListRequest::Orders(PageRequest { scope, query, reply }) => {
                 self.refresh_stale_lists(&scope, &reply)?;
                 let shard_lists = scope.shards.iter().map(|shard| &self.lists_by_shard[shard].lists);
-                let page = lists::list_orders(shard_lists, &query.filter, query.after, query.limit);
+                let page = record_lists::list_orders(shard_lists, &query.filter, query.after, query.limit);
                 let archive = |shard: &ShardId| {
                     ArchiveView::from_snapshot(*shard, self.lists_by_shard[shard].lists.state())
                 };

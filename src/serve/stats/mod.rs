@@ -12,7 +12,7 @@ use cached_value::CachedValue;
 use engine::view::AlarmCounts;
 use engine::{GroupId, ProductFilter, ProductId, Query, ShardId, ShardResponse, UnixMillis};
 use futures_util::future::BoxFuture;
-use gateway::AttemptCounters;
+use gateway::ReservationAttemptCounters;
 use gateway::backend_api::{
     AttemptCounts, ClusterAttemptCounts, LiveStats, ProductGroupTotals, SaleTotals, StatsSource,
 };
@@ -36,7 +36,7 @@ pub(super) struct SaleStatsReader {
 }
 
 /// Lets this node and its peers read the gateway's counts of reservation requests.
-pub(super) fn share_attempt_counters(node: &Node, counters: AttemptCounters) {
+pub(super) fn share_attempt_counters(node: &Node, counters: ReservationAttemptCounters) {
     node.set_attempt_counts_reader(move || {
         let AttemptCounts { started_at, outcomes: counts_by_outcome, latency_buckets } = counters.read();
         reservation_attempt_counts::AttemptCounts { started_at, counts_by_outcome, latency_buckets }

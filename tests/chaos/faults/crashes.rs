@@ -40,8 +40,8 @@ async fn acknowledged_writes_survive_killing_all_nodes() {
         }
     }
     load.wait_for_reserved_units(1).await;
-    let request_records = load.stop_and_check(&cluster).await;
-    assert!(count_unknown_outcomes(&request_records) > 0, "no kill interrupted a request");
+    let reservation_attempts = load.stop_and_check(&cluster).await;
+    assert!(count_unknown_outcomes(&reservation_attempts) > 0, "no kill interrupted a request");
 }
 
 #[tokio::test]
@@ -64,9 +64,9 @@ async fn sale_survives_repeated_leader_kills() {
     }
     load.disable_delay_between_buyers();
     load.wait_for_total_reserved_units(stock).await;
-    let request_records = load.stop_and_check(&cluster).await;
-    assert_eq!(count_granted(&request_records), stock, "grants must equal the stock");
-    assert_no_violations(&grant_order::violations(&request_records));
+    let reservation_attempts = load.stop_and_check(&cluster).await;
+    assert_eq!(count_granted(&reservation_attempts), stock, "grants must equal the stock");
+    assert_no_violations(&grant_order::violations(&reservation_attempts));
 }
 
 #[tokio::test]

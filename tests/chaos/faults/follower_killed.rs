@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use cluster::invariants::{check_all_invariants, check_cluster_state};
 use cluster::{
-    AttemptRecord, AvailabilityProbe, BuyerLoad, Cluster, ClusterSettings, LinkState, LoadProfile, Product,
-    ReplicaState, if_short_run_else, wait_until,
+    AvailabilityProbe, BuyerLoad, Cluster, ClusterSettings, LinkState, LoadProfile, Product, ReplicaState,
+    ReservationAttempt, if_short_run_else, wait_until,
 };
 
 const INITIAL_STOCK: u64 = 5_000;
@@ -117,7 +117,7 @@ async fn sell_until_purged(
     load: BuyerLoad,
     leader: u64,
     stale_replica: ReplicaState,
-) -> Vec<AttemptRecord> {
+) -> Vec<ReservationAttempt> {
     let snapshot_index_min = stale_replica.last_log_index + node::Config::DEFAULT_RETAINED_ENTRY_COUNT;
     wait_until("the leader's snapshot is far ahead of the follower", WAIT_TIMEOUT, || async {
         let shard = cluster.shard_state(leader, "shoe").await;

@@ -7,7 +7,7 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use cluster::invariants::{clean_audit, wait_until_caught_up};
+use cluster::invariants::{audit_mismatches, wait_until_caught_up};
 use cluster::{
     ApiResponse, Cluster, ClusterSettings, NODE_IDS, Product, ReservationRequest, assert_no_violations,
     wait_until,
@@ -57,7 +57,7 @@ async fn same_key_returns_same_result_across_nodes_and_failover() {
     }
     assert_one_hold_per_key(&cluster).await;
     let audit = cluster.api.fetch_audit(1).await.expect("node responds");
-    assert_no_violations(&clean_audit::violations(1, &audit));
+    assert_no_violations(&audit_mismatches::violations(1, &audit));
 }
 
 #[tokio::test]

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use cluster::invariants::{charged_once, check_settled_payments, unknown_outcome_violations};
 use cluster::{
-    AttemptRecord, CheckoutClient, Cluster, Customer, HoldState, NODE_IDS, PaymentProviderSimulator, Product,
-    TestCard, TestRng,
+    CheckoutClient, Cluster, Customer, HoldState, NODE_IDS, PaymentProviderSimulator, Product,
+    ReservationAttempt, TestCard, TestRng,
 };
 use tokio::task::JoinHandle;
 
@@ -44,11 +44,11 @@ const PROVIDER_FAULTS: [(&str, &str, f64); 9] = [
 pub(crate) struct CardPayments {
     payment_simulator: PaymentProviderSimulator,
     products: Vec<String>,
-    checkout_records: Vec<AttemptRecord>,
+    checkout_records: Vec<ReservationAttempt>,
 }
 
 /// The card payments of a round in progress.
-pub(crate) type PendingPayments = JoinHandle<Vec<AttemptRecord>>;
+pub(crate) type PendingPayments = JoinHandle<Vec<ReservationAttempt>>;
 
 impl CardPayments {
     /// Starts the provider simulator. Call this before starting any node.

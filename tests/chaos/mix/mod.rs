@@ -14,8 +14,8 @@ use std::time::{Duration, Instant};
 use card_payments::CardPayments;
 use cluster::invariants::{check_cluster_state, check_idempotent_replays};
 use cluster::{
-    AttemptRecord, AvailabilityProbe, BuyerLoad, Cluster, ClusterSettings, LoadProfile, Product, TestRng,
-    count_granted, count_unknown_outcomes, env_number, is_full_test_run, let_time_pass,
+    AvailabilityProbe, BuyerLoad, Cluster, ClusterSettings, LoadProfile, Product, ReservationAttempt,
+    TestRng, count_granted, count_unknown_outcomes, env_number, is_full_test_run, let_time_pass,
 };
 use fault::{FAULTS, Fault, Nemesis};
 
@@ -39,7 +39,7 @@ async fn invariants_hold_under_random_faults() {
         fault_run.run_round().await;
         fault_run.print_progress();
         if is_short
-            && count_unknown_outcomes(&fault_run.request_records) > 0
+            && count_unknown_outcomes(&fault_run.reservation_attempts) > 0
             && fault_run.payments.has_seen_payment_and_fault()
         {
             break;
@@ -47,12 +47,12 @@ async fn invariants_hold_under_random_faults() {
     }
     if fault_run.round_count > 1 {
         // Writes acknowledged in earlier rounds must have survived all later faults.
-        check_cluster_state(&fault_run.cluster, &fault_run.request_records).await;
+        check_cluster_state(&fault_run.cluster, &fault_run.reservation_attempts).await;
     }
-    check_idempotent_replays(&fault_run.cluster, &fault_run.request_records).await;
+    check_idempotent_replays(&fault_run.cluster, &fault_run.reservation_attempts).await;
     fault_run.payments.check_ledger_against_orders(&fault_run.cluster).await;
     fault_run.print_progress();
-    assert!(count_unknown_outcomes(&fault_run.request_records) > 0, "no fault interrupted a request");
+    assert!(count_unknown_outcomes(&fault_run.reservation_attempts) > 0, "no fault interrupted a request");
 }
 
 struct RandomFaultRun {
@@ -60,7 +60,7 @@ struct RandomFaultRun {
     probe: AvailabilityProbe,
     rng: TestRng,
     payments: CardPayments,
-    request_records: Vec<AttemptRecord>,
+    reservation_attempts: Vec<ReservationAttempt>,
     fault_counts: BTreeMap<Fault, u64>,
     round_count: u64,
 }
@@ -82,7 +82,7 @@ impl RandomFaultRun {
             probe,
             rng,
             payments,
-            request_records: Vec::new(),
+            reservation_attempts: Vec::new(),
             fault_counts: BTreeMap::new(),
             round_count: 0,
         }
@@ -116,7 +116,7 @@ impl RandomFaultRun {
         self.cluster.wait_until_ready().await;
         let round_records = load.stop().await;
         check_cluster_state(&self.cluster, &round_records).await;
-        self.request_records.extend(round_records);
+        self.reservation_attempts.extend(round_records);
         self.payments.finish_round(&self.cluster, pending_payments).await;
     }
 
@@ -125,15 +125,16 @@ impl RandomFaultRun {
     fn print_progress(&self) {
         let fault_total: u64 = self.fault_counts.values().sum();
         let (granted, ambiguous) =
-            (count_granted(&self.request_records), count_unknown_outcomes(&self.request_records));
-        let send_count: u64 = self.request_records.iter().map(|record| u64::from(record.send_count)).sum();
+            (count_granted(&self.reservation_attempts), count_unknown_outcomes(&self.reservation_attempts));
+        let send_count: u64 =
+            self.reservation_attempts.iter().map(|record| u64::from(record.send_count)).sum();
         eprintln!(
             "seed {}: {} rounds, {fault_total} faults {:?}; {} attempts in {send_count} sends, {granted} granted, \
              {ambiguous} ambiguous; {}; 0 violations",
             self.cluster.seed,
             self.round_count,
             self.fault_counts,
-            self.request_records.len(),
+            self.reservation_attempts.len(),
             self.payments.summary()
         );
     }

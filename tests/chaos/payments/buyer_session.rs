@@ -4,7 +4,7 @@
 use std::time::{Duration, SystemTime};
 
 use cluster::{
-    Api, ApiRequest, AttemptRecord, CheckoutClient, Customer, HoldState, NODE_IDS, TestCard, TestRng,
+    Api, ApiRequest, CheckoutClient, Customer, HoldState, NODE_IDS, ReservationAttempt, TestCard, TestRng,
     Timeline, UNIT_PRICE_CENTS, timestamp_field,
 };
 use serde_json::{Value, json};
@@ -20,7 +20,7 @@ const ABANDONED_TIMEOUT: Duration = Duration::from_secs(420);
 /// Result of a buyer's session.
 #[derive(Clone, Debug)]
 pub(crate) struct BuyerSession {
-    pub(crate) checkout_record: AttemptRecord,
+    pub(crate) checkout_record: ReservationAttempt,
     pub(crate) refund: Option<RequestedRefund>,
     pub(crate) abandoned_payment: Option<AbandonedPayment>,
 }

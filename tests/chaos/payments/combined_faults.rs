@@ -200,8 +200,9 @@ async fn wait_until_settled(
     product_ids: &ProductIds,
     sessions: &[BuyerSession],
 ) -> FinalPaymentState {
-    let request_records: Vec<_> = sessions.iter().map(|session| session.checkout_record.clone()).collect();
-    provider.assert_no_violations(&unknown_outcome_violations(&request_records));
+    let reservation_attempts: Vec<_> =
+        sessions.iter().map(|session| session.checkout_record.clone()).collect();
+    provider.assert_no_violations(&unknown_outcome_violations(&reservation_attempts));
     let reader = SettlementReader { api: &cluster.api, provider, product_ids };
     wait_until_empty("all payments have settled", SETTLE_TIMEOUT, || reader.list_unsettled()).await;
     let final_state = reader.final_state(sessions).await;

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 use cluster::invariants::order_charges;
 use cluster::invariants::payment_deadlines::PaymentTiming;
 use cluster::{
-    Api, ApiRequest, AttemptRecord, HoldState, NODE_IDS, Order, PaymentProviderSimulator, list_orders,
+    Api, ApiRequest, HoldState, NODE_IDS, Order, PaymentProviderSimulator, ReservationAttempt, list_orders,
     timestamp_field,
 };
 use serde_json::Value;
@@ -26,7 +26,7 @@ pub(crate) struct SettlementReader<'a> {
 #[derive(Debug, Default)]
 pub(crate) struct FinalPaymentState {
     /// Each buyer's reservation request, updated with the final state of the reservation.
-    pub(crate) reservation_requests: Vec<AttemptRecord>,
+    pub(crate) reservation_requests: Vec<ReservationAttempt>,
     pub(crate) timings: Vec<PaymentTiming>,
     /// Total payment attempts across all reservations.
     pub(crate) payment_attempt_count: u64,

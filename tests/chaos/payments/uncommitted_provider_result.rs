@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use cluster::invariants::check_payments;
 use cluster::{
-    AttemptRecord, CardPaymentFixture, Cluster, Customer, HoldState, LedgerIntent, NODE_IDS, PRODUCT_ID,
-    ProviderApi, TestCard, wait_until, wait_until_some,
+    CardPaymentFixture, Cluster, Customer, HoldState, LedgerIntent, NODE_IDS, PRODUCT_ID, ProviderApi,
+    ReservationAttempt, TestCard, wait_until, wait_until_some,
 };
 use serde_json::json;
 use simulator::IntentStatus;
@@ -135,7 +135,7 @@ async fn run_scenario(
     intent_number: u64,
     scenario: &StepScenario,
     fault: LeaderFault,
-) -> AttemptRecord {
+) -> ReservationAttempt {
     let CardPaymentFixture { cluster, payment_simulator, checkout_client, .. } = fixture;
     let customer = Customer::new(
         PRODUCT_ID,

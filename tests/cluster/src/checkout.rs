@@ -9,13 +9,13 @@ use reqwest::redirect::Policy;
 use serde_json::{Value, json};
 
 use crate::api::{Api, ReservationRequest, abandon_payment_request};
-use crate::attempt_record::{AttemptRecord, HoldState};
 use crate::client::{ApiRequest, http_client_builder};
 use crate::failure_report::Timeline;
 use crate::local_cluster::Cluster;
 use crate::order::timestamp_field;
 use crate::payment_provider::PaymentProviderSimulator;
 use crate::product::Product;
+use crate::reservation_attempt::{HoldState, ReservationAttempt};
 use crate::rng::TestRng;
 use crate::settings::ClusterSettings;
 use crate::stock_sampler::StockSampler;
@@ -163,7 +163,7 @@ impl CheckoutClient {
     }
 
     /// Runs all customers, `concurrency` at a time, until each has finished or abandoned its payment.
-    pub async fn run_all(self, customers: Vec<Customer>, concurrency: usize) -> Vec<AttemptRecord> {
+    pub async fn run_all(self, customers: Vec<Customer>, concurrency: usize) -> Vec<ReservationAttempt> {
         use futures_util::StreamExt;
         let runs = customers.into_iter().enumerate().map(|(number, customer)| {
             let checkout = self.clone();
@@ -174,7 +174,7 @@ impl CheckoutClient {
 
     /// Reserves and pays as `customer`. `customer_number` and the test's seed determine which nodes get the
     /// requests.
-    pub async fn run(&self, customer: &Customer, customer_number: u64) -> AttemptRecord {
+    pub async fn run(&self, customer: &Customer, customer_number: u64) -> ReservationAttempt {
         let mut rng = TestRng::new(self.seed, customer_number);
         let result = self
             .api
@@ -182,7 +182,7 @@ impl CheckoutClient {
             .await;
         let reservation_request =
             ReservationRequest::new(&customer.product, &customer.buyer, customer.idempotency_key());
-        let mut record = AttemptRecord::new(reservation_request, &result);
+        let mut record = ReservationAttempt::new(reservation_request, &result);
         if let Some(reservation) = record.reservation().map(str::to_owned) {
             record.hold_state = self.pay(customer, &reservation, &mut rng).await;
         }

@@ -2,7 +2,6 @@
 //! invariant checks.
 
 mod api;
-mod attempt_record;
 mod availability_probe;
 mod checkout;
 mod cli;
@@ -25,6 +24,7 @@ mod payment_provider;
 mod payment_provider_api;
 mod product;
 mod randomness_beacon;
+mod reservation_attempt;
 mod rng;
 mod settings;
 mod small_disk;
@@ -37,7 +37,6 @@ pub use api::{
     Api, ReplicaState, ReservationRequest, ShardState, abandon_payment_request, cancel_reservation_request,
     confirm_payment_request, edit_reservation_request, pay_request, refund_request, return_units_request,
 };
-pub use attempt_record::{AttemptOutcome, AttemptRecord, HoldState, count_granted, count_unknown_outcomes};
 pub use availability_probe::AvailabilityProbe;
 pub use checkout::{CardPaymentFixture, CheckoutClient, Customer, PRODUCT_ID, TestCard};
 pub use cli::{CliOutput, RunningCommand};
@@ -56,6 +55,9 @@ pub use payment_provider::PaymentProviderSimulator;
 pub use payment_provider_api::{ProviderApi, ProviderApiResponse, provider_event_body, stripe_signature};
 pub use product::{Product, UNIT_PRICE_CENTS, shard_of};
 pub use randomness_beacon::TestRandomnessBeacon;
+pub use reservation_attempt::{
+    HoldState, ReservationAttempt, ReservationOutcome, count_granted, count_unknown_outcomes,
+};
 pub use rng::TestRng;
 pub use settings::{ADMIN_TOKEN, ClusterSettings, NODE_IDS, NodeRole, PROVIDER_WEBHOOK_PATH};
 pub use small_disk::SmallDisk;

@@ -8,13 +8,13 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 
 use crate::api::{self, Api, ReservationRequest};
-use crate::attempt_record::{
-    AttemptOutcome, AttemptRecord, HoldState, count_granted, count_unknown_outcomes,
-};
 use crate::client::{ApiRequest, ApiResponse};
 use crate::invariants::check_all_invariants;
 use crate::local_cluster::Cluster;
 use crate::product::Product;
+use crate::reservation_attempt::{
+    HoldState, ReservationAttempt, ReservationOutcome, count_granted, count_unknown_outcomes,
+};
 use crate::rng::TestRng;
 use crate::stock_sampler::StockSampler;
 use crate::wait::wait_until;
@@ -80,7 +80,7 @@ struct LoadState {
     next_buyer_number: AtomicU64,
     grant_count: AtomicU64,
     recent_refusal_count: AtomicU64,
-    request_records: Mutex<Vec<AttemptRecord>>,
+    reservation_attempts: Mutex<Vec<ReservationAttempt>>,
 }
 
 impl BuyerLoad {
@@ -99,7 +99,7 @@ impl BuyerLoad {
             next_buyer_number: AtomicU64::new(0),
             grant_count: AtomicU64::new(0),
             recent_refusal_count: AtomicU64::new(0),
-            request_records: Mutex::default(),
+            reservation_attempts: Mutex::default(),
         });
         let buyers = (0..profile.buyer_count).map(|_| tokio::spawn(Arc::clone(&shared).run_buyers()));
         BuyerLoad { buyer_tasks: buyers.collect(), shared, stock_sampler: None }
@@ -134,7 +134,7 @@ impl BuyerLoad {
 
     /// Returns whether any request has had an unknown outcome, as an injected fault can cause.
     pub fn had_unknown_outcome(&self) -> bool {
-        count_unknown_outcomes(&self.shared.request_records.lock().expect("lock is not poisoned")) > 0
+        count_unknown_outcomes(&self.shared.reservation_attempts.lock().expect("lock is not poisoned")) > 0
     }
 
     /// Removes the delay between buyers.
@@ -148,7 +148,7 @@ impl BuyerLoad {
 
     /// Stops starting buyers, waits for the active ones to finish, and returns the records of all reservation
     /// requests.
-    pub async fn stop(self) -> Vec<AttemptRecord> {
+    pub async fn stop(self) -> Vec<ReservationAttempt> {
         self.shared.is_stopping.store(true, Relaxed);
         for buyer in self.buyer_tasks {
             buyer.await.expect("buyer task does not panic");
@@ -156,13 +156,14 @@ impl BuyerLoad {
         if let Some(sampler) = self.stock_sampler {
             sampler.stop_and_check().await;
         }
-        let records = std::mem::take(&mut *self.shared.request_records.lock().expect("lock is not poisoned"));
+        let records =
+            std::mem::take(&mut *self.shared.reservation_attempts.lock().expect("lock is not poisoned"));
         assert!(count_granted(&records) > 0, "nothing was sold");
         records
     }
 
     /// Stops the load and runs [`check_all_invariants`] on its records, which it returns.
-    pub async fn stop_and_check(self, cluster: &Cluster) -> Vec<AttemptRecord> {
+    pub async fn stop_and_check(self, cluster: &Cluster) -> Vec<ReservationAttempt> {
         let records = self.stop().await;
         check_all_invariants(cluster, &records).await;
         records
@@ -191,10 +192,10 @@ impl LoadState {
         }
     }
 
-    async fn add_record(&self, record: AttemptRecord) {
+    async fn add_record(&self, record: ReservationAttempt) {
         match &record.outcome {
-            AttemptOutcome::Granted { .. } => drop(self.grant_count.fetch_add(1, Relaxed)),
-            AttemptOutcome::Refused(code) => {
+            ReservationOutcome::Granted { .. } => drop(self.grant_count.fetch_add(1, Relaxed)),
+            ReservationOutcome::Refused(code) => {
                 assert_eq!(code, "sold_out", "unexpected refusal: {record:?}");
                 let refusal_count = self.recent_refusal_count.fetch_add(1, Relaxed) + 1;
                 if self.profile.replaces_sold_out_product
@@ -205,9 +206,9 @@ impl LoadState {
                     self.recent_refusal_count.store(0, Relaxed);
                 }
             }
-            AttemptOutcome::Unknown => {}
+            ReservationOutcome::Unknown => {}
         }
-        self.request_records.lock().expect("lock is not poisoned").push(record);
+        self.reservation_attempts.lock().expect("lock is not poisoned").push(record);
     }
 
     /// Puts a new product on sale, unless another buyer has already replaced `sold_out_product`.
@@ -232,10 +233,10 @@ pub async fn run_one_buyer(
     reservation_request: ReservationRequest,
     profile: LoadProfile,
     rng: &mut TestRng,
-) -> AttemptRecord {
+) -> ReservationAttempt {
     let result =
         api.send_with_retry(rng.pick(&api.client.members()), &reservation_request.to_api_request()).await;
-    let mut record = AttemptRecord::new(reservation_request, &result);
+    let mut record = ReservationAttempt::new(reservation_request, &result);
     let roll = rng.next_below(100);
     let Some(reservation) = record.reservation() else { return record };
     let hold_state = if roll < profile.cancel_percent {

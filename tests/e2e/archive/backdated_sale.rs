@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use cluster::invariants::{clean_audit, wait_until_caught_up};
+use cluster::invariants::{audit_mismatches, wait_until_caught_up};
 use cluster::{
     ApiRequest, ApiResponse, Cluster, ClusterSettings, NODE_IDS, Product, assert_no_violations, shard_of,
     wait_until_empty,
@@ -139,7 +139,7 @@ impl BackdatedSale {
 
     pub(crate) async fn assert_clean_audit(&self) {
         wait_until_caught_up(&self.cluster).await;
-        assert_no_violations(&clean_audit::violations(1, &self.get("/v1/audit").await));
+        assert_no_violations(&audit_mismatches::violations(1, &self.get("/v1/audit").await));
     }
 
     /// Returns the archive files on `node` of the shard that has `product`.

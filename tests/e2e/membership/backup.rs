@@ -65,7 +65,7 @@ async fn backup_under_load_restores_all_acknowledged_writes() {
     cluster.run_cli(&[2, 1, 3], "backup --out early").await.assert_success();
     let load = BuyerLoad::start(&cluster, Product::new("shoe", STOCK), LoadProfile::default()).await;
     load.wait_for_total_reserved_units(STOCK + 20).await;
-    let request_records = load.stop().await;
+    let reservation_attempts = load.stop().await;
     cluster.api.put_product(&Product::new("coat", STOCK)).await;
     let queue_settings = json!({ "mode": "queue", "max_active": 1, "admission_seconds": 3_600 });
     let enable_queue_request =
@@ -101,7 +101,7 @@ async fn backup_under_load_restores_all_acknowledged_writes() {
         cluster.start_node_with_config(new, &restored_config_path);
     }
     cluster.wait_until_ready().await;
-    check_all_invariants(&cluster, &request_records).await;
+    check_all_invariants(&cluster, &reservation_attempts).await;
     let queue_entries = request_queue_entries(&cluster, 4, Method::GET).await;
     assert_eq!(queue_entries, json!([["admitted", null], ["waiting", 1], ["waiting", 2]]));
     let load = BuyerLoad::start(&cluster, Product::new("hat", STOCK), LoadProfile::default()).await;

@@ -7,8 +7,9 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use cluster::{
-    ApiRequest, AttemptRecord, CheckoutClient, Cluster, ClusterSettings, Customer, HoldState, LedgerIntent,
-    Order, PaymentProviderSimulator, Product, TestCard, list_orders, wait_until, wait_until_some,
+    ApiRequest, CheckoutClient, Cluster, ClusterSettings, Customer, HoldState, LedgerIntent, Order,
+    PaymentProviderSimulator, Product, ReservationAttempt, TestCard, list_orders, wait_until,
+    wait_until_some,
 };
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
@@ -71,9 +72,9 @@ pub(crate) struct ClusterLossScenario {
     pub(crate) payment_simulator: PaymentProviderSimulator,
     /// The results of the buyers who paid before the backup, followed by the result of `payer`'s reservation
     /// request.
-    pub(crate) buyer_results: Vec<AttemptRecord>,
+    pub(crate) buyer_results: Vec<ReservationAttempt>,
     /// The buyers whose payments were in flight during the backup. They keep retrying.
-    pub(crate) in_flight_buyers: JoinHandle<Vec<AttemptRecord>>,
+    pub(crate) in_flight_buyers: JoinHandle<Vec<ReservationAttempt>>,
     /// The id of the reservation that `payer` made before the backup and paid after it.
     pub(crate) late_payer_hold_id: String,
     pub(crate) late_payer: Customer,
@@ -97,7 +98,7 @@ impl ClusterLossScenario {
         buyer_results.push(checkout.run(&late_payer, 100).await);
         let late_payer_hold_id = buyer_results
             .last()
-            .and_then(AttemptRecord::reservation)
+            .and_then(ReservationAttempt::reservation)
             .expect("reservation is granted")
             .to_owned();
         wait_for_captures(&cluster, &payment_simulator, COMPLETED_PAYMENTS.count()).await;
@@ -198,19 +199,22 @@ async fn back_up(cluster: &Cluster, provider: &PaymentProviderSimulator) {
 }
 
 /// Completes the payments with these numbers, one at a time.
-async fn pay_in_sequence(checkout: &CheckoutClient, numbers: RangeInclusive<u64>) -> Vec<AttemptRecord> {
+async fn pay_in_sequence(checkout: &CheckoutClient, numbers: RangeInclusive<u64>) -> Vec<ReservationAttempt> {
     let mut records = Vec::new();
     for number in numbers {
         records.push(checkout.run(&customer(number), number).await);
     }
-    let unpaid: Vec<&AttemptRecord> =
+    let unpaid: Vec<&ReservationAttempt> =
         records.iter().filter(|record| !matches!(record.hold_state, HoldState::Paid { .. })).collect();
     assert!(unpaid.is_empty(), "payments without faults should succeed: {unpaid:?}");
     records
 }
 
 /// Starts the payments with these numbers concurrently in a background task.
-fn spawn_payments(checkout: &CheckoutClient, numbers: RangeInclusive<u64>) -> JoinHandle<Vec<AttemptRecord>> {
+fn spawn_payments(
+    checkout: &CheckoutClient,
+    numbers: RangeInclusive<u64>,
+) -> JoinHandle<Vec<ReservationAttempt>> {
     let (checkout, count) = (checkout.clone(), numbers.clone().count());
     tokio::spawn(async move { checkout.run_all(numbers.map(customer).collect(), count).await })
 }

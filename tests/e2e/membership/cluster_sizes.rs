@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cluster::invariants::check_cluster_state;
 use cluster::{
-    AttemptRecord, BuyerLoad, Cluster, ClusterSettings, LinkState, LoadProfile, Product, wait_until,
+    BuyerLoad, Cluster, ClusterSettings, LinkState, LoadProfile, Product, ReservationAttempt, wait_until,
 };
 use serde_json::Value;
 
@@ -12,7 +12,7 @@ use crate::membership::replacement_helpers::{replace_node, start_replacement_nod
 
 const STATUS_CHECK_COMMAND: &str = "cluster status --check";
 
-async fn run_sale(cluster: &Cluster, product: &str) -> Vec<AttemptRecord> {
+async fn run_sale(cluster: &Cluster, product: &str) -> Vec<ReservationAttempt> {
     let load = BuyerLoad::start(cluster, Product::new(product, 1_000), LoadProfile::default()).await;
     load.wait_for_reserved_units(20).await;
     load.stop().await
@@ -59,7 +59,7 @@ async fn status_check_fails_as_soon_as_quorum_is_lost() {
 async fn editing_configured_nodes_does_not_change_membership() {
     let mut cluster =
         Cluster::start(ClusterSettings { spare_nodes: &[4], ..ClusterSettings::default() }).await;
-    let request_records = run_sale(&cluster, "shoe").await;
+    let reservation_attempts = run_sale(&cluster, "shoe").await;
     for nodes in [&[1][..], &[1, 2, 3, 4, 5]] {
         cluster.kill(&[1]);
         write_config_with_nodes(&cluster, nodes);
@@ -77,7 +77,7 @@ async fn editing_configured_nodes_does_not_change_membership() {
 
     write_config_with_nodes(&cluster, &[1, 2, 3]);
     cluster.start_and_wait(&[1]).await;
-    check_cluster_state(&cluster, &request_records).await;
+    check_cluster_state(&cluster, &reservation_attempts).await;
 }
 
 #[tokio::test]
@@ -85,7 +85,7 @@ async fn backup_restores_into_any_cluster_size() {
     let mut cluster =
         Cluster::start(ClusterSettings { spare_nodes: &[4, 5, 6, 7], ..ClusterSettings::with_small_log() })
             .await;
-    let mut request_records = run_sale(&cluster, "three").await;
+    let mut reservation_attempts = run_sale(&cluster, "three").await;
     for (name, size) in [("one", 1), ("seven", 7), ("six", 6), ("five", 5)] {
         cluster.run_cli(&[1], &format!("backup --out backup-{name}")).await.assert_success();
         cluster.kill(&cluster.running_nodes());
@@ -97,9 +97,9 @@ async fn backup_restores_into_any_cluster_size() {
         cluster.api.client.set_members(1..=size);
         (1..=size).for_each(|node| cluster.start_node_with_config(node, &config));
         cluster.wait_until_ready().await;
-        request_records.extend(run_sale(&cluster, name).await);
+        reservation_attempts.extend(run_sale(&cluster, name).await);
     }
-    check_cluster_state(&cluster, &request_records).await;
+    check_cluster_state(&cluster, &reservation_attempts).await;
 }
 
 #[tokio::test]
@@ -110,13 +110,13 @@ async fn two_lost_nodes_of_five_are_replaced() {
         ..ClusterSettings::default()
     })
     .await;
-    let request_records = run_sale(&cluster, "shoe").await;
+    let reservation_attempts = run_sale(&cluster, "shoe").await;
     cluster.kill(&[1, 2]);
     for (old, new) in [(1, 6), (2, 7)] {
         start_replacement_node(&mut cluster, old, new).await;
         replace_node(&cluster, &[3, 4, 5], old, new).await;
     }
-    check_cluster_state(&cluster, &request_records).await;
+    check_cluster_state(&cluster, &reservation_attempts).await;
     cluster.kill(&[3, 4]);
     run_sale(&cluster, "boot").await;
 }

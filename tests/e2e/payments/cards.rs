@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use cluster::invariants::check_payments;
 use cluster::{
-    AttemptRecord, CardPaymentFixture, Cluster, Customer, HoldState, PRODUCT_ID, PaymentProviderSimulator,
-    TestCard, assert_no_violations, wait_until,
+    CardPaymentFixture, Cluster, Customer, HoldState, PRODUCT_ID, PaymentProviderSimulator,
+    ReservationAttempt, TestCard, assert_no_violations, wait_until,
 };
 use simulator::IntentStatus;
 
@@ -72,18 +72,18 @@ fn scenario_customer(number: usize) -> Customer {
     if number < SCENARIOS.len() { customer } else { customer.paying_when_reserving() }
 }
 
-fn scenario_of(record: &AttemptRecord) -> &'static (&'static [TestCard], &'static str) {
+fn scenario_of(record: &ReservationAttempt) -> &'static (&'static [TestCard], &'static str) {
     let number = record.buyer.rsplit('-').next().and_then(|number| number.parse::<usize>().ok());
     &SCENARIOS[number.expect("buyer id ends with a number") % SCENARIOS.len()]
 }
 
-fn scenario_final_status(record: &AttemptRecord) -> &'static str {
+fn scenario_final_status(record: &ReservationAttempt) -> &'static str {
     scenario_of(record).1
 }
 
 /// Checks that there is one payment intent for each card that a buyer tried, and that failed intents are
 /// cancelled so that they cannot be charged later.
-async fn check_intents(provider: &PaymentProviderSimulator, purchase_records: &[AttemptRecord]) {
+async fn check_intents(provider: &PaymentProviderSimulator, purchase_records: &[ReservationAttempt]) {
     for record in purchase_records {
         let (cards, final_status) = scenario_of(record);
         let last_status = match *final_status {
@@ -105,7 +105,7 @@ async fn check_intents(provider: &PaymentProviderSimulator, purchase_records: &[
 
 /// Checks that a reservation refuses another card if it has had three payment attempts, or if its status is
 /// `paying` or `paid`.
-async fn check_further_payment_refused(cluster: &Cluster, purchase_records: &[AttemptRecord]) {
+async fn check_further_payment_refused(cluster: &Cluster, purchase_records: &[ReservationAttempt]) {
     let mut refused_count = 0;
     for record in purchase_records {
         let (cards, final_status) = scenario_of(record);

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use cluster::invariants::{charged_once, clean_audit, order_charges};
+use cluster::invariants::{audit_mismatches, charged_once, order_charges};
 use cluster::{
     CardPaymentFixture, Cluster, ClusterSettings, Customer, HoldState, LedgerIntent, NODE_IDS, PRODUCT_ID,
     PaymentProviderSimulator, ProviderApi, TestCard, UNIT_PRICE_CENTS, assert_no_violations, wait_until,
@@ -59,7 +59,7 @@ async fn payment_captured_manually_during_cancel_is_refunded() {
         [charged_once::violations(&ledger), order_charges::violations(&ledger, &[])].concat();
     for node in NODE_IDS {
         let audit = cluster.api.fetch_audit(node).await.expect("node responds");
-        violations.extend(clean_audit::violations(node, &audit));
+        violations.extend(audit_mismatches::violations(node, &audit));
     }
     violations.extend(payment_simulator.violations());
     assert_no_violations(&violations);

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use cluster::invariants::{charged_once, clean_audit, order_charges};
+use cluster::invariants::{audit_mismatches, charged_once, order_charges};
 use cluster::{
     CardPaymentFixture, Cluster, Customer, HoldState, LedgerIntent, NODE_IDS, PRODUCT_ID, TestCard,
     assert_no_violations, list_orders, wait_until,
@@ -53,7 +53,7 @@ async fn expired_authorization_cancels_order() {
     for node in NODE_IDS {
         wait_for_orders(&cluster, node, &ledger, captured_count).await;
         let audit = cluster.api.fetch_audit(node).await.expect("node responds");
-        violations.extend(clean_audit::violations(node, &audit));
+        violations.extend(audit_mismatches::violations(node, &audit));
     }
     assert_no_violations(&violations);
     stock_sampler.stop_and_check().await;

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use cluster::invariants::{charged_once, clean_audit, order_charges};
+use cluster::invariants::{audit_mismatches, charged_once, order_charges};
 use cluster::{
-    ApiRequest, ApiResponse, AttemptRecord, CardPaymentFixture, Cluster, ClusterSettings, Customer,
-    HoldState, LedgerIntent, NODE_IDS, PRODUCT_ID, TestCard, UNIT_PRICE_CENTS, assert_no_violations,
-    list_orders, wait_until,
+    ApiRequest, ApiResponse, CardPaymentFixture, Cluster, ClusterSettings, Customer, HoldState, LedgerIntent,
+    NODE_IDS, PRODUCT_ID, ReservationAttempt, TestCard, UNIT_PRICE_CENTS, assert_no_violations, list_orders,
+    wait_until,
 };
 use serde_json::{Value, json};
 
@@ -94,7 +94,7 @@ async fn late_refund_failure_is_detected_without_webhook() {
     assert_no_violations(&payment_simulator.violations());
 }
 
-fn order_id_of(record: &AttemptRecord) -> String {
+fn order_id_of(record: &ReservationAttempt) -> String {
     match &record.hold_state {
         HoldState::Paid { order } => order.clone(),
         _ => panic!("a valid card should be charged: {record:?}"),
@@ -128,7 +128,7 @@ async fn check_consistency(cluster: &Cluster, ledger: &[LedgerIntent], failed_re
             (&alarm["alarm"], &alarm["payment_id"]),
             (&json!("refund_returned"), &json!(failed_refund_order.payment_id))
         );
-        violations.extend(clean_audit::violations(node, &audit));
+        violations.extend(audit_mismatches::violations(node, &audit));
     }
     assert_no_violations(&violations);
 }

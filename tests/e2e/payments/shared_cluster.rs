@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
 use axum::Router;
-use cluster::invariants::{charged_once, clean_audit, order_charges, wait_until_caught_up};
+use cluster::invariants::{audit_mismatches, charged_once, order_charges, wait_until_caught_up};
 use cluster::{
     ApiRequest, ApiResponse, Cluster, ClusterSettings, LedgerIntent, Order, PaymentProviderSimulator,
     Product, ProviderApi, ReservationRequest, TestCard, assert_no_violations, wait_until_empty,
@@ -203,7 +203,7 @@ impl TestShop {
         let audit = self.get("/v1/audit").await;
         let charged_twice = charged_once::violations(&self.provider.ledger());
         assert_no_violations(
-            &[clean_audit::violations(1, &audit), charged_twice, self.provider.violations()].concat(),
+            &[audit_mismatches::violations(1, &audit), charged_twice, self.provider.violations()].concat(),
         );
         self.cluster.run_cli(&node_ids, "reconcile --config cluster.toml").await.assert_success();
     }

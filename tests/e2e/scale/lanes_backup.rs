@@ -3,7 +3,7 @@
 
 use std::cell::Cell;
 
-use cluster::invariants::clean_audit;
+use cluster::invariants::audit_mismatches;
 use cluster::{
     Api, ApiRequest, Cluster, ClusterSettings, Product, ReservationRequest, assert_no_violations,
     cancel_reservation_request,
@@ -22,7 +22,7 @@ const BUYERS: [&str; 3] = ["alice", "dora", "bob"];
 /// stock.
 async fn check_audit(api: &Api, node: u64) {
     let audit = api.call(node, &ApiRequest::get("/v1/audit").with_admin_token()).await.body;
-    assert_no_violations(&clean_audit::violations(node, &audit));
+    assert_no_violations(&audit_mismatches::violations(node, &audit));
     let rows = audit["products"].as_array().expect("JSON array");
     assert_eq!(Vec::from_iter(rows.iter().map(|row| &row["total"])), [&json!(STOCK)], "{audit}");
 }

@@ -132,7 +132,7 @@ async fn node_serves_reads_of_shards_that_it_does_not_store() {
     }
 
     let audit = sale.read_from(GATEWAY_NODE_ID, &admin_get_request("/v1/audit?product_id=shoe")).await;
-    assert_no_violations(&invariants::clean_audit::violations(GATEWAY_NODE_ID, &audit));
+    assert_no_violations(&invariants::audit_mismatches::violations(GATEWAY_NODE_ID, &audit));
     let rows = audit["products"].as_array().expect("JSON array");
     let counts = |row: &Value| ["total", "available", "sold", "orders"].map(|name| row[name].as_u64());
     assert_eq!(Vec::from_iter(rows.iter().map(counts)), [[100, 94, 6, 6].map(Some)]);

@@ -7,9 +7,9 @@ use std::str::FromStr;
 use engine::archive::{ArchiveFile, ArchiveFileId, ArchiveOrders, ArchivedOrder};
 use engine::command::{Confirm, InitShard, PutProduct, Reserve, UpgradeStateMachine};
 use engine::{
-    AddedField, Batch, Command, DurationMillis, ErasedBuyers, Event, MAX_STATE_MACHINE_VERSION, Metadata,
-    Money, OrderId, Outcome, PaymentMode, Proposal, ReservationId, SaleTerms, Shard, ShardId, StateSnapshot,
-    UnixMillis,
+    ApplyOutcome, Batch, Command, DurationMillis, ErasedBuyers, Event, MAX_STATE_MACHINE_VERSION, Metadata,
+    Money, OmittedIfDefault, OrderId, PaymentMode, Proposal, ReservationId, SaleTerms, Shard, ShardId,
+    StateSnapshot, UnixMillis,
 };
 use sinks::postgres::{BATCH_EVENTS_MAX, Error, EventPosition, ReplicaReader, Sink, WriterIdentity};
 
@@ -59,10 +59,10 @@ impl TestShard {
 
     pub(crate) fn apply(&mut self, command: Command) {
         let outcomes = self.apply_batch(vec![Proposal::new(command.clone())]);
-        assert!(matches!(outcomes[..], [Outcome::Done(_)]), "{command:?}: {outcomes:?}");
+        assert!(matches!(outcomes[..], [ApplyOutcome::Done(_)]), "{command:?}: {outcomes:?}");
     }
 
-    fn apply_batch(&mut self, proposals: Vec<Proposal>) -> Vec<Outcome> {
+    fn apply_batch(&mut self, proposals: Vec<Proposal>) -> Vec<ApplyOutcome> {
         let (mut outcomes, mut events) = (Vec::new(), Vec::new());
         let batch =
             Batch { now: self.now, state_machine_version: self.shard.state_machine_version(), proposals };
@@ -112,7 +112,7 @@ impl TestShard {
             product: parse(product),
             buyer: parse(buyer),
             quantity: 2,
-            metadata: AddedField(metadata),
+            metadata: OmittedIfDefault(metadata),
             reference: None,
             order_immediately: false,
         }));

@@ -5,8 +5,8 @@ use engine::command::{AdjustStock, Refund, ReturnUnits};
 use engine::view::{Dispute, DisputeView};
 use engine::waiting_lists::{JoinRequest, QueueSettings, SaleMode, WaitingListCommand};
 use engine::{
-    AddedField, AdjustmentId, Command, DurationMillis, EditReservation, Event, EventPayload, ExtraChargeKind,
-    ExtraChargeLine, Metadata, RefundId, ReturnId, UnixMillis,
+    AdjustmentId, Command, DurationMillis, EditReservation, Event, EventPayload, ExtraChargeKind,
+    ExtraChargeLine, Metadata, OmittedIfDefault, RefundId, ReturnId, UnixMillis,
 };
 use sinks::postgres::Error;
 
@@ -72,7 +72,7 @@ async fn events_of_every_type_update_their_rows() {
         created_at: UnixMillis(0),
     };
     let mut order = returned.order.clone();
-    order.dispute = AddedField(Some(Box::new(dispute.clone())));
+    order.dispute = OmittedIfDefault(Some(Box::new(dispute.clone())));
     let payload = EventPayload::Dispute(Box::new(DisputeView { dispute, order }));
     shard.events.push(Event {
         sequence: shard.delivery_position.sequence + 1,

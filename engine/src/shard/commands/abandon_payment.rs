@@ -5,14 +5,14 @@ use crate::shard::context::{ApplyContext, HandlerResult};
 use crate::state::saga::PaymentStage;
 use crate::types::command::AbandonPayment;
 use crate::types::view::{PaymentError, ReservationStatus};
-use crate::types::{ConflictState, Refusal};
+use crate::types::{ConflictingStatus, Refusal};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &AbandonPayment) -> HandlerResult {
     let reservation_slot = ctx.shard.find_reservation(command.reservation, command.buyer.as_ref())?;
     let status = ctx.shard.reservations.at(reservation_slot).status;
     ctx.check_idempotency_key_unused()?;
     ctx.check_status(reservation_slot, &[ReservationStatus::Held, ReservationStatus::Paying])?;
-    let no_pending_action = Refusal::Conflict(ConflictState::NoPendingAction(status));
+    let no_pending_action = Refusal::Conflict(ConflictingStatus::NoPendingAction(status));
     let last_attempt =
         ctx.shard.sagas.find(command.reservation).and_then(|saga| saga.numbered_attempts().last());
     match last_attempt {

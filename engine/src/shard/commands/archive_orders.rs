@@ -12,10 +12,10 @@ use crate::state::archived_order::{ArchivedOrder, can_archive_order};
 use crate::state::refund::Refund;
 use crate::types::archive::{ArchiveFile, ArchiveFileId, ArchiveOrders, ArchiveTotals, RestoreOrder};
 use crate::types::limits::ARCHIVE_FILE_ORDERS_MAX;
-use crate::types::{ConflictState, OrderId, Refusal};
+use crate::types::{ConflictingStatus, OrderId, Refusal};
 
 /// The refusal of a command that does not match the current orders or archive files.
-const STALE_ARCHIVE_REFUSAL: Refusal = Refusal::Conflict(ConflictState::ArchiveChanged);
+const STALE_ARCHIVE_REFUSAL: Refusal = Refusal::Conflict(ConflictingStatus::ArchiveChanged);
 
 pub(super) fn archive_orders(ctx: &mut ApplyContext<'_>, command: &ArchiveOrders) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;

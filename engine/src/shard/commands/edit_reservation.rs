@@ -12,7 +12,7 @@ use crate::state::{InvariantViolation, StorageSlot};
 use crate::types::limits::{BUYER_EDITS_MAX, EXTRA_CHARGES_MAX, QUANTITY_MAX};
 use crate::types::view::ReservationStatus;
 use crate::types::{
-    ConflictState, EditReservation, ExtraChargeLine, InvalidField, PaymentMode, Refusal, UnixMillis,
+    ConflictingStatus, EditReservation, ExtraChargeLine, InvalidField, PaymentMode, Refusal, UnixMillis,
 };
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &EditReservation) -> HandlerResult {
@@ -36,10 +36,10 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &EditReservation) -> Hand
     // Once the shop has set charges, the buyer cannot edit the hold, because the charges were computed from
     // its current quantity and address.
     if command.is_from_buyer && hold.annotations.charges().is_some() {
-        return Err(Refusal::Conflict(ConflictState::ChargesSet));
+        return Err(Refusal::Conflict(ConflictingStatus::ChargesSet));
     }
     if command.is_from_buyer && hold.annotations.buyer_edit_count() >= BUYER_EDITS_MAX {
-        return Err(Refusal::Conflict(ConflictState::BuyerEditsExhausted));
+        return Err(Refusal::Conflict(ConflictingStatus::BuyerEditsExhausted));
     }
     let edited = build_edited_hold(ctx.shard, hold, command)?;
     if edited.quantity > hold.quantity {

@@ -11,7 +11,7 @@ use crate::state::product::Product;
 use crate::state::purchase_limit_usage::ProductUsage;
 use crate::state::{NO_SLOT, StorageSlot, hashing};
 use crate::types::view::{CaptureStatus, RefundStatus};
-use crate::types::{BuyerId, ConflictState, EventPayload, InvalidField, Refusal, UnixMillis};
+use crate::types::{BuyerId, ConflictingStatus, EventPayload, InvalidField, Refusal, UnixMillis};
 
 /// Erases the buyer. This costs a lookup in each waiting list, and a scan of the results stored for
 /// idempotency keys. If the shard knows the buyer, it also scans the reservations and the idempotency
@@ -68,16 +68,16 @@ fn validate(shard: &Shard, buyer: &BuyerId) -> Result<(), Refusal> {
 fn check_buyer_inactive(shard: &Shard, buyer: &BuyerId) -> Result<(), Refusal> {
     let hash_key = shard.hash_key.as_ref().ok_or(Refusal::NotReady)?;
     if shard.has_open_entry(buyer) {
-        return Err(Refusal::Conflict(ConflictState::BuyerIsWaiting));
+        return Err(Refusal::Conflict(ConflictingStatus::BuyerIsWaiting));
     }
     let Some(slot) = shard.buyers.find(hashing::hash_text(hash_key, buyer), buyer) else { return Ok(()) };
     let usage = shard.buyers.all_usage(slot);
     let conflict = if usage.iter().any(|entry| entry.live_reservations_head != NO_SLOT) {
-        ConflictState::BuyerHasOpenHold
+        ConflictingStatus::BuyerHasOpenHold
     } else if has_open_payment(shard, slot) {
-        ConflictState::BuyerHasOpenPayment
+        ConflictingStatus::BuyerHasOpenPayment
     } else if usage.iter().any(|entry| counts_against_purchase_limit(shard, entry)) {
-        ConflictState::BuyerCountsAgainstLimit
+        ConflictingStatus::BuyerCountsAgainstLimit
     } else {
         return Ok(());
     };
@@ -162,7 +162,7 @@ fn redact_stored_results(shard: &mut Shard, buyer: &BuyerId) {
         return;
     }
     let is_affected = |record: &IdempotencyRecord| {
-        record.kind == ResultKind::Stored && redacted_results.contains_key(&record.subject)
+        record.kind == ResultKind::StoredInFull && redacted_results.contains_key(&record.subject)
     };
     for slot in shard.idempotency.slots_where(is_affected) {
         let Some((result_slot, redacted_result)) =

@@ -10,7 +10,7 @@ use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
 use crate::state::{StorageSlot, stock};
 use crate::types::lane::{LaneTransfer, LaneTransferState};
 use crate::types::limits::STOCK_MAX;
-use crate::types::{ConflictState, InvalidField, Refusal, Stock};
+use crate::types::{ConflictingStatus, InvalidField, Refusal, Stock};
 
 /// Moves the units from the source lane's stock into transit. They can be sold again after [`receive`].
 pub(super) fn send(ctx: &mut ApplyContext<'_>, transfer: &LaneTransfer) -> HandlerResult {
@@ -126,5 +126,5 @@ fn update_lane(
 }
 
 fn refuse_transfer_mismatch(last_number: u64) -> HandlerResult {
-    Err(Refusal::Conflict(ConflictState::TransferMismatch { last_number }))
+    Err(Refusal::Conflict(ConflictingStatus::TransferMismatch { last_number }))
 }

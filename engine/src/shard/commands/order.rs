@@ -5,11 +5,11 @@ use crate::shard::context::ApplyContext;
 use crate::state::StorageSlot;
 use crate::state::order::{Order, ProviderPayment};
 use crate::types::view::{OrderStatus, ReservationStatus};
-use crate::types::{ConflictState, OrderId, PaymentMode, PaymentReference, Refusal};
+use crate::types::{ConflictingStatus, OrderId, PaymentMode, PaymentReference, Refusal};
 
 pub(in crate::shard) fn check_order_id_unused(shard: &Shard, id: OrderId) -> Result<(), Refusal> {
     match shard.orders.find(id) {
-        Some(slot) => Err(Refusal::Conflict(ConflictState::Order(shard.orders.at(slot).status))),
+        Some(slot) => Err(Refusal::Conflict(ConflictingStatus::Order(shard.orders.at(slot).status))),
         None => Ok(()),
     }
 }
@@ -21,7 +21,7 @@ pub(super) fn check_external_payment(shard: &Shard, slot: StorageSlot) -> Result
     let reservation = shard.reservations.at(slot);
     let product = shard.products.at(reservation.product_slot);
     if shard.sagas.find(reservation.id).is_some() {
-        return Err(Refusal::Conflict(ConflictState::Reservation(reservation.status)));
+        return Err(Refusal::Conflict(ConflictingStatus::Reservation(reservation.status)));
     }
     let is_held = reservation.status == ReservationStatus::Held;
     if is_held && product.terms.payment_mode == PaymentMode::Provider {
@@ -37,7 +37,7 @@ pub(super) fn check_required_extra_charges_set(shard: &Shard, slot: StorageSlot)
     let is_required = hold.status == ReservationStatus::Held
         && shard.products.at(hold.product_slot).details.require_charges;
     if is_required && hold.annotations.charges().is_none() {
-        return Err(Refusal::Conflict(ConflictState::ChargesRequired));
+        return Err(Refusal::Conflict(ConflictingStatus::ChargesRequired));
     }
     Ok(())
 }

@@ -9,7 +9,7 @@ use crate::types::command::Pay;
 
 use crate::types::saga::{IntentOptions, PaymentParams};
 use crate::types::view::ReservationStatus;
-use crate::types::{CommandSuccess, ConflictState, OrderId, PaymentMode, Refusal};
+use crate::types::{CommandSuccess, ConflictingStatus, OrderId, PaymentMode, Refusal};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Pay) -> HandlerResult {
     let slot = ctx.shard.find_reservation(command.reservation, command.buyer.as_ref())?;
@@ -26,7 +26,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Pay) -> HandlerResult {
         return Err(product_record.payment_mode_mismatch(ctx.now()));
     }
     if ctx.shard.sagas.find(command.reservation).is_some_and(|saga| !saga.has_attempts_left()) {
-        return Err(Refusal::Conflict(ConflictState::PaymentAttemptsExhausted));
+        return Err(Refusal::Conflict(ConflictingStatus::PaymentAttemptsExhausted));
     }
     order::check_required_extra_charges_set(ctx.shard, slot)?;
     order::check_order_id_unused(ctx.shard, command.order)?;

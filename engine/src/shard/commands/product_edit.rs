@@ -3,7 +3,7 @@
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
 use crate::state::StorageSlot;
 use crate::types::{
-    CommandSuccess, ConflictState, InvalidField, ProductDetails, ProductId, Refusal, SaleTerms,
+    CommandSuccess, ConflictingStatus, InvalidField, ProductDetails, ProductId, Refusal, SaleTerms,
 };
 
 /// Finds a product to edit. A product's stock may be split across shards into shares called lanes. Only the
@@ -68,7 +68,7 @@ pub(super) fn edit(
 
 pub(super) fn refuse_with_status_conflict(ctx: &ApplyContext<'_>, product: StorageSlot) -> HandlerResult {
     let status = ctx.shard.products.at(product).view_across_lanes(ctx.now()).status;
-    Err(Refusal::Conflict(ConflictState::Product(status)))
+    Err(Refusal::Conflict(ConflictingStatus::Product(status)))
 }
 
 pub(super) fn product_result(ctx: &ApplyContext<'_>, product: StorageSlot, created: bool) -> HandlerResult {

@@ -10,7 +10,7 @@ use crate::state::stock_lane::Lane;
 use crate::types::command::{PutProduct, SaveProduct};
 use crate::types::limits::{HOLD_DURATION_MIN, LANES_MAX, PRODUCTS_PER_SHARD, STOCK_MAX, UNIT_PRICE_MAX};
 use crate::types::waiting_lists::WaitingListField;
-use crate::types::{ConflictState, InvalidField, ProductDetails, Refusal, SaleTerms};
+use crate::types::{ConflictingStatus, InvalidField, ProductDetails, Refusal, SaleTerms};
 
 /// The fields that [`SaveProduct`] adds to [`PutProduct`].
 #[derive(Clone, Copy, Default)]
@@ -109,13 +109,13 @@ fn check_lane_conflicts(
             && oldest_in_group.is_some_and(|member| products.iter_same_group(member).any(has_group_limit))
     };
     if conflicts_with_limit {
-        return Err(Refusal::Conflict(ConflictState::LanesWithGroupLimit));
+        return Err(Refusal::Conflict(ConflictingStatus::LanesWithGroupLimit));
     }
     if !has_lanes {
         return Ok(());
     }
     if options.details.is_some_and(|details| details.has_waitlist) {
-        return Err(Refusal::Conflict(ConflictState::LanesWithWaitlist));
+        return Err(Refusal::Conflict(ConflictingStatus::LanesWithWaitlist));
     }
     shard.check_lanes_allowed(command.product.group())
 }

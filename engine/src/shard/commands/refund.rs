@@ -9,7 +9,7 @@ use crate::state::order::Order;
 use crate::state::refund::{ProviderRefund, Refund as Record, RefundOrigin};
 use crate::types::command::Refund;
 use crate::types::view::OrderStatus;
-use crate::types::{CommandSuccess, ConflictState, InvalidField, Refusal};
+use crate::types::{CommandSuccess, ConflictingStatus, InvalidField, Refusal};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Refund) -> HandlerResult {
     let order_slot = ctx.shard.orders.find(command.order).ok_or(Refusal::NotFound)?;
@@ -23,7 +23,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Refund) -> HandlerResult
     }
     let is_duplicate = ctx.shard.refunds.find(command.id).is_some();
     if is_duplicate || is_unrefundable {
-        return Err(Refusal::Conflict(ConflictState::Order(status)));
+        return Err(Refusal::Conflict(ConflictingStatus::Order(status)));
     }
     if ctx.shard.orders.at(order_slot).provider_payment.is_some() {
         let refund = start_provider_refund(ctx, command, order_slot, amount);

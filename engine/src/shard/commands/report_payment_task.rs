@@ -5,11 +5,11 @@ use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
 use crate::state::StorageSlot;
 use crate::types::saga::{ObservedPayment, PaymentTaskReport, ProviderResult};
 use crate::types::view::OrderStatus;
-use crate::types::{ConflictState, RefundId, Refusal};
+use crate::types::{ConflictingStatus, RefundId, Refusal};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &PaymentTaskReport) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
-    if let ProviderResult::Synced(payment) = &command.result {
+    if let ProviderResult::PaymentObserved(payment) = &command.result {
         return apply_observed_payment(ctx, command, payment);
     }
     match refund_id(&command.result) {
@@ -25,7 +25,7 @@ fn apply_payment_result(ctx: &mut ApplyContext<'_>, command: &PaymentTaskReport)
     ctx.check_idempotency_key_unused()?;
     let status = ctx.shard.reservations.at(reservation_slot).status;
     let transition = ctx.apply_report(reservation_slot, command);
-    transition.map_err(|_| Refusal::Conflict(ConflictState::Reservation(status)))?;
+    transition.map_err(|_| Refusal::Conflict(ConflictingStatus::Reservation(status)))?;
     OK_NO_RESPONSE
 }
 
@@ -37,7 +37,7 @@ fn apply_refund_result(
     let refund_slot = ctx.shard.refunds.find(refund).ok_or(Refusal::NotFound)?;
     let status = check_report_matches_order(ctx, command, ctx.shard.refunds.at(refund_slot).order)?;
     let transition = ctx.apply_refund_report(refund_slot, command);
-    transition.map_err(|_| Refusal::Conflict(ConflictState::Order(status)))?;
+    transition.map_err(|_| Refusal::Conflict(ConflictingStatus::Order(status)))?;
     OK_NO_RESPONSE
 }
 
@@ -49,7 +49,7 @@ fn apply_observed_payment(
     let order_slot = ctx.shard.orders.find(payment.order).ok_or(Refusal::NotFound)?;
     let status = check_report_matches_order(ctx, command, order_slot)?;
     let transition = ctx.apply_payment_sync(order_slot, payment, command.last_seen_event);
-    transition.map_err(|_| Refusal::Conflict(ConflictState::Order(status)))?;
+    transition.map_err(|_| Refusal::Conflict(ConflictingStatus::Order(status)))?;
     OK_NO_RESPONSE
 }
 

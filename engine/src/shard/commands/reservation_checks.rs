@@ -7,7 +7,7 @@ use crate::state::product::Product;
 use crate::state::{StorageSlot, hashing};
 use crate::types::command::{ReservationAttempt, Reserve};
 use crate::types::limits::{LISTED_HOLDS_MAX, QUANTITY_MAX};
-use crate::types::{BuyerId, ConflictState, InvalidField, PaymentMode, Refusal, ReservationId};
+use crate::types::{BuyerId, ConflictingStatus, InvalidField, PaymentMode, Refusal, ReservationId};
 
 /// The keyed hash of a buyer's id, and the index of the buyer's record if the shard already stores one.
 #[derive(Clone, Copy)]
@@ -79,7 +79,7 @@ pub(in crate::shard) fn check_reservable(
         check_can_take_units(shard, product, (&attempt.reserve.buyer, buyer.slot), quantity)?;
     check_conflicts(shard, attempt, product)?;
     let group = group_allowance.map(|_| shard.purchase_limit_key(product).group);
-    let claim = StockClaim::new(quantity, product, group, buyer.hash);
+    let claim = UncommittedStockClaim::new(quantity, product, group, buyer.hash);
     Ok(Availability {
         available: shard.products.at(product).stock.available,
         allowance,
@@ -221,10 +221,10 @@ fn check_conflicts(
         && product.terms.payment_mode == PaymentMode::Provider
         && product.details.require_charges
     {
-        return Err(Refusal::Conflict(ConflictState::ChargesRequired));
+        return Err(Refusal::Conflict(ConflictingStatus::ChargesRequired));
     }
     if let Some(slot) = shard.reservations.find(command.reservation) {
-        return Err(Refusal::Conflict(ConflictState::Reservation(shard.reservations.at(slot).status)));
+        return Err(Refusal::Conflict(ConflictingStatus::Reservation(shard.reservations.at(slot).status)));
     }
     if becomes_order { super::order::check_order_id_unused(shard, command.order) } else { Ok(()) }
 }
@@ -239,7 +239,7 @@ impl Shard {
             available: self.products.at(slot).stock.available,
             allowance: u64::MAX,
             group_allowance: None,
-            claim: StockClaim::new(units, slot, None, 0),
+            claim: UncommittedStockClaim::new(units, slot, None, 0),
         })
     }
 }
@@ -252,7 +252,7 @@ pub struct Availability {
     pub allowance: u64,
     /// The units that the buyer may still reserve across the group, if the group is limited.
     pub group_allowance: Option<u64>,
-    pub claim: StockClaim,
+    pub claim: UncommittedStockClaim,
 }
 
 /// The units that a reservation request takes from the product's stock and from the buyer's allowances. The
@@ -262,7 +262,7 @@ pub struct Availability {
 /// The hashes are the keys of those sums, and are valid until the shard is reloaded from a snapshot. Clients
 /// cannot make the hashes of two buyers collide.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct StockClaim {
+pub struct UncommittedStockClaim {
     pub units: u32,
     /// The hash of the product.
     pub product_hash: u64,
@@ -274,13 +274,13 @@ pub struct StockClaim {
     pub group_buyer_hash: Option<u64>,
 }
 
-impl StockClaim {
+impl UncommittedStockClaim {
     /// `group` is the product group's number, or `None` if the product sets no per-buyer limit for its group.
-    fn new(units: u32, product: StorageSlot, group: Option<u32>, buyer_hash: u64) -> StockClaim {
+    fn new(units: u32, product: StorageSlot, group: Option<u32>, buyer_hash: u64) -> UncommittedStockClaim {
         let hash_of = |kind: u64, number: u32| hashing::hash_random_bits(kind << 32 | u64::from(number));
         let mix_with_buyer = |hash: u64| hashing::hash_random_bits(buyer_hash ^ hash);
         let product_hash = hash_of(1, product);
-        StockClaim {
+        UncommittedStockClaim {
             units,
             product_hash,
             product_buyer_hash: mix_with_buyer(product_hash),

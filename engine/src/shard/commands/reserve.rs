@@ -2,7 +2,7 @@
 
 use super::order::{self, OrderPayment};
 use super::reservation_checks::{self, BuyerLookup};
-use crate::codec::AddedField;
+use crate::codec::OmittedIfDefault;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
 use crate::state::optional_fields::{Annotations, ReservationEdits};
 use crate::state::reservation::Reservation;
@@ -79,7 +79,7 @@ pub(in crate::shard) fn reserve_on_behalf(
         product: shard.products.at(product_slot).id.clone(),
         buyer: buyer.clone(),
         quantity,
-        metadata: AddedField::default(),
+        metadata: OmittedIfDefault::default(),
         reference: None,
         order_immediately: false,
     };

@@ -4,7 +4,7 @@
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
 use crate::types::command::ReturnUnits;
 use crate::types::view::{CaptureStatus, ReturnView};
-use crate::types::{CommandSuccess, ConflictState, EventPayload, InvalidField, Refusal};
+use crate::types::{CommandSuccess, ConflictingStatus, EventPayload, InvalidField, Refusal};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ReturnUnits) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
@@ -19,7 +19,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ReturnUnits) -> HandlerR
     // Refuse the return while the card payment is not yet captured, because a failed capture cancels the
     // order.
     if order.capture_status() == CaptureStatus::Pending {
-        return Err(Refusal::Conflict(ConflictState::CapturePending(order.status)));
+        return Err(Refusal::Conflict(ConflictingStatus::CapturePending(order.status)));
     }
     let restock_result = ctx.restock_units(order_slot, quantity);
     ctx.freeze_on_violation(product, restock_result)?;

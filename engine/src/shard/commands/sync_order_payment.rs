@@ -8,7 +8,9 @@ use crate::state::order::Order;
 use crate::types::command::PaymentChanged;
 use crate::types::limits::PROVIDER_CURSORS_MAX;
 use crate::types::view::CaptureStatus;
-use crate::types::{AccountName, CommandSuccess, ConflictState, InvalidField, OrderId, Refusal, UnixMillis};
+use crate::types::{
+    AccountName, CommandSuccess, ConflictingStatus, InvalidField, OrderId, Refusal, UnixMillis,
+};
 
 /// Requests a sync of `order` on behalf of an operator.
 pub(super) fn on_operator_request(ctx: &mut ApplyContext<'_>, order: OrderId) -> HandlerResult {
@@ -59,7 +61,7 @@ fn require_provider_payment(order: &Order) -> Result<(), Refusal> {
     match order.capture_status() {
         CaptureStatus::Pending | CaptureStatus::Captured => Ok(()),
         CaptureStatus::External | CaptureStatus::Failed => {
-            Err(Refusal::Conflict(ConflictState::NoProviderPayment(order.status)))
+            Err(Refusal::Conflict(ConflictingStatus::NoProviderPayment(order.status)))
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Handles a card authorization: the reservation becomes an order as soon as its payment is authorized.
 
 use super::{InvalidTransition, TransitionResult};
-use crate::codec::AddedField;
+use crate::codec::OmittedIfDefault;
 use crate::shard::commands::order::{self, OrderPayment};
 use crate::shard::context::ApplyContext;
 use crate::state::StorageSlot;
@@ -94,7 +94,7 @@ impl ApplyContext<'_> {
         attempt_number: u8,
     ) -> Option<(OrderId, ProviderPayment)> {
         let payment = self.payment_attempt(reservation_slot, attempt_number).ok()?;
-        let (changes_at_provider, capture_status) = (AddedField(None), CaptureStatus::Pending);
+        let (changes_at_provider, capture_status) = (OmittedIfDefault(None), CaptureStatus::Pending);
         let (account, intent) = (payment.account.clone(), payment.intent.clone()?);
         Some((
             payment.order,

@@ -1,7 +1,7 @@
 //! Derives the pending payment tasks (calls to the payment provider) from a shard's state. A saga records one
 //! reservation's payment attempts, and counts as open while it has a task.
 
-use crate::codec::AddedField;
+use crate::codec::OmittedIfDefault;
 use crate::shard::Shard;
 use crate::state::StorageSlot;
 use crate::state::order::Order;
@@ -57,7 +57,7 @@ impl Shard {
     /// Counts the payments and refunds that need an operator's attention, in O(1).
     pub fn alarms(&self) -> AlarmCounts {
         AlarmCounts {
-            disputed: AddedField(self.orders.disputed_count()),
+            disputed: OmittedIfDefault(self.orders.disputed_count()),
             refund_returned: self.orders.failed_refund_after_restock_count(),
             ..self.sagas.alarms()
         }

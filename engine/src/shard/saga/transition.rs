@@ -94,7 +94,7 @@ impl ApplyContext<'_> {
             | ProviderResult::RefundSucceeded(_)
             | ProviderResult::RefundFailed(..)
             | ProviderResult::RefundReduced(..)
-            | ProviderResult::Synced(_)
+            | ProviderResult::PaymentObserved(_)
             | ProviderResult::RefundUnchanged(_) => Err(InvalidTransition),
         }
     }

@@ -16,7 +16,7 @@ mod views;
 mod waitlist;
 
 pub(super) use commands::run_command;
-pub use views::DrawSnapshot;
+pub use views::LotterySnapshot;
 
 use super::Shard;
 use super::context::ApplyContext;
@@ -30,7 +30,7 @@ use crate::types::limits::{
 use crate::types::waiting_lists::{
     EntryStatus, SaleModeKind, WaitingListConflict, WaitingListEvent, WaitingListId,
 };
-use crate::types::{BuyerId, ConflictState, DurationMillis, EventPayload, GroupId, Refusal, UnixMillis};
+use crate::types::{BuyerId, ConflictingStatus, DurationMillis, EventPayload, GroupId, Refusal, UnixMillis};
 
 /// The time of a step that is due regardless of the clock.
 const IMMEDIATELY: UnixMillis = UnixMillis(0);
@@ -42,7 +42,7 @@ const STEPS_PER_TURN: usize = 16;
 const EVENT_STEP_COST: usize = 4;
 
 fn conflict_refusal(conflict: WaitingListConflict) -> Refusal {
-    Refusal::Conflict(ConflictState::WaitingList(conflict))
+    Refusal::Conflict(ConflictingStatus::WaitingList(conflict))
 }
 
 impl Shard {

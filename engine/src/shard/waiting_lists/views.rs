@@ -58,10 +58,10 @@ impl Shard {
     }
 
     /// Takes a snapshot of a group's latest draw, to be read on another thread.
-    pub fn draw_snapshot(&self, group: &GroupId) -> Option<DrawSnapshot> {
+    pub fn draw_snapshot(&self, group: &GroupId) -> Option<LotterySnapshot> {
         let (id, draw) = self.draw_of(self.any_product_of_group(group).ok()?)?;
         let stock = draw.stock.iter().map(|(&slot, &(units, _))| (self.products.at(slot).id.clone(), units));
-        Some(DrawSnapshot {
+        Some(LotterySnapshot {
             view: self.draw_view(self.waiting_lists.list(id))?,
             units_at_close: stock.collect(),
             entries: self.waiting_lists.snapshot().entries,
@@ -174,14 +174,14 @@ impl Shard {
 
 /// A point-in-time copy of a draw. It shares storage pages with the shard, so taking it copies only one
 /// pointer per 2,048 list entries in the shard.
-pub struct DrawSnapshot {
+pub struct LotterySnapshot {
     pub view: DrawView,
     units_at_close: BTreeMap<ProductId, u64>,
     entries: SlabSnapshot<WaitingListEntry>,
     products: SlabSnapshot<Product>,
 }
 
-impl DrawSnapshot {
+impl LotterySnapshot {
     /// Collects and sorts the draw's entries. This scans all waiting list entries of the shard, so do not
     /// call it on the shard's thread.
     pub fn into_contents(self) -> DrawContents {

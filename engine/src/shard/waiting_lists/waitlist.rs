@@ -18,7 +18,9 @@ use crate::types::view::ReservationStatus;
 use crate::types::waiting_lists::{
     DrawPhase, EntryStatus, QueueState, SaleModeKind, WaitingListConflict, WaitingListId,
 };
-use crate::types::{BuyerId, ConflictState, DurationMillis, InvalidField, ProductId, Refusal, UnixMillis};
+use crate::types::{
+    BuyerId, ConflictingStatus, DurationMillis, InvalidField, ProductId, Refusal, UnixMillis,
+};
 
 impl Shard {
     /// Returns the number of available units that no waiting buyer is about to be offered. This normally
@@ -170,7 +172,7 @@ pub(super) fn offer_to_cancel(shard: &Shard, entry: StorageSlot) -> Result<Optio
     let Some(hold) = offer.and_then(|id| shard.reservations.find(id)) else { return Ok(None) };
     match shard.reservations.at(hold).status {
         ReservationStatus::Held => Ok(Some(hold)),
-        status => Err(Refusal::Conflict(ConflictState::Reservation(status))),
+        status => Err(Refusal::Conflict(ConflictingStatus::Reservation(status))),
     }
 }
 

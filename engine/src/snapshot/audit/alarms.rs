@@ -3,7 +3,7 @@
 use bincode::{Decode, Encode};
 
 use super::CappedList;
-use crate::codec::AddedField;
+use crate::codec::OmittedIfDefault;
 use crate::state::order::Order;
 use crate::state::saga::Saga;
 use crate::types::view::AlarmCounts;
@@ -23,7 +23,7 @@ pub struct OpenAlarm {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct OpenAlarms {
     /// Orders with an open dispute.
-    pub disputed: AddedField<CappedList<OpenAlarm>>,
+    pub disputed: OmittedIfDefault<CappedList<OpenAlarm>>,
     /// Payments whose reserved units were released, although the provider has not confirmed that the payment
     /// intent is cancelled.
     pub unsettled: CappedList<OpenAlarm>,
@@ -38,7 +38,7 @@ pub struct OpenAlarms {
 impl OpenAlarms {
     pub fn counts(&self) -> AlarmCounts {
         AlarmCounts {
-            disputed: AddedField(self.disputed.count),
+            disputed: OmittedIfDefault(self.disputed.count),
             unsettled: self.unsettled.count,
             compensating: self.compensating.count,
             capture_failed: self.capture_failed.count,

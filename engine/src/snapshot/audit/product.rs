@@ -3,7 +3,7 @@
 use bincode::{Decode, Encode};
 
 use super::PaymentStats;
-use crate::codec::AddedField;
+use crate::codec::OmittedIfDefault;
 use crate::snapshot::StateSnapshot;
 use crate::types::lane::LaneView;
 use crate::types::{ProductId, Stock};
@@ -14,7 +14,7 @@ pub struct ProductAudit {
     pub product: ProductId,
     /// Set if the product's stock is split across shards. The counts then cover only this shard's share (its
     /// lane).
-    pub lane: AddedField<Option<Box<LaneView>>>,
+    pub lane: OmittedIfDefault<Option<Box<LaneView>>>,
     /// The recorded stock counters.
     pub stock: Stock,
     /// Units in reservations that are still active: awaiting payment, or with a payment in progress.
@@ -43,7 +43,7 @@ impl StateSnapshot {
     pub fn audit_stock(&self, product: Option<&ProductId>) -> Vec<ProductAudit> {
         let audits = self.products.iter().map(|product| ProductAudit {
             product: product.id.clone(),
-            lane: AddedField(product.lane.as_ref().map(|lane| Box::new(lane.view(product.stock)))),
+            lane: OmittedIfDefault(product.lane.as_ref().map(|lane| Box::new(lane.view(product.stock)))),
             stock: product.stock,
             counted_held: 0,
             counted_sold: 0,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use engine::saga::PaymentTaskStep;
 use engine::view::{OrderView, ProductView, RefundView, ReservationView};
 use engine::{
-    CommandSuccess, Event, EventPayload, OrderId, Outcome, ProductId, Query, RefundId, Refusal,
+    ApplyOutcome, CommandSuccess, Event, EventPayload, OrderId, ProductId, Query, RefundId, Refusal,
     ReservationId, Shard, ShardResponse,
 };
 
@@ -183,26 +183,27 @@ fn compare_payment_state_and_cas_value(model: &ModelShard, shard: &Shard) -> Che
 
 /// Removes from an outcome the details that the model does not predict: the stock version, and the selection
 /// and order of the reservations that a `LimitReached` refusal lists.
-pub(crate) fn normalize_outcome(actual: &Outcome, expected: &Outcome) -> Outcome {
+pub(crate) fn normalize_outcome(actual: &ApplyOutcome, expected: &ApplyOutcome) -> ApplyOutcome {
     match actual {
-        Outcome::Done(actual) => Outcome::Done(normalize_success(actual)),
-        Outcome::Replayed(actual) => Outcome::Replayed(normalize_success(actual)),
-        Outcome::Refused(Refusal::LimitReached { limit, is_group_limit, live_reservations }) => {
+        ApplyOutcome::Done(actual) => ApplyOutcome::Done(normalize_success(actual)),
+        ApplyOutcome::Replayed(actual) => ApplyOutcome::Replayed(normalize_success(actual)),
+        ApplyOutcome::Refused(Refusal::LimitReached { limit, is_group_limit, live_reservations }) => {
             let mut live_reservations = live_reservations.clone();
             live_reservations.sort_unstable();
-            if let Outcome::Refused(Refusal::LimitReached { live_reservations: expected_live, .. }) = expected
+            if let ApplyOutcome::Refused(Refusal::LimitReached { live_reservations: expected_live, .. }) =
+                expected
                 && live_reservations.len() == LISTED_RESERVATIONS_MAX
                 && live_reservations.iter().all(|id| expected_live.contains(id))
             {
                 live_reservations.clone_from(expected_live);
             }
-            Outcome::Refused(Refusal::LimitReached {
+            ApplyOutcome::Refused(Refusal::LimitReached {
                 limit: *limit,
                 is_group_limit: *is_group_limit,
                 live_reservations,
             })
         }
-        Outcome::Refused(refusal) => Outcome::Refused(refusal.clone()),
+        ApplyOutcome::Refused(refusal) => ApplyOutcome::Refused(refusal.clone()),
     }
 }
 

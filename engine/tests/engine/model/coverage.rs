@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::iter::Sum;
 
 use engine::waiting_lists::{WaitingListCommand, WaitingListConflict};
-use engine::{Command, CommandSuccess, ConflictState, InvalidField, Outcome, Refusal};
+use engine::{ApplyOutcome, Command, CommandSuccess, ConflictingStatus, InvalidField, Refusal};
 
 use super::reference::{ModelShard, Request};
 
@@ -29,7 +29,7 @@ impl Coverage {
         }
         self.transition_label = match &request.command {
             Command::ReportTask(report)
-                if !["Refund", "Synced"]
+                if !["Refund", "PaymentObserved"]
                     .iter()
                     .any(|prefix| variant_name(&report.result).starts_with(prefix)) =>
             {
@@ -41,17 +41,17 @@ impl Coverage {
         };
     }
 
-    pub(crate) fn record_outcome(&mut self, command: &Command, outcome: &Outcome) {
+    pub(crate) fn record_outcome(&mut self, command: &Command, outcome: &ApplyOutcome) {
         let command = command_label(command);
-        if matches!(outcome, Outcome::Done(_) | Outcome::Refused(Refusal::Conflict(_)))
+        if matches!(outcome, ApplyOutcome::Done(_) | ApplyOutcome::Refused(Refusal::Conflict(_)))
             && let Some(label) = self.transition_label.take()
         {
             self.record_hit(label);
         }
         self.record_hit(match outcome {
-            Outcome::Done(done) => format!("{command} done {}", success_label(done)),
-            Outcome::Replayed(done) => format!("{command} replayed {}", success_label(done)),
-            Outcome::Refused(refusal) => format!("{command} refused {}", refusal_label(refusal)),
+            ApplyOutcome::Done(done) => format!("{command} done {}", success_label(done)),
+            ApplyOutcome::Replayed(done) => format!("{command} replayed {}", success_label(done)),
+            ApplyOutcome::Refused(refusal) => format!("{command} refused {}", refusal_label(refusal)),
         });
     }
 
@@ -100,17 +100,17 @@ fn refusal_label(refusal: &Refusal) -> String {
     match refusal {
         Refusal::Invalid(InvalidField::WaitingList(field)) => format!("Invalid {field:?}"),
         Refusal::NotAdmitted(mode) => format!("NotAdmitted {mode:?}"),
-        Refusal::Conflict(ConflictState::WaitingList(WaitingListConflict::DrawPhase(phase))) => {
+        Refusal::Conflict(ConflictingStatus::WaitingList(WaitingListConflict::DrawPhase(phase))) => {
             format!("draw {phase:?}")
         }
-        Refusal::Conflict(ConflictState::WaitingList(conflict)) => variant_name(conflict),
+        Refusal::Conflict(ConflictingStatus::WaitingList(conflict)) => variant_name(conflict),
         Refusal::Invalid(field) => format!("Invalid {}", variant_name(field)),
         Refusal::LimitReached { is_group_limit: true, .. } => "LimitReached in group".into(),
         Refusal::SoldOut { may_become_available: false, .. } => "SoldOut permanently".into(),
-        Refusal::Conflict(ConflictState::Product(status)) => format!("Conflict {status:?}"),
-        Refusal::Conflict(ConflictState::Reservation(status)) => format!("Conflict {status:?}"),
-        Refusal::Conflict(ConflictState::Order(status)) => format!("Conflict order {status:?}"),
-        Refusal::Conflict(ConflictState::PaymentModeMismatch(_, mode)) => {
+        Refusal::Conflict(ConflictingStatus::Product(status)) => format!("Conflict {status:?}"),
+        Refusal::Conflict(ConflictingStatus::Reservation(status)) => format!("Conflict {status:?}"),
+        Refusal::Conflict(ConflictingStatus::Order(status)) => format!("Conflict order {status:?}"),
+        Refusal::Conflict(ConflictingStatus::PaymentModeMismatch(_, mode)) => {
             format!("Conflict PaymentModeMismatch {mode:?}")
         }
         Refusal::Conflict(state) => format!("Conflict {}", variant_name(state)),

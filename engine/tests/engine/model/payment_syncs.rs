@@ -122,7 +122,7 @@ pub(crate) fn build_sync_report(
         attempt,
         last_seen_event: order
             .map_or(0, |order| order.sync_request_count.saturating_sub(spec.late_sync_request_count)),
-        result: ProviderResult::Synced(Box::new(payment)),
+        result: ProviderResult::PaymentObserved(Box::new(payment)),
     })
 }
 

@@ -8,9 +8,9 @@ const OCCURRENCES_MIN: u64 = 3;
 
 /// The outcomes of each command, except a few that random runs rarely reach.
 const COMMAND_OUTCOMES: &[(&str, &str)] = &[
-    ("InitShard done", "Internal"),
+    ("InitShard done", "NoResponse"),
     ("InitShard refused", "NotReady, KeyReused"),
-    ("UpgradeStateMachine done", "Internal"),
+    ("UpgradeStateMachine done", "NoResponse"),
     ("UpgradeStateMachine refused", "TooLate, Invalid StateMachineVersion"),
     ("PutProduct done", "Created, Product"),
     ("PutProduct replayed", "Created, Product"),
@@ -108,8 +108,8 @@ const COMMAND_OUTCOMES: &[(&str, &str)] = &[
         Conflict order Cancelled, Conflict order Confirmed, Conflict order PartiallyRefunded, \
         Conflict order Refunded",
     ),
-    ("ReportTask done", "Internal"),
-    ("ReportTask replayed", "Internal"),
+    ("ReportTask done", "NoResponse"),
+    ("ReportTask replayed", "NoResponse"),
     (
         "ReportTask refused",
         "NotReady, TooLate, NotFound, KeyReused, Conflict Cancelled, Conflict Expired, Conflict Held, \
@@ -149,14 +149,14 @@ const COMMAND_OUTCOMES: &[(&str, &str)] = &[
     ("SyncOrder done", "SyncRequested"),
     ("SyncOrder replayed", "SyncRequested"),
     ("SyncOrder refused", "NotReady, NotFound, KeyReused, Conflict NoProviderPayment"),
-    ("PaymentChanged done", "Internal"),
+    ("PaymentChanged done", "NoResponse"),
     ("PaymentChanged refused", "NotReady, NotFound, KeyReused, Conflict NoProviderPayment"),
-    ("AdvanceProviderCursor done", "Internal"),
+    ("AdvanceProviderCursor done", "NoResponse"),
     ("AdvanceProviderCursor refused", "NotReady, KeyReused"),
-    ("SetCasRegister done", "Internal"),
+    ("SetCasRegister done", "NoResponse"),
     ("SetCasRegister refused", "NotReady, RevisionMismatch"),
-    ("ProviderEvent done", "Internal"),
-    ("ProviderEvent replayed", "Internal"),
+    ("ProviderEvent done", "NoResponse"),
+    ("ProviderEvent replayed", "NoResponse"),
     ("ProviderEvent refused", "NotReady, TooLate, NotFound, KeyReused"),
 ];
 
@@ -227,10 +227,10 @@ const EDGE_CASES: &[&str] = &[
 
 /// The situations that the test of order archiving and buyer data erasure must reach.
 const ARCHIVE_SITUATIONS: &[(&str, &str)] = &[
-    ("ArchiveOrders", "done Internal, refused TooLate, refused KeyReused, refused Conflict ArchiveChanged"),
-    ("RestoreOrder", "done Internal, refused TooLate, refused KeyReused, refused Conflict ArchiveChanged"),
-    ("RewriteArchiveFile", "done Internal, refused KeyReused, refused Conflict ArchiveChanged"),
-    ("EraseBuyer", "done Internal, replayed Internal"),
+    ("ArchiveOrders", "done NoResponse, refused TooLate, refused KeyReused, refused Conflict ArchiveChanged"),
+    ("RestoreOrder", "done NoResponse, refused TooLate, refused KeyReused, refused Conflict ArchiveChanged"),
+    ("RewriteArchiveFile", "done NoResponse, refused KeyReused, refused Conflict ArchiveChanged"),
+    ("EraseBuyer", "done NoResponse, replayed NoResponse"),
     (
         "EraseBuyer refused",
         "NotReady, TooLate, Invalid Buyer, KeyReused, Conflict BuyerHasOpenHold, \
@@ -262,8 +262,8 @@ const WAITING_LIST_SITUATIONS: &[(&str, &str)] = &[
     ("Join Queue done", "Waiting, Admitted, Done"),
     ("Join Queue refused", "NotReady, TooLate, NotFound, Invalid Buyer, Mode, SaleEnded, ListFull"),
     ("buyer joins again while", "Waiting, Admitted, Done, Expired"),
-    ("Leave Queue", "done Internal, refused NotFound, refused Mode"),
-    ("Shuffle", "done Internal, refused Stale"),
+    ("Leave Queue", "done NoResponse, refused NotFound, refused Mode"),
+    ("Shuffle", "done NoResponse, refused Stale"),
     ("shuffle", "changes the order, has later buyers behind it"),
     (
         "buyer waits while the queue is",
@@ -284,9 +284,9 @@ const WAITING_LIST_SITUATIONS: &[(&str, &str)] = &[
     ),
     ("waitlist", "keeps the order of the queue"),
     ("waitlist is joined in mode", "Open, Queue, Draw"),
-    ("Leave Waitlist", "done Internal, refused NotFound, refused Conflict Paying"),
+    ("Leave Waitlist", "done NoResponse, refused NotFound, refused Conflict Paying"),
     ("leaving", "cancels an offer"),
-    ("ClearWaitlist", "done Internal, refused draw Closed"),
+    ("ClearWaitlist", "done NoResponse, refused draw Closed"),
     ("offer", "is Held, is Paid, passes a larger entry, precedes a later entry"),
     ("offer waits while", "Paused, Scheduled, Closed, Archived"),
     ("offer ends as", "Done, Declined, Expired, LimitReached"),
@@ -296,7 +296,7 @@ const WAITING_LIST_SITUATIONS: &[(&str, &str)] = &[
         "Join Draw refused",
         "Invalid Quantity, Mode, SaleNotStarted, SaleEnded, LimitReached, EntryExists, draw Closed, draw Done",
     ),
-    ("Leave Draw", "done Internal, refused NotFound, refused Mode, refused draw Closed, refused draw Done"),
+    ("Leave Draw", "done NoResponse, refused NotFound, refused Mode, refused draw Closed, refused draw Done"),
     ("CommitDraw", "done WaitingLists, refused Stale"),
     ("CommitDraw refused draw", "Open, Committed, Allocating, Done"),
     ("RevealDraw", "done WaitingLists, refused Stale"),

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use engine::command::{Cancel, StockChange};
-use engine::{Command, CommandSuccess, DurationMillis, IdempotencyScope, Outcome, UnixMillis};
+use engine::{ApplyOutcome, Command, CommandSuccess, DurationMillis, IdempotencyScope, UnixMillis};
 
 use super::archiving::{ArchivingDriver, compare_refund_list};
 use super::compare::{self, PreviousViews};
@@ -294,7 +294,8 @@ impl<'a> LockstepRunner<'a> {
         let (expected, response) = self.model.apply_request(request);
         let actual = &applied.outcomes[0];
         check_eq("outcome", &expected, &compare::normalize_outcome(actual, &expected))?;
-        if let (Some(expected), Outcome::Done(done) | Outcome::Replayed(done)) = (&response, actual) {
+        if let (Some(expected), ApplyOutcome::Done(done) | ApplyOutcome::Replayed(done)) = (&response, actual)
+        {
             let actual_response = self.replicas.unbatched.response(done);
             check_eq(
                 "response",
@@ -304,11 +305,11 @@ impl<'a> LockstepRunner<'a> {
             self.compare_with_first_result(request, actual, done)?;
         }
         match (&request.command, actual) {
-            (Command::RestoreOrder(restore), Outcome::Done(_)) => {
+            (Command::RestoreOrder(restore), ApplyOutcome::Done(_)) => {
                 compare_refund_list(&restore.order, &self.replicas.unbatched)?;
                 self.previous_views.sync_with_model(&self.model);
             }
-            (Command::EraseBuyer(_), Outcome::Done(_)) => {
+            (Command::EraseBuyer(_), ApplyOutcome::Done(_)) => {
                 // After a buyer is erased, the engine replays redacted results, which differ from the first
                 // results. Forget the first results; replays are still compared with the model.
                 self.first_results.clear();
@@ -334,16 +335,16 @@ impl<'a> LockstepRunner<'a> {
     fn compare_with_first_result(
         &mut self,
         request: &Request,
-        actual: &Outcome,
+        actual: &ApplyOutcome,
         success: &CommandSuccess,
     ) -> CheckResult {
         let Some(scope) = &request.idempotency_scope else { return Ok(()) };
         let first_result_index = self.first_results.iter().position(|(recorded, _)| recorded == scope);
         match (actual, first_result_index) {
-            (Outcome::Replayed(_), Some(index)) => {
+            (ApplyOutcome::Replayed(_), Some(index)) => {
                 check_eq("first and replayed result", &self.first_results[index].1, success)
             }
-            (Outcome::Replayed(_), None) => Ok(()),
+            (ApplyOutcome::Replayed(_), None) => Ok(()),
             (_, Some(index)) => {
                 self.first_results[index].1 = success.clone();
                 Ok(())

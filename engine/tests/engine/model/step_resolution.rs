@@ -10,7 +10,7 @@ use engine::command::{
 use engine::saga::{PaymentOptions, PaymentParams};
 use engine::view::ReservationStatus;
 use engine::{
-    AddedField, BuyerId, Command, DurationMillis, IdempotencyScope, OrderId, PaymentMode, RefundId,
+    BuyerId, Command, DurationMillis, IdempotencyScope, OmittedIfDefault, OrderId, PaymentMode, RefundId,
     ReservationId, SaleTerms, UnixMillis,
 };
 
@@ -244,7 +244,7 @@ impl ActionResolver {
             product,
             buyer: fixtures::buyer_id(spec.buyer),
             quantity: spec.quantity,
-            metadata: AddedField(fixtures::metadata(spec.metadata_key_count)),
+            metadata: OmittedIfDefault(fixtures::metadata(spec.metadata_key_count)),
             reference: spec.has_shop_reference.then(|| parse_valid("cart-7")),
             order_immediately: spec.order_immediately,
         };
@@ -475,5 +475,5 @@ fn payment_params(card_choice: u8, total: u64) -> PaymentParams {
         _ => PaymentOptions::default(),
     };
     let method = ["visa", "mastercard"][usize::from(card_choice) % 2];
-    PaymentParams { options: AddedField(options), ..crate::fixtures::payment_params("eu", method) }
+    PaymentParams { options: OmittedIfDefault(options), ..crate::fixtures::payment_params("eu", method) }
 }

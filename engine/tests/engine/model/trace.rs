@@ -3,7 +3,7 @@
 use engine::saga::PaymentTaskReport;
 use engine::waiting_lists::{JoinRequest, WaitingListCommand};
 use engine::{
-    BuyerId, Command, CommandSuccess, OrderId, Outcome, RefundId, Refusal, ReservationId, SaleTerms,
+    ApplyOutcome, BuyerId, Command, CommandSuccess, OrderId, RefundId, Refusal, ReservationId, SaleTerms,
     UnixMillis,
 };
 
@@ -12,7 +12,7 @@ use super::reference::Request;
 use crate::fixtures::START_TIME;
 
 /// Formats one request and its outcome.
-pub(crate) fn format_step(request: &Request, outcome: &Outcome, reloads_from_snapshot: bool) -> String {
+pub(crate) fn format_step(request: &Request, outcome: &ApplyOutcome, reloads_from_snapshot: bool) -> String {
     let mut line = format!("{} {}", format_time(request.now), format_command(&request.command));
     if let Some(key) = &request.idempotency_scope {
         line.push_str(&format!(", {} of {} at {}", key.key, key.principal, key.route));
@@ -24,12 +24,12 @@ pub(crate) fn format_step(request: &Request, outcome: &Outcome, reloads_from_sna
         line.push_str(&format!(", rules {}", request.state_machine_version));
     }
     let result = match outcome {
-        Outcome::Done(done) => format!("done: {}", format_success(done)),
-        Outcome::Replayed(done) => format!("replayed: {}", format_success(done)),
-        Outcome::Refused(Refusal::LimitReached { limit, live_reservations, .. }) => {
+        ApplyOutcome::Done(done) => format!("done: {}", format_success(done)),
+        ApplyOutcome::Replayed(done) => format!("replayed: {}", format_success(done)),
+        ApplyOutcome::Refused(Refusal::LimitReached { limit, live_reservations, .. }) => {
             format!("refused: limit of {limit} reached, {} are live", live_reservations.len())
         }
-        Outcome::Refused(refusal) => format!("refused: {refusal:?}"),
+        ApplyOutcome::Refused(refusal) => format!("refused: {refusal:?}"),
     };
     format!(
         "{line}\n    {result}{}",
@@ -44,7 +44,7 @@ pub(crate) fn format_empty_batch(now: UnixMillis) -> String {
 
 fn format_success(success: &CommandSuccess) -> String {
     match success {
-        CommandSuccess::Internal => "no response".into(),
+        CommandSuccess::NoResponse => "no response".into(),
         CommandSuccess::Product { created, product } => {
             let state = if *created { "created" } else { "existing" };
             format!("{state}, {:?}, revision {}", product.status, product.revision)

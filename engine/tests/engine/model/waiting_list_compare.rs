@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use engine::waiting_lists::{EntryView, WaitingListEvent, WaitingListName};
-use engine::{Command, Event, EventPayload, GroupId, Outcome, Query, Refusal, Shard, ShardResponse};
+use engine::{ApplyOutcome, Command, Event, EventPayload, GroupId, Query, Refusal, Shard, ShardResponse};
 
 use super::fixtures::{self, BUYER_COUNT};
 use super::reference::{ModelShard, Request};
@@ -77,11 +77,11 @@ impl AnswerWithoutLogEntry {
     }
 
     /// Checks that applying the command gave the same answer and changed nothing.
-    pub(crate) fn compare(self, outcome: &Outcome, shard: &Shard) -> CheckResult {
+    pub(crate) fn compare(self, outcome: &ApplyOutcome, shard: &Shard) -> CheckResult {
         let applied = match outcome {
-            Outcome::Refused(Refusal::NotReady | Refusal::TooLate) => return Ok(()),
-            Outcome::Refused(refusal) => Err(refusal.clone()),
-            Outcome::Done(done) | Outcome::Replayed(done) => Ok(shard.response(done)),
+            ApplyOutcome::Refused(Refusal::NotReady | Refusal::TooLate) => return Ok(()),
+            ApplyOutcome::Refused(refusal) => Err(refusal.clone()),
+            ApplyOutcome::Done(done) | ApplyOutcome::Replayed(done) => Ok(shard.response(done)),
         };
         check_eq("answers with and without a log entry", &(applied, shard.state_hash()), &(self.0, self.1))
     }

@@ -194,7 +194,7 @@ fn task_report_strategy() -> impl Strategy<Value = Command> {
         3 => (order_id_strategy(), select(vec![0, 50, 100, u64::MAX])).prop_map(move |(order, amount)| {
             let status = RefundStatus::Succeeded;
             let refunds = vec![ObservedRefund { id: parse_valid("re-outside"), own_refund_id: None, amount, status, error: None }];
-            ProviderResult::Synced(Box::new(ObservedPayment { order, captured_amount: 100, refunds, disputes: Vec::new() }))
+            ProviderResult::PaymentObserved(Box::new(ObservedPayment { order, captured_amount: 100, refunds, disputes: Vec::new() }))
         }),
     ];
     let attempt = prop_oneof![1 => Just(0), 12 => Just(1), 4 => Just(2), 1 => Just(3)];

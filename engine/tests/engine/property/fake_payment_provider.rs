@@ -111,7 +111,7 @@ impl FakePaymentProvider {
             error: None,
         });
         let (captured_amount, refunds) = (self.intents[intent].1, refunds.collect());
-        ProviderResult::Synced(Box::new(ObservedPayment {
+        ProviderResult::PaymentObserved(Box::new(ObservedPayment {
             order,
             captured_amount,
             refunds,

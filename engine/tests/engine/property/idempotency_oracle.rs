@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use engine::{Command, CommandSuccess, Outcome, Refusal, Shard, ShardResponse, limits};
+use engine::{ApplyOutcome, Command, CommandSuccess, Refusal, Shard, ShardResponse, limits};
 use proptest::prelude::*;
 
 use super::command_batches::TestRequest;
@@ -19,10 +19,13 @@ impl IdempotencyOracle {
         &mut self,
         shard: &Shard,
         request: &TestRequest,
-        outcome: &Outcome,
+        outcome: &ApplyOutcome,
     ) -> Result<(), TestCaseError> {
         let Some(key) = request.idempotency_key else {
-            prop_assert!(!matches!(outcome, Outcome::Replayed(_) | Outcome::Refused(Refusal::KeyReused)));
+            prop_assert!(!matches!(
+                outcome,
+                ApplyOutcome::Replayed(_) | ApplyOutcome::Refused(Refusal::KeyReused)
+            ));
             return Ok(());
         };
         let now = shard.now().0;
@@ -31,17 +34,21 @@ impl IdempotencyOracle {
         let recorded = self.first_responses.get(&key);
         let is_retry = recorded.map(|(first, _, _)| *first == canonical);
         match outcome {
-            Outcome::Done(success) => {
+            ApplyOutcome::Done(success) => {
                 let response = with_payment_amount(shard.response(success));
-                prop_assert!(response != ShardResponse::Empty || matches!(success, CommandSuccess::Internal));
+                prop_assert!(
+                    response != ShardResponse::Empty || matches!(success, CommandSuccess::NoResponse)
+                );
                 prop_assert!(self.first_responses.insert(key, (canonical, now, response)).is_none());
             }
-            Outcome::Replayed(success) => {
+            ApplyOutcome::Replayed(success) => {
                 let recorded = recorded.map(|(canonical, _, response)| (canonical.clone(), response.clone()));
                 prop_assert_eq!(recorded, Some((canonical, with_payment_amount(shard.response(success)))));
             }
-            Outcome::Refused(Refusal::KeyReused) => prop_assert_eq!(is_retry, Some(false)),
-            Outcome::Refused(_) => prop_assert!(is_retry != Some(true), "a recorded request was refused"),
+            ApplyOutcome::Refused(Refusal::KeyReused) => prop_assert_eq!(is_retry, Some(false)),
+            ApplyOutcome::Refused(_) => {
+                prop_assert!(is_retry != Some(true), "a recorded request was refused")
+            }
         }
         Ok(())
     }

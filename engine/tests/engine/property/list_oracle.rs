@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use engine::lists::{self, ListFilter, ShardListIndex};
+use engine::record_lists::{self, ListFilter, ShardListIndex};
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
 use engine::{BuyerId, Event, EventPayload, OrderId, ProductId, Query, ReservationId, Shard, ShardResponse};
 use proptest::prelude::*;
@@ -82,7 +82,7 @@ impl ListOracle {
         let mut listed = Vec::new();
         loop {
             let after = listed.last().map(|last: &ReservationView| shard.reservation_cursor(last.id));
-            let page = lists::list_reservations(&self.shard_lists, &filter, after, 3);
+            let page = record_lists::list_reservations(&self.shard_lists, &filter, after, 3);
             listed.extend(page.items);
             prop_assert_eq!(page.has_more, listed.len() < expected.len());
             if !page.has_more {
@@ -111,7 +111,10 @@ impl ListOracle {
         }
         expected.retain(|view| matches_filter(&filter, &view.product, &view.buyer, view.status));
         expected.sort_by_key(|view| shard.order_cursor(view.id));
-        prop_assert_eq!(lists::list_orders(&self.shard_lists, &filter, None, usize::MAX).items, expected);
+        prop_assert_eq!(
+            record_lists::list_orders(&self.shard_lists, &filter, None, usize::MAX).items,
+            expected
+        );
         Ok(())
     }
 }

@@ -7,15 +7,15 @@ mod command_batches;
 mod fake_payment_provider;
 mod idempotency_oracle;
 mod list_oracle;
+mod one_payment_fake_provider;
 mod provider_side_changes;
 mod replica;
 mod saga_simulation;
 mod sales_stats_check;
-mod single_payment_provider;
 mod stock_oracle;
 
 use command_batches::{TestBatch, batches_strategy};
-use engine::Outcome;
+use engine::ApplyOutcome;
 use idempotency_oracle::IdempotencyOracle;
 use list_oracle::ListOracle;
 use proptest::prelude::*;
@@ -81,8 +81,8 @@ proptest! {
                 let applied = replica.apply_requests(batch.now, std::slice::from_ref(request));
                 if let Some(expected) = expected {
                     prop_assert_eq!(expected.err(), match &applied.outcomes[0] {
-                        Outcome::Refused(refusal) => Some(refusal.clone()),
-                        Outcome::Done(_) | Outcome::Replayed(_) => None,
+                        ApplyOutcome::Refused(refusal) => Some(refusal.clone()),
+                        ApplyOutcome::Done(_) | ApplyOutcome::Replayed(_) => None,
                     });
                 }
             }

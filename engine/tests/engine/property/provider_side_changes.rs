@@ -6,12 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use engine::command::{PaymentChanged, ProviderEvent, Purchase, Refund, Reserve, ReturnUnits};
 use engine::saga::{PaymentTask, PaymentTaskReport, PaymentTaskStep, ProviderResult};
 use engine::view::{OrderStatus, OrderView, RefundStatus, RefundView};
-use engine::{Command, Outcome, PaymentMode, Proposal, Query, RefundId, SaleTerms, ShardResponse};
+use engine::{ApplyOutcome, Command, PaymentMode, Proposal, Query, RefundId, SaleTerms, ShardResponse};
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
 
+use super::one_payment_fake_provider::{OnePaymentFakeProvider, PAYMENT_TOTAL};
 use super::replica::Replica;
-use super::single_payment_provider::{PAYMENT_TOTAL, SinglePaymentProvider};
 use crate::fixtures::{
     START_TIME, UPGRADE_STATE_MACHINE_TO_V2, apply, order_id, parse_valid, payment_params, put_product,
     refund_id, reservation_id, reserve_one_unit, return_id, sale_terms, usd,
@@ -71,7 +71,7 @@ pub(crate) fn steps_strategy(max_len: usize) -> impl Strategy<Value = Vec<Step>>
 
 pub(crate) struct OrderSimulation {
     replica: Replica,
-    payment_provider: SinglePaymentProvider,
+    payment_provider: OnePaymentFakeProvider,
     past_tasks: Vec<PaymentTask>,
     /// The results of each task execution so far, as reports for the shard.
     task_reports: Vec<Vec<PaymentTaskReport>>,
@@ -87,7 +87,7 @@ impl OrderSimulation {
     pub(crate) fn new() -> OrderSimulation {
         let mut simulation = OrderSimulation {
             replica: Replica::new(),
-            payment_provider: SinglePaymentProvider::default(),
+            payment_provider: OnePaymentFakeProvider::default(),
             past_tasks: Vec::new(),
             task_reports: Vec::new(),
             accepted_event_indexes: BTreeSet::new(),
@@ -280,7 +280,7 @@ impl OrderSimulation {
                 && !self.past_tasks.contains(task)
         });
         self.past_tasks.extend(tasks);
-        matches!(applied.outcomes[0], Outcome::Done(_))
+        matches!(applied.outcomes[0], ApplyOutcome::Done(_))
     }
 
     fn pending_tasks(&self) -> Vec<PaymentTask> {

@@ -1,20 +1,20 @@
 //! A shard wrapper for property tests. It applies generated batches of commands and checks invariants.
 
 use engine::{
-    Batch, Command, DurationMillis, Outcome, PaymentMode, Proposal, Refusal, SaleTerms, Shard, ShardId,
+    ApplyOutcome, Batch, Command, DurationMillis, PaymentMode, Proposal, Refusal, SaleTerms, Shard, ShardId,
     UnixMillis,
 };
 use proptest::prelude::*;
 
 use super::command_batches::{TestBatch, TestRequest};
-use super::sales_stats_check::StatsOracle;
+use super::sales_stats_check::SalesStatsChecker;
 use crate::fixtures::{
     self, ApplyOutput, INIT_SHARD, apply, apply_batch, put_product, reload_from_snapshot, sale_terms,
 };
 
 pub(crate) struct Replica {
     pub(crate) shard: Shard,
-    stats_oracle: StatsOracle,
+    stats_oracle: SalesStatsChecker,
 }
 
 impl Replica {
@@ -23,14 +23,14 @@ impl Replica {
         let mut shard = Shard::new(ShardId(0));
         let products = ["shoe.42", "shoe.43", "shoe.44", "slot", "card"].map(initial_product_command);
         apply(&mut shard, UnixMillis(0), [INIT_SHARD].into_iter().chain(products).map(Proposal::new));
-        Replica { shard, stats_oracle: StatsOracle::default() }
+        Replica { shard, stats_oracle: SalesStatsChecker::default() }
     }
 
     pub(crate) fn apply(&mut self, batch: &TestBatch) -> ApplyOutput {
         self.apply_requests(batch.now, &batch.requests)
     }
 
-    pub(crate) fn apply_without_events(&mut self, batch: &TestBatch) -> Vec<Outcome> {
+    pub(crate) fn apply_without_events(&mut self, batch: &TestBatch) -> Vec<ApplyOutcome> {
         let mut outcomes = Vec::new();
         let proposals = batch.requests.iter().map(to_proposal).collect();
         let batch =
@@ -80,7 +80,7 @@ impl Replica {
     /// Replaces the shard with a copy loaded from its snapshot.
     pub(crate) fn reload_snapshot(&mut self) {
         self.shard = reload_from_snapshot(&self.shard);
-        self.stats_oracle = StatsOracle::default();
+        self.stats_oracle = SalesStatsChecker::default();
     }
 
     /// Checks the invariants that hold after every batch.

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use engine::command::{AbandonPayment, Pay, ProviderEvent, Purchase, Refund, Reserve, ReturnUnits};
-use engine::lists::{self, ListFilter, ShardListIndex};
+use engine::record_lists::{self, ListFilter, ShardListIndex};
 use engine::saga::{PaymentParams, PaymentTask, PaymentTaskReport, PaymentTaskStep};
 use engine::view::{AlarmCounts, CaptureStatus, OrderStatus, OrderView};
 use engine::{Command, EditReservation, ExtraChargeKind, ExtraChargeLine, Proposal, Shard, UnixMillis};
@@ -94,38 +94,38 @@ impl SagaSimulation {
             Action::Purchase(number, order_number) => {
                 let purchase =
                     Purchase { reserve: reserve_command(number, order_number), params: payment_params() };
-                self.send(Command::Purchase(Box::new(purchase)));
+                self.apply_command(Command::Purchase(Box::new(purchase)));
             }
-            Action::Reserve(number) => self.send(Command::Reserve(reserve_command(number, number))),
+            Action::Reserve(number) => self.apply_command(Command::Reserve(reserve_command(number, number))),
             Action::Pay(number, order_number) => {
                 let (reservation, order) = (reservation_id(number), order_id(order_number));
                 let pay = Pay { reservation, buyer: None, order, params: payment_params() };
-                self.send(Command::Pay(Box::new(pay)));
+                self.apply_command(Command::Pay(Box::new(pay)));
             }
-            Action::Cancel(number) => self.send(cancel_reservation_command(number)),
+            Action::Cancel(number) => self.apply_command(cancel_reservation_command(number)),
             Action::Refund(number, order_number, amount, restock) => {
                 let (id, order) = (refund_id(number), order_id(order_number));
-                self.send(Command::Refund(Refund { id, order, amount, restock }));
+                self.apply_command(Command::Refund(Refund { id, order, amount, restock }));
             }
             Action::ProviderEvent(number, event) => {
                 let (event, reservation) = (parse_valid(&format!("evt-{event}")), reservation_id(number));
                 let event = ProviderEvent { event, reservation, intent: None, refund: None };
-                self.send(Command::ProviderEvent(event));
+                self.apply_command(Command::ProviderEvent(event));
             }
-            Action::UpgradeStateMachineToV2 => self.send(UPGRADE_STATE_MACHINE_TO_V2),
+            Action::UpgradeStateMachineToV2 => self.apply_command(UPGRADE_STATE_MACHINE_TO_V2),
             Action::EditReservation(number, quantity, amount) => {
-                self.send(Command::EditReservation(Box::new(EditReservation {
+                self.apply_command(Command::EditReservation(Box::new(EditReservation {
                     reservation: reservation_id(number),
                     quantity: Some(quantity),
                     charges: Some(Some(vec![ExtraChargeLine { kind: ExtraChargeKind::Shipping, amount }])),
                     ..EditReservation::default()
                 })))
             }
-            Action::AbandonPayment(number) => self.send(Command::AbandonPayment(AbandonPayment {
+            Action::AbandonPayment(number) => self.apply_command(Command::AbandonPayment(AbandonPayment {
                 reservation: reservation_id(number),
                 buyer: None,
             })),
-            Action::ReturnUnits(number) => self.send(Command::ReturnUnits(ReturnUnits {
+            Action::ReturnUnits(number) => self.apply_command(Command::ReturnUnits(ReturnUnits {
                 id: return_id(1),
                 order: order_id(number),
                 quantity: 1,
@@ -143,7 +143,7 @@ impl SagaSimulation {
             }
             Action::RedeliverReport(index) => {
                 if let Some(report) = self.past_reports.get(index % self.past_reports.len().max(1)).cloned() {
-                    self.send(Command::ReportTask(report));
+                    self.apply_command(Command::ReportTask(report));
                 }
             }
             Action::WaitMillis(millis) => {
@@ -231,7 +231,7 @@ impl SagaSimulation {
 
     fn list_orders(&self) -> Vec<OrderView> {
         let lists = ShardListIndex::new(self.shard.snapshot());
-        lists::list_orders([&lists], &ListFilter::default(), None, usize::MAX).items
+        record_lists::list_orders([&lists], &ListFilter::default(), None, usize::MAX).items
     }
 
     fn pending_tasks(&self) -> Vec<PaymentTask> {
@@ -242,11 +242,11 @@ impl SagaSimulation {
         let report = self.provider.execute(task, result_choice);
         self.past_reports.push(report.clone());
         if is_delivered {
-            self.send(Command::ReportTask(report));
+            self.apply_command(Command::ReportTask(report));
         }
     }
 
-    fn send(&mut self, command: Command) {
+    fn apply_command(&mut self, command: Command) {
         apply(&mut self.shard, self.now, [Proposal::new(command)]);
     }
 }

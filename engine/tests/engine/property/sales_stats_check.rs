@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use engine::lists::{self, ListFilter, ShardListIndex};
+use engine::record_lists::{self, ListFilter, ShardListIndex};
 use engine::view::{OrderStatus, ReservationStatus};
 use engine::{ProductId, SalesStats, Shard};
 use proptest::prelude::*;
@@ -19,17 +19,18 @@ const ORDER_STATUSES: [OrderStatus; 4] =
 
 /// The latest statistics that the shard reported for each product.
 #[derive(Default)]
-pub(crate) struct StatsOracle(BTreeMap<ProductId, SalesStats>);
+pub(crate) struct SalesStatsChecker(BTreeMap<ProductId, SalesStats>);
 
-impl StatsOracle {
+impl SalesStatsChecker {
     /// Collects the changed statistics, then compares every product's statistics with a recount.
     pub(crate) fn check(&mut self, shard: &mut Shard) -> Result<(), TestCaseError> {
         self.0.extend(shard.take_changed_stats());
         prop_assert!(shard.take_changed_stats().is_empty());
         let shard_lists = ShardListIndex::new(shard.snapshot());
         let reservations =
-            lists::list_reservations([&shard_lists], &ListFilter::default(), None, usize::MAX).items;
-        let orders = lists::list_orders([&shard_lists], &ListFilter::default(), None, usize::MAX).items;
+            record_lists::list_reservations([&shard_lists], &ListFilter::default(), None, usize::MAX).items;
+        let orders =
+            record_lists::list_orders([&shard_lists], &ListFilter::default(), None, usize::MAX).items;
         for product in shard.products().map(|view| view.id) {
             let stats = self.0.get(&product).cloned().unwrap_or_default();
             for status in RESERVATION_STATUSES {

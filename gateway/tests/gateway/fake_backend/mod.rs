@@ -18,7 +18,7 @@ pub(crate) use cluster_admin::LARGE_SNAPSHOT;
 use engine::command::{InitShard, UpgradeStateMachine};
 use engine::view::{OrderView, ReservationView};
 use engine::{
-    Batch, BuyerId, Command, Event, EventPayload, MAX_STATE_MACHINE_VERSION, OrderId, Outcome, Proposal,
+    ApplyOutcome, Batch, BuyerId, Command, Event, EventPayload, MAX_STATE_MACHINE_VERSION, OrderId, Proposal,
     ReservationId, Shard, ShardId, UnixMillis,
 };
 pub(crate) use fault::{Fault, RequestGate};
@@ -149,7 +149,7 @@ impl FakeBackend {
         self.state().faults.pop_front()
     }
 
-    pub(crate) fn apply(&self, shard: ShardId, proposals: Vec<Proposal>) -> Vec<Outcome> {
+    pub(crate) fn apply(&self, shard: ShardId, proposals: Vec<Proposal>) -> Vec<ApplyOutcome> {
         let (mut outcomes, mut events) = (Vec::new(), Vec::new());
         let mut state = self.state();
         let now = UnixMillis(state.now_ms);

@@ -88,9 +88,9 @@ impl FakeBackend {
     /// Reports a provider result for the reservation's first payment attempt.
     pub(crate) fn report_provider_result(&self, reservation: &str, result: ProviderResult) {
         let reservation: ReservationId = reservation.parse().expect("valid id");
-        // The shard numbers its requests to re-read a payment from the provider, and `Synced` is the result
+        // The shard numbers its requests to re-read a payment from the provider, and `PaymentObserved` is the result
         // of such a read. `u64::MAX` marks all of these requests as answered.
-        let last_seen_event = if matches!(result, ProviderResult::Synced(_)) { u64::MAX } else { 0 };
+        let last_seen_event = if matches!(result, ProviderResult::PaymentObserved(_)) { u64::MAX } else { 0 };
         let command =
             Command::ReportTask(PaymentTaskReport { reservation, attempt: 1, last_seen_event, result });
         self.apply(reservation.shard(), vec![Proposal::new(command)]);

@@ -8,7 +8,7 @@ use engine::lane::{LaneTransfer, SyncLane};
 use engine::lanes::{lane_shard, merge_lane_views};
 use engine::view::ProductView;
 use engine::{
-    BuyerId, Command, Event, IdempotencyFingerprint, Outcome, ProductFilter, ProductId, Proposal, Query,
+    ApplyOutcome, BuyerId, Command, Event, IdempotencyFingerprint, ProductFilter, ProductId, Proposal, Query,
     Refusal, ShardId, ShardResponse, UnixMillis,
 };
 use futures_util::future::join_all;
@@ -247,9 +247,9 @@ impl FakeBackend {
         let proposal = Proposal { command, key_fingerprint, not_after: UnixMillis::NEVER };
         let outcome = self.apply(shard, vec![proposal]).pop().expect("one outcome per proposal");
         let (success, replayed) = match outcome {
-            Outcome::Done(done) => (done, false),
-            Outcome::Replayed(done) => (done, true),
-            Outcome::Refused(refusal) => return CommandResult::Refused(refusal),
+            ApplyOutcome::Done(done) => (done, false),
+            ApplyOutcome::Replayed(done) => (done, true),
+            ApplyOutcome::Refused(refusal) => return CommandResult::Refused(refusal),
         };
         CommandResult::Done {
             response: self.state().shards[usize::from(shard.0)].response(&success),

@@ -190,7 +190,7 @@ fn unknown_outcome_is_retried_with_same_idempotency_key() {
 fn unusable_idempotency_key_is_replaced_after_fetching_intent() {
     let mut harness = SagaCoreHarness::with_step(confirm_step());
     let first_call =
-        harness.respond_to_call(Endpoint::ConfirmIntent, CallOutcome::KeyExhausted { status: 500 });
+        harness.respond_to_call(Endpoint::ConfirmIntent, CallOutcome::IdempotencyKeyUnusable { status: 500 });
     harness.respond_to_call(Endpoint::GetIntent, intent_outcome("requires_confirmation"));
     harness.advance_to_timer();
     let second_call = harness.respond_to_call(Endpoint::ConfirmIntent, intent_outcome("requires_capture"));
@@ -202,7 +202,7 @@ fn unusable_idempotency_key_is_replaced_after_fetching_intent() {
     assert_eq!(harness.take_results(), [ProviderResult::Authorized { capture_before: None }]);
 
     let mut harness = SagaCoreHarness::with_step(confirm_step());
-    harness.respond_to_call(Endpoint::ConfirmIntent, CallOutcome::KeyExhausted { status: 500 });
+    harness.respond_to_call(Endpoint::ConfirmIntent, CallOutcome::IdempotencyKeyUnusable { status: 500 });
     harness.respond_to_call(Endpoint::GetIntent, intent_outcome("requires_capture"));
     assert_eq!(harness.take_results(), [ProviderResult::Authorized { capture_before: None }]);
 }

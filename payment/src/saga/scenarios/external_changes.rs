@@ -78,7 +78,7 @@ fn sync_reports_all_pages_of_refunds_oldest_first_and_the_disputes() {
     let dispute = json!({"id": "du_1", "status": "needs_response", "reason": "fraudulent", "amount": 900, "created": 5, "evidence_details": {"due_by": 7}});
     harness.respond_to_call(Endpoint::ListDisputes, dispute_page_outcome(&[dispute]));
     let reports = harness.take_reports();
-    let [(1, ProviderResult::Synced(payment))] = &reports[..] else { panic!("{reports:?}") };
+    let [(1, ProviderResult::PaymentObserved(payment))] = &reports[..] else { panic!("{reports:?}") };
     let ObservedPayment { captured_amount, refunds, disputes, .. } = &**payment;
     assert_eq!(*captured_amount, 1_200);
     let refunds: Vec<_> =
@@ -118,7 +118,7 @@ fn failed_read_restarts_the_sync() {
     harness.advance_to_timer();
     respond_with_unchanged_payment(&mut harness);
     assert!(
-        matches!(&harness.take_results()[..], [ProviderResult::Synced(payment)] if payment.refunds.is_empty())
+        matches!(&harness.take_results()[..], [ProviderResult::PaymentObserved(payment)] if payment.refunds.is_empty())
     );
 }
 

@@ -51,7 +51,7 @@ impl FakeProvider {
             assert_eq!(*first_request, request, "the key {key} was reused with a different body");
             return outcome.clone();
         }
-        let stored_failure = || CallOutcome::KeyExhausted { status: 500 };
+        let stored_failure = || CallOutcome::IdempotencyKeyUnusable { status: 500 };
         let stored = match fault {
             Fault::FailedBeforeExecution => stored_failure(),
             Fault::FailedAfterExecution => {
@@ -62,7 +62,9 @@ impl FakeProvider {
         };
         self.stored_responses.insert(key, (request, stored.clone()));
         match stored {
-            CallOutcome::KeyExhausted { status } => CallOutcome::retry(RetryReason::ServerError(status)),
+            CallOutcome::IdempotencyKeyUnusable { status } => {
+                CallOutcome::retry(RetryReason::ServerError(status))
+            }
             outcome => outcome,
         }
     }

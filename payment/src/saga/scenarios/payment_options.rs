@@ -54,10 +54,10 @@ fn confirmation_token_is_sent_only_in_confirm_call() {
 #[test]
 fn confirmation_token_payment_is_declined_only_if_intent_has_payment_error() {
     let mut harness = harness_with_options(confirm_step(), confirmation_token_options(true));
-    harness.respond_to_call(Endpoint::ConfirmIntent, CallOutcome::KeyExhausted { status: 500 });
+    harness.respond_to_call(Endpoint::ConfirmIntent, CallOutcome::IdempotencyKeyUnusable { status: 500 });
     harness.respond_to_call(Endpoint::GetIntent, intent_outcome("requires_payment_method"));
     harness.advance_to_timer();
-    harness.respond_to_call(Endpoint::ConfirmIntent, CallOutcome::KeyExhausted { status: 500 });
+    harness.respond_to_call(Endpoint::ConfirmIntent, CallOutcome::IdempotencyKeyUnusable { status: 500 });
     let error = json!({"last_payment_error": {"decline_code": "lost_card"}});
     harness
         .respond_to_call(Endpoint::GetIntent, intent_outcome_with_fields("requires_payment_method", error));

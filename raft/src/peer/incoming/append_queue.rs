@@ -14,7 +14,7 @@ use tokio::sync::mpsc;
 
 use super::PeerRequestHandler;
 use super::responder::Responder;
-use crate::peer::{Refusal, wire};
+use crate::peer::{PeerRefusal, wire};
 use crate::types::RaftTypes;
 
 /// Maximum number of queued appends, and also of appends in flight in openraft. The value is twice the number
@@ -48,9 +48,11 @@ impl AppendQueue {
     pub(super) fn push(&self, incoming: IncomingAppend) {
         match self.sender.try_send(incoming) {
             Ok(()) => {}
-            Err(mpsc::error::TrySendError::Full(incoming)) => incoming.responder.refuse_now(&Refusal::Busy),
+            Err(mpsc::error::TrySendError::Full(incoming)) => {
+                incoming.responder.refuse_now(&PeerRefusal::Busy)
+            }
             Err(mpsc::error::TrySendError::Closed(incoming)) => {
-                incoming.responder.refuse_now(&Refusal::Stopping)
+                incoming.responder.refuse_now(&PeerRefusal::Stopping)
             }
         }
     }
@@ -65,13 +67,13 @@ async fn serve_appends<H: PeerRequestHandler>(
     let mut failed_stream_id = None;
     while let Some(incoming) = next_append {
         if failed_stream_id == Some(incoming.stream_id) {
-            incoming.responder.refuse(&Refusal::PipelineFailed).await;
+            incoming.responder.refuse(&PeerRefusal::PipelineFailed).await;
             next_append = queued.recv().await;
             continue;
         }
         let Some(raft) = handler.raft_group(shard) else {
             handler.on_unknown_shard(shard, true);
-            incoming.responder.refuse(&Refusal::UnknownShard).await;
+            incoming.responder.refuse(&PeerRefusal::UnknownShard).await;
             next_append = queued.recv().await;
             continue;
         };
@@ -115,7 +117,7 @@ impl AppendPipeline {
         let IncomingAppend { append, responder, .. } = incoming;
         match self.raft_input.try_send(append) {
             Ok(()) => self.in_flight.push_back(responder),
-            Err(_) => responder.refuse_now(&Refusal::Abandoned),
+            Err(_) => responder.refuse_now(&PeerRefusal::Abandoned),
         }
     }
 
@@ -164,11 +166,11 @@ impl AppendPipeline {
                 is_ok
             }
             Some(Err(fatal)) => {
-                responder.refuse(&Refusal::failed(fatal)).await;
+                responder.refuse(&PeerRefusal::failed(fatal)).await;
                 false
             }
             None => {
-                responder.refuse(&Refusal::Abandoned).await;
+                responder.refuse(&PeerRefusal::Abandoned).await;
                 false
             }
         }
@@ -177,7 +179,7 @@ impl AppendPipeline {
     /// Refuses the appends that follow the failed append. openraft may or may not have processed them.
     async fn fail_in_flight(&mut self) {
         for responder in self.in_flight.drain(..) {
-            responder.refuse(&Refusal::PipelineFailed).await;
+            responder.refuse(&PeerRefusal::PipelineFailed).await;
         }
     }
 

@@ -8,7 +8,7 @@ use openraft::Raft;
 use openraft::storage::RaftStateMachine;
 
 use super::responder::CallResponder;
-use crate::peer::{CallKind, Refusal, SnapshotSink};
+use crate::peer::{CallKind, PeerRefusal, SnapshotSink};
 use crate::types::{LogId, NodeId, RaftTypes, SnapshotMeta, Vote};
 
 /// An application-level RPC (a *call*) from a peer.
@@ -82,5 +82,5 @@ pub trait PeerRequestHandler: Send + Sync + 'static {
         shard: u16,
         kind: CallKind,
         body: Bytes,
-    ) -> impl Future<Output = Result<Bytes, Refusal>> + Send;
+    ) -> impl Future<Output = Result<Bytes, PeerRefusal>> + Send;
 }

@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::PeerRequestHandler;
 use super::responder::Responder;
-use crate::peer::{Refusal, SnapshotSink, wire};
+use crate::peer::{PeerRefusal, SnapshotSink, wire};
 use crate::types::{RaftTypes, SnapshotMeta, Vote};
 
 /// Maximum number of queued `SnapshotMessage`s. A short queue is enough, because the peer waits for each
@@ -77,7 +77,8 @@ impl IncomingSnapshot {
         if let Err(error) = self.messages.try_send((message, responder)) {
             let (mpsc::error::TrySendError::Full((_, responder))
             | mpsc::error::TrySendError::Closed((_, responder))) = error;
-            responder.refuse_now(&Refusal::failed("the snapshot transfer has ended or its queue is full"));
+            responder
+                .refuse_now(&PeerRefusal::failed("the snapshot transfer has ended or its queue is full"));
         }
     }
 }
@@ -91,11 +92,11 @@ async fn receive_and_install<H: PeerRequestHandler>(
 ) {
     let Some(raft) = handler.raft_group(info.shard) else {
         handler.on_unknown_shard(info.shard, true);
-        return responder.refuse(&Refusal::UnknownShard).await;
+        return responder.refuse(&PeerRefusal::UnknownShard).await;
     };
     let mut sink = match handler.create_snapshot_sink(info.shard, &info.meta).await {
         Ok(sink) => sink,
-        Err(error) => return responder.refuse(&Refusal::failed(error)).await,
+        Err(error) => return responder.refuse(&PeerRefusal::failed(error)).await,
     };
     responder.respond(&()).await;
     let mut received_bytes = 0;
@@ -104,13 +105,13 @@ async fn receive_and_install<H: PeerRequestHandler>(
             SnapshotMessage::End => return install(&raft, info, sink, responder, limits).await,
             SnapshotMessage::Chunk { offset, .. } if offset != received_bytes => {
                 let reason = format!("snapshot chunk has offset {offset}, expected {received_bytes}");
-                return responder.refuse(&Refusal::failed(reason)).await;
+                return responder.refuse(&PeerRefusal::failed(reason)).await;
             }
             SnapshotMessage::Chunk { bytes, .. } => {
                 received_bytes += bytes.len() as u64;
                 sink = match sink.write(bytes).await {
                     Ok(sink) => sink,
-                    Err(error) => return responder.refuse(&Refusal::failed(error)).await,
+                    Err(error) => return responder.refuse(&PeerRefusal::failed(error)).await,
                 };
                 responder.respond(&()).await;
             }
@@ -131,7 +132,7 @@ async fn install<M, S>(
     let SnapshotTransferInfo { vote, meta, .. } = info;
     let snapshot = match sink.finish().await {
         Ok(snapshot) => snapshot,
-        Err(error) => return responder.refuse(&Refusal::failed(error)).await,
+        Err(error) => return responder.refuse(&PeerRefusal::failed(error)).await,
     };
     let installing =
         timeout(limits.install_timeout, raft.install_full_snapshot(vote, Snapshot { meta, snapshot }));
@@ -143,7 +144,7 @@ async fn install<M, S>(
         Ok(Ok(installed)) => {
             responder.respond(&wire::SnapshotInstalled { vote: installed.vote.into() }).await
         }
-        Ok(Err(fatal)) => responder.refuse(&Refusal::failed(fatal)).await,
-        Err(_) => responder.refuse(&Refusal::Expired).await,
+        Ok(Err(fatal)) => responder.refuse(&PeerRefusal::failed(fatal)).await,
+        Err(_) => responder.refuse(&PeerRefusal::Expired).await,
     }
 }

@@ -13,7 +13,7 @@ use tokio::time::timeout;
 
 use super::handler::{IncomingCall, PeerRequestHandler};
 use super::responder::{CallResponder, Responder};
-use crate::peer::{PeerRegistry, Refusal, wire};
+use crate::peer::{PeerRefusal, PeerRegistry, wire};
 use crate::types::RaftTypes;
 
 /// A request that openraft handles directly.
@@ -36,36 +36,39 @@ pub(super) async fn handle_raft_request<M: RaftStateMachine<RaftTypes>>(
         let body = match raft_request {
             RaftRequest::Heartbeat(append) => codec::encode(&handle_heartbeat(&raft, append).await?),
             RaftRequest::Vote(request) => {
-                let response = raft.vote(request.into()).await.map_err(Refusal::failed)?;
+                let response = raft.vote(request.into()).await.map_err(PeerRefusal::failed)?;
                 codec::encode(&wire::VoteResponse::from(response))
             }
             RaftRequest::PreVote(request) => {
-                let response = raft.pre_vote(request.into()).await.map_err(Refusal::failed)?;
+                let response = raft.pre_vote(request.into()).await.map_err(PeerRefusal::failed)?;
                 codec::encode(&wire::VoteResponse::from(response))
             }
             RaftRequest::TransferLeader(request) => {
-                let response = raft.handle_transfer_leader(request.into()).await.map_err(Refusal::failed)?;
+                let response =
+                    raft.handle_transfer_leader(request.into()).await.map_err(PeerRefusal::failed)?;
                 codec::encode(&wire::TransferLeaderReply::from(response))
             }
         };
         Ok(Bytes::from(body))
     };
-    responder.respond_or_refuse(timeout(time_left, handling).await.unwrap_or(Err(Refusal::Expired))).await;
+    responder
+        .respond_or_refuse(timeout(time_left, handling).await.unwrap_or(Err(PeerRefusal::Expired)))
+        .await;
 }
 
 async fn handle_heartbeat<M: RaftStateMachine<RaftTypes>>(
     raft: &Raft<RaftTypes, M>,
     append: AppendEntriesRequest<RaftTypes>,
-) -> Result<wire::AppendResponse, Refusal> {
+) -> Result<wire::AppendResponse, PeerRefusal> {
     let prev_log_id = append.prev_log_id;
-    let response = raft.append_entries(append).await.map_err(Refusal::failed)?;
+    let response = raft.append_entries(append).await.map_err(PeerRefusal::failed)?;
     match response {
         AppendEntriesResponse::Success => Ok(Ok(prev_log_id).into()),
         AppendEntriesResponse::PartialSuccess(matching) => Ok(Ok(matching).into()),
         AppendEntriesResponse::HigherVote(vote) => Ok(Err(StreamAppendError::HigherVote(vote)).into()),
         AppendEntriesResponse::Conflict => match prev_log_id {
             Some(prev) => Ok(Err(StreamAppendError::Conflict(prev)).into()),
-            None => Err(Refusal::failed("conflict on a heartbeat without a previous log id")),
+            None => Err(PeerRefusal::failed("conflict on a heartbeat without a previous log id")),
         },
     }
 }
@@ -73,8 +76,8 @@ async fn handle_heartbeat<M: RaftStateMachine<RaftTypes>>(
 /// Stores the data directory ids of a shard's voters, which the leader sends before a membership.
 pub(super) async fn handle_voter_instances(registry: PeerRegistry, body: Bytes, responder: CallResponder) {
     let registration = async {
-        let instance_ids = wire::decode(&body).map_err(Refusal::failed)?;
-        registry.register_voters(instance_ids).await.map_err(Refusal::failed)
+        let instance_ids = wire::decode(&body).map_err(PeerRefusal::failed)?;
+        registry.register_voters(instance_ids).await.map_err(PeerRefusal::failed)
     };
     responder.send(registration.await.map(|()| Bytes::new())).await;
 }
@@ -86,5 +89,5 @@ pub(super) async fn handle_call<H: PeerRequestHandler>(
 ) {
     let IncomingCall { from, shard, kind, body, time_left } = call;
     let result = timeout(time_left, handler.call(from, shard, kind, body)).await;
-    responder.send(result.unwrap_or(Err(Refusal::Expired))).await;
+    responder.send(result.unwrap_or(Err(PeerRefusal::Expired))).await;
 }

@@ -10,7 +10,7 @@ use crate::peer::stream::{
     BudgetPermit, FrameBody, FrameHeader, FrameKind, OutgoingFrame, Priority, SendQueue,
 };
 use crate::peer::traffic_counters::increment;
-use crate::peer::{Refusal, TrafficCounters, wire};
+use crate::peer::{PeerRefusal, TrafficCounters, wire};
 
 /// State shared by all responders of a connection.
 #[derive(Debug)]
@@ -50,12 +50,12 @@ impl Responder {
         self.send(FrameKind::Response, wire::encode(message)).await;
     }
 
-    pub(super) async fn refuse(self, refusal: &Refusal) {
+    pub(super) async fn refuse(self, refusal: &PeerRefusal) {
         increment(&self.sink.counters.refusals);
         self.send(FrameKind::Refusal, wire::encode(refusal)).await;
     }
 
-    pub(super) async fn respond_or_refuse(self, result: Result<Bytes, Refusal>) {
+    pub(super) async fn respond_or_refuse(self, result: Result<Bytes, PeerRefusal>) {
         match result {
             Ok(body) => self.send(FrameKind::Response, smallvec![body]).await,
             Err(refusal) => self.refuse(&refusal).await,
@@ -69,7 +69,7 @@ impl Responder {
     }
 
     /// Refuses without waiting. If the send queue is full, the refusal is dropped and the caller times out.
-    pub(super) fn refuse_now(mut self, refusal: &Refusal) {
+    pub(super) fn refuse_now(mut self, refusal: &PeerRefusal) {
         self.try_send_refusal(refusal);
     }
 
@@ -80,7 +80,7 @@ impl Responder {
         }
     }
 
-    fn try_send_refusal(&mut self, refusal: &Refusal) {
+    fn try_send_refusal(&mut self, refusal: &PeerRefusal) {
         let frame = self.finish(FrameKind::Refusal, wire::encode(refusal));
         increment(&self.sink.counters.refusals);
         self.sink.send_queue.send_or_drop(Priority::Urgent, frame);
@@ -97,7 +97,7 @@ impl Responder {
 impl Drop for Responder {
     fn drop(&mut self) {
         if !self.has_responded {
-            self.try_send_refusal(&Refusal::Abandoned);
+            self.try_send_refusal(&PeerRefusal::Abandoned);
         }
     }
 }
@@ -117,22 +117,22 @@ impl CallResponder {
 
     /// Responds without waiting for send queue capacity. The queue fills only if the caller stops reading;
     /// the response is then dropped and the caller times out.
-    pub fn send_now(self, response: Result<Bytes, Refusal>) {
+    pub fn send_now(self, response: Result<Bytes, PeerRefusal>) {
         match self.check_size(response) {
             Ok(body) => self.responder.respond_now(smallvec![body]),
             Err(refusal) => self.responder.refuse_now(&refusal),
         }
     }
 
-    pub(super) async fn send(self, response: Result<Bytes, Refusal>) {
+    pub(super) async fn send(self, response: Result<Bytes, PeerRefusal>) {
         let response = self.check_size(response);
         self.responder.respond_or_refuse(response).await;
     }
 
-    fn check_size(&self, response: Result<Bytes, Refusal>) -> Result<Bytes, Refusal> {
+    fn check_size(&self, response: Result<Bytes, PeerRefusal>) -> Result<Bytes, PeerRefusal> {
         let (body, bytes_max) = (response?, self.response_bytes_max);
         match body.len() {
-            bytes if bytes > bytes_max => Err(Refusal::failed(format!(
+            bytes if bytes > bytes_max => Err(PeerRefusal::failed(format!(
                 "a response of {bytes} bytes exceeds the frame limit of {bytes_max}"
             ))),
             _ => Ok(body),

@@ -25,7 +25,7 @@ use crate::peer::stream::{
     OutgoingFrame, Priority, ReadError, UnregisteredPeer, body_bytes_max, new_send_queue, write_frames,
 };
 use crate::peer::wire::{self, DecodeError, check_sender};
-use crate::peer::{CallKind, Options, Refusal, TrafficCounters};
+use crate::peer::{CallKind, Options, PeerRefusal, TrafficCounters};
 use crate::types::NodeId;
 
 #[derive(Debug, thiserror::Error)]
@@ -257,7 +257,7 @@ impl<H: PeerRequestHandler> Session<H> {
         if has_capacity {
             return Some(responder);
         }
-        responder.refuse_now(&Refusal::Busy);
+        responder.refuse_now(&PeerRefusal::Busy);
         None
     }
 
@@ -272,7 +272,7 @@ impl<H: PeerRequestHandler> Session<H> {
         if !self.append_queues.contains_key(&shard) {
             if self.handler.raft_group(shard).is_none() {
                 self.handler.on_unknown_shard(shard, true);
-                responder.refuse_now(&Refusal::UnknownShard);
+                responder.refuse_now(&PeerRefusal::UnknownShard);
                 return Ok(());
             }
             let (queue, task) = AppendQueue::new(self.handler.clone(), shard);
@@ -317,13 +317,13 @@ impl<H: PeerRequestHandler> Session<H> {
         };
         let Some(raft) = self.handler.raft_group(header.shard) else {
             self.handler.on_unknown_shard(header.shard, matches!(request, RaftRequest::Heartbeat(_)));
-            return responder.refuse_now(&Refusal::UnknownShard);
+            return responder.refuse_now(&PeerRefusal::UnknownShard);
         };
         if let RaftRequest::Vote(vote) | RaftRequest::PreVote(vote) = &request
             && !self.handler.may_vote_for(header.shard, vote.last_log_id.map(Into::into))
         {
             return responder
-                .refuse_now(&Refusal::failed("this node once had a newer log than the candidate"));
+                .refuse_now(&PeerRefusal::failed("this node once had a newer log than the candidate"));
         }
         self.tasks.spawn(handle_raft_request(raft, request, responder, header.time_left()));
     }
@@ -334,7 +334,7 @@ impl<H: PeerRequestHandler> Session<H> {
         };
         match self.handler.latest_vote(header.shard) {
             Some(vote) => responder.respond_now(wire::encode(&wire::CurrentVote(vote.map(Into::into)))),
-            None => responder.refuse_now(&Refusal::UnknownShard),
+            None => responder.refuse_now(&PeerRefusal::UnknownShard),
         }
     }
 
@@ -350,7 +350,7 @@ impl<H: PeerRequestHandler> Session<H> {
         // the earlier transfer.
         self.snapshot_transfers.retain(|_, snapshot| snapshot.is_open() && snapshot.shard != shard);
         if self.snapshot_transfers.len() >= self.options.snapshot_transfers_max {
-            responder.refuse_now(&Refusal::Busy);
+            responder.refuse_now(&PeerRefusal::Busy);
             return Ok(());
         }
         let transfer_id = responder.request_id();
@@ -380,7 +380,7 @@ impl<H: PeerRequestHandler> Session<H> {
         };
         match self.snapshot_transfers.get(&transfer_id) {
             Some(snapshot) => snapshot.push(message, responder),
-            None => responder.refuse_now(&Refusal::failed("unknown snapshot transfer")),
+            None => responder.refuse_now(&PeerRefusal::failed("unknown snapshot transfer")),
         }
         Ok(())
     }

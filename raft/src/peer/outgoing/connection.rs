@@ -21,7 +21,7 @@ use crate::peer::stream::{
     write_frames,
 };
 use crate::peer::traffic_counters::increment;
-use crate::peer::{CallKind, Error, Options, Refusal, TrafficCounters, wire};
+use crate::peer::{CallKind, Error, Options, PeerRefusal, TrafficCounters, wire};
 use crate::types::NodeId;
 
 /// An outgoing connection. Responses may arrive in any order.
@@ -135,7 +135,7 @@ impl PeerConnection {
             FrameKind::Response => Ok(frame.body),
             FrameKind::Refusal => {
                 increment(&self.counters.refusals);
-                Err(codec::decode::<Refusal>(&frame.body).map_err(|error| error.to_string())?)
+                Err(codec::decode::<PeerRefusal>(&frame.body).map_err(|error| error.to_string())?)
             }
             kind => return Err(format!("expected a response, got a {kind:?} frame").into()),
         };

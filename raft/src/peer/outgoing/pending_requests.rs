@@ -8,10 +8,10 @@ use foldhash::fast::FixedState;
 use tokio::sync::oneshot;
 
 use crate::blocking::lock;
-use crate::peer::Refusal;
+use crate::peer::PeerRefusal;
 use crate::peer::stream::BudgetPermit;
 
-pub(super) type ResponseResult = Result<Bytes, Refusal>;
+pub(super) type ResponseResult = Result<Bytes, PeerRefusal>;
 
 /// The pending requests of one connection, or the reason it closed.
 #[derive(Debug)]

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use super::connection::{OutgoingRequest, PeerConnection, encode_call_body};
 use crate::blocking::lock;
-use crate::peer::{CallKind, Error, FrameKind, InstanceIds, Options, Refusal};
+use crate::peer::{CallKind, Error, FrameKind, InstanceIds, Options, PeerRefusal};
 use crate::types::{Entry, NodeId};
 
 /// The instance ids that the follower has answered on one connection. Most shards have the same voters, so
@@ -49,7 +49,7 @@ pub(super) async fn send_voter_instances(
         connection.send(OutgoingRequest { kind: FrameKind::Call, shard: 0, body, deadline }).await?;
     match sent.wait_for_response(deadline).await {
         // Release 0.1.0 does not have this call, and must still receive the log during an upgrade.
-        Ok(_) | Err(Error::Refused { refusal: Refusal::UnknownCallKind, .. }) => {
+        Ok(_) | Err(Error::Refused { refusal: PeerRefusal::UnknownCallKind, .. }) => {
             lock(&connection.sent_instance_ids).extend(instance_ids);
             Ok(())
         }

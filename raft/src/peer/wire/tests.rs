@@ -218,7 +218,7 @@ fn run_all_decoders(bytes: &Bytes) {
     drop(decode::<TransferLeaderReply>(bytes));
     drop(decode::<SnapshotBegin>(bytes).map(|begin| begin.validate(1)));
     drop(decode::<SnapshotInstalled>(bytes));
-    drop(decode::<crate::peer::Refusal>(bytes));
+    drop(decode::<crate::peer::PeerRefusal>(bytes));
 }
 
 #[test]
@@ -228,7 +228,7 @@ fn decoders_never_panic() {
         concat_body(encode(&AppendResponse::Conflict(log_id(1, 2, 3).into()))),
         concat_body(encode(&VoteRequest::from(openraft::raft::VoteRequest::new(committed_vote(7, 1), None)))),
         concat_body(encode(&SnapshotBegin::new(committed_vote(5, 1), &sample_snapshot_meta()))),
-        concat_body(encode(&crate::peer::Refusal::failed("why"))),
+        concat_body(encode(&crate::peer::PeerRefusal::failed("why"))),
     ];
     let mut rng_state = 20_u64;
     let mut random = move || {

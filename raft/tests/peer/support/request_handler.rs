@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use openraft::Raft;
-use raft::peer::{CallKind, CallResponder, IncomingCall, PeerRequestHandler, Refusal};
+use raft::peer::{CallKind, CallResponder, IncomingCall, PeerRefusal, PeerRequestHandler};
 use raft::types::{NodeId, RaftTypes, SnapshotMeta, Vote};
 use tokio::time::sleep;
 
@@ -114,7 +114,13 @@ impl PeerRequestHandler for TestHandler {
         None
     }
 
-    async fn call(&self, from: NodeId, shard: u16, kind: CallKind, body: Bytes) -> Result<Bytes, Refusal> {
+    async fn call(
+        &self,
+        from: NodeId,
+        shard: u16,
+        kind: CallKind,
+        body: Bytes,
+    ) -> Result<Bytes, PeerRefusal> {
         let _running = RunningCallGuard::new(self);
         match kind {
             ECHO_CALL => Ok([from.to_string().as_bytes(), b" ", shard.to_string().as_bytes(), b" ", &body]
@@ -122,11 +128,11 @@ impl PeerRequestHandler for TestHandler {
                 .into()),
             NEVER_ANSWERED_CALL => {
                 sleep(Duration::from_secs(3600)).await;
-                Err(Refusal::Stopping)
+                Err(PeerRefusal::Stopping)
             }
             PANICKING_CALL => panic!("injected handler panic"),
             OVERSIZED_RESPONSE_CALL => Ok(vec![0; 9 << 20].into()),
-            _ => Err(Refusal::UnknownCallKind),
+            _ => Err(PeerRefusal::UnknownCallKind),
         }
     }
 }

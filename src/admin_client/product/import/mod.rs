@@ -58,7 +58,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "NAME")]
     sheet: Option<String>,
     #[command(flatten)]
-    target: ConnectionArgs,
+    connection: ConnectionArgs,
 }
 
 pub(super) async fn run(args: Args) -> Result<(), Error> {
@@ -84,7 +84,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
         Catalog::parse(&bytes, options, now()).map_err(|error| import_error(&error))?
     };
 
-    let api = args.target.api_client()?;
+    let api = args.connection.api_client()?;
     let provider_limits =
         has_payment_provider(&api).await?.then_some(provider_charge_limits as fn(&str) -> _);
     let status: ClusterStatus = api.call_with_backoff(ApiRequest::get("/v1/cluster")).await?.json()?;
@@ -102,7 +102,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
         )),
         _ => None,
     };
-    if !args.target.json {
+    if !args.connection.json {
         summary::print_parse_report(&plan.report);
     }
     let mut outcome = execute::ImportOutcome::default();
@@ -113,7 +113,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
         result = execute::run(&api, &plan.products, &mut outcome).await;
     }
     let summary = summary::ImportSummary { dry_run: args.dry_run, outcome, plan };
-    if args.target.json {
+    if args.connection.json {
         output::print_json(&summary);
     } else {
         summary.print();

@@ -4,9 +4,9 @@
 use std::time::Duration;
 
 use cluster::{
-    Api, ApiRequest, ApiResponse, AttemptRecord, CheckoutClient, Customer, LedgerIntent, NODE_IDS, Order,
-    PaymentProviderSimulator, ProviderApi, TestCard, TestRng, UNIT_PRICE_CENTS, let_time_pass,
-    wait_until_some,
+    Api, ApiRequest, ApiResponse, CheckoutClient, Customer, LedgerIntent, NODE_IDS, Order,
+    PaymentProviderSimulator, ProviderApi, ReservationAttempt, TestCard, TestRng, UNIT_PRICE_CENTS,
+    let_time_pass, wait_until_some,
 };
 use serde_json::{Value, json};
 
@@ -61,7 +61,7 @@ const ORDER_CHANGES: [OrderChange; 11] = [
 #[derive(Debug)]
 pub(super) struct PaidOrder {
     number: usize,
-    pub(super) checkout_record: AttemptRecord,
+    pub(super) checkout_record: ReservationAttempt,
     pub(super) order_id: String,
     pub(super) payment_id: String,
     pub(super) quantity: u64,

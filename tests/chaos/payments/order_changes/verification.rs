@@ -6,7 +6,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use cluster::invariants::order_charges;
-use cluster::{ApiRequest, AttemptRecord, LedgerIntent, NODE_IDS, Order, let_time_pass, list_orders};
+use cluster::{ApiRequest, LedgerIntent, NODE_IDS, Order, ReservationAttempt, let_time_pass, list_orders};
 use serde_json::Value;
 
 use super::actions::{OrderWorkload, PaidOrder};
@@ -118,7 +118,7 @@ fn has_same_refunds(intent: &LedgerIntent, refunds: &[Value]) -> bool {
 pub(super) async fn check_paid_orders(
     workload: &OrderWorkload<'_>,
     paid_orders: &[PaidOrder],
-) -> Vec<AttemptRecord> {
+) -> Vec<ReservationAttempt> {
     let orders = fetch_orders(workload).await.expect("node lists its orders");
     let orders: HashMap<&str, &Order> = orders.iter().map(|order| (order.id.as_str(), order)).collect();
     let (mut purchase_records, mut violations) = (Vec::new(), Vec::new());
@@ -133,7 +133,7 @@ pub(super) async fn check_paid_orders(
             violations.push(format!("conservation (I2): {paid_order:?} ended as {order:?} with {refunds:?}"));
         }
         count_outcomes(&workload.coverage, paid_order, order, &refunds);
-        purchase_records.push(AttemptRecord {
+        purchase_records.push(ReservationAttempt {
             units: order.quantity - order.returned_quantity,
             ..paid_order.checkout_record.clone()
         });

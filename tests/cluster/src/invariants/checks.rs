@@ -7,18 +7,18 @@ use serde_json::Value;
 
 use super::unit_counts::UnitCounts;
 use super::{
-    charged_once, clean_audit, durability, idempotency, order_charges, payment_completion, replica_hashes,
-    unit_counts,
+    audit_mismatches, charged_once, durability, idempotency, order_charges, payment_completion,
+    replica_hashes, unit_counts,
 };
 use crate::api::ShardState;
-use crate::attempt_record::{
-    AttemptOutcome, AttemptRecord, HoldState, count_granted, count_unknown_outcomes,
-};
 use crate::client::ApiRequest;
 use crate::failure_report::assert_no_violations;
 use crate::local_cluster::Cluster;
 use crate::order::{Order, list_orders};
 use crate::payment_provider::PaymentProviderSimulator;
+use crate::reservation_attempt::{
+    HoldState, ReservationAttempt, ReservationOutcome, count_granted, count_unknown_outcomes,
+};
 use crate::wait::{wait_until, wait_until_some};
 
 /// Time allowed for an audit, a status request, or replicas to catch up.
@@ -28,23 +28,23 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 const ORDER_LIST_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Runs [`check_cluster_state`] and [`check_idempotent_replays`].
-pub async fn check_all_invariants(cluster: &Cluster, request_records: &[AttemptRecord]) {
-    check_cluster_state(cluster, request_records).await;
-    check_idempotent_replays(cluster, request_records).await;
+pub async fn check_all_invariants(cluster: &Cluster, reservation_attempts: &[ReservationAttempt]) {
+    check_cluster_state(cluster, reservation_attempts).await;
+    check_idempotent_replays(cluster, reservation_attempts).await;
 }
 
-/// Checks the cluster's state against the responses that the test's clients received (`request_records`).
-pub async fn check_cluster_state(cluster: &Cluster, request_records: &[AttemptRecord]) {
+/// Checks the cluster's state against the responses that the test's clients received (`reservation_attempts`).
+pub async fn check_cluster_state(cluster: &Cluster, reservation_attempts: &[ReservationAttempt]) {
     let (granted_count, unknown_outcome_count) =
-        (count_granted(request_records), count_unknown_outcomes(request_records));
+        (count_granted(reservation_attempts), count_unknown_outcomes(reservation_attempts));
     cluster.timeline.record(format!(
         "{} attempts, {granted_count} granted, {unknown_outcome_count} ambiguous",
-        request_records.len()
+        reservation_attempts.len()
     ));
     wait_until_caught_up(cluster).await;
     // Make all requests before comparing. Comparing many records is slow, and would stall the test's network
     // proxies, which run on this thread.
-    let reservation_lookups = durability::read_granted_reservations(&cluster.api, request_records).await;
+    let reservation_lookups = durability::read_granted_reservations(&cluster.api, reservation_attempts).await;
     let members = cluster.api.client.members();
     let expected_replica_count = replica_count(cluster).await;
     let mut audits = Vec::new();
@@ -53,12 +53,13 @@ pub async fn check_cluster_state(cluster: &Cluster, request_records: &[AttemptRe
             wait_until_some("a node returns an audit", WAIT_TIMEOUT, || cluster.api.fetch_audit(node)).await;
         audits.push((node, audit));
     }
-    let mut violations = unknown_outcome_violations(request_records);
-    violations.extend(idempotency::shared_reservation_violations(request_records));
-    violations.extend(durability::violations(request_records, &reservation_lookups));
-    let products: BTreeSet<&str> = request_records.iter().map(|record| record.product.as_str()).collect();
+    let mut violations = unknown_outcome_violations(reservation_attempts);
+    violations.extend(idempotency::shared_reservation_violations(reservation_attempts));
+    violations.extend(durability::violations(reservation_attempts, &reservation_lookups));
+    let products: BTreeSet<&str> =
+        reservation_attempts.iter().map(|record| record.product.as_str()).collect();
     for (node, audit) in audits {
-        violations.extend(clean_audit::violations(node, &audit));
+        violations.extend(audit_mismatches::violations(node, &audit));
         violations.extend(replica_hashes::violations(
             &audit,
             usize::from(cluster.shard_count()),
@@ -68,10 +69,15 @@ pub async fn check_cluster_state(cluster: &Cluster, request_records: &[AttemptRe
             let units = audited_units(&audit, node, product);
             let units =
                 units.unwrap_or_else(|| panic!("the audit of node {node} does not include {product}"));
-            if let Some(mismatch) = unit_counts::find_violation(request_records, product, units) {
+            if let Some(mismatch) = unit_counts::find_violation(reservation_attempts, product, units) {
                 violations.extend(
-                    unit_counts::unacknowledged_reservations(&cluster.api, node, product, request_records)
-                        .await,
+                    unit_counts::unacknowledged_reservations(
+                        &cluster.api,
+                        node,
+                        product,
+                        reservation_attempts,
+                    )
+                    .await,
                 );
                 violations.push(mismatch);
             }
@@ -82,16 +88,18 @@ pub async fn check_cluster_state(cluster: &Cluster, request_records: &[AttemptRe
 
 /// Checks that resent reservation requests replay their original results. This can change the cluster's
 /// state, because a refused request is executed again.
-pub async fn check_idempotent_replays(cluster: &Cluster, request_records: &[AttemptRecord]) {
-    assert_no_violations(&idempotency::violations(&idempotency::resend(&cluster.api, request_records).await));
+pub async fn check_idempotent_replays(cluster: &Cluster, reservation_attempts: &[ReservationAttempt]) {
+    assert_no_violations(&idempotency::violations(
+        &idempotency::resend(&cluster.api, reservation_attempts).await,
+    ));
 }
 
 /// Reports the reservation requests, cancellations and payments whose outcome the client never learned.
-pub fn unknown_outcome_violations(request_records: &[AttemptRecord]) -> Vec<String> {
-    let is_unknown = |record: &&AttemptRecord| {
-        record.outcome == AttemptOutcome::Unknown || record.hold_state == HoldState::Unknown
+pub fn unknown_outcome_violations(reservation_attempts: &[ReservationAttempt]) -> Vec<String> {
+    let is_unknown = |record: &&ReservationAttempt| {
+        record.outcome == ReservationOutcome::Unknown || record.hold_state == HoldState::Unknown
     };
-    request_records
+    reservation_attempts
         .iter()
         .filter(is_unknown)
         .map(|record| format!("recovery (I10): no definite outcome: {record:?}"))
@@ -140,13 +148,13 @@ pub async fn check_payments(
     cluster: &Cluster,
     provider: &PaymentProviderSimulator,
     product: &str,
-    request_records: &[AttemptRecord],
+    reservation_attempts: &[ReservationAttempt],
 ) {
     // Check for requests with an unknown outcome first, because they would make the later checks report
     // misleading violations.
-    provider.assert_no_violations(&unknown_outcome_violations(request_records));
+    provider.assert_no_violations(&unknown_outcome_violations(reservation_attempts));
     provider.wait_until_settled().await;
-    check_settled_payments(cluster, provider, &[product], request_records).await;
+    check_settled_payments(cluster, provider, &[product], reservation_attempts).await;
 }
 
 /// Checks the payments of `products`. All payments must have settled.
@@ -154,15 +162,15 @@ pub async fn check_settled_payments(
     cluster: &Cluster,
     provider: &PaymentProviderSimulator,
     products: &[&str],
-    request_records: &[AttemptRecord],
+    reservation_attempts: &[ReservationAttempt],
 ) {
-    let reservation_lookups = durability::read_granted_reservations(&cluster.api, request_records).await;
-    let mut violations = payment_completion::violations(request_records, &reservation_lookups);
+    let reservation_lookups = durability::read_granted_reservations(&cluster.api, reservation_attempts).await;
+    let mut violations = payment_completion::violations(reservation_attempts, &reservation_lookups);
     let mut orders_by_node = Vec::new();
     for node in cluster.api.client.members() {
         let mut orders = Vec::new();
         for product in products {
-            let order_count = request_records
+            let order_count = reservation_attempts
                 .iter()
                 .filter(|record| record.product == *product && record.order().is_some())
                 .count();
@@ -177,7 +185,7 @@ pub async fn check_settled_payments(
     orders_by_node.iter().for_each(|orders| violations.extend(order_charges::violations(&ledger, orders)));
     violations.extend(provider.violations());
     provider.assert_no_violations(&violations);
-    check_cluster_state(cluster, request_records).await;
+    check_cluster_state(cluster, reservation_attempts).await;
 }
 
 /// Waits until `node` lists at least `order_count` orders and none has a pending capture.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::StreamExt;
 
 use crate::api::Api;
-use crate::attempt_record::AttemptRecord;
+use crate::reservation_attempt::ReservationAttempt;
 use crate::wait::wait_until_some;
 
 /// Time allowed for a read, including any leader election that delays it.
@@ -28,8 +28,11 @@ pub type ReservationLookups = HashMap<(String, u64), ReservationLookup>;
 
 /// Reads every granted reservation from every node. If there are more than `FULL_CHECK_RESERVATIONS_MAX`
 /// reservations, reads each from only one node.
-pub async fn read_granted_reservations(api: &Api, request_records: &[AttemptRecord]) -> ReservationLookups {
-    let granted: Vec<_> = request_records
+pub async fn read_granted_reservations(
+    api: &Api,
+    reservation_attempts: &[ReservationAttempt],
+) -> ReservationLookups {
+    let granted: Vec<_> = reservation_attempts
         .iter()
         .filter_map(|record| Some((record.reservation()?.to_owned(), record.buyer.clone())))
         .collect();
@@ -59,10 +62,10 @@ async fn read_reservation(api: &Api, id: &str, buyer: &str, node: u64) -> Reserv
 
 /// Reports reservations whose state differs from the state that the cluster acknowledged. Assumes that no
 /// reservation expires during the test.
-pub fn violations(request_records: &[AttemptRecord], lookups: &ReservationLookups) -> Vec<String> {
+pub fn violations(reservation_attempts: &[ReservationAttempt], lookups: &ReservationLookups) -> Vec<String> {
     let nodes: BTreeSet<u64> = lookups.keys().map(|(_, node)| *node).collect();
     let mut violations = Vec::new();
-    for record in request_records {
+    for record in reservation_attempts {
         let Some(reservation) = record.reservation() else { continue };
         let lookups_by_node =
             nodes.iter().filter_map(|&node| Some((node, lookups.get(&(reservation.to_owned(), node))?)));
@@ -87,7 +90,7 @@ pub fn violations(request_records: &[AttemptRecord], lookups: &ReservationLookup
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::attempt_record::{HoldState, granted_outcome, test_record};
+    use crate::reservation_attempt::{HoldState, granted_outcome, test_record};
     use crate::settings::NODE_IDS;
 
     fn lookups_on_all_nodes(status: &str, order: &str) -> ReservationLookups {

@@ -4,14 +4,14 @@
 use std::collections::HashMap;
 use std::time::Instant;
 
-use crate::attempt_record::{AttemptOutcome, AttemptRecord};
+use crate::reservation_attempt::{ReservationAttempt, ReservationOutcome};
 
 /// Reports grants that follow a `sold_out` response. Assumes that each request is for one unit, and that no
 /// units go back on sale.
-pub fn violations(records: &[AttemptRecord]) -> Vec<String> {
+pub fn violations(records: &[ReservationAttempt]) -> Vec<String> {
     let mut first_sold_out_at: HashMap<&str, Instant> = HashMap::new();
     for record in
-        records.iter().filter(|record| record.outcome == AttemptOutcome::Refused("sold_out".to_owned()))
+        records.iter().filter(|record| record.outcome == ReservationOutcome::Refused("sold_out".to_owned()))
     {
         let first = first_sold_out_at.entry(&record.product).or_insert(record.finished_at);
         *first = record.finished_at.min(*first);
@@ -27,11 +27,11 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::attempt_record::{HoldState, granted_outcome, test_record};
+    use crate::reservation_attempt::{HoldState, granted_outcome, test_record};
 
     #[test]
     fn detects_grant_after_sold_out() {
-        let refused = test_record("a", AttemptOutcome::Refused("sold_out".to_owned()), HoldState::Held);
+        let refused = test_record("a", ReservationOutcome::Refused("sold_out".to_owned()), HoldState::Held);
         let mut late = test_record("b", granted_outcome("r"), HoldState::Held);
         late.started_at = refused.finished_at + Duration::from_millis(1);
         let mut overlapping = late.clone();

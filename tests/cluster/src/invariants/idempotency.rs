@@ -6,8 +6,8 @@ use std::collections::HashMap;
 use futures_util::StreamExt;
 
 use crate::api::{Api, ReservationRequest};
-use crate::attempt_record::{AttemptOutcome, AttemptRecord};
 use crate::client::ApiResponse;
+use crate::reservation_attempt::{ReservationAttempt, ReservationOutcome};
 
 const CONCURRENT_RESENDS_MAX: usize = 8;
 /// Maximum number of granted requests to resend. Resending all would double the duration of a long test.
@@ -16,16 +16,16 @@ const RESENT_GRANTS_MAX: usize = 200;
 /// A reservation request that was resent after the test's workload ended, and its response.
 #[derive(Clone, Debug)]
 pub struct ResentAttempt {
-    pub record: AttemptRecord,
+    pub record: ReservationAttempt,
     pub response: Option<ApiResponse>,
 }
 
 /// Resends reservation requests with their original keys: every refused request for which an earlier try had
 /// an unknown outcome, and up to `RESENT_GRANTS_MAX` granted ones.
-pub async fn resend(api: &Api, records: &[AttemptRecord]) -> Vec<ResentAttempt> {
+pub async fn resend(api: &Api, records: &[ReservationAttempt]) -> Vec<ResentAttempt> {
     let ambiguous_refusals = records
         .iter()
-        .filter(|record| record.is_ambiguous && matches!(record.outcome, AttemptOutcome::Refused(_)));
+        .filter(|record| record.is_ambiguous && matches!(record.outcome, ReservationOutcome::Refused(_)));
     let granted = records.iter().rev().filter(|record| record.reservation().is_some());
     let grants_ambiguous_first = granted
         .clone()
@@ -57,14 +57,14 @@ pub fn violations(resent: &[ResentAttempt]) -> Vec<String> {
         };
         let is_replay = response.is_idempotent_replay && response.is_success();
         match &record.outcome {
-            AttemptOutcome::Granted { reservation }
+            ReservationOutcome::Granted { reservation }
                 if !is_replay || response.str_field("id") != reservation =>
             {
                 violations.push(format!(
                     "idempotency (I7): granted as {record:?}, but the resend returned {response:?}"
                 ));
             }
-            AttemptOutcome::Refused(_) if is_replay => {
+            ReservationOutcome::Refused(_) if is_replay => {
                 violations.push(format!(
                     "idempotency (I7): delayed duplicate: refused as {record:?}, but the resend returned {response:?}"
                 ));
@@ -76,8 +76,8 @@ pub fn violations(resent: &[ResentAttempt]) -> Vec<String> {
 }
 
 /// Reports reservations that were granted to more than one request.
-pub fn shared_reservation_violations(records: &[AttemptRecord]) -> Vec<String> {
-    let mut request_by_reservation: HashMap<&str, &AttemptRecord> = HashMap::new();
+pub fn shared_reservation_violations(records: &[ReservationAttempt]) -> Vec<String> {
+    let mut request_by_reservation: HashMap<&str, &ReservationAttempt> = HashMap::new();
     let mut violations = Vec::new();
     for record in records {
         let Some(reservation) = record.reservation() else { continue };
@@ -95,9 +95,14 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::attempt_record::{HoldState, granted_outcome, test_record};
+    use crate::reservation_attempt::{HoldState, granted_outcome, test_record};
 
-    fn violation_count(outcome: AttemptOutcome, status: u16, id: &str, is_idempotent_replay: bool) -> usize {
+    fn violation_count(
+        outcome: ReservationOutcome,
+        status: u16,
+        id: &str,
+        is_idempotent_replay: bool,
+    ) -> usize {
         let response = ApiResponse { node: 1, status, is_idempotent_replay, body: json!({"id": id}) };
         violations(&[ResentAttempt {
             record: test_record("b", outcome, HoldState::Held),
@@ -108,7 +113,7 @@ mod tests {
 
     #[test]
     fn detects_changed_response_and_delayed_duplicate() {
-        let refused = || AttemptOutcome::Refused("sold_out".to_owned());
+        let refused = || ReservationOutcome::Refused("sold_out".to_owned());
         assert_eq!(violation_count(granted_outcome("r"), 201, "r", true), 0);
         assert_eq!(violation_count(refused(), 409, "", false), 0);
         assert_eq!(violation_count(refused(), 201, "new", false), 0, "new attempt");

@@ -4,9 +4,9 @@
 //! that the check detects violations. Some modules also collect the observations from the cluster. A
 //! violation's message cites an invariant id, which `docs/reliability.md` defines.
 
+pub mod audit_mismatches;
 pub mod charged_once;
 mod checks;
-pub mod clean_audit;
 pub mod conservation;
 pub mod durability;
 pub mod grant_order;

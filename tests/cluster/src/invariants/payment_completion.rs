@@ -1,15 +1,15 @@
 //! Checks that no reservation stays in the status `paying` unless its buyer abandoned the payment.
 
 use super::durability::ReservationLookups;
-use crate::attempt_record::{AttemptRecord, HoldState};
+use crate::reservation_attempt::{HoldState, ReservationAttempt};
 
 /// Reports reservations that are still `paying`, except those that their buyer abandoned. `lookups` must have
 /// been read after all payments had time to settle.
-pub fn violations(request_history: &[AttemptRecord], lookups: &ReservationLookups) -> Vec<String> {
+pub fn violations(request_history: &[ReservationAttempt], lookups: &ReservationLookups) -> Vec<String> {
     let abandoned_ids: Vec<&str> = request_history
         .iter()
         .filter(|record| record.hold_state == HoldState::Paying)
-        .filter_map(AttemptRecord::reservation)
+        .filter_map(ReservationAttempt::reservation)
         .collect();
     let paying = lookups.iter().filter(|(_, lookup)| lookup.reservation_status == "paying");
     let stuck = paying.filter(|((reservation, _), _)| !abandoned_ids.contains(&reservation.as_str()));
@@ -23,8 +23,8 @@ pub fn violations(request_history: &[AttemptRecord], lookups: &ReservationLookup
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::attempt_record::{granted_outcome, test_record};
     use crate::invariants::durability::ReservationLookup;
+    use crate::reservation_attempt::{granted_outcome, test_record};
 
     #[test]
     fn paying_reservation_is_violation_unless_abandoned() {

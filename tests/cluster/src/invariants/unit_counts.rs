@@ -5,8 +5,8 @@
 use std::collections::BTreeSet;
 
 use crate::api::Api;
-use crate::attempt_record::{AttemptOutcome, AttemptRecord, HoldState};
 use crate::client::ApiRequest;
+use crate::reservation_attempt::{HoldState, ReservationAttempt, ReservationOutcome};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct UnitCounts {
@@ -16,7 +16,7 @@ pub struct UnitCounts {
 
 /// Compares a product's final `units` with the clients' `records`, and describes any mismatch. `records` must
 /// cover every reservation request for the product.
-pub fn find_violation(records: &[AttemptRecord], product: &str, units: UnitCounts) -> Option<String> {
+pub fn find_violation(records: &[ReservationAttempt], product: &str, units: UnitCounts) -> Option<String> {
     let (mut min, mut max) = (UnitCounts::default(), UnitCounts::default());
     for record in records.iter().filter(|record| record.product == product) {
         let (certain, possible) = unit_bounds(record);
@@ -36,12 +36,13 @@ pub async fn unacknowledged_reservations(
     api: &Api,
     node: u64,
     product: &str,
-    records: &[AttemptRecord],
+    records: &[ReservationAttempt],
 ) -> Vec<String> {
     let path = format!("/v1/products/{product}/reservations?limit=100");
     let response = api.client.send(node, &ApiRequest::get(path).with_admin_token()).await;
     let Ok(page) = response else { return Vec::new() };
-    let acknowledged_ids: BTreeSet<&str> = records.iter().filter_map(AttemptRecord::reservation).collect();
+    let acknowledged_ids: BTreeSet<&str> =
+        records.iter().filter_map(ReservationAttempt::reservation).collect();
     let listed_reservations = page.body["data"].as_array().cloned().unwrap_or_default();
     let unacknowledged = listed_reservations
         .iter()
@@ -55,7 +56,7 @@ pub async fn unacknowledged_reservations(
 }
 
 /// Returns the minimum and maximum units that a record can account for.
-fn unit_bounds(record: &AttemptRecord) -> (UnitCounts, UnitCounts) {
+fn unit_bounds(record: &ReservationAttempt) -> (UnitCounts, UnitCounts) {
     let units = |held: u64, sold: u64| UnitCounts { held: held * record.units, sold: sold * record.units };
     match (record.reservation().is_some(), &record.hold_state) {
         (true, HoldState::Held | HoldState::Paying) => (units(1, 0), units(1, 0)),
@@ -64,7 +65,7 @@ fn unit_bounds(record: &AttemptRecord) -> (UnitCounts, UnitCounts) {
         }
         (true, HoldState::Paid { .. }) => (units(0, 1), units(0, 1)),
         (true, HoldState::Unknown) => (units(0, 0), units(1, 1)),
-        (false, _) if record.outcome == AttemptOutcome::Unknown => (units(0, 0), units(1, 0)),
+        (false, _) if record.outcome == ReservationOutcome::Unknown => (units(0, 0), units(1, 0)),
         (false, _) => (units(0, 0), units(0, 0)),
     }
 }
@@ -72,25 +73,25 @@ fn unit_bounds(record: &AttemptRecord) -> (UnitCounts, UnitCounts) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::attempt_record::{granted_outcome, test_record};
+    use crate::reservation_attempt::{granted_outcome, test_record};
 
     #[test]
     fn detects_extra_and_lost_units() {
-        let refused = AttemptOutcome::Refused("sold_out".to_owned());
+        let refused = ReservationOutcome::Refused("sold_out".to_owned());
         let records = [
             test_record("a", granted_outcome("r1"), HoldState::Held),
             test_record("b", granted_outcome("r2"), HoldState::Paid { order: "o".to_owned() }),
             test_record("c", refused, HoldState::Held),
         ];
-        let is_valid = |records: &[AttemptRecord], held, sold| {
+        let is_valid = |records: &[ReservationAttempt], held, sold| {
             find_violation(records, "shoe", UnitCounts { held, sold }).is_none()
         };
         assert!(is_valid(&records, 1, 1));
         assert!(!is_valid(&records, 2, 1), "delayed duplicate");
         assert!(!is_valid(&records, 0, 1), "lost hold");
         assert!(!is_valid(&records, 1, 0), "lost sale");
-        let three_unit_records = [AttemptRecord { units: 3, ..records[1].clone() }];
+        let three_unit_records = [ReservationAttempt { units: 3, ..records[1].clone() }];
         assert!(is_valid(&three_unit_records, 0, 3) && !is_valid(&three_unit_records, 0, 1));
-        assert!(is_valid(&[test_record("d", AttemptOutcome::Unknown, HoldState::Held)], 1, 0));
+        assert!(is_valid(&[test_record("d", ReservationOutcome::Unknown, HoldState::Held)], 1, 0));
     }
 }

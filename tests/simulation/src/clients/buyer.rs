@@ -4,7 +4,7 @@
 use engine::command::{Cancel, Confirm, Purchase, Reserve};
 use engine::saga::PaymentParams;
 use engine::view::{ReservationStatus, ReservationView};
-use engine::{AddedField, BuyerId, Command, IdempotencyScope, Metadata, OrderId, Query, ReservationId};
+use engine::{BuyerId, Command, IdempotencyScope, Metadata, OmittedIfDefault, OrderId, Query, ReservationId};
 use futures_util::future::join;
 use node::shard::request::ShardOp;
 
@@ -179,7 +179,7 @@ impl Buyer {
             product: product.id.clone(),
             buyer: self.id.clone(),
             quantity,
-            metadata: AddedField(
+            metadata: OmittedIfDefault(
                 Metadata::new(address.into_iter().collect()).expect("one short entry is valid metadata"),
             ),
             reference: None,

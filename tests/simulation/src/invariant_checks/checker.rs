@@ -8,7 +8,7 @@ use std::fmt;
 use std::rc::Rc;
 
 use draw::LocalRandomnessBeacon;
-use engine::{CommandSuccess, Outcome, ReservationId, ShardId};
+use engine::{ApplyOutcome, CommandSuccess, ReservationId, ShardId};
 use node::shard::message::CommittedEntry;
 use node::shard::request::LeaderRequest;
 use raft::members::Members;
@@ -319,7 +319,7 @@ impl InvariantChecker {
 }
 
 /// Formats outcomes compactly for the timeline.
-struct OutcomeSummary<'a>(&'a [Outcome]);
+struct OutcomeSummary<'a>(&'a [ApplyOutcome]);
 
 impl fmt::Display for OutcomeSummary<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -328,18 +328,18 @@ impl fmt::Display for OutcomeSummary<'_> {
         }
         for outcome in self.0 {
             match outcome {
-                Outcome::Done(CommandSuccess::Reserved(id)) => write!(f, "reserved {id} ")?,
-                Outcome::Done(CommandSuccess::Ordered(id)) => write!(f, "ordered {id} ")?,
-                Outcome::Done(CommandSuccess::Cancelled(id)) => write!(f, "cancelled {id} ")?,
-                Outcome::Done(CommandSuccess::Confirmed(id)) => write!(f, "confirmed {id} ")?,
-                Outcome::Done(CommandSuccess::Reservation(view)) => write!(f, "changed {} ", view.id)?,
-                Outcome::Done(CommandSuccess::Returned(view)) => {
+                ApplyOutcome::Done(CommandSuccess::Reserved(id)) => write!(f, "reserved {id} ")?,
+                ApplyOutcome::Done(CommandSuccess::Ordered(id)) => write!(f, "ordered {id} ")?,
+                ApplyOutcome::Done(CommandSuccess::Cancelled(id)) => write!(f, "cancelled {id} ")?,
+                ApplyOutcome::Done(CommandSuccess::Confirmed(id)) => write!(f, "confirmed {id} ")?,
+                ApplyOutcome::Done(CommandSuccess::Reservation(view)) => write!(f, "changed {} ", view.id)?,
+                ApplyOutcome::Done(CommandSuccess::Returned(view)) => {
                     write!(f, "returned {} of {} ", view.quantity, view.order.id)?
                 }
-                Outcome::Done(CommandSuccess::Entry(view)) => write!(f, "joined as {:?} ", view.status)?,
-                Outcome::Done(_) => f.write_str("done ")?,
-                Outcome::Replayed(_) => f.write_str("replayed ")?,
-                Outcome::Refused(refusal) => write!(f, "refused {refusal:?} ")?,
+                ApplyOutcome::Done(CommandSuccess::Entry(view)) => write!(f, "joined as {:?} ", view.status)?,
+                ApplyOutcome::Done(_) => f.write_str("done ")?,
+                ApplyOutcome::Replayed(_) => f.write_str("replayed ")?,
+                ApplyOutcome::Refused(refusal) => write!(f, "refused {refusal:?} ")?,
             }
         }
         Ok(())

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use engine::saga::ProviderResult;
 use engine::view::RefundStatus;
 use engine::waiting_lists::WaitingListCommand;
-use engine::{Command, Event, EventPayload, Outcome};
+use engine::{ApplyOutcome, Command, Event, EventPayload};
 
 use super::reference_shard::LogEntryEffects;
 
@@ -57,7 +57,7 @@ pub(crate) fn counters_below_minimum(counts: &BTreeMap<String, u64>, run_count: 
 /// Returns the names of the counters to increment for an applied Raft log entry.
 pub(super) fn counters_for_entry(effects: &LogEntryEffects<'_>) -> impl Iterator<Item = &'static str> {
     let applied = effects.batch.proposals.iter().zip(&effects.outcomes);
-    let successful_proposals = applied.filter(|(_, outcome)| matches!(outcome, Outcome::Done(_)));
+    let successful_proposals = applied.filter(|(_, outcome)| matches!(outcome, ApplyOutcome::Done(_)));
     let command_counters =
         successful_proposals.filter_map(|(proposal, _)| counter_for_command(&proposal.command));
     command_counters.chain(effects.events.iter().filter_map(counter_for_event))

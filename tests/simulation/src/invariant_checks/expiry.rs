@@ -163,7 +163,7 @@ impl ExpiryCheck {
 
 #[cfg(test)]
 mod tests {
-    use engine::AddedField;
+    use engine::OmittedIfDefault;
     use engine::view::{PaymentStatus, PaymentView};
 
     use super::*;
@@ -224,7 +224,7 @@ mod tests {
             let payment = PaymentView {
                 status: PaymentStatus::Cancelling,
                 attempt: 1,
-                amount: AddedField(Some(100)),
+                amount: OmittedIfDefault(Some(100)),
                 pay_by: UnixMillis(10_000),
                 next_action: None,
                 error: Some(PaymentError::TimedOut),

@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use engine::{Outcome, ProductId, Refusal, ReservationId, ShardId};
+use engine::{ApplyOutcome, ProductId, Refusal, ReservationId, ShardId};
 use node::shard::request::{LeaderRequest, LeaderTerm};
 
 use super::reference_shard::LogEntryEffects;
@@ -48,14 +48,14 @@ impl FairnessCheck {
         for (proposal, outcome) in effects.batch.proposals.iter().zip(&effects.outcomes) {
             let Some(reserve) = reservation_request_of(&proposal.command) else { continue };
             let request = (leader_term, reserve.reservation);
-            if matches!(outcome, Outcome::Refused(Refusal::SoldOut { .. })) {
+            if matches!(outcome, ApplyOutcome::Refused(Refusal::SoldOut { .. })) {
                 self.sold_out_requests.insert(request);
             }
             let has_lanes = effects
                 .changed_products
                 .iter()
                 .any(|view| view.id == reserve.product && view.terms.lane_count > 1);
-            if !matches!(outcome, Outcome::Done(_))
+            if !matches!(outcome, ApplyOutcome::Done(_))
                 || (has_lanes && self.sold_out_requests.contains(&request))
             {
                 continue;

@@ -14,7 +14,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use engine::lane::{LaneTransfer, SharedProductState};
 use engine::view::{RefundStatus, ReservationStatus};
 use engine::{
-    Command, Event, EventPayload, OrderId, Outcome, ProductId, Refusal, ReservationId, Shard, ShardId, Stock,
+    ApplyOutcome, Command, Event, EventPayload, OrderId, ProductId, Refusal, ReservationId, Shard, ShardId,
+    Stock,
 };
 use node::shard::request::ShardOp;
 
@@ -116,7 +117,7 @@ impl LaneCheck {
             lane_indexes.insert(&view.id, view.lane_index());
         }
         for (proposal, outcome) in effects.batch.proposals.iter().zip(&effects.outcomes) {
-            if let (Command::SendUnits(transfer) | Command::ReceiveUnits(transfer), Outcome::Done(_)) =
+            if let (Command::SendUnits(transfer) | Command::ReceiveUnits(transfer), ApplyOutcome::Done(_)) =
                 (&proposal.command, outcome)
                 && let Some(product) = self.products.get_mut(&transfer.product)
             {

@@ -272,7 +272,11 @@ mod tests {
             let Ok(Some(effects)) = reference.on_applied(index, log_id, Some(&batch)) else {
                 panic!("entry {index} was not accepted as new")
             };
-            assert!(matches!(effects.outcomes[..], [engine::Outcome::Done(_)]), "{:?}", effects.outcomes);
+            assert!(
+                matches!(effects.outcomes[..], [engine::ApplyOutcome::Done(_)]),
+                "{:?}",
+                effects.outcomes
+            );
         }
         (reference, product)
     }

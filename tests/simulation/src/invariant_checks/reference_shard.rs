@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 
 use engine::view::{ProductView, ReservationStatus};
 use engine::{
-    Batch, BuyerId, Event, EventPayload, OrderId, Outcome, ProductId, ReservationId, Shard, ShardId, Stock,
+    ApplyOutcome, Batch, BuyerId, Event, EventPayload, OrderId, ProductId, ReservationId, Shard, ShardId,
+    Stock,
 };
 use raft::types::{LeaderId, LogId};
 
@@ -30,7 +31,7 @@ pub(crate) struct ReferenceEntry {
 #[derive(Clone, Debug)]
 pub(crate) struct LoggedReserveRequest {
     pub(crate) log_index: u64,
-    pub(crate) outcome: Outcome,
+    pub(crate) outcome: ApplyOutcome,
 }
 
 /// The reference log and state of a shard, with indexes for checking the responses that clients received.
@@ -62,7 +63,7 @@ pub(crate) struct ReferenceShard {
 pub(crate) struct LogEntryEffects<'a> {
     pub(crate) leader: LeaderId,
     pub(crate) batch: &'a Batch,
-    pub(crate) outcomes: Vec<Outcome>,
+    pub(crate) outcomes: Vec<ApplyOutcome>,
     pub(crate) events: Vec<Event>,
     pub(crate) changed_products: Vec<ProductView>,
     pub(crate) limit_violations: Vec<String>,
@@ -140,7 +141,7 @@ impl ReferenceShard {
     /// `reservation`.
     pub(crate) fn first_refusal_index(&self, reservation: ReservationId, from: u64, to: u64) -> Option<u64> {
         let requests = self.reserve_requests.get(&reservation)?.iter();
-        let mut refusals = requests.filter(|request| matches!(request.outcome, Outcome::Refused(_)));
+        let mut refusals = requests.filter(|request| matches!(request.outcome, ApplyOutcome::Refused(_)));
         refusals.find(|request| (from..=to).contains(&request.log_index)).map(|request| request.log_index)
     }
 
@@ -211,7 +212,7 @@ impl ReferenceShard {
         &mut self,
         log_index: u64,
         batch: Option<&Batch>,
-        outcomes: &[Outcome],
+        outcomes: &[ApplyOutcome],
         events: &[Event],
         changed_products: &[ProductView],
     ) {
@@ -221,7 +222,7 @@ impl ReferenceShard {
                 let record = LoggedReserveRequest { log_index, outcome: outcome.clone() };
                 self.reserve_requests.entry(reserve.reservation).or_default().push(record);
             }
-            if let Outcome::Done(done) = outcome
+            if let ApplyOutcome::Done(done) = outcome
                 && let Some(write) = WriteId::from_success(&proposal.command, done)
             {
                 self.write_indexes.entry(write).or_insert(log_index);

@@ -3,7 +3,7 @@
 //! value.
 
 use engine::view::{ReservationStatus, ReservationView};
-use engine::{Command, CommandSuccess, EditReservation, Outcome};
+use engine::{ApplyOutcome, Command, CommandSuccess, EditReservation};
 
 use super::reference_shard::LogEntryEffects;
 use crate::clients::unit_price;
@@ -11,7 +11,7 @@ use crate::clients::unit_price;
 pub(super) fn violations(effects: &LogEntryEffects<'_>) -> impl Iterator<Item = String> {
     let proposals_with_outcomes = effects.batch.proposals.iter().zip(&effects.outcomes);
     proposals_with_outcomes.filter_map(|(proposal, outcome)| match (&proposal.command, outcome) {
-        (Command::EditReservation(edit), Outcome::Done(CommandSuccess::Reservation(view)))
+        (Command::EditReservation(edit), ApplyOutcome::Done(CommandSuccess::Reservation(view)))
             if !view_reflects_edit(edit, view) =>
         {
             Some(format!("hold edit: {edit:?} resulted in {view:?}"))

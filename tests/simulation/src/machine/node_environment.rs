@@ -84,7 +84,7 @@ const UPTIME_STEP_MS: u64 = 3_600_000;
 pub(crate) type JointConsensusCrashTrigger = Rc<Cell<Option<FaultHandle>>>;
 
 /// The simulated host of one process.
-pub(crate) struct SimHost {
+pub(crate) struct SimNodeEnvironment {
     pub(crate) node: u64,
     pub(crate) clock: SimClock,
     pub(crate) timing: Rc<MachineTiming>,
@@ -93,13 +93,13 @@ pub(crate) struct SimHost {
     pub(crate) joint_consensus_crash_trigger: JointConsensusCrashTrigger,
 }
 
-impl SimHost {
+impl SimNodeEnvironment {
     fn random_duration(&self, (min, max): (u64, u64)) -> Duration {
         Duration::from_millis(self.timing.rng.in_range(min..=max))
     }
 }
 
-impl raft::simulation::SimulatedHost for SimHost {
+impl raft::simulation::SimulatedHost for SimNodeEnvironment {
     fn ms_since_boot(&self) -> u64 {
         self.clock.now_ms() + self.node * UPTIME_STEP_MS
     }
@@ -122,7 +122,7 @@ impl raft::simulation::SimulatedHost for SimHost {
     }
 }
 
-impl node::simulation::SimulatedNodeHost for SimHost {
+impl node::simulation::SimulatedNodeHost for SimNodeEnvironment {
     fn on_requests(&self, shard: ShardId, requests: &[(LeaderRequest, ReplyTo)]) {
         let requests = requests.iter().map(|(request, _)| request);
         self.checker.borrow_mut().on_requests(self.node, shard, requests);

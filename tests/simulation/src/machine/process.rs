@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::ShardId;
-use engine::lists::ListPage;
+use engine::record_lists::ListPage;
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
 use futures_util::future::join3;
 use node::payments::PaymentWorker;
@@ -19,7 +19,7 @@ use raft::log::FatalErrorHook;
 use tokio::task::{JoinHandle, spawn_local};
 
 use super::liveness::ProcessLiveness;
-use super::node_environment::SimHost;
+use super::node_environment::SimNodeEnvironment;
 use crate::event_receiver::SimEventReceiver;
 use crate::network::Dialer;
 use crate::payment_provider::SimPaymentProvider;
@@ -28,7 +28,7 @@ use crate::stepped_runtime::SteppedRuntime;
 /// A node, its payment worker and its background tasks.
 pub(crate) struct SimProcess {
     runtime: SteppedRuntime,
-    host: Rc<SimHost>,
+    host: Rc<SimNodeEnvironment>,
     state: Rc<RefCell<NodeState>>,
     payment_worker: Rc<RefCell<Option<PaymentWorker>>>,
     /// The task that delivers events, serves other nodes' reads and waits for the node's eviction from the
@@ -52,7 +52,7 @@ pub(crate) enum NodeState {
 impl SimProcess {
     /// Starts a node in `env`, with a payment worker if there is a `payment_provider`.
     pub(crate) fn start(
-        host: Rc<SimHost>,
+        host: Rc<SimNodeEnvironment>,
         env: NodeEnvironment,
         dialer: &Dialer,
         config: Config,

@@ -11,7 +11,7 @@ use raft::disk::SimDisk;
 use raft::log::WriteMode;
 
 use super::liveness::{LiveProcesses, ProcessLiveness};
-use super::node_environment::{JointConsensusCrashTrigger, MachineTiming, SimHost};
+use super::node_environment::{JointConsensusCrashTrigger, MachineTiming, SimNodeEnvironment};
 use super::process::{NodeState, SimProcess};
 use crate::clock::SimClock;
 use crate::event_receiver::SimEventReceiver;
@@ -98,7 +98,7 @@ impl SimMachine {
             joint_consensus_crash_trigger,
         } = self.env.clone();
         let dialer = Dialer::new(self.node_id, Arc::clone(&self.liveness), processes, network);
-        let host = Rc::new(SimHost {
+        let host = Rc::new(SimNodeEnvironment {
             node: self.node_id,
             clock,
             timing: Rc::clone(&self.timing),

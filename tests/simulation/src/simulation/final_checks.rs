@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use engine::saga::{PaymentTask, PaymentTaskStep};
-use engine::{Outcome, ShardId};
+use engine::{ApplyOutcome, ShardId};
 
 use super::simulation::Simulation;
 use super::{replica_placement_checks, storage_checks};
@@ -113,7 +113,7 @@ fn vacuous_run_violation(sim: &Simulation) -> Option<String> {
     let checker = sim.checker.borrow();
     let mut requests =
         checker.reference_shards().flat_map(|(_, reference)| reference.reserve_requests.values().flatten());
-    let has_grants = requests.any(|request| matches!(request.outcome, Outcome::Done(_)));
+    let has_grants = requests.any(|request| matches!(request.outcome, ApplyOutcome::Done(_)));
     let has_faults = sim.fault_stats.has_injected_faults();
     (!has_grants || !has_faults)
         .then(|| format!("vacuous run: attempts granted: {has_grants}, faults injected: {has_faults}"))

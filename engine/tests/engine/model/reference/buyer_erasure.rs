@@ -3,7 +3,7 @@
 
 use engine::view::{CaptureStatus, RefundStatus};
 use engine::{
-    BuyerId, CommandSuccess, ConflictState, InvalidField, Metadata, ProductId, Refusal, ShardResponse,
+    BuyerId, CommandSuccess, ConflictingStatus, InvalidField, Metadata, ProductId, Refusal, ShardResponse,
 };
 
 use super::model_shard::ModelShard;
@@ -14,10 +14,10 @@ impl ModelShard {
     pub(crate) fn check_erasure(&self, buyer: &BuyerId, refusals: &mut Refusals) {
         refusals.add_if(buyer.is_erased(), Refusal::Invalid(InvalidField::Buyer));
         let conflicts = [
-            (self.is_waiting_or_admitted(buyer), ConflictState::BuyerIsWaiting),
-            (!self.live_reservations(buyer, |_| true).is_empty(), ConflictState::BuyerHasOpenHold),
-            (self.has_open_payment(buyer), ConflictState::BuyerHasOpenPayment),
-            (self.has_units_counted_against_limit(buyer), ConflictState::BuyerCountsAgainstLimit),
+            (self.is_waiting_or_admitted(buyer), ConflictingStatus::BuyerIsWaiting),
+            (!self.live_reservations(buyer, |_| true).is_empty(), ConflictingStatus::BuyerHasOpenHold),
+            (self.has_open_payment(buyer), ConflictingStatus::BuyerHasOpenPayment),
+            (self.has_units_counted_against_limit(buyer), ConflictingStatus::BuyerCountsAgainstLimit),
         ];
         conflicts.into_iter().for_each(|(applies, state)| refusals.add_if(applies, Refusal::Conflict(state)));
     }

@@ -5,7 +5,7 @@ use engine::command::{AdjustStock, ChangeStock, StatusChange, StockChange};
 use engine::saga::{PaymentOptions, PaymentTaskReport, ProviderResult};
 use engine::view::{PaymentStatus, PaymentView, ReservationView};
 use engine::{
-    Command, CommandSuccess, IdempotencyScope, Outcome, RefundId, Refusal, ReservationId, ShardResponse,
+    ApplyOutcome, Command, CommandSuccess, IdempotencyScope, RefundId, Refusal, ReservationId, ShardResponse,
     UnixMillis,
 };
 
@@ -29,14 +29,14 @@ pub(crate) struct Request {
 
 impl ModelShard {
     /// Applies a request. Returns its outcome and, unless it is refused, the client's response.
-    pub(crate) fn apply_request(&mut self, request: &Request) -> (Outcome, Option<ShardResponse>) {
+    pub(crate) fn apply_request(&mut self, request: &Request) -> (ApplyOutcome, Option<ShardResponse>) {
         self.advance_time(request.now);
         let is_init = matches!(request.command, Command::InitShard(_));
         if !(required_state_machine_version(&request.command)..=self.active_state_machine_version())
             .contains(&request.state_machine_version)
             || !(self.is_initialized || is_init)
         {
-            return (Outcome::Refused(Refusal::NotReady), None);
+            return (ApplyOutcome::Refused(Refusal::NotReady), None);
         }
         let mut refusals = Refusals::default();
         if let Some(record) =
@@ -53,7 +53,7 @@ impl ModelShard {
                 {
                     self.edge_cases.push("reservation request is replayed after an edit".into());
                 }
-                return (Outcome::Replayed(success), Some(response));
+                return (ApplyOutcome::Replayed(success), Some(response));
             }
             refusals.add(Refusal::KeyReused);
         }
@@ -68,7 +68,7 @@ impl ModelShard {
             {
                 self.edge_cases.push("group limit counts an archived order".into());
             }
-            return (Outcome::Refused(refusal), None);
+            return (ApplyOutcome::Refused(refusal), None);
         }
         let executed = self.execute(&request.command);
         let success = self.with_edited_view(executed);
@@ -77,7 +77,7 @@ impl ModelShard {
             self.record_result(scope, &request.command, &success, &response);
         }
         self.advance_waiting_lists();
-        (Outcome::Done(success), Some(response))
+        (ApplyOutcome::Done(success), Some(response))
     }
 
     fn collect_refusals(&self, command: &Command, has_idempotency_key: bool, refusals: &mut Refusals) {
@@ -132,7 +132,7 @@ impl ModelShard {
                 refusals.add_if(cas_value.version != revision + 1, Refusal::RevisionMismatch { revision });
             }
             Command::ReportTask(
-                report @ PaymentTaskReport { result: ProviderResult::Synced(payment), .. },
+                report @ PaymentTaskReport { result: ProviderResult::PaymentObserved(payment), .. },
             ) => self.check_sync_report(report, payment, refusals),
             Command::ReportTask(report) => match refund_id_of(&report.result) {
                 Some(refund) => self.check_refund_report(report, refund, refusals),
@@ -197,7 +197,7 @@ impl ModelShard {
                 *cursor = (*cursor).max(*time);
             }
             Command::ReportTask(
-                report @ PaymentTaskReport { result: ProviderResult::Synced(payment), .. },
+                report @ PaymentTaskReport { result: ProviderResult::PaymentObserved(payment), .. },
             ) => self.apply_sync_report(report, payment),
             Command::ReportTask(report) => match refund_id_of(&report.result) {
                 Some(refund) => self.apply_refund_report(report, refund),
@@ -211,7 +211,7 @@ impl ModelShard {
             Command::WaitingList(command) => return self.execute_waiting_list_command(command),
             _ => unreachable!("lanes and the outbox have separate tests"),
         }
-        CommandSuccess::Internal
+        CommandSuccess::NoResponse
     }
 
     fn upgrade_state_machine(&mut self, version: u16) {
@@ -236,7 +236,7 @@ impl ModelShard {
     /// payment as declined, whatever the payment provider reports later.
     fn response(&self, success: &CommandSuccess) -> ShardResponse {
         match success {
-            CommandSuccess::Internal => ShardResponse::Empty,
+            CommandSuccess::NoResponse => ShardResponse::Empty,
             CommandSuccess::Product { created, product } => ShardResponse::Product(product.clone(), *created),
             CommandSuccess::Adjusted(adjustment) => ShardResponse::Adjustment(adjustment.clone()),
             CommandSuccess::Group(summary) => ShardResponse::Group(*summary),
@@ -301,7 +301,7 @@ pub(crate) fn needs_state_machine_v2(result: &ProviderResult) -> bool {
             | ProviderResult::TimedOut
             | ProviderResult::PartiallyCaptured(_)
             | ProviderResult::RefundReduced(..)
-            | ProviderResult::Synced(_)
+            | ProviderResult::PaymentObserved(_)
     )
 }
 

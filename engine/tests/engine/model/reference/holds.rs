@@ -5,7 +5,7 @@ use engine::command::{AbandonCheckout, AbandonPayment, Cancel, Checkout, Confirm
 use engine::saga::PaymentParams;
 use engine::view::{PaymentError, ReservationStatus};
 use engine::{
-    BuyerId, CommandSuccess, ConflictState, InvalidField, OrderId, PaymentMode, Refusal, ReservationId,
+    BuyerId, CommandSuccess, ConflictingStatus, InvalidField, OrderId, PaymentMode, Refusal, ReservationId,
 };
 
 use super::model_shard::ModelShard;
@@ -126,10 +126,10 @@ impl ModelShard {
         let payment_mode = self.products[&reservation.product].terms.payment_mode;
         let is_held = reservation.status == ReservationStatus::Held;
         let has_attempts = !reservation.payment_attempts.is_empty();
-        refusals.add_if(has_attempts, Refusal::Conflict(ConflictState::Reservation(reservation.status)));
+        refusals.add_if(has_attempts, Refusal::Conflict(ConflictingStatus::Reservation(reservation.status)));
         let product_status = self.product_status(&reservation.product);
         let mode_mismatch =
-            Refusal::Conflict(ConflictState::PaymentModeMismatch(product_status, payment_mode));
+            Refusal::Conflict(ConflictingStatus::PaymentModeMismatch(product_status, payment_mode));
         refusals.add_if(is_held && payment_mode == PaymentMode::Provider, mode_mismatch);
     }
 
@@ -137,7 +137,7 @@ impl ModelShard {
         let is_missing = reservation.status == ReservationStatus::Held
             && self.products[&reservation.product].details.require_charges
             && reservation.extra_charges.is_none();
-        refusals.add_if(is_missing, Refusal::Conflict(ConflictState::ChargesRequired));
+        refusals.add_if(is_missing, Refusal::Conflict(ConflictingStatus::ChargesRequired));
     }
 
     fn is_paid_by(&self, reservation: &Reservation, confirm: &Confirm) -> bool {
@@ -197,7 +197,7 @@ impl ModelShard {
         let payment_mode = self.products[&reservation.product].terms.payment_mode;
         let product_status = self.product_status(&reservation.product);
         let mode_mismatch =
-            Refusal::Conflict(ConflictState::PaymentModeMismatch(product_status, payment_mode));
+            Refusal::Conflict(ConflictingStatus::PaymentModeMismatch(product_status, payment_mode));
         refusals.add_if(payment_mode != PaymentMode::Provider, mode_mismatch);
         let is_request_failure =
             |payment: &&PaymentAttempt| matches!(payment.error, Some(PaymentError::RequestFailed(_)));
@@ -208,7 +208,7 @@ impl ModelShard {
         refusals.add_if(
             attempt_count - request_failure_count >= PAYMENT_ATTEMPTS_MAX
                 || attempt_count >= PAYMENT_ATTEMPTS_HARD_MAX,
-            Refusal::Conflict(ConflictState::PaymentAttemptsExhausted),
+            Refusal::Conflict(ConflictingStatus::PaymentAttemptsExhausted),
         );
         self.check_required_extra_charges_set(reservation, refusals);
         check_order_id_unused(self, pay.order, refusals);
@@ -234,7 +234,7 @@ impl ModelShard {
         let is_allowed = last_attempt.is_some_and(|last| {
             last.stage == PaymentStage::RequiresAction || !last.stage.can_be_authorized()
         });
-        let no_pending_action = Refusal::Conflict(ConflictState::NoPendingAction(reservation.status));
+        let no_pending_action = Refusal::Conflict(ConflictingStatus::NoPendingAction(reservation.status));
         refusals.add_if(reservation.status.is_live() && !is_allowed, no_pending_action);
     }
 
@@ -267,12 +267,12 @@ pub(crate) fn check_status(
     }
     refusals.add_if(
         !allowed.contains(&reservation.status),
-        Refusal::Conflict(ConflictState::Reservation(reservation.status)),
+        Refusal::Conflict(ConflictingStatus::Reservation(reservation.status)),
     );
 }
 
 pub(crate) fn check_order_id_unused(model: &ModelShard, id: OrderId, refusals: &mut Refusals) {
     if model.orders.contains_key(&id) {
-        refusals.add(Refusal::Conflict(ConflictState::Order(model.order_status(id))));
+        refusals.add(Refusal::Conflict(ConflictingStatus::Order(model.order_status(id))));
     }
 }

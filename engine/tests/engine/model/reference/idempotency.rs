@@ -68,7 +68,7 @@ pub(crate) fn reservation_id_of(success: &CommandSuccess) -> Option<engine::Rese
         | CommandSuccess::CheckedOut { reservation: id, .. }
         | CommandSuccess::PaymentStarted { reservation: id, .. } => Some(*id),
         CommandSuccess::Reservation(view) => Some(view.id),
-        CommandSuccess::Internal
+        CommandSuccess::NoResponse
         | CommandSuccess::Returned(_)
         | CommandSuccess::SyncRequested(_)
         | CommandSuccess::Product { .. }

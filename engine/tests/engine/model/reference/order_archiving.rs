@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 
 use engine::archive::{ArchiveFileId, ArchiveOrders, RestoreOrder};
 use engine::view::{CaptureStatus, OrderView, RefundStatus};
-use engine::{ConflictState, OrderId, ProductId, RefundId, Refusal};
+use engine::{ConflictingStatus, OrderId, ProductId, RefundId, Refusal};
 
 use super::model_shard::ModelShard;
 use super::records::{DAY_MS, Order, REFUND_RECHECK_PERIOD_MS, Refund, add_millis};
 use super::refusals::Refusals;
 
-const STALE_ARCHIVE_REFUSAL: Refusal = Refusal::Conflict(ConflictState::ArchiveChanged);
+const STALE_ARCHIVE_REFUSAL: Refusal = Refusal::Conflict(ConflictingStatus::ArchiveChanged);
 
 #[derive(Default)]
 pub(crate) struct Archive {

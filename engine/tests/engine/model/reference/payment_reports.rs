@@ -4,7 +4,7 @@
 use engine::command::ProviderEvent;
 use engine::saga::{PaymentTaskReport, ProviderResult};
 use engine::view::{CaptureStatus, PaymentError, RefundStatus, ReservationStatus};
-use engine::{ConflictState, DeclineCode, ProviderEventId, RefundId, Refusal, ReservationId};
+use engine::{ConflictingStatus, DeclineCode, ProviderEventId, RefundId, Refusal, ReservationId};
 
 use super::model_shard::ModelShard;
 use super::payment_transitions::Transition;
@@ -34,7 +34,7 @@ impl ModelShard {
             }
             transition => transition == Transition::Refused,
         };
-        refusals.add_if(is_refused, Refusal::Conflict(ConflictState::Reservation(reservation.status)));
+        refusals.add_if(is_refused, Refusal::Conflict(ConflictingStatus::Reservation(reservation.status)));
     }
 
     pub(crate) fn apply_task_report(&mut self, report: &PaymentTaskReport) {

@@ -4,7 +4,7 @@
 use engine::command::PaymentChanged;
 use engine::saga::{ObservedPayment, ObservedRefund, PaymentTaskReport};
 use engine::view::{CaptureStatus, RefundStatus};
-use engine::{ConflictState, EventPayload, OrderId, RefundId, Refusal};
+use engine::{ConflictingStatus, EventPayload, OrderId, RefundId, Refusal};
 
 use super::model_shard::ModelShard;
 use super::payment_reports::insert_recent_event;
@@ -46,8 +46,10 @@ impl ModelShard {
             return refusals.add(Refusal::NotFound);
         };
         let has_payment = matches!(order.capture_status(), CaptureStatus::Pending | CaptureStatus::Captured);
-        refusals
-            .add_if(!has_payment, Refusal::Conflict(ConflictState::NoProviderPayment(self.order_status(id))));
+        refusals.add_if(
+            !has_payment,
+            Refusal::Conflict(ConflictingStatus::NoProviderPayment(self.order_status(id))),
+        );
     }
 
     pub(crate) fn apply_payment_changed(&mut self, event: &PaymentChanged) {
@@ -79,7 +81,8 @@ impl ModelShard {
             paid_amount > 0 && succeeded.map(|(_, refund)| refund.amount).sum::<u64>() <= paid_amount;
         let is_valid =
             order.capture_status() == CaptureStatus::Captured && covers_request && refunds_fit_payment;
-        refusals.add_if(!is_valid, Refusal::Conflict(ConflictState::Order(self.order_status(payment.order))));
+        refusals
+            .add_if(!is_valid, Refusal::Conflict(ConflictingStatus::Order(self.order_status(payment.order))));
     }
 
     pub(crate) fn apply_sync_report(&mut self, report: &PaymentTaskReport, payment: &ObservedPayment) {

@@ -5,7 +5,7 @@ use engine::command::{ChangeGroup, ChangeStock, PutProduct, SaveProduct, StockCh
 use engine::view::{Adjustment, GroupSummary};
 use engine::waiting_lists::WaitingListField;
 use engine::{
-    CommandSuccess, ConflictState, DurationMillis, InvalidField, PaymentMode, ProductDetails, ProductId,
+    CommandSuccess, ConflictingStatus, DurationMillis, InvalidField, PaymentMode, ProductDetails, ProductId,
     ProductStatus, Refusal, SaleTerms,
 };
 
@@ -200,7 +200,7 @@ impl ModelShard {
     }
 
     fn product_conflict(&self, id: &ProductId) -> Refusal {
-        Refusal::Conflict(ConflictState::Product(self.product_status(id)))
+        Refusal::Conflict(ConflictingStatus::Product(self.product_status(id)))
     }
 
     fn product_success(&self, id: &ProductId, created: bool) -> CommandSuccess {

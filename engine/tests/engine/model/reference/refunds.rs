@@ -3,7 +3,7 @@
 use engine::command::Refund as RefundCommand;
 use engine::saga::{PaymentTaskReport, ProviderResult};
 use engine::view::{CaptureStatus, OrderStatus, RefundStatus};
-use engine::{CommandSuccess, ConflictState, InvalidField, OrderId, RefundId, Refusal};
+use engine::{CommandSuccess, ConflictingStatus, InvalidField, OrderId, RefundId, Refusal};
 
 use super::model_shard::ModelShard;
 use super::records::{Order, OrderPayment, Refund};
@@ -18,7 +18,7 @@ impl ModelShard {
     ) {
         let Some(order) = self.orders.get(&command.order) else { return refusals.add(Refusal::NotFound) };
         refusals.add_if(has_idempotency_key && !self.is_below_key_limit(&order.buyer), Refusal::TooManyKeys);
-        let conflict = Refusal::Conflict(ConflictState::Order(self.order_status(command.order)));
+        let conflict = Refusal::Conflict(ConflictingStatus::Order(self.order_status(command.order)));
         refusals.add_if(self.refunds.contains_key(&command.id), conflict.clone());
         if self.has_nothing_to_refund(command.order) {
             return refusals.add(conflict);
@@ -92,7 +92,8 @@ impl ModelShard {
             return refusals.add(Refusal::NotFound);
         };
         let is_valid = capture == CaptureStatus::Captured && is_valid_result(refund, &report.result);
-        refusals.add_if(!is_valid, Refusal::Conflict(ConflictState::Order(self.order_status(refund.order))));
+        refusals
+            .add_if(!is_valid, Refusal::Conflict(ConflictingStatus::Order(self.order_status(refund.order))));
     }
 
     pub(crate) fn apply_refund_report(&mut self, report: &PaymentTaskReport, id: RefundId) {

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use engine::view::ReservationStatus;
 use engine::{
-    CommandSuccess, ConflictState, EditReservation, ExtraChargeKind, ExtraChargeLine, InvalidField, Metadata,
-    MetadataPatch, PaymentMode, Refusal,
+    CommandSuccess, ConflictingStatus, EditReservation, ExtraChargeKind, ExtraChargeLine, InvalidField,
+    Metadata, MetadataPatch, PaymentMode, Refusal,
 };
 
 use super::holds::check_status;
@@ -39,7 +39,7 @@ impl ModelShard {
             refusals.add_if(needs_permission && !has_permission, Refusal::EditForbidden);
             refusals.add_if(edit.expires_at.is_some() || edit.charges.is_some(), Refusal::EditForbidden);
             let is_locked = hold.status == ReservationStatus::Held && hold.extra_charges.is_some();
-            refusals.add_if(is_locked, Refusal::Conflict(ConflictState::ChargesSet));
+            refusals.add_if(is_locked, Refusal::Conflict(ConflictingStatus::ChargesSet));
         }
         if refusals.is_empty() {
             self.check_edited_hold(hold, edit, refusals);

@@ -4,7 +4,9 @@
 use engine::command::Reserve;
 use engine::saga::PaymentParams;
 use engine::view::ReservationStatus;
-use engine::{BuyerId, CommandSuccess, ConflictState, InvalidField, Money, PaymentMode, ProductId, Refusal};
+use engine::{
+    BuyerId, CommandSuccess, ConflictingStatus, InvalidField, Money, PaymentMode, ProductId, Refusal,
+};
 
 use super::holds::{check_expected_amount, check_order_id_unused};
 use super::model_shard::ModelShard;
@@ -102,14 +104,16 @@ impl ModelShard {
             || (payment_mode == PaymentMode::Provider && has_payment_params);
         if wants_order && !gets_order {
             let status = self.product_status(&reserve.product);
-            refusals.add(Refusal::Conflict(ConflictState::PaymentModeMismatch(status, payment_mode)));
+            refusals.add(Refusal::Conflict(ConflictingStatus::PaymentModeMismatch(status, payment_mode)));
         }
         let needs_extra_charges = self.products[&reserve.product].details.require_charges;
         let starts_payment = payment_mode == PaymentMode::Provider && has_payment_params;
-        refusals
-            .add_if(needs_extra_charges && starts_payment, Refusal::Conflict(ConflictState::ChargesRequired));
+        refusals.add_if(
+            needs_extra_charges && starts_payment,
+            Refusal::Conflict(ConflictingStatus::ChargesRequired),
+        );
         if let Some(existing) = self.reservations.get(&reserve.reservation) {
-            refusals.add(Refusal::Conflict(ConflictState::Reservation(existing.status)));
+            refusals.add(Refusal::Conflict(ConflictingStatus::Reservation(existing.status)));
         }
         if gets_order {
             check_order_id_unused(self, reserve.order, refusals);

@@ -3,7 +3,7 @@
 
 use engine::command::ReturnUnits;
 use engine::view::{CaptureStatus, ReturnView};
-use engine::{CommandSuccess, ConflictState, InvalidField, Refusal};
+use engine::{CommandSuccess, ConflictingStatus, InvalidField, Refusal};
 
 use super::model_shard::ModelShard;
 use super::refusals::Refusals;
@@ -14,7 +14,7 @@ impl ModelShard {
         let returnable = order.kept_units();
         let is_invalid = command.quantity == 0 || command.quantity > returnable;
         refusals.add_if(is_invalid, Refusal::Invalid(InvalidField::ReturnQuantity { returnable }));
-        let conflict = Refusal::Conflict(ConflictState::CapturePending(self.order_status(command.order)));
+        let conflict = Refusal::Conflict(ConflictingStatus::CapturePending(self.order_status(command.order)));
         refusals.add_if(order.capture_status() == CaptureStatus::Pending, conflict);
     }
 

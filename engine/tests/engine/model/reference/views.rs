@@ -6,7 +6,7 @@
 use engine::view::{
     CaptureStatus, OrderView, PaymentView, ProductView, RefundView, ReservationStatus, ReservationView,
 };
-use engine::{AddedField, OrderId, PaymentReference, ProductId, RefundId, ReservationId, Stock};
+use engine::{OmittedIfDefault, OrderId, PaymentReference, ProductId, RefundId, ReservationId, Stock};
 
 use super::model_shard::ModelShard;
 use super::records::OrderPayment;
@@ -27,9 +27,9 @@ impl ModelShard {
         ProductView {
             id: id.clone(),
             terms: product.terms.clone(),
-            details: AddedField(product.details.clone()),
+            details: OmittedIfDefault(product.details.clone()),
             revision: product.revision,
-            lane: AddedField(None),
+            lane: OmittedIfDefault(None),
             status: self.product_status(id),
             stock: self.stock(id),
             created_at: product.created_at,
@@ -44,7 +44,7 @@ impl ModelShard {
                 status: last.status(is_paying),
                 attempt: u8::try_from(reservation.payment_attempts.len())
                     .expect("at most ten payment attempts"),
-                amount: AddedField(last.amount),
+                amount: OmittedIfDefault(last.amount),
                 pay_by: last.authorization_deadline(reservation.final_payment_deadline()),
                 next_action: last.next_action.clone(),
                 error: last.error.clone(),
@@ -55,10 +55,10 @@ impl ModelShard {
             id,
             product: reservation.product.clone(),
             buyer: reservation.buyer.clone(),
-            charges: AddedField(reservation.extra_charges.clone()),
+            charges: OmittedIfDefault(reservation.extra_charges.clone()),
             quantity: reservation.quantity,
             price: reservation.price,
-            metadata: AddedField(reservation.metadata.clone()),
+            metadata: OmittedIfDefault(reservation.metadata.clone()),
             reference: reservation.reference.clone(),
             status: reservation.status,
             created_at: reservation.created_at,
@@ -83,19 +83,23 @@ impl ModelShard {
             reservation: order.reservation,
             product: order.product.clone(),
             buyer: order.buyer.clone(),
-            charges: AddedField(order.extra_charges.clone()),
+            charges: OmittedIfDefault(order.extra_charges.clone()),
             quantity: order.quantity,
             // Version 1 of the state machine does not report returned units.
-            returned_units: AddedField(if self.is_state_machine_v2 {
+            returned_units: OmittedIfDefault(if self.is_state_machine_v2 {
                 order.quantity - order.kept_units()
             } else {
                 0
             }),
-            uncaptured_amount: AddedField(order.price.amount - order.paid_amount),
-            dispute: AddedField(order.newest_open_dispute().or(order.disputes.last()).cloned().map(Box::new)),
+            uncaptured_amount: OmittedIfDefault(order.price.amount - order.paid_amount),
+            dispute: OmittedIfDefault(
+                order.newest_open_dispute().or(order.disputes.last()).cloned().map(Box::new),
+            ),
             price: order.price,
-            sku: AddedField(order.sku.clone().or_else(|| self.products[&order.product].details.sku.clone())),
-            metadata: AddedField(order.metadata.clone()),
+            sku: OmittedIfDefault(
+                order.sku.clone().or_else(|| self.products[&order.product].details.sku.clone()),
+            ),
+            metadata: OmittedIfDefault(order.metadata.clone()),
             reference: order.reference.clone(),
             payment,
             status: self.order_status(id),
@@ -111,7 +115,7 @@ impl ModelShard {
             id,
             order: refund.order,
             price: engine::Money { amount: refund.amount, ..self.orders[&refund.order].price },
-            is_made_at_provider: AddedField(refund.is_made_at_provider),
+            is_made_at_provider: OmittedIfDefault(refund.is_made_at_provider),
             restock: refund.restock,
             status: refund.status,
             error: refund.error.clone(),

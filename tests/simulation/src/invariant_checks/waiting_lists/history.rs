@@ -9,7 +9,7 @@ use engine::waiting_lists::{
     WaitingListName, WaitingListsView,
 };
 use engine::{
-    BuyerId, Command, ConflictState, DurationMillis, GroupId, Query, Refusal, Shard, ShardResponse,
+    BuyerId, Command, ConflictingStatus, DurationMillis, GroupId, Query, Refusal, Shard, ShardResponse,
 };
 use node::shard::request::ShardOp;
 
@@ -89,7 +89,7 @@ impl WaitingListHistory {
                     _,
                     Some(
                         Refusal::NotFound
-                        | Refusal::Conflict(ConflictState::WaitingList(WaitingListConflict::Mode(_))),
+                        | Refusal::Conflict(ConflictingStatus::WaitingList(WaitingListConflict::Mode(_))),
                     ),
                 ) => find_matching_index(list, buyer, &Option::is_none),
                 _ => None,

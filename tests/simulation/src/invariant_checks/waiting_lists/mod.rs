@@ -18,8 +18,8 @@ mod tests;
 use ::draw::LocalRandomnessBeacon;
 use engine::waiting_lists::{EntryStatus, WaitingListName};
 use engine::{
-    Batch, BuyerId, Command, Event, GroupId, INITIAL_STATE_MACHINE_VERSION, Outcome, ProductId, Proposal,
-    Shard, ShardId,
+    ApplyOutcome, Batch, BuyerId, Command, Event, GroupId, INITIAL_STATE_MACHINE_VERSION, ProductId,
+    Proposal, Shard, ShardId,
 };
 
 use self::history::WaitingListHistory;
@@ -50,7 +50,9 @@ impl WaitingListCheck {
         for proposal in [None].into_iter().chain(batch.proposals.iter().map(Some)) {
             let (outcome, events) = apply_one_proposal(&mut self.shard_copy, batch, proposal);
             let command = match (proposal.map(|proposal| &proposal.command), &outcome) {
-                (Some(Command::WaitingList(command)), Some(Outcome::Done(done))) => Some((&**command, done)),
+                (Some(Command::WaitingList(command)), Some(ApplyOutcome::Done(done))) => {
+                    Some((&**command, done))
+                }
                 (Some(_), _) if events.is_empty() => continue,
                 _ => None,
             };
@@ -80,7 +82,7 @@ fn apply_one_proposal(
     state: &mut Shard,
     batch: &Batch,
     proposal: Option<&Proposal>,
-) -> (Option<Outcome>, Vec<Event>) {
+) -> (Option<ApplyOutcome>, Vec<Event>) {
     let (mut outcomes, mut events) = (Vec::new(), Vec::new());
     let step = Batch { proposals: proposal.into_iter().cloned().collect(), ..*batch };
     state.apply(&step, &mut outcomes, &mut events);

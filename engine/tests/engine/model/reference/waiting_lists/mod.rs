@@ -15,8 +15,8 @@ use engine::waiting_lists::{
     WaitingListEvent, WaitingListField, WaitingListId, WaitingListName, WaitingListTask, WaitingListsView,
 };
 use engine::{
-    BuyerId, CommandSuccess, ConflictState, DurationMillis, EventPayload, GroupId, InvalidField, ProductId,
-    Refusal, ReservationId, UnixMillis,
+    BuyerId, CommandSuccess, ConflictingStatus, DurationMillis, EventPayload, GroupId, InvalidField,
+    ProductId, Refusal, ReservationId, UnixMillis,
 };
 use queue::Queue;
 use waitlist::Waitlist;
@@ -68,7 +68,7 @@ enum ServeOrder {
 }
 
 fn list_conflict(conflict: WaitingListConflict) -> Refusal {
-    Refusal::Conflict(ConflictState::WaitingList(conflict))
+    Refusal::Conflict(ConflictingStatus::WaitingList(conflict))
 }
 
 fn invalid_list_field(field: WaitingListField) -> Refusal {
@@ -162,7 +162,7 @@ impl ModelShard {
             }
             WaitingListCommand::ClearWaitlist(product) => {
                 self.waiting_lists.waitlists.retain(|list| list.product != *product);
-                return CommandSuccess::Internal;
+                return CommandSuccess::NoResponse;
             }
             WaitingListCommand::Join(buyer, request) => return self.join(buyer, request),
             WaitingListCommand::Leave(buyer, list) => {
@@ -171,11 +171,11 @@ impl ModelShard {
                     WaitingListName::Waitlist(product) => self.leave_waitlist(product, buyer),
                     WaitingListName::Draw(group) => self.leave_draw(group, buyer),
                 }
-                return CommandSuccess::Internal;
+                return CommandSuccess::NoResponse;
             }
             WaitingListCommand::Shuffle { queue, seed } => {
                 self.shuffle(*queue, *seed);
-                return CommandSuccess::Internal;
+                return CommandSuccess::NoResponse;
             }
             WaitingListCommand::CommitDraw { draw, commitment } => self.commit_draw(*draw, *commitment),
             WaitingListCommand::RevealDraw { draw, signature } => self.reveal_draw(*draw, *signature),

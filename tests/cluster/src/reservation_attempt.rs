@@ -8,7 +8,7 @@ use crate::client::RetryResult;
 
 /// A buyer's reservation request ("attempt"), with its retries and the last known state of its hold.
 #[derive(Clone, Debug)]
-pub struct AttemptRecord {
+pub struct ReservationAttempt {
     pub product: String,
     pub buyer: String,
     pub idempotency_key: String,
@@ -19,7 +19,7 @@ pub struct AttemptRecord {
     pub send_count: u32,
     /// Whether any send ended without showing if the server had executed it.
     pub is_ambiguous: bool,
-    pub outcome: AttemptOutcome,
+    pub outcome: ReservationOutcome,
     pub hold_state: HoldState,
     /// Units that the buyer holds or has bought: one, unless the hold was edited or units were returned.
     pub units: u64,
@@ -27,7 +27,7 @@ pub struct AttemptRecord {
 
 /// Outcome of a reservation request as seen by the buyer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum AttemptOutcome {
+pub enum ReservationOutcome {
     /// Units were reserved.
     Granted { reservation: String },
     /// The server refused the request. The value is the error code.
@@ -56,23 +56,23 @@ pub enum HoldState {
     Unknown,
 }
 
-impl AttemptRecord {
+impl ReservationAttempt {
     /// Records the result of a reservation request.
-    pub(crate) fn new(attempt: ReservationRequest, result: &RetryResult) -> AttemptRecord {
+    pub(crate) fn new(attempt: ReservationRequest, result: &RetryResult) -> ReservationAttempt {
         let outcome = match &result.response {
             Some(response) if response.is_success() => {
-                AttemptOutcome::Granted { reservation: response.str_field("id").to_owned() }
+                ReservationOutcome::Granted { reservation: response.str_field("id").to_owned() }
             }
-            Some(response) => AttemptOutcome::Refused(match response.str_field("code") {
+            Some(response) => ReservationOutcome::Refused(match response.str_field("code") {
                 "" => format!("status {}", response.status),
                 code => code.to_owned(),
             }),
-            None => AttemptOutcome::Unknown,
+            None => ReservationOutcome::Unknown,
         };
         let ReservationRequest { product, buyer, idempotency_key } = attempt;
         let RetryResult { started_at, finished_at, send_count, had_unknown_outcome, .. } = *result;
         let hold_state = HoldState::Held;
-        AttemptRecord {
+        ReservationAttempt {
             product,
             buyer,
             idempotency_key,
@@ -88,7 +88,7 @@ impl AttemptRecord {
 
     pub fn reservation(&self) -> Option<&str> {
         match &self.outcome {
-            AttemptOutcome::Granted { reservation } => Some(reservation),
+            ReservationOutcome::Granted { reservation } => Some(reservation),
             _ => None,
         }
     }
@@ -115,20 +115,24 @@ impl AttemptRecord {
     }
 }
 
-pub fn count_granted(records: &[AttemptRecord]) -> u64 {
-    records.iter().filter_map(AttemptRecord::reservation).count() as u64
+pub fn count_granted(records: &[ReservationAttempt]) -> u64 {
+    records.iter().filter_map(ReservationAttempt::reservation).count() as u64
 }
 
 /// Returns the number of requests that had a send with an unknown outcome.
-pub fn count_unknown_outcomes(records: &[AttemptRecord]) -> usize {
+pub fn count_unknown_outcomes(records: &[ReservationAttempt]) -> usize {
     records.iter().filter(|record| record.is_ambiguous).count()
 }
 
 /// Builds a record for the unit tests of this crate's invariant checks.
 #[cfg(test)]
-pub(crate) fn test_record(buyer: &str, outcome: AttemptOutcome, hold_state: HoldState) -> AttemptRecord {
+pub(crate) fn test_record(
+    buyer: &str,
+    outcome: ReservationOutcome,
+    hold_state: HoldState,
+) -> ReservationAttempt {
     let now = Instant::now();
-    AttemptRecord {
+    ReservationAttempt {
         product: "shoe".to_owned(),
         buyer: buyer.to_owned(),
         idempotency_key: format!("key-{buyer}"),
@@ -143,6 +147,6 @@ pub(crate) fn test_record(buyer: &str, outcome: AttemptOutcome, hold_state: Hold
 }
 
 #[cfg(test)]
-pub(crate) fn granted_outcome(reservation: &str) -> AttemptOutcome {
-    AttemptOutcome::Granted { reservation: reservation.to_owned() }
+pub(crate) fn granted_outcome(reservation: &str) -> ReservationOutcome {
+    ReservationOutcome::Granted { reservation: reservation.to_owned() }
 }

@@ -12,6 +12,6 @@ mod proof_of_work;
 mod scope;
 mod verified_tokens;
 
-pub use enforcer::ChallengeConfig;
+pub use enforcer::BotChallengeConfig;
 pub(crate) use enforcer::ChallengeEnforcer;
 pub(crate) use scope::ChallengeScope;

@@ -12,9 +12,9 @@ use crate::routes::RESERVE_AND_PURCHASE_PATHS;
 /// A handle to a gateway's counters. It holds only the metrics, so it does not keep the rest of the server
 /// alive.
 #[derive(Clone, Debug)]
-pub struct AttemptCounters(pub(crate) Metrics);
+pub struct ReservationAttemptCounters(pub(crate) Metrics);
 
-impl AttemptCounters {
+impl ReservationAttemptCounters {
     pub fn read(&self) -> AttemptCounts {
         let metrics = &self.0;
         // These requests were refused before their route was known. Count them as attempts, because most

@@ -14,7 +14,7 @@ use crate::backend_api::{CaptchaVerifier, ShardClient, SubmitError};
 use crate::header::single_header_value;
 use crate::limits::Rate;
 use crate::metrics::Metrics;
-use crate::problem::{ClientChallenge, ErrorCode, Problem, ProblemExtension};
+use crate::problem::{BotChallenge, ErrorCode, Problem, ProblemExtension};
 
 const CHALLENGE_SOLUTION_HEADER: HeaderName = HeaderName::from_static("challenge-solution");
 const SOLUTION_FORMAT: &str = "a solved challenge";
@@ -45,7 +45,7 @@ impl SolutionSource for Option<&str> {
 }
 
 pub(crate) struct ChallengeEnforcer {
-    config: ChallengeConfig,
+    config: BotChallengeConfig,
     /// Initialized lazily, because it needs a secret that this node knows only after loading its state.
     proof_of_work: OnceCell<ProofOfWork>,
     verified_tokens: VerifiedTokens,
@@ -53,7 +53,7 @@ pub(crate) struct ChallengeEnforcer {
 }
 
 impl ChallengeEnforcer {
-    pub(crate) fn new(config: ChallengeConfig, metrics: Metrics) -> ChallengeEnforcer {
+    pub(crate) fn new(config: BotChallengeConfig, metrics: Metrics) -> ChallengeEnforcer {
         ChallengeEnforcer {
             config,
             proof_of_work: OnceCell::new(),
@@ -64,7 +64,7 @@ impl ChallengeEnforcer {
 
     /// Checks the request's solution, if the request requires one.
     ///
-    /// `suspicion_level` is 0 while the caller stays within [`ChallengeConfig::suspicious_rate`], and rises
+    /// `suspicion_level` is 0 while the caller stays within [`BotChallengeConfig::suspicious_rate`], and rises
     /// as the caller exceeds that rate. The proof of work doubles in cost each time the level doubles.
     pub(crate) fn enforce<S: ShardClient>(
         &self,
@@ -133,7 +133,7 @@ impl ChallengeEnforcer {
             }
         };
         let challenge = Box::new(proof_of_work.new_challenge(scope, difficulty));
-        Err(self.challenge_required(detail, ClientChallenge::ProofOfWork(challenge)))
+        Err(self.challenge_required(detail, BotChallenge::ProofOfWork(challenge)))
     }
 
     /// Verifies a CAPTCHA token and caches a success. Without the cache, a client's retry would fail, because
@@ -146,9 +146,8 @@ impl ChallengeEnforcer {
     ) -> Result<(), Problem> {
         let token = token.and_then(|token| str::from_utf8(token).ok());
         let token = token.filter(|token| (1..=CAPTCHA_TOKEN_BYTES_MAX).contains(&token.len()));
-        let token_required_problem = || {
-            self.challenge_required(CAPTCHA_HINT.to_owned(), ClientChallenge::Captcha(Arc::clone(verifier)))
-        };
+        let token_required_problem =
+            || self.challenge_required(CAPTCHA_HINT.to_owned(), BotChallenge::Captcha(Arc::clone(verifier)));
         let token = token.ok_or_else(token_required_problem)?;
         let verification_id = scope.id_with_captcha_token(token.as_bytes());
         if self.verified_tokens.contains(verification_id) {
@@ -164,8 +163,7 @@ impl ChallengeEnforcer {
             Some(false) => {
                 self.metrics.record_challenge("wrong");
                 let detail = "the CAPTCHA service rejected the token, or it was issued for another action or host; get a new one";
-                Err(self
-                    .challenge_required(detail.to_owned(), ClientChallenge::Captcha(Arc::clone(verifier))))
+                Err(self.challenge_required(detail.to_owned(), BotChallenge::Captcha(Arc::clone(verifier))))
             }
             None => {
                 self.metrics.record_challenge("unjudged");
@@ -176,7 +174,7 @@ impl ChallengeEnforcer {
         }
     }
 
-    fn challenge_required(&self, detail: String, challenge: ClientChallenge) -> Problem {
+    fn challenge_required(&self, detail: String, challenge: BotChallenge) -> Problem {
         self.metrics.record_challenge("given");
         Problem::new(ErrorCode::ChallengeRequired, detail)
             .with_extension(ProblemExtension::Challenge(challenge))
@@ -185,7 +183,7 @@ impl ChallengeEnforcer {
 
 /// Conditions under which a request to reserve units or to join a waiting list requires a solved challenge.
 #[derive(Clone, Debug, Default)]
-pub struct ChallengeConfig {
+pub struct BotChallengeConfig {
     /// Rate of reservation requests above which a buyer or client address is challenged.
     pub suspicious_rate: Option<Rate>,
     /// Ids of the products that always require a challenge. An entry can also name a product group (the part
@@ -195,7 +193,7 @@ pub struct ChallengeConfig {
     pub captcha_verifier: Option<Arc<dyn CaptchaVerifier>>,
 }
 
-impl ChallengeConfig {
+impl BotChallengeConfig {
     /// Returns whether every request to reserve `product` requires a challenge.
     fn is_always_required(&self, product: &ProductId) -> bool {
         self.always_required_products.iter().any(|name| **name == **product || name == product.group())

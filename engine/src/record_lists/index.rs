@@ -97,7 +97,11 @@ fn product_entry<T: ListedRecord>(_: &StateSnapshot, slot: StorageSlot, record: 
 
 fn buyer_entry<T: ListedRecord>(state: &StateSnapshot, slot: StorageSlot, record: &T) -> IndexEntry {
     let IndexKeys { buyer_slot, status_code, cursor, .. } = record.index_keys();
-    IndexEntry { bucket: BucketKey::new(short_hash(state.buyer_hash(buyer_slot)), status_code), cursor, slot }
+    IndexEntry {
+        bucket: BucketKey::new(short_hash(state.buyer_id_hash(buyer_slot)), status_code),
+        cursor,
+        slot,
+    }
 }
 
 fn reference_entry<T: ListedRecord>(

@@ -9,7 +9,7 @@ use crate::fixtures::{START_TIME, parse_valid};
 pub(crate) const PAYMENT_TOTAL: u64 = 2_000;
 
 #[derive(Debug, Default)]
-pub(crate) struct SinglePaymentProvider {
+pub(crate) struct OnePaymentFakeProvider {
     pub(crate) captured_amount: Option<u64>,
     pub(crate) refunds: Vec<ObservedRefund>,
     pub(crate) disputes: Vec<Dispute>,
@@ -18,7 +18,7 @@ pub(crate) struct SinglePaymentProvider {
     pub(crate) events: Vec<Option<RefundId>>,
 }
 
-impl SinglePaymentProvider {
+impl OnePaymentFakeProvider {
     /// Returns the captured amount minus the refunds that have not failed.
     pub(crate) fn refundable_amount(&self) -> u64 {
         let active = self.refunds.iter().filter(|refund| refund.status != RefundStatus::Failed);
@@ -89,12 +89,14 @@ impl SinglePaymentProvider {
             | PaymentTaskStep::Recheck { refund: Some(refund), provider_refund: id } => {
                 self.poll_refund(*refund, id)
             }
-            &PaymentTaskStep::Sync { order, .. } => ProviderResult::Synced(Box::new(ObservedPayment {
-                order,
-                captured_amount: self.captured_amount.expect("only a captured payment is read"),
-                refunds: self.refunds.clone(),
-                disputes: self.disputes.clone(),
-            })),
+            &PaymentTaskStep::Sync { order, .. } => {
+                ProviderResult::PaymentObserved(Box::new(ObservedPayment {
+                    order,
+                    captured_amount: self.captured_amount.expect("only a captured payment is read"),
+                    refunds: self.refunds.clone(),
+                    disputes: self.disputes.clone(),
+                }))
+            }
             step => panic!("unexpected task {step:?}"),
         };
         vec![result]

@@ -47,8 +47,8 @@ pub(crate) fn is_polled_path(path: &str) -> bool {
 }
 
 /// Returns the calling buyer's entry in `waiting_list`.
-pub(super) async fn read_waiting_list_entry<P: BackendServices>(
-    context: &HandlerContext<P>,
+pub(super) async fn read_waiting_list_entry<B: BackendServices>(
+    context: &HandlerContext<B>,
     waiting_list: WaitingListName,
     request: ApiRequest,
 ) -> Result<Box<EntryView>, Problem> {
@@ -68,7 +68,7 @@ pub(super) async fn read_waiting_list_entry<P: BackendServices>(
 
 /// Authenticates the polling buyer. If the client's IP address has sent too many invalid credentials, a
 /// request that needs a JWT signature check is refused. Other requests from that address are still served.
-fn authorize_poll<P>(context: &HandlerContext<P>, request: &ApiRequest) -> Result<BuyerId, Problem> {
+fn authorize_poll<B>(context: &HandlerContext<B>, request: &ApiRequest) -> Result<BuyerId, Problem> {
     let poll_limits = &context.limiter.poll_limits;
     let wait_secs = poll_limits.wait_secs(request.client_ip, PollFailure::InvalidCredentials);
     if let Some(secs) = wait_secs.filter(|_| context.authenticator.needs_signature_check(&request.headers)) {
@@ -88,8 +88,8 @@ fn authorize_poll<P>(context: &HandlerContext<P>, request: &ApiRequest) -> Resul
 
 /// Answers `query` from this node's replica. If the replica refuses the query, asks the leader. The replica
 /// may be behind: for example, it may not know yet that the buyer has joined the waiting list.
-async fn query_replica_or_leader<P: BackendServices>(
-    context: &HandlerContext<P>,
+async fn query_replica_or_leader<B: BackendServices>(
+    context: &HandlerContext<B>,
     shard: ShardId,
     query: Query,
     client_ip: Option<IpAddr>,
@@ -107,8 +107,8 @@ async fn query_replica_or_leader<P: BackendServices>(
     }
 }
 
-async fn query_leader<P: BackendServices>(
-    context: &HandlerContext<P>,
+async fn query_leader<B: BackendServices>(
+    context: &HandlerContext<B>,
     shard: ShardId,
     query: Query,
     client_ip: Option<IpAddr>,
