@@ -15,6 +15,14 @@ use super::identity_provider::{
 use super::{ALGORITHMS, JwtError, KeySet, parse_key_set, verify_with_keys};
 
 #[test]
+fn fifth_secret_is_refused_and_not_used() {
+    let mut keys = KeySet::default();
+    (0..4).for_each(|number| keys.add_hs256_secret(&format!("{number:032}")).expect("within the limit"));
+    assert!(matches!(keys.add_hs256_secret(HS256_SECRET), Err(KeyError::TooMany { .. })));
+    assert!(verify_with_keys(keys, &issue_token("HS256", &alice_claims())).is_err());
+}
+
+#[test]
 fn pem_supports_each_key_type() {
     for (pem, key_algorithm) in [(RSA_PEM, "RS256"), (P256_PEM, "ES256"), (ED25519_PEM, "EdDSA")] {
         for token_algorithm in ALGORITHMS {
