@@ -209,18 +209,22 @@ impl PeerRegistry {
         self.persist(data).map_err(|source| RegisterError::Write { node, source })
     }
 
-    /// Returns the registered instance ids of `nodes`. Omits unknown and retired nodes.
+    /// Returns the registered instance ids of `nodes`. Retired nodes are included, because a lagging
+    /// follower receives older memberships and may not know of the retirement.
     pub(crate) fn instance_ids(&self, nodes: &[NodeId]) -> InstanceIds {
         let data = self.0.data.borrow();
-        let active_nodes = nodes.iter().filter(|node| !data.replacements.retired_nodes().contains(node));
-        active_nodes.filter_map(|node| Some((*node, *data.instances.get(node)?))).collect()
+        nodes.iter().filter_map(|node| Some((*node, *data.instances.get(node)?))).collect()
     }
 
     /// Durably registers the instance ids that a leader has for a shard's voters.
     ///
     /// If a voter is already registered with another id, this node cannot tell which directory has the
-    /// voter's data. It then disconnects from the voter and rejects both directories.
+    /// voter's data. It then disconnects from the voter and rejects both directories. As a leader,
+    /// it passes the conflict on to its followers.
     pub(crate) async fn register_voters(&self, voters: InstanceIds) -> Result<(), RegisterError> {
+        if voters.iter().all(|(node, instance)| self.0.data.borrow().instances.get(node) == Some(instance)) {
+            return Ok(());
+        }
         let this = self.clone();
         let result = blocking::run(move || this.register_voters_blocking(voters)).await;
         result.expect("the registration task does not panic and is not cancelled")
@@ -395,6 +399,7 @@ mod tests {
             assert!(matches!(registry.register(2, instance).await, Err(RegisterError::Retired { node: 2 })));
         }
         registry.register(3, 30).await.expect("other nodes are unaffected");
+        assert_eq!(registry.instance_ids(&[2]), [(2, 20)].into(), "lagging followers need the id");
     }
 
     #[tokio::test]

@@ -11,9 +11,9 @@ use openraft::raft::{
 use openraft::{BasicNode, EntryPayload, Membership};
 
 use super::sample::FrameSample;
-use crate::peer::PeerRefusal;
 use crate::peer::stream::{FrameKind, Hello, HelloRejection};
 use crate::peer::wire::{self, SnapshotBegin, SnapshotChunk, SnapshotInstalled};
+use crate::peer::{CallKind, InstanceIds, PeerRefusal};
 use crate::types::{Entry, LeaderId, LogId, Payload, RaftTypes, SnapshotMeta, StoredMembership, Vote};
 
 /// The stream id and fields of an append request. Samples must implement `PartialEq`, which openraft's
@@ -79,6 +79,8 @@ fn raft_messages() -> Vec<FrameSample> {
         append_sample(FrameKind::Append, "append: the first", (1, vote, None, None, vec![first_entry()])),
         append_sample(FrameKind::Heartbeat, "heartbeat", (2, vote, prev_log_id, leader_commit, Vec::new())),
     ];
+    let instance_ids = InstanceIds::from([(2, 1 << 90), (300, 7)]);
+    samples.push(FrameSample::call(CallKind::VOTER_INSTANCES, "call: voter instances", instance_ids));
     samples.extend(append_responses());
     samples.extend(vote_samples());
     samples.extend(leader_transfer_samples());

@@ -3,21 +3,26 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
 
-use openraft::network::RaftNetworkV2;
+use futures_util::StreamExt;
+use futures_util::future::join_all;
+use openraft::network::{RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::AppendEntriesRequest;
 use openraft::storage::Snapshot;
 use openraft::{BasicNode, EntryPayload, Membership};
-use raft::peer::{CallKind, Error, Options, PeerPool, PeerRegistry};
+use primitives::codec;
+use raft::members::{Members, SharedMembership};
+use raft::peer::{CallKind, Error, FrameKind, NetworkFactory, Options, PeerPool, PeerRegistry};
 use raft::types::{Entry, NodeId, RaftTypes, SnapshotMeta, StoredMembership};
+use tokio::time::Instant;
 
 use crate::support::follower_fixture::{
     FOLLOWER, FollowerFixture, LEADER, TERM, append_request, leader_vote, log_id, rpc_option,
     send_appends_and_collect, single_append_stream,
 };
 use crate::support::node::{ANY_PORT, call_node_2, client_for_node, start_server};
-use crate::support::request_handler::{ECHO_CALL, HOSTED_SHARD};
+use crate::support::request_handler::{ECHO_CALL, HOSTED_SHARD, NEVER_ANSWERED_CALL};
 use crate::support::state_machine::MemorySnapshot;
-use crate::support::{CALL_TIMEOUT_MS, deadline_in_ms, peer_options, wait_until};
+use crate::support::{CALL_TIMEOUT_MS, TEST_TIMEOUT, deadline_in_ms, peer_options, wait_until};
 
 const NEW_VOTER: NodeId = 3;
 const ORIGINAL_DIRECTORY: u64 = 30;
@@ -96,6 +101,60 @@ async fn snapshot_sends_voter_directories() {
     let mut client = fixture.raft_client().await;
     client.full_snapshot(leader_vote(TERM), snapshot, pending(), rpc_option()).await.unwrap();
     assert_only_original_directory_is_accepted(fixture).await;
+}
+
+/// A restored node has the membership already, so no entry contains it.
+#[tokio::test]
+async fn append_stream_starts_with_the_current_voters_directories() {
+    let fixture = start_leader_and_follower().await;
+    fixture.raft_client().await;
+    let members = Members::from_log(&StoredMembership::new(Some(log_id(0)), membership())).unwrap();
+    let mut factory =
+        NetworkFactory::new(fixture.leader_peer_pool.clone(), HOSTED_SHARD, SharedMembership::new(members));
+    let mut client = factory.new_client(FOLLOWER, &BasicNode::default()).await;
+    let appends = single_append_stream(append_request(0..1, 1));
+    assert_eq!(send_appends_and_collect(&mut client, appends).await, [Ok(Some(log_id(0)))]);
+    assert_only_original_directory_is_accepted(fixture).await;
+}
+
+#[tokio::test]
+async fn follower_that_cannot_store_the_directories_gets_no_membership() {
+    let fixture = start_leader_and_follower().await;
+    let mut client = fixture.raft_client().await;
+    // Fill the follower's registry, which holds 1,000 peers and has the leader.
+    let other_peers = BTreeMap::<NodeId, u128>::from_iter((100..1_099).map(|node| (node, 1)));
+    let (body, deadline) = (codec::encode(&other_peers).into(), deadline_in_ms(CALL_TIMEOUT_MS));
+    fixture.leader_peer_pool.call(FOLLOWER, 0, CallKind::VOTER_INSTANCES, body, deadline).await.unwrap();
+
+    let responses = client.stream_append(single_append_stream(membership_append(0)), rpc_option()).await;
+    let error = responses.unwrap().next().await.unwrap().unwrap_err();
+    assert!(error.to_string().contains("cannot register node 3"), "{error}");
+    assert_eq!(fixture.received_frame_count(FrameKind::Append), 0);
+    fixture.stop().await;
+}
+
+#[tokio::test]
+async fn membership_is_replicated_while_calls_are_at_their_limit() {
+    let fixture = start_leader_and_follower().await;
+    let mut client = fixture.raft_client().await;
+    let call_count = peer_options(LEADER).calls_in_flight_max;
+    let call = |_| {
+        let deadline = Instant::now() + TEST_TIMEOUT;
+        fixture.leader_peer_pool.call(FOLLOWER, 0, NEVER_ANSWERED_CALL, Vec::new().into(), deadline)
+    };
+    let replication = async {
+        let counters = fixture.follower_node.server.counters();
+        wait_until("all calls have arrived", async || {
+            counters.calls(NEVER_ANSWERED_CALL) == call_count as u64
+        })
+        .await;
+        send_appends_and_collect(&mut client, single_append_stream(membership_append(0))).await
+    };
+    tokio::select! {
+        _ = join_all((0..call_count).map(call)) => panic!("the calls ended first"),
+        responses = replication => assert_eq!(responses, [Ok(Some(log_id(0)))]),
+    }
+    fixture.stop().await;
 }
 
 /// The follower met the voter only after the voter had lost its data.

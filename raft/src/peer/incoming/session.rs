@@ -389,7 +389,10 @@ impl<H: PeerRequestHandler> Session<H> {
         let bytes = body.len();
         let kind = CallKind(body.try_get_u8().map_err(|_| DecodeError::Truncated { bytes })?);
         self.response_sink.counters.count_call(kind);
-        if let Some(responder) = self.admit_request(header, &self.call_budget, Priority::Bulk, bytes) {
+        // Replication waits for the voters' ids, so that call counts as a Raft request.
+        let is_replication = kind == CallKind::VOTER_INSTANCES;
+        let budget = if is_replication { &self.raft_budget } else { &self.call_budget };
+        if let Some(responder) = self.admit_request(header, budget, Priority::Bulk, bytes) {
             let incoming = IncomingCall {
                 from: self.peer_id,
                 shard: header.shard,
@@ -398,7 +401,7 @@ impl<H: PeerRequestHandler> Session<H> {
                 time_left: header.time_left(),
             };
             let call_responder = CallResponder::new(responder, body_bytes_max(self.options.frame_bytes_max));
-            if kind == CallKind::VOTER_INSTANCES {
+            if is_replication {
                 let registry = self.options.peer_registry.clone();
                 self.tasks.spawn(handle_voter_instances(registry, incoming.body, call_responder));
             } else if let Some((incoming, call_responder)) =

@@ -16,7 +16,7 @@ use super::connection::{OutgoingRequest, PeerConnection, SentRequest};
 use super::voter_instances::{send_voter_instances, voters_in_entries};
 use crate::peer::stream::body_size_bytes;
 use crate::peer::{Error, FrameKind, Options, PeerPool, wire};
-use crate::types::{LogId, RaftTypes};
+use crate::types::{LogId, NodeId, RaftTypes};
 
 /// Opens a replication stream. If the follower is down, waits up to `Options::backoff_max` before failing.
 /// openraft retries a failure immediately, so failing at once would cause a busy loop.
@@ -45,6 +45,7 @@ where
         in_flight_bytes: 0,
         sent_up_to: None,
         deferred_append: None,
+        unsent_voters: Vec::from_iter(follower.membership.get().all_voters()),
         follower,
         stream_id: peers.next_stream_id(),
         delay_entries_until: None,
@@ -67,6 +68,8 @@ struct AppendStream<I> {
     /// An append that only carries a commit index, and the time at which to send it. It is dropped if another
     /// append is sent first.
     deferred_append: Option<(AppendEntriesRequest<RaftTypes>, Instant)>,
+    /// The shard's voters, until the first append has sent their instance ids.
+    unsent_voters: Vec<NodeId>,
     follower: Follower,
     /// Id sent with every append of this stream. After an append fails, the follower refuses the later
     /// appends with the same id.
@@ -202,7 +205,8 @@ where
             // then opens a new stream that starts with those entries.
             self.input = None;
         }
-        let voters = voters_in_entries(&append.entries);
+        let mut voters = voters_in_entries(&append.entries);
+        voters.append(&mut self.unsent_voters);
         if !voters.is_empty() {
             // Box the rare path to keep the future of every append small.
             Box::pin(send_voter_instances(&self.connection, &self.options, &voters)).await?;

@@ -199,6 +199,10 @@ impl PeerConnection {
             return Err(Error::TooLarge { node: self.node, bytes, bytes_max });
         }
         let budget = match kind {
+            // Replication waits for this call, so it must not queue behind forwarded client requests.
+            FrameKind::Call if body.first().is_some_and(|kind| **kind == [CallKind::VOTER_INSTANCES.0]) => {
+                &self.raft_budget
+            }
             FrameKind::Call => &self.call_budget,
             _ if priority_of(kind) == Priority::Urgent => &self.urgent_budget,
             _ => &self.raft_budget,

@@ -5,7 +5,9 @@
 //! count that voter's vote, and could become the leader without the acknowledged writes.
 //!
 //! The leader that adds a voter has connected to it. Every other node receives the membership from a leader,
-//! and therefore the ids too.
+//! and therefore the ids too. The exceptions are a restored node, which gets its membership from the restore,
+//! and a node that received it under release 0.1.0. For those, each replication stream also starts with the
+//! ids of the current voters.
 
 use std::sync::{Arc, Mutex};
 
