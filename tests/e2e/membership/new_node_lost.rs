@@ -4,7 +4,9 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use cluster::{ApiRequest, BuyerLoad, Cluster, ClusterSettings, LoadProfile, Product, wait_until};
+use cluster::{
+    ApiRequest, BuyerLoad, Cluster, ClusterSettings, LoadProfile, Product, wait_until, wait_until_some,
+};
 
 use crate::membership::replacement_helpers::{
     assert_voters, fetch_shard_roles, start_replacement_node, try_replace_node,
@@ -46,7 +48,7 @@ async fn run_scenario(old_node_state: OldNodeState) {
         BuyerLoad::start_with_stock_sampling(&cluster, Product::new("shoe", STOCK), profile).await;
     buyer_load.wait_for_reserved_units(20).await;
     let lost_node_config = start_replacement_node(&mut cluster, OLD_NODE, LOST_NODE).await;
-    replace_partially(&cluster).await;
+    let all_shards_done = replace_partially(&cluster).await;
     destroy_node(&mut cluster, LOST_NODE);
     if old_node_state == OldNodeState::Lost {
         destroy_node(&mut cluster, OLD_NODE);
@@ -55,8 +57,11 @@ async fn run_scenario(old_node_state: OldNodeState) {
 
     let new_node_config = start_replacement_node(&mut cluster, OLD_NODE, NEW_NODE).await;
     let premature_replacement = try_replace_node(&cluster, &[1, 2], OLD_NODE, NEW_NODE).await;
-    premature_replacement
-        .assert_one_line_error(1, &["node 4 is still replacing node 3", "`--old 4 --new 5`"]);
+    premature_replacement.assert_one_line_error(1, &["`--old 4 --new 5`"]);
+    // Once every shard is done, the old node may be retired, and the refusal then gives another cause.
+    if !all_shards_done {
+        premature_replacement.assert_one_line_error(1, &["node 4 is still replacing node 3"]);
+    }
     // The CLI tries the listed nodes in order. The old node comes first, and rejects the request if it runs.
     for removed_node in [LOST_NODE, OLD_NODE] {
         try_replace_node(&cluster, &[OLD_NODE, 1, 2], removed_node, NEW_NODE).await.assert_success();
@@ -89,14 +94,14 @@ async fn run_scenario(old_node_state: OldNodeState) {
 /// Advances the replacement until it is complete in at least one shard.
 ///
 /// The replacement is then usually unfinished in another shard, because two shards are slower: one is led by
-/// the old node, and one is under load. The test also passes if all shards finish together.
-async fn replace_partially(cluster: &Cluster) {
+/// the old node, and one is under load. Returns `true` if all shards finished together instead.
+async fn replace_partially(cluster: &Cluster) -> bool {
     wait_until("every node leads a shard", TIMEOUT, async || {
         cluster.api.leaders(1).await == [Some(1), Some(2), Some(OLD_NODE)]
     })
     .await;
-    wait_until("the replacement completes in one shard", TIMEOUT, async || {
-        advance_replacement(cluster).await.iter().any(|stage| stage == "done")
+    let stages = wait_until_some("the replacement completes in one shard", TIMEOUT, async || {
+        Some(advance_replacement(cluster).await).filter(|stages| stages.iter().any(|stage| stage == "done"))
     })
     .await;
     let lost_node_roles = fetch_shard_roles(cluster, 1, LOST_NODE).await;
@@ -104,6 +109,7 @@ async fn replace_partially(cluster: &Cluster) {
         lost_node_roles.contains(&Some("voter".to_owned())),
         "the new node should be a voter: {lost_node_roles:?}"
     );
+    stages.iter().all(|stage| stage == "done")
 }
 
 /// Sends one request to replace the old node, and returns the replacement's stage in each shard.
