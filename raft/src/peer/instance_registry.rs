@@ -209,6 +209,10 @@ impl PeerRegistry {
         self.persist(data).map_err(|source| RegisterError::Write { node, source })
     }
 
+    pub(crate) fn is_registered(&self, node: NodeId) -> bool {
+        self.0.data.borrow().instances.contains_key(&node)
+    }
+
     /// Returns the registered instance ids of `nodes`. Retired nodes are included, because a lagging
     /// follower receives older memberships and may not know of the retirement.
     pub(crate) fn instance_ids(&self, nodes: &[NodeId]) -> InstanceIds {
@@ -216,37 +220,45 @@ impl PeerRegistry {
         nodes.iter().filter_map(|node| Some((*node, *data.instances.get(node)?))).collect()
     }
 
-    /// Durably registers the instance ids that a leader has for a shard's voters.
+    /// Durably registers the instance ids that `leader` has for a shard's voters.
     ///
     /// If a voter is already registered with another id, this node cannot tell which directory has the
     /// voter's data. It then disconnects from the voter and rejects both directories. As a leader,
     /// it passes the conflict on to its followers.
-    pub(crate) async fn register_voters(&self, voters: InstanceIds) -> Result<(), RegisterError> {
+    pub(crate) async fn register_voters(
+        &self,
+        leader: NodeId,
+        voters: InstanceIds,
+    ) -> Result<(), RegisterError> {
         if voters.iter().all(|(node, instance)| self.0.data.borrow().instances.get(node) == Some(instance)) {
             return Ok(());
         }
         let this = self.clone();
-        let result = blocking::run(move || this.register_voters_blocking(voters)).await;
+        let result = blocking::run(move || this.register_voters_blocking(leader, voters)).await;
         result.expect("the registration task does not panic and is not cancelled")
     }
 
-    fn register_voters_blocking(&self, voters: InstanceIds) -> Result<(), RegisterError> {
+    fn register_voters_blocking(&self, leader: NodeId, voters: InstanceIds) -> Result<(), RegisterError> {
         let _guard = lock(&self.0.write_lock);
         let mut data = self.0.data.borrow().clone();
-        let mut last_changed_node = None;
+        let mut changed_nodes = Vec::new();
         for (node, instance) in voters {
             let registered = data.instances.get(&node).copied();
             let merged =
                 if registered.is_none_or(|id| id == instance) { instance } else { CONFLICTING_INSTANCES };
             if data.instances.insert(node, merged) != Some(merged) {
-                last_changed_node = Some(node);
+                changed_nodes.push((node, merged));
             }
             if data.instances.len() > PEERS_MAX {
                 return Err(RegisterError::TooManyPeers { node });
             }
         }
-        let Some(node) = last_changed_node else { return Ok(()) };
-        self.persist(data).map_err(|source| RegisterError::Write { node, source })
+        let Some(&(node, _)) = changed_nodes.last() else { return Ok(()) };
+        self.persist(data).map_err(|source| RegisterError::Write { node, source })?;
+        for (node, _) in changed_nodes.into_iter().filter(|(_, id)| *id == CONFLICTING_INSTANCES) {
+            tracing::error!(leader, "{}", RegisterError::InstanceConflict { node });
+        }
+        Ok(())
     }
 
     /// Durably records a replacement update, rewriting the whole file if anything is new. A node that the
@@ -369,8 +381,8 @@ mod tests {
         let registry = open(&disk);
         registry.register(2, 20).await.expect("new");
         registry.register(3, 31).await.expect("new");
-        registry.register_voters([(2, 20), (3, 30), (4, 40)].into()).await.expect("stored");
-        registry.register_voters([(3, 30)].into()).await.expect("repeating it is allowed");
+        registry.register_voters(2, [(2, 20), (3, 30), (4, 40)].into()).await.expect("stored");
+        registry.register_voters(2, [(3, 30)].into()).await.expect("repeating it is allowed");
         disk.crash(5);
         let registry = open(&disk);
         registry.verify(2, 20).expect("the leader has the same id");
@@ -379,7 +391,7 @@ mod tests {
         }
         registry.verify(4, 40).expect("the leader's id");
         assert!(matches!(registry.verify(4, 41), Err(RegisterError::InstanceMismatch { node: 4 })));
-        let too_many = registry.register_voters((5..5_000).map(|node| (node, 1)).collect()).await;
+        let too_many = registry.register_voters(2, (5..5_000).map(|node| (node, 1)).collect()).await;
         assert!(matches!(too_many, Err(RegisterError::TooManyPeers { .. })), "{too_many:?}");
         assert_eq!(registry.instance_ids(&[2, 5]), [(2, 20)].into());
     }

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
 
-use futures_util::StreamExt;
 use futures_util::future::join_all;
+use futures_util::{StreamExt, stream};
 use openraft::network::{RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::AppendEntriesRequest;
 use openraft::storage::Snapshot;
@@ -35,13 +35,17 @@ fn new_voter_options(directory_id: u64) -> Options {
 /// Starts a follower, and a leader that has connected to the new voter's original directory.
 async fn start_leader_and_follower() -> FollowerFixture {
     let fixture = FollowerFixture::start().await;
+    connect_leader_to_new_voter(&fixture).await;
+    fixture
+}
+
+async fn connect_leader_to_new_voter(fixture: &FollowerFixture) {
     let (new_voter, _) = start_server(new_voter_options(ORIGINAL_DIRECTORY), ANY_PORT).await;
     let leader = &fixture.leader_peer_pool;
     leader.set_address(NEW_VOTER, &new_voter.address().to_string());
     leader.call(NEW_VOTER, 0, ECHO_CALL, Vec::new().into(), deadline_in_ms(CALL_TIMEOUT_MS)).await.unwrap();
     leader.remove(NEW_VOTER);
     new_voter.shutdown().await;
-    fixture
 }
 
 fn membership() -> Membership<NodeId, BasicNode> {
@@ -114,6 +118,23 @@ async fn append_stream_starts_with_the_current_voters_directories() {
     let mut client = factory.new_client(FOLLOWER, &BasicNode::default()).await;
     let appends = single_append_stream(append_request(0..1, 1));
     assert_eq!(send_appends_and_collect(&mut client, appends).await, [Ok(Some(log_id(0)))]);
+    assert_only_original_directory_is_accepted(fixture).await;
+}
+
+/// After a restore, a leader can start replicating before it has connected to every voter.
+#[tokio::test]
+async fn open_append_stream_sends_a_directory_that_the_leader_learns_later() {
+    let fixture = FollowerFixture::start().await;
+    let mut client = fixture.raft_client().await;
+    let (appends, input) = tokio::sync::mpsc::unbounded_channel();
+    let input = stream::unfold(input, async |mut input| Some((input.recv().await?, input))).boxed();
+    let mut responses = client.stream_append(input, rpc_option()).await.unwrap();
+    appends.send(membership_append(0)).unwrap();
+    assert_eq!(responses.next().await.unwrap().unwrap(), Ok(Some(log_id(0))));
+
+    connect_leader_to_new_voter(&fixture).await;
+    appends.send(append_request(1..2, 1)).unwrap();
+    assert_eq!(responses.next().await.unwrap().unwrap(), Ok(Some(log_id(1))));
     assert_only_original_directory_is_accepted(fixture).await;
 }
 

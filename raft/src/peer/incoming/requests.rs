@@ -13,6 +13,7 @@ use tokio::time::timeout;
 
 use super::handler::{IncomingCall, PeerRequestHandler};
 use super::responder::{CallResponder, Responder};
+use crate::peer::log_limiter::LogLimiter;
 use crate::peer::{PeerRefusal, PeerRegistry, wire};
 use crate::types::RaftTypes;
 
@@ -74,10 +75,20 @@ async fn handle_heartbeat<M: RaftStateMachine<RaftTypes>>(
 }
 
 /// Stores the data directory ids of a shard's voters, which the leader sends before a membership.
-pub(super) async fn handle_voter_instances(registry: PeerRegistry, body: Bytes, responder: CallResponder) {
+pub(super) async fn handle_voter_instances(
+    registry: PeerRegistry,
+    call: IncomingCall,
+    responder: CallResponder,
+    log_limiter: Arc<LogLimiter>,
+) {
     let registration = async {
-        let instance_ids = wire::decode(&body).map_err(PeerRefusal::failed)?;
-        registry.register_voters(instance_ids).await.map_err(PeerRefusal::failed)
+        let instance_ids = wire::decode(&call.body).map_err(PeerRefusal::failed)?;
+        registry.register_voters(call.from, instance_ids).await.map_err(|error| {
+            if let Some(suppressed) = log_limiter.try_acquire() {
+                tracing::warn!(leader = call.from, suppressed, "refused replication: {error}");
+            }
+            PeerRefusal::failed(error)
+        })
     };
     responder.send(registration.await.map(|()| Bytes::new())).await;
 }

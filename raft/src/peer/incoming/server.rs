@@ -46,7 +46,7 @@ struct Acceptor<H> {
     pending_handshakes: PendingHandshakes,
     tasks: TaskTracker,
     /// Rate limit for warnings that any remote host can trigger.
-    log_limiter: LogLimiter,
+    log_limiter: Arc<LogLimiter>,
 }
 
 impl PeerServer {
@@ -69,7 +69,7 @@ impl PeerServer {
             connection_permits: Arc::new(Semaphore::new(options.incoming_connections_max)),
             pending_handshakes: PendingHandshakes::new(options.pending_handshakes_max),
             tasks: TaskTracker::new(),
-            log_limiter: LogLimiter::new(Duration::from_secs(1)),
+            log_limiter: Arc::new(LogLimiter::new(Duration::from_secs(1))),
             options: Arc::new(options),
         };
         let accept_task = tokio::spawn(Arc::new(acceptor).run(listener));
@@ -169,7 +169,8 @@ impl<H: PeerRequestHandler> Acceptor<H> {
         let node = established.node;
         tracing::debug!(node, %address, "accepted");
         let (handler, options) = (self.handler.clone(), self.options.clone());
-        let reason = serve_connection(handler, established, options, self.counters.clone(), &self.stop).await;
+        let (counters, log_limiter) = (self.counters.clone(), self.log_limiter.clone());
+        let reason = serve_connection(handler, established, options, counters, log_limiter, &self.stop).await;
         increment(&self.counters.disconnects);
         if reason.is_protocol_violation() {
             increment(&self.counters.protocol_violations);

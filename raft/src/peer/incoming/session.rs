@@ -20,6 +20,7 @@ use super::receive_snapshot::{
 use super::requests::{RaftRequest, handle_call, handle_raft_request, handle_voter_instances};
 use super::responder::{CallResponder, Responder, ResponseSink};
 use crate::peer::instance_registry::RegisterError;
+use crate::peer::log_limiter::LogLimiter;
 use crate::peer::stream::{
     EstablishedConnection, Frame, FrameBody, FrameHeader, FrameKind, FrameReader, InflightBudget,
     OutgoingFrame, Priority, ReadError, UnregisteredPeer, body_bytes_max, new_send_queue, write_frames,
@@ -67,6 +68,7 @@ struct Session<H> {
     unregistered_peer: Option<UnregisteredPeer>,
     options: Arc<Options>,
     response_sink: Arc<ResponseSink>,
+    log_limiter: Arc<LogLimiter>,
     raft_budget: InflightBudget,
     call_budget: InflightBudget,
     urgent_budget: InflightBudget,
@@ -87,6 +89,7 @@ pub(super) async fn serve_connection<H, R, W>(
     established: EstablishedConnection<R, W>,
     options: Arc<Options>,
     counters: Arc<TrafficCounters>,
+    log_limiter: Arc<LogLimiter>,
     stop: &CancellationToken,
 ) -> CloseReason
 where
@@ -102,6 +105,7 @@ where
         peer_id: established.node,
         unregistered_peer: established.unregistered_peer,
         response_sink: Arc::new(ResponseSink { send_queue, counters }),
+        log_limiter,
         raft_budget: InflightBudget::new(options.raft_requests_max, options.raft_bytes_max),
         call_budget: InflightBudget::new(options.calls_in_flight_max, options.call_bytes_max),
         urgent_budget: InflightBudget::new(options.urgent_requests_max, usize::MAX),
@@ -391,8 +395,12 @@ impl<H: PeerRequestHandler> Session<H> {
         self.response_sink.counters.count_call(kind);
         // Replication waits for the voters' ids, so that call counts as a Raft request.
         let is_replication = kind == CallKind::VOTER_INSTANCES;
-        let budget = if is_replication { &self.raft_budget } else { &self.call_budget };
-        if let Some(responder) = self.admit_request(header, budget, Priority::Bulk, bytes) {
+        let (budget, priority) = if is_replication {
+            (&self.raft_budget, Priority::Urgent)
+        } else {
+            (&self.call_budget, Priority::Bulk)
+        };
+        if let Some(responder) = self.admit_request(header, budget, priority, bytes) {
             let incoming = IncomingCall {
                 from: self.peer_id,
                 shard: header.shard,
@@ -402,8 +410,8 @@ impl<H: PeerRequestHandler> Session<H> {
             };
             let call_responder = CallResponder::new(responder, body_bytes_max(self.options.frame_bytes_max));
             if is_replication {
-                let registry = self.options.peer_registry.clone();
-                self.tasks.spawn(handle_voter_instances(registry, incoming.body, call_responder));
+                let (registry, log_limiter) = (self.options.peer_registry.clone(), self.log_limiter.clone());
+                self.tasks.spawn(handle_voter_instances(registry, incoming, call_responder, log_limiter));
             } else if let Some((incoming, call_responder)) =
                 self.handler.call_inline(incoming, call_responder)
             {

@@ -1,6 +1,6 @@
 //! Pipelines one shard's appends (`AppendEntries` requests) to one follower. Responses are yielded in order.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -45,7 +45,7 @@ where
         in_flight_bytes: 0,
         sent_up_to: None,
         deferred_append: None,
-        unsent_voters: Vec::from_iter(follower.membership.get().all_voters()),
+        unsent_voters: BTreeSet::from_iter(follower.membership.get().all_voters()),
         follower,
         stream_id: peers.next_stream_id(),
         delay_entries_until: None,
@@ -68,8 +68,9 @@ struct AppendStream<I> {
     /// An append that only carries a commit index, and the time at which to send it. It is dropped if another
     /// append is sent first.
     deferred_append: Option<(AppendEntriesRequest<RaftTypes>, Instant)>,
-    /// The shard's voters, until the first append has sent their instance ids.
-    unsent_voters: Vec<NodeId>,
+    /// Voters whose instance ids this stream has yet to send. A voter stays here while this node does not
+    /// know its id, which happens after a restore until the two nodes connect.
+    unsent_voters: BTreeSet<NodeId>,
     follower: Follower,
     /// Id sent with every append of this stream. After an append fails, the follower refuses the later
     /// appends with the same id.
@@ -197,6 +198,13 @@ where
         }
     }
 
+    /// Removes and returns the unsent voters whose instance ids this node knows.
+    fn take_sendable_voters(&mut self) -> Vec<NodeId> {
+        let Options { node: leader, peer_registry, .. } = &self.options;
+        let is_sendable = |voter: &NodeId| voter == leader || peer_registry.is_registered(*voter);
+        self.unsent_voters.extract_if(.., is_sendable).collect()
+    }
+
     async fn try_send(&mut self, mut append: AppendEntriesRequest<RaftTypes>) -> Result<(), Error> {
         let (sent_append, is_complete) =
             SentAppend::trim_to_frame(&mut append, &self.follower, &self.options)?;
@@ -205,8 +213,8 @@ where
             // then opens a new stream that starts with those entries.
             self.input = None;
         }
-        let mut voters = voters_in_entries(&append.entries);
-        voters.append(&mut self.unsent_voters);
+        self.unsent_voters.extend(voters_in_entries(&append.entries));
+        let voters = self.take_sendable_voters();
         if !voters.is_empty() {
             // Box the rare path to keep the future of every append small.
             Box::pin(send_voter_instances(&self.connection, &self.options, &voters)).await?;
