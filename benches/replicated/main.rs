@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use clap::Parser;
 use harness::{AnalysisOptions, CpuProfile, RunOptions, RunningDeployment, binary_under_test, cpu_time};
-use peer_client::{AfterHold, PeerClient};
+use peer_client::{AfterHold, PeerProtocolClient};
 use table::{CaseResults, RoundResult};
 
 /// The same allocator as the server, because the client plays the part of a node that forwards requests.
@@ -53,7 +53,7 @@ const RAFT_LOG_COUNTERS: [&str; 3] = [
 
 /// A running cluster of one flashsale build, and its client.
 struct RunningBuild {
-    client: PeerClient,
+    client: PeerProtocolClient,
     cluster: RunningDeployment,
 }
 
@@ -85,7 +85,7 @@ fn measure_case(mut case: CaseResults, options: &Options) -> CaseResults {
 fn start_build(binary: &Path) -> RunningBuild {
     let cluster = RunningDeployment::start_cluster(binary, &[]);
     cluster.add_stock_to_sample_product(binary);
-    let client = PeerClient::connect(&cluster, &["sample"], 3);
+    let client = PeerProtocolClient::connect(&cluster, &["sample"], 3);
     client.run_closed_loop(8, 100, WARM_UP_DURATION, AfterHold::Keep);
     RunningBuild { client, cluster }
 }

@@ -5,7 +5,7 @@ use harness::{
     HttpClients, LoadResult, RESERVATION_REFUSED_STATUS, RunOptions, RunningDeployment, binary_under_test,
 };
 
-use crate::peer_client::{AfterHold, PeerClient};
+use crate::peer_client::{AfterHold, PeerProtocolClient};
 use crate::product_id::product_id_on_shard;
 
 /// The quantity that is scaled.
@@ -80,7 +80,7 @@ impl Dimension {
         };
         cluster.create_products(&products);
         let products: Vec<&str> = products.iter().map(String::as_str).collect();
-        let client = PeerClient::connect(&cluster, &products, shard_count);
+        let client = PeerProtocolClient::connect(&cluster, &products, shard_count);
         let live_hold_count = if self == Dimension::Holds { size } else { HOLDS_PER_CALL };
         client.create_holds(live_hold_count, HOLDS_PER_CALL.max(PRELOAD_HOLDS_PER_CALL.min(live_hold_count)));
         measure_rounds(&cluster, options, || {

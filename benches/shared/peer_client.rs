@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use engine::command::{Cancel, Reserve};
 use engine::{
-    Command, IdempotencyFingerprint, IdempotencyScope, OrderId, ProductId, ReservationId, ShardId,
+    Command, IdempotencyFingerprint, OrderId, ProductId, ReservationId, ScopedIdempotencyKey, ShardId,
     UnixMillis, codec,
 };
 use harness::{LoadResult, RunningDeployment, zero_padded_digits};
@@ -32,7 +32,7 @@ const ID_TIMESTAMP_MS: u64 = 1_767_225_600_000;
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A client that reserves units directly at shard leaders.
-pub(crate) struct PeerClient {
+pub(crate) struct PeerProtocolClient {
     /// One caller per shard that has products.
     callers: Vec<Rc<ShardCaller>>,
     runtime: Runtime,
@@ -42,9 +42,9 @@ pub(crate) struct PeerClient {
 struct ShardCaller {
     peers: PeerPool,
     shard: ShardId,
-    /// The shard's products. Each has an idempotency scope (buyer, route and key), which every request
+    /// The shard's products. Each has a scoped idempotency key (buyer, route and key), which every request
     /// overwrites in place to avoid allocating.
-    products: Vec<(ProductId, RefCell<IdempotencyScope>)>,
+    products: Vec<(ProductId, RefCell<ScopedIdempotencyKey>)>,
     /// The leader's latest term, and a lower bound on the leader's clock.
     leader_info: Cell<LeaderInfoResponse>,
     /// Sequence number of the next hold.
@@ -59,9 +59,13 @@ pub(crate) enum AfterHold {
     Cancel,
 }
 
-impl PeerClient {
+impl PeerProtocolClient {
     /// Connects to the leaders of the shards that own `products`.
-    pub(crate) fn connect(cluster: &RunningDeployment, products: &[&str], shard_count: u16) -> PeerClient {
+    pub(crate) fn connect(
+        cluster: &RunningDeployment,
+        products: &[&str],
+        shard_count: u16,
+    ) -> PeerProtocolClient {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let peers = {
             let _in_runtime = runtime.enter();
@@ -81,7 +85,7 @@ impl PeerClient {
             let (peers, next_sequence_number) = (peers.clone(), Cell::new(0));
             Rc::new(ShardCaller { peers, shard, products, leader_info, next_sequence_number })
         });
-        PeerClient { callers: callers.collect(), runtime }
+        PeerProtocolClient { callers: callers.collect(), runtime }
     }
 
     /// Sends chunks of hold requests for `duration` from `task_count` concurrent tasks, distributed over the
@@ -188,9 +192,9 @@ impl ShardCaller {
     }
 
     fn reserve_op(&self, number: u64) -> ShardOp<IdempotencyFingerprint> {
-        let (product, scope) = &self.products[usize::try_from(number).unwrap() % self.products.len()];
-        let (mut scope, digits) = (scope.borrow_mut(), zero_padded_digits(number));
-        let IdempotencyScope { principal, key, .. } = &mut *scope;
+        let (product, scoped_key) = &self.products[usize::try_from(number).unwrap() % self.products.len()];
+        let (mut scoped_key, digits) = (scoped_key.borrow_mut(), zero_padded_digits(number));
+        let ScopedIdempotencyKey { principal, key, .. } = &mut *scoped_key;
         let digits = str::from_utf8(&digits).unwrap();
         for text in [principal, key] {
             text.truncate(1);
@@ -200,24 +204,27 @@ impl ShardCaller {
             reservation: ReservationId::new(self.shard, ID_TIMESTAMP_MS, number),
             order: OrderId::new(self.shard, ID_TIMESTAMP_MS, number),
             product: product.clone(),
-            buyer: scope.principal.parse().unwrap(),
+            buyer: scoped_key.principal.parse().unwrap(),
             quantity: 1,
             metadata: Default::default(),
             reference: None,
             order_immediately: false,
         };
         let command = Command::Reserve(reserve);
-        let fingerprint =
-            IdempotencyFingerprint::new(&self.leader_info.get().idempotency_hash_secret.0, &scope, &command);
+        let fingerprint = IdempotencyFingerprint::new(
+            &self.leader_info.get().idempotency_hash_secret.0,
+            &scoped_key,
+            &command,
+        );
         ShardOp::Command(command, Some(fingerprint))
     }
 }
 
-/// Returns an idempotency scope for `product`. Its buyer and key are one-letter prefixes, to which each
+/// Returns a scoped idempotency key for `product`. Its buyer and key are one-letter prefixes, to which each
 /// request appends its sequence number.
-fn scope_template(product: &str) -> IdempotencyScope {
+fn scope_template(product: &str) -> ScopedIdempotencyKey {
     let route = format!("POST /v1/products/{product}/reservations");
-    IdempotencyScope { principal: "b".to_owned(), route, key: "k".to_owned() }
+    ScopedIdempotencyKey { principal: "b".to_owned(), route, key: "k".to_owned() }
 }
 
 /// Polls the nodes until one responds as the leader of `shard`.

@@ -103,7 +103,7 @@ impl LocalRandomnessBeacon {
 /// Omits the secret key.
 impl std::fmt::Debug for LocalRandomnessBeacon {
     fn fmt(&self, formatter: &mut std::fmt::Formatter) -> std::fmt::Result {
-        formatter.debug_struct("LocalBeacon").field("chain", &self.chain).finish_non_exhaustive()
+        formatter.debug_struct("LocalRandomnessBeacon").field("chain", &self.chain).finish_non_exhaustive()
     }
 }
 

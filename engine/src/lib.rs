@@ -22,14 +22,14 @@ pub use state::archive::ArchiveManifest;
 pub use state::buyer_erasures::ErasedBuyers;
 pub use types::{
     AccountName, AdjustmentId, AdjustmentReason, AmountLimits, ApplyOutcome, Batch, BuyerId, Command,
-    CommandResult, CommandSuccess, ConflictingStatus, ConsumerName, Currency, CustomerId, DeclineCode,
-    DisputeCode, DisputeId, DurationMillis, EditReservation, EmailAddress, Event, EventBlock, EventId,
-    EventPayload, ExtraChargeKind, ExtraChargeLine, GroupId, INITIAL_STATE_MACHINE_VERSION,
-    IdempotencyFingerprint, IdempotencyScope, ImageUrl, IntentId, InvalidField, InvalidMetadata, LongText,
-    MAX_STATE_MACHINE_VERSION, MerchantReference, MessageToBuyers, Metadata, MetadataPatch, Money,
-    NextAction, OrderId, PaymentMethod, PaymentMode, PaymentReference, ProductDetails, ProductFilter,
-    ProductId, ProductName, ProductStatus, Proposal, ProviderEventId, ProviderRefundId, Query, RefundId,
-    Refusal, ReservationId, ReturnId, ReturnUrl, Revenue, SaleTerms, SalesStats, ShardId, ShardResponse, Sku,
+    CommandResult, CommandSuccess, ConflictingStatus, ConsumerName, Currency, CustomerId, DisputeCode,
+    DisputeId, DurationMillis, EditReservation, EmailAddress, Event, EventBlock, EventId, EventPayload,
+    ExtraChargeKind, ExtraChargeLine, GroupId, INITIAL_STATE_MACHINE_VERSION, IdempotencyFingerprint,
+    ImageUrl, IntentId, InvalidField, InvalidMetadata, LongText, MAX_STATE_MACHINE_VERSION,
+    MerchantReference, MessageToBuyers, Metadata, MetadataPatch, Money, NextAction, OrderId, PaymentMethod,
+    PaymentMode, PaymentReference, ProductDetails, ProductFilter, ProductId, ProductName, ProductStatus,
+    Proposal, ProviderErrorCode, ProviderEventId, ProviderRefundId, Query, RefundId, Refusal, ReservationId,
+    ReturnId, ReturnUrl, Revenue, SaleTerms, SalesStats, ScopedIdempotencyKey, ShardId, ShardResponse, Sku,
     Stock, SubmitError, UnixMillis, archive, command, command_policy, lane, limits, saga, view,
     waiting_lists,
 };

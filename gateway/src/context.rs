@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use axum::http::HeaderMap;
 use engine::lanes::lane_shard;
 use engine::limits::PRODUCTS_PER_SHARD;
-use engine::{Command, IdempotencyScope, ProductFilter, ProductId, Query, ShardId, ShardResponse};
+use engine::{Command, ProductFilter, ProductId, Query, ScopedIdempotencyKey, ShardId, ShardResponse};
 use futures_util::FutureExt;
 use futures_util::future::try_join_all;
 use prometheus_client::registry::Registry;
@@ -127,10 +127,10 @@ impl<B: BackendServices> HandlerContext<B> {
         &self,
         shard: ShardId,
         command: Command,
-        idempotency_scope: Option<IdempotencyScope>,
+        scoped_key: Option<ScopedIdempotencyKey>,
         deadline: Instant,
     ) -> impl Future<Output = Result<CommandOutput, Problem>> {
-        let submission = self.build_submission(shard, command, idempotency_scope, deadline);
+        let submission = self.build_submission(shard, command, scoped_key, deadline);
         self.await_command_output(shard, deadline, self.backend.shard_client().submit(submission))
     }
 
@@ -140,12 +140,12 @@ impl<B: BackendServices> HandlerContext<B> {
     pub(crate) fn submit_delayed(
         &self,
         shard: ShardId,
-        (command, scope): (Command, IdempotencyScope),
+        (command, scoped_key): (Command, ScopedIdempotencyKey),
         arrived_at: Instant,
         deadline: Instant,
     ) -> impl Future<Output = Result<CommandOutput, Problem>> {
         let submission =
-            CommandSubmission { shard, command, idempotency_scope: Some(scope), arrived_at, deadline };
+            CommandSubmission { shard, command, scoped_key: Some(scoped_key), arrived_at, deadline };
         self.await_command_output(shard, deadline, self.backend.shard_client().submit_delayed(submission))
     }
 
@@ -153,7 +153,7 @@ impl<B: BackendServices> HandlerContext<B> {
     pub(crate) async fn submit_all(
         &self,
         shard: ShardId,
-        commands: Vec<(Command, IdempotencyScope)>,
+        commands: Vec<(Command, ScopedIdempotencyKey)>,
         deadline: Instant,
     ) -> impl Iterator<Item = Result<CommandOutput, Problem>> {
         let count = commands.len();
@@ -175,10 +175,10 @@ impl<B: BackendServices> HandlerContext<B> {
         &self,
         shard: ShardId,
         command: Command,
-        idempotency_scope: Option<IdempotencyScope>,
+        scoped_key: Option<ScopedIdempotencyKey>,
         deadline: Instant,
     ) -> impl Future<Output = Result<CommandOutput, Problem>> {
-        let submission = self.build_submission(shard, command, idempotency_scope, deadline);
+        let submission = self.build_submission(shard, command, scoped_key, deadline);
         self.await_command_output(shard, deadline, self.backend.shard_client().submit_for_order(submission))
     }
 
@@ -186,16 +186,10 @@ impl<B: BackendServices> HandlerContext<B> {
         &self,
         shard: ShardId,
         command: Command,
-        idempotency_scope: Option<IdempotencyScope>,
+        scoped_key: Option<ScopedIdempotencyKey>,
         deadline: Instant,
     ) -> CommandSubmission {
-        CommandSubmission {
-            shard,
-            command,
-            idempotency_scope,
-            arrived_at: self.arrival_time(deadline),
-            deadline,
-        }
+        CommandSubmission { shard, command, scoped_key, arrived_at: self.arrival_time(deadline), deadline }
     }
 
     /// Returns the time at which a request arrived, which is `request_timeout` before its deadline.

@@ -1,7 +1,7 @@
 //! The `Idempotency-Key` header. A bare value and its quoted form (RFC 9651) are the same key.
 
 use axum::http::{HeaderMap, HeaderName};
-use engine::IdempotencyScope;
+use engine::ScopedIdempotencyKey;
 
 use crate::header::single_header_value;
 use crate::problem::{ErrorCode, Problem};
@@ -60,8 +60,8 @@ impl IdempotencyKey {
     }
 
     /// Scopes the key to a caller and a route. The same key in another scope identifies a different request.
-    pub(crate) fn into_scope(self, principal: &str, route: String) -> IdempotencyScope {
-        IdempotencyScope { principal: principal.to_owned(), route, key: self.0 }
+    pub(crate) fn into_scoped(self, principal: &str, route: String) -> ScopedIdempotencyKey {
+        ScopedIdempotencyKey { principal: principal.to_owned(), route, key: self.0 }
     }
 }
 

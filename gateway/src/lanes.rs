@@ -9,7 +9,7 @@ use engine::lane::LaneUsage;
 use engine::lanes::{home_lane, lane_shard, merge_lane_views};
 use engine::view::ProductView;
 use engine::{
-    BuyerId, Command, GroupId, IdempotencyScope, ProductFilter, ProductId, Query, Refusal, ShardId,
+    BuyerId, Command, GroupId, ProductFilter, ProductId, Query, Refusal, ScopedIdempotencyKey, ShardId,
     ShardResponse,
 };
 use futures_util::future::try_join_all;
@@ -114,7 +114,7 @@ impl<B: BackendServices> HandlerContext<B> {
         &self,
         id: &ProductId,
         command: Command,
-        scope: Option<IdempotencyScope>,
+        scoped_key: Option<ScopedIdempotencyKey>,
         deadline: Instant,
     ) -> Result<CommandOutput, Problem> {
         let lane_count = self.backend.shard_client().lane_count(id);
@@ -126,7 +126,7 @@ impl<B: BackendServices> HandlerContext<B> {
                 .report_lane_usage(id, lane_count, now + deadline.saturating_duration_since(now) / 4)
                 .await;
         }
-        let output = self.submit(self.shard_of(id), command, scope, deadline).await?;
+        let output = self.submit(self.shard_of(id), command, scoped_key, deadline).await?;
         if matches!(&output.response, ShardResponse::Product(product, _) if product.terms.lane_count > 1) {
             self.sync_lanes(id, deadline).await?;
         }
@@ -165,7 +165,7 @@ impl<B: BackendServices> HandlerContext<B> {
         &self,
         id: &ProductId,
         change: StockChange,
-        (command, scope): (Command, IdempotencyScope),
+        (command, scoped_key): (Command, ScopedIdempotencyKey),
         deadline: Instant,
     ) -> Result<CommandOutput, Problem> {
         let (shard_client, shard) = (self.backend.shard_client(), self.shard_of(id));
@@ -174,7 +174,7 @@ impl<B: BackendServices> HandlerContext<B> {
             None => self.read_lane(id, 0, deadline).await?.map_or(1, |first| first.terms.lane_count),
         };
         if lane_count == 1 {
-            return self.submit(shard, command, Some(scope), deadline).await;
+            return self.submit(shard, command, Some(scoped_key), deadline).await;
         }
         let arrived_at = self.arrival_time(deadline);
         let mut claimed_arrival = arrived_at;
@@ -202,7 +202,7 @@ impl<B: BackendServices> HandlerContext<B> {
                 gathered.and_then(Result::ok).ok_or(SubmitError::Unavailable)?;
             }
             match self
-                .submit_delayed(shard, (command.clone(), scope.clone()), claimed_arrival, deadline)
+                .submit_delayed(shard, (command.clone(), scoped_key.clone()), claimed_arrival, deadline)
                 .await
             {
                 Err(problem) if has_enough_units && problem.code() == ErrorCode::StockCommitted => {}

@@ -9,8 +9,8 @@
 
 use engine::command::{PutProduct, Reserve};
 use engine::{
-    Batch, Command, DurationMillis, IdempotencyScope, Money, OrderId, PaymentMode, ReservationId, SaleTerms,
-    Shard, ShardId, UnixMillis, codec,
+    Batch, Command, DurationMillis, Money, OrderId, PaymentMode, ReservationId, SaleTerms,
+    ScopedIdempotencyKey, Shard, ShardId, UnixMillis, codec,
 };
 use node::shard::clock::{ClockReading, NodeClockReport};
 use node::shard::core::{RandomSeeds, ShardCore};
@@ -103,7 +103,7 @@ impl LeaderBench {
 
     fn reserve_chunk(&mut self, chunk: u64) {
         let ops = (chunk * CHUNK_SIZE..(chunk + 1) * CHUNK_SIZE)
-            .map(|number| ShardOp::Command(reserve_command(number), Some(idempotency_scope(number))))
+            .map(|number| ShardOp::Command(reserve_command(number), Some(scoped_key(number))))
             .collect::<Vec<_>>();
         let replies = self.execute(ops);
         assert!(
@@ -177,8 +177,8 @@ impl LeaderBench {
     }
 }
 
-fn idempotency_scope(number: u64) -> IdempotencyScope {
-    IdempotencyScope {
+fn scoped_key(number: u64) -> ScopedIdempotencyKey {
+    ScopedIdempotencyKey {
         principal: format!("buyer-{number:08}"),
         route: "POST /v1/products/sneaker.42/reservations".to_owned(),
         key: format!("{number:08}"),

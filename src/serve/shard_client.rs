@@ -32,18 +32,18 @@ impl ShardClient for NodeShardClient {
         &self,
         submission: CommandSubmission,
     ) -> impl Future<Output = Result<CommandResult, SubmitError>> {
-        let CommandSubmission { shard, command, idempotency_scope, arrived_at, deadline } = submission;
+        let CommandSubmission { shard, command, scoped_key, arrived_at, deadline } = submission;
         self.node.record_gateway_latency(shard, arrived_at.elapsed(), 1);
         self.node.router().request_without_timeout(
             shard,
-            ShardOp::Command(command, idempotency_scope),
+            ShardOp::Command(command, scoped_key),
             deadline.into(),
         )
     }
 
     async fn submit_delayed(&self, submission: CommandSubmission) -> Result<CommandResult, SubmitError> {
-        let CommandSubmission { shard, command, idempotency_scope, arrived_at, deadline } = submission;
-        let (op, age) = (ShardOp::Command(command, idempotency_scope), arrived_at.elapsed());
+        let CommandSubmission { shard, command, scoped_key, arrived_at, deadline } = submission;
+        let (op, age) = (ShardOp::Command(command, scoped_key), arrived_at.elapsed());
         self.node.record_gateway_latency(shard, age, 1);
         self.node.router().request_delayed(shard, op, age, deadline.into()).await
     }
@@ -51,16 +51,15 @@ impl ShardClient for NodeShardClient {
     async fn submit_batch(&self, submission: BatchSubmission) -> Vec<Result<CommandResult, SubmitError>> {
         let BatchSubmission { shard, commands, arrived_at, deadline } = submission;
         self.node.record_gateway_latency(shard, arrived_at.elapsed(), commands.len());
-        let ops = commands.into_iter().map(|(command, scope)| ShardOp::Command(command, Some(scope)));
+        let ops =
+            commands.into_iter().map(|(command, scoped_key)| ShardOp::Command(command, Some(scoped_key)));
         self.node.router().request_all(shard, ops.collect(), deadline.into()).await
     }
 
     async fn submit_for_order(&self, submission: CommandSubmission) -> Result<CommandResult, SubmitError> {
-        let CommandSubmission { shard, command, idempotency_scope, arrived_at, deadline } = submission;
+        let CommandSubmission { shard, command, scoped_key, arrived_at, deadline } = submission;
         self.node.record_gateway_latency(shard, arrived_at.elapsed(), 1);
-        self.node
-            .request_with_archive(shard, ShardOp::Command(command, idempotency_scope), deadline.into())
-            .await
+        self.node.request_with_archive(shard, ShardOp::Command(command, scoped_key), deadline.into()).await
     }
 
     async fn erase_buyer(

@@ -41,7 +41,7 @@ impl Shard {
         else {
             return buyer_hashes;
         };
-        let idempotency_scope_hashes = commands.clone().filter_map(|(_, key)| Some(&key?.scope_hash));
+        let scoped_key_hashes = commands.clone().filter_map(|(_, key)| Some(&key?.scope_hash));
         let commands = commands.take(PREFETCH_LOOKUP_COUNT).map(|(command, _)| command);
         for (hash, command) in buyer_hashes.iter_mut().zip(commands.clone()) {
             *hash = command
@@ -57,7 +57,7 @@ impl Shard {
                 .filter_map(|command| created_reservation_id(command).or(referenced_reservation_id(command))),
         );
         self.orders.prefetch(commands.clone().filter_map(created_order_id));
-        self.idempotency.prefetch(idempotency_scope_hashes);
+        self.idempotency.prefetch(scoped_key_hashes);
         let buyer_slots: StorageSlots =
             present_buyer_hashes.filter_map(|hash| self.buyers.prefetch_record(hash)).collect();
         let reservation_slots: StorageSlots = commands

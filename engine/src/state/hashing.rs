@@ -19,9 +19,9 @@ pub(crate) fn hash_random_bits(random: u64) -> u64 {
     folded_multiply(random ^ 0x2d35_8dcc_aa6c_78a5, 0x9e37_79b9_7f4a_7c15)
 }
 
-/// Hashes `scope`, which identifies an idempotency key together with its caller and route. `scope` is itself
-/// a keyed hash, so this hash needs no secret.
-pub(crate) fn hash_idempotency_scope(scope: &[u8; 16]) -> u64 {
-    let [a, b, c, d, e, f, g, h, ..] = *scope;
+/// Hashes `scope_hash`, which identifies an idempotency key together with its caller and route. It is
+/// already a keyed hash, so this hash needs no secret.
+pub(crate) fn hash_scoped_key(scope_hash: &[u8; 16]) -> u64 {
+    let [a, b, c, d, e, f, g, h, ..] = *scope_hash;
     hash_random_bits(u64::from_le_bytes([a, b, c, d, e, f, g, h]))
 }

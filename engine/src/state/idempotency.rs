@@ -117,16 +117,16 @@ impl IdempotencyStore {
         let is_match = |slot| {
             self.records.get(slot).is_some_and(|record| record.key_fingerprint.scope_hash == *scope_hash)
         };
-        self.records.get(self.index.find(hashing::hash_idempotency_scope(scope_hash), is_match)?)
+        self.records.get(self.index.find(hashing::hash_scoped_key(scope_hash), is_match)?)
     }
 
     pub(crate) fn prefetch<'a>(&self, scope_hashes: impl Iterator<Item = &'a [u8; 16]>) {
-        self.index.prefetch(scope_hashes.map(hashing::hash_idempotency_scope));
+        self.index.prefetch(scope_hashes.map(hashing::hash_scoped_key));
     }
 
     /// Adds a record. Its idempotency key must be new, and it must not be older than any stored record.
     pub(crate) fn add(&mut self, record: IdempotencyRecord) {
-        let hash = hashing::hash_idempotency_scope(&record.key_fingerprint.scope_hash);
+        let hash = hashing::hash_scoped_key(&record.key_fingerprint.scope_hash);
         self.operator_key_count += u32::from(record.owner == NO_SLOT);
         let slot = self.records.push(record);
         self.index.insert(hash, slot);
@@ -138,8 +138,8 @@ impl IdempotencyStore {
     }
 
     pub(crate) fn finish_bulk_insert(&mut self) -> Result<(), DuplicateKey> {
-        let scope = |slot| self.records.get(slot).map(|record| record.key_fingerprint.scope_hash);
-        self.index.finish_bulk_insert(|a, b| scope(a) == scope(b))
+        let scope_hash = |slot| self.records.get(slot).map(|record| record.key_fingerprint.scope_hash);
+        self.index.finish_bulk_insert(|a, b| scope_hash(a) == scope_hash(b))
     }
 
     /// Removes the oldest record if it has expired by `now`.
@@ -148,7 +148,7 @@ impl IdempotencyStore {
             return None;
         }
         let (slot, record) = self.records.pop()?;
-        self.index.remove(hashing::hash_idempotency_scope(&record.key_fingerprint.scope_hash), slot);
+        self.index.remove(hashing::hash_scoped_key(&record.key_fingerprint.scope_hash), slot);
         self.operator_key_count -= u32::from(record.owner == NO_SLOT);
         Some(record)
     }

@@ -12,7 +12,7 @@ use super::{StorageSlot, hashing};
 use crate::codec::OmittedIfDefault;
 use crate::types::limits::REFUND_RECHECK_PERIOD;
 use crate::types::view::{RefundStatus, RefundView};
-use crate::types::{Currency, DeclineCode, Money, OrderId, ProviderRefundId, RefundId, UnixMillis};
+use crate::types::{Currency, Money, OrderId, ProviderErrorCode, ProviderRefundId, RefundId, UnixMillis};
 
 /// The provider-side state of a refund.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -21,7 +21,7 @@ pub(crate) struct ProviderRefund {
     pub(crate) origin: OmittedIfDefault<RefundOrigin>,
     /// The provider's refund id, once the refund exists there.
     pub(crate) id: Option<ProviderRefundId>,
-    pub(crate) error: Option<DeclineCode>,
+    pub(crate) error: Option<ProviderErrorCode>,
     pub(crate) event_counter: ProviderEventCounter,
     pub(crate) seen_events: RecentEventHashes,
 }

@@ -13,7 +13,7 @@ use super::decode;
 
 /// An idempotency key with its namespace. Equal keys of different principals or routes are unrelated.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct IdempotencyScope {
+pub struct ScopedIdempotencyKey {
     /// The sender of the request: a buyer's id, or an operator's role.
     pub principal: String,
     /// Method and path, like `POST /v1/products/x/reservations`.
@@ -22,11 +22,11 @@ pub struct IdempotencyScope {
     pub key: String,
 }
 
-/// The hashes of an [`IdempotencyScope`] and of the request sent with it. They use 128-bit SipHash-2-4 keyed
-/// by the shard's secret, so clients cannot cause collisions or flood a hash bucket.
+/// The hashes of a [`ScopedIdempotencyKey`] and of the request sent with it. They use 128-bit SipHash-2-4
+/// keyed by the shard's secret, so clients cannot cause collisions or flood a hash bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Encode)]
 pub struct IdempotencyFingerprint {
-    /// Hash of the key and its namespace (the [`IdempotencyScope`]).
+    /// Hash of the key and its namespace (the [`ScopedIdempotencyKey`]).
     pub scope_hash: [u8; 16],
     /// Hash of the parsed request. It omits the values that the server assigns, because they can differ
     /// between retries: generated ids and the choice of payment provider account.
@@ -47,10 +47,14 @@ bincode::impl_borrow_decode!(IdempotencyFingerprint);
 
 impl IdempotencyFingerprint {
     /// Computes the fingerprint with two hashes and one encoding, in well under a microsecond.
-    pub fn new(hash_key: &[u8; 16], scope: &IdempotencyScope, command: &Command) -> IdempotencyFingerprint {
+    pub fn new(
+        hash_key: &[u8; 16],
+        scoped_key: &ScopedIdempotencyKey,
+        command: &Command,
+    ) -> IdempotencyFingerprint {
         // Concatenate the parts before hashing, because the hasher is slow on short writes.
         let mut bytes = Vec::with_capacity(256);
-        for part in [&scope.principal, &scope.route, &scope.key] {
+        for part in [&scoped_key.principal, &scoped_key.route, &scoped_key.key] {
             bytes.extend_from_slice(&(part.len() as u64).to_le_bytes());
             bytes.extend_from_slice(part.as_bytes());
         }
@@ -74,8 +78,8 @@ mod tests {
     use crate::types::id::{OrderId, ReservationId, ShardId};
     use crate::types::saga::PaymentParams;
 
-    fn scope(key: &str) -> IdempotencyScope {
-        IdempotencyScope {
+    fn scoped_key(key: &str) -> ScopedIdempotencyKey {
+        ScopedIdempotencyKey {
             principal: "b-1".into(),
             route: "POST /v1/products/x/reservations".into(),
             key: key.into(),
@@ -98,17 +102,17 @@ mod tests {
     #[test]
     fn fingerprint_ignores_generated_ids() {
         let hash_key = [7; 16];
-        let first = IdempotencyFingerprint::new(&hash_key, &scope("k"), &reserve_command(1, 1));
-        assert_eq!(first, IdempotencyFingerprint::new(&hash_key, &scope("k"), &reserve_command(2, 1)));
+        let first = IdempotencyFingerprint::new(&hash_key, &scoped_key("k"), &reserve_command(1, 1));
+        assert_eq!(first, IdempotencyFingerprint::new(&hash_key, &scoped_key("k"), &reserve_command(2, 1)));
         assert_ne!(
             first.request_hash,
-            IdempotencyFingerprint::new(&hash_key, &scope("k"), &reserve_command(1, 2)).request_hash
+            IdempotencyFingerprint::new(&hash_key, &scoped_key("k"), &reserve_command(1, 2)).request_hash
         );
         assert_ne!(
             first.scope_hash,
-            IdempotencyFingerprint::new(&hash_key, &scope("l"), &reserve_command(1, 1)).scope_hash
+            IdempotencyFingerprint::new(&hash_key, &scoped_key("l"), &reserve_command(1, 1)).scope_hash
         );
-        assert_ne!(first, IdempotencyFingerprint::new(&[8; 16], &scope("k"), &reserve_command(1, 1)));
+        assert_ne!(first, IdempotencyFingerprint::new(&[8; 16], &scoped_key("k"), &reserve_command(1, 1)));
     }
 
     #[test]
@@ -120,7 +124,7 @@ mod tests {
             let reservation = ReservationId::new(ShardId(0), 1, 1);
             let order = OrderId::new(ShardId(0), 1, random);
             let pay = Command::Pay(Box::new(Pay { reservation, buyer: None, order, params }));
-            IdempotencyFingerprint::new(&[7; 16], &scope("k"), &pay)
+            IdempotencyFingerprint::new(&[7; 16], &scoped_key("k"), &pay)
         };
         assert_eq!(pay(1, "eu", "pm_1"), pay(2, "us", "pm_1"));
         assert_ne!(pay(1, "eu", "pm_1"), pay(1, "eu", "pm_2"));
@@ -131,7 +135,7 @@ mod tests {
     #[test]
     fn fingerprint_is_stable_across_versions() {
         let IdempotencyFingerprint { scope_hash, request_hash } =
-            IdempotencyFingerprint::new(&[7; 16], &scope("k"), &reserve_command(1, 1));
+            IdempotencyFingerprint::new(&[7; 16], &scoped_key("k"), &reserve_command(1, 1));
         let hashes = [scope_hash, request_hash].map(|hash| format!("{:032x}", u128::from_be_bytes(hash)));
         assert_eq!(hashes, ["cb1b690b4aeefbeb2d6e4f598b45ebed", "f236cf14b40950d5e49e011579b105a9"]);
     }
@@ -139,9 +143,9 @@ mod tests {
     #[test]
     fn scopes_with_the_same_concatenation_hash_differently() {
         let scope_hash = |principal: &str, route: &str| {
-            let scope =
-                IdempotencyScope { principal: principal.into(), route: route.into(), key: "k".into() };
-            IdempotencyFingerprint::new(&[0; 16], &scope, &reserve_command(1, 1)).scope_hash
+            let scoped_key =
+                ScopedIdempotencyKey { principal: principal.into(), route: route.into(), key: "k".into() };
+            IdempotencyFingerprint::new(&[0; 16], &scoped_key, &reserve_command(1, 1)).scope_hash
         };
         assert_ne!(scope_hash("ab", "c"), scope_hash("a", "bc"));
     }

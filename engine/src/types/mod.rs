@@ -30,7 +30,7 @@ pub use command::Command;
 pub use event::{Event, EventPayload};
 pub use event_block::EventBlock;
 pub use id::{AdjustmentId, EventId, OrderId, RefundId, ReservationId, ReturnId, ShardId};
-pub use idempotency::{IdempotencyFingerprint, IdempotencyScope};
+pub use idempotency::{IdempotencyFingerprint, ScopedIdempotencyKey};
 pub use metadata::{InvalidMetadata, Metadata};
 pub use money::{AmountLimits, Currency, Money};
 pub use outcome::{ApplyOutcome, CommandResult, CommandSuccess, SubmitError};
@@ -40,9 +40,9 @@ pub use refusal::{ConflictingStatus, InvalidField, Refusal};
 pub use reservation_edit::{EditReservation, ExtraChargeKind, ExtraChargeLine, MetadataPatch};
 pub use stats::{Revenue, SalesStats};
 pub use text::{
-    AccountName, AdjustmentReason, BuyerId, ConsumerName, CustomerId, DeclineCode, DisputeCode, DisputeId,
-    EmailAddress, GroupId, ImageUrl, IntentId, LongText, MerchantReference, MessageToBuyers, NextAction,
-    PaymentMethod, PaymentReference, ProductId, ProductName, ProviderEventId, ProviderRefundId, ReturnUrl,
-    Sku,
+    AccountName, AdjustmentReason, BuyerId, ConsumerName, CustomerId, DisputeCode, DisputeId, EmailAddress,
+    GroupId, ImageUrl, IntentId, LongText, MerchantReference, MessageToBuyers, NextAction, PaymentMethod,
+    PaymentReference, ProductId, ProductName, ProviderErrorCode, ProviderEventId, ProviderRefundId,
+    ReturnUrl, Sku,
 };
 pub use time::{DurationMillis, UnixMillis};

@@ -9,8 +9,8 @@ use bincode::{Decode, Encode};
 use super::id::{OrderId, RefundId, ReservationId};
 use super::money::Money;
 use super::text::{
-    AccountName, BuyerId, CustomerId, DeclineCode, EmailAddress, IntentId, MerchantReference, NextAction,
-    PaymentMethod, ProductId, ProviderRefundId, ReturnUrl,
+    AccountName, BuyerId, CustomerId, EmailAddress, IntentId, MerchantReference, NextAction, PaymentMethod,
+    ProductId, ProviderErrorCode, ProviderRefundId, ReturnUrl,
 };
 use super::time::{DurationMillis, UnixMillis};
 use super::view::{Dispute, RefundStatus};
@@ -171,7 +171,7 @@ pub enum ProviderResult {
     /// The intent was created with this id.
     Created(IntentId),
     /// The provider rejected the payment attempt. Either no intent exists, or the intent is unconfirmed.
-    Rejected(DeclineCode),
+    Rejected(ProviderErrorCode),
     /// The buyer must complete an action first.
     ActionRequired(NextAction),
     Processing,
@@ -181,23 +181,23 @@ pub enum ProviderResult {
         capture_before: Option<UnixMillis>,
     },
     /// The card was declined. The intent now waits for another card and must be cancelled.
-    Declined(DeclineCode),
+    Declined(ProviderErrorCode),
     /// The intent is cancelled, with nothing authorized or captured.
     Cancelled,
     Captured,
     /// The amount can no longer be captured.
-    CaptureFailed(DeclineCode),
+    CaptureFailed(ProviderErrorCode),
     /// The refund for [`PaymentTaskStep::Compensate`] was created with this id.
     CompensationCreated(ProviderRefundId),
     /// The compensating refund succeeded.
     Compensated,
     /// The compensating refund failed, so a new refund is needed.
-    CompensationFailed(DeclineCode),
+    CompensationFailed(ProviderErrorCode),
     /// A refund was created with this provider id.
     RefundCreated(RefundId, ProviderRefundId),
     RefundSucceeded(RefundId),
     /// A refund failed permanently.
-    RefundFailed(RefundId, DeclineCode),
+    RefundFailed(RefundId, ProviderErrorCode),
     /// The intent was polled and has not changed.
     Unchanged,
     /// A refund was polled and has not changed.
@@ -206,7 +206,7 @@ pub enum ProviderResult {
     StartedWithWindow(DurationMillis),
     /// Like `Rejected`, but the cause is this server's request or the merchant's provider account, not the
     /// buyer's input.
-    RequestFailed(DeclineCode),
+    RequestFailed(ProviderErrorCode),
     /// The intent was read after the authorization deadline and is still not authorized.
     TimedOut,
     /// Like `Captured`, but someone captured only this amount, using the provider's dashboard.
@@ -267,5 +267,5 @@ pub struct ObservedRefund {
     pub amount: u64,
     pub status: RefundStatus,
     /// The reason why the refund failed.
-    pub error: Option<DeclineCode>,
+    pub error: Option<ProviderErrorCode>,
 }

@@ -271,8 +271,8 @@ validated_string!(
 );
 
 validated_string!(
-    /// The provider's or the bank's reason for a decline.
-    DeclineCode,
+    /// The provider's or the bank's code for a failure, such as a card decline or a rejected refund.
+    ProviderErrorCode,
     1..=64,
     |c| c.is_ascii_graphic(),
     "1 to 64 visible ASCII characters"

@@ -9,8 +9,8 @@ use super::money::Money;
 use super::product::{ProductDetails, ProductStatus, SaleTerms, Stock};
 use super::reservation_edit::ExtraChargeLine;
 use super::text::{
-    AdjustmentReason, BuyerId, DeclineCode, DisputeCode, DisputeId, MerchantReference, NextAction,
-    PaymentReference, ProductId, Sku,
+    AdjustmentReason, BuyerId, DisputeCode, DisputeId, MerchantReference, NextAction, PaymentReference,
+    ProductId, ProviderErrorCode, Sku,
 };
 use super::time::UnixMillis;
 use crate::codec::OmittedIfDefault;
@@ -137,16 +137,16 @@ pub enum PaymentStatus {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum PaymentError {
     /// The provider or the bank declined the payment.
-    Declined(DeclineCode),
+    Declined(ProviderErrorCode),
     /// The payment was not authorized in time.
     TimedOut,
     /// The payment was cancelled at the provider, or because the order could not be created.
     Cancelled,
     /// The amount was authorized but could not be captured.
-    CaptureFailed(DeclineCode),
+    CaptureFailed(ProviderErrorCode),
     /// The provider refused this server's request, or the merchant's provider account cannot take the
     /// payment.
-    RequestFailed(DeclineCode),
+    RequestFailed(ProviderErrorCode),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
@@ -216,7 +216,7 @@ pub struct RefundView {
     /// Whether the units go back on sale once the order is fully refunded.
     pub restock: bool,
     pub status: RefundStatus,
-    pub error: Option<DeclineCode>,
+    pub error: Option<ProviderErrorCode>,
     pub created_at: UnixMillis,
 }
 

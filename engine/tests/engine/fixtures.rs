@@ -8,8 +8,8 @@ use engine::saga::PaymentParams;
 use engine::waiting_lists::{BeaconRound, DrawSettings, QueueSettings, SaleMode, WaitingListCommand};
 use engine::{
     AdjustmentId, ApplyOutcome, Batch, Command, DurationMillis, Event, EventBlock, IdempotencyFingerprint,
-    IdempotencyScope, Money, OrderId, PaymentMode, ProductDetails, Proposal, RefundId, ReservationId,
-    ReturnId, SaleTerms, Shard, ShardId, ShardResponse, SnapshotLoader, UnixMillis, limits, snapshot,
+    Money, OrderId, PaymentMode, ProductDetails, Proposal, RefundId, ReservationId, ReturnId, SaleTerms,
+    ScopedIdempotencyKey, Shard, ShardId, ShardResponse, SnapshotLoader, UnixMillis, limits, snapshot,
 };
 
 /// Friday, 27 November 2026, midnight.
@@ -153,12 +153,13 @@ pub(crate) fn cancel_reservation_command(number: u64) -> Command {
 ///
 /// Do not change the principal or route: the files in `engine/tests/samples/` encode them.
 pub(crate) fn proposal(key: Option<u32>, command: Command) -> Proposal {
-    let scope = |key: u32| IdempotencyScope {
+    let scoped_key = |key: u32| ScopedIdempotencyKey {
         principal: "anybody".into(),
         route: "POST /".into(),
         key: key.to_string(),
     };
-    let key_fingerprint = key.map(|key| IdempotencyFingerprint::new(&SHARD_SECRET, &scope(key), &command));
+    let key_fingerprint =
+        key.map(|key| IdempotencyFingerprint::new(&SHARD_SECRET, &scoped_key(key), &command));
     Proposal { key_fingerprint, ..Proposal::new(command) }
 }
 

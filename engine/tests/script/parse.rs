@@ -8,8 +8,8 @@ use engine::command::{
 use engine::lane::{LaneTransfer, LaneUsage, SharedProductState, SyncLane};
 use engine::saga::{PaymentOptions, PaymentParams};
 use engine::{
-    BuyerId, Command, IdempotencyScope, Metadata, OrderId, PaymentMode, ProductDetails, ProductId, Proposal,
-    Query, ReservationId, SaleTerms, Shard, UnixMillis,
+    BuyerId, Command, Metadata, OrderId, PaymentMode, ProductDetails, ProductId, Proposal, Query,
+    ReservationId, SaleTerms, ScopedIdempotencyKey, Shard, UnixMillis,
 };
 
 use super::archive::ArchiveStepRunner;
@@ -22,7 +22,7 @@ pub(crate) struct ParsedCommand {
     pub(crate) proposal: Proposal,
     /// The idempotency key with its sender and route, if the line has a key. The script runner derives
     /// `proposal.key_fingerprint` from it.
-    pub(crate) idempotency_scope: Option<IdempotencyScope>,
+    pub(crate) scoped_key: Option<ScopedIdempotencyKey>,
     /// The state machine version under which the command is applied.
     pub(crate) state_machine_version: u16,
 }
@@ -50,10 +50,10 @@ pub(crate) fn parse_command_line(
     let principal = options.principal.unwrap_or_else(|| "operator".into());
     let proposal =
         Proposal { command, key_fingerprint: None, not_after: options.deadline.unwrap_or(UnixMillis::NEVER) };
-    let idempotency_scope = options.idempotency_key.map(|key| IdempotencyScope { principal, route, key });
+    let scoped_key = options.idempotency_key.map(|key| ScopedIdempotencyKey { principal, route, key });
     ParsedCommand {
         proposal,
-        idempotency_scope,
+        scoped_key,
         state_machine_version: options.state_machine_version.unwrap_or(shard.state_machine_version()),
     }
 }

@@ -190,12 +190,12 @@ impl ScriptSession {
             .max()
             .unwrap_or(INITIAL_STATE_MACHINE_VERSION);
         let fingerprint_key = self.shard.hash_key().copied().unwrap_or_default();
-        let proposals =
-            requests.into_iter().map(|ParsedCommand { mut proposal, idempotency_scope, .. }| {
-                proposal.key_fingerprint = idempotency_scope
-                    .map(|scope| IdempotencyFingerprint::new(&fingerprint_key, &scope, &proposal.command));
-                proposal
+        let proposals = requests.into_iter().map(|ParsedCommand { mut proposal, scoped_key, .. }| {
+            proposal.key_fingerprint = scoped_key.map(|scoped_key| {
+                IdempotencyFingerprint::new(&fingerprint_key, &scoped_key, &proposal.command)
             });
+            proposal
+        });
         let proposals = proposals.collect();
         self.apply(proposals, state_machine_version)
     }

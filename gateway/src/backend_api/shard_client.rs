@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use engine::view::ProductView;
 use engine::{
-    BuyerId, Command, CommandResult, Event, IdempotencyScope, ProductFilter, ProductId, Query, Refusal,
-    ReservationId, ShardId, ShardResponse, SubmitError,
+    BuyerId, Command, CommandResult, Event, ProductFilter, ProductId, Query, Refusal, ReservationId,
+    ScopedIdempotencyKey, ShardId, ShardResponse, SubmitError,
 };
 
 /// A command addressed to a shard.
@@ -19,7 +19,7 @@ pub struct CommandSubmission {
     pub shard: ShardId,
     pub command: Command,
     /// The request's idempotency key, if it has one, together with its caller and route.
-    pub idempotency_scope: Option<IdempotencyScope>,
+    pub scoped_key: Option<ScopedIdempotencyKey>,
     pub arrived_at: Instant,
     /// Time at which the caller stops waiting.
     pub deadline: Instant,
@@ -29,7 +29,7 @@ pub struct CommandSubmission {
 #[derive(Clone, Debug)]
 pub struct BatchSubmission {
     pub shard: ShardId,
-    pub commands: Vec<(Command, IdempotencyScope)>,
+    pub commands: Vec<(Command, ScopedIdempotencyKey)>,
     pub arrived_at: Instant,
     /// Time at which the caller stops waiting.
     pub deadline: Instant,

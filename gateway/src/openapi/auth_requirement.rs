@@ -20,12 +20,13 @@ pub(crate) enum AuthRequirement {
     /// Any authenticated caller, or any client if buyers need no credentials ([`BuyerAuth::Open`]).
     CatalogReader,
     Buyer,
-    /// A buyer or an API token. A buyer sees only their own objects, and an API token sees those of all
-    /// buyers.
+    /// A buyer, or an API token with any role. A buyer sees only their own objects, and an API token sees
+    /// those of all buyers.
     BuyerOrApiToken,
-    /// A buyer, or a service token acting for any buyer.
+    /// A buyer, or an API token with the `service` role, which can act for any buyer.
     BuyerOrService,
-    /// A caller that may name any buyer: a service token, or any client if buyers need no credentials.
+    /// The shop's own server, which is trusted to act for any buyer. It needs a `service` token, unless buyers
+    /// need no credentials.
     ShopBackend,
     /// A token with at least this role.
     Role(Role),

@@ -138,9 +138,9 @@ impl ExternalPaymentRequest {
     ) -> Result<Response, Problem> {
         let shard = context.check_shard_exists(self.reservation.shard())?;
         let route = format!("POST /v1/reservations/{}/{}", self.reservation, self.action);
-        let idempotency_scope =
-            self.idempotency_key.map(|key| key.into_scope(self.caller.idempotency_namespace(), route));
-        let output = context.submit(shard, command, idempotency_scope, self.request.deadline).await?;
+        let scoped_key =
+            self.idempotency_key.map(|key| key.into_scoped(self.caller.idempotency_namespace(), route));
+        let output = context.submit(shard, command, scoped_key, self.request.deadline).await?;
         let reservation = responses::expect_reservation(output.response)?;
         let audience = ResponseAudience::for_buyer(self.caller.buyer.as_ref());
         let response = responses::reservation_response(

@@ -63,7 +63,7 @@ pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
         .requires_idempotency_key()
         .description("Puts units back on sale and frees the buyer's limit. It does not refund any money.")
         .request_body::<ReturnBody>()
-        .json_response::<ReturnJson<'_>>(201, "Returns the return.")
+        .json_response::<ReturnJson<'_>>(201, "Returns the record of the returned units.")
         .response_headers(&[REPLAYED_HEADER_DOC])
         .error_codes(&[ErrorCode::Conflict])
         .register(table, RouteCategory::Operator, create_return);
@@ -71,7 +71,8 @@ pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .description(
             "Reads the order's captured amount, refunds and disputes from the payment provider. The \
-             provider's events normally trigger this, so use it for changes older than their 30 days.",
+             provider's events normally trigger this. The provider keeps events for 30 days, so use \
+             this operation for older changes.",
         )
         .requires_empty_body()
         .json_response::<OrderJson<'_>>(202, "Returns the order as it is before the read.")
@@ -101,10 +102,10 @@ async fn create_refund<B: BackendServices>(
     let key = IdempotencyKey::from_required_header(&request.headers)?;
     let operator = context.authenticator.authorize_role(&request.headers, Role::Admin)?;
     let shard = context.check_shard_exists(order.shard())?;
-    let idempotency_scope =
-        key.into_scope(operator.role.idempotency_namespace(), format!("POST /v1/orders/{order}/refunds"));
+    let scoped_key =
+        key.into_scoped(operator.role.idempotency_namespace(), format!("POST /v1/orders/{order}/refunds"));
     let command = Command::Refund(Refund { id: ids::new_refund_id(shard), order, amount, restock });
-    let output = context.submit_for_order(shard, command, Some(idempotency_scope), request.deadline).await?;
+    let output = context.submit_for_order(shard, command, Some(scoped_key), request.deadline).await?;
     let ShardResponse::Refund(refund) = output.response else {
         return Err(Problem::unexpected_response(&output.response));
     };
@@ -157,10 +158,10 @@ async fn create_return<B: BackendServices>(
     let key = IdempotencyKey::from_required_header(&request.headers)?;
     let operator = context.authenticator.authorize_role(&request.headers, Role::Admin)?;
     let shard = context.check_shard_exists(order.shard())?;
-    let idempotency_scope =
-        key.into_scope(operator.role.idempotency_namespace(), format!("POST /v1/orders/{order}/returns"));
+    let scoped_key =
+        key.into_scoped(operator.role.idempotency_namespace(), format!("POST /v1/orders/{order}/returns"));
     let command = Command::ReturnUnits(ReturnUnits { id: ids::new_return_id(shard), order, quantity });
-    let output = context.submit_for_order(shard, command, Some(idempotency_scope), request.deadline).await?;
+    let output = context.submit_for_order(shard, command, Some(scoped_key), request.deadline).await?;
     let ShardResponse::Return(returned) = output.response else {
         return Err(Problem::unexpected_response(&output.response));
     };

@@ -96,10 +96,10 @@ async fn pay_reservation<B: BackendServices>(
     let buyer = context.authenticator.authorize_buyer(&request.headers)?;
     let shard = context.check_shard_exists(reservation.shard())?;
     let params = payment_params(&context, &request.headers, &buyer, payment_details)?;
-    let idempotency_scope = key.into_scope(&buyer, format!("POST /v1/reservations/{reservation}/payment"));
+    let scoped_key = key.into_scoped(&buyer, format!("POST /v1/reservations/{reservation}/payment"));
     let order = ids::new_order_id(shard);
     let command = Command::Pay(Box::new(Pay { reservation, buyer: Some(buyer), order, params }));
-    let output = context.submit(shard, command, Some(idempotency_scope), request.deadline).await?;
+    let output = context.submit(shard, command, Some(scoped_key), request.deadline).await?;
     let reservation = responses::expect_reservation(output.response)?;
     add_reservation_id_to_span(&reservation.id);
     let response = responses::reservation_response(
@@ -124,10 +124,9 @@ async fn abandon_payment<B: BackendServices>(
     if !context.backend.payment_provider().is_configured() {
         return Err(no_provider_problem());
     }
-    let idempotency_scope =
-        requester.idempotency_scope(key, format!("DELETE /v1/reservations/{reservation}/payment"));
+    let scoped_key = requester.scoped_key(key, format!("DELETE /v1/reservations/{reservation}/payment"));
     let command = Command::AbandonPayment(AbandonPayment { reservation, buyer: requester.buyer.clone() });
-    let output = context.submit(shard, command, idempotency_scope, request.deadline).await?;
+    let output = context.submit(shard, command, scoped_key, request.deadline).await?;
     let reservation = responses::expect_reservation(output.response)?;
     let response = responses::reservation_response(
         StatusCode::ACCEPTED,

@@ -183,8 +183,8 @@ async fn change_status<B: BackendServices>(
         StatusChange::Resume => "resume",
         StatusChange::Archive => "archive",
     };
-    let scope = key
-        .into_scope(operator.role.idempotency_namespace(), format!("POST /v1/products/{product}/{action}"));
+    let scoped_key = key
+        .into_scoped(operator.role.idempotency_namespace(), format!("POST /v1/products/{product}/{action}"));
     let id = product.clone();
     let command =
         match (required_revision(&context, &product, request.deadline, &precondition).await?, change) {
@@ -193,7 +193,7 @@ async fn change_status<B: BackendServices>(
             (None, StatusChange::Resume) => Command::ResumeProduct(product),
             (None, StatusChange::Archive) => Command::ArchiveProduct(product),
         };
-    let output = context.submit_product_edit(&id, command, Some(scope), request.deadline).await?;
+    let output = context.submit_product_edit(&id, command, Some(scoped_key), request.deadline).await?;
     let (product, _) = responses::expect_product(output.response)?;
     Ok(responses::with_replayed_header(
         responses::product_response(StatusCode::OK, &product, &context.stream_url_signer()),

@@ -75,12 +75,12 @@ async fn submit_group_change<B: BackendServices>(
     let idempotency_key = IdempotencyKey::from_required_header(&request.headers)?;
     reject_preconditions(&request.headers)?;
     let operator = context.authenticator.authorize_role(&request.headers, Role::Admin)?;
-    let idempotency_scope = idempotency_key
-        .into_scope(operator.role.idempotency_namespace(), format!("POST /v1/groups/{group}/{action}"));
+    let scoped_key = idempotency_key
+        .into_scoped(operator.role.idempotency_namespace(), format!("POST /v1/groups/{group}/{action}"));
     let shard = context.shard_of(&ProductId::from(&group));
     let command = Command::ChangeGroup(ChangeGroup { group: group.clone(), change });
     let output = context
-        .submit(shard, command, Some(idempotency_scope), request.deadline)
+        .submit(shard, command, Some(scoped_key), request.deadline)
         .await
         .map_err(explain_group_change_error)?;
     let ShardResponse::Group(GroupSummary { product_count, has_lanes, changed_count, skipped_count }) =

@@ -2,7 +2,7 @@
 //! merchant's backend or an operator).
 
 use axum::http::HeaderMap;
-use engine::{BuyerId, IdempotencyScope};
+use engine::{BuyerId, ScopedIdempotencyKey};
 
 use crate::context::HandlerContext;
 use crate::idempotency::IdempotencyKey;
@@ -36,13 +36,13 @@ impl BuyerOrShop {
     }
 
     /// Scopes an optional idempotency key to the buyer or, if there is no buyer, to the shop's role.
-    pub(super) fn idempotency_scope(
+    pub(super) fn scoped_key(
         &self,
         key: Option<IdempotencyKey>,
         route: String,
-    ) -> Option<IdempotencyScope> {
+    ) -> Option<ScopedIdempotencyKey> {
         let principal = self.buyer.as_deref().or(self.shop_role.map(Role::idempotency_namespace))?;
-        Some(key?.into_scope(principal, route))
+        Some(key?.into_scoped(principal, route))
     }
 }
 

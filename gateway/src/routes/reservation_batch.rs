@@ -10,7 +10,7 @@ use std::time::Instant;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
-use engine::{Command, IdempotencyScope, ShardId};
+use engine::{Command, ScopedIdempotencyKey, ShardId};
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
@@ -123,7 +123,7 @@ struct ValidAttempt<'a> {
 /// The attempts that go to one shard and need no anti-bot challenge.
 #[derive(Default)]
 struct ShardAttempts<'c> {
-    commands: Vec<(Command, IdempotencyScope)>,
+    commands: Vec<(Command, ScopedIdempotencyKey)>,
     /// For each command, the position of its attempt in the request and its permit to use the shard.
     permits: Vec<(usize, ShardPermit<'c>)>,
 }
@@ -153,10 +153,10 @@ impl<B: BackendServices> BatchRunner<'_, B> {
                     return Ok(());
                 }
                 let shard = valid.attempt.shard;
-                let (command, scope, permit) =
+                let (command, scoped_key, permit) =
                     prepare_attempt(self.context, valid.attempt, valid.idempotency_key)?;
                 let ShardAttempts { commands, permits } = attempts_by_shard.entry(shard).or_default();
-                commands.push((command, scope));
+                commands.push((command, scoped_key));
                 permits.push((index, permit));
                 Ok(())
             });

@@ -89,9 +89,9 @@ async fn update_reservation<B: BackendServices>(
             provider_limits: context.backend.payment_provider().amount_limits(hold.price.currency),
             ..changes
         }));
-        let idempotency_scope = requester
-            .idempotency_scope(client_idempotency_key, format!("PATCH /v1/reservations/{reservation}"));
-        let output = context.submit(shard, command, idempotency_scope, deadline).await?;
+        let scoped_key =
+            requester.scoped_key(client_idempotency_key, format!("PATCH /v1/reservations/{reservation}"));
+        let output = context.submit(shard, command, scoped_key, deadline).await?;
         let hold = responses::expect_reservation(output.response)?;
         let response = responses::reservation_response(
             StatusCode::OK,

@@ -9,7 +9,7 @@ use axum::response::{IntoResponse, Response};
 use engine::command::{Purchase, Reserve};
 use engine::saga::PaymentParams;
 use engine::view::ReservationStatus;
-use engine::{BuyerId, Command, IdempotencyScope, OmittedIfDefault, ProductId, ReservationId, ShardId};
+use engine::{BuyerId, Command, OmittedIfDefault, ProductId, ReservationId, ScopedIdempotencyKey, ShardId};
 use futures_util::FutureExt;
 use futures_util::future::{Either, ready};
 use telemetry::traces::Span;
@@ -144,9 +144,9 @@ pub(super) fn submit_attempt<B: BackendServices>(
 ) -> impl Future<Output = Result<CommandOutput, Problem>> {
     let shard = attempt.shard;
     match prepare_attempt(context, attempt, key) {
-        Ok((command, scope, permit)) => {
-            Either::Left(context.submit(shard, command, Some(scope), deadline).inspect(move |_| drop(permit)))
-        }
+        Ok((command, scoped_key, permit)) => Either::Left(
+            context.submit(shard, command, Some(scoped_key), deadline).inspect(move |_| drop(permit)),
+        ),
         Err(problem) => Either::Right(ready(Err(problem))),
     }
 }
@@ -157,10 +157,11 @@ pub(super) fn prepare_attempt<B: BackendServices>(
     context: &HandlerContext<B>,
     attempt: ReservationAttempt,
     key: IdempotencyKey,
-) -> Result<(Command, IdempotencyScope, ShardPermit<'_>), Problem> {
+) -> Result<(Command, ScopedIdempotencyKey, ShardPermit<'_>), Problem> {
     let ReservationAttempt { shard, product, buyer, fields, kind } = attempt;
     let ReservationFields { quantity, reference, metadata } = fields;
-    let scope = key.into_scope(&buyer, ["POST /v1/products/", &product, "/", kind.path_segment()].concat());
+    let scoped_key =
+        key.into_scoped(&buyer, ["POST /v1/products/", &product, "/", kind.path_segment()].concat());
     let permit =
         context.limiter.acquire_shard_permit(shard, || context.backend.shard_client().queue_delay(shard))?;
     let (reservation, order) = ids::new_reservation_and_order_ids(shard);
@@ -179,7 +180,7 @@ pub(super) fn prepare_attempt<B: BackendServices>(
         AttemptKind::Hold | AttemptKind::Order => Command::Reserve(reserve),
         AttemptKind::Payment(params) => Command::Purchase(Box::new(Purchase { reserve, params })),
     };
-    Ok((command, scope, permit))
+    Ok((command, scoped_key, permit))
 }
 
 pub(super) fn record_outcome<B>(context: &HandlerContext<B>, result: &Result<CommandOutput, Problem>) {

@@ -72,7 +72,7 @@ async fn adjust_stock<B: BackendServices>(
     let idempotency_key = IdempotencyKey::from_required_header(&request.headers)?;
     let precondition = Precondition::from_headers(&request.headers)?;
     let operator = context.authenticator.authorize_role(&request.headers, Role::Admin)?;
-    let idempotency_scope = idempotency_key.into_scope(
+    let scoped_key = idempotency_key.into_scoped(
         operator.role.idempotency_namespace(),
         format!("POST /v1/products/{product}/stock-adjustments"),
     );
@@ -94,9 +94,8 @@ async fn adjust_stock<B: BackendServices>(
             if_revision,
         })),
     };
-    let output = context
-        .submit_stock_adjustment(&product, change, (command, idempotency_scope), request.deadline)
-        .await?;
+    let output =
+        context.submit_stock_adjustment(&product, change, (command, scoped_key), request.deadline).await?;
     let ShardResponse::Adjustment(adjustment) = output.response else {
         return Err(Problem::unexpected_response(&output.response));
     };

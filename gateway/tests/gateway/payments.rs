@@ -1,7 +1,7 @@
 //! Tests the HTTP endpoints for paying through the payment provider (Stripe).
 
 use engine::saga::ProviderResult;
-use engine::{DeclineCode, IntentId, NextAction};
+use engine::{IntentId, NextAction, ProviderErrorCode};
 use serde_json::{Value, json};
 
 use crate::client::TestResponse;
@@ -48,8 +48,8 @@ fn intent_created_result() -> ProviderResult {
     ProviderResult::Created(IntentId::new("pi_1").expect("valid intent id"))
 }
 
-fn decline_code(code: &str) -> DeclineCode {
-    DeclineCode::new(code).expect("valid decline code")
+fn decline_code(code: &str) -> ProviderErrorCode {
+    ProviderErrorCode::new(code).expect("valid decline code")
 }
 
 /// Creates a reservation with a payment intent at the provider and returns its id.

@@ -59,7 +59,7 @@ pub(super) enum SendOutcome {
     /// The leader discarded the request, and no earlier copy of it was executed either. The leader does so if
     /// it may have refused a later request with the same idempotency key, or if it gave up waiting for stock
     /// from other shards.
-    Superseded,
+    KeyFenced,
     Overloaded,
     Unknown,
 }
@@ -161,7 +161,7 @@ impl SendOutcome {
             SendOutcome::Overloaded if !*may_have_executed => return Some(Err(SubmitError::Overloaded)),
             SendOutcome::Unknown if !op.is_idempotent() => return Some(Err(SubmitError::OutcomeUnknown)),
             SendOutcome::Unknown => *may_have_executed = true,
-            SendOutcome::Superseded => return Some(Err(SubmitError::Unavailable)),
+            SendOutcome::KeyFenced => return Some(Err(SubmitError::Unavailable)),
             SendOutcome::NotExecuted | SendOutcome::Overloaded => {}
         }
         None
@@ -211,7 +211,7 @@ fn classify_reply(reply: LeaderReply) -> SendOutcome {
         LeaderReply::NotExecuted(NotExecutedReason::NotLeader | NotExecutedReason::Expired) => {
             SendOutcome::NotExecuted
         }
-        LeaderReply::NotExecuted(NotExecutedReason::Superseded) => SendOutcome::Superseded,
+        LeaderReply::NotExecuted(NotExecutedReason::KeyFenced) => SendOutcome::KeyFenced,
         LeaderReply::Unknown => SendOutcome::Unknown,
     }
 }

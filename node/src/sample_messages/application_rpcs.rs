@@ -6,8 +6,8 @@ use engine::command::Reserve;
 use engine::snapshot::{CappedList, MismatchKind, OpenAlarm, OpenAlarms, PaymentMismatch, PaymentStats};
 use engine::view::AlarmCounts;
 use engine::{
-    Command, IdempotencyScope, OrderId, PaymentAudit, PaymentTotals, ProductAudit, Query, Refusal,
-    ReservationId, ShardId, ShardResponse, Stock, UnixMillis,
+    Command, OrderId, PaymentAudit, PaymentTotals, ProductAudit, Query, Refusal, ReservationId,
+    ScopedIdempotencyKey, ShardId, ShardResponse, Stock, UnixMillis,
 };
 use raft::members::Members;
 use raft::peer::FrameKind;
@@ -51,7 +51,7 @@ pub(super) fn samples() -> Vec<FrameSample> {
         ),
         FrameSample::response("answer to forwarding", forward_response(leader_info)),
         FrameSample::response("answer to forwarding: leads no more", forward_response(None)),
-        FrameSample::response("answer to forwarding: settled", superseded_response()),
+        FrameSample::response("answer to forwarding: settled", key_fenced_response()),
         FrameSample::raw(FrameKind::Call, "call: standing", &[call_kind::LEADER_INFO.0]),
         FrameSample::response("answer about standing: leads", leader_info),
         FrameSample::response("answer about standing: does not", None::<LeaderInfoResponse>),
@@ -157,13 +157,13 @@ fn forwarded_requests() -> Vec<LeaderRequest> {
         reference: Some("cart-7".parse().unwrap()),
         order_immediately: false,
     };
-    let scope = IdempotencyScope {
+    let scoped_key = ScopedIdempotencyKey {
         principal: "alice".to_owned(),
         route: "POST /v1/products/shoe.42/reservations".to_owned(),
         key: "alice-1".to_owned(),
     };
     let operations = [
-        ShardOp::Command(Command::Reserve(reserve), Some(scope)),
+        ShardOp::Command(Command::Reserve(reserve), Some(scoped_key)),
         ShardOp::Command(Command::PauseProduct("shoe.42".parse().unwrap()), None),
         ShardOp::Query(Query::Product("shoe.42".parse().unwrap())),
     ];
@@ -277,16 +277,16 @@ fn payment_audit() -> PaymentAudit {
     PaymentAudit { alarms, mismatches: CappedList { count: 7, items: mismatches.collect() } }
 }
 
-/// Returns a response with a `Superseded` reply. It is separate from [`forward_response`], whose bytes are
+/// Returns a response with a `KeyFenced` reply. It is separate from [`forward_response`], whose bytes are
 /// already in the golden file and must not change.
-fn superseded_response() -> ForwardResponse {
+fn key_fenced_response() -> ForwardResponse {
     ForwardResponse {
         leader_info: None,
-        replies: vec![LeaderReply::NotExecuted(NotExecutedReason::Superseded)],
+        replies: vec![LeaderReply::NotExecuted(NotExecutedReason::KeyFenced)],
     }
 }
 
-/// Returns a response that contains every kind of reply except `Superseded`.
+/// Returns a response that contains every kind of reply except `KeyFenced`.
 fn forward_response(leader_info: Option<LeaderInfoResponse>) -> ForwardResponse {
     let replies = vec![
         LeaderReply::Done { response: ShardResponse::Empty, replayed: false },

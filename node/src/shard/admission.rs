@@ -140,7 +140,7 @@ impl<R> LeaderState<R> {
             Some(key) => {
                 let waiter = self.deduplicate(engine, ctx, command, key, waiter)?;
                 if self.refused_key_fence.is_fenced(&key.scope_hash, sent_at) {
-                    self.reject_superseded(engine, ctx, command, key, waiter);
+                    self.reject_fenced_request(engine, ctx, command, key, waiter);
                     return None;
                 }
                 waiter
@@ -255,14 +255,14 @@ impl<R> LeaderState<R> {
     /// Rejects a delayed request whose idempotency key was, or may have been, refused since it was sent.
     ///
     /// If the shard's state refuses the request anyway, the reply is that refusal. Otherwise the reply is
-    /// `Superseded`, which promises that no request with the key has taken effect so far. Before it sends
+    /// `KeyFenced`, which promises that no request with the key has taken effect so far. Before it sends
     /// that reply, the leader fences the key (rejects all requests with it that were sent earlier) and
     /// confirms its leadership.
     ///
     /// The reply is never `WrongLane`, which would redirect the request to the lane that serves the buyer.
     /// That lane does not know which keys this shard has refused, for example before the product existed. It
     /// could therefore accept a request that the client has already seen refused.
-    fn reject_superseded(
+    fn reject_fenced_request(
         &mut self,
         engine: &Shard,
         ctx: &mut CoreContext<'_, R>,
@@ -284,7 +284,7 @@ impl<R> LeaderState<R> {
                 ctx,
                 Some(key),
                 smallvec![waiter],
-                &LeaderReply::NotExecuted(NotExecutedReason::Superseded),
+                &LeaderReply::NotExecuted(NotExecutedReason::KeyFenced),
             ),
         }
     }

@@ -111,8 +111,8 @@ mod tests {
     #[test]
     fn each_waiter_expires_at_its_own_deadline() {
         let mut keys = InflightKeys::default();
-        for (scope, deadline) in [(1, 30), (2, 40), (1, 10), (3, 20)] {
-            let key = IdempotencyFingerprint { scope_hash: [scope; 16], request_hash: [0; 16] };
+        for (hash_byte, deadline) in [(1, 30), (2, 40), (1, 10), (3, 20)] {
+            let key = IdempotencyFingerprint { scope_hash: [hash_byte; 16], request_hash: [0; 16] };
             keys.join(&key, Waiter { reply_to: deadline, deadline: UnixMillis(deadline) });
         }
         for deadline in [10, 20, 30, 40] {

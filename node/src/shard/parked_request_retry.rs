@@ -86,7 +86,7 @@ impl<R> LeaderState<R> {
                 {
                     Some(refusal) => LeaderReply::Refused(refusal),
                     None if self.is_halfway_to_deadline(clock_reading, pending) => {
-                        LeaderReply::NotExecuted(NotExecutedReason::Superseded)
+                        LeaderReply::NotExecuted(NotExecutedReason::KeyFenced)
                     }
                     None => return None,
                 }

@@ -2,7 +2,9 @@
 //! to timestamp log entries; see [`super::clock`].
 
 use bincode::{Decode, Encode};
-use engine::{Command, IdempotencyFingerprint, IdempotencyScope, Query, Refusal, ShardResponse, UnixMillis};
+use engine::{
+    Command, IdempotencyFingerprint, Query, Refusal, ScopedIdempotencyKey, ShardResponse, UnixMillis,
+};
 use raft::types::LeaderId;
 
 /// A leader and its term. A request is valid only in the leader term that it is addressed to.
@@ -24,10 +26,10 @@ impl From<LeaderTerm> for LeaderId {
     }
 }
 
-/// An operation on a shard. `K` is the type of the idempotency key. Callers supply an [`IdempotencyScope`],
-/// and the leader receives its hash, an [`IdempotencyFingerprint`].
+/// An operation on a shard. `K` is the type of the idempotency key. Callers supply a
+/// [`ScopedIdempotencyKey`], and the leader receives its hash, an [`IdempotencyFingerprint`].
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum ShardOp<K = IdempotencyScope> {
+pub enum ShardOp<K = ScopedIdempotencyKey> {
     /// A command with an optional idempotency key.
     Command(Command, Option<K>),
     /// A linearizable read.
@@ -39,8 +41,10 @@ impl ShardOp {
     /// takes load off the single leader.
     pub fn with_fingerprinted_key(&self, secret: ShardSecret) -> ShardOp<IdempotencyFingerprint> {
         match self {
-            ShardOp::Command(command, scope) => {
-                let key = scope.as_ref().map(|scope| IdempotencyFingerprint::new(&secret.0, scope, command));
+            ShardOp::Command(command, scoped_key) => {
+                let key = scoped_key
+                    .as_ref()
+                    .map(|scoped_key| IdempotencyFingerprint::new(&secret.0, scoped_key, command));
                 ShardOp::Command(command.clone(), key)
             }
             ShardOp::Query(query) => ShardOp::Query(query.clone()),
@@ -102,11 +106,12 @@ pub enum NotExecutedReason {
     Expired,
     /// A queue or the payment provider is at capacity.
     Overloaded,
-    /// No request sent so far with this idempotency key has taken effect in this shard, and none will. The
-    /// leader gives this reason if a later request with the same key was (or may have been) refused. It also
-    /// does so if the product's stock is split across shards, and the leader gave up waiting for units from
-    /// the others.
-    Superseded,
+    /// Neither this request nor any other sent so far with its idempotency key takes effect in this shard. A
+    /// new retry still can. There are two causes:
+    /// - A retry overtook this request and may have been refused. Executing this request would contradict
+    ///   that refusal.
+    /// - The leader timed out waiting for other shards to transfer stock.
+    KeyFenced,
 }
 
 /// A shard's random key for hashing client-chosen values. A client that knew the key could force hash

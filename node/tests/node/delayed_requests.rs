@@ -1,7 +1,7 @@
 //! Tests requests that a node passes to the shard's leader only some time after it received them.
 
 use engine::command::AdjustStock;
-use engine::{AdjustmentId, Command, CommandResult, IdempotencyScope, Refusal, SubmitError};
+use engine::{AdjustmentId, Command, CommandResult, Refusal, ScopedIdempotencyKey, SubmitError};
 use node::shard::request::ShardOp;
 use tokio::time::Instant;
 
@@ -11,8 +11,9 @@ fn adjust_stock_op(delta: i64) -> ShardOp {
     let (id, reason) = (AdjustmentId::new(SHARD, 1, 1), "recount".parse().unwrap());
     let command =
         Command::AdjustStock(AdjustStock { id, product: put_product_command(0).product, delta, reason });
-    let scope = IdempotencyScope { principal: "admin".into(), route: "POST /".into(), key: "key".into() };
-    ShardOp::Command(command, Some(scope))
+    let scoped_key =
+        ScopedIdempotencyKey { principal: "admin".into(), route: "POST /".into(), key: "key".into() };
+    ShardOp::Command(command, Some(scoped_key))
 }
 
 #[tokio::test(flavor = "local")]

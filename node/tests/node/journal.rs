@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use engine::command::{AcknowledgeEvents, Cancel, Reserve};
 use engine::{
-    Command, CommandResult, Event, EventPayload, IdempotencyScope, OrderId, ReservationId, UnixMillis,
+    Command, CommandResult, Event, EventPayload, OrderId, ReservationId, ScopedIdempotencyKey, UnixMillis,
 };
 use node::event_journal::{EVENT_FEED_CONSUMER, JournalReadError, JournalRetention, JournalStats};
 use node::shard::payment_admission::AdmitAllPayments;
@@ -90,7 +90,7 @@ impl JournalCluster {
         self.submit_with_key(command, None).await;
     }
 
-    async fn submit_with_key(&self, command: Command, key: Option<IdempotencyScope>) {
+    async fn submit_with_key(&self, command: Command, key: Option<ScopedIdempotencyKey>) {
         let op = ShardOp::Command(command, key);
         let result = self.nodes[&1].request(SHARD, op, Instant::now() + TEST_TIMEOUT).await;
         assert!(matches!(result, Ok(CommandResult::Done { .. })), "{result:?}");
@@ -348,7 +348,7 @@ async fn reads_hide_an_erased_buyer() {
         reference: None,
         order_immediately: false,
     };
-    let key = IdempotencyScope { principal: "alice".into(), route: "POST".into(), key: "1".into() };
+    let key = ScopedIdempotencyKey { principal: "alice".into(), route: "POST".into(), key: "1".into() };
     cluster.submit_with_key(Command::Reserve(reserve), Some(key)).await;
     cluster
         .submit(Command::Cancel(Cancel { reservation: ReservationId::new(SHARD, 1, 1), buyer: None }))

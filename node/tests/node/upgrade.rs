@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::command::{PutProduct, Reserve};
-use engine::{Command, CommandResult, IdempotencyScope, OrderId, ReservationId, SaleTerms};
+use engine::{Command, CommandResult, OrderId, ReservationId, SaleTerms, ScopedIdempotencyKey};
 use node::shard::payment_admission::AdmitAllPayments;
 use node::shard::request::ShardOp;
 use node::{Error, Node};
@@ -99,8 +99,8 @@ impl UpgradeCluster {
             reference: None,
             order_immediately: false,
         };
-        let scope = IdempotencyScope { principal: buyer, route: "POST".into(), key: "1".into() };
-        let op = ShardOp::Command(Command::Reserve(reserve), Some(scope));
+        let scoped_key = ScopedIdempotencyKey { principal: buyer, route: "POST".into(), key: "1".into() };
+        let op = ShardOp::Command(Command::Reserve(reserve), Some(scoped_key));
         let receiving_node = self.nodes.values().next_back().unwrap();
         // An error leaves the outcome unknown, so retry with the same idempotency key, as clients do.
         wait_until("a unit is reserved", async || {

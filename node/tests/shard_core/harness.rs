@@ -8,8 +8,8 @@ use engine::command::{Pay, Purchase, Reserve};
 use engine::lanes::LaneDemand;
 use engine::saga::PaymentParams;
 use engine::{
-    Batch, Command, DurationMillis, IdempotencyScope, OrderId, PaymentMode, Query, ReservationId, SaleTerms,
-    Shard, ShardId, UnixMillis,
+    Batch, Command, DurationMillis, OrderId, PaymentMode, Query, ReservationId, SaleTerms,
+    ScopedIdempotencyKey, Shard, ShardId, UnixMillis,
 };
 use node::actors::expiry::{ExpiryDecision, ExpiryScheduler};
 use node::log_entry::{self, BatchWithNonce};
@@ -316,22 +316,23 @@ impl ShardHarness {
             reference: None,
             order_immediately: false,
         };
-        let scope = IdempotencyScope {
+        let scoped_key = ScopedIdempotencyKey {
             principal: buyer.into(),
             route: "POST /v1/products/shoe/reservations".into(),
             key: key.into(),
         };
-        ShardOp::Command(Command::Reserve(reserve), Some(scope))
+        ShardOp::Command(Command::Reserve(reserve), Some(scoped_key))
     }
 
     /// Sends one request that both reserves a unit of `product` and pays through the payment provider.
     pub(crate) fn purchase(&mut self, reply_name: &'static str, product: &str, buyer: &str, key: &str) {
-        let ShardOp::Command(Command::Reserve(reserve), Some(scope)) = self.reserve_op(buyer, key, 1) else {
+        let ShardOp::Command(Command::Reserve(reserve), Some(scoped_key)) = self.reserve_op(buyer, key, 1)
+        else {
             unreachable!("expected a reserve command with a key");
         };
         let reserve = Reserve { product: product.parse().expect("valid value"), ..reserve };
         let command = Command::Purchase(Box::new(Purchase { reserve, params: payment_params() }));
-        self.submit_op(reply_name, ShardOp::Command(command, Some(scope)));
+        self.submit_op(reply_name, ShardOp::Command(command, Some(scoped_key)));
     }
 
     /// Reserves one unit of `shoe`, commits the reservation and returns its id.
@@ -363,12 +364,12 @@ impl ShardHarness {
             order: OrderId::new(ShardId(0), START_TIME.0, self.id_counter),
             params: payment_params(),
         };
-        let scope = IdempotencyScope {
+        let scoped_key = ScopedIdempotencyKey {
             principal: buyer.into(),
             route: "POST /v1/reservations/payment".into(),
             key: key.into(),
         };
-        self.submit_op(reply_name, ShardOp::Command(Command::Pay(Box::new(pay)), Some(scope)));
+        self.submit_op(reply_name, ShardOp::Command(Command::Pay(Box::new(pay)), Some(scoped_key)));
     }
 
     pub(crate) fn query_product(&mut self, reply_name: &'static str) {

@@ -1,7 +1,7 @@
 //! Tests a shard's leader with large numbers of requests, and with a buyer who uses many idempotency keys.
 
 use engine::command::Cancel;
-use engine::{Command, IdempotencyScope, PaymentMode, Refusal, limits};
+use engine::{Command, PaymentMode, Refusal, ScopedIdempotencyKey, limits};
 use node::shard::message::ShardMessage;
 use node::shard::request::{LeaderReply, LeaderRequest, NotExecutedReason, ShardOp};
 
@@ -40,13 +40,13 @@ fn too_many_idempotency_keys_refusal_takes_precedence_over_sold_out() {
     for number in 0..limits::IDEMPOTENCY_KEYS_PER_BUYER / 2 {
         let reservation = shard.reserve_and_commit("ann", "ann", &format!("hold-{number}"));
         assert!(matches!(shard.replies.remove("ann"), Some(LeaderReply::Done { .. })));
-        let scope = IdempotencyScope {
+        let scoped_key = ScopedIdempotencyKey {
             principal: "ann".into(),
             route: "POST /cancel".into(),
             key: format!("cancel-{number}"),
         };
         let cancel = Command::Cancel(Cancel { reservation, buyer: None });
-        shard.submit_op("ann", ShardOp::Command(cancel, Some(scope)));
+        shard.submit_op("ann", ShardOp::Command(cancel, Some(scoped_key)));
         shard.flush();
         shard.commit_all();
         assert!(matches!(shard.replies.remove("ann"), Some(LeaderReply::Done { .. })));

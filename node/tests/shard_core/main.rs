@@ -122,7 +122,7 @@ fn request_sent_before_current_term_is_not_executed_as_new() {
     );
     shard.finish_leadership_check(true);
     assert!(
-        is_not_executed(shard.replies.get("c"), NotExecutedReason::Superseded),
+        is_not_executed(shard.replies.get("c"), NotExecutedReason::KeyFenced),
         "an earlier leader may have refused a retry of this request"
     );
     assert!(shard.proposed_batches.is_empty() && shard.available_units() == 1);
@@ -341,7 +341,7 @@ fn refusal_fences_earlier_requests_with_same_idempotency_key() {
     shard.deliver_request(late, "late");
     shard.flush();
     shard.finish_leadership_check(true);
-    assert!(is_not_executed(shard.replies.get("late"), NotExecutedReason::Superseded));
+    assert!(is_not_executed(shard.replies.get("late"), NotExecutedReason::KeyFenced));
     shard.advance_ms(1);
     shard.reserve("retry", "bob", "1");
     shard.flush();

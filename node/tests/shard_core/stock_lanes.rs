@@ -150,13 +150,13 @@ fn request_is_sold_out_only_if_a_later_stock_bound_is_too_small() {
     answer_unit_request(&mut shard, proven_stock_bound(0));
     assert!(is_sold_out(shard.replies.get("eve")) && !shard.replies.contains_key("fay"));
 
-    // Ann's request was refused above, so a delayed duplicate of it must get `Superseded` ("this request will
+    // Ann's request was refused above, so a delayed duplicate of it must get `KeyFenced` ("this request will
     // never take effect"). The duplicate must not be refused as sold out just because this lane is short.
     let op = shard.reserve_op(&buyer_in_lane_0("ann"), "key", 2);
     let delayed = LeaderRequest { sent_at: START_TIME, ..shard.build_request(op) };
     shard.deliver_request(delayed, "ann delayed");
     answer_unit_request(&mut shard, None);
-    assert!(is_not_executed(shard.replies.get("ann delayed"), NotExecutedReason::Superseded));
+    assert!(is_not_executed(shard.replies.get("ann delayed"), NotExecutedReason::KeyFenced));
 }
 
 #[test]
@@ -189,7 +189,7 @@ fn request_waiting_for_units_is_rejected_halfway_to_its_deadline() {
     assert!(shard.pending_leadership_checks.is_empty());
     shard.advance_ms(200);
     shard.finish_leadership_check(true);
-    assert!(is_not_executed(shard.replies.get("ann"), NotExecutedReason::Superseded));
+    assert!(is_not_executed(shard.replies.get("ann"), NotExecutedReason::KeyFenced));
     receive_units(&mut shard, 1, 1);
     assert!(is_done(shard.replies.get("bob"), false));
 }
@@ -282,7 +282,7 @@ fn request_refused_before_the_product_existed_is_not_redirected_to_its_home_lane
     shard.put_product_with_lanes("shoe", 5, PaymentMode::External, 2);
     assert!(is_not_executed(
         send_attempt(&mut shard, "refused", sent_at).as_ref(),
-        NotExecutedReason::Superseded
+        NotExecutedReason::KeyFenced
     ));
     for _ in 0..2 {
         let reply = send_attempt(&mut shard, "other", sent_at);

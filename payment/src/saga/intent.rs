@@ -3,7 +3,7 @@
 
 use engine::UnixMillis;
 use engine::types::saga::{PaymentTask, PaymentTaskStep, ProviderResult};
-use engine::types::text::{DeclineCode, IntentId};
+use engine::types::text::{IntentId, ProviderErrorCode};
 
 use super::outcome_handler::{AlarmCause, OutcomeHandler, TaskDecision};
 use super::progress::StepRefusal;
@@ -225,7 +225,11 @@ fn on_intent_while_cancelling(
 
 /// Chooses the failure code to report. In order of preference, it is the code of a refusal that no retry can
 /// change, `intent_code`, the code of any other refusal, or `fallback`.
-fn failure_code(handler: &OutcomeHandler<'_>, intent_code: Option<&str>, fallback: &str) -> DeclineCode {
+fn failure_code(
+    handler: &OutcomeHandler<'_>,
+    intent_code: Option<&str>,
+    fallback: &str,
+) -> ProviderErrorCode {
     let refusal =
         handler.progress.refusal.as_ref().filter(|refusal| refusal.is_final || intent_code.is_none());
     refusal.map_or_else(

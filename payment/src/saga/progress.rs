@@ -3,7 +3,7 @@
 //! provider's responses.
 
 use engine::types::saga::PaymentTask;
-use engine::types::text::DeclineCode;
+use engine::types::text::ProviderErrorCode;
 use engine::{DurationMillis, UnixMillis};
 
 use crate::client::Refund;
@@ -35,7 +35,7 @@ pub(super) enum FetchState {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct StepRefusal {
     /// The provider's error code.
-    pub(super) code: DeclineCode,
+    pub(super) code: ProviderErrorCode,
     /// Whether every retry would be refused too.
     pub(super) is_final: bool,
     /// Whether the cause is this server's request or the merchant's account at the provider, rather than the

@@ -1,6 +1,6 @@
 //! Converts arbitrary strings from the payment provider to values that can be stored in the Raft log.
 
-use engine::types::text::{DeclineCode, NextAction};
+use engine::types::text::{NextAction, ProviderErrorCode};
 use serde_json::{Value, json};
 
 use crate::client::Intent;
@@ -10,11 +10,11 @@ const DECLINE_CODE_LENGTH_MAX: usize = 64;
 const SDK_ACTION_TYPE: &str = "use_stripe_sdk";
 
 /// Converts a provider error code. Drops invalid characters and truncates the code.
-pub(super) fn sanitize_decline_code(raw: &str) -> DeclineCode {
+pub(super) fn sanitize_decline_code(raw: &str) -> ProviderErrorCode {
     let sanitized: String =
         raw.chars().filter(char::is_ascii_graphic).take(DECLINE_CODE_LENGTH_MAX).collect();
-    DeclineCode::new(&sanitized)
-        .unwrap_or_else(|_| DeclineCode::new("unknown").expect("the fallback code is valid"))
+    ProviderErrorCode::new(&sanitized)
+        .unwrap_or_else(|_| ProviderErrorCode::new("unknown").expect("the fallback code is valid"))
 }
 
 /// Returns the payment intent's `next_action` for the buyer.

@@ -77,7 +77,7 @@ impl Log {
             segments.push_back(Arc::new(first));
             next_frame_offset = segment::PAGE_BYTES;
         }
-        let shared = SharedLogState::new(options, replay_state.build_shards(dir)?);
+        let shared = SharedLogState::new(options, replay_state.build_shard_log_states(dir)?);
         // The marker records where the log ended at shutdown. Remove it before a write moves that end.
         shutdown_marker.remove()?;
         let pool = SegmentPool::start(allocator, preallocated_segments, Arc::clone(&shared))?;
@@ -88,7 +88,7 @@ impl Log {
             next_frame_offset,
             next_sequence,
             log_end,
-            written_states: replay_state.written_states,
+            written_metadata_by_shard: replay_state.written_metadata_by_shard,
         };
         let writer = Writer::new(Arc::clone(&shared), pool, shutdown_marker, resume_state);
         let driver = Arc::new(WriterDriver::start(shared, writer, dir)?);

@@ -9,7 +9,7 @@
 //! torn final frame is treated as corruption.
 //!
 //! - `segment`, `frame`, `record`: the on-disk format, from outermost to innermost.
-//! - `entry_range`, `written_state`: the state that results from applying records.
+//! - `entry_range`, `written_metadata`: the state that results from applying records.
 //! - `writer`, `recovery`: the write path and the startup path.
 //! - `shutdown_marker`: where the log ended at the last clean shutdown.
 //! - `high_water_mark`: records the newest segment that must exist, so that its loss is detected.
@@ -40,7 +40,7 @@ mod stats;
 mod write_queue;
 mod writer;
 mod writer_driver;
-mod written_state;
+mod written_metadata;
 
 pub use error::Error;
 pub use log::Log;

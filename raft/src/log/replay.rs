@@ -15,12 +15,12 @@ use super::frame;
 use super::record::WalRecord;
 use super::segment::{PAGE_BYTES, Segment};
 use super::shard_state::{EntryLocation, ShardLogState, SharedShardLogState};
-use super::written_state::WrittenShardState;
+use super::written_metadata::WrittenLogMetadata;
 
 /// The state produced by the frames replayed so far.
 #[derive(Default)]
 pub(super) struct ReplayState {
-    pub(super) written_states: BTreeMap<ShardId, WrittenShardState>,
+    pub(super) written_metadata_by_shard: BTreeMap<ShardId, WrittenLogMetadata>,
     entry_locations: BTreeMap<ShardId, EntryLocations>,
     /// Required sequence number of the next frame, or `None` before the first frame.
     pub(super) next_sequence: Option<u64>,
@@ -63,7 +63,7 @@ impl ReplayState {
                     ));
                 }
                 WalRecord::Checkpoint(checkpoint) => {
-                    let checkpoint_state = WrittenShardState::from_checkpoint(&checkpoint);
+                    let checkpoint_state = WrittenLogMetadata::from_checkpoint(&checkpoint);
                     self.apply_checkpoint(shard, checkpoint_state)
                         .map_err(|reason| corruption_error(pos, reason))?;
                     missing_checkpoints.remove(&shard);
@@ -99,7 +99,7 @@ impl ReplayState {
     /// Returns the shards for which `frame` must contain a checkpoint.
     fn required_checkpoints(&self, frame: &VerifiedFrame<'_>) -> BTreeSet<ShardId> {
         if frame.header.is_first_in_segment {
-            self.written_states.keys().copied().collect()
+            self.written_metadata_by_shard.keys().copied().collect()
         } else {
             BTreeSet::new()
         }
@@ -110,15 +110,15 @@ impl ReplayState {
     fn apply_checkpoint(
         &mut self,
         shard: ShardId,
-        checkpoint_state: WrittenShardState,
+        checkpoint_state: WrittenLogMetadata,
     ) -> Result<(), String> {
         if self.next_sequence.is_none() {
             let entries = EntryLocations::all_unknown(&checkpoint_state);
             self.entry_locations.insert(shard, entries);
-            self.written_states.insert(shard, checkpoint_state);
+            self.written_metadata_by_shard.insert(shard, checkpoint_state);
             return Ok(());
         }
-        let replayed = self.written_states.get(&shard).cloned().unwrap_or_default();
+        let replayed = self.written_metadata_by_shard.get(&shard).cloned().unwrap_or_default();
         if replayed.checkpoint() == checkpoint_state.checkpoint() {
             Ok(())
         } else {
@@ -132,29 +132,29 @@ impl ReplayState {
         record: &WalRecord,
         location: EntryLocation,
     ) -> Result<(), String> {
-        let written_state = self.written_states.entry(shard).or_default();
-        written_state.apply(record, location.segment.number, location.record_bytes.into())?;
+        let written_metadata = self.written_metadata_by_shard.entry(shard).or_default();
+        written_metadata.apply(record, location.segment.number, location.record_bytes.into())?;
         let entries = self.entry_locations.entry(shard).or_default();
         if matches!(record, WalRecord::Reset) {
             entries.locations.clear();
         }
-        entries.resize_to(written_state);
+        entries.resize_to(written_metadata);
         if let WalRecord::Append(entry) | WalRecord::Relocated(entry) = record {
             entries.set(entry.log_id.index, location);
         }
         Ok(())
     }
 
-    /// Builds the shards after all frames have been applied.
+    /// Builds each shard's log state after all frames have been applied.
     ///
     /// # Errors
     /// Fails if an entry in a shard's index range is not in any segment.
-    pub(super) fn build_shards(
+    pub(super) fn build_shard_log_states(
         &mut self,
         dir: &Path,
     ) -> Result<BTreeMap<ShardId, Arc<SharedShardLogState>>, Error> {
         let mut shards = BTreeMap::new();
-        for (&id, written_state) in &self.written_states {
+        for (&id, written_metadata) in &self.written_metadata_by_shard {
             let entries = self.entry_locations.remove(&id).unwrap_or_default();
             let first_index = entries.first_index;
             let locations: Option<Vec<EntryLocation>> = entries.locations.iter().cloned().collect();
@@ -168,9 +168,9 @@ impl ReplayState {
                 }
             })?;
             let state = ShardLogState::from_recovery(
-                written_state.vote,
-                written_state.committed,
-                written_state.entry_range.clone(),
+                written_metadata.vote,
+                written_metadata.committed,
+                written_metadata.entry_range.clone(),
                 locations,
             );
             shards.insert(id, SharedShardLogState::new(id, state));
@@ -183,7 +183,7 @@ impl EntryLocations {
     /// Marks the location of each entry in `checkpoint_state` as unknown. That state comes from the oldest
     /// remaining segment, so its entries were written to segments that have since been freed. A later record
     /// must therefore copy or remove each of them.
-    fn all_unknown(checkpoint_state: &WrittenShardState) -> EntryLocations {
+    fn all_unknown(checkpoint_state: &WrittenLogMetadata) -> EntryLocations {
         let mut entries = EntryLocations {
             first_index: checkpoint_state.entry_range.first_index,
             locations: VecDeque::new(),
@@ -193,8 +193,9 @@ impl EntryLocations {
     }
 
     /// Resizes to the shard's current index range: drops removed entries and adds `None` for appended ones.
-    fn resize_to(&mut self, written_state: &WrittenShardState) {
-        let (first, next) = (written_state.entry_range.first_index, written_state.entry_range.next_index);
+    fn resize_to(&mut self, written_metadata: &WrittenLogMetadata) {
+        let (first, next) =
+            (written_metadata.entry_range.first_index, written_metadata.entry_range.next_index);
         if self.locations.is_empty() {
             self.first_index = first;
         }

@@ -10,7 +10,7 @@ use super::record::WalRecord;
 use super::segment::Segment;
 use super::shard_state::{EntrySource, SharedShardLogState};
 use super::writer::Writer;
-use super::written_state::{SegmentSpan, WrittenShardState};
+use super::written_metadata::{SegmentSpan, WrittenLogMetadata};
 use crate::types::Entry;
 
 /// Minimum number of segments at which cleaning is worthwhile.
@@ -24,7 +24,8 @@ impl Writer {
     /// reclaims at least one dead byte.
     pub(super) fn update_is_cleaning(&mut self) {
         let stored_bytes: u64 = self.segments.iter().map(|segment| u64::from(segment.size_bytes)).sum();
-        let live_bytes: u64 = self.written_states.values().map(WrittenShardState::live_bytes).sum();
+        let live_bytes: u64 =
+            self.written_metadata_by_shard.values().map(WrittenLogMetadata::live_bytes).sum();
         self.is_cleaning_oldest_segment =
             self.segments.len() >= CLEANING_SEGMENTS_MIN && live_bytes < stored_bytes / 2;
     }
@@ -48,7 +49,7 @@ impl Writer {
 
     fn spans_in_segment(&self, segment: &Segment) -> Vec<(Arc<SharedShardLogState>, SegmentSpan)> {
         let all_spans = self
-            .written_states
+            .written_metadata_by_shard
             .iter()
             .flat_map(|(shard, state)| state.spans.iter().map(move |span| (*shard, *span)));
         let in_segment = all_spans.filter(|(_, span)| span.segment == segment.number);

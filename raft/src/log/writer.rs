@@ -20,7 +20,7 @@ use super::shard_state::EntryLocation;
 use super::shared_state::SharedLogState;
 use super::shutdown_marker::{CleanShutdownMarker, LogEnd};
 use super::write_queue::WriteRequest;
-use super::written_state::WrittenShardState;
+use super::written_metadata::WrittenLogMetadata;
 
 /// The log's single writer. `WriterDriver` decides which thread it runs on.
 pub(super) struct Writer {
@@ -36,7 +36,7 @@ pub(super) struct Writer {
     log_end: Option<LogEnd>,
     shutdown_marker: CleanShutdownMarker,
     /// Each shard's log state according to the records written so far.
-    pub(super) written_states: BTreeMap<ShardId, WrittenShardState>,
+    pub(super) written_metadata_by_shard: BTreeMap<ShardId, WrittenLogMetadata>,
     pub(super) frame_builder: FrameBuilder,
     /// Whether entries are being copied out of the oldest segment so that it can be freed (see `cleaner`).
     pub(super) is_cleaning_oldest_segment: bool,
@@ -48,7 +48,7 @@ pub(super) struct ResumeState {
     pub(super) next_frame_offset: u32,
     pub(super) next_sequence: u64,
     pub(super) log_end: Option<LogEnd>,
-    pub(super) written_states: BTreeMap<ShardId, WrittenShardState>,
+    pub(super) written_metadata_by_shard: BTreeMap<ShardId, WrittenLogMetadata>,
 }
 
 impl Writer {
@@ -58,7 +58,7 @@ impl Writer {
         shutdown_marker: CleanShutdownMarker,
         resume_state: ResumeState,
     ) -> Writer {
-        let ResumeState { segments, next_frame_offset, next_sequence, log_end, written_states } =
+        let ResumeState { segments, next_frame_offset, next_sequence, log_end, written_metadata_by_shard } =
             resume_state;
         shared.counters.set_segment_count(segments.len());
         let (frame_builder, is_cleaning_oldest_segment) = (FrameBuilder::default(), false);
@@ -70,7 +70,7 @@ impl Writer {
             next_sequence,
             log_end,
             shutdown_marker,
-            written_states,
+            written_metadata_by_shard,
             frame_builder,
             is_cleaning_oldest_segment,
         }
@@ -150,10 +150,14 @@ impl Writer {
             return Ok(());
         }
         let checksum_seed = self.current_segment().checksum_seed;
-        for (shard, written_state) in &self.written_states {
-            self.frame_builder.add(*shard, &WalRecord::Checkpoint(written_state.checkpoint()), checksum_seed);
+        for (shard, written_metadata) in &self.written_metadata_by_shard {
+            self.frame_builder.add(
+                *shard,
+                &WalRecord::Checkpoint(written_metadata.checkpoint()),
+                checksum_seed,
+            );
         }
-        let (shard_count, bytes) = (self.written_states.len(), self.frame_builder.len());
+        let (shard_count, bytes) = (self.written_metadata_by_shard.len(), self.frame_builder.len());
         if bytes > self.shared.options.checkpoint_bytes_max() {
             return Err(Error::CheckpointTooLarge { shard_count, bytes });
         }
@@ -166,7 +170,7 @@ impl Writer {
             // The segment is empty, so a new segment would not help. An empty segment has room for any entry
             // plus checkpoints of the allowed size, so the checkpoints must be too large.
             return Err(Error::CheckpointTooLarge {
-                shard_count: self.written_states.len(),
+                shard_count: self.written_metadata_by_shard.len(),
                 bytes: self.frame_builder.len(),
             });
         }
@@ -210,7 +214,7 @@ impl Writer {
             return None;
         }
         let bytes = self.frame_builder.len() - start;
-        self.written_states
+        self.written_metadata_by_shard
             .entry(shard)
             .or_default()
             .apply(record, segment_number, bytes as u64)
@@ -285,9 +289,9 @@ impl Writer {
     fn free_segments(&mut self) -> Result<(), Error> {
         let current = self.current_segment().number;
         let oldest_needed = self
-            .written_states
+            .written_metadata_by_shard
             .values()
-            .filter_map(WrittenShardState::oldest_segment)
+            .filter_map(WrittenLogMetadata::oldest_segment)
             .min()
             .unwrap_or(current);
         while let Some(oldest) =
@@ -339,7 +343,7 @@ mod tests {
             next_frame_offset,
             next_sequence: 1,
             log_end: None,
-            written_states: BTreeMap::new(),
+            written_metadata_by_shard: BTreeMap::new(),
         };
         let mut writer = Writer::new(shared, pool, marker, resume_state);
         for is_throttled in [true, false] {

@@ -12,7 +12,7 @@ use super::{Error, EventPosition, schema};
 #[derive(Clone, Debug)]
 pub struct WriterIdentity {
     /// A random id that is chosen for each new cluster. A cluster restored from a backup keeps it.
-    pub cluster_origin_id: String,
+    pub cluster_creation_id: String,
     /// The cluster's name. A cluster restored from a backup has a new name.
     pub cluster_name: String,
     pub sink_name: String,
@@ -24,12 +24,13 @@ impl WriterIdentity {
     pub(super) async fn claim_schema(&self, transaction: &Transaction<'_>) -> Result<(), Error> {
         let insert = "INSERT INTO flashsale.writer (origin, cluster, sink) VALUES ($1, $2, $3)
             ON CONFLICT DO NOTHING";
-        let insert = Statement::new(insert).bind_text(&self.cluster_origin_id).bind_text(&self.cluster_name);
+        let insert =
+            Statement::new(insert).bind_text(&self.cluster_creation_id).bind_text(&self.cluster_name);
         transaction.execute(&insert.bind_text(&self.sink_name)).await?;
         let select = Statement::new("SELECT origin, cluster, sink, former_clusters FROM flashsale.writer");
         let row = transaction.execute(&select).await?.pop().ok_or(Error::CursorMoved)?;
         let (origin, cluster, sink): (&str, &str, &str) = (row.get(0), row.get(1), row.get(2));
-        let conflict = if origin != self.cluster_origin_id {
+        let conflict = if origin != self.cluster_creation_id {
             format!(
                 "belongs to another cluster, named {cluster}; use another database, or discard that \
                  cluster's rows with `DROP SCHEMA flashsale CASCADE`"
@@ -61,7 +62,7 @@ impl WriterIdentity {
     /// Returns the id that marks a cursor as this writer's. It is stored in the `history` column of
     /// `flashsale.cursors`.
     fn cursor_owner_id(&self) -> String {
-        format!("{}/{}/{}", self.cluster_origin_id, self.cluster_name, self.sink_name)
+        format!("{}/{}/{}", self.cluster_creation_id, self.cluster_name, self.sink_name)
     }
 }
 

@@ -35,9 +35,9 @@ impl PostgresDestination {
         let derive_identity = async {
             let node = strong_node_ref(&self.node)?;
             let key = node.derive_key(ShardId(0), "origin of PostgreSQL rows").ok_or_else(not_ready_error)?;
-            let cluster_origin_id = key[..16].iter().map(|byte| format!("{byte:02x}")).collect();
+            let cluster_creation_id = key[..16].iter().map(|byte| format!("{byte:02x}")).collect();
             Ok(WriterIdentity {
-                cluster_origin_id,
+                cluster_creation_id,
                 cluster_name: node.config().cluster_name.clone(),
                 sink_name: self.sink_name.clone(),
             })
@@ -92,7 +92,8 @@ impl EventDestination for PostgresDestination {
         position: ConsumerPosition,
         _missed_count: u64,
     ) -> Result<bool, DeliveryError> {
-        // An empty write signals missed events, so the next `resume` copies the shard's state instead.
+        // Some events were discarded before delivery. Writing an empty batch records that gap in the
+        // database. The next `resume` then refills the tables from the shard's current state.
         let write = self.sink.write(self.writer_identity().await?, sink_position(shard, position), &[]);
         Box::pin(write).await.map(|()| false).map_err(|error| self.delivery_error(error))
     }

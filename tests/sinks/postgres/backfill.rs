@@ -111,7 +111,7 @@ async fn a_restored_cluster_takes_over_and_other_writers_are_refused() {
         foreign_shard.resume_delivery(&sink).await,
         &["belongs to the sink reports", "its own database"],
     );
-    foreign_shard.writer_identity.cluster_origin_id = "second".into();
+    foreign_shard.writer_identity.cluster_creation_id = "second".into();
     assert_error(
         foreign_shard.resume_delivery(&sink).await,
         &["belongs to another cluster", "use another database"],

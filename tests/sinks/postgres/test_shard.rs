@@ -40,7 +40,7 @@ impl TestShard {
     pub(crate) fn new(shard: u16) -> TestShard {
         let mut test_shard = TestShard {
             writer_identity: WriterIdentity {
-                cluster_origin_id: "first".into(),
+                cluster_creation_id: "first".into(),
                 cluster_name: "main".into(),
                 sink_name: "reports".into(),
             },

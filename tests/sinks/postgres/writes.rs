@@ -138,7 +138,7 @@ fn no_stored_text_can_contain_nul() {
         MerchantReference,
         PaymentReference
     );
-    assert_refuses_nul!(DeclineCode, DisputeId, DisputeCode);
+    assert_refuses_nul!(ProviderErrorCode, DisputeId, DisputeCode);
 }
 
 #[tokio::test]

@@ -5,12 +5,12 @@ use super::{InvalidTransition, TransitionResult};
 use crate::shard::context::ApplyContext;
 use crate::state::saga::PaymentStage;
 use crate::state::{NO_SLOT, StorageSlot};
-use crate::types::DeclineCode;
+use crate::types::ProviderErrorCode;
 use crate::types::view::{CaptureStatus, OrderStatus, PaymentError, RefundStatus};
 
 /// Returns the decline code to record when the payment provider has cancelled a payment intent.
-pub(super) fn cancelled_decline_code() -> DeclineCode {
-    DeclineCode::new("canceled").expect("valid decline code")
+pub(super) fn cancelled_decline_code() -> ProviderErrorCode {
+    ProviderErrorCode::new("canceled").expect("valid decline code")
 }
 
 impl ApplyContext<'_> {
@@ -63,7 +63,7 @@ impl ApplyContext<'_> {
         &mut self,
         slot: StorageSlot,
         attempt: u8,
-        code: &DeclineCode,
+        code: &ProviderErrorCode,
     ) -> TransitionResult {
         if self.attempt_stage(slot, attempt)? != PaymentStage::Authorized {
             return Err(InvalidTransition);
@@ -78,7 +78,7 @@ impl ApplyContext<'_> {
         &mut self,
         slot: StorageSlot,
         attempt: u8,
-        code: &DeclineCode,
+        code: &ProviderErrorCode,
         stage: PaymentStage,
     ) {
         self.change_payment_attempt(slot, attempt, |payment| {

@@ -9,7 +9,7 @@ use crate::state::StorageSlot;
 use crate::state::refund::{ProviderRefund, RefundOrigin};
 use crate::types::saga::{PaymentTaskReport, ProviderResult};
 use crate::types::view::{CaptureStatus, RefundStatus};
-use crate::types::{DeclineCode, ProviderRefundId};
+use crate::types::{ProviderErrorCode, ProviderRefundId};
 
 /// The provider's error code for a refund of a payment that is already fully refunded.
 const ALREADY_REFUNDED_CODE: &str = "charge_already_refunded";
@@ -89,7 +89,7 @@ impl ApplyContext<'_> {
 
     /// Records that a refund failed. Even a succeeded refund can fail, if the bank returns it. Units that
     /// were already restocked stay on sale.
-    fn on_refund_failed(&mut self, refund_slot: StorageSlot, code: &DeclineCode) -> TransitionResult {
+    fn on_refund_failed(&mut self, refund_slot: StorageSlot, code: &ProviderErrorCode) -> TransitionResult {
         let refund = self.shard.refunds.at(refund_slot);
         let (order_slot, status) = (refund.order, refund.status());
         if status == RefundStatus::Failed {
@@ -107,9 +107,9 @@ impl ApplyContext<'_> {
         {
             self.shard.change_provider_payment(order_slot, |payment| payment.wants_restock = true);
         }
-        // Reread the payment for two reasons. The provider usually refuses because of a refund or dispute
-        // that is not recorded yet. Also, the refund may exist after all: this refusal may answer an earlier
-        // Raft leader's request, and a later request may have succeeded.
+        // Reread the payment for two reasons. A refund usually fails because of another refund or a dispute
+        // that is not recorded yet. Also, after a leader change both leaders may have sent this refund, and
+        // the provider may have rejected the old leader's request but accepted the new leader's.
         self.request_payment_sync(order_slot);
         Ok(())
     }
@@ -118,12 +118,12 @@ impl ApplyContext<'_> {
     /// and the provider has less left than the shard had recorded.
     fn on_refund_reduced(&mut self, refund_slot: StorageSlot, amount: u64) -> TransitionResult {
         let refund = self.shard.refunds.at(refund_slot);
-        let is_unsent = refund
+        let is_pending_without_provider_id = refund
             .provider_refund
             .as_ref()
             .is_some_and(|provider| provider.status == RefundStatus::Pending && provider.id.is_none());
         let is_remainder = matches!(refund.origin(), RefundOrigin::Remainder(_));
-        if !is_unsent || !is_remainder || !(1..refund.amount).contains(&amount) {
+        if !is_pending_without_provider_id || !is_remainder || !(1..refund.amount).contains(&amount) {
             return Err(InvalidTransition);
         }
         self.request_payment_sync(refund.order);
@@ -154,7 +154,7 @@ impl ApplyContext<'_> {
         &mut self,
         refund_slot: StorageSlot,
         status: RefundStatus,
-        error: Option<&DeclineCode>,
+        error: Option<&ProviderErrorCode>,
     ) {
         let refund = self.shard.refunds.at(refund_slot);
         let (order_slot, amount, old_status) = (refund.order, refund.amount, refund.status());

@@ -137,8 +137,8 @@ fn apply_and_drain_changes(shard: &mut Shard, batch: Batch) -> ApplyOutput {
 
 fn to_proposal(request: &Request) -> Proposal {
     let key_fingerprint = request
-        .idempotency_scope
+        .scoped_key
         .as_ref()
-        .map(|scope| IdempotencyFingerprint::new(&SHARD_SECRET, scope, &request.command));
+        .map(|scoped_key| IdempotencyFingerprint::new(&SHARD_SECRET, scoped_key, &request.command));
     Proposal { command: request.command.clone(), key_fingerprint, not_after: request.not_after }
 }

@@ -4,14 +4,14 @@ use std::cell::RefCell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use engine::command::{Cancel, StockChange};
-use engine::{ApplyOutcome, Command, CommandSuccess, DurationMillis, IdempotencyScope, UnixMillis};
+use engine::{ApplyOutcome, Command, CommandSuccess, DurationMillis, ScopedIdempotencyKey, UnixMillis};
 
 use super::archiving::{ArchivingDriver, compare_refund_list};
 use super::compare::{self, PreviousViews};
 use super::coverage::Coverage;
 use super::reference::{ModelShard, Request};
 use super::replicas::{CheckResult, Replicas, check_eq};
-use super::step_resolution::{ActionResolver, idempotency_scope, initial_terms};
+use super::step_resolution::{ActionResolver, initial_terms, scoped_key};
 use super::steps::{Action, DeadlineKind, TermsChange, TestStep, TimeChange};
 use super::waiting_list_compare::{self, AnswerWithoutLogEntry};
 use super::{fixtures, trace};
@@ -55,7 +55,7 @@ pub(crate) struct LockstepRunner<'a> {
     /// commands, because its checks are slow: they recount the whole state.
     archiving_driver: Option<ArchivingDriver>,
     /// The engine's first result for each idempotency key.
-    first_results: Vec<(IdempotencyScope, CommandSuccess)>,
+    first_results: Vec<(ScopedIdempotencyKey, CommandSuccess)>,
     coverage: &'a RefCell<Coverage>,
     /// A readable log of the steps. Set it to `Some` to turn recording on.
     pub(crate) trace: Option<Vec<String>>,
@@ -149,7 +149,7 @@ impl<'a> LockstepRunner<'a> {
             let cancel = setup_request(Command::Cancel(Cancel { reservation, buyer: None }), 1);
             let (principal, route) = ("alice".to_owned(), "DELETE /v1/reservations".to_owned());
             Request {
-                idempotency_scope: Some(IdempotencyScope { principal, route, key: key.to_string() }),
+                scoped_key: Some(ScopedIdempotencyKey { principal, route, key: key.to_string() }),
                 ..cancel
             }
         });
@@ -253,7 +253,7 @@ impl<'a> LockstepRunner<'a> {
         };
         let command =
             command.unwrap_or_else(|| self.action_resolver.build_command(&step.action, &self.model));
-        let key = step.idempotency_key.and_then(|key| idempotency_scope(&command, key));
+        let key = step.idempotency_key.and_then(|key| scoped_key(&command, key));
         let deadline = |millis: i64| UnixMillis(self.model.now.0.saturating_add_signed(millis));
         let not_after = step.deadline_ms.map_or(UnixMillis::NEVER, deadline);
         Request {
@@ -262,7 +262,7 @@ impl<'a> LockstepRunner<'a> {
                 .state_machine_version
                 .unwrap_or(self.model.active_state_machine_version()),
             command,
-            idempotency_scope: key,
+            scoped_key: key,
             not_after,
         }
     }
@@ -338,8 +338,8 @@ impl<'a> LockstepRunner<'a> {
         actual: &ApplyOutcome,
         success: &CommandSuccess,
     ) -> CheckResult {
-        let Some(scope) = &request.idempotency_scope else { return Ok(()) };
-        let first_result_index = self.first_results.iter().position(|(recorded, _)| recorded == scope);
+        let Some(scoped_key) = &request.scoped_key else { return Ok(()) };
+        let first_result_index = self.first_results.iter().position(|(recorded, _)| recorded == scoped_key);
         match (actual, first_result_index) {
             (ApplyOutcome::Replayed(_), Some(index)) => {
                 check_eq("first and replayed result", &self.first_results[index].1, success)
@@ -350,7 +350,7 @@ impl<'a> LockstepRunner<'a> {
                 Ok(())
             }
             (_, None) => {
-                self.first_results.push((scope.clone(), success.clone()));
+                self.first_results.push((scoped_key.clone(), success.clone()));
                 Ok(())
             }
         }
@@ -362,7 +362,7 @@ fn setup_request(command: Command, state_machine_version: u16) -> Request {
         now: START_TIME,
         state_machine_version,
         command,
-        idempotency_scope: None,
+        scoped_key: None,
         not_after: UnixMillis::NEVER,
     }
 }

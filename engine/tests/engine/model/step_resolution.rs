@@ -10,8 +10,8 @@ use engine::command::{
 use engine::saga::{PaymentOptions, PaymentParams};
 use engine::view::ReservationStatus;
 use engine::{
-    BuyerId, Command, DurationMillis, IdempotencyScope, OmittedIfDefault, OrderId, PaymentMode, RefundId,
-    ReservationId, SaleTerms, UnixMillis,
+    BuyerId, Command, DurationMillis, OmittedIfDefault, OrderId, PaymentMode, RefundId, ReservationId,
+    SaleTerms, ScopedIdempotencyKey, UnixMillis,
 };
 
 use super::reference::{ModelShard, PaymentStage, Request, Reservation};
@@ -200,7 +200,7 @@ impl ActionResolver {
                 self.sent_requests
                     .iter()
                     .rev()
-                    .find(|request| request.idempotency_scope.as_ref() == Some(&record.scope))?
+                    .find(|request| request.scoped_key.as_ref() == Some(&record.scoped_key))?
             }
         };
         let mut request = Request { now, not_after: UnixMillis::NEVER, ..original.clone() };
@@ -401,16 +401,16 @@ pub(crate) fn initial_terms(product: &str) -> SaleTerms {
     }
 }
 
-/// Returns the idempotency scope (caller, route and key) with which `command` is sent. Returns `None` for
+/// Returns the scoped idempotency key (caller, route and key) with which `command` is sent. Returns `None` for
 /// queue, waitlist and lottery commands, which never have a key. Also returns `None` if the key must be
 /// scoped to the command's own API route (`IdempotencyKeyChoice::Own`), but no route is known for it.
-pub(crate) fn idempotency_scope(command: &Command, key: IdempotencyKeyChoice) -> Option<IdempotencyScope> {
+pub(crate) fn scoped_key(command: &Command, key: IdempotencyKeyChoice) -> Option<ScopedIdempotencyKey> {
     let (principal, route, key) = match key {
         _ if matches!(command, Command::WaitingList(_)) => return None,
         IdempotencyKeyChoice::Own(key) => (principal_name(command), api_route(command)?, key),
         IdempotencyKeyChoice::Shared(key) => ("shared".to_owned(), "POST /anything".to_owned(), key),
     };
-    Some(IdempotencyScope { principal, route, key: format!("key-{key}") })
+    Some(ScopedIdempotencyKey { principal, route, key: format!("key-{key}") })
 }
 
 fn principal_name(command: &Command) -> String {

@@ -14,7 +14,7 @@ use crate::fixtures::START_TIME;
 /// Formats one request and its outcome.
 pub(crate) fn format_step(request: &Request, outcome: &ApplyOutcome, reloads_from_snapshot: bool) -> String {
     let mut line = format!("{} {}", format_time(request.now), format_command(&request.command));
-    if let Some(key) = &request.idempotency_scope {
+    if let Some(key) = &request.scoped_key {
         line.push_str(&format!(", {} of {} at {}", key.key, key.principal, key.route));
     }
     if request.not_after != UnixMillis::NEVER {

@@ -34,7 +34,7 @@ impl ShardClient for FakeBackend {
     }
 
     async fn submit_delayed(&self, submission: CommandSubmission) -> Result<CommandResult, SubmitError> {
-        let key = submission.idempotency_scope.as_ref().expect("a delayed command has a key").key.clone();
+        let key = submission.scoped_key.as_ref().expect("a delayed command has a key").key.clone();
         if self.state().refused_at.get(&key).is_some_and(|&refused_at| submission.arrived_at <= refused_at) {
             return Err(SubmitError::Unavailable);
         }
@@ -47,11 +47,11 @@ impl ShardClient for FakeBackend {
 
     async fn submit_batch(&self, submission: BatchSubmission) -> Vec<Result<CommandResult, SubmitError>> {
         let BatchSubmission { shard, commands, arrived_at, deadline } = submission;
-        let results = commands.into_iter().map(|(command, scope)| async move {
+        let results = commands.into_iter().map(|(command, scoped_key)| async move {
             let result = self.submit(CommandSubmission {
                 shard,
                 command,
-                idempotency_scope: Some(scope),
+                scoped_key: Some(scoped_key),
                 arrived_at,
                 deadline,
             });
@@ -240,10 +240,10 @@ impl FakeBackend {
     }
 
     fn execute(&self, submission: CommandSubmission) -> CommandResult {
-        let CommandSubmission { shard, command, idempotency_scope, .. } = submission;
+        let CommandSubmission { shard, command, scoped_key, .. } = submission;
         self.state().last_command = Some(command.clone());
         let key_fingerprint =
-            idempotency_scope.map(|scope| IdempotencyFingerprint::new(&SHARD_SECRET, &scope, &command));
+            scoped_key.map(|scoped_key| IdempotencyFingerprint::new(&SHARD_SECRET, &scoped_key, &command));
         let proposal = Proposal { command, key_fingerprint, not_after: UnixMillis::NEVER };
         let outcome = self.apply(shard, vec![proposal]).pop().expect("one outcome per proposal");
         let (success, replayed) = match outcome {

@@ -2,7 +2,7 @@
 
 use engine::types::saga::{PaymentTask, PaymentTaskStep, ProviderResult, SagaTasks};
 use engine::types::text::{
-    AccountName, DeclineCode, IntentId, NextAction, PaymentMethod, ProviderRefundId, ReturnUrl,
+    AccountName, IntentId, NextAction, PaymentMethod, ProviderErrorCode, ProviderRefundId, ReturnUrl,
 };
 use engine::{BuyerId, Money, OrderId, ProductId, RefundId, ReservationId, ShardId, UnixMillis};
 use serde_json::{Value, json};
@@ -39,8 +39,8 @@ pub(super) fn provider_refund_id(id: &str) -> ProviderRefundId {
     ProviderRefundId::new(id).expect("an id")
 }
 
-pub(super) fn decline_code(text: &str) -> DeclineCode {
-    DeclineCode::new(text).expect("a code")
+pub(super) fn decline_code(text: &str) -> ProviderErrorCode {
+    ProviderErrorCode::new(text).expect("a code")
 }
 
 pub(super) fn visa_card() -> PaymentMethod {

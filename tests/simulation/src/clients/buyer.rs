@@ -4,7 +4,9 @@
 use engine::command::{Cancel, Confirm, Purchase, Reserve};
 use engine::saga::PaymentParams;
 use engine::view::{ReservationStatus, ReservationView};
-use engine::{BuyerId, Command, IdempotencyScope, Metadata, OmittedIfDefault, OrderId, Query, ReservationId};
+use engine::{
+    BuyerId, Command, Metadata, OmittedIfDefault, OrderId, Query, ReservationId, ScopedIdempotencyKey,
+};
 use futures_util::future::join;
 use node::shard::request::ShardOp;
 
@@ -84,18 +86,18 @@ impl Buyer {
         let rng = &self.client.rng;
         let quantity = u32::try_from(rng.in_range(1..=3)).expect("the quantity fits in u32");
         let has_idempotency_key = rng.percent_chance(85);
-        let idempotency_scope =
-            has_idempotency_key.then(|| self.reserve_idempotency_scope(product, purchase_number));
+        let scoped_key =
+            has_idempotency_key.then(|| self.idempotency_key_for_reservation(product, purchase_number));
         // Some requests reserve and pay in one step.
         let payment_params =
             self.payer(product).filter(|_| rng.percent_chance(30)).map(|payer| payer.payment_params());
         let build_op = |quantity| {
             ShardOp::Command(
                 self.reserve_command(product, quantity, payment_params.as_ref()),
-                idempotency_scope.clone(),
+                scoped_key.clone(),
             )
         };
-        let result = if idempotency_scope.is_none() {
+        let result = if scoped_key.is_none() {
             match self.send_while_reading_reservation(product, &build_op(quantity)).await {
                 ClientResult::Answered(result) => result,
                 // Give up: without an idempotency key, the buyer cannot retry safely or learn the outcome.
@@ -128,13 +130,17 @@ impl Buyer {
 
     /// Makes the buyer's only reservation, of `quantity` units.
     pub(super) async fn reserve_exactly(&self, product: &SimProduct, quantity: u32) -> Option<ReservationId> {
-        let (command, idempotency_scope) =
-            (self.reserve_command(product, quantity, None), self.reserve_idempotency_scope(product, 0));
-        Some(into_reservation(self.client.submit(product.shard, command, Some(idempotency_scope)).await?)?.id)
+        let (command, scoped_key) =
+            (self.reserve_command(product, quantity, None), self.idempotency_key_for_reservation(product, 0));
+        Some(into_reservation(self.client.submit(product.shard, command, Some(scoped_key)).await?)?.id)
     }
 
-    fn reserve_idempotency_scope(&self, product: &SimProduct, purchase_number: u64) -> IdempotencyScope {
-        IdempotencyScope {
+    fn idempotency_key_for_reservation(
+        &self,
+        product: &SimProduct,
+        purchase_number: u64,
+    ) -> ScopedIdempotencyKey {
+        ScopedIdempotencyKey {
             principal: self.id.to_string(),
             route: format!("POST /v1/products/{}/reservations", product.id),
             key: format!("{}-{purchase_number}", self.id),

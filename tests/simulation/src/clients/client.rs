@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use engine::view::ReservationView;
 use engine::{
-    BuyerId, Command, CommandResult, ConsumerName, IdempotencyScope, OrderId, Query, ReservationId, ShardId,
-    ShardResponse,
+    BuyerId, Command, CommandResult, ConsumerName, OrderId, Query, ReservationId, ScopedIdempotencyKey,
+    ShardId, ShardResponse,
 };
 use futures_util::FutureExt;
 use node::Node;
@@ -155,9 +155,9 @@ impl SimClient {
         &self,
         shard: ShardId,
         command: Command,
-        idempotency_scope: Option<IdempotencyScope>,
+        scoped_key: Option<ScopedIdempotencyKey>,
     ) -> Option<CommandResult> {
-        self.send_with_retry(shard, || ShardOp::Command(command.clone(), idempotency_scope.clone())).await
+        self.send_with_retry(shard, || ShardOp::Command(command.clone(), scoped_key.clone())).await
     }
 
     /// Erases a buyer's personal data, retrying like [`SimClient::send_with_retry`]. Each try is recorded in

@@ -4,7 +4,7 @@
 use engine::view::ReservationView;
 use engine::{
     AmountLimits, Command, DurationMillis, EditReservation, ExtraChargeKind, ExtraChargeLine,
-    IdempotencyScope,
+    ScopedIdempotencyKey,
 };
 
 use super::catalog::HOLD_SECONDS_RANGE;
@@ -19,18 +19,18 @@ pub(super) async fn edit_hold(client: &SimClient, hold: &ReservationView) -> Res
     for _ in 0..client.rng.in_range(1..=2) {
         client.sleep_random_ms(0, 600).await;
         let command = Command::EditReservation(Box::new(random_edit(&client.rng, hold)));
-        let idempotency_scope = IdempotencyScope {
+        let scoped_key = ScopedIdempotencyKey {
             principal: hold.buyer.to_string(),
             route: format!("PATCH /v1/reservations/{}", hold.id),
             key: format!("edit-{}", client.rng.next_u64()),
         };
-        let result = client.submit(shard, command.clone(), Some(idempotency_scope.clone())).await;
+        let result = client.submit(shard, command.clone(), Some(scoped_key.clone())).await;
         let Some(edited) = result.and_then(into_reservation) else { continue };
         latest = *edited;
         // After the second edit, retry the first. The retry must return the first edit's original response
         // and must not undo the second edit.
-        if let Some((command, scope)) = first_request.replace((command, idempotency_scope)) {
-            client.submit(shard, command, Some(scope)).await;
+        if let Some((command, scoped_key)) = first_request.replace((command, scoped_key)) {
+            client.submit(shard, command, Some(scoped_key)).await;
         }
     }
     latest

@@ -4,8 +4,8 @@ use engine::command::{AbandonPayment, Cancel, Pay};
 use engine::saga::PaymentParams;
 use engine::view::{ReservationStatus, ReservationView};
 use engine::{
-    BuyerId, Command, CommandResult, IdempotencyScope, NextAction, OrderId, Query, ReservationId, ShardId,
-    ShardResponse,
+    BuyerId, Command, CommandResult, NextAction, OrderId, Query, ReservationId, ScopedIdempotencyKey,
+    ShardId, ShardResponse,
 };
 use node::shard::request::ShardOp;
 
@@ -76,17 +76,13 @@ impl Payer<'_> {
                 order: OrderId::new(self.shard, self.client.unix_millis(), self.client.rng.next_u64()),
                 params: self.payment_params(),
             };
-            let idempotency_scope = IdempotencyScope {
+            let scoped_key = ScopedIdempotencyKey {
                 principal: self.buyer.to_string(),
                 route: format!("POST /v1/reservations/{reservation}/payment"),
                 key: format!("pay-{attempt_number}"),
             };
             let submit = || {
-                self.client.submit(
-                    self.shard,
-                    Command::Pay(Box::new(pay.clone())),
-                    Some(idempotency_scope.clone()),
-                )
+                self.client.submit(self.shard, Command::Pay(Box::new(pay.clone())), Some(scoped_key.clone()))
             };
             if !matches!(submit().await, Some(CommandResult::Done { .. }))
                 || !self.poll_whether_declined(reservation).await
@@ -155,13 +151,12 @@ impl Payer<'_> {
             self.authenticate(reservation, attempt, action).await;
         }
         let abandon = AbandonPayment { reservation, buyer: Some(self.buyer.clone()) };
-        let idempotency_scope = rng.percent_chance(50).then(|| IdempotencyScope {
+        let scoped_key = rng.percent_chance(50).then(|| ScopedIdempotencyKey {
             principal: self.buyer.to_string(),
             route: format!("DELETE /v1/reservations/{reservation}/payment"),
             key: format!("abandon-{attempt}"),
         });
-        let result =
-            self.client.submit(self.shard, Command::AbandonPayment(abandon), idempotency_scope).await;
+        let result = self.client.submit(self.shard, Command::AbandonPayment(abandon), scoped_key).await;
         matches!(result, Some(CommandResult::Done { .. }))
     }
 

@@ -5,7 +5,8 @@ use engine::command::{
     AdjustStock, ChangeGroup, ChangeStatus, ChangeStock, GroupChange, SaveProduct, StatusChange, StockChange,
 };
 use engine::{
-    AdjustmentId, Command, CommandResult, IdempotencyScope, ProductDetails, Query, ShardResponse, UnixMillis,
+    AdjustmentId, Command, CommandResult, ProductDetails, Query, ScopedIdempotencyKey, ShardResponse,
+    UnixMillis,
 };
 use node::delivery::ReplayStart;
 use node::shard::request::ShardOp;
@@ -105,14 +106,14 @@ async fn edit_catalog(client: &SimClient, round: u64) {
         }
     };
     for (step, command) in commands.into_iter().enumerate() {
-        let idempotency_scope = operator_idempotency_scope("catalog".to_owned(), format!("{round}-{step}"));
+        let scoped_key = operator_idempotency_key("catalog".to_owned(), format!("{round}-{step}"));
         let make_op = || {
             let mut command = command.clone();
             // Use a new adjustment id for each retry, as the real HTTP gateway does.
             if let Command::ChangeStock(change) = &mut command {
                 change.id = AdjustmentId::new(sim_product.shard, client.unix_millis(), rng.next_u64());
             }
-            ShardOp::Command(command, Some(idempotency_scope.clone()))
+            ShardOp::Command(command, Some(scoped_key.clone()))
         };
         client.send_with_retry(sim_product.shard, make_op).await;
     }
@@ -125,15 +126,15 @@ pub(super) async fn adjust_stock(client: &SimClient, product: &SimProduct, adjus
         let id = AdjustmentId::new(product.shard, client.unix_millis(), client.rng.next_u64());
         let reason = "counted again".parse().expect("valid reason");
         let command = AdjustStock { id, product: product.id.clone(), delta, reason };
-        let idempotency_scope = operator_idempotency_scope(
+        let scoped_key = operator_idempotency_key(
             format!("POST /v1/products/{}/stock", product.id),
             format!("adjust-{adjustment_number}"),
         );
-        ShardOp::Command(Command::AdjustStock(command), Some(idempotency_scope))
+        ShardOp::Command(Command::AdjustStock(command), Some(scoped_key))
     };
     client.send_with_retry(product.shard, make_op).await;
 }
 
-pub(super) fn operator_idempotency_scope(route: String, key: String) -> IdempotencyScope {
-    IdempotencyScope { principal: "operator".to_owned(), route, key }
+pub(super) fn operator_idempotency_key(route: String, key: String) -> ScopedIdempotencyKey {
+    ScopedIdempotencyKey { principal: "operator".to_owned(), route, key }
 }

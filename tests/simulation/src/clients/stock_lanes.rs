@@ -16,7 +16,7 @@ use node::shard::request::ShardOp;
 use super::buyer::Buyer;
 use super::catalog::{SimProduct, random_product};
 use super::client::SimClient;
-use super::shop_operator::operator_idempotency_scope;
+use super::shop_operator::operator_idempotency_key;
 use crate::rng::SimRng;
 
 pub(super) const BUYERS_PER_PRODUCT: u64 = 8;
@@ -157,9 +157,9 @@ async fn save_product(
         ..ProductDetails::default()
     };
     let save = SaveProduct { put: product.put_command.clone(), details, paused: Some(is_paused) };
-    let scope =
-        operator_idempotency_scope(format!("PUT /v1/products/{}", product.id), request_number.to_string());
-    let result = client.submit(product.shard, Command::SaveProduct(Box::new(save)), Some(scope)).await;
+    let scoped_key =
+        operator_idempotency_key(format!("PUT /v1/products/{}", product.id), request_number.to_string());
+    let result = client.submit(product.shard, Command::SaveProduct(Box::new(save)), Some(scoped_key)).await;
     matches!(result, Some(CommandResult::Done { .. }))
 }
 
@@ -195,11 +195,11 @@ async fn adjust_stock(client: &SimClient, product: &SimProduct, delta: i64, requ
         let id = AdjustmentId::new(product.shard, client.unix_millis(), client.rng.next_u64());
         let reason = "counted again".parse().expect("valid reason");
         let command = AdjustStock { id, product: product.id.clone(), delta, reason };
-        let scope = operator_idempotency_scope(
+        let scoped_key = operator_idempotency_key(
             format!("POST /v1/products/{}/stock", product.id),
             request_number.to_string(),
         );
-        ShardOp::Command(Command::AdjustStock(command), Some(scope))
+        ShardOp::Command(Command::AdjustStock(command), Some(scoped_key))
     };
     for _ in 0..STOCK_REDUCTION_ATTEMPTS_MAX {
         let (id, removed) = (product.id.clone(), delta.min(0).unsigned_abs());

@@ -7,7 +7,7 @@ use node::shard::request::ShardOp;
 
 use super::catalog::unit_price;
 use super::client::SimClient;
-use super::shop_operator::operator_idempotency_scope;
+use super::shop_operator::operator_idempotency_key;
 
 /// Changes random recent orders until the simulation stops its clients.
 pub(super) async fn run(client: SimClient) {
@@ -63,11 +63,9 @@ async fn submit(
     change_number: u64,
     make_command: impl Fn() -> Command,
 ) {
-    let idempotency_scope = operator_idempotency_scope(
-        format!("POST /v1/orders/{order}/{path_suffix}"),
-        change_number.to_string(),
-    );
-    let make_op = || ShardOp::Command(make_command(), Some(idempotency_scope.clone()));
+    let scoped_key =
+        operator_idempotency_key(format!("POST /v1/orders/{order}/{path_suffix}"), change_number.to_string());
+    let make_op = || ShardOp::Command(make_command(), Some(scoped_key.clone()));
     client.send_with_retry(order.shard(), make_op).await;
     if client.rng.percent_chance(25) {
         client.sleep_random_ms(0, 800).await;

@@ -22,8 +22,8 @@ use crate::machine::ClientResult;
 pub(super) fn violations(records: &[OpRecord], checker: &InvariantChecker) -> Vec<String> {
     let mut by_scope: BTreeMap<(ShardId, String), Vec<&OpRecord>> = BTreeMap::new();
     for record in records {
-        if let Some(scope) = record.idempotency_scope() {
-            let scoped_key = format!("{} {} {}", scope.principal, scope.route, scope.key);
+        if let Some(key) = record.scoped_key() {
+            let scoped_key = format!("{} {} {}", key.principal, key.route, key.key);
             by_scope.entry((record.shard, scoped_key)).or_default().push(record);
         }
     }

@@ -1,6 +1,6 @@
 //! A client operation and its result.
 
-use engine::{Command, CommandResult, IdempotencyScope, Refusal, ReservationId, ShardId, ShardResponse};
+use engine::{Command, CommandResult, Refusal, ReservationId, ScopedIdempotencyKey, ShardId, ShardResponse};
 use node::shard::request::ShardOp;
 
 use super::write_id::{WriteId, reservation_request_of_op};
@@ -32,9 +32,9 @@ impl OpRecord {
         }
     }
 
-    pub(crate) fn idempotency_scope(&self) -> Option<&IdempotencyScope> {
+    pub(crate) fn scoped_key(&self) -> Option<&ScopedIdempotencyKey> {
         match &self.op {
-            ShardOp::Command(_, scope) => scope.as_ref(),
+            ShardOp::Command(_, scoped_key) => scoped_key.as_ref(),
             ShardOp::Query(_) => None,
         }
     }

@@ -5,8 +5,8 @@ use engine::command::{AdjustStock, ChangeStock, StatusChange, StockChange};
 use engine::saga::{PaymentOptions, PaymentTaskReport, ProviderResult};
 use engine::view::{PaymentStatus, PaymentView, ReservationView};
 use engine::{
-    ApplyOutcome, Command, CommandSuccess, IdempotencyScope, RefundId, Refusal, ReservationId, ShardResponse,
-    UnixMillis,
+    ApplyOutcome, Command, CommandSuccess, RefundId, Refusal, ReservationId, ScopedIdempotencyKey,
+    ShardResponse, UnixMillis,
 };
 
 use super::idempotency::{canonical_request, reservation_id_of};
@@ -23,7 +23,7 @@ pub(crate) struct Request {
     pub(crate) now: UnixMillis,
     pub(crate) state_machine_version: u16,
     pub(crate) command: Command,
-    pub(crate) idempotency_scope: Option<IdempotencyScope>,
+    pub(crate) scoped_key: Option<ScopedIdempotencyKey>,
     pub(crate) not_after: UnixMillis,
 }
 
@@ -40,7 +40,7 @@ impl ModelShard {
         }
         let mut refusals = Refusals::default();
         if let Some(record) =
-            request.idempotency_scope.as_ref().and_then(|scope| self.find_idempotency_record(scope))
+            request.scoped_key.as_ref().and_then(|scoped_key| self.find_idempotency_record(scoped_key))
         {
             if record.request == canonical_request(&request.command) {
                 let (success, response) = (record.success.clone(), record.response.clone());
@@ -58,7 +58,7 @@ impl ModelShard {
             refusals.add(Refusal::KeyReused);
         }
         refusals.add_if(request.not_after < self.now, Refusal::TooLate);
-        self.collect_refusals(&request.command, request.idempotency_scope.is_some(), &mut refusals);
+        self.collect_refusals(&request.command, request.scoped_key.is_some(), &mut refusals);
         if let Some(refusal) = refusals.highest_precedence() {
             if matches!(refusal, Refusal::LimitReached { is_group_limit: true, .. })
                 && let Some(attempt) = request.command.reservation_attempt()
@@ -73,8 +73,8 @@ impl ModelShard {
         let executed = self.execute(&request.command);
         let success = self.with_edited_view(executed);
         let response = self.response(&success);
-        if let Some(scope) = &request.idempotency_scope {
-            self.record_result(scope, &request.command, &success, &response);
+        if let Some(scoped_key) = &request.scoped_key {
+            self.record_result(scoped_key, &request.command, &success, &response);
         }
         self.advance_waiting_lists();
         (ApplyOutcome::Done(success), Some(response))

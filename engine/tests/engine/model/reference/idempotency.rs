@@ -1,7 +1,7 @@
 //! Idempotency records in the reference model, a simple shard implementation that tests compare with the real
 //! one. For one day, a retry with the same idempotency key gets the recorded result.
 
-use engine::{AccountName, BuyerId, Command, CommandSuccess, IdempotencyScope, ShardResponse};
+use engine::{AccountName, BuyerId, Command, CommandSuccess, ScopedIdempotencyKey, ShardResponse};
 
 use super::model_shard::ModelShard;
 use super::records::{DAY_MS, IdempotencyRecord, add_millis};
@@ -10,8 +10,11 @@ use super::records::{DAY_MS, IdempotencyRecord, add_millis};
 const IDEMPOTENCY_KEYS_PER_BUYER_MAX: usize = 1_000;
 
 impl ModelShard {
-    pub(crate) fn find_idempotency_record(&self, scope: &IdempotencyScope) -> Option<&IdempotencyRecord> {
-        self.idempotency_records.iter().find(|record| record.scope == *scope)
+    pub(crate) fn find_idempotency_record(
+        &self,
+        scoped_key: &ScopedIdempotencyKey,
+    ) -> Option<&IdempotencyRecord> {
+        self.idempotency_records.iter().find(|record| record.scoped_key == *scoped_key)
     }
 
     pub(crate) fn is_below_key_limit(&self, buyer: &BuyerId) -> bool {
@@ -23,7 +26,7 @@ impl ModelShard {
     /// or confirm a reservation still execute, but their results are not recorded.
     pub(crate) fn record_result(
         &mut self,
-        scope: &IdempotencyScope,
+        scoped_key: &ScopedIdempotencyKey,
         command: &Command,
         success: &CommandSuccess,
         response: &ShardResponse,
@@ -38,7 +41,7 @@ impl ModelShard {
             reservation.retained_until = add_millis(self.now, DAY_MS);
         }
         self.idempotency_records.push(IdempotencyRecord {
-            scope: scope.clone(),
+            scoped_key: scoped_key.clone(),
             request: canonical_request(command),
             recorded_at: self.now,
             buyer,

@@ -4,7 +4,7 @@
 use engine::command::ProviderEvent;
 use engine::saga::{PaymentTaskReport, ProviderResult};
 use engine::view::{CaptureStatus, PaymentError, RefundStatus, ReservationStatus};
-use engine::{ConflictingStatus, DeclineCode, ProviderEventId, RefundId, Refusal, ReservationId};
+use engine::{ConflictingStatus, ProviderErrorCode, ProviderEventId, RefundId, Refusal, ReservationId};
 
 use super::model_shard::ModelShard;
 use super::payment_transitions::Transition;
@@ -168,7 +168,13 @@ impl ModelShard {
     }
 
     /// Cancels the order, restocks its units and fails the refunds that were waiting for the capture.
-    fn fail_capture(&mut self, id: ReservationId, attempt: u8, stage: PaymentStage, code: &DeclineCode) {
+    fn fail_capture(
+        &mut self,
+        id: ReservationId,
+        attempt: u8,
+        stage: PaymentStage,
+        code: &ProviderErrorCode,
+    ) {
         let retained_until = add_millis(self.now, DAY_MS);
         let payment = self.payment_attempt_mut(id, attempt);
         payment.record_error(PaymentError::CaptureFailed(code.clone()));

@@ -4,7 +4,7 @@
 
 use engine::saga::ProviderResult;
 use engine::view::PaymentError;
-use engine::{DeclineCode, IntentId, ProviderRefundId};
+use engine::{IntentId, ProviderErrorCode, ProviderRefundId};
 
 use super::records::{PaymentAttempt, PaymentStage};
 
@@ -27,7 +27,7 @@ pub(crate) enum Transition {
     /// The attempt starts cancelling. This is valid only after the deadline for authorizing the payment.
     TimedOut,
     /// The capture failed, so the order is cancelled.
-    CaptureFailed(PaymentStage, DeclineCode),
+    CaptureFailed(PaymentStage, ProviderErrorCode),
     /// The id of the compensating refund is recorded. That refund repays a buyer who was charged but got no
     /// order.
     CompensationCreated(ProviderRefundId),
@@ -178,7 +178,7 @@ fn from_closed(payment: &PaymentAttempt, result: &ProviderResult) -> Transition 
     }
 }
 
-fn fail_as_declined(stage: PaymentStage, code: &DeclineCode) -> Transition {
+fn fail_as_declined(stage: PaymentStage, code: &ProviderErrorCode) -> Transition {
     Transition::Fail(stage, Some(PaymentError::Declined(code.clone())))
 }
 

@@ -2,9 +2,9 @@
 
 use engine::view::{CaptureStatus, Dispute, PaymentError, PaymentStatus, RefundStatus, ReservationStatus};
 use engine::{
-    BuyerId, CommandSuccess, DeclineCode, ExtraChargeLine, IdempotencyScope, IntentId, MerchantReference,
-    Metadata, Money, NextAction, OrderId, PaymentReference, ProductDetails, ProductId, ProviderEventId,
-    ProviderRefundId, ReservationId, SaleTerms, ShardResponse, Sku, UnixMillis,
+    BuyerId, CommandSuccess, ExtraChargeLine, IntentId, MerchantReference, Metadata, Money, NextAction,
+    OrderId, PaymentReference, ProductDetails, ProductId, ProviderErrorCode, ProviderEventId,
+    ProviderRefundId, ReservationId, SaleTerms, ScopedIdempotencyKey, ShardResponse, Sku, UnixMillis,
 };
 
 /// How long idempotency records and finished reservations are kept.
@@ -128,7 +128,7 @@ pub(crate) struct Refund {
     pub(crate) status: RefundStatus,
     /// Whether the refund ever succeeded, even if it failed later.
     pub(crate) has_succeeded: bool,
-    pub(crate) error: Option<DeclineCode>,
+    pub(crate) error: Option<ProviderErrorCode>,
     pub(crate) provider_refund_id: Option<ProviderRefundId>,
     pub(crate) created_at: UnixMillis,
 }
@@ -161,7 +161,7 @@ impl Reservation {
 
 /// The stored result for one idempotency key.
 pub(crate) struct IdempotencyRecord {
-    pub(crate) scope: IdempotencyScope,
+    pub(crate) scoped_key: ScopedIdempotencyKey,
     /// The request in canonical form.
     pub(crate) request: String,
     pub(crate) recorded_at: UnixMillis,

@@ -178,8 +178,12 @@ fn is_valid_result(refund: &Refund, result: &ProviderResult) -> bool {
         },
         ProviderResult::RefundSucceeded(_) => refund.status != RefundStatus::Failed,
         ProviderResult::RefundReduced(_, amount) => {
-            let is_unsent = refund.status == RefundStatus::Pending && refund.provider_refund_id.is_none();
-            refund.initially_requested_amount.is_some() && is_unsent && 0 < *amount && *amount < refund.amount
+            let is_pending_without_provider_id =
+                refund.status == RefundStatus::Pending && refund.provider_refund_id.is_none();
+            refund.initially_requested_amount.is_some()
+                && is_pending_without_provider_id
+                && 0 < *amount
+                && *amount < refund.amount
         }
         _ => true,
     }

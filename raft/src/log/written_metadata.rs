@@ -10,7 +10,7 @@ use crate::types::{LogId, Vote};
 
 /// The result of applying a shard's written records, including which segments hold its entries.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct WrittenShardState {
+pub(super) struct WrittenLogMetadata {
     pub(super) vote: Option<Vote>,
     pub(super) committed: Option<LogId>,
     pub(super) entry_range: EntryRange,
@@ -40,9 +40,9 @@ impl SegmentSpan {
     }
 }
 
-impl WrittenShardState {
-    pub(super) fn from_checkpoint(checkpoint: &Checkpoint) -> WrittenShardState {
-        WrittenShardState {
+impl WrittenLogMetadata {
+    pub(super) fn from_checkpoint(checkpoint: &Checkpoint) -> WrittenLogMetadata {
+        WrittenLogMetadata {
             vote: checkpoint.vote().map(Into::into),
             committed: checkpoint.committed(),
             entry_range: checkpoint.entry_range(),
@@ -80,7 +80,9 @@ impl WrittenShardState {
                 self.entry_range.purge(*last);
                 self.trim_to_entry_range();
             }
-            WalRecord::Reset => *self = WrittenShardState { vote: self.vote, ..WrittenShardState::default() },
+            WalRecord::Reset => {
+                *self = WrittenLogMetadata { vote: self.vote, ..WrittenLogMetadata::default() }
+            }
             WalRecord::Checkpoint(_) => return Err("unexpected checkpoint record".to_owned()),
         }
         Ok(())
@@ -162,13 +164,13 @@ mod tests {
         Entry { log_id, payload: EntryPayload::Blank }
     }
 
-    fn spans(state: &WrittenShardState) -> Vec<(u64, u64, u64, u64)> {
+    fn spans(state: &WrittenLogMetadata) -> Vec<(u64, u64, u64, u64)> {
         state.spans.iter().map(|span| (span.segment, span.first_index, span.next_index, span.bytes)).collect()
     }
 
     #[test]
     fn relocation_moves_entries_between_spans() {
-        let mut state = WrittenShardState::default();
+        let mut state = WrittenLogMetadata::default();
         for index in 0..6 {
             state.apply(&WalRecord::Append(entry(index)), 1 + index / 3, 10).expect("entries are contiguous");
         }
@@ -187,7 +189,7 @@ mod tests {
 
     #[test]
     fn purge_and_truncation_release_segments() {
-        let mut state = WrittenShardState::default();
+        let mut state = WrittenLogMetadata::default();
         for index in 0..9 {
             state.apply(&WalRecord::Append(entry(index)), 1 + index / 3, 10).expect("entries are contiguous");
         }
@@ -202,7 +204,7 @@ mod tests {
 
     #[test]
     fn relocating_unknown_entry_fails() {
-        let mut state = WrittenShardState::default();
+        let mut state = WrittenLogMetadata::default();
         state.apply(&WalRecord::Append(entry(0)), 1, 10).expect("entries are contiguous");
         assert!(state.apply(&WalRecord::Relocated(entry(1)), 2, 10).is_err());
     }
