@@ -78,7 +78,7 @@ impl PeerProtocolClient {
             by_shard
                 .entry(product.shard(shard_count))
                 .or_default()
-                .push((product, scope_template(id).into()));
+                .push((product, scoped_key_template(id).into()));
         }
         let callers = by_shard.into_iter().map(|(shard, products)| {
             let leader_info = Cell::new(runtime.block_on(find_leader(&peers, shard)));
@@ -222,7 +222,7 @@ impl ShardCaller {
 
 /// Returns a scoped idempotency key for `product`. Its buyer and key are one-letter prefixes, to which each
 /// request appends its sequence number.
-fn scope_template(product: &str) -> ScopedIdempotencyKey {
+fn scoped_key_template(product: &str) -> ScopedIdempotencyKey {
     let route = format!("POST /v1/products/{product}/reservations");
     ScopedIdempotencyKey { principal: "b".to_owned(), route, key: "k".to_owned() }
 }

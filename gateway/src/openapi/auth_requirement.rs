@@ -23,10 +23,10 @@ pub(crate) enum AuthRequirement {
     /// A buyer, or an API token with any role. A buyer sees only their own objects, and an API token sees
     /// those of all buyers.
     BuyerOrApiToken,
-    /// A buyer, or an API token with the `service` role, which can act for any buyer.
+    /// A buyer, or an API token with the `service` role or higher, which can act for any buyer.
     BuyerOrService,
-    /// The shop's own server, which is trusted to act for any buyer. It needs a `service` token, unless buyers
-    /// need no credentials.
+    /// The shop's own server, which is trusted to act for any buyer. It needs an API token with the
+    /// `service` role or higher, unless buyers need no credentials.
     ShopBackend,
     /// A token with at least this role.
     Role(Role),

@@ -108,8 +108,8 @@ pub enum NotExecutedReason {
     Overloaded,
     /// Neither this request nor any other sent so far with its idempotency key takes effect in this shard. A
     /// new retry still can. There are two causes:
-    /// - A retry overtook this request and may have been refused. Executing this request would contradict
-    ///   that refusal.
+    /// - A retry was, or may have been, refused after this request was sent, for example by a previous
+    ///   leader. Executing this request could contradict that refusal.
     /// - The leader timed out waiting for other shards to transfer stock.
     KeyFenced,
 }

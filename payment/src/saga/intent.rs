@@ -25,7 +25,7 @@ pub(super) fn on_intent(handler: &mut OutcomeHandler<'_>, is_fetch: bool, intent
         handler.alarms.push(AlarmCause::ObjectMismatch(intent.id.clone()));
         return match handler.task.step {
             PaymentTaskStep::Create { .. } => TaskDecision::Report(vec![ProviderResult::Rejected(
-                sanitize::sanitize_decline_code("intent_mismatch"),
+                sanitize::sanitize_error_code("intent_mismatch"),
             )]),
             _ => TaskDecision::Retry(None),
         };
@@ -55,7 +55,7 @@ pub(super) fn on_intent(handler: &mut OutcomeHandler<'_>, is_fetch: bool, intent
 pub(super) fn on_refused(handler: &mut OutcomeHandler<'_>, code: &str) -> TaskDecision {
     match handler.task.step {
         PaymentTaskStep::Create { .. } => {
-            TaskDecision::Report(vec![ProviderResult::Rejected(sanitize::sanitize_decline_code(code))])
+            TaskDecision::Report(vec![ProviderResult::Rejected(sanitize::sanitize_error_code(code))])
         }
         PaymentTaskStep::Capture { .. } | PaymentTaskStep::Cancel { .. } => {
             if !matches!(code, UNEXPECTED_STATE_CODE | CHARGE_EXPIRED_CODE | ALREADY_CAPTURED_CODE) {
@@ -80,7 +80,7 @@ pub(super) fn is_merchant_side_error(task: &PaymentTask, refused: &RefusedReques
 /// Alerts the operator and fails the payment attempt. If the refused call was a confirmation, fetches the
 /// intent before failing, because an earlier confirmation may have succeeded.
 pub(super) fn on_request_failure(handler: &mut OutcomeHandler<'_>, refused: RefusedRequest) -> TaskDecision {
-    let code = sanitize::sanitize_decline_code(refused.error.code_or_kind());
+    let code = sanitize::sanitize_error_code(refused.error.code_or_kind());
     handler.alarms.push(AlarmCause::RequestFailed(Box::new(refused)));
     if matches!(handler.task.step, PaymentTaskStep::Create { .. }) {
         return TaskDecision::Report(vec![ProviderResult::RequestFailed(code)]);
@@ -100,7 +100,7 @@ pub(super) fn on_declined(
             Some(intent) if matches_task(handler.task, intent) && !can_follow_decline(&intent.status) => {
                 on_intent_while_authorizing(handler, false, intent)
             }
-            _ => TaskDecision::Report(vec![ProviderResult::Declined(sanitize::sanitize_decline_code(code))]),
+            _ => TaskDecision::Report(vec![ProviderResult::Declined(sanitize::sanitize_error_code(code))]),
         },
         PaymentTaskStep::Capture { .. } => handler.fetch_after_refusal(code, true),
         _ => on_refused(handler, code),
@@ -233,7 +233,7 @@ fn failure_code(
     let refusal =
         handler.progress.refusal.as_ref().filter(|refusal| refusal.is_final || intent_code.is_none());
     refusal.map_or_else(
-        || sanitize::sanitize_decline_code(intent_code.unwrap_or(fallback)),
+        || sanitize::sanitize_error_code(intent_code.unwrap_or(fallback)),
         |refusal| refusal.code.clone(),
     )
 }

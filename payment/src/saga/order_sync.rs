@@ -66,12 +66,12 @@ fn observed_refund(refund: &Refund) -> Option<ObservedRefund> {
         own_refund_id: refund.metadata("refund").and_then(|id| id.parse().ok()),
         amount: refund.amount?,
         status,
-        error: (status == RefundStatus::Failed).then(|| sanitize::sanitize_decline_code(reason)),
+        error: (status == RefundStatus::Failed).then(|| sanitize::sanitize_error_code(reason)),
     })
 }
 
 fn observed_dispute(dispute: &Dispute) -> Option<view::Dispute> {
-    let to_dispute_code = |text: &str| DisputeCode::new(&sanitize::sanitize_decline_code(text)).ok();
+    let to_dispute_code = |text: &str| DisputeCode::new(&sanitize::sanitize_error_code(text)).ok();
     let to_unix_millis = |seconds: u64| UnixMillis(seconds.saturating_mul(1_000));
     let due_by = dispute.evidence_details.as_ref().and_then(|evidence| evidence.due_by);
     Some(view::Dispute {

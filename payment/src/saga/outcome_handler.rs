@@ -68,7 +68,7 @@ impl OutcomeHandler<'_> {
     /// Remembers a refusal and fetches the object to learn its state. `is_final` means no retry can succeed.
     pub(super) fn fetch_after_refusal(&mut self, code: &str, is_final: bool) -> TaskDecision {
         self.progress.refusal = Some(StepRefusal {
-            code: sanitize::sanitize_decline_code(code),
+            code: sanitize::sanitize_error_code(code),
             is_final,
             is_merchant_side_error: false,
         });

@@ -32,7 +32,7 @@ pub(super) fn next_step(task: &PaymentTask, progress: &TaskProgress, now: UnixMi
         // Reject the payment: the provider may have forgotten the idempotency key, so a retry could create a
         // second intent. Rejecting is safe, because no intent has been confirmed yet.
         PaymentTaskStep::Create { .. } if idempotency_keys_may_have_expired(task, now) => {
-            NextStep::Report(ProviderResult::Rejected(sanitize::sanitize_decline_code("try_too_old")))
+            NextStep::Report(ProviderResult::Rejected(sanitize::sanitize_error_code("try_too_old")))
         }
         PaymentTaskStep::Create { .. } if is_overdue => NextStep::PollLater,
         PaymentTaskStep::Create { method } => {

@@ -111,10 +111,10 @@ fn on_refund_failed(handler: &mut OutcomeHandler<'_>, kind: &RefundKind, reason:
     handler.alarms.push(AlarmCause::RefundFailed(reason.to_owned()));
     match kind {
         RefundKind::Compensation { .. } => {
-            ProviderResult::CompensationFailed(sanitize::sanitize_decline_code(reason))
+            ProviderResult::CompensationFailed(sanitize::sanitize_error_code(reason))
         }
         RefundKind::Operator { id, .. } => {
-            ProviderResult::RefundFailed(*id, sanitize::sanitize_decline_code(reason))
+            ProviderResult::RefundFailed(*id, sanitize::sanitize_error_code(reason))
         }
     }
 }

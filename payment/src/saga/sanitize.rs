@@ -5,14 +5,13 @@ use serde_json::{Value, json};
 
 use crate::client::Intent;
 
-const DECLINE_CODE_LENGTH_MAX: usize = 64;
+const ERROR_CODE_LENGTH_MAX: usize = 64;
 /// Action type that only the provider's SDK can perform, in the buyer's browser.
 const SDK_ACTION_TYPE: &str = "use_stripe_sdk";
 
 /// Converts a provider error code. Drops invalid characters and truncates the code.
-pub(super) fn sanitize_decline_code(raw: &str) -> ProviderErrorCode {
-    let sanitized: String =
-        raw.chars().filter(char::is_ascii_graphic).take(DECLINE_CODE_LENGTH_MAX).collect();
+pub(super) fn sanitize_error_code(raw: &str) -> ProviderErrorCode {
+    let sanitized: String = raw.chars().filter(char::is_ascii_graphic).take(ERROR_CODE_LENGTH_MAX).collect();
     ProviderErrorCode::new(&sanitized)
         .unwrap_or_else(|_| ProviderErrorCode::new("unknown").expect("the fallback code is valid"))
 }
@@ -43,10 +42,10 @@ mod tests {
 
     #[test]
     fn any_decline_code_becomes_storable() {
-        assert_eq!(&*sanitize_decline_code("insufficient_funds"), "insufficient_funds");
-        assert_eq!(&*sanitize_decline_code("a b\nc"), "abc");
-        assert_eq!(&*sanitize_decline_code(""), "unknown");
-        assert_eq!(&*sanitize_decline_code(&"x".repeat(100)), "x".repeat(64));
+        assert_eq!(&*sanitize_error_code("insufficient_funds"), "insufficient_funds");
+        assert_eq!(&*sanitize_error_code("a b\nc"), "abc");
+        assert_eq!(&*sanitize_error_code(""), "unknown");
+        assert_eq!(&*sanitize_error_code(&"x".repeat(100)), "x".repeat(64));
     }
 
     /// Returns what the buyer receives for an intent with `action` and the client secret `pi_1_secret_2`.

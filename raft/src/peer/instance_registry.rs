@@ -209,8 +209,11 @@ impl PeerRegistry {
         self.persist(data).map_err(|source| RegisterError::Write { node, source })
     }
 
-    pub(crate) fn is_registered(&self, node: NodeId) -> bool {
-        self.0.data.borrow().instances.contains_key(&node)
+    /// Subscribes to the registry's changes. Its current state counts as the first change.
+    pub(crate) fn subscribe(&self) -> RegistryChanges {
+        let mut receiver = self.0.data.subscribe();
+        receiver.mark_changed();
+        RegistryChanges(receiver)
     }
 
     /// Returns the registered instance ids of `nodes`. Retired nodes are included, because a lagging
@@ -318,6 +321,16 @@ impl PeerRegistry {
         }
         self.0.data.send_replace(data);
         Ok(())
+    }
+}
+
+/// A subscription to the changes of a [`PeerRegistry`].
+pub(crate) struct RegistryChanges(watch::Receiver<RegistryData>);
+
+impl RegistryChanges {
+    /// Returns whether the registry has changed since the last call.
+    pub(crate) fn take(&mut self) -> bool {
+        self.0.borrow_and_update().has_changed()
     }
 }
 

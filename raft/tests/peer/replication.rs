@@ -108,7 +108,7 @@ async fn append_on_behalf_of_another_node_is_rejected() {
 
 #[tokio::test]
 async fn append_stream_backs_off_while_node_is_down_then_recovers() {
-    let FollowerFixture { follower_node, leader_peer_pool } = FollowerFixture::start().await;
+    let FollowerFixture { follower_node, leader_peer_pool, .. } = FollowerFixture::start().await;
     let address = follower_node.server.address().to_string();
     let persistent_state = follower_node.stop().await;
     let mut network = network_factory(&leader_peer_pool).new_client(FOLLOWER, &BasicNode::default()).await;

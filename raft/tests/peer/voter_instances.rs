@@ -123,7 +123,7 @@ async fn append_stream_starts_with_the_current_voters_directories() {
 
 /// After a restore, a leader can start replicating before it has connected to every voter.
 #[tokio::test]
-async fn open_append_stream_sends_a_directory_that_the_leader_learns_later() {
+async fn open_append_stream_sends_a_directory_and_a_conflict_that_the_leader_learns_later() {
     let fixture = FollowerFixture::start().await;
     let mut client = fixture.raft_client().await;
     let (appends, input) = tokio::sync::mpsc::unbounded_channel();
@@ -135,7 +135,23 @@ async fn open_append_stream_sends_a_directory_that_the_leader_learns_later() {
     connect_leader_to_new_voter(&fixture).await;
     appends.send(append_request(1..2, 1)).unwrap();
     assert_eq!(responses.next().await.unwrap().unwrap(), Ok(Some(log_id(1))));
-    assert_only_original_directory_is_accepted(fixture).await;
+    let error = call_follower_as_new_voter(&fixture, EMPTY_DIRECTORY).await.unwrap_err();
+    assert!(error.to_string().contains("different data directory"), "{error}");
+
+    // Another shard's leader reports the other directory to this leader.
+    let (leader_server, _) = start_server(fixture.leader_options.clone(), ANY_PORT).await;
+    let other_leader = client_for_node(peer_options(4), LEADER, leader_server.address());
+    let body = codec::encode(&BTreeMap::from([(NEW_VOTER, u128::from(EMPTY_DIRECTORY))])).into();
+    let deadline = deadline_in_ms(CALL_TIMEOUT_MS);
+    other_leader.call(LEADER, 0, CallKind::VOTER_INSTANCES, body, deadline).await.unwrap();
+    appends.send(append_request(2..3, 1)).unwrap();
+    assert_eq!(responses.next().await.unwrap().unwrap(), Ok(Some(log_id(2))));
+    let error = call_follower_as_new_voter(&fixture, ORIGINAL_DIRECTORY).await.unwrap_err();
+    assert!(error.to_string().contains("has run with two data directories"), "{error}");
+
+    other_leader.shutdown().await;
+    leader_server.shutdown().await;
+    fixture.stop().await;
 }
 
 #[tokio::test]

@@ -9,7 +9,7 @@ use crate::types::ProviderErrorCode;
 use crate::types::view::{CaptureStatus, OrderStatus, PaymentError, RefundStatus};
 
 /// Returns the decline code to record when the payment provider has cancelled a payment intent.
-pub(super) fn cancelled_decline_code() -> ProviderErrorCode {
+pub(super) fn cancelled_error_code() -> ProviderErrorCode {
     ProviderErrorCode::new("canceled").expect("valid decline code")
 }
 

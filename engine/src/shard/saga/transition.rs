@@ -174,7 +174,7 @@ impl ApplyContext<'_> {
                 self.fail_capture(
                     reservation_slot,
                     attempt_number,
-                    &super::capture::cancelled_decline_code(),
+                    &super::capture::cancelled_error_code(),
                     PaymentStage::Closed,
                 );
             }

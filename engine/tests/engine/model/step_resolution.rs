@@ -401,7 +401,7 @@ pub(crate) fn initial_terms(product: &str) -> SaleTerms {
     }
 }
 
-/// Returns the scoped idempotency key (caller, route and key) with which `command` is sent. Returns `None` for
+/// Returns the scoped idempotency key with which `command` is sent. Returns `None` for
 /// queue, waitlist and lottery commands, which never have a key. Also returns `None` if the key must be
 /// scoped to the command's own API route (`IdempotencyKeyChoice::Own`), but no route is known for it.
 pub(crate) fn scoped_key(command: &Command, key: IdempotencyKeyChoice) -> Option<ScopedIdempotencyKey> {

@@ -14,6 +14,7 @@ use super::append::{Follower, SentAppend, last_log_id};
 use super::append_coalescing::{COALESCE_DELAY, can_delay_commit_index, can_delay_entries};
 use super::connection::{OutgoingRequest, PeerConnection, SentRequest};
 use super::voter_instances::{send_voter_instances, voters_in_entries};
+use crate::peer::instance_registry::RegistryChanges;
 use crate::peer::stream::body_size_bytes;
 use crate::peer::{Error, FrameKind, Options, PeerPool, wire};
 use crate::types::{LogId, NodeId, RaftTypes};
@@ -45,7 +46,8 @@ where
         in_flight_bytes: 0,
         sent_up_to: None,
         deferred_append: None,
-        unsent_voters: BTreeSet::from_iter(follower.membership.get().all_voters()),
+        voters: BTreeSet::from_iter(follower.membership.get().all_voters()),
+        registry_changes: options.peer_registry.subscribe(),
         follower,
         stream_id: peers.next_stream_id(),
         delay_entries_until: None,
@@ -68,9 +70,9 @@ struct AppendStream<I> {
     /// An append that only carries a commit index, and the time at which to send it. It is dropped if another
     /// append is sent first.
     deferred_append: Option<(AppendEntriesRequest<RaftTypes>, Instant)>,
-    /// Voters whose instance ids this stream has yet to send. A voter stays here while this node does not
-    /// know its id, which happens after a restore until the two nodes connect.
-    unsent_voters: BTreeSet<NodeId>,
+    /// The shard's voters when the stream was opened, and those of every membership sent since.
+    voters: BTreeSet<NodeId>,
+    registry_changes: RegistryChanges,
     follower: Follower,
     /// Id sent with every append of this stream. After an append fails, the follower refuses the later
     /// appends with the same id.
@@ -198,13 +200,6 @@ where
         }
     }
 
-    /// Removes and returns the unsent voters whose instance ids this node knows.
-    fn take_sendable_voters(&mut self) -> Vec<NodeId> {
-        let Options { node: leader, peer_registry, .. } = &self.options;
-        let is_sendable = |voter: &NodeId| voter == leader || peer_registry.is_registered(*voter);
-        self.unsent_voters.extract_if(.., is_sendable).collect()
-    }
-
     async fn try_send(&mut self, mut append: AppendEntriesRequest<RaftTypes>) -> Result<(), Error> {
         let (sent_append, is_complete) =
             SentAppend::trim_to_frame(&mut append, &self.follower, &self.options)?;
@@ -213,9 +208,10 @@ where
             // then opens a new stream that starts with those entries.
             self.input = None;
         }
-        self.unsent_voters.extend(voters_in_entries(&append.entries));
-        let voters = self.take_sendable_voters();
-        if !voters.is_empty() {
+        let new_voters = voters_in_entries(&append.entries);
+        if self.registry_changes.take() || !new_voters.is_empty() {
+            self.voters.extend(new_voters);
+            let voters = Vec::from_iter(self.voters.iter().copied());
             // Box the rare path to keep the future of every append small.
             Box::pin(send_voter_instances(&self.connection, &self.options, &voters)).await?;
         }

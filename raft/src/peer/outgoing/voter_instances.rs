@@ -7,7 +7,8 @@
 //! The leader that adds a voter has connected to it. Every other node receives the membership from a leader,
 //! and therefore the ids too. The exceptions are a restored node, which gets its membership from the restore,
 //! and a node that received it under release 0.1.0. For those, each replication stream also starts with the
-//! ids of the current voters.
+//! ids of the current voters. If the leader learns an id or a conflict later, the stream sends it before the
+//! next log entry.
 
 use std::sync::{Arc, Mutex};
 

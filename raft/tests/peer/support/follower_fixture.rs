@@ -7,7 +7,7 @@ use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
 use openraft::{BasicNode, EntryPayload};
 use raft::members::SharedMembership;
-use raft::peer::{Direction, FrameKind, NetworkFactory, PeerPool, RaftClient, SnapshotSource};
+use raft::peer::{Direction, FrameKind, NetworkFactory, Options, PeerPool, RaftClient, SnapshotSource};
 use raft::types::{Entry, LeaderId, LogId, NodeId, Payload, RaftTypes, Vote};
 
 use super::node::{ANY_PORT, PersistentState, TestNode};
@@ -27,14 +27,16 @@ pub(crate) type AppendInputStream = BoxStream<'static, AppendEntriesRequest<Raft
 pub(crate) struct FollowerFixture {
     pub(crate) follower_node: TestNode,
     pub(crate) leader_peer_pool: PeerPool,
+    pub(crate) leader_options: Options,
 }
 
 impl FollowerFixture {
     pub(crate) async fn start() -> Self {
         let follower_node = TestNode::start(FOLLOWER, ANY_PORT, PersistentState::default(), &[].into()).await;
+        let leader_options = peer_options(LEADER);
         let leader_peer_pool =
-            PeerPool::new(peer_options(LEADER), [(FOLLOWER, follower_node.server.address().to_string())]);
-        Self { follower_node, leader_peer_pool }
+            PeerPool::new(leader_options.clone(), [(FOLLOWER, follower_node.server.address().to_string())]);
+        Self { follower_node, leader_peer_pool, leader_options }
     }
 
     /// Connects to the follower and returns the leader's openraft client for `shard`. Connecting first is
