@@ -72,6 +72,7 @@ struct AppendStream<I> {
     deferred_append: Option<(AppendEntriesRequest<RaftTypes>, Instant)>,
     /// The shard's voters when the stream was opened, and those of every membership sent since.
     voters: BTreeSet<NodeId>,
+    /// Signals when the voters' instance ids may need sending, so that most appends skip that check.
     registry_changes: RegistryChanges,
     follower: Follower,
     /// Id sent with every append of this stream. After an append fails, the follower refuses the later
