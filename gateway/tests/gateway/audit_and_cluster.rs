@@ -56,7 +56,7 @@ async fn audit_counts_payments_and_lists_alarms() {
     }
     fixture.buy("pad", "b-1").await;
     let authorized = ProviderResult::Authorized { capture_before: None };
-    let capture_failed = ProviderResult::CaptureFailed("expired".parse().expect("valid decline code"));
+    let capture_failed = ProviderResult::CaptureFailed("expired".parse().expect("valid error code"));
     purchase_with_provider_results(&fixture, "b-1", "pi_1", &[authorized.clone(), ProviderResult::Captured])
         .await;
     purchase_with_provider_results(&fixture, "b-2", "pi_2", std::slice::from_ref(&authorized)).await;

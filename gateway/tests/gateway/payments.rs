@@ -49,7 +49,7 @@ fn intent_created_result() -> ProviderResult {
 }
 
 fn decline_code(code: &str) -> ProviderErrorCode {
-    ProviderErrorCode::new(code).expect("valid decline code")
+    ProviderErrorCode::new(code).expect("valid error code")
 }
 
 /// Creates a reservation with a payment intent at the provider and returns its id.

@@ -10,7 +10,7 @@ use crate::types::view::{CaptureStatus, OrderStatus, PaymentError, RefundStatus}
 
 /// Returns the decline code to record when the payment provider has cancelled a payment intent.
 pub(super) fn cancelled_error_code() -> ProviderErrorCode {
-    ProviderErrorCode::new("canceled").expect("valid decline code")
+    ProviderErrorCode::new("canceled").expect("valid error code")
 }
 
 impl ApplyContext<'_> {
