@@ -1,5 +1,5 @@
-//! Measures the CPU time that an open operator console (the web UI) adds to a sale. With the console open, a
-//! sale should use at most 1.03 times as much CPU time as without it.
+//! Measures the CPU time that an open operator console adds to a sale. With the console open, a sale should
+//! use at most 1.03 times as much CPU time as without it.
 //!
 //! Reservation requests arrive at a fixed rate, and one in 1,000 is granted. Rounds alternate between the
 //! sale alone and the sale with a client that polls as the console's live statistics page does. CPU time is

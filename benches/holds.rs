@@ -1,5 +1,5 @@
-//! Benchmarks the creation of holds (unpaid reservations). `cargo bench --bench holds -- OPTIONS` runs the
-//! `holds` scenario of the `compare` program in `benches/harness`, and passes `OPTIONS` to it.
+//! Benchmarks the creation of holds. `cargo bench --bench holds -- OPTIONS` runs the `holds` scenario of the
+//! `compare` program in `benches/harness`, and passes `OPTIONS` to it.
 
 #[path = "shared/compare.rs"]
 mod compare;

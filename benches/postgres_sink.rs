@@ -1,5 +1,5 @@
-//! Measures how fast the PostgreSQL sink (the event exporter) writes a backlog of events. The baseline writes
-//! each event with one INSERT in its own transaction.
+//! Measures how fast the PostgreSQL sink writes a backlog of events. The baseline writes each event with one
+//! INSERT in its own transaction.
 //!
 //! Both write the same events: a reservation, its payment and its order for each buyer. Both use one
 //! connection and the same tables, on a temporary PostgreSQL server with default settings.

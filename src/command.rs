@@ -9,8 +9,8 @@ use clap::{Parser, Subcommand};
 use crate::config::{self, Config};
 use crate::error::{CliError, EXIT_USAGE};
 use crate::{
-    admin_client, backup, certs, demo, logging, lottery_verify, man_and_completions, output,
-    payment_simulator, rehearse, serve, signals, up,
+    admin_client, backup, certs, demo, draw_verify, logging, man_and_completions, output, payment_simulator,
+    rehearse, serve, signals, up,
 };
 
 /// Sells limited stock under heavy load, without overselling or duplicate orders, even when nodes fail.
@@ -42,8 +42,8 @@ enum Command {
     Rehearse(rehearse::Args),
     #[command(flatten)]
     Client(Box<admin_client::Command>),
-    /// Shows a draw (lottery), verifies the proof of its result, or submits the randomness beacon's signature
-    /// that decides it.
+    /// Shows a draw, verifies the proof of its result, or submits the randomness beacon's signature that
+    /// decides it.
     #[command(subcommand)]
     Draw(DrawCommand),
     Completions(man_and_completions::CompletionsArgs),
@@ -54,7 +54,7 @@ enum Command {
 enum DrawCommand {
     #[command(flatten)]
     Client(admin_client::DrawCommand),
-    Verify(lottery_verify::VerifyArgs),
+    Verify(draw_verify::VerifyArgs),
 }
 
 /// Runs one node of a cluster in the foreground until SIGTERM or Ctrl-C.
@@ -148,7 +148,7 @@ impl CommandLine {
             Command::Rehearse(args) => block_on(rehearse::run(&args)),
             Command::Client(command) => Ok(admin_client::run(*command)?),
             Command::Draw(DrawCommand::Client(command)) => Ok(admin_client::run_draw(command)?),
-            Command::Draw(DrawCommand::Verify(args)) => Ok(lottery_verify::run(&args)?),
+            Command::Draw(DrawCommand::Verify(args)) => Ok(draw_verify::run(&args)?),
             Command::Completions(args) => Ok(man_and_completions::print_completions(&args)?),
             Command::Man(args) => Ok(man_and_completions::write_man_pages(&args)?),
         }

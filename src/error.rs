@@ -29,7 +29,7 @@ pub(crate) enum CliError {
     #[error(transparent)]
     Rehearse(#[from] crate::rehearse::Error),
     #[error(transparent)]
-    LotteryVerification(#[from] crate::lottery_verify::Error),
+    DrawVerification(#[from] crate::draw_verify::Error),
     #[error(transparent)]
     ManAndCompletions(#[from] crate::man_and_completions::Error),
 }
@@ -53,7 +53,7 @@ impl CliError {
             CliError::PaymentSimulator(error) => error.is_usage_error(),
             CliError::Demo(error) => error.is_usage_error(),
             CliError::Rehearse(error) => error.is_usage_error(),
-            CliError::LotteryVerification(error) => error.is_usage_error(),
+            CliError::DrawVerification(error) => error.is_usage_error(),
         };
         ExitCode::from(if is_usage_error { EXIT_USAGE } else { EXIT_FAILURE })
     }

@@ -1,5 +1,5 @@
-//! Measures the share of the stock that bots get in three kinds of sale: an open sale, a queue (waiting room)
-//! and a lottery draw. Each buyer may get one unit.
+//! Measures the share of the stock that bots get in three kinds of sale: an open sale, a queue and a draw.
+//! Each buyer may get one unit.
 //!
 //! Bots join the queue or draw first. They then rejoin, poll and try to reserve without pause, and ignore
 //! rate limits. Humans join once, poll as often as the server suggests, and reserve when they are admitted.
@@ -186,9 +186,9 @@ impl BotScenario {
         )
     }
 
-    /// Runs the sale as a lottery draw. The draw must stay open until all buyers have entered, but its
-    /// closing time cannot be changed later. `join_duration` estimates how long they need: it is the time
-    /// that they took to join the queue in the previous sale.
+    /// Runs the sale as a draw. The draw must stay open until all buyers have entered, but its closing time
+    /// cannot be changed later. `join_duration` estimates how long they need: it is the time that they took
+    /// to join the queue in the previous sale.
     async fn run_draw_sale(&self, join_duration: Duration) -> Value {
         let product_group =
             &self.fixture.add_product("draw", self.stock_units, json!({ "payment": "none" })).await;
@@ -217,7 +217,7 @@ impl BotScenario {
         };
         let mut result = self.run_until_sold_out("draw", Some(&enter), bot_turn, human_turn).await;
         result["present"] =
-            self.fixture.get_sale_mode_and_state(product_group).await["draw"]["entries"].take();
+            self.fixture.get_access_mode_and_state(product_group).await["draw"]["entries"].take();
         result
     }
 
@@ -225,7 +225,7 @@ impl BotScenario {
     /// arrives.
     async fn run_until_sold_out(
         &self,
-        sale_mode: &str,
+        access_mode: &str,
         join_request: Option<&RequestTemplate>,
         bot_turn: impl AsyncFn(&mut Connection, u64, u32) -> TurnOutcome,
         human_turn: impl AsyncFn(&mut Connection, u64, u32) -> TurnOutcome,
@@ -245,7 +245,7 @@ impl BotScenario {
         let is_over = || {
             assert!(
                 started_at.elapsed() < SALE_TIMEOUT,
-                "{sale_mode} mode sold only {} units in {SALE_TIMEOUT:?}",
+                "{access_mode} mode sold only {} units in {SALE_TIMEOUT:?}",
                 sold()
             );
             sold() >= self.stock_units
@@ -259,7 +259,7 @@ impl BotScenario {
             .map(|connections| connections.iter().map(|connection| connection.requests_sent).sum::<u64>());
         let request_count = bot_requests + human_requests;
         json!({
-            "mode": sale_mode, "present": self.buyer_count, "seconds": started_at.elapsed().as_secs_f64(),
+            "mode": access_mode, "present": self.buyer_count, "seconds": started_at.elapsed().as_secs_f64(),
             "requests": request_count, "bot_request_percent": 100.0 * bot_requests as f64 / request_count as f64,
             "bot_units": bots.units_won.get(), "bot_unit_percent": 100.0 * bots.units_won.get() as f64 / self.stock_units as f64,
         })

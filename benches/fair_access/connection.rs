@@ -49,7 +49,7 @@ impl RequestTemplate {
         RequestTemplate::new("GET", &format!("/v1/groups/{product_group}/queue"), "", "")
     }
 
-    /// Returns a request to enter the lottery for `product`. Lotteries belong to product groups, so the
+    /// Returns a request to enter the draw for `product`. Draws belong to product groups, so the
     /// product's group must have the same id as the product.
     pub(crate) fn enter_draw(product: &str) -> RequestTemplate {
         let body = format!(r#"{{"product_id":"{product}"}}"#);

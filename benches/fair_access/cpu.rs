@@ -1,6 +1,6 @@
 //! Measures the costs of a waiting-room queue. Compares the CPU time of joining the queue with the CPU time
-//! of a hold (a granted reservation). Compares a status poll with a sold-out refusal in the same way. Also
-//! measures the memory per waiting buyer.
+//! of a hold. Compares a status poll with a sold-out refusal in the same way. Also measures the memory per
+//! waiting buyer.
 //!
 //! The queue is filled first. Each round then sends the same number of requests of each kind, so that a
 //! change in the machine's speed affects all kinds alike. CPU time is the sum over the three nodes.
@@ -84,7 +84,7 @@ pub(crate) async fn run(buyer_count: u64, round_count: u64) -> Value {
     let summary = |metric: fn(&CpuMicrosPerRequest) -> f64| min_median_max(&results[1..], metric);
     json!({
         "buyers": buyer_count, "rounds": round_count, "requests_per_round": requests_per_round,
-        "waiting_at_end": fixture.get_sale_mode_and_state(&product_group).await["queue"]["waiting"],
+        "waiting_at_end": fixture.get_access_mode_and_state(&product_group).await["queue"]["waiting"],
         "hold_us": summary(|round| round.hold), "join_us": summary(|round| round.join),
         "refusal_us": summary(|round| round.refusal), "poll_us": summary(|round| round.poll),
         "join_per_hold": summary(|round| round.join / round.hold),

@@ -1,4 +1,4 @@
-//! Starts the cluster for the queue and lottery benchmarks, and sends admin requests to it.
+//! Starts the cluster for the queue and draw benchmarks, and sends admin requests to it.
 
 use std::time::{Duration, SystemTime};
 
@@ -60,13 +60,12 @@ impl ClusterFixture {
         response.body
     }
 
-    /// Returns a product group's sale mode (open, queue or lottery draw), and the state of its queue, draw
-    /// and waitlists.
-    pub(crate) async fn get_sale_mode_and_state(&self, group: &str) -> Value {
+    /// Returns a product group's access mode, and the state of its queue, draw and waitlists.
+    pub(crate) async fn get_access_mode_and_state(&self, group: &str) -> Value {
         self.call_as_admin(ApiRequest::get(format!("/v1/groups/{group}/access"))).await
     }
 
-    pub(crate) async fn set_sale_mode(&self, group: &str, settings: Value) -> Value {
+    pub(crate) async fn set_access_mode(&self, group: &str, settings: Value) -> Value {
         self.call_as_admin(ApiRequest::new(Method::PUT, format!("/v1/groups/{group}/access")).body(settings))
             .await
     }
@@ -83,11 +82,11 @@ impl ClusterFixture {
             "mode": "queue", "max_active": max_active, "admission_seconds": admission_seconds,
             "opens_at": format_rfc3339(opens_at),
         });
-        self.set_sale_mode(group, settings).await;
+        self.set_access_mode(group, settings).await;
     }
 
-    /// Starts a lottery draw. Returns the time at which the randomness beacon publishes the value that
-    /// decides the draw.
+    /// Starts a draw. Returns the time at which the randomness beacon publishes the value that decides the
+    /// draw.
     pub(crate) async fn start_draw(
         &self,
         group: &str,
@@ -95,7 +94,8 @@ impl ClusterFixture {
         delay_seconds: u64,
     ) -> SystemTime {
         let settings = json!({ "mode": "draw", "closes_at": format_rfc3339(closes_at), "draw_delay_seconds": delay_seconds });
-        cluster::timestamp_field(&self.set_sale_mode(group, settings).await["draw"], "round_due_at").unwrap()
+        cluster::timestamp_field(&self.set_access_mode(group, settings).await["draw"], "round_due_at")
+            .unwrap()
     }
 
     /// Waits until the response to `GET /v1/groups/{group}/access` satisfies `condition`.
@@ -106,7 +106,7 @@ impl ClusterFixture {
         condition: impl Fn(&Value) -> bool,
     ) {
         wait_until(description, WAIT_TIMEOUT, || async {
-            condition(&self.get_sale_mode_and_state(group).await)
+            condition(&self.get_access_mode_and_state(group).await)
         })
         .await;
     }

@@ -1,5 +1,5 @@
-//! Measures waiting-room queues, waitlists and lottery draws on a three-node cluster. Each scenario starts
-//! its own cluster.
+//! Measures waiting-room queues, waitlists and draws on a three-node cluster. Each scenario starts its own
+//! cluster.
 //!
 //! Run with `cargo bench --bench fair_access`. After `--`, name the scenarios to run (default: all). `--help`
 //! lists the scenarios and their options. Set `FLASHSALE_BIN` to measure another binary.

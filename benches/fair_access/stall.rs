@@ -1,5 +1,5 @@
 //! Measures how three large steps on one product delay reservations of another product on the same shard. The
-//! steps are shuffling a waiting-room queue when it opens, deciding a draw (lottery), and a restock.
+//! steps are shuffling a waiting-room queue when it opens, deciding a draw, and a restock.
 //!
 //! During each step, reservation requests (holds) for the other product are sent at a fixed rate. Latency
 //! counts from each request's scheduled time, and includes retries. The restocked units go to the draw's
@@ -93,7 +93,7 @@ pub(crate) async fn run(buyer_count: u64, holds_per_second: u32) -> Value {
         .wait_for_sale_state(draw_product, "the draw is done", |state| state["draw"]["status"] == "done");
     steps.push(probe.measure("draw", winners_drawn_at, done).await);
 
-    let state_after_draw = fixture.get_sale_mode_and_state(draw_product).await;
+    let state_after_draw = fixture.get_access_mode_and_state(draw_product).await;
     let waitlisted_count = state_after_draw["waitlisted"].as_u64().unwrap();
     assert!(
         state_after_draw["draw"]["winners"] == units && waitlisted_count >= units,

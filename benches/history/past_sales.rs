@@ -1,5 +1,5 @@
 //! Writes a data directory whose sales ended days ago. A release binary's clock cannot be shifted, so this
-//! module runs the engine (the shards' state machine) directly, with past timestamps.
+//! module runs the engine directly, with past timestamps.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Measures the cost of a replicated hold (a granted reservation) without HTTP.
+//! Measures the cost of a replicated hold without HTTP.
 //!
 //! A client sends reservation requests to a shard leader of a three-node cluster, over the peer
 //! (node-to-node) protocol. The benchmark varies the chunk size (requests per call) and the number of

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 /// The measurements for one combination of concurrent callers and chunk size.
 pub(crate) struct CaseResults {
     pub(crate) caller_count: usize,
-    /// The number of holds (reservations) that one call requests.
+    /// The number of holds that one call requests.
     pub(crate) holds_per_call: usize,
     pub(crate) rounds: Vec<RoundResult>,
     /// Rounds of the comparison binary that `--against` names, run in alternation with `rounds`. Empty

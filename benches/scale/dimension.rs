@@ -11,7 +11,7 @@ use crate::product_id::product_id_on_shard;
 /// The quantity that is scaled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Dimension {
-    /// The number of live holds (unpaid reservations).
+    /// The number of live holds.
     Holds,
     /// The number of products that are being reserved, all on one shard.
     Products,

@@ -1,5 +1,5 @@
-//! Measures how performance scales along four dimensions: the number of live holds (unpaid reservations),
-//! products, shards and connections. Each run varies one dimension.
+//! Measures how performance scales along four dimensions: the number of live holds, products, shards and
+//! connections. Each run varies one dimension.
 //!
 //! Sixteen concurrent clients send reservation requests to the shard leaders, 100 per call, and cancel the
 //! holds immediately. They use the node-to-node protocol instead of HTTP. Throughput and CPU time cover a

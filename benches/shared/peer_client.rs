@@ -1,5 +1,5 @@
-//! A benchmark client that bypasses HTTP. It uses the node-to-node protocol to request holds (unpaid
-//! reservations) directly from shard leaders.
+//! A benchmark client that bypasses HTTP. It uses the node-to-node protocol to request holds directly from
+//! shard leaders.
 #![allow(dead_code, reason = "each benchmark that includes this file uses a part of it")]
 
 use std::cell::{Cell, RefCell};

@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use engine::BuyerId;
-use engine::limits::WAITING_LIST_ENTRIES_MAX;
+use engine::limits::ACCESS_ENTRIES_MAX;
 
 use crate::sheet::{self, HEADER_SEARCH_ROWS_MAX, delimited};
 use crate::{FILE_BYTES_MAX, column_layout, column_mapping, text};
@@ -31,7 +31,7 @@ const SINGLE_COLUMN_HEADERS: [&str; 12] = [
 /// Why a file of buyer ids was rejected.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    #[error("the file has more than {} MiB or {WAITING_LIST_ENTRIES_MAX} ids; split it", FILE_BYTES_MAX >> 20)]
+    #[error("the file has more than {} MiB or {ACCESS_ENTRIES_MAX} ids; split it", FILE_BYTES_MAX >> 20)]
     TooLarge,
     #[error("the file is not a list or a CSV file in a known encoding; save it as CSV (UTF-8)")]
     UnknownFormat,
@@ -72,7 +72,7 @@ pub fn parse_file(bytes: &[u8], column_name: Option<&str>) -> Result<Vec<String>
         };
         let id = id.map_err(str::to_owned).and_then(|id| id.map(parse_cell).transpose());
         ids.extend(id.map_err(|message| Error::InvalidRow(row.number, message))?);
-        if ids.len() > WAITING_LIST_ENTRIES_MAX as usize {
+        if ids.len() > ACCESS_ENTRIES_MAX as usize {
             return Err(Error::TooLarge);
         }
     }

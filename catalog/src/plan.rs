@@ -83,8 +83,7 @@ struct Planner<'a> {
     now: String,
     products_by_id: HashMap<&'a str, &'a Product>,
     products_by_sku: HashMap<Cow<'a, str>, Vec<&'a Product>>,
-    /// For each product group (the part of an id before the first dot), whether any of its products is on
-    /// sale.
+    /// For each product group, whether any of its products is on sale.
     is_group_on_sale: HashMap<&'a str, bool>,
     /// The number of existing and planned products on each shard.
     product_count_by_shard: HashMap<ShardId, usize>,

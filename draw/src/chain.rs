@@ -31,7 +31,7 @@ const QUICKNET_PUBLIC_KEY: &str = "83cf0f2896adee7eb8b5f01fcad3912212c437e0073e9
 /// The parameters of a drand chain.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BeaconChain {
-    /// Identifies the chain in relay URLs and in the published description of a lottery draw.
+    /// Identifies the chain in relay URLs and in the published description of a draw.
     pub hash: [u8; 32],
     /// A compressed point in G2.
     pub public_key: [u8; 96],
@@ -118,9 +118,8 @@ impl BeaconChain {
 
     /// Checks that `signature` is this chain's signature of `round`. Takes a few milliseconds of CPU.
     ///
-    /// A round's signature seeds a lottery draw. Each round has one valid signature, and blst accepts only
-    /// its canonical encoding, so the relay or operator that supplies the signature cannot influence the
-    /// draw.
+    /// A round's signature seeds a draw. Each round has one valid signature, and blst accepts only its
+    /// canonical encoding, so the relay or operator that supplies the signature cannot influence the draw.
     pub fn verify(&self, round: u64, signature: &Signature) -> Result<(), BeaconError> {
         let key = PublicKey::key_validate(&self.public_key).map_err(|_| BeaconError::InvalidPublicKey)?;
         let result = blst::min_sig::Signature::sig_validate(signature, true)

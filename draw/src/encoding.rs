@@ -1,4 +1,4 @@
-//! Parses and formats the hexadecimal strings, times and JSON in lottery draw documents.
+//! Parses and formats the hexadecimal strings, times and JSON in draw documents.
 
 use std::fmt;
 

@@ -1,7 +1,7 @@
-//! A verifiable lottery (a draw) for limited stock. Each buyer's entry has a random public ticket. The
-//! operator publishes a commitment, which is a hash of the entries and of the manifest (the draw's terms). A
-//! later signature from drand, a public randomness beacon, then seeds the ranking. The published [`Proof`]
-//! lets anyone repeat the computation.
+//! A verifiable draw for limited stock. Each buyer's entry has a random public ticket. The operator publishes
+//! a commitment, which is a hash of the entries and of the manifest (the draw's terms). A later signature
+//! from drand, a public randomness beacon, then seeds the ranking. The published [`Proof`] lets anyone repeat
+//! the computation.
 //!
 //! With H as SHA-256:
 //!

@@ -1,7 +1,7 @@
 //! A stand-in for drand, the public service that publishes a signed random value in each numbered round. The
 //! stand-in has its own key, and is meant for tests and local clusters.
 //!
-//! Anyone who has the key can compute every round in advance, so this beacon cannot prove that a lottery is
+//! Anyone who has the key can compute every round in advance, so this beacon cannot prove that a draw is
 //! fair.
 
 use std::future::IntoFuture;

@@ -1,5 +1,5 @@
-//! The terms of a lottery draw. Before the draw, a hash of these terms and the entries is published as the
-//! draw's commitment.
+//! The terms of a draw. Before the draw, a hash of these terms and the entries is published as the draw's
+//! commitment.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,4 +1,4 @@
-//! The public proof of a lottery draw, and its JSON format.
+//! The public proof of a draw, and its JSON format.
 
 use std::borrow::Cow;
 use std::io::{self, BufWriter, Write};

@@ -1,5 +1,5 @@
-//! Hashes and ranks the entries of a lottery draw, and selects the winners. Do not change which bytes are
-//! hashed, or the published proofs of earlier draws will no longer verify.
+//! Hashes and ranks the entries of a draw, and selects the winners. Do not change which bytes are hashed, or
+//! the published proofs of earlier draws will no longer verify.
 
 use std::collections::BTreeMap;
 use std::io::Write;

@@ -1,4 +1,4 @@
-//! Verifies the published proof of a lottery draw.
+//! Verifies the published proof of a draw.
 //!
 //! The operator first publishes a commitment, which is a hash of the draw's entries and manifest. The
 //! manifest lists the draw's parameters and stock. A later round of a public randomness beacon then decides

@@ -9,15 +9,15 @@ mod harness;
 
 use std::collections::{BTreeSet, VecDeque};
 
+use engine::access::{AccessListName, AccessMode, EntryStatus, EntryView, JoinRequest, QueueSettings};
 use engine::command::{Confirm, Reserve};
-use engine::waiting_lists::{EntryStatus, EntryView, JoinRequest, QueueSettings, SaleMode, WaitingListName};
 use engine::{
     ApplyOutcome, Command, CommandSuccess, DurationMillis, EventPayload, PaymentMode, Proposal, UnixMillis,
 };
-use harness::fixture::{order_id, parse_text, reservation_id, splitmix64, usd};
-use harness::waiting_lists::{
-    PRODUCT_GROUP_ID, PRODUCT_ID, buyer_id, join_command, queue_settings, set_sale_mode_command,
+use harness::access::{
+    PRODUCT_GROUP_ID, PRODUCT_ID, buyer_id, join_command, queue_settings, set_access_mode_command,
 };
+use harness::fixture::{order_id, parse_text, reservation_id, splitmix64, usd};
 use harness::{Options, Reporter, ShardFixture};
 
 const ADMISSION_SLOT_COUNT: u32 = 500;
@@ -103,7 +103,7 @@ impl QueueSimulation {
             (5 * units, settings.admission_duration, fixture.now);
         let joins = (0..buyer_count)
             .map(|number| join_command(number, JoinRequest::Queue(parse_text(PRODUCT_GROUP_ID))));
-        fixture.execute([set_sale_mode_command(SaleMode::Queue(settings))].into_iter().chain(joins));
+        fixture.execute([set_access_mode_command(AccessMode::Queue(settings))].into_iter().chain(joins));
         let mut simulation = QueueSimulation {
             fixture,
             buyer_count,
@@ -126,7 +126,7 @@ impl QueueSimulation {
     fn queue_entry(&self, buyer_number: u64) -> Option<EntryView> {
         self.fixture
             .shard
-            .buyer_entry(&WaitingListName::Queue(parse_text(PRODUCT_GROUP_ID)), &buyer_id(buyer_number))
+            .buyer_entry(&AccessListName::Queue(parse_text(PRODUCT_GROUP_ID)), &buyer_id(buyer_number))
             .ok()
     }
 
@@ -216,7 +216,7 @@ impl QueueSimulation {
     fn record_admissions_and_no_shows(&mut self) {
         let now = self.fixture.now;
         for event in &self.fixture.events {
-            let EventPayload::WaitingList(admission) = &event.payload else { continue };
+            let EventPayload::Access(admission) = &event.payload else { continue };
             let buyer_number = parse_text(&admission.buyer);
             self.admissions.insert((buyer_number, now));
             if deterministic_random(buyer_number, 0, 10) < 7 {

@@ -1,4 +1,4 @@
-//! Benchmarks waiting-room queues, waitlists and lottery draws with a million buyers.
+//! Benchmarks waiting-room queues, waitlists and draws with a million buyers.
 //!
 //! It measures the memory per buyer, and the time to join a queue and to poll a place in it. For jobs that
 //! span many command batches, such as shuffling a queue, it measures the longest batch. The separate
@@ -8,16 +8,16 @@ mod harness;
 
 use std::ops::Range;
 
+use engine::access::{
+    AccessCommand, AccessListName, AccessMode, BeaconRound, DrawSettings, JoinRequest, QueueSettings,
+};
 use engine::command::{AdjustStock, PutProduct, SaveProduct};
-use engine::waiting_lists::{
-    BeaconRound, DrawSettings, JoinRequest, QueueSettings, SaleMode, WaitingListCommand, WaitingListName,
-};
 use engine::{AdjustmentId, Command, DurationMillis, PaymentMode, ProductDetails, Query, Refusal, limits};
-use harness::fixture::{parse_text, splitmix64};
-use harness::waiting_lists::{
-    PRODUCT_GROUP_ID, PRODUCT_ID, buyer_id, join_command, queue_settings, set_sale_mode_command,
-    waiting_list_command,
+use harness::access::{
+    PRODUCT_GROUP_ID, PRODUCT_ID, access_command, buyer_id, join_command, queue_settings,
+    set_access_mode_command,
 };
+use harness::fixture::{parse_text, splitmix64};
 use harness::{
     BATCH_SIZE, BuyerMix, DAY, Options, ROUND_COUNT, Reporter, SHARD_ID, ShardFixture, Timing, resident_bytes,
 };
@@ -41,7 +41,7 @@ fn main() {
 fn measure_shuffle(reporter: &Reporter, buyer_count: u64) -> ShardFixture {
     let mut fixture = ShardFixture::new(DAY).with_latest_state_machine();
     let opens_at = fixture.now.after(DAY);
-    fixture.execute([set_sale_mode_command(SaleMode::Queue(QueueSettings {
+    fixture.execute([set_access_mode_command(AccessMode::Queue(QueueSettings {
         opens_at: Some(opens_at),
         ..queue_settings(1)
     }))]);
@@ -58,7 +58,7 @@ fn measure_shuffle(reporter: &Reporter, buyer_count: u64) -> ShardFixture {
     report_bytes("a waiting buyer, resident");
     fixture.now = opens_at;
     let first_batch_timing =
-        fixture.execute([waiting_list_command(WaitingListCommand::Shuffle { queue: 0, seed: [7; 16] })]);
+        fixture.execute([access_command(AccessCommand::Shuffle { queue: 0, seed: [7; 16] })]);
     report_job(reporter, &format!("shuffle {buyer_count}"), &finish_job(&mut fixture, first_batch_timing));
     report_bytes("a waiting buyer after the shuffle, resident");
     fixture
@@ -73,7 +73,7 @@ fn compare_poll_with_refusal(reporter: &Reporter, queue_fixture: &ShardFixture, 
     compare_operations(reporter, ["poll", "refusal"], buyer_count / 10 / BATCH_SIZE, || {
         let poll = |number| {
             Query::Entry(
-                WaitingListName::Queue(parse_text(PRODUCT_GROUP_ID)),
+                AccessListName::Queue(parse_text(PRODUCT_GROUP_ID)),
                 buyer_id(splitmix64(number) % buyer_count),
             )
         };
@@ -140,14 +140,14 @@ fn measure_draw(reporter: &Reporter, buyer_count: u64) {
     let closes_at = fixture.now.after(DAY);
     let beacon_round =
         BeaconRound { chain_hash: [1; 32], round: 1, due_at: closes_at.after(DurationMillis::from_secs(60)) };
-    fixture.execute([set_sale_mode_command(SaleMode::Draw(DrawSettings {
+    fixture.execute([set_access_mode_command(AccessMode::Draw(DrawSettings {
         opens_at: None,
         closes_at,
         beacon_round,
         offer_duration: None,
         message: None,
     }))]);
-    // A ticket identifies a lottery entry to the public. The shard does not read it, so all entries share
+    // A ticket identifies a draw entry to the public. The shard does not read it, so all entries share
     // one.
     join_all(
         &mut fixture,
@@ -156,8 +156,8 @@ fn measure_draw(reporter: &Reporter, buyer_count: u64) {
     );
     fixture.now = closes_at;
     fixture.execute([
-        waiting_list_command(WaitingListCommand::CommitDraw { draw: 0, commitment: [3; 32] }),
-        waiting_list_command(WaitingListCommand::RevealDraw { draw: 0, signature: [4; 48] }),
+        access_command(AccessCommand::CommitDraw { draw: 0, commitment: [3; 32] }),
+        access_command(AccessCommand::RevealDraw { draw: 0, signature: [4; 48] }),
     ]);
     let mut ranking: Vec<u32> =
         (0..buyer_count.try_into().expect("a draw has at most two million entries")).collect();
@@ -166,7 +166,7 @@ fn measure_draw(reporter: &Reporter, buyer_count: u64) {
         .step_by(limits::DRAW_ALLOCATION_ENTRIES_MAX)
         .zip(ranking.chunks(limits::DRAW_ALLOCATION_ENTRIES_MAX));
     let allocate = |(start, part): (u32, &[u32])| {
-        fixture.execute([waiting_list_command(WaitingListCommand::AllocateDraw {
+        fixture.execute([access_command(AccessCommand::AllocateDraw {
             draw: 0,
             start,
             entries: part.into(),

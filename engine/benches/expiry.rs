@@ -1,5 +1,4 @@
-//! Measures the total cost and the longest batch when 10^6 holds (unpaid reservations) expire within one
-//! second.
+//! Measures the total cost and the longest batch when 10^6 holds expire within one second.
 //!
 //! To keep each batch short, a shard's leader advances the clock in slices that fire about 5,000 timers each
 //! (see `Shard::capped_batch_time`). The benchmark does the same, with one empty batch of commands per slice.

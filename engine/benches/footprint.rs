@@ -1,4 +1,4 @@
-//! Measures the memory used per live hold (unpaid reservation) and per idempotency record.
+//! Measures the memory used per live hold and per idempotency record.
 //!
 //! The benchmark counts the bytes that stay allocated as a shard grows. A hash table is half empty right
 //! after it doubles, so the result depends on the shard's size. The benchmark therefore samples sizes between

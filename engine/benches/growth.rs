@@ -1,5 +1,4 @@
-//! Measures the slowest batch of 1,000 reservation requests while a shard grows to 10^7 live holds (unpaid
-//! reservations).
+//! Measures the slowest batch of 1,000 reservation requests while a shard grows to 10^7 live holds.
 //!
 //! Hash table resizes, array reallocations and tree splits cause slow batches, but so does other load on the
 //! machine. To help tell these causes apart, the output shows CPU time next to wall time, and also shows the

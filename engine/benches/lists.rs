@@ -1,8 +1,7 @@
 //! Measures the cost of building the index that lists a shard's reservations, updating it during a sale, and
 //! reading a page.
 //!
-//! Runs with 10^5 to 10^7 live holds (unpaid reservations) across eight products. The update cost is reported
-//! per new hold.
+//! Runs with 10^5 to 10^7 live holds across eight products. The update cost is reported per new hold.
 
 mod harness;
 

@@ -2,8 +2,8 @@
 //!
 //! A shard's Raft leader calls `Shard::check_reservation_attempt` before it proposes a request, and that
 //! check refuses nearly all requests in a flash sale. The benchmark times the check for new and known buyers,
-//! with 10^3 and 10^6 live holds (unpaid reservations). It also times applying a batch in which every request
-//! is refused. Such a batch occurs when the stock runs out after the requests were proposed.
+//! with 10^3 and 10^6 live holds. It also times applying a batch in which every request is refused. Such a
+//! batch occurs when the stock runs out after the requests were proposed.
 
 mod harness;
 

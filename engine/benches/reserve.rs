@@ -1,4 +1,4 @@
-//! Measures the cost of a reservation as the number of live holds (unpaid reservations) grows.
+//! Measures the cost of a reservation as the number of live holds grows.
 //!
 //! A shard with 10^3, 10^5 or 10^7 live holds applies batches of 1,000 requests from new or known buyers,
 //! with and without idempotency keys. Each timed round applies enough batches to add at most 5% more holds,

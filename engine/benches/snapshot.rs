@@ -1,10 +1,9 @@
 //! Measures how long a snapshot pauses a shard, how much it slows later writes, and how fast it is encoded
 //! and loaded.
 //!
-//! Runs with 10^6 and 10^7 live holds (unpaid reservations). Records are stored in copy-on-write pages, and
-//! taking a snapshot copies one pointer per group of pages. While the snapshot is alive, the first write to a
-//! page copies the page and its group's pointers. Encoding is measured on this thread, with no concurrent
-//! writes.
+//! Runs with 10^6 and 10^7 live holds. Records are stored in copy-on-write pages, and taking a snapshot
+//! copies one pointer per group of pages. While the snapshot is alive, the first write to a page copies the
+//! page and its group's pointers. Encoding is measured on this thread, with no concurrent writes.
 
 mod harness;
 

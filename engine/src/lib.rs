@@ -16,7 +16,7 @@ pub use codec::OmittedIfDefault;
 pub use primitives::codec;
 #[cfg(feature = "injected-bugs")]
 pub use primitives::injected_bugs;
-pub use shard::{Availability, LotterySnapshot, PREFETCH_LOOKUP_COUNT, Shard, UncommittedStockClaim};
+pub use shard::{Availability, DrawSnapshot, PREFETCH_LOOKUP_COUNT, Shard, UncommittedStockClaim};
 pub use snapshot::{PaymentAudit, PaymentTotals, ProductAudit, SnapshotLoader, StateSnapshot};
 pub use state::archive::ArchiveManifest;
 pub use state::buyer_erasures::ErasedBuyers;
@@ -30,6 +30,5 @@ pub use types::{
     PaymentMode, PaymentReference, ProductDetails, ProductFilter, ProductId, ProductName, ProductStatus,
     Proposal, ProviderErrorCode, ProviderEventId, ProviderRefundId, Query, RefundId, Refusal, ReservationId,
     ReturnId, ReturnUrl, Revenue, SaleTerms, SalesStats, ScopedIdempotencyKey, ShardId, ShardResponse, Sku,
-    Stock, SubmitError, UnixMillis, archive, command, command_policy, lane, limits, saga, view,
-    waiting_lists,
+    Stock, SubmitError, UnixMillis, access, archive, command, command_policy, lane, limits, saga, view,
 };

@@ -1,5 +1,6 @@
 //! The state machine of one shard. A shard is a partition of the products, replicated as one Raft group.
 
+mod access;
 mod admission;
 mod advance_time;
 mod apply;
@@ -15,14 +16,14 @@ mod saga;
 #[cfg(test)]
 mod tests;
 mod views;
-mod waiting_lists;
 
 use std::collections::BTreeMap;
 
+pub use access::DrawSnapshot;
 pub use commands::reservation_checks::{Availability, UncommittedStockClaim};
 pub use prefetch::PREFETCH_LOOKUP_COUNT;
-pub use waiting_lists::LotterySnapshot;
 
+use crate::state::access_store::Access;
 use crate::state::archive::{ArchiveManifest, ArchivedUnitsTable};
 use crate::state::buyer::Buyers;
 use crate::state::buyer_erasures::Tombstones;
@@ -37,7 +38,6 @@ use crate::state::saga::Sagas;
 use crate::state::sales_stats::StatsByProduct;
 use crate::state::state_hash::{DigestKind, DigestMixer, DigestSum};
 use crate::state::timers::ReservationTimers;
-use crate::state::waiting_list_store::WaitingLists;
 use crate::types::command::CasRegister;
 use crate::types::view::ProductView;
 use crate::types::{
@@ -82,8 +82,8 @@ pub struct Shard {
     pub(crate) archived_units: ArchivedUnitsTable,
     /// Records of the buyers whose personal data was erased.
     pub(crate) erasure_tombstones: Tombstones,
-    /// The queues (waiting rooms), waitlists and draws (lotteries), which decide who may reserve.
-    pub(crate) waiting_lists: WaitingLists,
+    /// The queues, waitlists and draws, which decide who may reserve.
+    pub(crate) access: Access,
     /// For each payment provider account, the time up to which its events have been handled.
     pub(crate) payment_event_cursors: BTreeMap<AccountName, UnixMillis>,
     /// A compare-and-set value that the shard does not interpret. Nodes store the cluster's layout in it.
@@ -119,7 +119,7 @@ impl Shard {
             archive_manifest: ArchiveManifest::default(),
             archived_units: ArchivedUnitsTable::default(),
             erasure_tombstones: Tombstones::default(),
-            waiting_lists: WaitingLists::default(),
+            access: Access::default(),
             payment_event_cursors: BTreeMap::new(),
             cas_register: CasRegister::default(),
             stats: StatsByProduct::default(),

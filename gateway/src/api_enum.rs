@@ -1,7 +1,7 @@
 //! The strings that represent enum variants in the HTTP API.
 
+use engine::access::{AccessModeKind, DrawPhase, QueueState};
 use engine::view::{CaptureStatus, OrderStatus, PaymentStatus, RefundStatus, ReservationStatus};
-use engine::waiting_lists::{DrawPhase, QueueState, SaleModeKind};
 use engine::{ExtraChargeKind, PaymentMode, ProductStatus};
 
 use crate::sale_page::PaymentFormKind;
@@ -108,7 +108,7 @@ api_enum!(ExtraChargeKind {
     Discount => "discount",
 });
 
-api_enum!(SaleModeKind {
+api_enum!(AccessModeKind {
     Open => "open",
     Queue => "queue",
     Draw => "draw",

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use crate::backend_api::{
-    ClusterAdmin, ImportPlanner, PaymentProvider, ReservationAndOrderLister, ShardClient, SinkAdmin,
-    StatsSource, WaitingListBackend,
+    AccessBackend, ClusterAdmin, ImportPlanner, PaymentProvider, ReservationAndOrderLister, ShardClient,
+    SinkAdmin, StatsSource,
 };
 
 /// Gives handlers the implementation of each backend trait.
@@ -19,7 +19,7 @@ pub(crate) trait BackendServices: Send + Sync + 'static {
     fn cluster_admin(&self) -> &Self::ClusterAdmin;
     fn payment_provider(&self) -> &Self::PaymentProvider;
     fn sink_admin(&self) -> &dyn SinkAdmin;
-    fn waiting_lists(&self) -> &dyn WaitingListBackend;
+    fn access(&self) -> &dyn AccessBackend;
     fn import_planner(&self) -> &dyn ImportPlanner;
     fn stats_source(&self) -> &dyn StatsSource;
 }
@@ -34,8 +34,8 @@ pub struct Backend<I, L, C, P> {
     pub payment_provider: Arc<P>,
     /// Administers the delivery of events to webhooks, PostgreSQL and Kafka.
     pub sink_admin: Arc<dyn SinkAdmin>,
-    /// Serves waiting queues, waitlists and lottery draws.
-    pub waiting_lists: Arc<dyn WaitingListBackend>,
+    /// Serves waiting queues, waitlists and draws.
+    pub access: Arc<dyn AccessBackend>,
     pub import_planner: Arc<dyn ImportPlanner>,
     pub stats_source: Arc<dyn StatsSource>,
 }
@@ -68,8 +68,8 @@ impl<I: ShardClient, L: ReservationAndOrderLister, C: ClusterAdmin, P: PaymentPr
         &*self.sink_admin
     }
 
-    fn waiting_lists(&self) -> &dyn WaitingListBackend {
-        &*self.waiting_lists
+    fn access(&self) -> &dyn AccessBackend {
+        &*self.access
     }
 
     fn import_planner(&self) -> &dyn ImportPlanner {

@@ -50,7 +50,7 @@ pub(crate) struct HandlerState<B> {
     pub(crate) metrics_registry: Arc<Mutex<Registry>>,
     pub(crate) drain_flag: DrainFlag,
     pub(crate) streams: StreamHub,
-    /// The public state of each product group's queue or lottery draw.
+    /// The public state of each product group's queue or draw.
     pub(crate) group_status_cache: GroupStatusCache,
     /// The state of the sale page that this server hosts for buyers.
     pub(crate) sale_page: SalePageState,

@@ -2,7 +2,7 @@
 //! because its replicated state machine must be deterministic. The ids are unpredictable, because `rand`'s
 //! thread-local generator is cryptographically secure.
 
-use engine::waiting_lists::DrawTicket;
+use engine::access::DrawTicket;
 use engine::{AdjustmentId, OrderId, RefundId, ReservationId, ReturnId, ShardId};
 use rand::random;
 
@@ -30,7 +30,7 @@ pub(crate) fn new_adjustment_id(shard: ShardId) -> AdjustmentId {
     AdjustmentId::new(shard, time::now().0, random())
 }
 
-/// Generates the public identifier of a buyer's entry in a lottery draw.
+/// Generates the public identifier of a buyer's entry in a draw.
 pub(crate) fn new_draw_ticket() -> DrawTicket {
     random()
 }

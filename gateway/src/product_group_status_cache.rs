@@ -1,6 +1,6 @@
 //! A short-lived cache of each product group's public status: whether it is sold openly, by queue or by
-//! lottery draw, and the state of that queue or draw. However many clients poll a group, this node reads the
-//! status from the group's shard only a few times per second.
+//! draw, and the state of that queue or draw. However many clients poll a group, this node reads the status
+//! from the group's shard only a few times per second.
 
 use std::collections::HashMap;
 use std::num::NonZeroU32;
@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use engine::waiting_lists::{DrawView, SaleModeKind, WaitingListsView};
+use engine::access::{AccessModeKind, AccessView, DrawView};
 use engine::{GroupId, ProductFilter, ProductId, Query};
 use governor::{DefaultDirectRateLimiter, Quota, RateLimiter};
 use tokio::time::timeout_at;
@@ -18,7 +18,7 @@ use crate::backend_api::{ShardClient, SubmitError};
 use crate::context::{HandlerContext, with_deadline};
 use crate::json::to_json_bytes;
 use crate::problem::Problem;
-use crate::responses::expect_waiting_lists;
+use crate::responses::expect_access;
 use crate::view::{DrawJson, QueueStatusJson};
 
 /// The age at which a cached result is stale, so that the next request refreshes it.
@@ -35,7 +35,7 @@ const LEADER_READS_PER_SECOND: NonZeroU32 = NonZeroU32::new(20).expect("20 is no
 
 /// A product group's status, with the JSON response bodies already serialized.
 pub(crate) struct PublicGroupStatus {
-    pub(crate) sale_mode: SaleModeKind,
+    pub(crate) access_mode: AccessModeKind,
     pub(crate) queue_status_json: Bytes,
     pub(crate) draw_view_and_json: Option<(DrawView, Bytes)>,
 }
@@ -104,12 +104,12 @@ impl CachedGroup {
 }
 
 impl PublicGroupStatus {
-    fn render(view: WaitingListsView) -> ReadResult {
+    fn render(view: AccessView) -> ReadResult {
         let queue_status_json =
             to_json_bytes(&QueueStatusJson::from(&view)).map_err(|_| Problem::internal())?;
         let draw = view.draw.map(|draw| to_json_bytes(&DrawJson::from(&draw)).map(|body| (draw, body)));
         let draw_view_and_json = draw.transpose().map_err(|_| Problem::internal())?;
-        Ok(Arc::new(PublicGroupStatus { sale_mode: view.mode, queue_status_json, draw_view_and_json }))
+        Ok(Arc::new(PublicGroupStatus { access_mode: view.mode, queue_status_json, draw_view_and_json }))
     }
 }
 
@@ -136,8 +136,7 @@ impl<B: BackendServices> HandlerContext<B> {
             return result;
         }
         // Boxed, so that the future of a cache hit stays small.
-        let result =
-            Box::pin(self.read_waiting_lists(group, deadline)).await.and_then(PublicGroupStatus::render);
+        let result = Box::pin(self.read_access(group, deadline)).await.and_then(PublicGroupStatus::render);
         *cached.lock_last_read() = Some((tokio::time::Instant::now(), result.clone()));
         result
     }
@@ -147,16 +146,16 @@ impl<B: BackendServices> HandlerContext<B> {
     /// anonymous clients can trigger it. Calls beyond [`LEADER_READS_PER_SECOND`] fail with `not_found`.
     pub(crate) async fn group_status_from_leader(&self, group: &GroupId, deadline: Instant) -> ReadResult {
         self.group_status_cache.leader_read_limiter.check().map_err(|_| Problem::not_found())?;
-        PublicGroupStatus::render(self.waiting_lists_from_leader(group, deadline).await?)
+        PublicGroupStatus::render(self.access_from_leader(group, deadline).await?)
     }
 
-    pub(crate) async fn waiting_lists_from_leader(
+    pub(crate) async fn access_from_leader(
         &self,
         group: &GroupId,
         deadline: Instant,
-    ) -> Result<WaitingListsView, Problem> {
+    ) -> Result<AccessView, Problem> {
         let shard = self.shard_of(&ProductId::from(group));
-        Ok(*expect_waiting_lists(self.query(shard, Query::WaitingLists(group.clone()), deadline).await?)?)
+        Ok(*expect_access(self.query(shard, Query::Access(group.clone()), deadline).await?)?)
     }
 
     fn has_group_locally(&self, group: &GroupId) -> bool {
@@ -164,16 +163,12 @@ impl<B: BackendServices> HandlerContext<B> {
         !self.backend.shard_client().cached_products(&filter, None, 1).is_empty()
     }
 
-    async fn read_waiting_lists(
-        &self,
-        group: &GroupId,
-        deadline: Instant,
-    ) -> Result<WaitingListsView, Problem> {
+    async fn read_access(&self, group: &GroupId, deadline: Instant) -> Result<AccessView, Problem> {
         let shard = self.shard_of(&ProductId::from(group));
-        let local_query = self.backend.waiting_lists().local_query(shard, Query::WaitingLists(group.clone()));
+        let local_query = self.backend.access().local_query(shard, Query::Access(group.clone()));
         match with_deadline(deadline, local_query).await.flatten() {
-            Some(Ok(response)) => Ok(*expect_waiting_lists(response)?),
-            Some(Err(_)) | None => self.waiting_lists_from_leader(group, deadline).await,
+            Some(Ok(response)) => Ok(*expect_access(response)?),
+            Some(Err(_)) | None => self.access_from_leader(group, deadline).await,
         }
     }
 }

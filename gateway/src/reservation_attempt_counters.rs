@@ -1,5 +1,5 @@
-//! Reads the counts and latencies of attempts (reservation and purchase requests) as plain numbers. The
-//! numbers come from the gateway's Prometheus metrics, so this module adds no work to a request.
+//! Reads the counts and latencies of attempts as plain numbers. The numbers come from the gateway's
+//! Prometheus metrics, so this module adds no work to a request.
 
 use std::sync::LazyLock;
 

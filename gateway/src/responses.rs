@@ -5,8 +5,8 @@ use axum::http::{HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use engine::ShardResponse;
+use engine::access::{AccessView, EntryView};
 use engine::view::{ProductView, ReservationView};
-use engine::waiting_lists::{EntryView, WaitingListsView};
 use serde::Serialize;
 
 use crate::json::to_json_bytes;
@@ -101,16 +101,16 @@ pub(crate) fn expect_reservation(response: ShardResponse) -> Result<Box<Reservat
 }
 
 /// Extracts the settings and state that determine how a product group is sold: openly, by queue or by
-/// lottery.
-pub(crate) fn expect_waiting_lists(response: ShardResponse) -> Result<Box<WaitingListsView>, Problem> {
+/// draw.
+pub(crate) fn expect_access(response: ShardResponse) -> Result<Box<AccessView>, Problem> {
     match response {
-        ShardResponse::WaitingLists(waiting_lists) => Ok(waiting_lists),
+        ShardResponse::Access(access) => Ok(access),
         other => Err(Problem::unexpected_response(&other)),
     }
 }
 
-/// Extracts a buyer's entry in a queue, waitlist or lottery.
-pub(crate) fn expect_waiting_list_entry(response: ShardResponse) -> Result<Box<EntryView>, Problem> {
+/// Extracts a buyer's entry in a queue, waitlist or draw.
+pub(crate) fn expect_access_entry(response: ShardResponse) -> Result<Box<EntryView>, Problem> {
     match response {
         ShardResponse::Entry(entry) => Ok(entry),
         other => Err(Problem::unexpected_response(&other)),

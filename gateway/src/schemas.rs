@@ -294,7 +294,7 @@ pub(crate) fn waitlist_status() -> Object {
     string().enum_values(Some(names)).build()
 }
 
-pub(crate) fn lottery_entry_status() -> Object {
+pub(crate) fn draw_entry_status() -> Object {
     string().enum_values(Some(["entered", "won", "lost"])).build()
 }
 

@@ -1,5 +1,5 @@
-//! Measures how much CPU time a shard leader spends in each stage of granting a hold (an unpaid reservation).
-//! No network or disk is involved.
+//! Measures how much CPU time a shard leader spends in each stage of granting a hold. No network or disk is
+//! involved.
 //!
 //! Requests arrive in chunks of 1,000, as if forwarded by another node. Each has a new buyer and an
 //! idempotency key. As a baseline for comparing machines, the run also times the bare state machine

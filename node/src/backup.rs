@@ -1,5 +1,4 @@
-//! Serves the parts of a shard's backup: its snapshot, its journal (stored events) and its archive files (old
-//! orders).
+//! Serves the parts of a shard's backup: its snapshot, its journal and its archive files.
 
 pub(crate) mod consistent_cut;
 pub(crate) mod download;
@@ -204,7 +203,7 @@ impl Node {
     }
 }
 
-/// Returns the event sequence number that every webhook and sink (Kafka or PostgreSQL) has acknowledged.
+/// Returns the event sequence number that every webhook and sink has acknowledged.
 pub(crate) fn acknowledged_sequence(state: &Shard) -> u64 {
     let consumers = state.consumers().filter(|(name, _)| &***name != EVENT_FEED_CONSUMER);
     consumers.map(|(_, cursor)| cursor).fold(state.event_sequence(), u64::min)

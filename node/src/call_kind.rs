@@ -21,7 +21,7 @@ pub const CAN_LEAD: CallKind = CallKind(7);
 pub const STATE_MACHINE_VERSION: CallKind = CallKind(8);
 /// Asks a shard's leader for the highest log index that the calling follower has acknowledged.
 pub const MATCH_INDEX: CallKind = CallKind(9);
-/// Fetches events from the replica's journal (its event files), or the ranges of events that it lacks.
+/// Fetches events from the replica's journal, or the ranges of events that it lacks.
 pub const EVENT_JOURNAL: CallKind = CallKind(10);
 /// Stores, fetches or lists the replica's archive files, which hold old orders.
 pub const ORDER_ARCHIVE: CallKind = CallKind(11);
@@ -42,9 +42,9 @@ pub const REPLACEMENT_HISTORY: CallKind = CallKind(18);
 pub const POLL_PRODUCT_CHANGES: CallKind = CallKind(26);
 /// Sends a batch of queries that the replica answers without a leadership check.
 pub const LOCAL_QUERIES: CallKind = CallKind(27);
-/// Fetches a page of the state of the replica's waiting rooms, lottery draws and waitlists.
-pub const WAITING_LIST_VIEWS: CallKind = CallKind(28);
-/// Fetches a chunk of the document with which anyone can verify a lottery draw.
+/// Fetches a page of the state of the replica's waiting rooms, draws and waitlists.
+pub const ACCESS_VIEWS: CallKind = CallKind(28);
+/// Fetches a chunk of the document with which anyone can verify a draw.
 pub const DRAW_PROOF: CallKind = CallKind(29);
 /// Long-polls for changes to the leaders and members of the node's Raft groups, or to the cluster's list of
 /// nodes. Not specific to a shard.
@@ -59,8 +59,8 @@ pub const ADVANCE_REPLICA_MOVE: CallKind = CallKind(23);
 /// Asks the leader of shard 0, which coordinates cluster changes, for each shard's progress in moving
 /// replicas.
 pub const REPLICA_MOVE_PROGRESS: CallKind = CallKind(24);
-/// Requests more units for a stock lane (a shard's share of a product's stock) from the node that distributes
-/// that product's stock. The response may instead confirm that every lane is sold out.
+/// Requests more units for a stock lane from the node that distributes that product's stock. The response may
+/// instead confirm that every lane is sold out.
 pub const REQUEST_LANE_STOCK: CallKind = CallKind(38);
 /// Reads reservations, orders, events or backup files from a node that has a replica of the shard.
 pub const REMOTE_READ: CallKind = CallKind(30);

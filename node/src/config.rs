@@ -13,10 +13,10 @@ use raft::log::{FatalErrorHook, WriteMode};
 use raft::peer::{TcpTransport, Tls, Transport};
 use raft::types::NodeId;
 
+use crate::access::RandomnessBeacon;
 use crate::event_journal::JournalRetention;
 use crate::membership::placement::{self, ShardPlacement, ZonesByNode};
 use crate::order_archive::IndexStorage;
-use crate::waiting_lists::RandomnessBeacon;
 
 #[derive(Clone, Debug)]
 pub struct Config {
@@ -188,17 +188,17 @@ pub struct NodeEnvironment {
     pub tls: Option<Tls>,
     /// Where the index of archived orders is stored.
     pub archive_index_storage: IndexStorage,
-    /// The public source of randomness that decides lottery draws.
+    /// The public source of randomness that decides draws.
     pub randomness_beacon: RandomnessBeacon,
-    /// How many lottery entries get their result in one Raft command, from 1 to
-    /// [`DRAW_ALLOCATION_ENTRIES_MAX`]. Tests lower it so that even a small lottery needs several commands
+    /// How many draw entries get their result in one Raft command, from 1 to
+    /// [`DRAW_ALLOCATION_ENTRIES_MAX`]. Tests lower it so that even a small draw needs several commands
     /// and can be interrupted.
     pub draw_entries_per_command: usize,
 }
 
 impl NodeEnvironment {
     /// Returns the production defaults: real disk, writer threads, plain TCP, and no servers from which to
-    /// fetch lottery randomness.
+    /// fetch draw randomness.
     pub fn real() -> NodeEnvironment {
         NodeEnvironment {
             disk: Arc::new(RealDisk),

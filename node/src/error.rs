@@ -24,7 +24,7 @@ pub enum Error {
     /// A snapshot does not contain a valid shard state.
     #[error("{0}")]
     InvalidShardState(#[source] io::Error),
-    /// The directory of the journal (the files that hold a shard's events) cannot be read or changed.
+    /// The directory of the journal cannot be read or changed.
     #[error("{0}")]
     EventJournal(#[source] io::Error),
     /// The log has purged entries that no snapshot covers.

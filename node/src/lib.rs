@@ -5,7 +5,7 @@
 //! - [`shard`]: the logic that admits requests and applies committed entries.
 //! - [`route`]: routing of requests to the shard's leader.
 //! - [`payments`], [`provider_events`], [`delivery`]: calls that a leader makes to external services.
-//! - [`waiting_lists`]: the leader's work for shuffling waiting-room queues and running lottery draws.
+//! - [`access`]: the leader's work for shuffling waiting-room queues and running draws.
 //! - [`product_cache`], [`change_notifications`]: local reads and change notifications.
 //! - `lanes`: the coordination of products whose stock is split across shards.
 //! - `remote_cache`: cached reads of the shards that this node does not hold.
@@ -13,6 +13,7 @@
 //! - `membership`, `failover`, `audit`: cluster management.
 //! - [`Node`] assembles these parts on top of the `raft` crate.
 
+pub mod access;
 pub mod actors;
 mod audit;
 mod backup;
@@ -52,7 +53,6 @@ pub mod shard;
 #[cfg(feature = "simulation")]
 pub mod simulation;
 mod start;
-pub mod waiting_lists;
 pub mod webhooks;
 mod windowed_min;
 

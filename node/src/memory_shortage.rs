@@ -1,4 +1,4 @@
-//! Makes a shard refuse new reservations and new queue, waitlist and lottery entries while any node with a
+//! Makes a shard refuse new reservations and new queue, waitlist and draw entries while any node with a
 //! replica of the shard is short of memory. Every replica stores that data, so checking only the leader's
 //! memory is not enough.
 

@@ -17,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::Config;
+use crate::access::{BeaconFetchStats, RandomnessBeacon};
 use crate::cluster_view::ClusterView;
 use crate::delivery::DeliveryProgressByConsumer;
 use crate::failover::disk_problem_handover::DiskShortageReceiver;
@@ -34,7 +35,6 @@ use crate::route::ShardRouter;
 use crate::shard::clock::ClockReading;
 use crate::shard::request::ShardOp;
 use crate::shard::stats::ShardStats;
-use crate::waiting_lists::{BeaconFetchStats, RandomnessBeacon};
 
 /// Interval between checks for connected peers during the shutdown leadership transfer.
 const PEER_CHECK_INTERVAL: Duration = Duration::from_millis(20);
@@ -50,8 +50,7 @@ pub struct Node {
     pub(crate) product_cache: Arc<ProductCache>,
     /// Cached reads of the shards that this node does not serve.
     pub(crate) remote_cache: RemoteShardCache,
-    /// Requests units from other shards when a product's stock lane (one shard's share of the stock) is
-    /// short.
+    /// Requests units from other shards when a product's stock lane is short.
     pub(crate) stock_lanes: LanesHandle,
     pub(crate) payment_tasks: Arc<PaymentTaskQueue>,
     pub(crate) peer_pool: PeerPool,
@@ -68,7 +67,7 @@ pub struct Node {
     /// The state of the reads that this node sends to, or serves for, other nodes.
     pub(crate) remote_reads: RemoteReadState,
     pub(crate) is_short_of_memory: Arc<AtomicBool>,
-    /// The public randomness beacon whose signatures decide draws (lotteries).
+    /// The public randomness beacon whose signatures decide draws.
     pub(crate) randomness_beacon: RandomnessBeacon,
     pub(crate) beacon_fetch_stats: Arc<BeaconFetchStats>,
     /// The task that opens and deletes replicas.

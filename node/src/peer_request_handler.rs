@@ -196,7 +196,7 @@ impl PeerRequestHandler for NodePeerRequestHandler {
             }
             call_kind::POLL_PRODUCT_CHANGES
             | call_kind::LOCAL_QUERIES
-            | call_kind::WAITING_LIST_VIEWS
+            | call_kind::ACCESS_VIEWS
             | call_kind::DRAW_PROOF => {
                 return self.remote_cache.handle_call(ShardId(shard), kind, &body).await;
             }

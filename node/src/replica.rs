@@ -18,6 +18,9 @@ use tokio::task::spawn_local;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::access::local_reads::LocalReadState;
+use crate::access::task_channel::{AccessTaskPublisher, AccessTaskReceiver};
+use crate::access::views::AccessViews;
 use crate::actors::expiry::ExpiryActor;
 use crate::actors::inventory::{InventoryActor, InventoryDeps};
 use crate::audit::pagination::AuditPageCache;
@@ -36,9 +39,6 @@ use crate::shard::request::ShardSecret;
 use crate::shard::snapshot_trigger::SnapshotTrigger;
 use crate::shard::state_machine::{self, Raft, ShardStateMachine};
 use crate::shard::stats::ShardStats;
-use crate::waiting_lists::local_reads::LocalReadState;
-use crate::waiting_lists::task_channel::{WaitingListTaskPublisher, WaitingListTaskReceiver};
-use crate::waiting_lists::views::WaitingListsViews;
 use crate::{Config, Error, actors};
 
 /// Number of snapshots that load at the same time at startup.
@@ -58,10 +58,10 @@ pub(crate) struct Replica {
     pub(crate) audit_pages: AuditPageCache,
     pub(crate) membership: SharedMembership,
     pub(crate) leadership_check: Arc<LeadershipCheck>,
-    /// The leader's pending tasks for the shard's buyer queues and lottery draws.
-    pub(crate) waiting_list_tasks: WaitingListTaskReceiver,
-    /// The cached views of the shard's buyer queues, waitlists and lottery draws.
-    pub(crate) waiting_list_views: WaitingListsViews,
+    /// The leader's pending tasks for the shard's buyer queues and draws.
+    pub(crate) access_tasks: AccessTaskReceiver,
+    /// The cached views of the shard's buyer queues, waitlists and draws.
+    pub(crate) access_views: AccessViews,
     pub(crate) local_read_state: LocalReadState,
     /// `Some` if this node has deleted an earlier replica of the shard.
     pub(crate) tombstone: Option<Tombstone>,
@@ -181,7 +181,7 @@ impl Replica {
             payment_tasks: Arc::clone(&deps.payment_tasks),
             leader_info: slot.leader_info_sender.clone(),
             expiry_deadline_sender: deadline_sender,
-            waiting_list_tasks: WaitingListTaskPublisher::default(),
+            access_tasks: AccessTaskPublisher::default(),
             stats: Arc::clone(&stats),
             snapshot_trigger: SnapshotTrigger::new(
                 deps.config.snapshot_log_bytes,
@@ -190,7 +190,7 @@ impl Replica {
                 shard,
             ),
         };
-        let waiting_list_tasks = inventory_deps.waiting_list_tasks.subscribe();
+        let access_tasks = inventory_deps.access_tasks.subscribe();
         spawn_local(actors::run(InventoryActor::new(core, inventory_deps)));
         spawn_local(actors::run(expiry_actor));
         let shard_state_machine = ShardStateMachine::new(
@@ -232,8 +232,8 @@ impl Replica {
             audit_pages: AuditPageCache::default(),
             membership,
             leadership_check,
-            waiting_list_tasks,
-            waiting_list_views: WaitingListsViews::default(),
+            access_tasks,
+            access_views: AccessViews::default(),
             local_read_state: LocalReadState::default(),
             tombstone,
             is_short_of_memory: AtomicBool::new(false),
@@ -272,8 +272,8 @@ impl Replica {
     }
 }
 
-/// Stops the inventory actor, which runs the shard's state machine, and closes the journal (the shard's event
-/// files). Stopping the inventory actor also stops the actor that expires reservations.
+/// Stops the inventory actor, which runs the shard's state machine, and closes the journal. Stopping the
+/// inventory actor also stops the actor that expires reservations.
 async fn stop_actors_and_close_journal(shard: ShardId, inbox: &ShardInbox, journal: &Journal) {
     let (done, stopped) = oneshot::channel();
     inbox.push_work(InternalWork::Stop(done));

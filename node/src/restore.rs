@@ -60,11 +60,10 @@ pub struct VerifiedSnapshot {
     pub crc32c: u32,
     /// Sequence number of the newest event that the snapshot reflects.
     pub event_sequence: u64,
-    /// Sequence number up to which every event consumer (webhook, PostgreSQL or Kafka) had acknowledged the
-    /// events.
+    /// Sequence number up to which every event consumer had acknowledged the events.
     pub acknowledged_event_sequence: u64,
-    /// Whether the shard's events must be backed up from its journal (the event files on disk). False under
-    /// state machine version 1, whose snapshots contain the undelivered events.
+    /// Whether the shard's events must be backed up from its journal. False under state machine version 1,
+    /// whose snapshots contain the undelivered events.
     pub needs_journal: bool,
     pub archive_files: Vec<Arc<ArchiveFile>>,
     /// The shard's lane of each product that has lanes. A lane is one shard's share of a product's stock.
@@ -77,8 +76,8 @@ pub struct BackupFiles {
     pub dir: PathBuf,
     /// One file per shard, in shard order.
     pub snapshot_paths: Vec<PathBuf>,
-    /// Journal files (events) and archive files (old orders), in directories named after their shard. Each
-    /// path is relative to `dir`, and the file is restored to the same relative path in the data directory.
+    /// Journal files and archive files, in directories named after their shard. Each path is relative to
+    /// `dir`, and the file is restored to the same relative path in the data directory.
     pub journal_and_archive_files: Vec<PathBuf>,
 }
 

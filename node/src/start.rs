@@ -17,6 +17,8 @@ use tokio::task::spawn_local;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::access::task_runner::AccessTaskRunner;
+use crate::access::views;
 use crate::audit::{consistency_check, log_loss_check};
 use crate::cluster_view::ClusterView;
 use crate::delivery::DeliveryProgressByConsumer;
@@ -38,8 +40,6 @@ use crate::replicas::store::ReplicaStore;
 use crate::reservation_attempt_counts::AttemptCountsReader;
 use crate::route::ShardRouter;
 use crate::shard::payment_admission::SharedPaymentAdmission;
-use crate::waiting_lists::task_runner::WaitingListTaskRunner;
-use crate::waiting_lists::views;
 use crate::{Config, Error, Node, NodeEnvironment, event_journal, memory_shortage};
 
 impl Node {
@@ -299,7 +299,7 @@ impl Node {
             peers(),
             stop(),
         ));
-        self.spawn(WaitingListTaskRunner::new(self, draw_entries_per_command).run(stop()));
+        self.spawn(AccessTaskRunner::new(self, draw_entries_per_command).run(stop()));
         self.spawn(self.membership_coordinator.clone().run(stop()));
         self.spawn(self.remote_cache.clone().run(stop()));
         self.spawn(views::run_view_updates(

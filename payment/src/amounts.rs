@@ -1,4 +1,4 @@
-//! Currencies and amounts that the payment provider (Stripe) accepts in one payment.
+//! Currencies and amounts that the payment provider accepts in one payment.
 //!
 //! Amounts are in Stripe's unit, which is the ISO 4217 minor unit except for ISK and UGX.
 //!

@@ -1,5 +1,4 @@
-//! Integrates the payment provider (Stripe): API client, rate limiting, the payment saga, webhooks and
-//! reconciliation.
+//! Integrates the payment provider: API client, rate limiting, the payment saga, webhooks and reconciliation.
 //!
 //! The `engine` crate, a replicated state machine, decides whether a buyer gets an order. This crate makes
 //! the provider calls that the engine requests and returns their results. The engine checks each result

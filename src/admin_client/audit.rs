@@ -69,8 +69,8 @@ fn format_nodes(ids: &[u64]) -> String {
     }
 }
 
-/// Formats payment counts per product, totals per currency, and open alarms (payments that need an operator's
-/// attention). Returns `None` if no product was paid for through the payment provider.
+/// Formats payment counts per product, totals per currency, and open alarms. Returns `None` if no product was
+/// paid for through the payment provider.
 fn format_payments(report: &AuditReport) -> Option<String> {
     let with_payments = || report.products.iter().filter(|product| has_payments(&product.payments));
     with_payments().next()?;

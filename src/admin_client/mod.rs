@@ -1,5 +1,6 @@
 //! Admin commands: a command-line client for the cluster's HTTP API.
 
+mod access_mode;
 mod api;
 mod api_response;
 mod audit;
@@ -16,12 +17,12 @@ mod product;
 mod reconcile;
 mod replace_node;
 mod response_bodies;
-mod sale_mode;
 mod sink;
 mod table;
 mod tls_setup;
 mod url_path;
 
+pub(crate) use access_mode::draw::Command as DrawCommand;
 pub(crate) use api::{ApiClient, ApiRequest};
 use clap::Subcommand;
 pub(crate) use connection_args::ConnectionArgs;
@@ -30,7 +31,6 @@ pub(crate) use error::Error;
 pub(crate) use response_bodies::{
     AuditReport, ClusterStatus, ListPage, Order, Product, Refund, SinkList, Stock,
 };
-pub(crate) use sale_mode::draw::Command as DrawCommand;
 pub(crate) use url_path::product_path;
 
 /// Commands that operate on a running cluster.
@@ -39,22 +39,22 @@ pub(crate) enum Command {
     /// Imports, creates, updates, shows and pauses products.
     #[command(subcommand)]
     Product(Box<product::Command>),
-    /// Shows or sets how buyers get a product group's units: directly, through a queue or by a lottery draw.
+    /// Shows or sets how buyers get a product group's units: directly, through a queue or by a draw.
     #[command(subcommand)]
-    Access(sale_mode::Command),
+    Access(access_mode::Command),
     /// Shows, adjusts and pauses a product group's waiting queue, and admits or removes buyers.
     #[command(subcommand)]
-    Queue(sale_mode::queue::Command),
+    Queue(access_mode::queue::Command),
     /// Clears a product's waitlist.
     #[command(subcommand)]
-    Waitlist(sale_mode::waitlist::Command),
+    Waitlist(access_mode::waitlist::Command),
     /// Lists, shows, exports and refunds orders, and records returns.
     #[command(subcommand)]
     Order(order::Command),
     /// Erases a buyer's data.
     #[command(subcommand)]
     Buyer(buyer::Command),
-    /// Shows the status of webhooks and sinks (PostgreSQL or Kafka), and replays events to them.
+    /// Shows the status of webhooks and sinks, and replays events to them.
     #[command(subcommand)]
     Sink(sink::Command),
     // The next three variants have no doc comment, because it would replace the help text of their `Args`.
@@ -70,9 +70,9 @@ pub(crate) fn run(command: Command) -> Result<(), Error> {
     block_on(async {
         match command {
             Command::Product(command) => product::run(*command).await,
-            Command::Access(command) => sale_mode::run(command).await,
-            Command::Queue(command) => sale_mode::queue::run(command).await,
-            Command::Waitlist(command) => sale_mode::waitlist::run(command).await,
+            Command::Access(command) => access_mode::run(command).await,
+            Command::Queue(command) => access_mode::queue::run(command).await,
+            Command::Waitlist(command) => access_mode::waitlist::run(command).await,
             Command::Order(command) => order::run(command).await,
             Command::Buyer(command) => buyer::run(command).await,
             Command::Sink(command) => sink::run(command).await,
@@ -84,11 +84,10 @@ pub(crate) fn run(command: Command) -> Result<(), Error> {
     })
 }
 
-/// Runs a `flashsale draw` (lottery) subcommand that calls a cluster. These subcommands are not part of
-/// [`Command`], because the top-level parser combines them with `draw verify`, which does not use this
-/// client.
+/// Runs a `flashsale draw` subcommand that calls a cluster. These subcommands are not part of [`Command`],
+/// because the top-level parser combines them with `draw verify`, which does not use this client.
 pub(crate) fn run_draw(command: DrawCommand) -> Result<(), Error> {
-    block_on(sale_mode::draw::run(command))
+    block_on(access_mode::draw::run(command))
 }
 
 fn block_on(command: impl Future<Output = Result<(), Error>>) -> Result<(), Error> {

@@ -40,7 +40,7 @@ pub(crate) enum Command {
         /// Only products with exactly this SKU.
         #[arg(long)]
         sku: Option<String>,
-        /// Only products of this group (the part of an id before the first dot).
+        /// Only products of this group.
         #[arg(long)]
         group: Option<String>,
         /// Page size, from 1 to 100.

@@ -1,5 +1,5 @@
-//! `flashsale sink` shows how far event delivery has progressed for each webhook and sink (a PostgreSQL
-//! database or Kafka cluster), and replays events to them.
+//! `flashsale sink` shows how far event delivery has progressed for each webhook and sink, and replays events
+//! to them.
 
 use std::time::Duration;
 

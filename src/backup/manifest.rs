@@ -1,7 +1,6 @@
 //! The backup manifest. It is written last, so its presence means that the backup is complete.
 //!
-//! For each shard, the manifest lists a snapshot, the journal files (which store the shard's events) and the
-//! archive files (which store old orders).
+//! For each shard, the manifest lists a snapshot, the journal files and the archive files.
 
 use std::collections::BTreeSet;
 use std::fs::{File, OpenOptions};

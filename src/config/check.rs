@@ -121,7 +121,7 @@ fn derived_default(setting: &SettingSpec, section_name: &str, config: &Config) -
             let BuyerAuthConfig::Jwt(jwt) = &config.auth.buyers else { return None };
             jwt.claims_policy.issuers.clone().into()
         }
-        "draw.beacon_urls" => config.lottery_draw.beacon_urls.iter().map(ToString::to_string).collect(),
+        "draw.beacon_urls" => config.draw.beacon_urls.iter().map(ToString::to_string).collect(),
         "events.retention" if !config.cluster.keep_events => "0s".into(),
         "sink.*.tls" => {
             let sink = config.event_sinks.iter().find(|sink| sink.name == section_name)?;

@@ -6,8 +6,8 @@ use super::error::Error;
 use super::untyped_settings::RawSettings;
 use super::validated_config::{ClusterSection, Config, StorageConfig, Topology};
 use super::{
-    auth, event_sink, file_and_env, limits, lottery_draw, nodes, outbound_connections, payment_provider,
-    retention, sale_page, tls, validate, webhook,
+    auth, draw, event_sink, file_and_env, limits, nodes, outbound_connections, payment_provider, retention,
+    sale_page, tls, validate, webhook,
 };
 use crate::tls::load_peer_credentials;
 
@@ -31,7 +31,7 @@ impl Config {
             limits: limits::read(settings)?,
             traces: outbound_connections::read_traces(settings)?,
             outbound_http: outbound_connections::read_outbound(settings)?,
-            lottery_draw: lottery_draw::read_section(settings)?,
+            draw: draw::read_section(settings)?,
             payment: payment_provider::read_payment_config(settings, cluster.insecure)?,
             webhooks: webhook::read_webhooks(settings)?,
             event_sinks: event_sink::read_sinks(settings)?,

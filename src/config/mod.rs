@@ -10,13 +10,13 @@
 mod auth;
 pub(crate) mod check;
 mod deserializers;
+mod draw;
 mod error;
 mod event_sink;
 mod file_and_env;
 mod jwt;
 mod limits;
 mod load;
-mod lottery_draw;
 mod nodes;
 mod outbound_connections;
 mod payment_provider;

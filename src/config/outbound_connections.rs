@@ -15,7 +15,7 @@ use super::untyped_settings::RawSettings;
 const LOOPBACK_HOSTS: &str = "localhost,127.0.0.0/8,::1";
 
 /// Settings for outgoing HTTP calls. They apply to the payment provider, webhook endpoints, the identity
-/// provider, the CAPTCHA verifier and drand (the public source of randomness for lotteries).
+/// provider, the CAPTCHA verifier and drand (the public source of randomness for draws).
 #[derive(Clone)]
 pub(crate) struct OutboundConfig {
     /// Do not log it: its `Debug` output includes the password.

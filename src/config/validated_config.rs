@@ -8,10 +8,10 @@ use serde::{Deserialize, Deserializer};
 
 use super::auth::AuthConfig;
 use super::deserializers::{deserialize_and_convert, duration, number};
+use super::draw::DrawConfig;
 use super::error::Error;
 use super::event_sink::SinkConfig;
 use super::limits::LimitsConfig;
-use super::lottery_draw::DrawConfig;
 use super::nodes::NodeSection;
 use super::outbound_connections::{OutboundConfig, TracesConfig};
 use super::tls::TlsConfig;
@@ -37,8 +37,8 @@ pub(crate) struct Config {
     /// Trace export, if enabled.
     pub(crate) traces: Option<TracesConfig>,
     pub(crate) outbound_http: OutboundConfig,
-    /// Settings of the randomness beacon that decides draws (lotteries).
-    pub(crate) lottery_draw: DrawConfig,
+    /// Settings of the randomness beacon that decides draws.
+    pub(crate) draw: DrawConfig,
     /// Payment provider, if configured.
     pub(crate) payment: Option<payment::config::Config>,
     /// Outbound webhook endpoints.

@@ -11,8 +11,8 @@ use super::schema::WEBHOOK_SECTIONS;
 use super::secret::{self, Secret};
 use super::untyped_settings::RawSettings;
 
-/// Maximum total number of webhooks and sinks (PostgreSQL or Kafka destinations). Each is an event consumer,
-/// and a shard tracks at most `EVENT_CONSUMERS_MAX` consumers. One of those is reserved for `GET /v1/events`.
+/// Maximum total number of webhooks and sinks. Each is an event consumer, and a shard tracks at most
+/// `EVENT_CONSUMERS_MAX` consumers. One of those is reserved for `GET /v1/events`.
 pub(super) const WEBHOOKS_AND_SINKS_MAX: usize = engine::limits::EVENT_CONSUMERS_MAX - 1;
 
 /// An outbound webhook.

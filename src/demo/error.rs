@@ -11,14 +11,14 @@ pub(crate) enum Error {
          {min}"
     )]
     TooFewBuyers { buyers: u32, stock: u32, min: u32 },
-    /// The sale is too large to run through a queue or a lottery draw, which the `--access` flag selects.
+    /// The sale is too large to run through a queue or a draw, which the `--access` flag selects.
     #[error("--access allows at most --stock {stock} and --buyers {buyers}, so that the demo ends in time")]
     TooLargeForQueueOrDraw { stock: u32, buyers: u32 },
     #[error(
         "--rate {rate}: {buyers} buyers would take over an hour to arrive; use a higher rate or fewer buyers"
     )]
     RateTooLow { rate: u32, buyers: u32 },
-    /// The data needed to verify the draw (lottery) cannot be read.
+    /// The data needed to verify the draw cannot be read.
     #[error("cannot read the draw's proof or the beacon's chain: {source}")]
     ReadDrawProof { source: std::io::Error },
     #[error("invalid provider fault script: {source}")]

@@ -1,4 +1,4 @@
-//! Checks that a sale through a queue or a draw (lottery) was fair, using only what its buyers could see.
+//! Checks that a sale through a queue or a draw was fair, using only what its buyers could see.
 
 use std::collections::BTreeSet;
 use std::fmt;

@@ -18,9 +18,8 @@ const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Timeout of each wait. If the demo is slowed down for viewers, `wait_until` adds the sale's duration.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Kills the leader while units are available, holds (unpaid reservations) are active and payments are in
-/// progress. Restarts the node once the new leader has responded. `spared_node` serves the web console, so it
-/// is never killed.
+/// Kills the leader while units are available, holds are active and payments are in progress. Restarts the
+/// node once the new leader has responded. `spared_node` serves the web console, so it is never killed.
 ///
 /// Returns the killed node's id, or `None` if `plan` has no kill or the conditions were never met.
 pub(super) async fn kill_and_restart(
@@ -58,15 +57,15 @@ pub(super) async fn kill_and_restart(
 
 /// Returns whether the sale has reached the moment to kill the leader.
 ///
-/// At full speed without a queue or lottery draw, a third of the stock must have been reserved, more than a
-/// fifth must be available, and some but not all holds must be in payment. In a slowed-down demo without a
-/// lottery draw, half of the stock must have been reserved.
+/// At full speed without a queue or draw, a third of the stock must have been reserved, more than a fifth
+/// must be available, and some but not all holds must be in payment. In a slowed-down demo without a draw,
+/// half of the stock must have been reserved.
 fn should_kill(plan: &DemoPlan, progress: &LoadProgress) -> bool {
     if plan.watch_pace.is_some() && plan.access_mode != Some(AccessMode::Draw) {
         return progress.granted_holds.get() * 2 >= i64::from(plan.stock);
     }
-    // With a queue or a lottery draw, wait only for a payment in progress. Both create many holds at once, so
-    // polling could miss the stock levels that the code below requires.
+    // With a queue or a draw, wait only for a payment in progress. Both create many holds at once, so polling
+    // could miss the stock levels that the code below requires.
     if plan.access_mode.is_some() {
         return progress.units_in_payment.get() > 0;
     }

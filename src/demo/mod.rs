@@ -4,7 +4,7 @@
 //! - [`arrivals`] schedules the simulated buyers.
 //! - [`leader_kill`] kills the leader.
 //! - [`provider_ledger`] compares the orders with the payment provider's records.
-//! - With `--access`, [`queue_or_draw`] sends the buyers through a waiting queue or a lottery instead, and
+//! - With `--access`, [`queue_or_draw`] sends the buyers through a waiting queue or a draw instead, and
 //!   [`fairness`] checks that the right buyers got the units.
 //! - With `--watch`, [`watch_pace`] slows the sale down, and [`watch_prompts`] waits for the user.
 

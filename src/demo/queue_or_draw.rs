@@ -1,4 +1,4 @@
-//! Runs the demo's sale when buyers must go through a waiting queue or a lottery draw.
+//! Runs the demo's sale when buyers must go through a waiting queue or a draw.
 //!
 //! A draw is decided by a random value that a public beacon publishes at a fixed time (a round). Before that
 //! time, the cluster must publish a commitment: a hash of the draw's entries and of the stock.

@@ -24,7 +24,7 @@ use crate::up::{ClusterDir, ClusterPorts, DEFAULT_NODE_COUNT, LocalCluster, Loca
 struct DemoReport<'a> {
     #[serde(flatten)]
     load: &'a LoadReport,
-    /// The check of who got the units, if the sale used a waiting room or a lottery.
+    /// The check of who got the units, if the sale used a waiting room or a draw.
     #[serde(skip_serializing_if = "Option::is_none")]
     access: Option<&'a FairnessReport>,
 }

@@ -12,8 +12,8 @@ use crate::up::PaymentSimulatorOptions;
 
 /// Selling out takes several buyers per unit, because some buyers reserve a unit and never pay.
 const BUYERS_PER_UNIT_MIN: u32 = 5;
-/// Maximum stock and buyers of a sale through a queue or a lottery draw. The limits are low because each
-/// buyer who joins costs a write, and many reservations are granted at once.
+/// Maximum stock and buyers of a sale through a queue or a draw. The limits are low because each buyer who
+/// joins costs a write, and many reservations are granted at once.
 const QUEUE_OR_DRAW_STOCK_MAX: u32 = 500;
 const QUEUE_OR_DRAW_BUYERS_MAX: u32 = 10_000;
 /// The longest time over which buyers may arrive with `--rate`.

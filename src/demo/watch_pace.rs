@@ -36,7 +36,7 @@ impl WatchPace {
         Duration::from_secs((self.0.as_secs() / 10).min(5))
     }
 
-    /// Returns the time over which buyers join a queue or enter a draw (lottery).
+    /// Returns the time over which buyers join a queue or enter a draw.
     pub(super) fn join_period(self) -> Duration {
         self.0 / 3
     }

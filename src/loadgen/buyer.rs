@@ -1,4 +1,4 @@
-//! Simulated buyers: what they do with a hold (an unpaid reservation), and the test cards that they pay with.
+//! Simulated buyers: what they do with a hold, and the test cards that they pay with.
 
 use std::time::{Duration, Instant};
 

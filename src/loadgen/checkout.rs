@@ -1,5 +1,5 @@
-//! Simulates a buyer's checkout for the load generator. The checkout starts with a hold (an unpaid
-//! reservation), and ends when the hold is paid, cancelled or expired.
+//! Simulates a buyer's checkout for the load generator. The checkout starts with a hold, and ends when the
+//! hold is paid, cancelled or expired.
 
 use std::rc::Rc;
 use std::time::{Duration, Instant};

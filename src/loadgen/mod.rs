@@ -3,7 +3,7 @@
 //! The [`generator`] runs on its own thread, and the caller decides when buyers arrive.
 //! - [`schedule`] computes open-loop arrival times.
 //! - [`reservation`] sends one reservation request, and [`reservation_batch`] sends many in one HTTP request.
-//! - [`queue_or_draw`] simulates buyers who must first pass a queue (waiting room) or win a lottery draw.
+//! - [`queue_or_draw`] simulates buyers who must first pass a queue or win a draw.
 //! - [`checkout`] follows a granted reservation until it is paid, cancelled or expired.
 //! - [`verification`] checks after the run that the cluster's state matches the responses to buyers.
 //! - [`report`] formats the results.

@@ -1,5 +1,4 @@
-//! Simulated buyers for a sale with a queue (waiting room) or a draw (lottery), and a record of the responses
-//! that they get.
+//! Simulated buyers for a sale with a queue or a draw, and a record of the responses that they get.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;

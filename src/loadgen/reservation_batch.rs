@@ -1,4 +1,4 @@
-//! Sends attempts (reservation requests) through `POST /v1/reservations/batch`.
+//! Sends attempts through `POST /v1/reservations/batch`.
 //!
 //! Attempts wait in one queue. Sender tasks, each with its own connection, take turns to remove a batch. An
 //! attempt that the server refuses therefore never needs a task, timer or allocation of its own.

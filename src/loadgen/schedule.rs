@@ -1,5 +1,4 @@
-//! An open-loop arrival schedule: attempts (reservation requests) start at a fixed rate, regardless of
-//! earlier responses.
+//! An open-loop arrival schedule: attempts start at a fixed rate, regardless of earlier responses.
 
 use std::ops::Range;
 use std::rc::Rc;

@@ -38,7 +38,7 @@ pub(crate) struct ClientStats {
     pub(super) excluded_latency_count: u64,
     pub(super) holds: Vec<HoldRecord>,
     pub(super) declined_card_count: u64,
-    /// Results of the buyers who go through a queue, a waitlist or a draw (lottery).
+    /// Results of the buyers who go through a queue, a waitlist or a draw.
     pub(crate) queue_or_draw_stats: QueueOrDrawStats,
     pub(crate) started_at: Instant,
     /// When new buyers stopped arriving: the number of reservation requests completed by then, and the time.
@@ -131,7 +131,7 @@ impl ClientStats {
     }
 }
 
-/// A hold (an unpaid reservation) that the cluster granted, and how it ended.
+/// A hold that the cluster granted, and how it ended.
 #[derive(Clone, Debug)]
 pub(super) struct HoldRecord {
     pub(super) reservation: String,

@@ -1,5 +1,4 @@
-//! Checks, after a load test, that the cluster still has the holds (reservations) and orders that it
-//! acknowledged.
+//! Checks, after a load test, that the cluster still has the holds and orders that it acknowledged.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

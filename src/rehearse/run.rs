@@ -24,11 +24,11 @@ const CAPTURE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Load-tests a product on a running cluster and prints a report.
 ///
-/// Attempts (reservation requests) are sent at a fixed rate, without waiting for earlier responses, and
-/// latency is measured from each attempt's scheduled time. Attempts refused as overloaded or rate_limited are
-/// not retried. Without --pay, holds are kept until all buyers have arrived and then cancelled, which
-/// restores the stock. With --pay, units are sold using the payment provider's test cards: use --copy, or a
-/// product created for the test.
+/// Attempts are sent at a fixed rate, without waiting for earlier responses, and latency is measured from
+/// each attempt's scheduled time. Attempts refused as overloaded or rate_limited are not retried. Without
+/// --pay, holds are kept until all buyers have arrived and then cancelled, which restores the stock. With
+/// --pay, units are sold using the payment provider's test cards: use --copy, or a product created for the
+/// test.
 ///
 /// Buyer ids have the form rehearsal-NUMBER-NUMBER. FLASHSALE_TOKEN is used for the final audit, and as the
 /// service token if `auth.buyers = "service"`.
@@ -92,7 +92,7 @@ pub(crate) async fn run(args: &Args) -> Result<(), Error> {
             () = signals.recv() => return Err(Error::Interrupted),
         }
     }
-    warn_if_queue_or_lottery(&api, args).await;
+    warn_if_queue_or_draw(&api, args).await;
     if !args.copy {
         return run_load_test(args, &args.product, &api, &mut signals).await;
     }
@@ -118,10 +118,10 @@ pub(crate) async fn run(args: &Args) -> Result<(), Error> {
     Err(Error::ProductCopyNotArchived { id: copy.id, reason: reason.to_string() })
 }
 
-/// Prints a note if the product is sold through a waiting queue or a lottery draw, because the test's buyers
-/// join neither. Prints nothing if the cluster cannot say how the product is sold, for example because it
-/// runs an older release or is being upgraded.
-async fn warn_if_queue_or_lottery(api: &ApiClient, args: &Args) {
+/// Prints a note if the product is sold through a waiting queue or a draw, because the test's buyers join
+/// neither. Prints nothing if the cluster cannot say how the product is sold, for example because it runs an
+/// older release or is being upgraded.
+async fn warn_if_queue_or_draw(api: &ApiClient, args: &Args) {
     let id = &args.product;
     let Ok(product) = id.parse::<engine::ProductId>() else { return };
     let response_future = api.call(ApiRequest::get(format!("/v1/groups/{}/access", product.group())));
@@ -140,8 +140,7 @@ async fn warn_if_queue_or_lottery(api: &ApiClient, args: &Args) {
     }
 }
 
-/// Fails if the cluster has sinks (PostgreSQL databases or Kafka clusters that receive its events), because
-/// the test's holds and orders would stay there permanently.
+/// Fails if the cluster has sinks, because the test's holds and orders would stay there permanently.
 async fn check_no_sinks(api: &ApiClient) -> Result<(), Error> {
     let SinkList { sinks } = match api.call(ApiRequest::get("/v1/sinks")).await {
         // A release without this route has no sinks.

@@ -76,8 +76,8 @@ fn build_report(shard_reports: &[ShardReports]) -> AuditReport {
     AuditReport { ok, violations, reached, not_reached, products, shards, payments }
 }
 
-/// Sums the payment totals and alarms (payments that need an operator's attention) over the shards. Uses each
-/// shard's replica with the highest applied index.
+/// Sums the payment totals and alarms over the shards. Uses each shard's replica with the highest applied
+/// index.
 fn sum_payments(shard_reports: &[ShardReports]) -> PaymentAudit {
     let (mut totals, mut alarms) = (PaymentStats::default(), OpenAlarms::default());
     for (_, latest) in shard_reports.iter().filter_map(ShardReports::latest_audit) {

@@ -1,5 +1,6 @@
 //! `flashsale serve`: wires up one node, runs it and shuts it down.
 
+mod access_backend;
 mod assets;
 mod audit;
 mod captcha;
@@ -25,7 +26,6 @@ mod stats;
 mod test_node;
 mod threads;
 mod trace_export;
-mod waiting_list_backend;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -278,7 +278,7 @@ fn build_backend(
         }),
         sink_admin: delivery_tasks.sink_admin(),
         import_planner: Arc::new(product_imports::CatalogImportPlanner),
-        waiting_lists: Arc::new(waiting_list_backend::NodeWaitingListBackend::new(node)),
+        access: Arc::new(access_backend::NodeAccessBackend::new(node)),
         stats_source: Arc::new(stats::SaleStatsReader::new(node)),
     }
 }

@@ -1,5 +1,5 @@
-//! Fetches random values for lottery draws from the HTTP relays of drand, a public randomness beacon. The
-//! beacon publishes one signature per numbered round.
+//! Fetches random values for draws from the HTTP relays of drand, a public randomness beacon. The beacon
+//! publishes one signature per numbered round.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use draw::{BeaconChain, Signature};
 use futures_util::future::BoxFuture;
 use http::header::{ACCEPT, USER_AGENT};
 use http::{StatusCode, Uri};
-use node::waiting_lists::{BeaconRelay, RandomnessBeacon};
+use node::access::{BeaconRelay, RandomnessBeacon};
 use reqwest::{Client, Proxy};
 use tokio::sync::OnceCell;
 
@@ -18,7 +18,7 @@ use crate::outbound_http;
 const RESPONSE_BYTES_MAX: usize = 4 << 10;
 
 pub(super) fn build_beacon(config: &Config) -> RandomnessBeacon {
-    let (chain, proxy) = (&config.lottery_draw.chain, &config.outbound_http.proxy);
+    let (chain, proxy) = (&config.draw.chain, &config.outbound_http.proxy);
     let build_relay = |url: &Uri| -> Arc<dyn BeaconRelay> {
         Arc::new(HttpRelay {
             url: url.clone(),
@@ -29,7 +29,7 @@ pub(super) fn build_beacon(config: &Config) -> RandomnessBeacon {
     };
     RandomnessBeacon {
         chain: chain.clone(),
-        relays: config.lottery_draw.beacon_urls.iter().map(build_relay).collect(),
+        relays: config.draw.beacon_urls.iter().map(build_relay).collect(),
     }
 }
 

@@ -40,7 +40,7 @@ pub(crate) struct LocalCluster {
 }
 
 impl LocalCluster {
-    /// Writes the configuration and secrets. Then starts a local source of randomness for lotteries (the
+    /// Writes the configuration and secrets. Then starts a local source of randomness for draws (the
     /// beacon), the payment provider simulator and the nodes.
     pub(crate) async fn start(
         cluster_dir: ClusterDir,
@@ -76,8 +76,8 @@ impl LocalCluster {
         // Load the configuration here, so that an invalid environment override is reported once instead of in
         // every node's log.
         let config = Config::load(&cluster_dir.config_path()).or_else(|sale_page_error| {
-            // Retry without the sale page (the built-in web page for buyers). An override such as
-            // `auth.buyers = "service"` can conflict with that page.
+            // Retry without the sale page. An override such as `auth.buyers = "service"` can conflict with
+            // that page.
             write_config(false)?;
             let config = Config::load(&cluster_dir.config_path()).map_err(Box::new)?;
             output::print_note(format_args!("warning: the sale page is off: {sale_page_error}"));

@@ -126,7 +126,7 @@ impl ClusterDir {
     }
 
     /// Returns the path of the file that describes the local randomness beacon, which supplies the random
-    /// values for lottery draws. Verifying a draw requires this file.
+    /// values for draws. Verifying a draw requires this file.
     pub(crate) fn randomness_beacon_info_path(&self) -> PathBuf {
         self.file_path(RANDOMNESS_BEACON_INFO_FILE)
     }

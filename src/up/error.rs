@@ -44,7 +44,7 @@ pub(crate) enum Error {
     NoFreePorts,
     #[error("cannot start the payment provider simulator: {source}")]
     PaymentSimulatorStart { source: simulator::Error },
-    /// The local randomness beacon failed to start. It supplies the random values for lottery draws.
+    /// The local randomness beacon failed to start. It supplies the random values for draws.
     #[error("cannot start the local beacon: {source}")]
     RandomnessBeaconStart { source: std::io::Error },
     #[error("{path}: expected 64 hex digits; delete the file to generate a new beacon key")]

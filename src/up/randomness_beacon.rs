@@ -1,5 +1,5 @@
-//! A local stand-in for drand, the public randomness beacon, so that the lottery draws of a local cluster
-//! work offline.
+//! A local stand-in for drand, the public randomness beacon, so that the draws of a local cluster work
+//! offline.
 
 use draw::{LocalRandomnessBeacon, LocalRelay};
 

@@ -27,7 +27,7 @@ const SAMPLE_PRODUCT_ID: &str = "sample";
 /// Payments go to a provider simulator, which stores its ledger in DIR/provider and accepts the provider's
 /// test cards, such as `pm_card_visa`.
 ///
-/// Lottery draws get their randomness from a local beacon service. To verify a draw, pass `--chain
+/// Draws get their randomness from a local beacon service. To verify a draw, pass `--chain
 /// DIR/beacon.json` to `flashsale draw verify`.
 ///
 /// Buyers are not authenticated (`auth.buyers = "open"`), so the nodes listen on loopback only. The admin

@@ -1,4 +1,4 @@
-//! Tests `flashsale demo` on small sales: with a waiting queue, with a lottery draw, and with `--watch` and
+//! Tests `flashsale demo` on small sales: with a waiting queue, with a draw, and with `--watch` and
 //! `--batch`. The script `.ci/run` covers the demo's default options.
 
 use std::collections::BTreeSet;
@@ -12,16 +12,16 @@ use tokio::process::Command;
 use crate::cli_runner::run_flashsale;
 
 /// Runs `flashsale demo --access MODE`, asserts that it succeeds, and returns its JSON report.
-fn run_demo(sale_mode: &str) -> Value {
+fn run_demo(access_mode: &str) -> Value {
     let run =
-        run_flashsale(&["demo", "--access", sale_mode, "--stock", "20", "--buyers", "200", "--json"], &[]);
+        run_flashsale(&["demo", "--access", access_mode, "--stock", "20", "--buyers", "200", "--json"], &[]);
     run.assert_success();
     let report = run.json();
     assert_eq!(json!([report["sold"], report["leader_kills"], report["audit"]["ok"]]), json!([20, 1, true]));
-    let sale_mode_report = &report["access"];
+    let access_mode_report = &report["access"];
     assert_eq!(
-        json!([sale_mode_report["mode"], sale_mode_report["ok"], sale_mode_report["bypassed"]]),
-        json!([sale_mode, true, 0])
+        json!([access_mode_report["mode"], access_mode_report["ok"], access_mode_report["bypassed"]]),
+        json!([access_mode, true, 0])
     );
     assert!(report["refused"]["not_admitted"].as_u64() > Some(0), "{report}");
     report

@@ -1,4 +1,4 @@
-//! Tests `flashsale draw verify`, which checks the proof of a draw (lottery) offline.
+//! Tests `flashsale draw verify`, which checks the proof of a draw offline.
 
 use std::fs::{self, File};
 use std::process::Command;

@@ -1,5 +1,6 @@
 //! Tests the command line by running the real `flashsale` binary.
 
+mod access_modes;
 mod catalog;
 mod certs;
 mod cli_runner;
@@ -11,6 +12,5 @@ mod man_and_completions;
 mod orders;
 mod payment_simulator;
 mod rehearse;
-mod sale_modes;
 mod up_command;
 mod usage;

@@ -191,7 +191,7 @@ fn tls_nodes_are_verified_with_generated_ca() {
 }
 
 #[test]
-fn lottery_randomness_beacon_changes_only_with_the_fresh_flag() {
+fn draw_randomness_beacon_changes_only_with_the_fresh_flag() {
     let directory = tempfile::tempdir().expect("create temp dir");
     let data_dir = directory.path().join("data");
     let beacon_chains = [&["--nodes", "1"][..], &[], &["--nodes", "1", "--fresh"]].map(|options| {

@@ -32,18 +32,18 @@ fn field_of_each(list: &Value, pointer: &str) -> Value {
     list.as_array().expect("an array").iter().map(|item| json!(item.pointer(pointer))).collect()
 }
 
-/// Creates three product groups: one with a buyer waiting in its queue, one with an entry in its lottery
-/// draw, and one whose product is archived.
+/// Creates three product groups: one with a buyer waiting in its queue, one with an entry in its draw, and
+/// one whose product is archived.
 async fn add_queue_draw_and_archived_groups(cluster: &Cluster) {
     for id in ["bag", "cap", "hat"] {
         cluster.api.put_product(&Product::new(id, 1)).await;
     }
-    let sale_mode_request =
+    let access_mode_request =
         |group| ApiRequest::new(Method::PUT, format!("/v1/groups/{group}/access")).with_admin_token();
     for request in [
-        sale_mode_request("hat").body(json!({ "mode": "queue", "max_active": 1, "paused": true })),
+        access_mode_request("hat").body(json!({ "mode": "queue", "max_active": 1, "paused": true })),
         ApiRequest::post("/v1/groups/hat/queue").buyer("ann"),
-        sale_mode_request("cap").body(json!({ "mode": "draw", "closes_at": "2100-01-01T00:00:00Z" })),
+        access_mode_request("cap").body(json!({ "mode": "draw", "closes_at": "2100-01-01T00:00:00Z" })),
         ApiRequest::post("/v1/groups/cap/draw/entries").buyer("ann").body(json!({ "product_id": "cap" })),
         ApiRequest::post("/v1/products/bag/archive").with_admin_token().idempotency_key("archive"),
     ] {

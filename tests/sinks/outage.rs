@@ -1,6 +1,6 @@
-//! Runs a whole sale while every event consumer (webhook, PostgreSQL, Kafka) is down. During the sale,
-//! leaders are killed and a node is replaced. Once the consumers are back, each must receive every order, in
-//! sequence for each product. The environment variable `FLASHSALE_ORDERS` sets the number of orders.
+//! Runs a whole sale while every event consumer is down. During the sale, leaders are killed and a node is
+//! replaced. Once the consumers are back, each must receive every order, in sequence for each product. The
+//! environment variable `FLASHSALE_ORDERS` sets the number of orders.
 
 #![allow(clippy::print_stdout, reason = "the campaign prints its times")]
 

@@ -1,4 +1,4 @@
-//! Tests the proofs that let anyone verify a lottery draw, and the randomness beacons that seed a draw.
+//! Tests the proofs that let anyone verify a draw, and the randomness beacons that seed a draw.
 
 mod proof_format;
 mod randomness_beacon;

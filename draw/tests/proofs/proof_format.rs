@@ -1,5 +1,4 @@
-//! Tests a lottery draw against known results, and tests how its proof (the JSON document with which anyone
-//! can verify the draw) is written and parsed.
+//! Tests a draw against known results, and tests how its proof is written and parsed.
 
 use draw::{BeaconChain, LocalRandomnessBeacon, Manifest, Proof, PublicEntry, VerifyOptions};
 use proptest::collection::vec;

@@ -1,4 +1,4 @@
-//! Tests the beacons that publish random signatures for lottery draws: drand's public quicknet chain, and
+//! Tests the beacons that publish random signatures for draws: drand's public quicknet chain, and
 //! `LocalRandomnessBeacon`, which stands in for it locally.
 
 use std::io::{Read, Write};

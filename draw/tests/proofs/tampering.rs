@@ -1,5 +1,4 @@
-//! Tests that verification detects a change to any part of a lottery draw's proof, and reports the matching
-//! error.
+//! Tests that verification detects a change to any part of a draw's proof, and reports the matching error.
 
 use draw::{BeaconChain, Proof, Ticket, VerifyError, VerifyOptions};
 
@@ -12,7 +11,7 @@ fn verify_error_after(change: impl FnOnce(&mut Proof)) -> VerifyError {
     verify_with_quicknet(&proof).expect_err("the change is detected")
 }
 
-/// Recomputes the commitment (the hash of the draw's terms and entries), as a dishonest operator would.
+/// Recomputes the commitment, as a dishonest operator would.
 fn recommit(proof: &mut Proof) {
     proof.entries.sort_by_key(|entry| entry.ticket);
     proof.commitment = draw::compute_commitment(&proof.manifest, &proof.entries);

@@ -7,10 +7,10 @@
 
 #![allow(dead_code, unused_imports, reason = "each benchmark uses only part of the harness")]
 
+pub(crate) mod access;
 pub(crate) mod fixture;
 mod report;
 mod timing;
-pub(crate) mod waiting_lists;
 
 pub(crate) use fixture::{BuyerMix, DAY, SHARD_ID, ShardFixture};
 pub(crate) use report::{Options, Reporter};

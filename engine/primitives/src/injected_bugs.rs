@@ -30,14 +30,14 @@ pub enum Bug {
     ChargeOnCreate,
     /// A refund restocks the order's whole quantity, including units that were already returned.
     RestockReturned,
-    /// A snapshot does not wait until the journal (the files that store events) is synced. Raft log entries
-    /// are then purged before their events are durable.
+    /// A snapshot does not wait until the journal is synced. Raft log entries are then purged before their
+    /// events are durable.
     PurgeBeforeJournal,
     /// Moving a shard to other nodes counts as complete once its target voters are known, even if the shard
     /// is still in joint consensus.
     JointCountsAsDone,
-    /// The sold-out check reads every lane (one shard's share of a product's stock) twice. With this bug, the
-    /// check ignores units that a lane gained between the two reads.
+    /// The sold-out check reads every lane twice. With this bug, the check ignores units that a lane gained
+    /// between the two reads.
     LaneGainsIgnored,
 }
 

@@ -22,7 +22,7 @@ pub struct ShardListIndex {
     reservation_index: RecordIndex,
     order_index: RecordIndex,
     product_slots: BTreeMap<ProductId, StorageSlot>,
-    /// The storage position of each reservation's saga (the record of its payment attempts).
+    /// The storage position of each reservation's saga.
     saga_slots: BTreeMap<ReservationId, StorageSlot>,
 }
 

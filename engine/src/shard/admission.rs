@@ -65,11 +65,11 @@ impl Shard {
         }
     }
 
-    /// Returns the next time at which a timer fires, or a queue, waitlist or lottery draw has work to do. The
+    /// Returns the next time at which a timer fires, or a queue, waitlist or draw has work to do. The
     /// deletion of old records does not count: it can wait for the next batch of commands, so an idle shard
     /// need not wake up.
     pub fn next_deadline(&self) -> Option<UnixMillis> {
-        self.next_timer_deadline().into_iter().chain(self.waiting_lists.next_step_time()).min()
+        self.next_timer_deadline().into_iter().chain(self.access.next_step_time()).min()
     }
 
     /// Returns the next time at which a reservation or payment times out, or a sale opens or closes.

@@ -25,7 +25,7 @@ impl Shard {
             ctx.fire_reservation_timers(deadline);
             ctx.open_and_close_sales(deadline);
         }
-        ctx.begin_waiting_list_steps(elapsed);
+        ctx.begin_access_steps(elapsed);
     }
 
     /// Stops polling the payment provider about succeeded refunds whose polling period has ended. Such

@@ -43,7 +43,7 @@ impl Shard {
             outcomes.extend(proposals.iter().zip(buyer_hashes).map(execute));
         }
         self.products.flush_digests(&mut self.digest);
-        self.waiting_lists.flush_digests(&mut self.digest);
+        self.access.flush_digests(&mut self.digest);
     }
 
     fn execute(
@@ -78,7 +78,7 @@ impl Shard {
             }
             Err(refusal) => ApplyOutcome::Refused(refusal),
         };
-        ctx.run_due_waiting_list_steps();
+        ctx.run_due_access_steps();
         outcome
     }
 

@@ -1,5 +1,5 @@
-//! Read-only accessors that the server uses to maintain and query the archive (the files that hold the orders
-//! of finished sales). The server also uses them to hide the personal data of erased buyers.
+//! Read-only accessors that the server uses to maintain and query the archive. The server also uses them to
+//! hide the personal data of erased buyers.
 
 use super::Shard;
 use crate::state::archive::ArchiveManifest;
@@ -40,7 +40,7 @@ impl Shard {
     }
 
     /// Returns the next time at which cleanup is due. Cleanup purges reservations, idempotency records, and
-    /// entries of queues, waitlists and lotteries. It also ends the polling of succeeded refunds.
+    /// entries of queues, waitlists and draws. It also ends the polling of succeeded refunds.
     ///
     /// Cleanup runs only when a batch of commands is applied, and orders cannot be archived until it has run.
     /// The caller must therefore propose a batch at the returned time if the shard is idle.
@@ -51,7 +51,7 @@ impl Shard {
             reservation_purge_time,
             self.idempotency.nth_expiry(0),
             self.pending_payment_tasks.refund_poll_expiries().next(),
-            self.waiting_lists.next_purge_time(),
+            self.access.next_purge_time(),
         ]
         .into_iter()
         .flatten()

@@ -213,7 +213,7 @@ fn result_kind(success: &CommandSuccess) -> ResultKind {
         | CommandSuccess::Reservation(_)
         | CommandSuccess::Returned(_)
         | CommandSuccess::SyncRequested(_)
-        | CommandSuccess::WaitingLists(_)
+        | CommandSuccess::Access(_)
         | CommandSuccess::Entry(_) => ResultKind::StoredInFull,
         CommandSuccess::Reserved(_) => ResultKind::Reserved,
         CommandSuccess::Ordered(_) => ResultKind::Ordered,

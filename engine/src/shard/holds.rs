@@ -9,8 +9,7 @@ use crate::types::view::ReservationStatus;
 use crate::types::{CommandSuccess, ConflictingStatus, Refusal};
 
 impl ApplyContext<'_> {
-    /// Refuses a command if the reservation's status is not in `allowed`, or if its product is frozen (taken
-    /// off sale after an invariant violation).
+    /// Refuses a command if the reservation's status is not in `allowed`, or if its product is frozen.
     pub(crate) fn check_status(
         &self,
         slot: StorageSlot,
@@ -136,7 +135,7 @@ impl ApplyContext<'_> {
         });
         shard.timers.start_retention(slot);
         self.emit_reservation_event(slot);
-        if self.shard.products.at(product).tracking.has_waiting_lists {
+        if self.shard.products.at(product).tracking.has_access_lists {
             self.end_entries_of_hold(slot);
         }
     }

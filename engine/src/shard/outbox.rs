@@ -1,5 +1,5 @@
 //! Tracks the consumers of a shard's events, and hands new events to the node, which stores them in its
-//! journal (event files on disk).
+//! journal.
 
 use super::Shard;
 use crate::types::{ConsumerName, EventBlock, INITIAL_STATE_MACHINE_VERSION};

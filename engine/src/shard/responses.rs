@@ -25,7 +25,7 @@ impl Shard {
             CommandSuccess::Reservation(view) => ShardResponse::Reservation(view.clone()),
             CommandSuccess::Returned(view) => ShardResponse::Return(view.clone()),
             CommandSuccess::SyncRequested(view) => ShardResponse::Order(view.clone()),
-            CommandSuccess::WaitingLists(view) => ShardResponse::WaitingLists(view.clone()),
+            CommandSuccess::Access(view) => ShardResponse::Access(view.clone()),
             CommandSuccess::Entry(view) => ShardResponse::Entry(view.clone()),
             CommandSuccess::Reserved(id) | CommandSuccess::CheckoutAbandoned(id) => {
                 response_with_status(id, ReservationStatus::Held)
@@ -115,9 +115,7 @@ impl Shard {
             Query::ArchiveGeneration => {
                 Some(ShardResponse::ArchiveGeneration(self.archive_manifest.generation()))
             }
-            Query::WaitingLists(group) => {
-                Some(ShardResponse::WaitingLists(Box::new(self.group_waiting_lists(group)?)))
-            }
+            Query::Access(group) => Some(ShardResponse::Access(Box::new(self.group_access(group)?))),
             Query::Entry(name, buyer) => Some(ShardResponse::Entry(Box::new(self.buyer_entry(name, buyer)?))),
             Query::CasRegister => Some(ShardResponse::CasRegister(Box::new(self.cas_register.clone()))),
             Query::Lane(product) => self.lane_view(product).map(Box::new).map(ShardResponse::Lane),

@@ -1,5 +1,4 @@
-//! Tests that corrupt a shard's internal state, and check that the affected product freezes (is taken off
-//! sale).
+//! Tests that corrupt a shard's internal state, and check that the affected product freezes.
 
 mod payment_audit;
 

@@ -106,21 +106,17 @@ impl StateSnapshot {
             .chain(archived_units)
             .chain(erased_buyers)
             .chain(
-                (self.waiting_lists.next_list_id > 0)
-                    .then_some(SnapshotSection::NextWaitingList(self.waiting_lists.next_list_id)),
+                (self.access.next_list_id > 0)
+                    .then_some(SnapshotSection::NextAccessList(self.access.next_list_id)),
             )
+            .chain(record_sections(self.access.lists, 1, &ranks, SnapshotSection::Access, |_, list| {
+                list.clone()
+            }))
             .chain(record_sections(
-                self.waiting_lists.lists,
-                1,
-                &ranks,
-                SnapshotSection::WaitingLists,
-                |_, list| list.clone(),
-            ))
-            .chain(record_sections(
-                self.waiting_lists.entries,
+                self.access.entries,
                 32,
                 &ranks,
-                SnapshotSection::WaitingListEntries,
+                SnapshotSection::AccessEntries,
                 |_, entry| entry.clone(),
             ))
             .chain((self.cas_value.version > 0).then_some(SnapshotSection::CasValue(self.cas_value)))

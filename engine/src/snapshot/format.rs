@@ -9,6 +9,7 @@
 use bincode::{Decode, Encode};
 
 use crate::codec::OmittedIfDefault;
+use crate::state::access_list::{AccessEntry, AccessList};
 use crate::state::buyer_erasures::Tombstone;
 use crate::state::idempotency::ResultKind;
 use crate::state::optional_fields::ReservationEdits;
@@ -17,11 +18,10 @@ use crate::state::outbox::{JournalState, OutboxPage};
 use crate::state::refund::ProviderRefund;
 use crate::state::saga::Saga;
 use crate::state::stock_lane::Lane;
-use crate::state::waiting_list::{WaitingList, WaitingListEntry};
+use crate::types::access::AccessListId;
 use crate::types::archive::ArchiveFile;
 use crate::types::command::CasRegister;
 use crate::types::view::{OrderStatus, ReservationStatus};
-use crate::types::waiting_lists::WaitingListId;
 use crate::types::{
     AccountName, BuyerId, CommandSuccess, ConsumerName, IdempotencyFingerprint, MerchantReference, Metadata,
     Money, OrderId, PaymentReference, ProductDetails, ProductId, RefundId, ReservationId, SaleTerms, ShardId,
@@ -60,11 +60,11 @@ pub(super) enum SnapshotSection {
     ArchivedUnits(Vec<ArchivedUnitsRow>),
     /// Records of the buyers whose personal data was erased.
     Tombstones(Vec<Tombstone>),
-    /// The id that the next waiting list will get. A waiting list is a queue, a waitlist or a lottery draw.
-    NextWaitingList(WaitingListId),
-    WaitingLists(Vec<WaitingList>),
-    /// The buyers' entries in the waiting lists.
-    WaitingListEntries(Vec<WaitingListEntry>),
+    /// The id that the next access list will get. An access list is a queue, a waitlist or a draw.
+    NextAccessList(AccessListId),
+    Access(Vec<AccessList>),
+    /// The buyers' entries in the access lists.
+    AccessEntries(Vec<AccessEntry>),
     /// An opaque compare-and-set value, which the nodes use to coordinate changes to the cluster's
     /// membership.
     CasValue(CasRegister),
@@ -225,9 +225,9 @@ impl SnapshotSection {
             SnapshotSection::ArchiveFiles(_) => 17,
             SnapshotSection::ArchivedUnits(_) => 18,
             SnapshotSection::Tombstones(_) => 19,
-            SnapshotSection::NextWaitingList(_) => 20,
-            SnapshotSection::WaitingLists(_) => 21,
-            SnapshotSection::WaitingListEntries(_) => 22,
+            SnapshotSection::NextAccessList(_) => 20,
+            SnapshotSection::Access(_) => 21,
+            SnapshotSection::AccessEntries(_) => 22,
             SnapshotSection::CasValue(_) => 23,
             SnapshotSection::Footer(_) => 24,
         }

@@ -107,15 +107,15 @@ impl SnapshotLoader {
             SnapshotSection::Tombstones(rows) => {
                 rows.into_iter().try_for_each(|row| self.restore_erasure_tombstone(row))
             }
-            SnapshotSection::NextWaitingList(id) => {
-                self.shard.waiting_lists.set_next_list_id(id, &mut self.shard.digest);
+            SnapshotSection::NextAccessList(id) => {
+                self.shard.access.set_next_list_id(id, &mut self.shard.digest);
                 Ok(())
             }
-            SnapshotSection::WaitingLists(rows) => {
-                rows.into_iter().try_for_each(|row| self.restore_waiting_list(row))
+            SnapshotSection::Access(rows) => {
+                rows.into_iter().try_for_each(|row| self.restore_access_list(row))
             }
-            SnapshotSection::WaitingListEntries(rows) => {
-                rows.into_iter().try_for_each(|row| self.restore_waiting_list_entry(row))
+            SnapshotSection::AccessEntries(rows) => {
+                rows.into_iter().try_for_each(|row| self.restore_access_entry(row))
             }
             SnapshotSection::CasValue(cas_value) => {
                 self.shard.set_cas_value(cas_value);
@@ -141,8 +141,8 @@ impl SnapshotLoader {
         self.schedule_reservation_purges()?;
         let mut shard = self.shard;
         shard.products.flush_digests(&mut shard.digest);
-        shard.waiting_lists.flush_digests(&mut shard.digest);
-        shard.update_waiting_list_schedules();
+        shard.access.flush_digests(&mut shard.digest);
+        shard.update_access_schedules();
         let actual_hash = shard.state_hash();
         if actual_hash == footer.hash {
             Ok(shard)
@@ -216,8 +216,7 @@ impl SnapshotLoader {
         }
     }
 
-    /// Returns whether each product that is split across shards has a lane (this shard's share of the stock),
-    /// and no other product has a lane.
+    /// Returns whether each product that is split across shards has a lane, and no other product has a lane.
     fn lanes_match_split_products(&self) -> bool {
         let mut products = self.shard.products.iter_by_id();
         products.all(|product| (product.terms.lane_count > 1) == product.lane.is_some())

@@ -81,8 +81,7 @@ impl RankMaps {
         ArchivedUnitsRow { buyer: self.buyers.rank_of(buyer), product: self.products.rank_of(product), units }
     }
 
-    /// Returns the row for the product's stock lane (this shard's share of the stock), or `None` if the stock
-    /// is not split across shards.
+    /// Returns the row for the product's stock lane, or `None` if the stock is not split across shards.
     pub(super) fn lane_row(&self, slot: StorageSlot, record: &Product) -> Option<LaneRow> {
         Some(LaneRow { lane: record.lane.as_deref()?.clone(), product: self.products.rank_of(slot) })
     }

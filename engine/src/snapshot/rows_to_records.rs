@@ -12,6 +12,7 @@ use super::format::{
     RefundRow, ReservationRow,
 };
 use super::load::SnapshotLoader;
+use crate::state::access_list::{AccessEntry, AccessList};
 use crate::state::buyer_erasures::Tombstone;
 use crate::state::hash_index::PREFETCH_LOOKUP_COUNT;
 use crate::state::idempotency::{IdempotencyRecord, ResultObjectKind};
@@ -22,12 +23,11 @@ use crate::state::product::Product;
 use crate::state::refund::Refund;
 use crate::state::reservation::Reservation;
 use crate::state::saga::Saga;
-use crate::state::waiting_list::{WaitingList, WaitingListEntry};
 use crate::state::{NO_SLOT, StorageSlot, hashing};
+use crate::types::access::EntryStatus;
 use crate::types::archive::ArchiveFile;
 use crate::types::limits::EVENT_CONSUMERS_MAX;
 use crate::types::view::ReservationStatus;
-use crate::types::waiting_lists::EntryStatus;
 use crate::types::{AccountName, BuyerId, ConsumerName, EventBlock, ReservationId, UnixMillis};
 
 impl SnapshotLoader {
@@ -167,8 +167,7 @@ impl SnapshotLoader {
         Ok(())
     }
 
-    /// Restores a saga (the record of a reservation's payment attempts). Sagas load before reservations,
-    /// because a reservation's deadline depends on its saga.
+    /// Restores a saga. Sagas load before reservations, because a reservation's deadline depends on its saga.
     pub(super) fn restore_saga(&mut self, saga: Saga) -> Result<(), Error> {
         check_absent(self.shard.sagas.find(saga.reservation))?;
         self.shard.add_saga(saga);
@@ -258,24 +257,24 @@ impl SnapshotLoader {
         check_absent(self.shard.erasure_tombstones.put(tombstone, &mut self.shard.digest))
     }
 
-    /// Restores a queue, waitlist or draw (lottery).
-    pub(super) fn restore_waiting_list(&mut self, list: WaitingList) -> Result<(), Error> {
-        check_in_range(list.id, self.shard.waiting_lists.next_list_id() as usize)?;
+    /// Restores a queue, waitlist or draw.
+    pub(super) fn restore_access_list(&mut self, list: AccessList) -> Result<(), Error> {
+        check_in_range(list.id, self.shard.access.next_list_id() as usize)?;
         for &product in list.draw().into_iter().flat_map(|draw| draw.stock.keys()).chain([&list.product]) {
             check_in_range(product, self.shard.products.len())?;
         }
-        check_absent(self.shard.waiting_lists.get_list(list.id))?;
+        check_absent(self.shard.access.get_list(list.id))?;
         check_absent(self.shard.register_list(list))
     }
 
     /// Restores a buyer's entry in a queue, waitlist or draw.
-    pub(super) fn restore_waiting_list_entry(&mut self, entry: WaitingListEntry) -> Result<(), Error> {
-        let waiting_lists = &self.shard.waiting_lists;
-        waiting_lists.get_list(entry.list).ok_or(Error::DanglingReference)?;
+    pub(super) fn restore_access_entry(&mut self, entry: AccessEntry) -> Result<(), Error> {
+        let access = &self.shard.access;
+        access.get_list(entry.list).ok_or(Error::DanglingReference)?;
         check_in_range(entry.product, self.shard.products.len())?;
-        check_absent(waiting_lists.find_entry(&self.hash_key(), entry.list, &entry.buyer))?;
+        check_absent(access.find_entry(&self.hash_key(), entry.list, &entry.buyer))?;
         check_absent(
-            waiting_lists
+            access
                 .index(entry.list)
                 .waiting
                 .get(entry.sort_key)

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::shard::{Shard, scalar_fields_digest};
+use crate::state::access_store::AccessSnapshot;
 use crate::state::archive::{ArchiveManifest, ArchivedPurchaseUnits};
 use crate::state::buyer_erasures::Tombstones;
 use crate::state::idempotency::{IdempotencyRecord, ResultObjectKind, digest_of_result};
@@ -16,7 +17,6 @@ use crate::state::refund::Refund;
 use crate::state::reservation::Reservation;
 use crate::state::saga::Saga;
 use crate::state::state_hash::{self, DigestSum};
-use crate::state::waiting_list_store::WaitingListsSnapshot;
 use crate::state::{NO_SLOT, StorageSlot, hashing};
 use crate::types::command::CasRegister;
 use crate::types::view::{OrderView, ReservationStatus, ReservationView};
@@ -44,8 +44,8 @@ pub struct StateSnapshot {
     pub(crate) archive: ArchiveManifest,
     pub(super) archived_units: SlabSnapshot<ArchivedPurchaseUnits>,
     pub(super) erasure_tombstones: Tombstones,
-    /// The queues (waiting rooms), waitlists and lottery draws.
-    pub(super) waiting_lists: WaitingListsSnapshot,
+    /// The queues, waitlists and draws.
+    pub(super) access: AccessSnapshot,
     pub(super) provider_event_cursors: BTreeMap<AccountName, UnixMillis>,
     /// Opaque bytes that the server stores in the shard and updates by compare-and-set. The server uses them
     /// for its list of cluster nodes.
@@ -75,7 +75,7 @@ impl Shard {
             archive: self.archive_manifest.clone(),
             archived_units: self.archived_units.snapshot(),
             erasure_tombstones: self.erasure_tombstones.clone(),
-            waiting_lists: self.waiting_lists.snapshot(),
+            access: self.access.snapshot(),
             provider_event_cursors: self.payment_event_cursors.clone(),
             cas_value: self.cas_register.clone(),
         }
@@ -97,7 +97,7 @@ impl StateSnapshot {
             idempotency_records,
             stored_results,
             outbox: Outbox::default(),
-            waiting_lists: WaitingListsSnapshot::default(),
+            access: AccessSnapshot::default(),
             ..self
         }
     }
@@ -127,7 +127,7 @@ impl StateSnapshot {
             .for_each(|(account, &cursor)| digest.add(digest_of_cursor(account, cursor)));
         digest.add(self.outbox.journal_state().digest());
         digest.add(self.archive.digest());
-        digest.add(self.waiting_lists.digest());
+        digest.add(self.access.digest());
         digest.add(state_hash::cas_value_digest(&self.cas_value));
         for units in self.archived_units.iter() {
             digest.add(units.digest(self.product_id_hash(units.product), self.buyer_id_hash(units.buyer)));

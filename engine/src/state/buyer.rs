@@ -132,7 +132,7 @@ impl Buyers {
         self.usage(slot).and_then(|usage| usage.get(usage_key)).map_or(0, |entry| entry.units)
     }
 
-    /// Like [`Buyers::units_of_product`], but summed over a product group (the variants of one product).
+    /// Like [`Buyers::units_of_product`], but summed over a product group.
     pub(crate) fn units_of_group(&self, slot: StorageSlot, product_group: u32) -> u64 {
         self.usage(slot).map_or(0, |usage| usage.units_of_group(product_group))
     }

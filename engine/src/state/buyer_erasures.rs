@@ -83,7 +83,7 @@ impl ErasedBuyers {
             EventPayload::Order(view) => (&mut view.buyer, &mut view.metadata.0),
             EventPayload::Dispute(view) => (&mut view.order.buyer, &mut view.order.metadata.0),
             EventPayload::Return(view) => (&mut view.order.buyer, &mut view.order.metadata.0),
-            EventPayload::WaitingList(list_event) => (&mut list_event.buyer, &mut Metadata::default()),
+            EventPayload::Access(list_event) => (&mut list_event.buyer, &mut Metadata::default()),
             EventPayload::Product(_)
             | EventPayload::Adjustment(_)
             | EventPayload::Refund(_)

@@ -1,5 +1,4 @@
-//! An array indexed by [`StorageSlot`] (a record's storage index). It grows one chunk at a time, so existing
-//! entries are never copied.
+//! An array indexed by [`StorageSlot`]. It grows one chunk at a time, so existing entries are never copied.
 
 use super::StorageSlot;
 

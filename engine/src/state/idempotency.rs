@@ -1,6 +1,6 @@
 //! Idempotency records: the result of each successful request that had an idempotency key. A record refers to
-//! reservations, refunds and buyers by [`StorageSlot`] (an index into their table). Each record is kept for
-//! one day, measured by the shard's replicated clock.
+//! reservations, refunds and buyers by [`StorageSlot`]. Each record is kept for one day, measured by the
+//! shard's replicated clock.
 
 use std::sync::Arc;
 

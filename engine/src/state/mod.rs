@@ -5,6 +5,8 @@
 //! counters are derived from the records and are not part of snapshots. All structures grow in small steps,
 //! so that a large reallocation never stalls the shard.
 
+pub(crate) mod access_list;
+pub(crate) mod access_store;
 pub(crate) mod archive;
 pub(crate) mod archived_order;
 pub(crate) mod buyer;
@@ -34,8 +36,6 @@ pub(crate) mod stock;
 pub(crate) mod stock_lane;
 pub(crate) mod timers;
 pub(crate) mod waiting_buyers;
-pub(crate) mod waiting_list;
-pub(crate) mod waiting_list_store;
 
 /// A record's index in its [`paged_slab::PagedSlab`].
 pub(crate) type StorageSlot = u32;

@@ -53,9 +53,9 @@ pub(crate) struct ChangeTracking {
     is_digest_stale: bool,
     /// Whether the product changed since the last [`Products::take_changed`].
     is_unreported: bool,
-    /// Whether the product's group has or had a queue, a lottery draw or a waitlist. If not, reservations
-    /// skip the checks for those features.
-    pub(crate) has_waiting_lists: bool,
+    /// Whether the product's group has or had a queue, a draw or a waitlist. If not, reservations skip the
+    /// checks for those features.
+    pub(crate) has_access_lists: bool,
 }
 
 impl Product {
@@ -197,12 +197,12 @@ pub(crate) struct Products {
     stale_digest_slots: Vec<StorageSlot>,
     /// The products that changed since the last [`Products::take_changed`].
     unreported_slots: Vec<StorageSlot>,
-    /// The groups that have or had a queue, a lottery draw or a waitlist.
-    groups_with_waiting_lists: BTreeSet<u32>,
+    /// The groups that have or had a queue, a draw or a waitlist.
+    groups_with_access_lists: BTreeSet<u32>,
     groups_with_lanes: BTreeSet<u32>,
-    /// The products that changed and belong to a group in `groups_with_waiting_lists`. A change may let
-    /// waiting buyers proceed, so the group's queue, lottery draw or waitlist must be checked again.
-    waiting_list_recheck_slots: Vec<StorageSlot>,
+    /// The products that changed and belong to a group in `groups_with_access_lists`. A change may let
+    /// waiting buyers proceed, so the group's queue, draw or waitlist must be checked again.
+    access_recheck_slots: Vec<StorageSlot>,
     /// The product that changed last. During a flash sale, most lookups are for this product.
     last_changed: Option<StorageSlot>,
 }
@@ -235,8 +235,8 @@ impl Products {
         if !std::mem::replace(&mut product.tracking.is_unreported, true) {
             self.unreported_slots.push(slot);
         }
-        if product.tracking.has_waiting_lists {
-            self.waiting_list_recheck_slots.push(slot);
+        if product.tracking.has_access_lists {
+            self.access_recheck_slots.push(slot);
         }
         product
     }
@@ -278,12 +278,12 @@ impl Products {
     pub(crate) fn add(&mut self, hash_key: &[u8; 16], mut product: Product) -> StorageSlot {
         product.id_hash = hashing::hash_text(hash_key, &product.id);
         product.group_number = self.find_or_add_group(product.id.group());
-        let has_waiting_lists = self.groups_with_waiting_lists.contains(&product.group_number);
+        let has_access_lists = self.groups_with_access_lists.contains(&product.group_number);
         product.tracking = ChangeTracking {
             is_digest_stale: true,
             is_unreported: true,
             flushed_digest: 0,
-            has_waiting_lists,
+            has_access_lists,
         };
         let (id, hash) = (product.id.clone(), product.id_hash);
         let slot = self.records.insert(product);
@@ -291,24 +291,24 @@ impl Products {
         self.by_id.insert(id, slot);
         self.stale_digest_slots.push(slot);
         self.unreported_slots.push(slot);
-        self.waiting_list_recheck_slots.extend(has_waiting_lists.then_some(slot));
+        self.access_recheck_slots.extend(has_access_lists.then_some(slot));
         slot
     }
 
-    /// Marks the group of the product in `slot` as having waiting lists.
-    /// [`Products::pop_waiting_list_recheck`] then returns each product of the group once, and again whenever
+    /// Marks the group of the product in `slot` as having access lists.
+    /// [`Products::pop_access_recheck`] then returns each product of the group once, and again whenever
     /// that product changes.
-    pub(crate) fn enable_waiting_list_checks(&mut self, slot: StorageSlot) {
-        if self.groups_with_waiting_lists.insert(self.at(slot).group_number) {
+    pub(crate) fn enable_access_checks(&mut self, slot: StorageSlot) {
+        if self.groups_with_access_lists.insert(self.at(slot).group_number) {
             for member in self.same_group_slots(slot) {
-                self.records.at_mut(member).tracking.has_waiting_lists = true;
-                self.waiting_list_recheck_slots.push(member);
+                self.records.at_mut(member).tracking.has_access_lists = true;
+                self.access_recheck_slots.push(member);
             }
         }
     }
 
-    pub(crate) fn pop_waiting_list_recheck(&mut self) -> Option<StorageSlot> {
-        self.waiting_list_recheck_slots.pop()
+    pub(crate) fn pop_access_recheck(&mut self) -> Option<StorageSlot> {
+        self.access_recheck_slots.pop()
     }
 
     /// Records `now` as the time of archiving, if the product is archived and has no such time yet. Clients

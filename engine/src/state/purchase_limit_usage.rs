@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::{NO_SLOT, StorageSlot};
 
-/// Identifies a product by its product group (a set of variants) and its storage slot. Sorts by group first.
+/// Identifies a product by its product group and its storage slot. Sorts by group first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct UsageKey {
     pub(crate) group: u32,

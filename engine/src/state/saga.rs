@@ -1,4 +1,4 @@
-//! Saga records. A saga holds a reservation's attempts to pay through the payment provider (Stripe).
+//! Saga records. A saga holds a reservation's attempts to pay through the payment provider.
 //!
 //! A saga refers to other records by id, so it can be written to a snapshot as it is.
 //!

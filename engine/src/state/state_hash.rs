@@ -36,9 +36,9 @@ pub(crate) enum DigestKind {
     ArchiveFile,
     ArchivedUnits,
     Erasure,
-    WaitingListCount,
-    WaitingList,
-    WaitingListEntry,
+    AccessListCount,
+    AccessList,
+    AccessEntry,
     CasValue,
 }
 

@@ -1,4 +1,4 @@
-//! Reservation timers, keyed by [`StorageSlot`] (record index). A reservation has at most one timer.
+//! Reservation timers, keyed by [`StorageSlot`]. A reservation has at most one timer.
 //!
 //! While a reservation is held or being paid, its timer fires at the hold or payment deadline. Once the
 //! reservation has ended, its record is retained for a fixed period and then purged. A FIFO list is enough to

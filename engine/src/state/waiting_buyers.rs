@@ -1,4 +1,4 @@
-//! The buyers who wait in one queue, waitlist or lottery, in serving order. They are stored in sorted chunks,
+//! The buyers who wait in one queue, waitlist or draw, in serving order. They are stored in sorted chunks,
 //! so an update shifts at most one chunk's elements, and a buyer's position is found by summing chunk
 //! lengths.
 

@@ -2,6 +2,7 @@
 
 use bincode::{Decode, Encode};
 
+use super::access::AccessCommand;
 use super::archive::{ArchiveFileId, ArchiveOrders, RestoreOrder};
 use super::id::{AdjustmentId, OrderId, RefundId, ReservationId, ReturnId};
 use super::lane::{LaneTransfer, LaneUsage, SyncLane};
@@ -15,7 +16,6 @@ use super::text::{
     PaymentReference, ProductId, ProviderEventId, state_machine_version_for_id,
 };
 use super::time::UnixMillis;
-use super::waiting_lists::WaitingListCommand;
 use crate::codec::OmittedIfDefault;
 
 /// A command proposed to a shard. Variant order is persisted: add new variants at the end.
@@ -47,8 +47,8 @@ pub enum Command {
     /// Records the result of a call to the payment provider.
     ReportTask(PaymentTaskReport),
     ProviderEvent(ProviderEvent),
-    /// Creates or updates a stock lane (one shard's share of a product's stock). Lane 0 is the product's
-    /// primary lane, and the command carries a copy of its sale terms and status.
+    /// Creates or updates a stock lane. Lane 0 is the product's primary lane, and the command carries a copy
+    /// of its sale terms and status.
     SyncLane(Box<SyncLane>),
     /// Moves the units of a transfer from the source lane's stock into transit.
     SendUnits(LaneTransfer),
@@ -79,15 +79,14 @@ pub enum Command {
     ReplayEvents(ReplayEvents),
     ArchiveOrders(Box<ArchiveOrders>),
     RestoreOrder(Box<RestoreOrder>),
-    /// Replaces an archive file (the orders of a finished sale) with a new version, which omits the orders
-    /// that were moved back into the shard's memory. The new version's number must equal the number of
-    /// changes to the archive so far. Propose the command only after a quorum has synced the new file to
-    /// disk.
+    /// Replaces an archive file with a new version, which omits the orders that were moved back into the
+    /// shard's memory. The new version's number must equal the number of changes to the archive so far.
+    /// Propose the command only after a quorum has synced the new file to disk.
     RewriteArchiveFile(ArchiveFileId),
     /// Removes a buyer's id and metadata from the shard's records.
     EraseBuyer(BuyerId),
-    /// A command for a queue (waiting room), a waitlist or a draw (lottery).
-    WaitingList(Box<WaitingListCommand>),
+    /// A command for a queue, a waitlist or a draw.
+    Access(Box<AccessCommand>),
     /// Replaces the shard's [`CasRegister`], an opaque compare-and-set value. The new version must be the
     /// current version plus 1.
     SetCasRegister(Box<CasRegister>),

@@ -6,6 +6,7 @@
 //! needs.
 #![deny(clippy::wildcard_enum_match_arm)]
 
+use super::access::{AccessCommand, DrawTicket, JoinRequest};
 use super::command::{
     AbandonCheckout, AbandonPayment, Cancel, Checkout, Command, Confirm, Pay, Purchase, ReservationAttempt,
 };
@@ -13,7 +14,6 @@ use super::id::{AdjustmentId, OrderId, RefundId, ReservationId, ReturnId};
 use super::limits::{HOLD_DURATION_MAX, LANES_MAX};
 use super::product::SaleTerms;
 use super::text::{AccountName, state_machine_version_for_id};
-use super::waiting_lists::{DrawTicket, JoinRequest, WaitingListCommand};
 
 /// How a command is treated by the shard's leader and by the router that forwards and retries requests.
 #[derive(Clone, Copy, Debug, Default)]
@@ -99,7 +99,7 @@ impl Command {
             | Command::RewriteArchiveFile(_)
             | Command::SetCasRegister(_)
             | Command::EraseBuyer(_)
-            | Command::WaitingList(_) => 2,
+            | Command::Access(_) => 2,
             Command::AcknowledgeEvents(acknowledge) => {
                 if *acknowledge.replay_count == 0 {
                     1
@@ -162,7 +162,7 @@ impl Command {
             Command::Refund(refund) => {
                 CommandPolicy { required_object: Some(RequiredObject::Order(refund.order)), ..default_policy }
             }
-            Command::WaitingList(command) => {
+            Command::Access(command) => {
                 CommandPolicy { is_idempotent: command.is_idempotent(), ..default_policy }
             }
             Command::ReportTask(_)
@@ -221,8 +221,8 @@ impl Command {
             Command::Refund(refund) => refund.id = RefundId::default(),
             Command::ReturnUnits(return_units) => return_units.id = ReturnId::default(),
             Command::EditReservation(edit) => edit.provider_limits = None,
-            Command::WaitingList(command) => {
-                if let WaitingListCommand::Join(_, JoinRequest::Draw { ticket, .. }) = &mut **command {
+            Command::Access(command) => {
+                if let AccessCommand::Join(_, JoinRequest::Draw { ticket, .. }) = &mut **command {
                     *ticket = DrawTicket::default();
                 }
             }
@@ -272,22 +272,22 @@ impl Command {
     }
 }
 
-impl WaitingListCommand {
-    /// Returns whether this queue, waitlist or draw (lottery) command is safe to retry without an idempotency
-    /// key. A command is unsafe if a delayed retry could undo a later command: a retried `Leave`, for
-    /// example, could undo the buyer's next `Join`.
+impl AccessCommand {
+    /// Returns whether this queue, waitlist or draw command is safe to retry without an idempotency key. A
+    /// command is unsafe if a delayed retry could undo a later command: a retried `Leave`, for example, could
+    /// undo the buyer's next `Join`.
     fn is_idempotent(&self) -> bool {
         match self {
-            WaitingListCommand::Join(..)
-            | WaitingListCommand::Shuffle { .. }
-            | WaitingListCommand::CommitDraw { .. }
-            | WaitingListCommand::RevealDraw { .. }
-            | WaitingListCommand::AllocateDraw { .. } => true,
-            WaitingListCommand::SetMode { .. }
-            | WaitingListCommand::ChangeQueue(..)
-            | WaitingListCommand::Admit { .. }
-            | WaitingListCommand::ClearWaitlist(_)
-            | WaitingListCommand::Leave(..) => false,
+            AccessCommand::Join(..)
+            | AccessCommand::Shuffle { .. }
+            | AccessCommand::CommitDraw { .. }
+            | AccessCommand::RevealDraw { .. }
+            | AccessCommand::AllocateDraw { .. } => true,
+            AccessCommand::SetMode { .. }
+            | AccessCommand::ChangeQueue(..)
+            | AccessCommand::Admit { .. }
+            | AccessCommand::ClearWaitlist(_)
+            | AccessCommand::Leave(..) => false,
         }
     }
 }

@@ -3,11 +3,11 @@
 
 use bincode::{Decode, Encode};
 
+use super::access::AccessEvent;
 use super::id::{EventId, ShardId};
 use super::text::BuyerId;
 use super::time::UnixMillis;
 use super::view::{Adjustment, DisputeView, OrderView, ProductView, RefundView, ReservationView, ReturnView};
-use super::waiting_lists::WaitingListEvent;
 
 /// A domain event in a shard's history.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -30,8 +30,7 @@ impl Event {
 /// The state of an object after a change.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum EventPayload {
-    /// A product was created, changed, paused, resumed, archived or frozen (taken off sale because of
-    /// inconsistent stock counters), or its sale opened or closed.
+    /// A product was created, changed, paused, resumed, archived or frozen, or its sale opened or closed.
     Product(Box<ProductView>),
     /// A product's stock was adjusted.
     Adjustment(Box<Adjustment>),
@@ -49,7 +48,6 @@ pub enum EventPayload {
     /// A buyer's personal data was erased. The event contains the buyer's id, so it is never published. It
     /// may be used only to erase the buyer's rows from an export target, such as a database.
     Erasure(BuyerId),
-    /// A buyer was admitted from a waiting room, was offered units from a waitlist, or won or lost a lottery
-    /// draw.
-    WaitingList(Box<WaitingListEvent>),
+    /// A buyer was admitted from a waiting room, was offered units from a waitlist, or won or lost a draw.
+    Access(Box<AccessEvent>),
 }

@@ -17,9 +17,9 @@ use super::decode;
 use super::text::ProductId;
 
 impl ProductId {
-    /// Returns the shard that owns this product. It hashes the product's group (the id up to the first dot)
-    /// with 64-bit FNV-1a, drops the low 16 bits and takes the result modulo `shard_count`. This function and
-    /// a cluster's shard count must never change, or stored products would be looked up on the wrong shard.
+    /// Returns the shard that owns this product. It hashes the product's group with 64-bit FNV-1a, drops the
+    /// low 16 bits and takes the result modulo `shard_count`. This function and a cluster's shard count must
+    /// never change, or stored products would be looked up on the wrong shard.
     pub fn shard(&self, shard_count: u16) -> ShardId {
         let hash = self.group().bytes().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
             (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3)

@@ -9,7 +9,7 @@ pub const QUANTITY_MAX: u32 = 1_000_000;
 /// Maximum unit price, in minor units. A total for [`QUANTITY_MAX`] units is below 2^53, so it is exact in
 /// JSON.
 pub const UNIT_PRICE_MAX: u64 = 5_000_000_000;
-/// Minimum duration of a hold (an unpaid reservation), and of a buyer's turn to reserve after queueing.
+/// Minimum duration of a hold, and of a buyer's turn to reserve after queueing.
 pub const HOLD_DURATION_MIN: DurationMillis = DurationMillis::from_secs(1);
 /// Maximum hold duration, unless the merchant collects the payment outside flashsale.
 pub const HOLD_DURATION_MAX: DurationMillis = DurationMillis::from_secs(86_400);
@@ -85,8 +85,8 @@ pub const DUE_TIMERS_MAX: usize = 5_000;
 
 /// Maximum changes that a buyer can make to one hold. They are limited because each one emits a large event.
 pub const BUYER_EDITS_MAX: u8 = 100;
-/// Maximum orders in one archive file (a file of orders from finished sales). One command archives all of a
-/// file's orders, and that command must apply within a few milliseconds.
+/// Maximum orders in one archive file. One command archives all of a file's orders, and that command must
+/// apply within a few milliseconds.
 pub const ARCHIVE_FILE_ORDERS_MAX: usize = 2_048;
 /// Size of the encoded orders at which an archive file is full. Its last order may exceed it.
 pub const ARCHIVE_FILE_BYTES: usize = 1 << 20;
@@ -97,26 +97,26 @@ pub const ARCHIVED_REFUNDS_MAX: usize = 100;
 pub const ERASED_BUYERS_MAX: usize = 10_000_000;
 /// Maximum size of a shard's [compare-and-set value](super::command::CasRegister).
 pub const CAS_REGISTER_BYTES_MAX: usize = 256 << 10;
-/// Maximum entries of one queue, waitlist or draw (lottery), including ended entries that are still retained.
-pub const WAITING_LIST_ENTRIES_MAX: u32 = 2_000_000;
+/// Maximum entries of one queue, waitlist or draw, including ended entries that are still retained.
+pub const ACCESS_ENTRIES_MAX: u32 = 2_000_000;
 /// Maximum entries in all queues, waitlists and draws of a shard. Buyers who lose a draw are moved to the
 /// waitlist even above this limit.
-pub const WAITING_LIST_ENTRIES_PER_SHARD: u32 = 10_000_000;
+pub const ACCESS_ENTRIES_PER_SHARD: u32 = 10_000_000;
 /// Maximum buyers that an operator can let through a queue with one command.
 pub const ADMIT_BUYERS_MAX: usize = 1_000;
 /// Maximum draw entries whose result one command decides, so that it applies within a few milliseconds.
 pub const DRAW_ALLOCATION_ENTRIES_MAX: usize = 250;
 /// Maximum work that one batch does for queues, waitlists and draws, in steps of about two microseconds.
-pub const WAITING_LIST_STEPS_PER_BATCH: usize = 2_000;
-/// Steps of waiting list work that a batch may take for each millisecond since the previous batch. The budget
-/// depends on time because a busy shard applies many small batches. If each got the full budget, waiting list
+pub const ACCESS_STEPS_PER_BATCH: usize = 2_000;
+/// Steps of access work that a batch may take for each millisecond since the previous batch. The budget
+/// depends on time because a busy shard applies many small batches. If each got the full budget, access list
 /// work would crowd out the commands for other products.
-pub const WAITING_LIST_STEPS_PER_MS: usize = 100;
-/// Minimum budget of waiting list steps per batch, however soon the batch follows the previous one.
-pub const WAITING_LIST_STEPS_MIN: usize = 128;
+pub const ACCESS_STEPS_PER_MS: usize = 100;
+/// Minimum budget of access steps per batch, however soon the batch follows the previous one.
+pub const ACCESS_STEPS_MIN: usize = 128;
 /// Retention period of a finished draw's entries. It also applies to entries that are still waiting when a
 /// sale has ended or all products behind a queue have sold out.
-pub const WAITING_LIST_RETENTION: DurationMillis = DurationMillis::from_secs(30 * 24 * 3600);
+pub const ACCESS_RETENTION: DurationMillis = DurationMillis::from_secs(30 * 24 * 3600);
 /// Period during which a draw cannot be cancelled, so that an operator cannot repeat it for another result.
 /// It starts when the public random value that decides the draw is due.
 pub const DRAW_CANCEL_DELAY: DurationMillis = DurationMillis::from_secs(24 * 3600);

@@ -1,5 +1,6 @@
 //! Domain types: ids, products, money, commands, refusals, events and views.
 
+pub mod access;
 pub mod archive;
 pub mod batch;
 pub mod command;
@@ -23,7 +24,6 @@ pub mod stats;
 pub mod text;
 pub mod time;
 pub mod view;
-pub mod waiting_lists;
 
 pub use batch::{Batch, INITIAL_STATE_MACHINE_VERSION, MAX_STATE_MACHINE_VERSION, Proposal};
 pub use command::Command;

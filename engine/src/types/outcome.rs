@@ -2,12 +2,12 @@
 
 use bincode::{Decode, Encode};
 
+use super::access::{AccessView, EntryView};
 use super::id::{RefundId, ReservationId};
 use super::query::ShardResponse;
 use super::refusal::Refusal;
 use super::time::UnixMillis;
 use super::view::{Adjustment, GroupSummary, OrderView, ProductView, ReservationView, ReturnView};
-use super::waiting_lists::{EntryView, WaitingListsView};
 
 /// The outcome of applying a command.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -68,10 +68,10 @@ pub enum CommandSuccess {
     Returned(Box<ReturnView>),
     /// A request to re-read this order's payment from the payment provider was recorded.
     SyncRequested(Box<OrderView>),
-    /// The state of a product group after the command: how it sells (open sale, queue or lottery draw), and
-    /// its waiting lists.
-    WaitingLists(Box<WaitingListsView>),
-    /// A buyer joined a queue, waitlist or lottery draw, by this command or an earlier one.
+    /// The state of a product group after the command: how it sells (open sale, queue or draw), and its
+    /// access lists.
+    Access(Box<AccessView>),
+    /// A buyer joined a queue, waitlist or draw, by this command or an earlier one.
     Entry(Box<EntryView>),
 }
 

@@ -8,8 +8,7 @@ use super::money::Money;
 use super::text::{GroupId, ImageUrl, LongText, ProductId, ProductName, Sku};
 use super::time::{DurationMillis, UnixMillis};
 
-/// The way a hold (an unpaid reservation) becomes an order. Variant order is persisted: add new variants at
-/// the end.
+/// The way a hold becomes an order. Variant order is persisted: add new variants at the end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum PaymentMode {
     /// The merchant collects the payment, then confirms or releases the hold.

@@ -2,6 +2,7 @@
 
 use bincode::{Decode, Encode};
 
+use super::access::{AccessListName, AccessView, EntryView};
 use super::command::CasRegister;
 use super::id::{OrderId, RefundId, ReservationId};
 use super::lane::{LaneView, SharedProductState};
@@ -9,7 +10,6 @@ use super::text::{BuyerId, GroupId, ProductId, state_machine_version_for_id};
 use super::view::{
     Adjustment, GroupSummary, OrderView, ProductView, RefundView, ReservationView, ReturnView,
 };
-use super::waiting_lists::{EntryView, WaitingListName, WaitingListsView};
 
 /// A read-only request. If it names a buyer, other buyers' objects are reported as not found.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -34,11 +34,11 @@ pub enum Query {
     /// Whether the buyer's personal data can be erased now. If so, the response is empty. Otherwise it is the
     /// refusal that the erase command would get.
     CanErase(BuyerId),
-    /// How a product group is sold (openly, through a queue or by lottery draw), and the state of its queue,
+    /// How a product group is sold (openly, through a queue or by draw), and the state of its queue,
     /// waitlists and draw.
-    WaitingLists(GroupId),
+    Access(GroupId),
     /// A buyer's entry in a queue, waitlist or draw.
-    Entry(WaitingListName, BuyerId),
+    Entry(AccessListName, BuyerId),
     /// An opaque compare-and-set value that the shard stores on behalf of the `node` crate.
     CasRegister,
     /// This shard's lane of a product. A lane is one shard's share of the product's stock.
@@ -61,7 +61,7 @@ impl Query {
             | Query::ArchiveGeneration
             | Query::CanErase(_)
             | Query::CasRegister
-            | Query::WaitingLists(_)
+            | Query::Access(_)
             | Query::Lane(_)
             | Query::LaneTerms(_)
             | Query::Entry(..) => 2,
@@ -86,7 +86,7 @@ pub enum ShardResponse {
     EventSequence(u64),
     Return(Box<ReturnView>),
     ArchiveGeneration(u64),
-    WaitingLists(Box<WaitingListsView>),
+    Access(Box<AccessView>),
     Entry(Box<EntryView>),
     CasRegister(Box<CasRegister>),
     Lane(Box<LaneView>),

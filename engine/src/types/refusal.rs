@@ -2,18 +2,18 @@
 
 use bincode::{Decode, Encode};
 
+use super::access::{AccessConflict, AccessField, AccessModeKind};
 use super::id::ReservationId;
 use super::money::AmountLimits;
 use super::product::{PaymentMode, ProductStatus};
 use super::time::UnixMillis;
 use super::view::{OrderStatus, ReservationStatus};
-use super::waiting_lists::{SaleModeKind, WaitingListConflict, WaitingListField};
 
 /// The reason why a command was refused without effect.
 ///
 /// If several reasons apply, the one declared first is returned, unless a variant's comment says otherwise. A
-/// command that edits a hold (an unpaid reservation) uses a different order: it first checks that the hold is
-/// editable, and then checks the new total, deadline, metadata and added units.
+/// command that edits a hold uses a different order: it first checks that the hold is editable, and then
+/// checks the new total, deadline, metadata and added units.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Refusal {
     /// The shard is not initialized, or its [state machine version](crate::MAX_STATE_MACHINE_VERSION) is too
@@ -81,14 +81,14 @@ pub enum Refusal {
     },
     /// A buyer tried to make a change that only the merchant can make. This is checked after `NotFound`.
     EditForbidden,
-    /// The product is sold through a queue or a lottery draw, which has not given the buyer a turn. This is
-    /// checked before `SaleNotStarted`.
-    NotAdmitted(SaleModeKind),
+    /// The product is sold through a queue or a draw, which has not given the buyer a turn. This is checked
+    /// before `SaleNotStarted`.
+    NotAdmitted(AccessModeKind),
     /// A queue, waitlist or draw already has `limit` entries, or all such lists on the shard together have
     /// that many.
     ListFull { limit: u32 },
-    /// The product's stock is split into lanes (shares on different shards), and the buyer's [assigned
-    /// lane](crate::lanes::home_lane) is on another shard. This is checked right after `NotFound`.
+    /// The product's stock is split into lanes, and the buyer's [assigned lane](crate::lanes::home_lane) is
+    /// on another shard. This is checked right after `NotFound`.
     WrongLane {
         /// The product's number of lanes.
         lane_count: u16,
@@ -137,7 +137,7 @@ pub enum ConflictingStatus {
     /// The buyer to erase is in a queue, on a waitlist or in an undecided draw.
     BuyerIsWaiting,
     /// The state of a queue, waitlist or draw does not allow the command.
-    WaitingList(WaitingListConflict),
+    Access(AccessConflict),
     /// A product group cannot have both a group-wide per-buyer limit and a product with several lanes,
     /// because that limit counts only the units on one shard.
     LanesWithGroupLimit,
@@ -208,7 +208,7 @@ pub enum InvalidField {
     /// The shard already has the maximum number of erased buyers.
     Erasures,
     /// A field of a queue, waitlist or draw.
-    WaitingList(WaitingListField),
+    Access(AccessField),
     /// The shard's [compare-and-set value](super::command::CasRegister) would be too large.
     CasRegister,
 }

@@ -1,5 +1,5 @@
-//! Edits of a held (unpaid) reservation. An edit can also set charges, which are amounts such as shipping or
-//! tax that the shop adds to the price.
+//! Edits of a held reservation. An edit can also set charges, which are amounts such as shipping or tax that
+//! the shop adds to the price.
 
 use std::collections::BTreeMap;
 

@@ -23,7 +23,7 @@ pub struct ProductView {
     pub details: OmittedIfDefault<ProductDetails>,
     /// The revision of the sale terms and details, starting at 1.
     pub revision: u64,
-    /// Set if `status` and `stock` describe only one lane (one shard's share of the product's stock).
+    /// Set if `status` and `stock` describe only one lane.
     /// [`merge_lane_views`](crate::lanes::merge_lane_views) combines the lanes' views into a view of the
     /// whole product.
     pub lane: OmittedIfDefault<Option<ProductViewLane>>,

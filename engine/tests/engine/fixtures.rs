@@ -3,9 +3,9 @@
 use std::fmt::Debug;
 use std::str::FromStr;
 
+use engine::access::{AccessCommand, AccessMode, BeaconRound, DrawSettings, QueueSettings};
 use engine::command::{Cancel, InitShard, PutProduct, Reserve, SaveProduct, UpgradeStateMachine};
 use engine::saga::PaymentParams;
-use engine::waiting_lists::{BeaconRound, DrawSettings, QueueSettings, SaleMode, WaitingListCommand};
 use engine::{
     AdjustmentId, ApplyOutcome, Batch, Command, DurationMillis, Event, EventBlock, IdempotencyFingerprint,
     Money, OrderId, PaymentMode, ProductDetails, Proposal, RefundId, ReservationId, ReturnId, SaleTerms,
@@ -80,13 +80,13 @@ pub(crate) fn put_product_with_waitlist(product: &str, terms: SaleTerms) -> Comm
     Command::SaveProduct(Box::new(SaveProduct { put, details, paused: None }))
 }
 
-/// Wraps a command for a queue, waitlist or lottery draw.
-pub(crate) fn waiting_list_command(command: WaitingListCommand) -> Command {
-    Command::WaitingList(Box::new(command))
+/// Wraps a command for a queue, waitlist or draw.
+pub(crate) fn access_command(command: AccessCommand) -> Command {
+    Command::Access(Box::new(command))
 }
 
-pub(crate) fn set_sale_mode(group: &str, mode: SaleMode) -> Command {
-    waiting_list_command(WaitingListCommand::SetMode { group: parse_valid(group), mode, force: false })
+pub(crate) fn set_access_mode(group: &str, mode: AccessMode) -> Command {
+    access_command(AccessCommand::SetMode { group: parse_valid(group), mode, force: false })
 }
 
 /// The settings of a queue that is open from the start.
@@ -98,22 +98,22 @@ pub(crate) fn queue_settings(max_active: u32) -> QueueSettings {
         admit_per_minute: None,
         admission_duration: DurationMillis::from_secs(300),
         opens_at: None,
-        max_waiting: limits::WAITING_LIST_ENTRIES_MAX,
+        max_waiting: limits::ACCESS_ENTRIES_MAX,
         paused: false,
         message: None,
     }
 }
 
-/// The sale mode for a lottery draw that accepts entries from the start.
+/// The access mode for a draw that accepts entries from the start.
 ///
 /// Do not change the values: the files in `engine/tests/samples/` encode them.
-pub(crate) fn draw_mode(closes_at: UnixMillis) -> SaleMode {
+pub(crate) fn draw_mode(closes_at: UnixMillis) -> AccessMode {
     let beacon_round = BeaconRound {
         chain_hash: [4; 32],
         round: 123,
         due_at: closes_at.after(DurationMillis::from_secs(300)),
     };
-    SaleMode::Draw(DrawSettings {
+    AccessMode::Draw(DrawSettings {
         opens_at: None,
         closes_at,
         beacon_round,

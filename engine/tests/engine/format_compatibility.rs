@@ -14,11 +14,11 @@ use engine::{
 };
 
 use crate::fixtures::{self, START_TIME};
+use crate::sample_access;
 use crate::sample_shards::{
     SHARD, archived_sample, base_commands, base_shard, payment_commands, shard_with_outbox,
     shard_with_payments, snapshot_chunks,
 };
-use crate::sample_waiting_lists;
 
 #[test]
 fn reads_format_1_batches() {
@@ -91,9 +91,8 @@ fn reads_format_1_event_blocks() {
 }
 
 #[test]
-fn reads_format_1_batch_with_waiting_list_commands() {
-    let proposals =
-        sample_waiting_lists::sample_commands().into_iter().flatten().map(Proposal::new).collect();
+fn reads_format_1_batch_with_access_commands() {
+    let proposals = sample_access::sample_commands().into_iter().flatten().map(Proposal::new).collect();
     let batch = Batch { now: START_TIME, state_machine_version: 2, proposals };
     let stored = read_sample("batch-1-access.hex", || vec![codec::encode(&batch)]);
     assert_eq!(codec::decode(&stored[0]), Ok(batch));
@@ -102,25 +101,22 @@ fn reads_format_1_batch_with_waiting_list_commands() {
 /// The state hash covers the order of a shuffled queue, and the ids of the reservations that a waitlist
 /// creates for its buyers. This sample therefore also pins how both are computed.
 #[test]
-fn reads_format_1_snapshot_with_waiting_lists() {
-    let shard = sample_waiting_lists::build_sample_shard();
+fn reads_format_1_snapshot_with_access() {
+    let shard = sample_access::build_sample_shard();
     let loaded = load_shard(&read_sample("snapshot-1-access.hex", || snapshot_chunks(&shard)));
-    assert_eq!(
-        (loaded.state_hash(), loaded.waiting_list_tasks()),
-        (shard.state_hash(), shard.waiting_list_tasks())
-    );
+    assert_eq!((loaded.state_hash(), loaded.access_tasks()), (shard.state_hash(), shard.access_tasks()));
 }
 
 #[test]
-fn reads_format_1_waiting_list_events() {
-    let blocks = sample_waiting_lists::build_sample_shard().take_event_blocks();
+fn reads_format_1_access_events() {
+    let blocks = sample_access::build_sample_shard().take_event_blocks();
     let stored = read_sample("event-blocks-1-access.hex", || blocks.iter().map(codec::encode).collect());
     assert_eq!(stored.iter().map(|bytes| codec::decode(bytes)).collect::<Result<Vec<_>, _>>(), Ok(blocks));
 }
 
 #[test]
-fn reads_format_1_waiting_list_views() {
-    let queries_with_responses = sample_waiting_lists::queries_with_responses();
+fn reads_format_1_access_views() {
+    let queries_with_responses = sample_access::queries_with_responses();
     let stored =
         read_sample("views-1-access.hex", || queries_with_responses.iter().map(codec::encode).collect());
     assert_eq!(

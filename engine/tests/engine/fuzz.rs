@@ -23,7 +23,7 @@ use crate::fixtures::{
     INIT_SHARD, START_TIME, UPGRADE_STATE_MACHINE_TO_V2, apply, env_number, load_snapshot, parse_valid,
     refund_id, return_id,
 };
-use crate::{sample_shards, sample_waiting_lists};
+use crate::{sample_access, sample_shards};
 
 /// A decoder's peak memory allowance per input byte. See `codec::decode`.
 const ALLOCATION_PER_INPUT_BYTE_MAX: usize = 128;
@@ -56,18 +56,17 @@ fn checkout_commands_with_arbitrary_values_never_panic() {
     });
 }
 
-/// Mutates a batch of queue, waitlist and lottery commands. Applies it before the queue opens, when it opens
+/// Mutates a batch of queue, waitlist and draw commands. Applies it before the queue opens, when it opens
 /// and long afterwards, so that unusual values reach every phase of a sale.
 #[test]
-fn waiting_list_commands_with_arbitrary_values_never_panic() {
-    let proposals =
-        sample_waiting_lists::sample_commands().into_iter().flatten().map(Proposal::new).collect();
+fn access_commands_with_arbitrary_values_never_panic() {
+    let proposals = sample_access::sample_commands().into_iter().flatten().map(Proposal::new).collect();
     let batch = Batch { now: START_TIME, state_machine_version: MAX_STATE_MACHINE_VERSION, proposals };
     fuzz_decoder(&[codec::encode(&batch)], |bytes| {
         let Some(Batch { now, proposals, .. }) = harness::decode_batch(bytes) else { return false };
         let mut shard = Shard::new(sample_shards::SHARD);
         apply(&mut shard, START_TIME, [INIT_SHARD, UPGRADE_STATE_MACHINE_TO_V2].map(Proposal::new));
-        for now in [now, sample_waiting_lists::QUEUE_OPENS_AT, UnixMillis::NEVER] {
+        for now in [now, sample_access::QUEUE_OPENS_AT, UnixMillis::NEVER] {
             apply(&mut shard, now, proposals.clone());
             harness::check_state_hash(&shard);
         }
@@ -84,7 +83,7 @@ fn snapshot_loader_never_panics() {
         shard_with_catalog_fields(),
         sample_shards::shard_with_outbox(),
         sample_shards::archived_sample().shard,
-        sample_waiting_lists::build_sample_shard(),
+        sample_access::build_sample_shard(),
     ]
     .map(|shard| harness::encode_snapshot_chunks(&sample_shards::snapshot_chunks(&shard)));
     fuzz_decoder(&samples, |bytes| {
@@ -97,7 +96,7 @@ fn snapshot_loader_never_panics() {
 
 #[test]
 fn event_block_decoder_never_panics() {
-    let blocks = [sample_shards::archived_sample().shard, sample_waiting_lists::build_sample_shard()]
+    let blocks = [sample_shards::archived_sample().shard, sample_access::build_sample_shard()]
         .map(|mut shard| shard.take_event_blocks().remove(0));
     let samples = blocks.iter().flat_map(|block| {
         let starts = (block.first_sequence..block.last_sequence()).step_by(2);
@@ -202,7 +201,7 @@ fn encoded_command_samples() -> Vec<Vec<u8>> {
         .chain(catalog_commands())
         .chain(sample_shards::checkout_commands())
         .chain(sample_shards::archived_sample().commands)
-        .chain(sample_waiting_lists::sample_commands().concat())
+        .chain(sample_access::sample_commands().concat())
         .map(Proposal::new)
         .collect::<Vec<_>>();
     let singles = all_proposals

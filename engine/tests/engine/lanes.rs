@@ -1,6 +1,6 @@
-//! Compares a product whose stock is split into lanes (one share per shard) with a model: the same product on
-//! a single shard. Each buyer always reserves from the same lane, the buyer's home lane. The split product
-//! and the model must look the same and give buyers the same results, even while stock moves between lanes.
+//! Compares a product whose stock is split into lanes with a model: the same product on a single shard. Each
+//! buyer always reserves from the same lane, the buyer's home lane. The split product and the model must look
+//! the same and give buyers the same results, even while stock moves between lanes.
 
 use engine::command::{ChangeStock, Confirm, Reserve, StockChange};
 use engine::lane::{LaneTransfer, LaneUsage, LaneView, SharedProductState, SyncLane};

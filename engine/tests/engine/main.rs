@@ -1,5 +1,6 @@
 //! Tests of the engine's public interface.
 
+mod access;
 mod archive;
 mod archive_files;
 mod cross_shard_listing;
@@ -12,7 +13,6 @@ mod limits;
 mod model;
 mod outbox;
 mod property;
+mod sample_access;
 mod sample_shards;
-mod sample_waiting_lists;
 mod snapshots;
-mod waiting_lists;

@@ -240,8 +240,8 @@ proptest! {
     }
 }
 
-/// Under state machine version 1, the outbox (the events kept in the state) has a size limit. A full outbox
-/// must drop the same events as it did in the previous release, while the journal keeps them all.
+/// Under state machine version 1, the outbox has a size limit. A full outbox must drop the same events as it
+/// did in the previous release, while the journal keeps them all.
 #[test]
 fn full_outbox_drops_events_from_the_state_but_not_from_the_journal() {
     let mut system = ShardAndModel::new();

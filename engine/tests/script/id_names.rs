@@ -1,6 +1,6 @@
 //! Converts between ids and the short names that test scripts use for them: `r1` is a reservation, `o1` an
 //! order, `f1` a refund, `t1` a return and `a1` a stock adjustment. When the shard reserves units for a
-//! waitlisted buyer or a lottery winner, it generates the id itself. Such ids are numbered from 101, in order
+//! waitlisted buyer or a draw winner, it generates the id itself. Such ids are numbered from 101, in order
 //! of appearance.
 
 use std::cell::RefCell;

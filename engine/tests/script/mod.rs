@@ -1,6 +1,7 @@
 //! Parses the scripts of golden tests and runs them against a shard. A script lists commands and their
 //! expected output.
 
+mod access;
 mod archive;
 mod clock;
 mod id_names;
@@ -11,7 +12,6 @@ mod reservation_edit;
 mod runner;
 mod session;
 mod tokenizer;
-mod waiting_lists;
 
 pub(crate) use runner::{diff, run};
 pub(crate) use session::ScriptSession;

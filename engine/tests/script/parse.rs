@@ -14,7 +14,7 @@ use engine::{
 
 use super::archive::ArchiveStepRunner;
 use super::tokenizer::Tokenizer;
-use super::{id_names, payment_provider, reservation_edit, waiting_lists};
+use super::{access, id_names, payment_provider, reservation_edit};
 use crate::fixtures::{parse_valid, reserve_one_unit, sale_terms, usd};
 
 /// A parsed command and its options.
@@ -122,8 +122,8 @@ fn parse_command(verb: &str, words: &mut Tokenizer<'_>, shard: &Shard, now: Unix
         "advance-cursor" => Command::AdvanceProviderCursor(words.parse("an account"), words.parse_time()),
         "confirm" => Command::Confirm(parse_confirm(words)),
         "refund" => Command::Refund(parse_refund(words)),
-        _ => Command::WaitingList(Box::new(
-            waiting_lists::parse_command(verb, words).unwrap_or_else(|| words.panic_expected("a known step")),
+        _ => Command::Access(Box::new(
+            access::parse_command(verb, words).unwrap_or_else(|| words.panic_expected("a known step")),
         )),
     }
 }
@@ -360,8 +360,7 @@ pub(crate) fn parse_query(words: &mut Tokenizer<'_>) -> Query {
     }
 }
 
-/// Parses a `send`, `receive` or `settle` step of a stock transfer between lanes (the shares of a product's
-/// stock on different shards).
+/// Parses a `send`, `receive` or `settle` step of a stock transfer between lanes.
 fn parse_lane_transfer(verb: &str, words: &mut Tokenizer<'_>) -> Command {
     let product = words.parse("a product");
     let mut transfer = LaneTransfer { product, from: 0, to: 0, number: 1, units: 1 };

@@ -14,7 +14,7 @@ use engine::{
     PaymentTotals, ProductAudit, Refusal, SalesStats, ShardResponse, Stock, UnixMillis, limits,
 };
 
-use super::{clock, id_names, waiting_lists};
+use super::{access, clock, id_names};
 
 pub(crate) fn format_response(response: &ShardResponse) -> String {
     match response {
@@ -44,8 +44,8 @@ pub(crate) fn format_response(response: &ShardResponse) -> String {
         }
         ShardResponse::Lane(view) => format_stock_lane(view).join("; "),
         ShardResponse::LaneTerms(terms) => format!("version {} of {}", terms.sync_version, terms.product),
-        ShardResponse::WaitingLists(view) => waiting_lists::format_waiting_lists(view),
-        ShardResponse::Entry(view) => waiting_lists::format_entry(view),
+        ShardResponse::Access(view) => access::format_access(view),
+        ShardResponse::Entry(view) => access::format_entry(view),
     }
 }
 
@@ -61,7 +61,7 @@ pub(crate) fn format_event(event: &Event) -> String {
         }
         EventPayload::Return(view) => format_unit_return(view),
         EventPayload::Erasure(buyer) => format!("erasure of {buyer}"),
-        EventPayload::WaitingList(event) => waiting_lists::format_event(event),
+        EventPayload::Access(event) => access::format_event(event),
     };
     format!("event {}: {payload}", event.sequence)
 }
@@ -379,8 +379,8 @@ fn format_conflict(conflict_state: &ConflictingStatus) -> String {
         ConflictingStatus::NoPendingAction(status) => {
             format!("conflict, no pending action, it is {}", variant_to_words(status))
         }
-        ConflictingStatus::WaitingList(conflict) => {
-            format!("conflict, {}", waiting_lists::format_conflict(*conflict))
+        ConflictingStatus::Access(conflict) => {
+            format!("conflict, {}", access::format_conflict(*conflict))
         }
         ConflictingStatus::CapturePending(_) => "conflict, the capture is pending".into(),
         ConflictingStatus::NoProviderPayment(_) => "conflict, the order has no provider payment".into(),
@@ -403,7 +403,7 @@ fn format_invalid_field(field: &InvalidField) -> String {
         InvalidField::ExpiresAt { latest } => {
             format!("the latest deadline is {}", clock::format_time(*latest))
         }
-        InvalidField::WaitingList(field) => variant_to_words(field),
+        InvalidField::Access(field) => variant_to_words(field),
         InvalidField::ReturnQuantity { returnable } => format!("the buyer has {returnable} to return"),
         other => variant_to_words(other),
     }

@@ -12,7 +12,7 @@ use super::archive::{ArchiveStepRunner, lines_or_fallback};
 use super::id_names::SHARD;
 use super::parse::{self, ParsedCommand};
 use super::tokenizer::Tokenizer;
-use super::{clock, id_names, print, waiting_lists};
+use super::{access, clock, id_names, print};
 use crate::fixtures::{
     ApplyOutput, INIT_SHARD, apply_batch, reload_from_snapshot, snapshot_contains, take_decoded_events,
 };
@@ -154,13 +154,13 @@ impl ScriptSession {
                 .lane_view(&words.parse("a product"))
                 .as_ref()
                 .map_or(vec!["no lane".into()], print::format_stock_lane),
-            "access" => vec![self.format_query_result(&Query::WaitingLists(words.parse("a group")))],
-            "entry" => vec![self.format_query_result(&waiting_lists::parse_entry_query(words))],
-            "leader-tasks" => lines_or_fallback(waiting_lists::format_leader_tasks(shard), "none"),
+            "access" => vec![self.format_query_result(&Query::Access(words.parse("a group")))],
+            "entry" => vec![self.format_query_result(&access::parse_entry_query(words))],
+            "leader-tasks" => lines_or_fallback(access::format_leader_tasks(shard), "none"),
             "draw" => {
                 let snapshot = shard.draw_snapshot(&words.parse("a group"));
                 snapshot.map_or(vec!["no draw".into()], |snapshot| {
-                    waiting_lists::format_draw_contents(snapshot.into_contents())
+                    access::format_draw_contents(snapshot.into_contents())
                 })
             }
             "transfers" => shard.unsettled_transfers().iter().map(print::format_lane_transfer).collect(),
@@ -229,9 +229,9 @@ impl ScriptSession {
     }
 
     /// Returns the response that a leader would give without writing `batch` to the Raft log, if there is
-    /// one. That is possible only for a single queue, waitlist or lottery command.
+    /// one. That is possible only for a single queue, waitlist or draw command.
     fn unlogged_response(&self, batch: &Batch) -> Option<Result<ShardResponse, Refusal>> {
-        let [Proposal { command: Command::WaitingList(command), key_fingerprint: None, .. }] =
+        let [Proposal { command: Command::Access(command), key_fingerprint: None, .. }] =
             &batch.proposals[..]
         else {
             return None;
@@ -247,7 +247,7 @@ impl ScriptSession {
         assert_eq!(payments.alarms.counts(), self.shard.alarms(), "every alarm is listed");
     }
 
-    /// Formats a product's payment counts and its alarms (payments that need an operator's attention).
+    /// Formats a product's payment counts and its alarms.
     fn format_payments(&self, product: &ProductId) -> Vec<String> {
         let snapshot = self.shard.snapshot();
         let mut lines: Vec<String> = snapshot

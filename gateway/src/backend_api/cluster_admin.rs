@@ -207,7 +207,7 @@ pub struct ReplicaStatus {
 #[derive(Clone, Debug, Serialize, ToSchema)]
 #[schema(as = Cut)]
 pub struct ConsistentCut {
-    /// The shards that hold a lane (a share of the stock) of a product that is split across shards.
+    /// The shards that hold a lane of a product that is split across shards.
     pub shards: Vec<CutShardSnapshot>,
 }
 

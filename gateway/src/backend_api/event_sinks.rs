@@ -1,5 +1,4 @@
-//! The delivery status of webhooks and sinks (PostgreSQL databases and Kafka clusters that receive events),
-//! and replays of their events.
+//! The delivery status of webhooks and sinks, and replays of their events.
 
 use std::time::Instant;
 
@@ -14,8 +13,8 @@ pub trait SinkAdmin: Send + Sync + 'static {
     /// Returns the status of every webhook and sink, on all shards.
     fn status(&self) -> BoxFuture<'_, Vec<SinkStatus>>;
 
-    /// Moves the cursor (the delivery position) of the webhook or sink `name` on every shard. Returns the
-    /// number of events that follow the new cursors. After an error, some cursors may have moved.
+    /// Moves the cursor of the webhook or sink `name` on every shard. Returns the number of events that
+    /// follow the new cursors. After an error, some cursors may have moved.
     fn replay<'a>(
         &'a self,
         name: &'a str,

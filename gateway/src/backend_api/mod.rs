@@ -1,6 +1,7 @@
 //! The traits through which the HTTP gateway calls the rest of the server, and the types that they use. The
 //! `flashsale` binary implements the traits.
 
+mod access;
 mod audit;
 mod captcha_verifier;
 mod cluster_admin;
@@ -13,8 +14,8 @@ mod product_imports;
 mod reservation_and_order_lists;
 mod shard_client;
 mod stats;
-mod waiting_lists;
 
+pub use access::{AccessBackend, BeaconError};
 pub use audit::{AuditReport, ProductAudit, ReplicaHash, ShardAudit};
 pub use captcha_verifier::{CaptchaVerdictFuture, CaptchaVerifier};
 pub use cluster_admin::{
@@ -47,4 +48,3 @@ pub use stats::{
     AttemptCounts, ClusterAttemptCounts, DrawTotals, LiveStats, ProductGroupTotals, QueueTotals, SaleTotals,
     StatsSource,
 };
-pub use waiting_lists::{BeaconError, WaitingListBackend};

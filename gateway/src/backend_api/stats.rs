@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use engine::access::{AccessModeKind, AccessView, DrawPhase};
 use engine::view::AlarmCounts;
-use engine::waiting_lists::{DrawPhase, SaleModeKind, WaitingListsView};
 use engine::{GroupId, ProductName, ProductStatus, SalesStats, Stock, UnixMillis};
 use futures_util::future::BoxFuture;
 use serde::Serialize;
@@ -28,7 +28,7 @@ pub struct LiveStats {
     pub payment_alarm_counts: AlarmCounts,
 }
 
-/// The counts of attempts (reservation and purchase requests) on all nodes.
+/// The counts of attempts on all nodes.
 #[derive(Clone, Debug)]
 pub struct ClusterAttemptCounts {
     pub read_at: UnixMillis,
@@ -56,7 +56,7 @@ pub struct SaleTotals {
     /// `None` unless one of the product groups has a waiting-room queue.
     pub queue: Option<QueueTotals>,
     pub waitlisted_count: u64,
-    /// `None` unless one of the product groups has a lottery draw.
+    /// `None` unless one of the product groups has a draw.
     pub draw: Option<DrawTotals>,
 }
 
@@ -73,7 +73,7 @@ pub struct QueueTotals {
     pub no_show_total: u64,
 }
 
-/// The counts of a product group's latest lottery draw, or their sums over several groups.
+/// The counts of a product group's latest draw, or their sums over several groups.
 #[derive(Clone, Copy, Debug, Default, Serialize, ToSchema)]
 pub struct DrawTotals {
     /// The number of entries.
@@ -87,7 +87,7 @@ pub struct ProductGroupTotals {
     pub group: GroupId,
     /// The name of the group's first product.
     pub first_product_name: ProductName,
-    pub sale_mode: SaleModeKind,
+    pub access_mode: AccessModeKind,
     pub status: ProductStatus,
     pub product_count: u64,
     pub stock: Stock,
@@ -95,18 +95,16 @@ pub struct ProductGroupTotals {
 
 impl SaleTotals {
     /// Adds the counts of a product group's queue, draw and waitlists to these totals.
-    pub fn add_waiting_lists(&mut self, waiting_lists: &WaitingListsView) {
-        self.waitlisted_count += waiting_lists.waitlisted_count;
-        if let Some(queue) = &waiting_lists.queue {
+    pub fn add_access(&mut self, access: &AccessView) {
+        self.waitlisted_count += access.waitlisted_count;
+        if let Some(queue) = &access.queue {
             let sum = self.queue.get_or_insert_default();
             sum.waiting += u64::from(queue.waiting_count);
             sum.active += u64::from(queue.active_count);
             sum.admitted_total += queue.admitted_total;
             sum.no_show_total += queue.no_show_total;
         }
-        if let Some(draw) =
-            waiting_lists.draw.as_ref().filter(|draw| draw.progress.phase != DrawPhase::Purged)
-        {
+        if let Some(draw) = access.draw.as_ref().filter(|draw| draw.progress.phase != DrawPhase::Purged) {
             let sum = self.draw.get_or_insert_default();
             sum.entries += u64::from(draw.entry_count);
             sum.winners += u64::from(draw.progress.winner_count);

@@ -38,7 +38,7 @@ pub(crate) trait JsonBody {
             .map_or("a valid value", |(_, expected)| expected)
     }
 
-    /// Returns the problem (error response) for an invalid value in field `name`.
+    /// Returns the problem for an invalid value in field `name`.
     fn invalid_field(name: &str) -> Problem {
         Problem::invalid_field(name, Self::describe_valid_values(name))
     }

@@ -1,11 +1,13 @@
 //! Reads HTTP request bodies within size and time limits, parses them as strict JSON, and validates them.
 
+mod access_entry;
+mod access_mode;
 mod batch;
 mod cluster_change;
 mod contact_details;
 mod drain;
+mod draw_beacon_signature;
 mod json_body;
-mod lottery_beacon_signature;
 mod node_replacement;
 mod payment;
 mod payment_details;
@@ -15,18 +17,18 @@ mod reader;
 mod replay_and_erasure;
 mod reservation;
 mod reservation_patch;
-mod sale_mode;
 mod shared_fields;
 mod sign_in;
 mod stock_adjustment;
-mod waiting_list_entry;
 
+pub(crate) use access_entry::{DrawEntryBody, WaitlistBody};
+pub(crate) use access_mode::{AccessModeBody, AdmissionBody, DRAW_DELAY_SECONDS_MAX, QueuePatchBody};
 pub(crate) use batch::{BatchAttempt, BatchBody};
 pub(crate) use cluster_change::ClusterChangeBody;
 pub(crate) use contact_details::ContactBody;
 pub(crate) use drain::{BodyDrainer, RequestBody};
+pub(crate) use draw_beacon_signature::BeaconSignatureBody;
 pub(crate) use json_body::{EmptyBody, JsonBody, parse};
-pub(crate) use lottery_beacon_signature::BeaconSignatureBody;
 pub(crate) use node_replacement::NodeReplacementBody;
 pub(crate) use payment::{PaymentConfirmationBody, RefundBody, ReturnBody};
 pub(crate) use payment_details::{PaymentDetails, PaymentDetailsBody};
@@ -35,9 +37,7 @@ pub(crate) use product_patch::ProductPatch;
 pub(crate) use replay_and_erasure::{ErasureBody, EventReplayBody};
 pub(crate) use reservation::{PurchaseBody, ReservationBody, ReservationFields};
 pub(crate) use reservation_patch::ReservationPatch;
-pub(crate) use sale_mode::{AccessModeBody, AdmissionBody, DRAW_DELAY_SECONDS_MAX, QueuePatchBody};
 pub(crate) use sign_in::SignInBody;
 pub(crate) use stock_adjustment::StockAdjustmentBody;
-pub(crate) use waiting_list_entry::{DrawEntryBody, WaitlistBody};
 
 pub(crate) use self::reader::{BodyLimits, check_json_content_type, read};

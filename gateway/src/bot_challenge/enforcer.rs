@@ -1,5 +1,5 @@
-//! Enforces anti-bot challenges (a proof of work or a CAPTCHA) on requests to reserve units and on requests
-//! to join a queue, waitlist or lottery.
+//! Enforces anti-bot challenges on requests to reserve units and on requests to join a queue, waitlist or
+//! draw.
 
 use std::sync::Arc;
 
@@ -79,7 +79,7 @@ impl ChallengeEnforcer {
         })
     }
 
-    /// Like [`ChallengeEnforcer::enforce`], for a request to join a queue, waitlist or lottery. It does not
+    /// Like [`ChallengeEnforcer::enforce`], for a request to join a queue, waitlist or draw. It does not
     /// check that `scope.product` exists, because for a queue that field holds the id of a product group.
     pub(crate) fn enforce_on_join<S: ShardClient>(
         &self,
@@ -181,13 +181,13 @@ impl ChallengeEnforcer {
     }
 }
 
-/// Conditions under which a request to reserve units or to join a waiting list requires a solved challenge.
+/// Conditions under which a request to reserve units or to join an access list requires a solved challenge.
 #[derive(Clone, Debug, Default)]
 pub struct BotChallengeConfig {
     /// Rate of reservation requests above which a buyer or client address is challenged.
     pub suspicious_rate: Option<Rate>,
-    /// Ids of the products that always require a challenge. An entry can also name a product group (the part
-    /// of a product id before the first dot). It then covers the group's products and the group's queue.
+    /// Ids of the products that always require a challenge. An entry can also name a product group. It then
+    /// covers the group's products and the group's queue.
     pub always_required_products: Vec<String>,
     /// External CAPTCHA service to use instead of the proof of work.
     pub captcha_verifier: Option<Arc<dyn CaptchaVerifier>>,

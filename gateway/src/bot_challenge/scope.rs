@@ -1,5 +1,5 @@
 //! Binds an anti-bot challenge to one request. The request may reserve units, change a reservation's
-//! quantity, or join a queue, waitlist or lottery.
+//! quantity, or join a queue, waitlist or draw.
 
 use engine::{BuyerId, ProductId};
 use sha2::{Digest, Sha256};

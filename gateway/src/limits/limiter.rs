@@ -233,8 +233,8 @@ impl Limiter {
         Ok(AdmittedRequest { quota, ..admitted })
     }
 
-    /// Admits a poll: a read that a buyer repeats while waiting in a queue, waitlist or draw (lottery). Its
-    /// handler applies [`PollLimits`] instead of the per-address and global rate limits.
+    /// Admits a poll: a read that a buyer repeats while waiting in a queue, waitlist or draw. Its handler
+    /// applies [`PollLimits`] instead of the per-address and global rate limits.
     pub(crate) fn admit_poll(&self, peer: Option<IpAddr>, headers: &HeaderMap) -> AdmittedRequest<'_> {
         let role = self.api_tokens.role_from_headers(headers);
         AdmittedRequest {

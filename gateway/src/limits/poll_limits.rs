@@ -1,5 +1,5 @@
 //! Rate limits on polls: the status requests that buyers repeat while they wait in a list (a queue, waitlist
-//! or lottery).
+//! or draw).
 //!
 //! Thousands of waiting buyers can share an IP address, so successful polls are limited only per buyer.
 //! Failed polls are limited per address, because each costs a JWT signature check or a query to a shard's

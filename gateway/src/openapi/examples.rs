@@ -144,12 +144,12 @@ fn response_examples() -> Vec<(&'static str, Value)> {
         ("Return", unit_return),
         ("Event", event),
     ];
-    objects.extend(waiting_list_examples());
+    objects.extend(access_examples());
     objects
 }
 
-/// Returns the example responses about queues, waitlists and draws (lotteries).
-fn waiting_list_examples() -> [(&'static str, Value); 5] {
+/// Returns the example responses about queues, waitlists and draws.
+fn access_examples() -> [(&'static str, Value); 5] {
     let group_settings = json!({"group": "sneaker", "mode": "queue", "draw": null, "waitlisted": 0, "queue": queue_example(200)});
     let queue_entry = json!({
         "group": "sneaker", "status": "waiting", "state": "admitting", "position": 412, "ahead": 411,

@@ -25,7 +25,7 @@ pub enum ErrorCode {
     PreconditionFailed,
     /// The reservation request requires a solved anti-bot challenge.
     ChallengeRequired,
-    /// The product is sold through a waiting room or a lottery, and the buyer has not been admitted.
+    /// The product is sold through a waiting room or a draw, and the buyer has not been admitted.
     NotAdmitted,
     /// The product's `opens_at` time is in the future.
     SaleNotStarted,
@@ -41,9 +41,9 @@ pub enum ErrorCode {
     Conflict,
     /// The stock adjustment would remove held or sold units.
     StockCommitted,
-    /// A queue, waitlist or lottery draw has reached its size limit.
+    /// A queue, waitlist or draw has reached its size limit.
     QueueFull,
-    /// Changing how the product is sold would discard buyers who wait in a queue, waitlist or lottery draw.
+    /// Changing how the product is sold would discard buyers who wait in a queue, waitlist or draw.
     BuyersWaiting,
     ReservationExpired,
     /// Some events after the request's pagination cursor are no longer retained.

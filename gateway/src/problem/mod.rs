@@ -1,11 +1,11 @@
 //! Error responses in the problem details format (RFC 9457).
 
+mod access;
 mod code;
 mod explanation;
 pub(crate) mod help_page;
 mod refusal;
 mod response;
-mod waiting_lists;
 
 pub use code::{ErrorCode, UnknownErrorCode};
 pub use explanation::ErrorExplanation;

@@ -9,9 +9,9 @@ use engine::{
     ShardResponse, UnixMillis, limits,
 };
 
+use super::access;
 use super::code::ErrorCode;
 use super::response::{Problem, ProblemExtension};
-use super::waiting_lists;
 use crate::api_enum::ApiEnum;
 use crate::backend_api::{ListQueryUnavailable, SubmitError};
 use crate::json::Timestamp;
@@ -75,8 +75,8 @@ impl From<Refusal> for Problem {
             Refusal::ReservationExpired => {
                 Problem::new(ErrorCode::ReservationExpired, "the reservation has expired")
             }
-            Refusal::NotAdmitted(mode) => waiting_lists::not_admitted_problem(mode),
-            Refusal::ListFull { limit } => waiting_lists::list_full_problem(limit),
+            Refusal::NotAdmitted(mode) => access::not_admitted_problem(mode),
+            Refusal::ListFull { limit } => access::list_full_problem(limit),
             // The request reached the wrong one of the shards that share the product's stock. The backend
             // resends it to the right shard, so clients should never see this refusal.
             Refusal::WrongLane { .. } => SubmitError::Unavailable.into(),
@@ -233,7 +233,7 @@ fn conflict_problem(state: ConflictingStatus) -> Problem {
                  shard; set `waitlist` to false, or use a product with one lane",
             );
         }
-        ConflictingStatus::WaitingList(conflict) => return waiting_lists::conflict_problem(conflict),
+        ConflictingStatus::Access(conflict) => return access::conflict_problem(conflict),
         // Only a node's internal order-archiving commands cause this, so clients should never see it.
         ConflictingStatus::ArchiveChanged => {
             return Problem::new(ErrorCode::Conflict, "the archive changed during the request; retry it");
@@ -367,7 +367,7 @@ fn invalid_field_problem(field: InvalidField) -> Problem {
         InvalidField::Erasures => Problem::invalid_field("buyer", "one of at most 10000000 erased buyers"),
         // The cluster layout is stored in a compare-and-set (CAS) register, whose size is limited.
         InvalidField::CasRegister => Problem::invalid_field("nodes", "a cluster layout of at most 256 KiB"),
-        InvalidField::WaitingList(field) => waiting_lists::invalid_field_problem(field),
+        InvalidField::Access(field) => access::invalid_field_problem(field),
     }
 }
 

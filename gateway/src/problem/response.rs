@@ -79,12 +79,12 @@ pub(crate) enum ProblemExtension {
     SoldUnits(u64),
     /// The actual total of a payment, when the request expected another total.
     PaymentTotal(u64),
-    /// How a product group is sold: `open` (first come, first served), `queue` or `draw` (lottery).
-    SaleMode(&'static str),
-    /// The size limit of a queue, waitlist or lottery.
+    /// How a product group is sold: `open` (first come, first served), `queue` or `draw`.
+    AccessMode(&'static str),
+    /// The size limit of a queue, waitlist or draw.
     EntryLimit(u32),
     /// The number of waiting buyers that the refused request would have removed from a queue, waitlist or
-    /// lottery.
+    /// draw.
     WaitingBuyers(u64),
     /// The rate limit policy that was exceeded.
     RateLimit(Arc<RateLimitPolicy>),
@@ -274,7 +274,7 @@ impl ProblemExtension {
             ProblemExtension::CurrentRevision(revision) => map.serialize_entry("revision", revision)?,
             ProblemExtension::SoldUnits(sold) => map.serialize_entry("sold", sold)?,
             ProblemExtension::PaymentTotal(amount) => map.serialize_entry("amount", amount)?,
-            ProblemExtension::SaleMode(mode) => map.serialize_entry("mode", mode)?,
+            ProblemExtension::AccessMode(mode) => map.serialize_entry("mode", mode)?,
             ProblemExtension::EntryLimit(limit) => map.serialize_entry("limit", limit)?,
             ProblemExtension::WaitingBuyers(waiting) => map.serialize_entry("waiting", waiting)?,
             ProblemExtension::RateLimit(policy) => map.serialize_entry("policy", policy.name())?,

@@ -1,16 +1,16 @@
-//! The operator routes that set a product group's access mode and manage its queue (waiting room). The access
-//! mode decides how buyers get units: `open`, `queue` or `draw` (lottery).
+//! The operator routes that set a product group's access mode and manage its queue. The access mode decides
+//! how buyers get units: `open`, `queue` or `draw`.
 
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
-use engine::waiting_lists::{WaitingListCommand, WaitingListName};
+use engine::access::{AccessCommand, AccessListName};
 use engine::{BuyerId, Command, GroupId, ProductId, Query, ShardResponse};
 use utoipa::openapi::Response as OpenApiResponse;
 
+use super::access_entries;
 use super::product_groups::{explain_group_not_found, reject_preconditions};
 use super::route_table::{RouteCategory, RouteTable};
-use super::waiting_list_entries;
 use crate::api_request::ApiRequest;
 use crate::backend::BackendServices;
 use crate::body::{AccessModeBody, AdmissionBody, QueuePatchBody};
@@ -75,7 +75,7 @@ async fn get_access_mode<B: BackendServices>(
 ) -> Result<Response, Problem> {
     context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
     let shard = context.shard_of(&ProductId::from(&group));
-    access_mode_response(context.query(shard, Query::WaitingLists(group), request.deadline).await)
+    access_mode_response(context.query(shard, Query::Access(group), request.deadline).await)
 }
 
 async fn set_access_mode<B: BackendServices>(
@@ -83,13 +83,12 @@ async fn set_access_mode<B: BackendServices>(
     PathId(group): PathId<GroupId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let (mode, force) =
-        request.parse_body::<AccessModeBody>().await?.validate(context.backend.waiting_lists())?;
-    submit_waiting_list_command(
+    let (mode, force) = request.parse_body::<AccessModeBody>().await?.validate(context.backend.access())?;
+    submit_access_command(
         &context,
         &group,
         request,
-        WaitingListCommand::SetMode { group: group.clone(), mode, force },
+        AccessCommand::SetMode { group: group.clone(), mode, force },
     )
     .await
 }
@@ -100,13 +99,7 @@ async fn update_queue<B: BackendServices>(
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     let patch = request.parse_body::<QueuePatchBody>().await?.validate()?;
-    submit_waiting_list_command(
-        &context,
-        &group,
-        request,
-        WaitingListCommand::ChangeQueue(group.clone(), patch),
-    )
-    .await
+    submit_access_command(&context, &group, request, AccessCommand::ChangeQueue(group.clone(), patch)).await
 }
 
 async fn admit_buyers<B: BackendServices>(
@@ -118,11 +111,11 @@ async fn admit_buyers<B: BackendServices>(
         request.raise_body_limit(ADMISSIONS_BODY_BYTES_MAX);
     }
     let (buyers, expires_at) = request.parse_body::<AdmissionBody>().await?.validate()?;
-    submit_waiting_list_command(
+    submit_access_command(
         &context,
         &group,
         request,
-        WaitingListCommand::Admit { group: group.clone(), buyers, expires_at },
+        AccessCommand::Admit { group: group.clone(), buyers, expires_at },
     )
     .await
 }
@@ -133,23 +126,23 @@ async fn remove_buyer<B: BackendServices>(
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     context.authenticator.authorize_role(&request.headers, Role::Admin)?;
-    waiting_list_entries::remove_entry(&context, WaitingListName::Queue(group), buyer, request.deadline).await
+    access_entries::remove_entry(&context, AccessListName::Queue(group), buyer, request.deadline).await
 }
 
-async fn submit_waiting_list_command<B: BackendServices>(
+async fn submit_access_command<B: BackendServices>(
     context: &HandlerContext<B>,
     group: &GroupId,
     request: ApiRequest,
-    command: WaitingListCommand,
+    command: AccessCommand,
 ) -> Result<Response, Problem> {
     reject_preconditions(&request.headers)?;
     context.authenticator.authorize_role(&request.headers, Role::Admin)?;
     let shard = context.shard_of(&ProductId::from(group));
-    let result = context.submit(shard, Command::WaitingList(Box::new(command)), None, request.deadline).await;
+    let result = context.submit(shard, Command::Access(Box::new(command)), None, request.deadline).await;
     access_mode_response(result.map(|output| output.response))
 }
 
 fn access_mode_response(result: Result<ShardResponse, Problem>) -> Result<Response, Problem> {
-    let waiting_lists = responses::expect_waiting_lists(result.map_err(explain_group_not_found)?)?;
-    Ok(json_response(StatusCode::OK, &AccessModeJson::from(&*waiting_lists)))
+    let access = responses::expect_access(result.map_err(explain_group_not_found)?)?;
+    Ok(json_response(StatusCode::OK, &AccessModeJson::from(&*access)))
 }

@@ -1,4 +1,4 @@
-//! Routes for the lottery draw that allocates a product group's stock.
+//! Routes for the draw that allocates a product group's stock.
 //!
 //! When entries close, the draw publishes a hash of the entries and the stock, called its commitment. A
 //! public randomness beacon later publishes a signature that decides the winners. Anyone can then download a
@@ -7,7 +7,7 @@
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use engine::waiting_lists::{DrawPhase, DrawView, WaitingListCommand};
+use engine::access::{AccessCommand, DrawPhase, DrawView};
 use engine::{Command, GroupId, ProductId};
 use utoipa::openapi::Response as ResponseDescription;
 
@@ -22,7 +22,7 @@ use crate::identity::Role;
 use crate::openapi::{AuthRequirement, ResponseObject, get, post};
 use crate::path_id::PathId;
 use crate::problem::{ErrorCode, Problem, ProblemExtension};
-use crate::responses::{CACHE_FOR_A_SECOND, cacheable_json_response, expect_waiting_lists, json_response};
+use crate::responses::{CACHE_FOR_A_SECOND, cacheable_json_response, expect_access, json_response};
 use crate::view::{AccessModeJson, DrawJson};
 
 /// `Cache-Control` for a finished draw's proof. The proof never changes, but it is cached only briefly,
@@ -110,8 +110,7 @@ async fn get_draw_proof<B: BackendServices>(
     let mut response = if matches_etag(&request.headers, &etag) {
         (StatusCode::NOT_MODIFIED, [(header::CACHE_CONTROL, cache_control)]).into_response()
     } else {
-        let document =
-            context.backend.waiting_lists().draw_proof(context.shard_of(&ProductId::from(&group)), draw);
+        let document = context.backend.access().draw_proof(context.shard_of(&ProductId::from(&group)), draw);
         let document = with_deadline(request.deadline, document).await.flatten().ok_or_else(|| {
             Problem::from(SubmitError::Unavailable)
                 .with_detail("this node is still preparing the proof; retry")
@@ -137,11 +136,9 @@ async fn submit_beacon_signature<B: BackendServices>(
 ) -> Result<Response, Problem> {
     let (signature, round) = request.parse_body::<BeaconSignatureBody>().await?.validate()?;
     context.authenticator.authorize_role(&request.headers, Role::Admin)?;
-    let mut waiting_lists = context
-        .waiting_lists_from_leader(&group, request.deadline)
-        .await
-        .map_err(map_not_found_to_no_draw)?;
-    let draw = waiting_lists.draw.as_ref().ok_or_else(no_draw_problem)?;
+    let mut access =
+        context.access_from_leader(&group, request.deadline).await.map_err(map_not_found_to_no_draw)?;
+    let draw = access.draw.as_ref().ok_or_else(no_draw_problem)?;
     require_commitment(draw)?;
     let beacon_round = draw.settings.beacon_round;
     if round.is_some_and(|round| round != beacon_round.round) {
@@ -154,27 +151,25 @@ async fn submit_beacon_signature<B: BackendServices>(
     if !is_recorded(draw) {
         let verification = with_deadline(
             request.deadline,
-            context.backend.waiting_lists().verify_beacon_signature(beacon_round, signature),
+            context.backend.access().verify_beacon_signature(beacon_round, signature),
         );
         verification.await.ok_or(SubmitError::Unavailable)?.map_err(|error| beacon_problem(error, draw))?;
-        let command =
-            Command::WaitingList(Box::new(WaitingListCommand::RevealDraw { draw: draw.id, signature }));
+        let command = Command::Access(Box::new(AccessCommand::RevealDraw { draw: draw.id, signature }));
         let shard = context.shard_of(&ProductId::from(&group));
-        waiting_lists = match context.submit(shard, command, None, request.deadline).await {
-            Ok(output) => *expect_waiting_lists(output.response)?,
+        access = match context.submit(shard, command, None, request.deadline).await {
+            Ok(output) => *expect_access(output.response)?,
             // The shard's leader also fetches the signature from the beacon, and may have recorded it first.
             // That counts as success.
             Err(problem) if problem.code() == ErrorCode::Conflict => {
-                let latest_waiting_lists =
-                    context.waiting_lists_from_leader(&group, request.deadline).await?;
-                Some(latest_waiting_lists)
+                let latest_access_lists = context.access_from_leader(&group, request.deadline).await?;
+                Some(latest_access_lists)
                     .filter(|lists| lists.draw.as_ref().is_some_and(is_recorded))
                     .ok_or(problem)?
             }
             Err(problem) => return Err(problem),
         };
     }
-    Ok(json_response(StatusCode::OK, &AccessModeJson::from(&waiting_lists)))
+    Ok(json_response(StatusCode::OK, &AccessModeJson::from(&access)))
 }
 
 fn beacon_problem(error: BeaconError, draw: &DrawView) -> Problem {

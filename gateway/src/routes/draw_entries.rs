@@ -1,14 +1,14 @@
-//! Routes with which a buyer enters a product group's lottery draw, reads the entry or withdraws it.
+//! Routes with which a buyer enters a product group's draw, reads the entry or withdraws it.
 
 use axum::extract::State;
 use axum::response::Response;
-use engine::waiting_lists::{JoinRequest, WaitingListName};
+use engine::access::{AccessListName, JoinRequest};
 use engine::{GroupId, ProductId};
 use utoipa::openapi::Response as OpenApiResponse;
 
+use super::access_entries::{self, AcceptedJoinRequest, entry_response, join_operation};
+use super::access_polls;
 use super::route_table::{RouteCategory, RouteTable};
-use super::waiting_list_entries::{self, AcceptedJoinRequest, entry_response, join_operation};
-use super::waiting_list_polls;
 use crate::api_request::ApiRequest;
 use crate::backend::BackendServices;
 use crate::body::DrawEntryBody;
@@ -65,8 +65,7 @@ async fn get_draw_entry<B: BackendServices>(
     PathId(group): PathId<GroupId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let entry =
-        waiting_list_polls::read_waiting_list_entry(&context, WaitingListName::Draw(group), request).await?;
+    let entry = access_polls::read_access_entry(&context, AccessListName::Draw(group), request).await?;
     entry_response(DrawEntryJson::new(&entry))
 }
 
@@ -75,5 +74,5 @@ async fn withdraw_from_draw<B: BackendServices>(
     PathId(group): PathId<GroupId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
-    waiting_list_entries::remove_own_entry(&context, WaitingListName::Draw(group), request).await
+    access_entries::remove_own_entry(&context, AccessListName::Draw(group), request).await
 }

@@ -1,7 +1,9 @@
 //! The API's routes. Each module's `declare_routes` function states a route's method, path, description and
 //! handler together, so the router and the OpenAPI document cannot disagree.
 
+mod access_entries;
 mod access_mode;
+mod access_polls;
 mod assets;
 mod buyers;
 mod cluster;
@@ -34,16 +36,14 @@ mod sinks;
 mod stats;
 mod stock;
 mod streams;
-mod waiting_list_entries;
-mod waiting_list_polls;
 mod waitlist;
 mod webhooks;
 
+pub(crate) use access_polls::{is_poll, is_polled_path, is_public_download};
 use axum::Router;
 pub(crate) use fast_path::{BoxResponseFuture, FastPathHandler, build_fast_path_handler, match_fast_path};
 pub(crate) use route_table::RouteSet;
 use route_table::RouteTable;
-pub(crate) use waiting_list_polls::{is_poll, is_polled_path, is_public_download};
 pub(crate) use webhooks::{CONCURRENT_WEBHOOKS_MAX, PROVIDER_WEBHOOK_PATH};
 
 use crate::backend::BackendServices;

@@ -1,4 +1,4 @@
-//! Card payments through the payment provider (Stripe).
+//! Card payments through the payment provider.
 
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};

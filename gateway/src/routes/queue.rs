@@ -1,14 +1,14 @@
-//! Routes with which a buyer joins a product group's queue (waiting room), checks their place, and leaves.
+//! Routes with which a buyer joins a product group's queue, checks their place, and leaves.
 
 use axum::extract::State;
 use axum::response::Response;
-use engine::waiting_lists::{JoinRequest, WaitingListName};
+use engine::access::{AccessListName, JoinRequest};
 use engine::{GroupId, ProductId};
 use utoipa::openapi::Response as OpenApiResponse;
 
+use super::access_entries::{self, AcceptedJoinRequest, entry_response, join_operation};
+use super::access_polls;
 use super::route_table::{RouteCategory, RouteTable};
-use super::waiting_list_entries::{self, AcceptedJoinRequest, entry_response, join_operation};
-use super::waiting_list_polls;
 use crate::api_request::ApiRequest;
 use crate::backend::BackendServices;
 use crate::context::HandlerContext;
@@ -64,8 +64,7 @@ pub(super) async fn get_place<B: BackendServices>(
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     let entry =
-        waiting_list_polls::read_waiting_list_entry(&context, WaitingListName::Queue(group.clone()), request)
-            .await?;
+        access_polls::read_access_entry(&context, AccessListName::Queue(group.clone()), request).await?;
     entry_response(QueuePlaceJson::new(&group, &entry))
 }
 
@@ -74,5 +73,5 @@ async fn leave_queue<B: BackendServices>(
     PathId(group): PathId<GroupId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
-    waiting_list_entries::remove_own_entry(&context, WaitingListName::Queue(group), request).await
+    access_entries::remove_own_entry(&context, AccessListName::Queue(group), request).await
 }

@@ -1,5 +1,5 @@
-//! Routes that return or stream the public status of a product group's queue (waiting room). The status is
-//! the same for every client.
+//! Routes that return or stream the public status of a product group's queue. The status is the same for
+//! every client.
 
 use axum::extract::State;
 use axum::response::Response;

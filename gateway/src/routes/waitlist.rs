@@ -2,13 +2,13 @@
 
 use axum::extract::State;
 use axum::response::Response;
-use engine::waiting_lists::{JoinRequest, WaitingListCommand, WaitingListName};
+use engine::access::{AccessCommand, AccessListName, JoinRequest};
 use engine::{Command, ProductId};
 use utoipa::openapi::Response as OpenApiResponse;
 
+use super::access_entries::{self, AcceptedJoinRequest, entry_response, join_operation};
+use super::access_polls;
 use super::route_table::{RouteCategory, RouteTable};
-use super::waiting_list_entries::{self, AcceptedJoinRequest, entry_response, join_operation};
-use super::waiting_list_polls;
 use crate::api_request::ApiRequest;
 use crate::backend::BackendServices;
 use crate::body::WaitlistBody;
@@ -69,9 +69,7 @@ async fn get_waitlist_entry<B: BackendServices>(
     PathId(product): PathId<ProductId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let entry =
-        waiting_list_polls::read_waiting_list_entry(&context, WaitingListName::Waitlist(product), request)
-            .await?;
+    let entry = access_polls::read_access_entry(&context, AccessListName::Waitlist(product), request).await?;
     entry_response(WaitlistEntryJson::new(&entry))
 }
 
@@ -80,7 +78,7 @@ async fn leave_waitlist<B: BackendServices>(
     PathId(product): PathId<ProductId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
-    waiting_list_entries::remove_own_entry(&context, WaitingListName::Waitlist(product), request).await
+    access_entries::remove_own_entry(&context, AccessListName::Waitlist(product), request).await
 }
 
 async fn clear_waitlist<B: BackendServices>(
@@ -90,7 +88,7 @@ async fn clear_waitlist<B: BackendServices>(
 ) -> Result<Response, Problem> {
     context.authenticator.authorize_role(&request.headers, Role::Admin)?;
     let shard = context.shard_of(&product);
-    let command = Command::WaitingList(Box::new(WaitingListCommand::ClearWaitlist(product)));
+    let command = Command::Access(Box::new(AccessCommand::ClearWaitlist(product)));
     context.submit(shard, command, None, request.deadline).await?;
     Ok(responses::no_content_response())
 }

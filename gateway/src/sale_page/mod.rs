@@ -12,8 +12,8 @@ use bytes::Bytes;
 pub use config::{
     CaptchaService, CaptchaWidget, ContactDetails, PaymentFormKind, SalePageConfig, ShopProfile,
 };
+use engine::access::AccessModeKind;
 use engine::view::ProductView;
-use engine::waiting_lists::SaleModeKind;
 use engine::{GroupId, ProductFilter, ProductId, ProductStatus};
 
 use crate::assets::Assets;
@@ -137,22 +137,22 @@ impl<B: BackendServices> HandlerContext<B> {
         // Boxed, so that the future of a cache hit stays small.
         let group_status = Box::pin(self.public_group_status(group, deadline)).await;
         let is_unknown = |problem: &Problem| problem.code() == ErrorCode::NotFound;
-        let sale_mode = group_status
+        let access_mode = group_status
             .map_err(|problem| if is_unknown(&problem) { no_sale_page_problem() } else { problem })?
-            .sale_mode;
+            .access_mode;
         // Another request may have refreshed the cache during the `await` above.
         match self.sale_page.cached_data(group) {
             Some(page_data) if page_data.is_fresh() => Ok(page_data),
             previous_data => Ok(self
                 .sale_page
-                .store(group, self.build_page_data(group, sale_mode, previous_data.as_deref())?)),
+                .store(group, self.build_page_data(group, access_mode, previous_data.as_deref())?)),
         }
     }
 
     fn build_page_data(
         &self,
         group: &GroupId,
-        sale_mode: SaleModeKind,
+        access_mode: AccessModeKind,
         previous_data: Option<&SalePageData>,
     ) -> Result<SalePageData, Problem> {
         let products = self.products_on_page(group)?;
@@ -169,7 +169,7 @@ impl<B: BackendServices> HandlerContext<B> {
         };
         Ok(SalePageData {
             catalog_json: catalog.map_err(|_| Problem::internal())?,
-            stock_json: to_json_bytes(&SalePageStockJson::new(sale_mode, &products))
+            stock_json: to_json_bytes(&SalePageStockJson::new(access_mode, &products))
                 .map_err(|_| Problem::internal())?,
             product_revisions,
             read_at: tokio::time::Instant::now(),

@@ -77,7 +77,7 @@ impl ConnectionActivity {
     }
 
     /// Records whether `response` gave the client a reservation. Such a client's connection is evicted last.
-    /// Joining a queue, waitlist or lottery earns no such protection, because too many clients join them.
+    /// Joining a queue, waitlist or draw earns no such protection, because too many clients join them.
     pub(super) fn record_response(&self, response: &Response) {
         let is_reservation = || {
             response

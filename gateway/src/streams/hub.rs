@@ -17,7 +17,7 @@ pub(crate) struct StreamHub {
     pub(super) stock_channels: WatchMap<ProductId, EncodedStockEvent>,
     pub(super) reservation_channels: WatchMap<ReservationId, ()>,
     pub(super) queue_channels: WatchMap<GroupId, Bytes>,
-    /// Notified when a client subscribes to a queue (waiting room). Wakes the task that polls queue statuses.
+    /// Notified when a client subscribes to a queue. Wakes the task that polls queue statuses.
     pub(super) queue_subscriber_added: Notify,
     pub(super) slots: StreamSlots,
     backoff: AdaptiveBackoff,

@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use engine::waiting_lists::{EntryStatus, WaitingListEvent, WaitingListName};
+use engine::access::{AccessEvent, AccessListName, EntryStatus};
 use engine::{Event, EventPayload, ShardId, UnixMillis};
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -15,7 +15,7 @@ use crate::schemas;
 use crate::stream_ticket::{ResponseAudience, StreamUrlSigner};
 
 /// A change to a product, its stock, a reservation, an order, a refund or a dispute. An event can also report
-/// returned units, or a buyer's result in a queue, a waitlist or a lottery draw.
+/// returned units, or a buyer's result in a queue, a waitlist or a draw.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Event)]
 pub(crate) struct EventJson<'a> {
@@ -40,17 +40,17 @@ enum EventPayloadJson<'a> {
     Refund(RefundJson<'a>),
     Dispute(DisputeJson<'a>),
     Return(ReturnJson<'a>),
-    Admission(WaitingListEventJson<'a>),
-    Offer(WaitingListEventJson<'a>),
-    DrawWin(WaitingListEventJson<'a>),
-    DrawLoss(WaitingListEventJson<'a>),
+    Admission(AccessEventJson<'a>),
+    Offer(AccessEventJson<'a>),
+    DrawWin(AccessEventJson<'a>),
+    DrawLoss(AccessEventJson<'a>),
 }
 
-/// A buyer was admitted from a queue, was offered units by a waitlist, or won or lost a lottery draw. Fields
-/// that do not apply are null.
+/// A buyer was admitted from a queue, was offered units by a waitlist, or won or lost a draw. Fields that do
+/// not apply are null.
 #[derive(Serialize, ToSchema)]
 #[schema(as = AccessResult)]
-struct WaitingListEventJson<'a> {
+struct AccessEventJson<'a> {
     /// The event's id. The data of every event type has an `id` and a `created_at`.
     #[schema(schema_with = schemas::uuid)]
     id: String,
@@ -75,19 +75,19 @@ struct WaitingListEventJson<'a> {
     expires_at: Option<Timestamp>,
 }
 
-impl<'a> WaitingListEventJson<'a> {
+impl<'a> AccessEventJson<'a> {
     fn new(
         shard: ShardId,
         event: &Event,
-        WaitingListEvent { list, buyer, entry }: &'a WaitingListEvent,
-    ) -> WaitingListEventJson<'a> {
-        WaitingListEventJson {
+        AccessEvent { list, buyer, entry }: &'a AccessEvent,
+    ) -> AccessEventJson<'a> {
+        AccessEventJson {
             id: event.id(shard).to_string(),
             created_at: Timestamp(event.occurred_at),
             buyer_id: buyer,
             group: match list {
-                WaitingListName::Queue(group) | WaitingListName::Draw(group) => group,
-                WaitingListName::Waitlist(product) => product.group(),
+                AccessListName::Queue(group) | AccessListName::Draw(group) => group,
+                AccessListName::Waitlist(product) => product.group(),
             },
             product_id: entry.product_and_quantity.as_ref().map(|(product, _)| &**product),
             quantity: entry.product_and_quantity.as_ref().map(|&(_, quantity)| quantity),
@@ -118,9 +118,9 @@ impl<'a> EventJson<'a> {
                 EventPayloadJson::Dispute(DisputeJson::new(&view.dispute, &view.order))
             }
             EventPayload::Return(returned) => EventPayloadJson::Return((&**returned).into()),
-            EventPayload::WaitingList(list_event) => {
-                let data = WaitingListEventJson::new(shard, event, list_event);
-                match EventType::from_waiting_list_event(list_event) {
+            EventPayload::Access(list_event) => {
+                let data = AccessEventJson::new(shard, event, list_event);
+                match EventType::from_access_event(list_event) {
                     EventType::Admission => EventPayloadJson::Admission(data),
                     EventType::Offer => EventPayloadJson::Offer(data),
                     EventType::DrawWin => EventPayloadJson::DrawWin(data),
@@ -180,9 +180,9 @@ pub enum EventType {
     Admission,
     /// A buyer on a waitlist was offered units, which are now held for them.
     Offer,
-    /// An entry in a lottery draw won, and its units are now reserved for the buyer.
+    /// An entry in a draw won, and its units are now reserved for the buyer.
     DrawWin,
-    /// An entry in a lottery draw lost, and joined the waitlist.
+    /// An entry in a draw lost, and joined the waitlist.
     DrawLoss,
 }
 
@@ -240,17 +240,17 @@ impl EventType {
             EventPayload::Refund(_) => EventType::Refund,
             EventPayload::Dispute(_) => EventType::Dispute,
             EventPayload::Return(_) => EventType::Return,
-            EventPayload::WaitingList(list_event) => EventType::from_waiting_list_event(list_event),
+            EventPayload::Access(list_event) => EventType::from_access_event(list_event),
             EventPayload::Erasure(_) => return None,
         })
     }
 
-    fn from_waiting_list_event(event: &WaitingListEvent) -> EventType {
+    fn from_access_event(event: &AccessEvent) -> EventType {
         match (&event.list, event.entry.status) {
-            (WaitingListName::Queue(_), _) => EventType::Admission,
-            (WaitingListName::Waitlist(_), _) => EventType::Offer,
-            (WaitingListName::Draw(_), EntryStatus::Lost) => EventType::DrawLoss,
-            (WaitingListName::Draw(_), _) => EventType::DrawWin,
+            (AccessListName::Queue(_), _) => EventType::Admission,
+            (AccessListName::Waitlist(_), _) => EventType::Offer,
+            (AccessListName::Draw(_), EntryStatus::Lost) => EventType::DrawLoss,
+            (AccessListName::Draw(_), _) => EventType::DrawWin,
         }
     }
 }

@@ -1,6 +1,7 @@
 //! JSON representations of API objects. They are separate from the engine's types, so that storage and API
 //! formats can change independently.
 
+mod access;
 mod event;
 mod order;
 mod product;
@@ -9,8 +10,8 @@ mod reservation;
 mod reservation_batch;
 mod sale_page;
 mod stats;
-mod waiting_lists;
 
+pub(crate) use access::{AccessModeJson, DrawEntryJson, QueuePlaceJson, WaitlistEntryJson};
 pub(crate) use event::EventJson;
 pub use event::{EventType, UnknownEventType, event_body, webhook_body};
 pub(crate) use order::{OrderJson, RefundJson, ReturnJson};
@@ -20,4 +21,3 @@ pub(crate) use reservation::ReservationJson;
 pub(crate) use reservation_batch::{AttemptResultJson, BatchResultsJson, GrantedReservation};
 pub(crate) use sale_page::{SalePageJson, SalePageStockJson};
 pub(crate) use stats::StatsJson;
-pub(crate) use waiting_lists::{AccessModeJson, DrawEntryJson, QueuePlaceJson, WaitlistEntryJson};

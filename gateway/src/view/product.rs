@@ -48,8 +48,7 @@ pub(crate) struct ProductJson<'a> {
     metadata: MetadataJson<'a>,
     /// Whether buyers can change the quantity and metadata of their own reservations.
     buyer_can_edit: bool,
-    /// Whether you must set a reservation's `charges` (amounts added to the price, such as shipping) before
-    /// it can be paid.
+    /// Whether you must set a reservation's `charges` before it can be paid.
     require_charges: bool,
     /// Whether buyers can join the product's waitlist.
     waitlist: bool,

@@ -1,6 +1,6 @@
-//! Public JSON for the status of a queue (waiting room) and for a draw (lottery). Neither identifies a buyer.
+//! Public JSON for the status of a queue and for a draw. Neither identifies a buyer.
 
-use engine::waiting_lists::{DrawPhase, DrawView, QueueState, SaleModeKind, WaitingListsView};
+use engine::access::{AccessModeKind, AccessView, DrawPhase, DrawView, QueueState};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -15,7 +15,7 @@ use crate::schemas;
 pub(crate) struct QueueStatusJson<'a> {
     #[schema(schema_with = schemas::product_group_id)]
     group: &'a str,
-    #[schema(schema_with = schemas::enum_of::<SaleModeKind>)]
+    #[schema(schema_with = schemas::enum_of::<AccessModeKind>)]
     mode: &'static str,
     #[schema(schema_with = schemas::enum_or_null::<QueueState>, required)]
     state: Option<&'static str>,
@@ -35,13 +35,13 @@ pub(crate) struct QueueStatusJson<'a> {
     message: Option<&'a str>,
 }
 
-impl<'a> From<&'a WaitingListsView> for QueueStatusJson<'a> {
-    fn from(waiting_lists: &'a WaitingListsView) -> QueueStatusJson<'a> {
-        let queue = waiting_lists.queue.as_ref();
+impl<'a> From<&'a AccessView> for QueueStatusJson<'a> {
+    fn from(access: &'a AccessView) -> QueueStatusJson<'a> {
+        let queue = access.queue.as_ref();
         let estimated_wait = queue.and_then(|queue| queue.estimated_wait(queue.waiting_count));
         QueueStatusJson {
-            group: &waiting_lists.group,
-            mode: waiting_lists.mode.api_name(),
+            group: &access.group,
+            mode: access.mode.api_name(),
             state: queue.map(|queue| queue.state.api_name()),
             waiting: queue.map(|queue| queue.waiting_count),
             admitted_total: queue.map(|queue| queue.admitted_total),
@@ -52,7 +52,7 @@ impl<'a> From<&'a WaitingListsView> for QueueStatusJson<'a> {
     }
 }
 
-/// A lottery draw for the units of a product group.
+/// A draw for the units of a product group.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Draw)]
 pub(crate) struct DrawJson<'a> {
@@ -64,7 +64,7 @@ pub(crate) struct DrawJson<'a> {
     opens_at: Option<Timestamp>,
     #[schema(schema_with = schemas::time)]
     closes_at: Timestamp,
-    /// The hash that identifies the drand beacon (a public source of randomness), in hexadecimal.
+    /// The hash that identifies the drand beacon, in hexadecimal.
     chain: String,
     /// The beacon round that decides the draw.
     round: u64,

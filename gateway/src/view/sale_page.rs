@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
+use engine::access::AccessModeKind;
 use engine::view::ProductView;
-use engine::waiting_lists::SaleModeKind;
 use engine::{PaymentMode, ProductStatus};
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -123,7 +123,7 @@ pub(crate) struct SalePageStockJson<'a> {
     /// The server's time. Add the `Age` header if a cache served the response.
     #[schema(schema_with = schemas::time)]
     now: Timestamp,
-    #[schema(schema_with = schemas::enum_of::<SaleModeKind>)]
+    #[schema(schema_with = schemas::enum_of::<AccessModeKind>)]
     mode: &'static str,
     products: Vec<ProductStockJson<'a>>,
 }
@@ -141,7 +141,7 @@ struct ProductStockJson<'a> {
 }
 
 impl<'a> SalePageStockJson<'a> {
-    pub(crate) fn new(mode: SaleModeKind, products: &'a [Arc<ProductView>]) -> SalePageStockJson<'a> {
+    pub(crate) fn new(mode: AccessModeKind, products: &'a [Arc<ProductView>]) -> SalePageStockJson<'a> {
         let products = products.iter().map(|product| ProductStockJson {
             id: &product.id,
             status: product.status.api_name(),

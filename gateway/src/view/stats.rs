@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use engine::access::AccessModeKind;
 use engine::view::{OrderStatus, ReservationStatus};
-use engine::waiting_lists::SaleModeKind;
 use engine::{Currency, ProductStatus, Revenue, Stock};
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -78,7 +78,7 @@ struct SaleStatsJson<'a> {
     queue: Option<QueueTotals>,
     /// The number of entries that wait on waitlists.
     waitlisted: u64,
-    /// The totals of the lottery draws. Null unless a product group has a draw.
+    /// The totals of the draws. Null unless a product group has a draw.
     #[schema(required)]
     draw: Option<DrawTotals>,
 }
@@ -134,7 +134,7 @@ struct GroupStatsJson<'a> {
     group: &'a str,
     /// The name of the group's first product.
     name: &'a str,
-    #[schema(schema_with = schemas::enum_of::<SaleModeKind>)]
+    #[schema(schema_with = schemas::enum_of::<AccessModeKind>)]
     mode: &'static str,
     /// The highest-ranking status among the group's products. From highest to lowest, the ranking is `open`,
     /// `paused`, `frozen`, `sold_out`, `scheduled`, `closed`, `archived`.
@@ -223,7 +223,7 @@ impl<'a> From<&'a ProductGroupTotals> for GroupStatsJson<'a> {
         GroupStatsJson {
             group: &totals.group,
             name: &totals.first_product_name,
-            mode: totals.sale_mode.api_name(),
+            mode: totals.access_mode.api_name(),
             status: totals.status.api_name(),
             products: totals.product_count,
             stock: totals.stock.into(),

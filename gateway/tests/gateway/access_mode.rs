@@ -1,5 +1,5 @@
 //! Tests the operator routes that manage a product group's waiting queue and set its access mode. The mode
-//! decides how buyers get units: directly (`open`), through the queue (`queue`) or by lottery (`draw`).
+//! decides how buyers get units: directly (`open`), through the queue (`queue`) or by draw (`draw`).
 
 use axum::http::Method;
 use engine::UnixMillis;
@@ -183,7 +183,7 @@ async fn patch_keeps_omitted_settings_and_resets_null_ones() {
 }
 
 #[tokio::test]
-async fn editing_a_lottery_draw_keeps_its_entries_and_beacon_round() {
+async fn editing_a_draw_keeps_its_entries_and_beacon_round() {
     for delay_seconds in [1, 604_800] {
         let gateway = with_shoe_group_in_mode(gateway_without_buyer_auth(), json!({ "mode": "open" })).await;
         let settings = json!({ "mode": "draw", "closes_at": "2099-01-01T00:00:00.250Z", "draw_delay_seconds": delay_seconds });

@@ -1,4 +1,4 @@
-//! Tests the anti-bot challenges (proof of work and CAPTCHA) that the gateway can require of a buyer.
+//! Tests the anti-bot challenges that the gateway can require of a buyer.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};

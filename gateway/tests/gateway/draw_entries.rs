@@ -1,4 +1,4 @@
-//! Tests how buyers enter a lottery draw, leave it and read their result.
+//! Tests how buyers enter a draw, leave it and read their result.
 
 use serde_json::{Value, json};
 

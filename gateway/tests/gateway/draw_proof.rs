@@ -1,4 +1,4 @@
-//! Tests the public state of a lottery draw, its proof, and the submission of the signature that decides it.
+//! Tests the public state of a draw, its proof, and the submission of the signature that decides it.
 //!
 //! When a draw closes, the shard's leader publishes a commitment: a hash of the entries and the stock. A
 //! public randomness beacon signs numbered rounds, and its signature of an agreed round picks the winners.

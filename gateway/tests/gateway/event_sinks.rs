@@ -1,4 +1,4 @@
-//! Tests reading the status of event sinks (webhooks, PostgreSQL or Kafka) and replaying events to them.
+//! Tests reading the status of event sinks and replaying events to them.
 
 use engine::UnixMillis;
 use gateway::backend_api::{ReplayFrom, SubmitError};

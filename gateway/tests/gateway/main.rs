@@ -2,6 +2,7 @@
 //! in-process backend that runs the real sales state machine.
 
 mod abusive_clients;
+mod access_events;
 mod access_mode;
 mod api_reference;
 mod assets;
@@ -57,6 +58,5 @@ mod stock;
 mod stock_lanes;
 mod tls;
 mod unread_bodies;
-mod waiting_list_events;
 mod waiting_queue;
 mod waitlist;

@@ -1,5 +1,5 @@
 //! Tests the optional payment fields. Each test covers two routes: paying for an existing reservation, and
-//! purchasing (reserving and paying in one request).
+//! purchasing.
 
 use engine::saga::{PaymentOptions, PaymentParams};
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! Tests the HTTP endpoints for paying through the payment provider (Stripe).
+//! Tests the HTTP endpoints for paying through the payment provider.
 
 use engine::saga::ProviderResult;
 use engine::{IntentId, NextAction, ProviderErrorCode};

@@ -1,5 +1,5 @@
-//! Tests the limits on buyers who poll their status in a queue, waitlist or lottery draw. Polling at the
-//! interval that the server asks for is never refused, and abusive polling is limited.
+//! Tests the limits on buyers who poll their status in a queue, waitlist or draw. Polling at the interval
+//! that the server asks for is never refused, and abusive polling is limited.
 
 use std::time::Duration;
 

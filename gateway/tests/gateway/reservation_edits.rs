@@ -1,5 +1,5 @@
-//! Tests edits of a hold (an unpaid reservation). The `charges` field lists amounts that the merchant adds to
-//! the price, such as shipping.
+//! Tests edits of a hold. The `charges` field lists amounts that the merchant adds to the price, such as
+//! shipping.
 
 use std::collections::BTreeMap;
 

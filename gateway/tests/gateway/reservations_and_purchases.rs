@@ -1,5 +1,4 @@
-//! Tests of creating, reading and cancelling reservations, and of purchases (reserving and paying in one
-//! request).
+//! Tests of creating, reading and cancelling reservations, and of purchases.
 
 use serde_json::{Value, json};
 

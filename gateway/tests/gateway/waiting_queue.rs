@@ -183,7 +183,7 @@ async fn buyer_cannot_access_another_buyers_queue_entry() {
 }
 
 #[tokio::test]
-async fn waiting_list_routes_require_a_buyer_identity() {
+async fn access_routes_require_a_buyer_identity() {
     let fixture = with_shoe_group_in_mode(service_auth_gateway(), one_slot_queue_settings()).await;
     let (waitlist_path, draw_path) = ("/v1/products/shoe.42/waitlist", "/v1/groups/shoe/draw/entries");
     let requests = || {

@@ -14,6 +14,7 @@ use tokio::sync::{oneshot, watch};
 use tracing::{debug, error, warn};
 
 use super::expiry::DeadlineSender;
+use crate::access::task_channel::AccessTaskPublisher;
 use crate::change_notifications::changed_reservations;
 use crate::event_journal::Journal;
 use crate::lanes::LanesHandle;
@@ -32,7 +33,6 @@ use crate::shard::request::LeaderTerm;
 use crate::shard::snapshot_trigger::SnapshotTrigger;
 use crate::shard::state_machine::Raft;
 use crate::shard::stats::ShardStats;
-use crate::waiting_lists::task_channel::WaitingListTaskPublisher;
 
 /// Intervals of the timer ticks that drive timeouts and retries: while such work is pending, and while idle.
 const FAST_TICK_INTERVAL: Duration = Duration::from_millis(10);
@@ -53,7 +53,7 @@ pub(crate) struct InventoryDeps {
     /// Quorum check that this node is still the leader.
     pub(crate) leadership_check: Arc<LeadershipCheck>,
     pub(crate) product_cache: Arc<ProductCache>,
-    /// Requests more units for this shard's lane (its share of a product's stock) from the other lanes.
+    /// Requests more units for this shard's lane from the other lanes.
     pub(crate) stock_lanes: LanesHandle,
     /// Writer of the files that hold the shard's events.
     pub(crate) event_journal: Journal,
@@ -64,8 +64,8 @@ pub(crate) struct InventoryDeps {
     /// node leads and is ready to serve.
     pub(crate) leader_info: watch::Sender<Option<LeaderInfo>>,
     pub(crate) expiry_deadline_sender: DeadlineSender,
-    /// Publisher of the pending work for queues (waiting rooms) and draws (lotteries).
-    pub(crate) waiting_list_tasks: WaitingListTaskPublisher,
+    /// Publisher of the pending work for queues and draws.
+    pub(crate) access_tasks: AccessTaskPublisher,
     pub(crate) stats: Arc<ShardStats>,
     pub(crate) snapshot_trigger: SnapshotTrigger,
 }
@@ -276,7 +276,7 @@ impl InventoryActor {
         }
     }
 
-    /// Publishes changed products, sales statistics, payment tasks, waiting list tasks, leader info and
+    /// Publishes changed products, sales statistics, payment tasks, access tasks, leader info and
     /// expiry deadlines to the node's other tasks.
     fn publish_state(&mut self) {
         self.update_product_cache(false);
@@ -297,7 +297,7 @@ impl InventoryActor {
             }
             is_changed
         });
-        self.deps.waiting_list_tasks.publish(self.core.engine(), applied_as_leader);
+        self.deps.access_tasks.publish(self.core.engine(), applied_as_leader);
     }
 
     /// Writes the changes of the applied entries to the product cache, or the whole state if `is_snapshot`.
@@ -453,8 +453,7 @@ impl Handler<Wake> for InventoryActor {
     }
 }
 
-/// Logs that a product was frozen (taken off sale because its counts are inconsistent). This happens once per
-/// node and should page an operator.
+/// Logs that a product was frozen. This happens once per node and should page an operator.
 fn log_frozen(product: &ProductId) {
     error!(
         %product,

@@ -32,8 +32,8 @@ const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
 /// deliver its result.
 const QUEUED_COMPLETIONS_MAX: usize = 1_024;
 
-/// Returns this node's estimate of the time on a shard's clock (the clock that timestamps the shard's log
-/// entries). The estimate is used only to measure delays and deadlines.
+/// Returns this node's estimate of the time on a shard's clock. The estimate is used only to measure delays
+/// and deadlines.
 pub type ShardClock = Arc<dyn Fn(ShardId) -> UnixMillis + Send + Sync>;
 
 pub struct SagaDeps<J> {

@@ -1,5 +1,5 @@
-//! The format in which a backup downloads a shard's journal (its stored events), one page at a time. Pages
-//! exist only during the transfer and are not stored.
+//! The format in which a backup downloads a shard's journal, one page at a time. Pages exist only during the
+//! transfer and are not stored.
 
 use std::io;
 

@@ -1,5 +1,5 @@
 //! Identifies the consumers that events are delivered to, and sets the timing of deliveries. A consumer is a
-//! webhook or a sink (a PostgreSQL database or Kafka cluster).
+//! webhook or a sink.
 
 use std::time::Duration;
 
@@ -38,8 +38,7 @@ pub struct Consumer {
 }
 
 impl Consumer {
-    /// Returns the name under which a shard's replicated state stores this consumer's cursor (its position in
-    /// the shard's events).
+    /// Returns the name under which a shard's replicated state stores this consumer's cursor.
     ///
     /// # Panics
     /// Panics if `self.name` would fail configuration validation.

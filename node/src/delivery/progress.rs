@@ -1,5 +1,4 @@
-//! Tracks and logs this node's progress and failures in delivering events to one consumer (a webhook, or a
-//! sink such as Kafka).
+//! Tracks and logs this node's progress and failures in delivering events to one consumer.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -1,4 +1,4 @@
-//! The loop that delivers one shard's events to one consumer (a webhook, PostgreSQL or Kafka).
+//! The loop that delivers one shard's events to one consumer.
 //!
 //! The consumer's cursor is the sequence number of the last event that it acknowledged. An operator can move
 //! the cursor by requesting a replay.

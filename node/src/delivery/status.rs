@@ -1,4 +1,4 @@
-//! The cluster-wide status of event delivery to consumers (webhooks and sinks). Any node can report it.
+//! The cluster-wide status of event delivery to consumers. Any node can report it.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

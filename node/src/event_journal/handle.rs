@@ -1,4 +1,4 @@
-//! The asynchronous interface of one shard's journal (its event files), and the journal's background writer.
+//! The asynchronous interface of one shard's journal, and the journal's background writer.
 
 use std::io;
 use std::sync::Arc;
@@ -59,8 +59,8 @@ impl Journal {
         Journal { store: Arc::new(store), flush_delay, closed: CancellationToken::new() }
     }
 
-    /// Moves the new events of `engine` (the shard's state machine) to the write queue. Call this after every
-    /// change to `engine`. Does not block.
+    /// Moves the new events of `engine` to the write queue. Call this after every change to `engine`. Does
+    /// not block.
     pub(crate) fn record(&self, engine: &mut engine::Shard) {
         let (blocks, watermarks) = (engine.take_event_blocks(), EventWatermarks::from_shard(engine));
         let mut index = self.store.index();

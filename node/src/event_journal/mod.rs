@@ -45,8 +45,7 @@ const SEGMENT_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// How long the journal keeps events.
 #[derive(Clone, Copy, Debug)]
 pub struct JournalRetention {
-    /// Age after which events are dropped, once every webhook and sink (PostgreSQL or Kafka) has acknowledged
-    /// them.
+    /// Age after which events are dropped, once every webhook and sink has acknowledged them.
     pub max_age: Duration,
     /// Maximum total size of all shards' journals. Above it, the oldest events are dropped, acknowledged or
     /// not.

@@ -1,5 +1,5 @@
-//! Reads a shard's events from the local journal (event files), or from a node that has a replica of the
-//! shard. A cursor is the sequence number after which a read starts.
+//! Reads a shard's events from the local journal, or from a node that has a replica of the shard. A cursor is
+//! the sequence number after which a read starts.
 
 use std::sync::Arc;
 

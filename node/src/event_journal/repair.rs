@@ -1,5 +1,5 @@
-//! Repairs a replica's journal (the files that store its events) by fetching missing events from peers. Also
-//! answers such requests from peers ([`call_kind::EVENT_JOURNAL`]).
+//! Repairs a replica's journal by fetching missing events from peers. Also answers such requests from peers
+//! ([`call_kind::EVENT_JOURNAL`]).
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Tests of the journal (a shard's event files) on a simulated disk.
+//! Tests of the journal on a simulated disk.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;

@@ -1,6 +1,6 @@
 //! Transfers Raft leadership to other nodes while this node has one of two disk problems:
 //! - The Raft log cannot allocate its next segment. The node will exit when the current segment is full.
-//! - A shard's journal (its event files) cannot be written. The shard then stops applying its Raft log.
+//! - A shard's journal cannot be written. The shard then stops applying its Raft log.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! Runs one coordinator for each product whose stock is split into lanes (one share per shard). The
-//! coordinator moves units between the lanes, and runs on the node that leads lane 0's shard.
+//! Runs one coordinator for each product whose stock is split into lanes. The coordinator moves units between
+//! the lanes, and runs on the node that leads lane 0's shard.
 //!
 //! The dispatcher wakes a coordinator when the product cache shows that a lane has changed. When a lane
 //! requests more units, the dispatcher routes the request to the coordinator, on this node or another.

@@ -2,8 +2,7 @@
 //! is stored as a versioned value in the replicated state of shard 0.
 //!
 //! Each shard's Raft log remains the source of that shard's membership. The layout adds what the logs lack:
-//! gateways (nodes without replicas), availability zones, the replica count, the preferred leaders, and the
-//! target voters of a change.
+//! gateways, availability zones, the replica count, the preferred leaders, and the target voters of a change.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

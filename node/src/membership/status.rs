@@ -60,8 +60,7 @@ pub struct ClusterTopology {
 }
 
 impl Node {
-    /// Returns the ids of all cluster nodes that this node knows of, including gateways (which hold no
-    /// replicas).
+    /// Returns the ids of all cluster nodes that this node knows of, including gateways.
     pub fn cluster_nodes(&self) -> BTreeSet<NodeId> {
         self.cluster_view.nodes()
     }

@@ -41,7 +41,7 @@ const PAUSE_TO_WRITE_TIME_RATIO: u32 = 2;
 /// the manifest's generation (its change counter).
 const ADD_FILE_ATTEMPTS_MAX: usize = 3;
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
-/// Interval between the empty batches that bring an idle shard's log time (its replicated clock) up to date.
+/// Interval between the empty batches that bring an idle shard's log time up to date.
 const EMPTY_BATCH_INTERVAL: Duration = Duration::from_millis(10);
 
 struct Archiver<'a> {
@@ -106,9 +106,8 @@ impl Archiver<'_> {
         }
     }
 
-    /// Writes the settled orders of finished sales to files. Covers the products that an operator archived
-    /// (took off sale) at or before `off_sale_cutoff`. Stops early, without an error, if this node no longer
-    /// leads.
+    /// Writes the settled orders of finished sales to files. Covers the products that an operator archived at
+    /// or before `off_sale_cutoff`. Stops early, without an error, if this node no longer leads.
     async fn archive_finished_sales(
         &self,
         replica: &Replica,

@@ -1,5 +1,5 @@
-//! An index that finds orders in this node's archive files (old orders moved to disk). The index can be
-//! deleted, because it is rebuilt from those files. All methods block.
+//! An index that finds orders in this node's archive files. The index can be deleted, because it is rebuilt
+//! from those files. All methods block.
 //!
 //! An entry is a database key without a value. Its big-endian fields are: shard (2 bytes), kind of
 //! [`OrderKey`] (1), hash of that key (8), file number (8) and the order's position in the file (2). Hashes

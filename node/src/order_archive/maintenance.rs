@@ -1,4 +1,4 @@
-//! Background maintenance of the archive (the files that hold the orders of finished sales).
+//! Background maintenance of the archive.
 //!
 //! A shard's replicated manifest lists its archive files. Every replica keeps its local files, their index
 //! and its Raft snapshot consistent with that manifest. Each replica also slowly rereads (scrubs) its files

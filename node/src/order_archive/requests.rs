@@ -1,5 +1,4 @@
-//! Runs queries and commands whose order may have been archived (moved from memory to a file), and erases
-//! buyers' personal data.
+//! Runs queries and commands whose order may have been archived, and erases buyers' personal data.
 //!
 //! A command can change an archived order only after the order is restored, that is, moved back into memory.
 

@@ -226,8 +226,8 @@ impl ProductCache {
         let has_parts = !page.changed_products.is_empty();
         let mut state = self.write();
         for part in page.changed_products {
-            // `insert` reports a product that was just frozen (taken off sale for inconsistent counts).
-            // Ignore that result, because the nodes with a replica of the shard already log it.
+            // `insert` reports a product that was just frozen. Ignore that result, because the nodes with a
+            // replica of the shard already log it.
             state.insert(part, false);
         }
         if let Some(summary) = completed_summary {

@@ -53,7 +53,7 @@ pub(crate) struct ReplicaUpdate {
 }
 
 pub(crate) struct UpdateResult {
-    /// The products whose sale was just frozen (stopped) because their stock counts are inconsistent.
+    /// The products whose sale was just frozen because their stock counts are inconsistent.
     pub(crate) newly_frozen: Vec<ProductId>,
     /// Whether another node needs [`ReplicaUpdate::changed_reservations`], to stream changes to its clients.
     pub(crate) wants_reservations: bool,

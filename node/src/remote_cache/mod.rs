@@ -4,8 +4,8 @@
 //! - `poller`: keeps the product cache current by polling a replica.
 //! - `queries`: sends buyers' queries about their place in a queue or waitlist to a replica, in batches.
 //!
-//! The state of queues, waitlists and lottery draws, and the proofs of draw results, are fetched on demand.
-//! See [`crate::waiting_lists`].
+//! The state of queues, waitlists and draws, and the proofs of draw results, are fetched on demand. See
+//! [`crate::access`].
 
 pub(crate) mod poller;
 mod queries;
@@ -27,13 +27,13 @@ use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
 use self::queries::RemoteQueryQueue;
+use crate::access::draw_proof_cache::ProofCache;
+use crate::access::views::RemoteAccessViews;
+use crate::access::{local_reads, views};
 use crate::cluster_view::ClusterView;
 use crate::product_cache::ProductCache;
 use crate::replica::Replica;
 use crate::replicas::Replicas;
-use crate::waiting_lists::draw_proof_cache::ProofCache;
-use crate::waiting_lists::views::RemoteWaitingListsViews;
-use crate::waiting_lists::{local_reads, views};
 use crate::{Config, Node, call_kind};
 
 /// Cached data from the shards of which this node has no voting replica. Clones share the state.
@@ -59,7 +59,7 @@ pub(crate) struct RemoteShardState {
     /// follow each other without a pause.
     awaited_sequence: watch::Sender<u64>,
     pub(crate) queries: RemoteQueryQueue,
-    pub(crate) waiting_list_views: RemoteWaitingListsViews,
+    pub(crate) access_views: RemoteAccessViews,
 }
 
 impl RemoteShardCache {
@@ -116,7 +116,7 @@ impl RemoteShardCache {
             .ok()
     }
 
-    /// Handles [`call_kind::POLL_PRODUCT_CHANGES`], [`call_kind::LOCAL_QUERIES`], [`call_kind::WAITING_LIST_VIEWS`] and
+    /// Handles [`call_kind::POLL_PRODUCT_CHANGES`], [`call_kind::LOCAL_QUERIES`], [`call_kind::ACCESS_VIEWS`] and
     /// [`call_kind::DRAW_PROOF`].
     pub(crate) async fn handle_call(
         &self,
@@ -134,7 +134,7 @@ impl RemoteShardCache {
                 call_kind::LOCAL_QUERIES => {
                     codec::encode(&queries::handle_queries(&replica, decode(body)?).await?)
                 }
-                call_kind::WAITING_LIST_VIEWS => {
+                call_kind::ACCESS_VIEWS => {
                     let shard_count = u16::try_from(self.shards.len()).map_err(PeerRefusal::failed)?;
                     codec::encode(
                         &views::handle_views_request(

@@ -10,9 +10,9 @@ use raft::peer::PeerRefusal;
 use tokio::sync::{Mutex, mpsc, oneshot};
 
 use super::RemoteShardCache;
+use crate::access::local_reads::{self, QUEUED_QUERIES_MAX, QueryResult};
 use crate::call_kind;
 use crate::replica::Replica;
-use crate::waiting_lists::local_reads::{self, QUEUED_QUERIES_MAX, QueryResult};
 
 /// Maximum calls in flight per shard. The queries that arrive meanwhile form the next batch.
 const CONCURRENT_CALLS_MAX: usize = 4;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bincode::{Decode, Encode};
 use bytes::Bytes;
-use engine::waiting_lists::WaitingListCommand;
+use engine::access::AccessCommand;
 use engine::{Command, ShardId, codec};
 use raft::log::ShardLog;
 use raft::peer::PeerPool;
@@ -32,9 +32,9 @@ const CALL_BYTES_MAX: usize = 7 << 20;
 /// Upper bound on the size of one reply. The largest reply is a product with the longest allowed text fields
 /// and metadata.
 const REPLY_BYTES_MAX: usize = 128 << 10;
-/// Upper bound on the size of a request to join a waiting room or other waiting list, or of its reply. The
+/// Upper bound on the size of a request to join a waiting room or other access list, or of its reply. The
 /// reply can include the waiting room's message to buyers, of up to 4,000 bytes.
-const WAITING_LIST_JOIN_BYTES_MAX: usize = 5 << 10;
+const ACCESS_JOIN_BYTES_MAX: usize = 5 << 10;
 /// Typical encoded size of a reservation request or its reply, used to preallocate buffers.
 const TYPICAL_REQUEST_BYTES: usize = 128;
 /// Maximum number of concurrent RPCs. If only one ran at a time, a request that the leader can refuse at once
@@ -193,10 +193,8 @@ fn encoded_bytes_max(request: &LeaderRequest) -> usize {
         ShardOp::Command(command, _) if command.reservation_attempt().is_some() => {
             (log_entry::command_weight(command) + 1) * log_entry::BYTES_PER_WEIGHT_UNIT
         }
-        ShardOp::Command(Command::WaitingList(command), _)
-            if matches!(**command, WaitingListCommand::Join(..)) =>
-        {
-            WAITING_LIST_JOIN_BYTES_MAX
+        ShardOp::Command(Command::Access(command), _) if matches!(**command, AccessCommand::Join(..)) => {
+            ACCESS_JOIN_BYTES_MAX
         }
         _ => REPLY_BYTES_MAX,
     }

@@ -1,5 +1,5 @@
 //! Caches what a node needs to build requests for a shard's leader: the leader's term, the secret for hashing
-//! idempotency keys, and the log time (the leader's clock, which timestamps log entries).
+//! idempotency keys, and the log time.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;

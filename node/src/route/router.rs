@@ -74,8 +74,7 @@ impl ShardRouter {
         ShardRouter { routes: routes.into(), lane_refill_routes: lane_refill_routes.into(), pause_detector }
     }
 
-    /// Returns a router for the reads and stock transfers that refill a stock lane (one shard's share of a
-    /// product's stock).
+    /// Returns a router for the reads and stock transfers that refill a stock lane.
     ///
     /// Reservation requests can wait for a refill, so the refill must not queue behind them. This router
     /// therefore has its own queues for forwarding to leaders. A shared queue could block the refill, because

@@ -1,12 +1,11 @@
 //! Admits requests on a shard's leader, in arrival order. Each request is answered, refused, queued for the
-//! next batch of proposals, or parked (held back until it can be decided).
+//! next batch of proposals, or parked.
 //!
-//! A queued reservation request claims (sets aside) its units until it commits ([`super::stock_claims`]). A
-//! request that needs claimed units is parked until the claim commits or fails ([`super::parked_requests`]).
-//! A request is also parked if its lane (this shard's share of the product's stock) has too few units
-//! ([`super::stock_lane_shortage`]).
+//! A queued reservation request claims its units until it commits ([`super::stock_claims`]). A request that
+//! needs claimed units is parked until the claim commits or fails ([`super::parked_requests`]). A request is
+//! also parked if its lane has too few units ([`super::stock_lane_shortage`]).
 
-use engine::waiting_lists::WaitingListCommand;
+use engine::access::AccessCommand;
 use engine::{
     Command, IdempotencyFingerprint, PREFETCH_LOOKUP_COUNT, Proposal, Refusal, Shard, ShardResponse,
     UnixMillis,
@@ -102,10 +101,10 @@ impl<R> LeaderState<R> {
                 self.refuse(ctx, key.as_ref(), smallvec![waiter], &Refusal::NotReady);
             }
             ShardOp::Command(command, key_fingerprint) => {
-                // A command on a queue, waitlist or lottery may change nothing, for example if the buyer has
+                // A command on a queue, waitlist or draw may change nothing, for example if the buyer has
                 // already joined. Such a command is answered like a query.
-                if let (Command::WaitingList(waiting_list_command), None) = (&command, &key_fingerprint)
-                    && let Some(result) = engine.answer_without_log_entry(waiting_list_command)
+                if let (Command::Access(access_command), None) = (&command, &key_fingerprint)
+                    && let Some(result) = engine.answer_without_log_entry(access_command)
                 {
                     return self.reply_when_confirmed(ctx, waiter, query_reply(result));
                 }
@@ -153,8 +152,7 @@ impl<R> LeaderState<R> {
         let is_overloaded = self.queued_commands.len() >= QUEUED_COMMANDS_MAX
             || (self.parked_requests.is_full() && command.reservation_attempt().is_some())
             || (self.is_short_of_memory
-                && (command.reservation_attempt().is_some_and(would_succeed)
-                    || is_waiting_list_join(command)));
+                && (command.reservation_attempt().is_some_and(would_succeed) || is_access_join(command)));
         let payment_time_left = engine.payment_time_left(command, key.is_some(), now);
         if is_overloaded
             || payment_time_left
@@ -321,9 +319,9 @@ fn query_reply(result: Result<ShardResponse, Refusal>) -> LeaderReply {
     result.map_or_else(LeaderReply::Refused, |response| LeaderReply::Done { response, replayed: false })
 }
 
-/// Returns whether `command` adds a buyer to a queue, waitlist or lottery.
-fn is_waiting_list_join(command: &Command) -> bool {
-    matches!(command, Command::WaitingList(list_command) if matches!(**list_command, WaitingListCommand::Join(..)))
+/// Returns whether `command` adds a buyer to a queue, waitlist or draw.
+fn is_access_join(command: &Command) -> bool {
+    matches!(command, Command::Access(list_command) if matches!(**list_command, AccessCommand::Join(..)))
 }
 
 /// Prefetches the state that the valid commands in `requests` will access.

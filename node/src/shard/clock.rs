@@ -1,4 +1,4 @@
-//! The clock from which a shard's leader takes log time (the timestamps of Raft log entries).
+//! The clock from which a shard's leader takes log time.
 //!
 //! Elapsed time comes from the monotonic clock, and a new leader continues from its predecessor's log time.
 //! The leader corrects its clock by slewing (running slightly fast or slow) toward the lower median of a

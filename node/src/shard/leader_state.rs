@@ -55,7 +55,7 @@ pub(super) struct LeaderState<R> {
     /// advances the shard's replicated time.
     pub(super) should_advance_time: bool,
     /// Whether a member node of this shard is short of memory. If so, new reservations and requests to join a
-    /// waiting list are rejected.
+    /// access list are rejected.
     pub(super) is_short_of_memory: bool,
     /// Set when Raft fails to commit a batch, which suggests that this node is no longer the leader. Suspends
     /// proposing until the next timer tick, to avoid a tight loop of failures.

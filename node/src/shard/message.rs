@@ -46,7 +46,7 @@ pub enum ShardMessage<R> {
     /// The result of [`ShardAction::PollNodeTimes`]: the clock readings of a quorum that includes this node.
     /// Empty if no quorum responded.
     NodeTimes(Vec<NodeClockReport>),
-    /// The shard's leader reported its log time (the clock that timestamps its log entries).
+    /// The shard's leader reported its log time.
     LeaderTime {
         leader_term: LeaderTerm,
         log_time: UnixMillis,
@@ -55,7 +55,7 @@ pub enum ShardMessage<R> {
     /// applied. Ignored while a batch is in flight.
     AdvanceTime,
     /// Whether a node is short of memory. During a shortage, the leader rejects new reservations and requests
-    /// to join a waiting list.
+    /// to join an access list.
     MemoryShortage(bool),
     /// The result of the [`ShardAction::RequestUnits`] with this `request_number`.
     UnitRequestAnswered {
@@ -97,9 +97,9 @@ pub enum ShardAction<R> {
     PollNodeTimes,
     /// Polls the remote leader for its log time.
     PollLeaderTime(LeaderTerm),
-    /// Requests more units for this shard's lane (its share of a product's stock). The request goes to the
-    /// coordinator that moves the product's stock between lanes. The code that performs this action must
-    /// always respond with [`ShardMessage::UnitRequestAnswered`].
+    /// Requests more units for this shard's lane. The request goes to the coordinator that moves the
+    /// product's stock between lanes. The code that performs this action must always respond with
+    /// [`ShardMessage::UnitRequestAnswered`].
     RequestUnits {
         product: ProductId,
         request_number: u64,

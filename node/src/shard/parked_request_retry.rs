@@ -102,7 +102,7 @@ impl<R> LeaderState<R> {
     }
 
     /// Returns whether the request has waited for half of the time between its arrival and its deadline. The
-    /// request then stops waiting for units from other lanes (other shards' shares of the product's stock).
+    /// request then stops waiting for units from other lanes.
     ///
     /// It must not wait until its deadline, because other nodes forward requests in batches, and each batch
     /// is answered as a whole. The rest of its batch would time out too, even requests for other products.

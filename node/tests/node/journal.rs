@@ -1,5 +1,4 @@
-//! Tests the journal (the files that hold a shard's events) in clusters whose nodes restart, fall behind,
-//! lose files and are replaced.
+//! Tests the journal in clusters whose nodes restart, fall behind, lose files and are replaced.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

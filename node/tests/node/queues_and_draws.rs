@@ -1,5 +1,5 @@
-//! Tests waiting queues and lottery draws on a cluster: shuffling a queue, deciding a draw, and polling a
-//! local replica.
+//! Tests waiting queues and draws on a cluster: shuffling a queue, deciding a draw, and polling a local
+//! replica.
 //!
 //! A signature from a randomness beacon decides each draw. The leader fetches it from a relay server.
 
@@ -7,14 +7,14 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 
 use draw::{LocalRandomnessBeacon, Signature, VerifyOptions};
-use engine::waiting_lists::{
-    BeaconRound, DrawPhase, DrawProgress, DrawSettings, JoinRequest, QueueSettings, QueueState, SaleMode,
-    WaitingListCommand, WaitingListName, WaitingListsView,
+use engine::access::{
+    AccessCommand, AccessListName, AccessMode, AccessView, BeaconRound, DrawPhase, DrawProgress,
+    DrawSettings, JoinRequest, QueueSettings, QueueState,
 };
 use engine::{BuyerId, Command, CommandResult, DurationMillis, GroupId, Query, ShardResponse, UnixMillis};
 use futures_util::future::{BoxFuture, join_all};
+use node::access::{BeaconRelay, RandomnessBeacon};
 use node::shard::request::ShardOp;
-use node::waiting_lists::{BeaconRelay, RandomnessBeacon};
 use node::{Node, NodeEnvironment};
 use tokio::time::Instant;
 
@@ -70,23 +70,23 @@ fn buyer_id(number: u16) -> BuyerId {
     format!("buyer-{number}").parse().unwrap()
 }
 
-async fn submit(node: &Node, command: WaitingListCommand) -> ShardResponse {
-    let op = ShardOp::Command(Command::WaitingList(Box::new(command)), None);
+async fn submit(node: &Node, command: AccessCommand) -> ShardResponse {
+    let op = ShardOp::Command(Command::Access(Box::new(command)), None);
     match node.request(SHARD, op, Instant::now() + TEST_TIMEOUT).await {
         Ok(CommandResult::Done { response, .. }) => response,
         other => panic!("{other:?}"),
     }
 }
 
-async fn waiting_list_view(node: &Node, group_number: usize) -> WaitingListsView {
-    node.inspect_shard(SHARD, move |engine| engine.group_waiting_lists(&group_id(group_number)))
+async fn access_view(node: &Node, group_number: usize) -> AccessView {
+    node.inspect_shard(SHARD, move |engine| engine.group_access(&group_id(group_number)))
         .await
         .unwrap()
         .unwrap()
 }
 
 async fn draw_progress(node: &Node, group_number: usize) -> DrawProgress {
-    waiting_list_view(node, group_number)
+    access_view(node, group_number)
         .await
         .draw
         .unwrap_or_else(|| panic!("group {group_number} has no draw"))
@@ -95,7 +95,7 @@ async fn draw_progress(node: &Node, group_number: usize) -> DrawProgress {
 
 /// Opens a paused queue for a product group.
 async fn open_queue(node: &Node, group_number: usize, opens_at: Option<UnixMillis>) {
-    let mode = SaleMode::Queue(QueueSettings {
+    let mode = AccessMode::Queue(QueueSettings {
         max_active: 1,
         admit_per_minute: None,
         admission_duration: DurationMillis::from_secs(60),
@@ -104,12 +104,12 @@ async fn open_queue(node: &Node, group_number: usize, opens_at: Option<UnixMilli
         paused: true,
         message: None,
     });
-    submit(node, WaitingListCommand::SetMode { group: group_id(group_number), mode, force: false }).await;
+    submit(node, AccessCommand::SetMode { group: group_id(group_number), mode, force: false }).await;
 }
 
 async fn join_queue(node: &Node, group_number: usize, buyer_count: u16) -> Vec<ShardResponse> {
     let join = |index| {
-        submit(node, WaitingListCommand::Join(buyer_id(index), JoinRequest::Queue(group_id(group_number))))
+        submit(node, AccessCommand::Join(buyer_id(index), JoinRequest::Queue(group_id(group_number))))
     };
     join_all((0..buyer_count).map(join)).await
 }
@@ -120,24 +120,21 @@ async fn open_and_enter_draw(node: &Node, group_number: usize, buyer_count: u16)
     let round = chain.round_at_or_after(closes_at.0 + 1_000);
     let beacon_round =
         BeaconRound { chain_hash: chain.hash, round, due_at: UnixMillis(chain.due_at_ms(round)) };
-    let mode = SaleMode::Draw(DrawSettings {
+    let mode = AccessMode::Draw(DrawSettings {
         opens_at: None,
         closes_at,
         beacon_round,
         offer_duration: None,
         message: None,
     });
-    submit(node, WaitingListCommand::SetMode { group: group_id(group_number), mode, force: false }).await;
+    submit(node, AccessCommand::SetMode { group: group_id(group_number), mode, force: false }).await;
     let enter = |index: u16| {
         // A ticket is an entry's public id, and a draw's proof lists the entries by ticket. Little-endian
         // bytes make that order differ from the order in which the buyers enter.
         let mut ticket = [0; 32];
         ticket[..2].copy_from_slice(&index.to_le_bytes());
         let (product, quantity) = (put_product_command(group_number).product, u32::from(1 + index % 2));
-        submit(
-            node,
-            WaitingListCommand::Join(buyer_id(index), JoinRequest::Draw { product, quantity, ticket }),
-        )
+        submit(node, AccessCommand::Join(buyer_id(index), JoinRequest::Draw { product, quantity, ticket }))
     };
     join_all((0..buyer_count).map(enter)).await;
 }
@@ -148,7 +145,7 @@ async fn wait_and_verify_draw(node: &Node, group_number: usize) {
         .await;
     let snapshot =
         node.inspect_shard(SHARD, move |engine| engine.draw_snapshot(&group_id(group_number))).await;
-    let proof = node::waiting_lists::build_proof(snapshot.flatten().unwrap().into_contents()).unwrap();
+    let proof = node::access::build_proof(snapshot.flatten().unwrap().into_contents()).unwrap();
     // A draw must publish the hash of its entries before the beacon's signature is due. These tests allow one
     // second for that, and a busy machine can take longer, so ignore whether the hash was late.
     let proof = draw::Proof { committed_late: false, ..proof };
@@ -168,10 +165,7 @@ async fn leader_shuffles_each_queue_with_its_own_seed() {
     let mut positions_by_queue = Vec::new();
     for group_number in 0..2 {
         let is_shuffled = async || {
-            waiting_list_view(node, group_number)
-                .await
-                .queue
-                .is_some_and(|queue| queue.state == QueueState::Paused)
+            access_view(node, group_number).await.queue.is_some_and(|queue| queue.state == QueueState::Paused)
         };
         wait_until("the queue is shuffled", is_shuffled).await;
         let buyers_ahead = |response| match response {
@@ -201,7 +195,7 @@ async fn new_leader_finishes_a_partly_decided_draw() {
         wait_and_verify_draw(node, 0).await;
         let DrawProgress { decided_count, winner_count, .. } = draw_progress(node, 0).await;
         assert_eq!(
-            (decided_count, waiting_list_view(node, 0).await.waitlisted_count),
+            (decided_count, access_view(node, 0).await.waitlisted_count),
             (BUYER_COUNT.into(), (decided_count - winner_count).into())
         );
         let held = node.product_cache().product(&put_product_command(0).product).unwrap().stock.held;
@@ -226,7 +220,7 @@ async fn draw_waits_for_a_valid_signature_without_delaying_other_groups() {
     join_queue(node, 1, 2).await;
     open_and_enter_draw(node, 2, 0).await;
     wait_until("the other groups advance", async || {
-        waiting_list_view(node, 1).await.queue.unwrap().seed.is_some()
+        access_view(node, 1).await.queue.unwrap().seed.is_some()
             && draw_progress(node, 2).await.commitment.is_some()
     })
     .await;
@@ -246,9 +240,9 @@ async fn submitted_signature_decides_a_draw_without_relays() {
     let node = &cluster.leader;
     open_and_enter_draw(node, 0, 10).await;
     wait_until("the draw is committed", async || draw_progress(node, 0).await.commitment.is_some()).await;
-    let draw = waiting_list_view(node, 0).await.draw.unwrap();
+    let draw = access_view(node, 0).await.draw.unwrap();
     let signature = test_beacon().sign(draw.settings.beacon_round.round);
-    submit(&cluster.followers[0], WaitingListCommand::RevealDraw { draw: draw.id, signature }).await;
+    submit(&cluster.followers[0], AccessCommand::RevealDraw { draw: draw.id, signature }).await;
     wait_and_verify_draw(node, 0).await;
     cluster.stop().await;
 }
@@ -272,7 +266,7 @@ async fn repeated_queue_joins_propose_no_commands() {
 #[tokio::test(flavor = "local")]
 async fn replica_answers_polls_only_while_in_contact_with_a_quorum() {
     let poll = async |node: &Node| {
-        node.local_query(SHARD, Query::Entry(WaitingListName::Queue(group_id(0)), buyer_id(0))).await
+        node.local_query(SHARD, Query::Entry(AccessListName::Queue(group_id(0)), buyer_id(0))).await
     };
     for survivor_index in 0..2 {
         let cluster = start_cluster(Vec::new()).await;

@@ -1,7 +1,7 @@
-//! Tests of how a shard's leader handles buyers' requests to join a queue (waiting room).
+//! Tests of how a shard's leader handles buyers' requests to join a queue.
 
+use engine::access::{AccessCommand, AccessListName, AccessMode, JoinRequest, QueueSettings};
 use engine::command::UpgradeStateMachine;
-use engine::waiting_lists::{JoinRequest, QueueSettings, SaleMode, WaitingListCommand, WaitingListName};
 use engine::{Command, DurationMillis, Refusal};
 use node::shard::message::ShardMessage;
 use node::shard::request::{LeaderReply, NotExecutedReason, ShardOp};
@@ -9,19 +9,19 @@ use node::shard::request::{LeaderReply, NotExecutedReason, ShardOp};
 use crate::harness::ShardHarness;
 use crate::{is_done, is_not_executed};
 
-fn waiting_list_op(command: WaitingListCommand) -> ShardOp {
-    ShardOp::Command(Command::WaitingList(Box::new(command)), None)
+fn access_op(command: AccessCommand) -> ShardOp {
+    ShardOp::Command(Command::Access(Box::new(command)), None)
 }
 
 fn join_queue_op(buyer: &str, product_group: &str) -> ShardOp {
     let request = JoinRequest::Queue(product_group.parse().expect("valid id"));
-    waiting_list_op(WaitingListCommand::Join(buyer.parse().expect("valid id"), request))
+    access_op(AccessCommand::Join(buyer.parse().expect("valid id"), request))
 }
 
 /// Returns a leader with a queue for the product group `shoe`. The buyer `ann` has joined the queue.
 fn leader_with_queue() -> ShardHarness {
     let mut shard = ShardHarness::leader_with_stock(10);
-    let sale_mode = SaleMode::Queue(QueueSettings {
+    let access_mode = AccessMode::Queue(QueueSettings {
         max_active: 1,
         admit_per_minute: None,
         admission_duration: DurationMillis::from_secs(60),
@@ -32,9 +32,9 @@ fn leader_with_queue() -> ShardHarness {
     });
     for op in [
         ShardOp::Command(Command::UpgradeStateMachine(UpgradeStateMachine { version: 2 }), None),
-        waiting_list_op(WaitingListCommand::SetMode {
+        access_op(AccessCommand::SetMode {
             group: "shoe".parse().expect("valid id"),
-            mode: sale_mode,
+            mode: access_mode,
             force: false,
         }),
         join_queue_op("ann", "shoe"),
@@ -50,13 +50,10 @@ fn leader_with_queue() -> ShardHarness {
 #[test]
 fn repeated_and_refused_joins_need_a_leadership_check_but_no_log_entry() {
     let mut shard = leader_with_queue();
-    let queue = WaitingListName::Queue("shoe".parse().expect("valid id"));
+    let queue = AccessListName::Queue("shoe".parse().expect("valid id"));
     shard.submit_op("again", join_queue_op("ann", "shoe"));
     shard.submit_op("unknown group", join_queue_op("ann", "hat"));
-    shard.submit_op(
-        "no place",
-        waiting_list_op(WaitingListCommand::Leave("bob".parse().expect("valid id"), queue)),
-    );
+    shard.submit_op("no place", access_op(AccessCommand::Leave("bob".parse().expect("valid id"), queue)));
     shard.flush();
     assert!(shard.proposed_batches.is_empty() && shard.replies.is_empty());
     shard.finish_leadership_check(true);

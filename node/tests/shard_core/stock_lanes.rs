@@ -1,5 +1,5 @@
-//! Tests reservation requests at a stock lane (a shard's share of a product's stock) that has too few units.
-//! Each buyer reserves from one fixed lane, the home lane.
+//! Tests reservation requests at a stock lane that has too few units. Each buyer reserves from one fixed
+//! lane, the home lane.
 //!
 //! The shard under test has lane 0 of two. When it runs short, it requests units from the other lane. The
 //! test answers by transferring units, or by proving an upper bound on the whole product's available stock.

@@ -1,5 +1,5 @@
-//! Builds requests to the payment provider (Stripe). Each write is built from a [`PaymentTask`], which comes
-//! from the replicated state, so every node builds the same request.
+//! Builds requests to the payment provider. Each write is built from a [`PaymentTask`], which comes from the
+//! replicated state, so every node builds the same request.
 //!
 //! If a write fails, the provider can store the failure under the request's idempotency key. A retry then
 //! needs a new key. The `exhausted_key_count` parameter of each write counts the keys that were used up in

@@ -1,4 +1,4 @@
-//! Sends a single call to the payment provider (Stripe) and classifies the response.
+//! Sends a single call to the payment provider and classifies the response.
 
 use std::sync::Arc;
 

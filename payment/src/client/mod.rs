@@ -1,4 +1,4 @@
-//! HTTP client for the payment provider's (Stripe's) API.
+//! HTTP client for the payment provider's API.
 //!
 //! A [`ProviderCall`] is built only from replicated state. Two nodes that perform the same operation
 //! therefore send the same bytes under the same idempotency key. A [`CallOutcome`] classifies the response,

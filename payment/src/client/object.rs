@@ -1,5 +1,5 @@
-//! The API objects of the payment provider (Stripe), limited to the fields in use. Unknown fields are ignored
-//! and unknown statuses are preserved.
+//! The API objects of the payment provider, limited to the fields in use. Unknown fields are ignored and
+//! unknown statuses are preserved.
 
 use std::collections::BTreeMap;
 

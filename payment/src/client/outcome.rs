@@ -1,4 +1,4 @@
-//! The outcome of one call to the payment provider (Stripe).
+//! The outcome of one call to the payment provider.
 
 use std::fmt;
 use std::time::Duration;

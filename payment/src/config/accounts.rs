@@ -1,4 +1,4 @@
-//! The merchant's accounts at the payment provider (Stripe), and the assignment of buyers to them.
+//! The merchant's accounts at the payment provider, and the assignment of buyers to them.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Reads the payment provider's ledger (the payment intents and refunds of a merchant account) page by page.
+//! Reads the payment provider's ledger page by page.
 
 use std::time::Duration;
 

@@ -1,5 +1,4 @@
-//! Compares flashsale's orders with the payment provider's ledger (the payment intents and refunds that the
-//! provider's API lists), and reports the differences.
+//! Compares flashsale's orders with the payment provider's ledger, and reports the differences.
 
 mod check;
 mod compare;

@@ -85,8 +85,7 @@ impl TrafficCounters {
         self.protocol_violations.load(Ordering::Relaxed)
     }
 
-    /// Returns the number of refusals (responses that reject a request) that incoming connections sent, or
-    /// that outgoing connections received.
+    /// Returns the number of refusals that incoming connections sent, or that outgoing connections received.
     pub fn refusals(&self) -> u64 {
         self.refusals.load(Ordering::Relaxed)
     }

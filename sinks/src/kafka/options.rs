@@ -6,7 +6,7 @@ use std::net::Ipv6Addr;
 use std::path::PathBuf;
 use std::str::FromStr;
 
-/// A pseudo event type that selects only the reservation events that create a hold (an unpaid reservation).
+/// A pseudo event type that selects only the reservation events that create a hold.
 pub const INVENTORY_RESERVED: &str = "inventory-reserved";
 
 /// The keys of [`Options::topics`]: the event types and [`INVENTORY_RESERVED`].

@@ -1,5 +1,4 @@
-//! Pooled PostgreSQL connections for the sink (the writer that copies events to a database), and transactions
-//! with a deadline.
+//! Pooled PostgreSQL connections for the sink, and transactions with a deadline.
 //!
 //! A pooler such as PgBouncer may run each transaction on a different connection. To support that, this
 //! module uses no named prepared statements, and its settings last for one transaction only.

@@ -69,7 +69,7 @@ impl WriterIdentity {
 /// How far one shard's events have been written: a row of `flashsale.cursors`.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct ShardCursor {
-    /// The last event written. `None` until a backfill (a full copy of the shard's state) is complete.
+    /// The last event written. `None` until a backfill is complete.
     pub(super) last_written_sequence: Option<u64>,
     /// The newest event that any row reflects. Replaying older events does not lower it.
     pub(super) newest_sequence: u64,

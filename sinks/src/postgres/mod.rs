@@ -26,8 +26,8 @@ use tokio::sync::Semaphore;
 
 /// Maximum events per transaction. Larger batches are hardly faster, and hold more memory.
 pub const BATCH_EVENTS_MAX: usize = 2_000;
-/// Maximum number of shards that backfill (copy their whole state) at once. Each backfill holds a snapshot
-/// and a thread. The limit also leaves connections free for other shards' events.
+/// Maximum number of shards that backfill at once. Each backfill holds a snapshot and a thread. The limit
+/// also leaves connections free for other shards' events.
 const CONCURRENT_BACKFILLS_MAX: usize = 2;
 
 /// A position in one shard's events.

@@ -37,9 +37,9 @@ pub(super) fn statements_for_events(cluster_name: &str, shard: ShardId, events: 
             EventPayload::Return(view) => _ = orders.insert(view.order.id, (sequence, &view.order)),
             EventPayload::Refund(view) => _ = refunds.insert(view.id, (sequence, &**view)),
             EventPayload::Erasure(buyer) => _ = erasures.insert(buyer, sequence),
-            // Queues, waitlists and lottery draws have no tables. If a waitlist or draw creates a
-            // reservation, that reservation has its own event.
-            EventPayload::WaitingList(_) => {}
+            // Queues, waitlists and draws have no tables. If a waitlist or draw creates a reservation, that
+            // reservation has its own event.
+            EventPayload::Access(_) => {}
         }
     }
     let write_statements = [

@@ -1,5 +1,5 @@
-//! Downloads one shard for a backup: first a snapshot, then the archive files (old orders) and the journal
-//! (event log) that match the snapshot.
+//! Downloads one shard for a backup: first a snapshot, then the archive files and the journal that match the
+//! snapshot.
 
 use std::collections::BTreeSet;
 use std::path::Path;

@@ -54,7 +54,7 @@ pub(crate) struct OrderFilter {
     /// Only orders of this product.
     #[arg(long, value_name = "ID", conflicts_with = "group")]
     product: Option<String>,
-    /// Only orders of this product group (the part of a product id before the first dot).
+    /// Only orders of this product group.
     #[arg(long, value_name = "GROUP")]
     pub(super) group: Option<String>,
     /// Only orders with this status.

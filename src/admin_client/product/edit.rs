@@ -50,8 +50,7 @@ pub(crate) struct UpdateArgs {
     /// Read the changes from a JSON file: a body of `PATCH /v1/products/ID`.
     #[arg(long, value_name = "FILE")]
     file: Option<PathBuf>,
-    /// The number of lanes (shards that share the stock) cannot be changed. This flag exists only so that the
-    /// command can say so.
+    /// The number of lanes cannot be changed. This flag exists only so that the command can say so.
     #[arg(long, value_name = "COUNT", hide = true)]
     lanes: Option<u16>,
     #[command(flatten)]

@@ -1,5 +1,5 @@
 //! Collects each replica's audit, a recount of its stock, orders and payments. If a product's stock is split
-//! into lanes (one share per shard), also checks that the lanes' units add up to the product's total.
+//! into lanes, also checks that the lanes' units add up to the product's total.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

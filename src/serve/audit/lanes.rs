@@ -1,5 +1,5 @@
-//! Combines the audits (stock recounts) of a product's lanes into one audit of the whole product. A lane is
-//! one shard's share of the product's stock.
+//! Combines the audits of a product's lanes into one audit of the whole product. A lane is one shard's share
+//! of the product's stock.
 
 use std::collections::BTreeMap;
 

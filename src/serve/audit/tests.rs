@@ -87,9 +87,9 @@ fn hash_mismatch_is_violation() {
     assert!(!diverged.ok && diverged.violations[0].contains("states differ"), "{:?}", diverged.violations);
 }
 
-/// Returns the replica reports of one shard that holds one of a product's two stock lanes (shares of its
-/// stock). The lane has sold all of its `units`. `net_exported_units` is the number of units that it sent to
-/// the other lane, minus those it received.
+/// Returns the replica reports of one shard that holds one of a product's two stock lanes. The lane has sold
+/// all of its `units`. `net_exported_units` is the number of units that it sent to the other lane, minus
+/// those it received.
 fn lane_reports(lane: u16, units: u64, net_exported_units: i64) -> Vec<ReplicaReport> {
     let stock = Stock { total: units, sold: units, ..Stock::default() };
     let transfers_with_lane_1 = LaneTransferState {

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::{Mutex, MutexGuard, Weak};
 use std::time::{Duration, UNIX_EPOCH};
 
+use engine::access::AccessListName;
 use engine::view::ReservationStatus;
-use engine::waiting_lists::WaitingListName;
 use engine::{
     CommandResult, Event, EventPayload, OrderId, ProductId, Query, ReservationId, ShardId, ShardResponse,
 };
@@ -147,11 +147,11 @@ impl KafkaDestination {
             EventPayload::Refund(refund) => &product_by_order[&refund.order],
             EventPayload::Dispute(dispute) => &dispute.order.product,
             EventPayload::Return(returned) => &returned.order.product,
-            EventPayload::WaitingList(change) => match (&change.entry.product_and_quantity, &change.list) {
-                (Some((product, _)), _) | (None, WaitingListName::Waitlist(product)) => product,
+            EventPayload::Access(change) => match (&change.entry.product_and_quantity, &change.list) {
+                (Some((product, _)), _) | (None, AccessListName::Waitlist(product)) => product,
                 // An event without a product, such as a buyer's admission from a queue, applies to a whole
                 // product group.
-                (None, WaitingListName::Queue(group) | WaitingListName::Draw(group)) => group,
+                (None, AccessListName::Queue(group) | AccessListName::Draw(group)) => group,
             },
             EventPayload::Erasure(_) => return None,
         };

@@ -1,5 +1,5 @@
-//! Starts the tasks that deliver events to the configured webhooks and sinks (PostgreSQL databases or Kafka
-//! clusters). [`node::delivery`] implements the delivery itself.
+//! Starts the tasks that deliver events to the configured webhooks and sinks. [`node::delivery`] implements
+//! the delivery itself.
 
 #[cfg(feature = "kafka")]
 mod kafka;

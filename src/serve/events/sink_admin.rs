@@ -1,5 +1,5 @@
-//! Implements the admin API that reports the delivery status of event consumers (webhooks, PostgreSQL and
-//! Kafka) and replays events to them. The API calls a consumer a sink.
+//! Implements the admin API that reports the delivery status of event consumers and replays events to them.
+//! The API calls a consumer a sink.
 
 use std::sync::Weak;
 use std::time::Instant;

@@ -1,4 +1,4 @@
-//! Metrics of event delivery to webhooks and to sinks (PostgreSQL or Kafka).
+//! Metrics of event delivery to webhooks and to sinks.
 
 use std::sync::{Arc, Weak};
 

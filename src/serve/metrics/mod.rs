@@ -1,6 +1,7 @@
 //! Prometheus metrics, read from the node's state and counters on each scrape. A test checks that they match
 //! `docs/metrics.md`.
 
+mod access;
 pub(super) mod event_delivery;
 mod journal_and_archive;
 pub(super) mod payments;
@@ -8,7 +9,6 @@ mod process;
 mod sale;
 mod shards;
 mod stock_lanes;
-mod waiting_lists;
 mod writer;
 
 use std::sync::{Arc, Weak};
@@ -38,7 +38,7 @@ impl Collector for NodeMetrics {
         let Some(node) = self.0.upgrade() else { return Ok(()) };
         let writer = &mut MetricWriter(&mut encoder);
         sale::write(writer, &node)?;
-        waiting_lists::write_waiting_list_metrics(writer, &node)?;
+        access::write_access_metrics(writer, &node)?;
         stock_lanes::write(writer, &node)?;
         shards::write_request_metrics(writer, &node)?;
         shards::write_replication_metrics(writer, &node)?;

@@ -110,11 +110,10 @@ async fn read_attempt_counts(node: Arc<Node>) -> (Arc<ClusterAttemptCounts>, Dur
 }
 
 async fn read_all_product_totals(node: Arc<Node>) -> ((SaleTotals, Arc<[ProductGroupTotals]>), Duration) {
-    node.update_waiting_lists_views().await;
-    let waiting_list_views: Vec<_> =
-        (0..node.config().shard_count).map(|shard| node.waiting_lists_views(ShardId(shard))).collect();
-    let scan =
-        spawn_blocking(move || product_scan::sum_all_products(node.product_cache(), &waiting_list_views));
+    node.update_access_views().await;
+    let access_views: Vec<_> =
+        (0..node.config().shard_count).map(|shard| node.access_views(ShardId(shard))).collect();
+    let scan = spawn_blocking(move || product_scan::sum_all_products(node.product_cache(), &access_views));
     let (totals, groups) = scan.await.expect("a scan does not panic");
     let ttl = cache_ttl(&totals);
     ((totals, groups.into()), ttl)
@@ -122,20 +121,17 @@ async fn read_all_product_totals(node: Arc<Node>) -> ((SaleTotals, Arc<[ProductG
 
 async fn read_product_group_totals(node: Arc<Node>, group: GroupId) -> (SaleTotals, Duration) {
     let (shard, queried_group) = (ProductId::from(&group).shard(node.config().shard_count), group.clone());
-    let waiting_list_view = if node.serves_shard(shard) {
-        node.inspect_shard(shard, move |engine| engine.group_waiting_lists(&queried_group).ok())
-            .await
-            .flatten()
-    } else if let Some(Ok(ShardResponse::WaitingLists(waiting_lists))) =
-        node.local_query(shard, Query::WaitingLists(queried_group)).await
+    let access_view = if node.serves_shard(shard) {
+        node.inspect_shard(shard, move |engine| engine.group_access(&queried_group).ok()).await.flatten()
+    } else if let Some(Ok(ShardResponse::Access(access))) =
+        node.local_query(shard, Query::Access(queried_group)).await
     {
-        Some(*waiting_lists)
+        Some(*access)
     } else {
         None
     };
-    let scan = spawn_blocking(move || {
-        product_scan::sum_group(node.product_cache(), group, waiting_list_view.as_ref())
-    });
+    let scan =
+        spawn_blocking(move || product_scan::sum_group(node.product_cache(), group, access_view.as_ref()));
     let totals = scan.await.expect("a scan does not panic");
     let ttl = cache_ttl(&totals);
     (totals, ttl)

@@ -5,8 +5,8 @@ use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use engine::access::{AccessModeKind, AccessView};
 use engine::view::ProductView;
-use engine::waiting_lists::{SaleModeKind, WaitingListsView};
 use engine::{GroupId, ProductFilter, ProductStatus, Stock};
 use gateway::backend_api::{ProductGroupTotals, SaleTotals};
 use node::product_cache::ProductCache;
@@ -26,29 +26,29 @@ const STATUS_PRECEDENCE: [ProductStatus; 7] = [
     ProductStatus::Archived,
 ];
 
-/// Sums one group's products, and adds the counts of the group's queue, waitlists and lottery draw.
+/// Sums one group's products, and adds the counts of the group's queue, waitlists and draw.
 pub(super) fn sum_group(
     cache: &ProductCache,
     group: GroupId,
-    waiting_list_view: Option<&WaitingListsView>,
+    access_view: Option<&AccessView>,
 ) -> SaleTotals {
     let mut totals = sum_products(cache, Some(group), |_| {});
-    waiting_list_view.into_iter().for_each(|view| totals.add_waiting_lists(view));
+    access_view.into_iter().for_each(|view| totals.add_access(view));
     totals
 }
 
-/// Sums all products, and lists the most active product groups. `waiting_list_views` has one slice per shard,
-/// with the state of that shard's queues, waitlists and lottery draws.
+/// Sums all products, and lists the most active product groups. `access_views` has one slice per shard,
+/// with the state of that shard's queues, waitlists and draws.
 pub(super) fn sum_all_products(
     cache: &ProductCache,
-    waiting_list_views: &[Arc<[WaitingListsView]>],
+    access_views: &[Arc<[AccessView]>],
 ) -> (SaleTotals, Vec<ProductGroupTotals>) {
     let mut groups = HashMap::new();
     let mut totals = sum_products(cache, None, |product| add_to_group(&mut groups, product));
-    for view in waiting_list_views.iter().flat_map(|views| views.iter()) {
-        totals.add_waiting_lists(view);
+    for view in access_views.iter().flat_map(|views| views.iter()) {
+        totals.add_access(view);
         if let Some(group) = groups.get_mut(&view.group) {
-            group.sale_mode = view.mode;
+            group.access_mode = view.mode;
         }
     }
     (totals, most_active_groups(groups.into_values().collect()))
@@ -84,7 +84,7 @@ fn add_to_group(groups: &mut HashMap<GroupId, ProductGroupTotals>, product: &Pro
     let group = groups.entry(id).or_insert_with_key(|id| ProductGroupTotals {
         group: id.clone(),
         first_product_name: product.terms.name.clone(),
-        sale_mode: SaleModeKind::Open,
+        access_mode: AccessModeKind::Open,
         status: product.status,
         product_count: 0,
         stock: Stock::default(),

@@ -1,8 +1,8 @@
-//! Tests sales with a queue, a waitlist and a lottery draw on one shard, whose leader is killed repeatedly.
+//! Tests sales with a queue, a waitlist and a draw on one shard, whose leader is killed repeatedly.
 //!
 //! `FLASHSALE_SALES` sets the number of sales.
 
-mod lottery;
+mod draw;
 mod queue;
 mod service_order;
 mod waitlist;
@@ -18,12 +18,12 @@ use cluster::{
 use reqwest::Method;
 use serde_json::Value;
 
-use lottery::LotterySale;
+use draw::DrawSale;
 use queue::QueueSale;
 use waitlist::WaitlistSale;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// Time from the start of a sale until its queue opens and its lottery draw stops accepting entries.
+/// Time from the start of a sale until its queue opens and its draw stops accepting entries.
 const JOIN_PERIOD: Duration = Duration::from_secs(4);
 /// Buyers arrive at random times within this period.
 const ARRIVAL_WINDOW_MS: u64 = 2_500;
@@ -54,7 +54,7 @@ async fn run_sale(cluster: &mut Cluster, beacon: &TestRandomnessBeacon, sale_num
     let feed_start_page = client.call_as_admin(ApiRequest::get("/v1/events?after=now")).await;
     let opens_at = SystemTime::now() + JOIN_PERIOD;
     let queue = QueueSale::create(client, product("queue"), opens_at).await;
-    let draw = LotterySale::create(client, product("draw"), opens_at, beacon).await;
+    let draw = DrawSale::create(client, product("draw"), opens_at, beacon).await;
     let waitlist = WaitlistSale::create(client, product("waitlist")).await;
 
     let (mut rng, are_buyers_done) = (client.rng(u64::MAX), Cell::new(false));
@@ -134,8 +134,8 @@ impl SaleClient {
         self.call_expecting_success(&mut self.rng(0), &request.with_admin_token()).await
     }
 
-    /// Reads or changes the settings that select how a product group is sold: openly, by queue or by lottery.
-    async fn call_sale_mode_endpoint(&self, method: Method, group: &str, body: Option<Value>) -> Value {
+    /// Reads or changes the settings that select how a product group is sold: openly, by queue or by draw.
+    async fn call_access_mode_endpoint(&self, method: Method, group: &str, body: Option<Value>) -> Value {
         self.call_as_admin(ApiRequest {
             body,
             ..ApiRequest::new(method, format!("/v1/groups/{group}/access"))

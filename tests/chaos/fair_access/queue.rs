@@ -1,5 +1,5 @@
-//! Tests a sale with a queue (waiting room). Buyers join the queue before or after it opens. Once admitted,
-//! they buy, leave or do nothing.
+//! Tests a sale with a queue. Buyers join the queue before or after it opens. Once admitted, they buy, leave
+//! or do nothing.
 //!
 //! Early buyers join before the opening and are shuffled when the queue opens. The queue stays paused until
 //! each of them has seen a position, and nobody leaves while waiting. The buyers must therefore be admitted
@@ -45,7 +45,7 @@ impl<'a> QueueSale<'a> {
         let settings = json!({
             "mode": "queue", "max_active": 12, "admission_seconds": 3, "opens_at": rfc3339(opens_at), "paused": true,
         });
-        client.call_sale_mode_endpoint(Method::PUT, &product.id, Some(settings)).await;
+        client.call_access_mode_endpoint(Method::PUT, &product.id, Some(settings)).await;
         QueueSale {
             client,
             product_id: product.id,
@@ -62,13 +62,13 @@ impl<'a> QueueSale<'a> {
             })
             .await;
             self.client
-                .call_sale_mode_endpoint(Method::PATCH, &self.product_id, Some(json!({ "paused": false })))
+                .call_access_mode_endpoint(Method::PATCH, &self.product_id, Some(json!({ "paused": false })))
                 .await;
         };
         let (entries, ()) =
             tokio::join!(join_all((0..BUYER_COUNT).map(|number| self.run_buyer(number))), resume_queue);
         let fetch_queue_state = async || {
-            self.client.call_sale_mode_endpoint(Method::GET, &self.product_id, None).await["queue"].take()
+            self.client.call_access_mode_endpoint(Method::GET, &self.product_id, None).await["queue"].take()
         };
         wait_until("every slot is free", TIMEOUT, || async { fetch_queue_state().await["active"] == 0 })
             .await;

@@ -1,4 +1,4 @@
-//! Tests a node whose disk fills up while buyers create holds (unpaid reservations).
+//! Tests a node whose disk fills up while buyers create holds.
 
 use std::time::Duration;
 

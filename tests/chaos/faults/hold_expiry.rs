@@ -1,5 +1,5 @@
-//! Tests holds (unpaid reservations) whose expiry time passes while their shard has no leader. They must
-//! expire neither early nor late.
+//! Tests holds whose expiry time passes while their shard has no leader. They must expire neither early nor
+//! late.
 
 use std::time::{Duration, Instant};
 

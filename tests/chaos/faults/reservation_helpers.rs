@@ -1,4 +1,4 @@
-//! Creates holds (unpaid reservations) and polls them until they expire.
+//! Creates holds and polls them until they expire.
 
 use std::ops::Range;
 use std::time::{Duration, Instant};

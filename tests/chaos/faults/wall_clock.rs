@@ -1,5 +1,5 @@
-//! Tests that holds (unpaid reservations) expire on time, and never early, when one node's wall clock is
-//! wrong. The clock is off by an hour or a day, or keeps jumping. Meanwhile a shard leader is killed.
+//! Tests that holds expire on time, and never early, when one node's wall clock is wrong. The clock is off by
+//! an hour or a day, or keeps jumping. Meanwhile a shard leader is killed.
 
 use std::time::{Duration, Instant, SystemTime};
 

@@ -15,8 +15,8 @@ const WEIGHTED_CARD_SEQUENCES: [(u64, &[TestCard]); 8] = [
     (6, &[TestCard::REFUND_PENDS.passing_challenge()]),
 ];
 const GOOD_CARD: TestCard = TestCard::GOOD.passing_challenge();
-/// Card sequences for the product whose holds (unpaid reservations) expire quickly. Each sequence triggers a
-/// 3-D Secure challenge, which the cardholder answers after the hold's expiry time.
+/// Card sequences for the product whose holds expire quickly. Each sequence triggers a 3-D Secure challenge,
+/// which the cardholder answers after the hold's expiry time.
 const LATE_AUTH_CARD_SEQUENCES: [&[TestCard]; 3] = [
     &[TestCard::AUTH_SUCCEEDS.responding_late()],
     &[TestCard::AUTH_FAILS.responding_late()],

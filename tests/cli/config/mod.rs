@@ -1,9 +1,9 @@
 //! Tests configuration parsing, validation errors and warnings.
 
+mod draw;
 mod environment;
 mod event_sinks;
 mod jwt;
-mod lottery_draw;
 mod outbound_proxy;
 mod payment;
 mod replica_placement;

@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use simulator::{Account, AccountAudit, AuditedDispute, AuditedIntent, IntentStatus, RefundStatus};
 
-/// A payment intent in the simulator's ledger (its record of all payments). Amounts are in minor units.
+/// A payment intent in the simulator's ledger. Amounts are in minor units.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LedgerIntent {
     pub account_id: String,

@@ -20,7 +20,7 @@ pub struct Order {
     pub refunded_amount: i64,
     pub quantity: u64,
     pub returned_quantity: u64,
-    /// The id and status of the payment's dispute (chargeback), if it has one.
+    /// The id and status of the payment's dispute, if it has one.
     pub dispute: Option<(String, String)>,
     pub status: String,
     pub capture_status: String,

@@ -1,4 +1,4 @@
-//! A local randomness beacon, which supplies the random values for the lottery draws of a test cluster.
+//! A local randomness beacon, which supplies the random values for the draws of a test cluster.
 
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
 //! Records what test clients observed: each buyer's reservation request, its outcome, and what happened to
-//! the resulting hold (the unpaid reservation).
+//! the resulting hold.
 
 use std::time::Instant;
 

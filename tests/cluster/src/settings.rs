@@ -62,12 +62,12 @@ pub struct ClusterSettings {
     /// URL of the outbound proxy. If set, the nodes address the payment simulator as `provider.invalid`
     /// instead of `127.0.0.1`, because calls to a loopback address would bypass the proxy.
     pub proxy_url: Option<String>,
-    /// The source of public randomness for lottery draws. If `None`, the nodes are configured for the public
-    /// drand service, but get no URLs to fetch from.
+    /// The source of public randomness for draws. If `None`, the nodes are configured for the public drand
+    /// service, but get no URLs to fetch from.
     pub randomness_beacon: Option<TestRandomnessBeacon>,
     /// Whether the configuration must also work with the last release of flashsale. If set, the test must not
-    /// run a lottery draw. That release rejects the `[draw]` section, and without the section a draw would
-    /// contact the public drand servers.
+    /// run a draw. That release rejects the `[draw]` section, and without the section a draw would contact
+    /// the public drand servers.
     pub supports_released_binary: bool,
     /// Ids of nodes that may join later.
     pub spare_nodes: &'static [u64],

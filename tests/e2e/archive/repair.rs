@@ -1,5 +1,5 @@
-//! Tests that a node recovers its archive (the files that hold the orders of finished sales) after a restart,
-//! after file damage, and when it replaces another node.
+//! Tests that a node recovers its archive after a restart, after file damage, and when it replaces another
+//! node.
 
 use std::path::Path;
 

@@ -1,5 +1,4 @@
-//! Tests that a backup includes the event journal (the files that store each shard's events) and the order
-//! archive (the files that store the orders of finished sales).
+//! Tests that a backup includes the event journal and the order archive.
 
 use std::future::{IntoFuture, ready};
 use std::os::unix::fs::PermissionsExt;

@@ -59,16 +59,16 @@ async fn run_sale(cluster: &Cluster) {
     assert_eq!(refunded.status, 202, "{refunded:?}");
 }
 
-/// Creates a paused waiting-room queue with one buyer in it, and a lottery draw that accepts entries.
+/// Creates a paused waiting-room queue with one buyer in it, and a draw that accepts entries.
 async fn create_queue_and_draw(cluster: &Cluster) {
     let queue = json!({ "mode": "queue", "max_active": 1, "max_waiting": 4, "paused": true });
-    for (group, sale_mode) in
+    for (group, access_mode) in
         [("hat", queue), ("bag", json!({ "mode": "draw", "closes_at": "2100-01-01T00:00:00Z" }))]
     {
         cluster.api.put_product(&Product::new(group, STOCK)).await;
         let request = ApiRequest::new(http::Method::PUT, format!("/v1/groups/{group}/access"))
             .with_admin_token()
-            .body(sale_mode);
+            .body(access_mode);
         let response = cluster.api.call(1, &request).await;
         assert!(response.is_success(), "{response:?}");
     }

@@ -115,8 +115,7 @@ async fn new_leader_resumes_polling_from_committed_cursor() {
     assert!(first_lookback > Some(Duration::from_secs(29 * 86_400)), "{first_lookback:?}");
     let order = shop.buy("shoe", 1).await;
     refund_in_dashboard(&shop, &order, 100).await;
-    // Wait until the polling cursor (the position in the provider's event list) is committed. That happens at
-    // the end of the poll that found the refund.
+    // Wait until the polling cursor is committed. That happens at the end of the poll that found the refund.
     log.collect_calls_during_polls(2).await;
 
     let leader = shop.cluster.leader_among(0, &NODE_IDS).await;

@@ -1,5 +1,4 @@
-//! Tests edits of a hold (an unpaid reservation). The edited total must be the amount that is charged,
-//! confirmed and refunded.
+//! Tests edits of a hold. The edited total must be the amount that is charged, confirmed and refunded.
 
 use std::time::{Duration, SystemTime};
 

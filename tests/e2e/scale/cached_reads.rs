@@ -1,5 +1,4 @@
-//! Tests that a gateway (a node without replicas) serves reads of stock, event streams, statistics, waiting
-//! queues and lottery draws.
+//! Tests that a gateway serves reads of stock, event streams, statistics, waiting queues and draws.
 
 use std::time::{Duration, SystemTime};
 
@@ -25,8 +24,8 @@ fn group_access_mode_request(group: &str, body: Value) -> ApiRequest {
     ApiRequest::new(Method::PUT, format!("/v1/groups/{group}/access")).with_admin_token().body(body)
 }
 
-/// Creates a lottery draw that closes at once. The test has no source for the public random value that picks
-/// the winners, so the draw keeps its final list of entries but never gets a result.
+/// Creates a draw that closes at once. The test has no source for the public random value that picks the
+/// winners, so the draw keeps its final list of entries but never gets a result.
 async fn start_draw(cluster: &Cluster) {
     cluster.api.put_product(&Product::new("cap", 1)).await;
     wait_until("the draw is created before it closes", TIMEOUT, async || {

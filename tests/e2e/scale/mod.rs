@@ -1,5 +1,4 @@
-//! Tests of replica placement, of adding and removing nodes, and of splitting a product's stock into lanes
-//! (one share per shard).
+//! Tests of replica placement, of adding and removing nodes, and of splitting a product's stock into lanes.
 
 mod add_and_remove_nodes;
 mod cached_reads;

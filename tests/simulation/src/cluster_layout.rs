@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 pub(crate) struct ClusterLayout {
     /// The nodes that clients send requests to, in id order.
     pub(crate) nodes: Vec<u64>,
-    /// Every gateway (a node without replicas), including gateways that are not yet or no longer in `nodes`.
+    /// Every gateway, including gateways that are not yet or no longer in `nodes`.
     pub(crate) gateways: BTreeSet<u64>,
     pub(crate) replica_count: u16,
     /// The nodes that the operator has begun to remove or replace. The cluster must not expel any other node.

@@ -30,9 +30,8 @@ const DELIVERY_POLICY: DeliveryTiming = DeliveryTiming {
 /// The receiver's randomly chosen settings for one simulation run.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct EventReceiverSettings {
-    /// If `true`, the receiver acts as a PostgreSQL database: it wants every event and stores its own cursors
-    /// (its position in each shard's events). If `false`, it acts as a webhook that wants only some event
-    /// types.
+    /// If `true`, the receiver acts as a PostgreSQL database: it wants every event and stores its own
+    /// cursors. If `false`, it acts as a webhook that wants only some event types.
     has_own_cursors: bool,
     /// Whether the nodes also store events for clients that poll the event feed.
     has_feed_readers: bool,

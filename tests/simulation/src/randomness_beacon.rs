@@ -1,15 +1,15 @@
 //! A simulated randomness beacon and its relay server. The beacon publishes a random signature in numbered
-//! rounds, and one round's signature decides a lottery draw. Nodes fetch signatures from the relay. The relay
-//! can receive a signature late or never, and can stall or forge responses.
+//! rounds, and one round's signature decides a draw. Nodes fetch signatures from the relay. The relay can
+//! receive a signature late or never, and can stall or forge responses.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use draw::{LocalRandomnessBeacon, Signature};
 use engine::UnixMillis;
-use engine::waiting_lists::BeaconRound;
+use engine::access::BeaconRound;
 use futures_util::future::BoxFuture;
-use node::waiting_lists::{BeaconRelay, RandomnessBeacon};
+use node::access::{BeaconRelay, RandomnessBeacon};
 use tokio::time::sleep;
 
 use crate::clock::START_UNIX_MS;

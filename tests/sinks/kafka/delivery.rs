@@ -1,5 +1,4 @@
-//! Tests that a cluster's Kafka sink (event exporter) delivers every event despite a broker outage and a
-//! killed leader.
+//! Tests that a cluster's Kafka sink delivers every event despite a broker outage and a killed leader.
 
 use std::collections::{BTreeMap, HashSet};
 use std::fs;

@@ -1,9 +1,9 @@
 //! Tests that the PostgreSQL sink applies each event to its tables exactly once.
 
 use cluster::wait_until;
+use engine::access::{AccessCommand, AccessMode, JoinRequest, QueueSettings};
 use engine::command::{AdjustStock, Refund, ReturnUnits};
 use engine::view::{Dispute, DisputeView};
-use engine::waiting_lists::{JoinRequest, QueueSettings, SaleMode, WaitingListCommand};
 use engine::{
     AdjustmentId, Command, DurationMillis, EditReservation, Event, EventPayload, ExtraChargeKind,
     ExtraChargeLine, Metadata, OmittedIfDefault, RefundId, ReturnId, UnixMillis,
@@ -91,7 +91,7 @@ async fn cursor_advances_past_event_that_writes_no_row() {
     let server = PostgresServer::start().await;
     let (mut shard, sink) = start_shard_and_sink(&server).await;
     shard.deliver(&sink).await.expect("earlier events are written");
-    let queue_mode = SaleMode::Queue(QueueSettings {
+    let queue_mode = AccessMode::Queue(QueueSettings {
         max_active: 1,
         admit_per_minute: None,
         admission_duration: DurationMillis::from_secs(60),
@@ -100,16 +100,16 @@ async fn cursor_advances_past_event_that_writes_no_row() {
         paused: false,
         message: None,
     });
-    shard.apply(Command::WaitingList(Box::new(WaitingListCommand::SetMode {
+    shard.apply(Command::Access(Box::new(AccessCommand::SetMode {
         group: parse("shoe"),
         mode: queue_mode,
         force: false,
     })));
-    shard.apply(Command::WaitingList(Box::new(WaitingListCommand::Join(
+    shard.apply(Command::Access(Box::new(AccessCommand::Join(
         parse("ann"),
         JoinRequest::Queue(parse("shoe")),
     ))));
-    let [Event { sequence, payload: EventPayload::WaitingList(_), .. }] = *shard.pending_events() else {
+    let [Event { sequence, payload: EventPayload::Access(_), .. }] = *shard.pending_events() else {
         panic!("the admission is the only new event");
     };
     shard.deliver(&sink).await.expect("a batch without rows is written");

@@ -1,5 +1,4 @@
-//! Pauses, resumes or schedules all products of a group (the products whose ids share the part before the
-//! first dot).
+//! Pauses, resumes or schedules all products of a group.
 
 use super::product_edit;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};

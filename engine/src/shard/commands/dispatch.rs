@@ -6,12 +6,12 @@ use super::{
     lane_transfer, pay, provider_event, purchase, put_product, refund, report_payment_task, reserve,
     return_units, set_cas_value, stock_lanes, sync_order_payment, upgrade_state_machine,
 };
+use crate::shard::access;
 use crate::shard::context::{ApplyContext, HandlerResult};
-use crate::shard::waiting_lists;
 use crate::types::command::{Command, StatusChange};
 
 /// Executes or refuses a command. A refusal changes nothing, with one exception: a product whose stock
-/// counters are found to be inconsistent is frozen (taken off sale).
+/// counters are found to be inconsistent is frozen.
 pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &Command) -> HandlerResult {
     match command {
         Command::InitShard(command) => init_shard::run(ctx, command),
@@ -58,7 +58,7 @@ pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &Command) -> Ha
         Command::RestoreOrder(command) => archive_orders::restore_order(ctx, command),
         Command::RewriteArchiveFile(file) => archive_orders::rewrite_file(ctx, *file),
         Command::EraseBuyer(buyer) => erase_buyer::run(ctx, buyer),
-        Command::WaitingList(command) => waiting_lists::run_command(ctx, command),
+        Command::Access(command) => access::run_command(ctx, command),
         Command::SetCasRegister(cas_value) => set_cas_value::run(ctx, cas_value),
     }
 }

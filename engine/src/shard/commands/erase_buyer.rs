@@ -13,7 +13,7 @@ use crate::state::{NO_SLOT, StorageSlot, hashing};
 use crate::types::view::{CaptureStatus, RefundStatus};
 use crate::types::{BuyerId, ConflictingStatus, EventPayload, InvalidField, Refusal, UnixMillis};
 
-/// Erases the buyer. This costs a lookup in each waiting list, and a scan of the results stored for
+/// Erases the buyer. This costs a lookup in each access list, and a scan of the results stored for
 /// idempotency keys. If the shard knows the buyer, it also scans the reservations and the idempotency
 /// records.
 pub(super) fn run(ctx: &mut ApplyContext<'_>, buyer: &BuyerId) -> HandlerResult {

@@ -15,8 +15,8 @@ pub(in crate::shard) fn check_order_id_unused(shard: &Shard, id: OrderId) -> Res
 }
 
 /// Checks that the merchant may collect this reservation's payment itself, instead of through the payment
-/// provider (Stripe). Refuses if a provider payment was already attempted. Also refuses if the reservation is
-/// `Held` and its product must be paid through the provider.
+/// provider. Refuses if a provider payment was already attempted. Also refuses if the reservation is `Held`
+/// and its product must be paid through the provider.
 pub(super) fn check_external_payment(shard: &Shard, slot: StorageSlot) -> Result<(), Refusal> {
     let reservation = shard.reservations.at(slot);
     let product = shard.products.at(reservation.product_slot);
@@ -30,8 +30,8 @@ pub(super) fn check_external_payment(shard: &Shard, slot: StorageSlot) -> Result
     Ok(())
 }
 
-/// Refuses to start a payment if the product requires charges (added amounts, such as shipping) and the
-/// merchant has not set them on the reservation.
+/// Refuses to start a payment if the product requires charges and the merchant has not set them on the
+/// reservation.
 pub(super) fn check_required_extra_charges_set(shard: &Shard, slot: StorageSlot) -> Result<(), Refusal> {
     let hold = shard.reservations.at(slot);
     let is_required = hold.status == ReservationStatus::Held

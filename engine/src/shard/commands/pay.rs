@@ -1,5 +1,5 @@
-//! Starts a payment for a reservation through the payment provider (Stripe). Retrying a payment cannot keep
-//! the units reserved for longer, because their release deadline is fixed when the reservation is created.
+//! Starts a payment for a reservation through the payment provider. Retrying a payment cannot keep the units
+//! reserved for longer, because their release deadline is fixed when the reservation is created.
 
 use super::{order, reservation_checks};
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};

@@ -57,10 +57,10 @@ fn record_for_refund(ctx: &mut ApplyContext<'_>, refund_slot: StorageSlot, event
             refund.event_counter.increment();
         }
     });
-    // Request a sync (a read of all the payment's refunds) if this shard may have reduced the refund's amount
-    // or recorded it as failed. A delayed request from an earlier leader could still have created the
-    // original refund at the provider. Since state machine version 2, a reduction or failure sets the order's
-    // `changes_at_provider`. Version 1 did not set that field, so also check `failed_before_creation`.
+    // Request a sync if this shard may have reduced the refund's amount or recorded it as failed. A delayed
+    // request from an earlier leader could still have created the original refund at the provider. Since
+    // state machine version 2, a reduction or failure sets the order's `changes_at_provider`. Version 1 did
+    // not set that field, so also check `failed_before_creation`.
     let refund = ctx.shard.refunds.at(refund_slot);
     if is_new
         && (ctx.shard.orders.at(refund.order).changes_at_provider().is_some()

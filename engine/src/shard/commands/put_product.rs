@@ -7,9 +7,9 @@ use crate::shard::context::{ApplyContext, HandlerResult};
 use crate::state::StorageSlot;
 use crate::state::product::Product;
 use crate::state::stock_lane::Lane;
+use crate::types::access::AccessField;
 use crate::types::command::{PutProduct, SaveProduct};
 use crate::types::limits::{HOLD_DURATION_MIN, LANES_MAX, PRODUCTS_PER_SHARD, STOCK_MAX, UNIT_PRICE_MAX};
-use crate::types::waiting_lists::WaitingListField;
 use crate::types::{ConflictingStatus, InvalidField, ProductDetails, Refusal, SaleTerms};
 
 /// The fields that [`SaveProduct`] adds to [`PutProduct`].
@@ -34,7 +34,7 @@ fn put(ctx: &mut ApplyContext<'_>, command: &PutProduct, options: SaveOptions<'_
     if offer_duration.is_some_and(|duration| {
         !(HOLD_DURATION_MIN..=command.terms.payment_mode.hold_duration_max()).contains(&duration)
     }) {
-        return Err(Refusal::Invalid(InvalidField::WaitingList(WaitingListField::OfferSeconds)));
+        return Err(Refusal::Invalid(InvalidField::Access(AccessField::OfferSeconds)));
     }
     match product_edit::find_editable(ctx, &command.product) {
         Err(Refusal::NotFound) => create(ctx, command, options),
@@ -79,9 +79,8 @@ fn update(
         return product_edit::refuse_with_status_conflict(ctx, slot);
     }
     check_lane_conflicts(ctx.shard, command, options)?;
-    let lottery_draw_terms =
-        |terms: &SaleTerms| (terms.price, terms.max_per_buyer, terms.max_per_buyer_in_group);
-    if lottery_draw_terms(old) != lottery_draw_terms(new) {
+    let draw_terms = |terms: &SaleTerms| (terms.price, terms.max_per_buyer, terms.max_per_buyer_in_group);
+    if draw_terms(old) != draw_terms(new) {
         ctx.shard.check_no_draw_in_progress(slot)?;
     }
     product_edit::edit(ctx, slot, new, options.details, options.paused);

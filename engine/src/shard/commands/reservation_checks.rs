@@ -60,7 +60,7 @@ pub(in crate::shard) fn find_product(
     Ok(slot)
 }
 
-/// Runs the checks that come after [`find_product`]: admission by a queue or lottery, sale status, buyer
+/// Runs the checks that come after [`find_product`]: admission by a queue or draw, sale status, buyer
 /// limits, stock and conflicts.
 pub(in crate::shard) fn check_reservable(
     shard: &Shard,
@@ -99,7 +99,7 @@ pub(super) fn check_can_take_units(
 ) -> Result<(u64, Option<u64>), Refusal> {
     let Product { stock, tracking, .. } = shard.products.at(product);
     let mut available = stock.available;
-    if tracking.has_waiting_lists {
+    if tracking.has_access_lists {
         shard.check_admitted(product, buyer_id)?;
         available = shard.unclaimed_units(product);
     }

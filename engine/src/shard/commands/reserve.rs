@@ -50,7 +50,7 @@ pub(super) fn order_immediately(
     Ok((CommandSuccess::Ordered(command.reservation), IdempotencyTarget::Reservation(slot)))
 }
 
-/// Reserves units without a request from the buyer, for example when the buyer wins a lottery or reaches the
+/// Reserves units without a request from the buyer, for example when the buyer wins a draw or reaches the
 /// front of a waitlist. The reservation expires after `duration` instead of the product's usual hold
 /// duration. The caller must have checked that enough stock is available.
 pub(in crate::shard) fn reserve_on_behalf(

@@ -1,4 +1,4 @@
-//! The payment saga: the state machine of one attempt to pay for a reservation through the provider (Stripe).
+//! The payment saga: the state machine of one attempt to pay for a reservation through the provider.
 //!
 //! The saga authorizes the payment, creates the order and captures the amount. The saga's state determines
 //! its next provider call, a [`PaymentTask`](crate::types::saga::PaymentTask). A call result that is invalid

@@ -196,7 +196,7 @@ impl ApplyContext<'_> {
     }
 
     /// Restocks an order if it is fully refunded and one of its refunds asked for a restock. If the stock
-    /// counts are inconsistent, freezes the product (takes it off sale) and leaves the units sold.
+    /// counts are inconsistent, freezes the product and leaves the units sold.
     pub(super) fn restock_if_due(&mut self, order_slot: StorageSlot) {
         let order = self.shard.orders.at(order_slot);
         let is_restock_requested =

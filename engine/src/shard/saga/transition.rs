@@ -241,8 +241,8 @@ impl ApplyContext<'_> {
         Ok(())
     }
 
-    /// If the reservation is `Paying` with this attempt, moves it back to `Held` (reserved but unpaid) with
-    /// its original deadline. If that deadline has passed, expires the reservation instead.
+    /// If the reservation is `Paying` with this attempt, moves it back to `Held` with its original deadline.
+    /// If that deadline has passed, expires the reservation instead.
     pub(super) fn revert_to_held_or_expire(&mut self, reservation_slot: StorageSlot, attempt_number: u8) {
         if !self.is_paying_with_attempt(reservation_slot, attempt_number) {
             return;

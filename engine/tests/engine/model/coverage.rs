@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::iter::Sum;
 
-use engine::waiting_lists::{WaitingListCommand, WaitingListConflict};
+use engine::access::{AccessCommand, AccessConflict};
 use engine::{ApplyOutcome, Command, CommandSuccess, ConflictingStatus, InvalidField, Refusal};
 
 use super::reference::{ModelShard, Request};
@@ -78,11 +78,11 @@ impl Sum for Coverage {
 }
 
 fn command_label(command: &Command) -> String {
-    let Command::WaitingList(command) = command else { return variant_name(command) };
+    let Command::Access(command) = command else { return variant_name(command) };
     match &**command {
-        WaitingListCommand::SetMode { mode, .. } => format!("SetMode {}", variant_name(mode)),
-        WaitingListCommand::Join(_, request) => format!("Join {}", variant_name(request)),
-        WaitingListCommand::Leave(_, list) => format!("Leave {}", variant_name(list)),
+        AccessCommand::SetMode { mode, .. } => format!("SetMode {}", variant_name(mode)),
+        AccessCommand::Join(_, request) => format!("Join {}", variant_name(request)),
+        AccessCommand::Leave(_, list) => format!("Leave {}", variant_name(list)),
         command => variant_name(command),
     }
 }
@@ -98,12 +98,12 @@ fn success_label(success: &CommandSuccess) -> String {
 
 fn refusal_label(refusal: &Refusal) -> String {
     match refusal {
-        Refusal::Invalid(InvalidField::WaitingList(field)) => format!("Invalid {field:?}"),
+        Refusal::Invalid(InvalidField::Access(field)) => format!("Invalid {field:?}"),
         Refusal::NotAdmitted(mode) => format!("NotAdmitted {mode:?}"),
-        Refusal::Conflict(ConflictingStatus::WaitingList(WaitingListConflict::DrawPhase(phase))) => {
+        Refusal::Conflict(ConflictingStatus::Access(AccessConflict::DrawPhase(phase))) => {
             format!("draw {phase:?}")
         }
-        Refusal::Conflict(ConflictingStatus::WaitingList(conflict)) => variant_name(conflict),
+        Refusal::Conflict(ConflictingStatus::Access(conflict)) => variant_name(conflict),
         Refusal::Invalid(field) => format!("Invalid {}", variant_name(field)),
         Refusal::LimitReached { is_group_limit: true, .. } => "LimitReached in group".into(),
         Refusal::SoldOut { may_become_available: false, .. } => "SoldOut permanently".into(),

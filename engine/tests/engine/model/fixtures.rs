@@ -9,7 +9,7 @@ pub(crate) const SHARD: ShardId = ShardId(0);
 /// The first three products form the product group `shoe`. `slot` costs nothing. `shoe.44` and `card` are
 /// paid through the payment provider. `shoe.45` exists only if a random test step creates it.
 const PRODUCT_IDS: [&str; 6] = ["shoe.42", "shoe.43", "shoe.44", "slot", "card", "shoe.45"];
-/// Only tests with queues, waitlists or lottery draws use the last two buyers.
+/// Only tests with queues, waitlists or draws use the last two buyers.
 const BUYER_IDS: [&str; BUYER_COUNT as usize] = ["alice", "bob", "carol", "dora", "erin", "frank"];
 pub(crate) const BUYER_COUNT: u8 = 6;
 

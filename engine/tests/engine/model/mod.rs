@@ -11,14 +11,16 @@
 //! compares the archive, the sales statistics and the engine's self-audit too. It checks that the snapshot
 //! contains a buyer's id only while the model still needs that id.
 //!
-//! A third test adds queues, waitlists and lottery draws over scarce stock. It also compares every buyer's
-//! entries in those lists, the events about the entries, and the lists' pending tasks for the leader.
+//! A third test adds queues, waitlists and draws over scarce stock. It also compares every buyer's entries in
+//! those lists, the events about the entries, and the lists' pending tasks for the leader.
 //!
 //! Runs are deterministic. `MODEL_SEED=7` runs one seed, `MODEL_CASES=10000` sets the number of seeds, and
 //! both together run that many from the given seed. A failure prints its seed and a trace of the shrunk
 //! sequence. `FLASHSALE_FULL=1` selects a full run, which uses many more seeds and must reach the situations
 //! listed in `required_coverage.rs`.
 
+mod access_compare;
+mod access_steps;
 mod archiving;
 mod compare;
 mod coverage;
@@ -34,8 +36,6 @@ mod step_generators;
 mod step_resolution;
 mod steps;
 mod trace;
-mod waiting_list_compare;
-mod waiting_list_steps;
 
 use std::cell::RefCell;
 use std::io::Write;
@@ -62,8 +62,8 @@ const FULL_RUN_COMMANDS_MIN: u64 = 200_000;
 const FULL_RUN_ARCHIVE_CASE_COUNT: u64 = 800;
 const DEFAULT_ARCHIVE_CASE_COUNT: u64 = 25;
 /// The number of sequences with queues, waitlists and draws, in a full run and in a default run.
-const FULL_RUN_WAITING_LIST_CASE_COUNT: u64 = 280;
-const DEFAULT_WAITING_LIST_CASE_COUNT: u64 = 30;
+const FULL_RUN_ACCESS_CASE_COUNT: u64 = 280;
+const DEFAULT_ACCESS_CASE_COUNT: u64 = 30;
 
 #[test]
 fn engine_matches_reference_model() {
@@ -95,11 +95,11 @@ fn archive_and_erasure_match_reference_model() {
 fn queues_waitlists_and_draws_match_reference_model() {
     if let Some(coverage) = run_selected_seeds(
         "access model",
-        waiting_list_cases,
-        DEFAULT_WAITING_LIST_CASE_COUNT,
-        FULL_RUN_WAITING_LIST_CASE_COUNT,
+        access_cases,
+        DEFAULT_ACCESS_CASE_COUNT,
+        FULL_RUN_ACCESS_CASE_COUNT,
     ) {
-        let missed = coverage.missed_in_waiting_list_run();
+        let missed = coverage.missed_in_access_run();
         assert!(missed.is_empty(), "these situations were reached too rarely: {missed:#?}");
     }
 }
@@ -177,8 +177,8 @@ fn archive_cases() -> impl Strategy<Value = TestCase> {
         .prop_map(|(initial_state, steps)| TestCase { initial_state, steps })
 }
 
-fn waiting_list_cases() -> impl Strategy<Value = TestCase> {
-    waiting_list_steps::waiting_list_steps()
+fn access_cases() -> impl Strategy<Value = TestCase> {
+    access_steps::access_steps()
         .prop_map(|steps| TestCase { initial_state: InitialState::ScarceStock, steps })
 }
 

@@ -245,19 +245,19 @@ const ARCHIVE_SITUATIONS: &[(&str, &str)] = &[
     ("group limit counts", "an archived order"),
 ];
 
-/// The situations that the test of queues, waitlists and lottery draws must reach.
-const WAITING_LIST_SITUATIONS: &[(&str, &str)] = &[
-    ("SetMode Open", "done WaitingLists, refused BuyersWaiting"),
-    ("SetMode Queue", "done WaitingLists, refused BuyersWaiting, refused Invalid MaxActive"),
+/// The situations that the test of queues, waitlists and draws must reach.
+const ACCESS_SITUATIONS: &[(&str, &str)] = &[
+    ("SetMode Open", "done Access, refused BuyersWaiting"),
+    ("SetMode Queue", "done Access, refused BuyersWaiting, refused Invalid MaxActive"),
     (
         "SetMode Draw",
-        "done WaitingLists, refused BuyersWaiting, refused draw Committed, refused draw Allocating, \
+        "done Access, refused BuyersWaiting, refused draw Committed, refused draw Allocating, \
         refused Invalid DrawClosesAt, refused Invalid OfferSeconds",
     ),
     ("mode change", "keeps the queue, keeps the draw, discards entries"),
-    ("ChangeQueue", "done WaitingLists, refused Mode"),
+    ("ChangeQueue", "done Access, refused Mode"),
     ("ChangeQueue refused Invalid", "MaxActive, AdmitPerMinute, AdmissionSeconds, MaxWaiting"),
-    ("Admit", "done WaitingLists, refused Mode, refused Invalid Buyers, refused Invalid AdmissionExpiresAt"),
+    ("Admit", "done Access, refused Mode, refused Invalid Buyers, refused Invalid AdmissionExpiresAt"),
     ("presale", "includes an admitted buyer, ends as Done, ends as Expired"),
     ("Join Queue done", "Waiting, Admitted, Done"),
     ("Join Queue refused", "NotReady, TooLate, NotFound, Invalid Buyer, Mode, SaleEnded, ListFull"),
@@ -297,11 +297,11 @@ const WAITING_LIST_SITUATIONS: &[(&str, &str)] = &[
         "Invalid Quantity, Mode, SaleNotStarted, SaleEnded, LimitReached, EntryExists, draw Closed, draw Done",
     ),
     ("Leave Draw", "done NoResponse, refused NotFound, refused Mode, refused draw Closed, refused draw Done"),
-    ("CommitDraw", "done WaitingLists, refused Stale"),
+    ("CommitDraw", "done Access, refused Stale"),
     ("CommitDraw refused draw", "Open, Committed, Allocating, Done"),
-    ("RevealDraw", "done WaitingLists, refused Stale"),
+    ("RevealDraw", "done Access, refused Stale"),
     ("RevealDraw refused draw", "Open, Closed, Allocating, Done"),
-    ("AllocateDraw", "done WaitingLists, refused Stale"),
+    ("AllocateDraw", "done Access, refused Stale"),
     ("AllocateDraw refused draw", "Open, Closed, Committed, Done"),
     ("entry is", "Won, Lost, Won after a loss"),
     ("draw is", "purged"),
@@ -328,8 +328,8 @@ impl Coverage {
         expand_labels(ARCHIVE_SITUATIONS).filter(|label| self.is_missed(label)).collect()
     }
 
-    pub(crate) fn missed_in_waiting_list_run(&self) -> Vec<String> {
-        expand_labels(WAITING_LIST_SITUATIONS).filter(|label| self.is_missed(label)).collect()
+    pub(crate) fn missed_in_access_run(&self) -> Vec<String> {
+        expand_labels(ACCESS_SITUATIONS).filter(|label| self.is_missed(label)).collect()
     }
 
     fn is_missed(&self, label: &str) -> bool {

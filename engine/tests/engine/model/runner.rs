@@ -6,6 +6,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use engine::command::{Cancel, StockChange};
 use engine::{ApplyOutcome, Command, CommandSuccess, DurationMillis, ScopedIdempotencyKey, UnixMillis};
 
+use super::access_compare::{self, AnswerWithoutLogEntry};
 use super::archiving::{ArchivingDriver, compare_refund_list};
 use super::compare::{self, PreviousViews};
 use super::coverage::Coverage;
@@ -13,7 +14,6 @@ use super::reference::{ModelShard, Request};
 use super::replicas::{CheckResult, Replicas, check_eq};
 use super::step_resolution::{ActionResolver, initial_terms, scoped_key};
 use super::steps::{Action, DeadlineKind, TermsChange, TestStep, TimeChange};
-use super::waiting_list_compare::{self, AnswerWithoutLogEntry};
 use super::{fixtures, trace};
 use crate::fixtures::{
     ApplyOutput, INIT_SHARD, START_TIME, UPGRADE_STATE_MACHINE_TO_V2, put_product, reserve_one_unit,
@@ -174,11 +174,11 @@ impl<'a> LockstepRunner<'a> {
     /// Advances the model's time to `now`.
     ///
     /// As time passes, the engine can create reservations for buyers on a waitlist. The model must copy the
-    /// reservation ids from the engine's events. So once a queue, waitlist or lottery draw exists, this
-    /// method applies an empty batch to the `unbatched` replica to get those events. The `batched` replica
-    /// gets the new time with the next command.
+    /// reservation ids from the engine's events. So once a queue, waitlist or draw exists, this method
+    /// applies an empty batch to the `unbatched` replica to get those events. The `batched` replica gets the
+    /// new time with the next command.
     fn advance_time(&mut self, now: UnixMillis) -> CheckResult {
-        if self.model.waiting_lists.created_count == 0 || now <= self.model.now {
+        if self.model.access.created_count == 0 || now <= self.model.now {
             self.model.advance_time(now);
             return Ok(());
         }
@@ -224,9 +224,8 @@ impl<'a> LockstepRunner<'a> {
                 }))
             }
             DeadlineKind::SaleWindow => Box::new(model.sale_window_times()),
-            DeadlineKind::WaitingList => {
-                let draw_due_times =
-                    model.waiting_lists.draws.iter().map(|draw| draw.settings.beacon_round.due_at);
+            DeadlineKind::Access => {
+                let draw_due_times = model.access.draws.iter().map(|draw| draw.settings.beacon_round.due_at);
                 Box::new(model.list_deadlines().chain(draw_due_times.filter(|&at| at > model.now)))
             }
             DeadlineKind::IdempotencyKeyExpiry => {
@@ -321,12 +320,9 @@ impl<'a> LockstepRunner<'a> {
     }
 
     fn compare_state(&mut self, applied: &ApplyOutput) -> CheckResult {
-        waiting_list_compare::compare_events(
-            std::mem::take(&mut self.model.waiting_lists.events),
-            &applied.events,
-        )?;
-        if self.model.waiting_lists.created_count > 0 {
-            waiting_list_compare::compare_waiting_lists(&self.model, &self.replicas.unbatched)?;
+        access_compare::compare_events(std::mem::take(&mut self.model.access.events), &applied.events)?;
+        if self.model.access.created_count > 0 {
+            access_compare::compare_access(&self.model, &self.replicas.unbatched)?;
         }
         self.previous_views.compare(&self.model, &self.replicas.unbatched, &applied.events)
     }

@@ -14,12 +14,12 @@ use engine::{
     SaleTerms, ScopedIdempotencyKey, UnixMillis,
 };
 
+use super::access_steps::assign_admitted_buyer;
 use super::reference::{ModelShard, PaymentStage, Request, Reservation};
 use super::steps::{
     Action, Caller, ExistingObjectChoice, IdChoice, IdempotencyKeyChoice, PaidAmount, PastRequestChoice,
     RefundAmount, ReserveSpec, TermsChange, nth_newest_index, pick_from, pick_order, pick_reservation,
 };
-use super::waiting_list_steps::assign_admitted_buyer;
 use super::{fixtures, payment_provider_commands, payment_syncs};
 use crate::fixtures::{
     adjustment_id, cancel_reservation_command, order_id, parse_valid, refund_id, reservation_id, return_id,
@@ -176,7 +176,7 @@ impl ActionResolver {
                 let version = model.compare_and_set_value.version + version_increment;
                 Command::SetCasRegister(Box::new(CasRegister { version, value: vec![*byte] }))
             }
-            Action::WaitingList(action) => action.to_command(model),
+            Action::Access(action) => action.to_command(model),
             Action::Archiving(_) | Action::Resend(..) => cancel_reservation_command(0),
         }
     }
@@ -402,11 +402,11 @@ pub(crate) fn initial_terms(product: &str) -> SaleTerms {
 }
 
 /// Returns the scoped idempotency key with which `command` is sent. Returns `None` for
-/// queue, waitlist and lottery commands, which never have a key. Also returns `None` if the key must be
+/// queue, waitlist and draw commands, which never have a key. Also returns `None` if the key must be
 /// scoped to the command's own API route (`IdempotencyKeyChoice::Own`), but no route is known for it.
 pub(crate) fn scoped_key(command: &Command, key: IdempotencyKeyChoice) -> Option<ScopedIdempotencyKey> {
     let (principal, route, key) = match key {
-        _ if matches!(command, Command::WaitingList(_)) => return None,
+        _ if matches!(command, Command::Access(_)) => return None,
         IdempotencyKeyChoice::Own(key) => (principal_name(command), api_route(command)?, key),
         IdempotencyKeyChoice::Shared(key) => ("shared".to_owned(), "POST /anything".to_owned(), key),
     };

@@ -5,11 +5,11 @@
 use engine::command::{StatusChange, StockChange};
 use engine::{OrderId, ReservationId};
 
+use super::access_steps::AccessAction;
 use super::archiving::ArchivingAction;
 use super::payment_syncs::SyncSpec;
 use super::reference::{ModelShard, Order, Reservation};
 use super::reservation_edits::EditSpec;
-use super::waiting_list_steps::WaitingListAction;
 use crate::fixtures::{order_id, reservation_id};
 
 /// An optional change of time, followed by one command.
@@ -50,8 +50,8 @@ pub(crate) enum DeadlineKind {
     IdempotencyKeyExpiry,
     /// A paid, expired or cancelled reservation is deleted.
     ReservationPurge,
-    /// A queue or lottery draw changes on a timer, or the public random value that decides a draw is due.
-    WaitingList,
+    /// A queue or draw changes on a timer, or the public random value that decides a draw is due.
+    Access,
 }
 
 /// An idempotency key, scoped to the command's caller and route (`Own`) or shared by all commands.
@@ -144,7 +144,7 @@ pub(crate) enum Action {
     /// An action on the order archive, or the erasure of a buyer.
     Archiving(ArchivingAction),
     /// An action on a queue, waitlist or draw.
-    WaitingList(WaitingListAction),
+    Access(AccessAction),
     /// Resends an earlier command. The flag says whether it keeps its generated ids.
     Resend(PastRequestChoice, bool),
 }

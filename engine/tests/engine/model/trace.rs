@@ -1,7 +1,7 @@
 //! Formats the commands of a failed model-based test, and their outcomes, for debugging.
 
+use engine::access::{AccessCommand, JoinRequest};
 use engine::saga::PaymentTaskReport;
-use engine::waiting_lists::{JoinRequest, WaitingListCommand};
 use engine::{
     ApplyOutcome, BuyerId, Command, CommandSuccess, OrderId, RefundId, Refusal, ReservationId, SaleTerms,
     UnixMillis,
@@ -56,7 +56,7 @@ fn format_success(success: &CommandSuccess) -> String {
         }
         CommandSuccess::Returned(view) => format!("{} returned in all", *view.order.returned_units),
         CommandSuccess::SyncRequested(view) => format!("sync of {} requested", order_name(view.id)),
-        CommandSuccess::WaitingLists(view) => {
+        CommandSuccess::Access(view) => {
             let queue =
                 view.queue.as_ref().map(|queue| (queue.state, queue.waiting_count, queue.active_count));
             let draw = view.draw.as_ref().map(|draw| (draw.progress.phase, draw.entry_count));
@@ -81,8 +81,7 @@ fn format_success(success: &CommandSuccess) -> String {
     }
 }
 
-/// Formats sale terms. Omits the opening time, closing time and lane count (the number of shards that share
-/// the stock) if they have their default values.
+/// Formats sale terms. Omits the opening time, closing time and lane count if they have their default values.
 fn format_terms(terms: &SaleTerms) -> String {
     let mut text = format!("{} for {}, by {:?}", terms.stock, terms.price, terms.payment_mode);
     text.push_str(&format!(
@@ -165,12 +164,12 @@ fn format_command(command: &Command) -> String {
                 event.event
             )
         }
-        Command::WaitingList(command) => match &**command {
-            WaitingListCommand::Join(buyer, JoinRequest::Draw { product, quantity, .. }) => {
+        Command::Access(command) => match &**command {
+            AccessCommand::Join(buyer, JoinRequest::Draw { product, quantity, .. }) => {
                 format!("enter the draw with {quantity} x {product} for {buyer}")
             }
-            WaitingListCommand::CommitDraw { draw, .. } => format!("commit draw {draw}"),
-            WaitingListCommand::RevealDraw { draw, .. } => format!("reveal draw {draw}"),
+            AccessCommand::CommitDraw { draw, .. } => format!("commit draw {draw}"),
+            AccessCommand::RevealDraw { draw, .. } => format!("reveal draw {draw}"),
             other => format!("{other:?}"),
         },
         other => format!("{other:?}"),

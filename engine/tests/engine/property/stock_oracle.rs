@@ -60,7 +60,7 @@ impl StockOracle {
                 EventPayload::Refund(_)
                 | EventPayload::Dispute(_)
                 | EventPayload::Erasure(_)
-                | EventPayload::WaitingList(_) => {}
+                | EventPayload::Access(_) => {}
             }
         }
     }

@@ -1,5 +1,6 @@
 //! In-process backend for the gateway: the real engine, with a manual clock and fault injection.
 
+mod access;
 mod cluster_admin;
 mod fault;
 mod imports;
@@ -8,12 +9,12 @@ mod reservation_and_order_lists;
 mod shard_client;
 mod sinks;
 mod stats;
-mod waiting_lists;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+pub(crate) use access::{BEACON_CHAIN_HASH, DRAW_COMMITMENT, ReplicaState, beacon_signature};
 pub(crate) use cluster_admin::LARGE_SNAPSHOT;
 use engine::command::{InitShard, UpgradeStateMachine};
 use engine::view::{OrderView, ReservationView};
@@ -26,7 +27,6 @@ use gateway::backend_api::ReplayFrom;
 use gateway::{Backend, Config, Gateway};
 pub(crate) use payments::FakePaymentProvider;
 use tokio::sync::Notify;
-pub(crate) use waiting_lists::{BEACON_CHAIN_HASH, DRAW_COMMITMENT, ReplicaState, beacon_signature};
 
 pub(crate) const SHARD_COUNT: u16 = 3;
 
@@ -66,8 +66,8 @@ struct BackendState {
     refused_at: BTreeMap<String, std::time::Instant>,
     command_queue_delay: Duration,
     payment_provider: FakePaymentProvider,
-    /// State for the tests of queues, waitlists and lotteries.
-    waiting_lists: waiting_lists::WaitingListState,
+    /// State for the tests of queues, waitlists and draws.
+    access: access::AccessState,
     /// The last command that the gateway submitted.
     last_command: Option<Command>,
 }
@@ -105,7 +105,7 @@ impl FakeBackend {
             sink_admin: self.clone(),
             import_planner: self.clone(),
             stats_source: self.clone(),
-            waiting_lists: self,
+            access: self,
         };
         Gateway::new(config, backend, Arc::default())
     }
@@ -182,7 +182,7 @@ impl FakeBackend {
                 EventPayload::Product(_)
                 | EventPayload::Adjustment(_)
                 | EventPayload::Refund(_)
-                | EventPayload::WaitingList(_) => {}
+                | EventPayload::Access(_) => {}
             }
         }
         self.change_notify.notify_one();

@@ -84,7 +84,7 @@ impl ShardClient for FakeBackend {
         query: Query,
         _deadline: Instant,
     ) -> Result<Result<ShardResponse, Refusal>, SubmitError> {
-        self.state().waiting_lists.leader_query_count += 1;
+        self.state().access.leader_query_count += 1;
         let injected_result = self.inject_next_fault().await?;
         Ok(injected_result.unwrap_or_else(|| self.state().shards[usize::from(shard.0)].query(&query)))
     }

@@ -16,11 +16,8 @@ impl StatsSource for FakeBackend {
             let in_group = |id: &str| group.is_none_or(|group| id == &**group);
             sale_totals.product_count +=
                 shard.products().filter(|product| in_group(product.id.group())).count() as u64;
-            let views = shard.all_group_waiting_lists();
-            views
-                .iter()
-                .filter(|view| in_group(&view.group))
-                .for_each(|view| sale_totals.add_waiting_lists(view));
+            let views = shard.all_group_access();
+            views.iter().filter(|view| in_group(&view.group)).for_each(|view| sale_totals.add_access(view));
         }
         let outcomes = [("granted".to_owned(), 2)].into();
         let counts = AttemptCounts { started_at: UnixMillis(1_000), outcomes, latency_buckets: vec![2, 0] };

@@ -1,4 +1,4 @@
-//! Tests the Stripe simulator's disputes (chargebacks).
+//! Tests the Stripe simulator's disputes.
 
 use serde_json::json;
 use simulator::DisputeStatus;

@@ -83,7 +83,7 @@ pub(super) struct OrderWorkload<'a> {
 }
 
 impl OrderWorkload<'_> {
-    /// Reserves one unit, edits the hold (unpaid reservation) at random, pays it and waits for the capture.
+    /// Reserves one unit, edits the hold at random, pays it and waits for the capture.
     pub(super) async fn check_out(&self, number: usize) -> PaidOrder {
         let mut rng = TestRng::new(self.seed, (1 << 32) + number as u64);
         let customer = Customer::new(&self.products[number % self.products.len()], number, &[]);

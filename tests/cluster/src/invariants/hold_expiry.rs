@@ -1,5 +1,5 @@
-//! Checks that a hold (an unpaid reservation) expires on time by the real clock. The hold may expire early by
-//! at most 0.1% of its duration. While its shard is available, it may expire at most one second late.
+//! Checks that a hold expires on time by the real clock. The hold may expire early by at most 0.1% of its
+//! duration. While its shard is available, it may expire at most one second late.
 
 use std::time::{Duration, Instant};
 

@@ -31,10 +31,9 @@ impl FinishedSale {
 
 /// Archives every product, some of them later than others.
 pub(super) async fn archive_products(client: SimClient) {
-    let waiting_list_products = client.env.waiting_list_sales.iter().flat_map(|sale| &sale.products);
+    let access_products = client.env.access_sales.iter().flat_map(|sale| &sale.products);
     let products_with_stock_lanes = client.env.lane_sales.iter().map(|sale| &sale.product);
-    for product in
-        client.env.catalog.products.iter().chain(waiting_list_products).chain(products_with_stock_lanes)
+    for product in client.env.catalog.products.iter().chain(access_products).chain(products_with_stock_lanes)
     {
         let command = Command::ArchiveProduct(product.id.clone());
         client.submit(product.shard, command, None).await;

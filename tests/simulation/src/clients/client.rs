@@ -18,9 +18,9 @@ use node::shard::request::ShardOp;
 use payment::webhook::VerifiedEvent;
 use tokio::time::{Instant, sleep};
 
+use super::access::AccessSale;
 use super::catalog::SimCatalog;
 use super::stock_lanes::LaneSale;
-use super::waiting_lists::WaitingListSale;
 use crate::clock::SimClock;
 use crate::cluster_layout::ClusterLayout;
 use crate::invariant_checks::{InvariantChecker, OpHistory};
@@ -34,8 +34,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const SENDS_MAX: u32 = 60;
 /// Number of most recent orders that [`SimClient::choose_recent`] chooses from.
 const RECENT_ORDER_COUNT: usize = 4;
-/// Percentage of reservation requests that are deliberately sent to the wrong stock lane (one shard's share
-/// of a product's stock). They go to lane 0 instead of the buyer's own lane.
+/// Percentage of reservation requests that are deliberately sent to the wrong stock lane. They go to lane 0
+/// instead of the buyer's own lane.
 const WRONG_LANE_PERCENT: u64 = 15;
 
 /// State shared by all clients.
@@ -46,8 +46,8 @@ pub(crate) struct ClientEnv {
     pub(crate) checker: Rc<RefCell<InvariantChecker>>,
     pub(crate) timeline: Rc<RunTimeline>,
     pub(crate) catalog: SimCatalog,
-    /// Empty in runs without queues, waitlists and lottery draws.
-    pub(crate) waiting_list_sales: Vec<Rc<WaitingListSale>>,
+    /// Empty in runs without queues, waitlists and draws.
+    pub(crate) access_sales: Vec<Rc<AccessSale>>,
     /// Empty in runs in which no product's stock is split into lanes.
     pub(crate) lane_sales: Vec<Rc<LaneSale>>,
     pub(crate) layout: Rc<RefCell<ClusterLayout>>,

@@ -1,6 +1,7 @@
 //! Simulated clients: buyers, operators, support staff, a user of the payment provider's dashboard, and the
 //! sender of the provider's webhooks.
 
+mod access;
 mod after_sale;
 mod buyer;
 mod catalog;
@@ -12,19 +13,18 @@ mod payment_dashboard;
 mod shop_operator;
 mod stock_lanes;
 mod support_staff;
-mod waiting_lists;
 mod webhook_sender;
 
 use std::cell::Cell;
 use std::rc::Rc;
 
+pub(crate) use access::AccessSale;
 pub(crate) use after_sale::FinishedSale;
 pub(crate) use catalog::{SimCatalog, unit_price};
 pub(crate) use client::ClientEnv;
 use client::SimClient;
 use engine::ShardId;
 pub(crate) use stock_lanes::LaneSale;
-pub(crate) use waiting_lists::WaitingListSale;
 use webhook_sender::WebhookSender;
 
 use crate::rng::SimRng;
@@ -61,12 +61,10 @@ impl ClientDriver {
             driver.webhook_sender = Some(webhook_sender);
             driver.spawn("dashboard", |client| payment_dashboard::run(client, provider));
         }
-        for sale in &driver.env.waiting_list_sales {
-            driver.spawn("access operator", |client| waiting_lists::operator::run(client, Rc::clone(sale)));
-            for number in 0..waiting_lists::BUYERS_PER_SALE {
-                driver.spawn("access buyer", |client| {
-                    waiting_lists::buyer::run(client, Rc::clone(sale), number)
-                });
+        for sale in &driver.env.access_sales {
+            driver.spawn("access operator", |client| access::operator::run(client, Rc::clone(sale)));
+            for number in 0..access::BUYERS_PER_SALE {
+                driver.spawn("access buyer", |client| access::buyer::run(client, Rc::clone(sale), number));
             }
         }
         for sale in &driver.env.lane_sales {

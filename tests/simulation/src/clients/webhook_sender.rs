@@ -17,7 +17,7 @@ const DELAY_RANGE_MS: (u64, u64) = (0, 5_000);
 /// Percentage of events that are delivered twice.
 const DUPLICATE_PERCENT: u64 = 20;
 
-/// Turns changes in the provider's ledger (its payment intents, refunds and disputes) into webhook events.
+/// Turns changes in the provider's ledger into webhook events.
 pub(crate) struct WebhookSender {
     client: SimClient,
     payment_provider: Rc<SimPaymentProvider>,

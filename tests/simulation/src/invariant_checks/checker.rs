@@ -14,6 +14,7 @@ use node::shard::request::LeaderRequest;
 use raft::members::Members;
 use raft::types::LogId;
 
+use super::access::AccessCheck;
 use super::delivery::DeliveryCheck;
 use super::expiry::ExpiryCheck;
 use super::fairness::FairnessCheck;
@@ -22,7 +23,6 @@ use super::lanes::LaneCheck;
 use super::membership::MembershipCheck;
 use super::payments::PaymentCheck;
 use super::reference_shard::ReferenceShard;
-use super::waiting_lists::WaitingListCheck;
 use super::{coverage, reservation_edits};
 use crate::clock::SimClock;
 use crate::event_receiver::{Delivery, EventReceiverSettings};
@@ -147,20 +147,16 @@ impl InvariantChecker {
         self.reference_shards.values_mut().for_each(ReferenceShard::start_order_history);
     }
 
-    /// Enables the checks of queues, waitlists and draws (lotteries). Must be called before any log entry is
-    /// applied.
-    pub(crate) fn enable_waiting_list_checks(&mut self, randomness_beacon: &LocalRandomnessBeacon) {
+    /// Enables the checks of queues, waitlists and draws. Must be called before any log entry is applied.
+    pub(crate) fn enable_access_checks(&mut self, randomness_beacon: &LocalRandomnessBeacon) {
         for (shard, reference) in &mut self.reference_shards {
-            reference.waiting_list_check = Some(WaitingListCheck::new(*shard, randomness_beacon.clone()));
+            reference.access_check = Some(AccessCheck::new(*shard, randomness_beacon.clone()));
         }
     }
 
-    /// Returns whether every lottery draw is over, and no queue or waitlist has anything more to do.
-    pub(crate) fn are_waiting_lists_idle(&self) -> bool {
-        self.reference_shards
-            .values()
-            .flat_map(|reference| &reference.waiting_list_check)
-            .all(WaitingListCheck::is_idle)
+    /// Returns whether every draw is over, and no queue or waitlist has anything more to do.
+    pub(crate) fn is_access_idle(&self) -> bool {
+        self.reference_shards.values().flat_map(|reference| &reference.access_check).all(AccessCheck::is_idle)
     }
 
     /// Allows replicas to drop stored events once the simulated event consumer has acknowledged them.
@@ -254,9 +250,9 @@ impl InvariantChecker {
                 let delivery =
                     self.delivery_checks.get_mut(&shard).expect("every shard has a delivery check");
                 violations.extend(delivery.on_entry(reference));
-                let check_and_batch = reference.waiting_list_check.as_mut().zip(batch);
+                let check_and_batch = reference.access_check.as_mut().zip(batch);
                 match check_and_batch
-                    .map(|(waiting_list_check, batch)| waiting_list_check.on_batch(log_id.index, batch))
+                    .map(|(access_check, batch)| access_check.on_batch(log_id.index, batch))
                     .transpose()
                 {
                     Ok(counters) => {

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
+use engine::access::AccessCommand;
 use engine::saga::ProviderResult;
 use engine::view::RefundStatus;
-use engine::waiting_lists::WaitingListCommand;
 use engine::{ApplyOutcome, Command, Event, EventPayload};
 
 use super::reference_shard::LogEntryEffects;
@@ -76,17 +76,17 @@ fn counter_for_command(command: &Command) -> Option<&'static str> {
         Command::RestoreOrder(_) => "archived orders restored",
         Command::RewriteArchiveFile(_) => "archive files rewritten",
         Command::EraseBuyer(_) => "erasures",
-        Command::WaitingList(command) => match **command {
-            WaitingListCommand::SetMode { .. } => "modes set",
-            WaitingListCommand::ChangeQueue(..) => "queues changed",
-            WaitingListCommand::Admit { .. } => "presales",
-            WaitingListCommand::ClearWaitlist(_) => "waitlists cleared",
-            WaitingListCommand::Join(..) => "lists joined",
-            WaitingListCommand::Leave(..) => "lists left",
-            WaitingListCommand::Shuffle { .. } => "queues shuffled",
-            WaitingListCommand::CommitDraw { .. } => "draws committed",
-            WaitingListCommand::RevealDraw { .. } => "draws revealed",
-            WaitingListCommand::AllocateDraw { .. } => "draw allocations",
+        Command::Access(command) => match **command {
+            AccessCommand::SetMode { .. } => "modes set",
+            AccessCommand::ChangeQueue(..) => "queues changed",
+            AccessCommand::Admit { .. } => "presales",
+            AccessCommand::ClearWaitlist(_) => "waitlists cleared",
+            AccessCommand::Join(..) => "lists joined",
+            AccessCommand::Leave(..) => "lists left",
+            AccessCommand::Shuffle { .. } => "queues shuffled",
+            AccessCommand::CommitDraw { .. } => "draws committed",
+            AccessCommand::RevealDraw { .. } => "draws revealed",
+            AccessCommand::AllocateDraw { .. } => "draw allocations",
         },
         Command::ReportTask(report) => match report.result {
             ProviderResult::PartiallyCaptured(_) => "payments captured in part",

@@ -17,7 +17,7 @@ pub(crate) struct DeliveryCheck {
     /// The sequence number up to which the receiver needs no more events. An operator can request a replay,
     /// which restarts delivery at another position, so there is one entry for each replay count.
     received_up_to: BTreeMap<u32, u64>,
-    /// The highest cursor (sequence number of the last acknowledged event) that the shard has committed.
+    /// The highest cursor that the shard has committed.
     acknowledged_max: u64,
     /// For each node, the log index that it had applied when it last sent a batch. Its next batch must
     /// reflect the shard's state at that index or later.

@@ -1,5 +1,5 @@
-//! Checks that holds (unpaid reservations) expire on time, measured in the simulation's virtual time. A hold
-//! may expire early by at most 0.1% of its duration. In a healthy cluster, it may be at most a second late.
+//! Checks that holds expire on time, measured in the simulation's virtual time. A hold may expire early by at
+//! most 0.1% of its duration. In a healthy cluster, it may be at most a second late.
 //!
 //! On slow links, a hold that spans two elections may expire earlier still, by up to one round trip. The
 //! cause is that a new leader gets the time from other nodes, and cannot tell how long their messages were
@@ -30,7 +30,7 @@ pub(crate) struct ExpiryCheck {
     /// When the client first requested each hold.
     requested_at: BTreeMap<ReservationId, u64>,
     /// For each shard, the latest request time among the holds in its log. A shard creates some holds itself,
-    /// for waitlisted buyers and lottery winners. Such a hold has no request, so this time stands in for its
+    /// for waitlisted buyers and draw winners. Such a hold has no request, so this time stands in for its
     /// request time. The hold cannot be older, because it comes later in the log.
     latest_requested_at: BTreeMap<ShardId, u64>,
     /// When a replica first applied each hold.

@@ -39,9 +39,9 @@ enum Observation<'a> {
     /// The order had this state. The first field holds all states that the order ever had.
     Order(&'a ValueHistory<OrderView>, &'a OrderView),
     Refund(&'a ValueHistory<RefundView>, &'a RefundView),
-    /// The result depends on a queue, waitlist or lottery draw. Holds the first log index whose state is
-    /// consistent with the result, if any.
-    WaitingList(Option<u64>),
+    /// The result depends on a queue, waitlist or draw. Holds the first log index whose state is consistent
+    /// with the result, if any.
+    Access(Option<u64>),
     /// The result places no constraint that is checked here.
     Unchecked,
 }
@@ -89,11 +89,11 @@ fn linearization_index(
     from: u64,
     to: u64,
 ) -> Result<Option<u64>, String> {
-    let waiting_list_match =
-        reference.waiting_list_check.as_ref().and_then(|check| check.history.first_match(record, from, to));
+    let access_match =
+        reference.access_check.as_ref().and_then(|check| check.history.first_match(record, from, to));
     let matching_index =
-        match waiting_list_match.map_or_else(|| observation(reference, record), Observation::WaitingList) {
-            Observation::WaitingList(index) => index,
+        match access_match.map_or_else(|| observation(reference, record), Observation::Access) {
+            Observation::Access(index) => index,
             Observation::Unchecked => return Ok(None),
             // The index may be below `from`, because a retried request gets the result of an earlier write
             // with the same idempotency key.
@@ -214,7 +214,7 @@ fn creation_index(reference: &ReferenceShard, op: &ShardOp) -> Option<Option<u64
         },
         ShardOp::Query(Query::EventSequence | Query::ArchiveGeneration | Query::CanErase(_)) => None,
         ShardOp::Query(Query::Lane(_) | Query::LaneTerms(_)) => None,
-        ShardOp::Query(Query::CasRegister | Query::WaitingLists(_) | Query::Entry(..)) => None,
+        ShardOp::Query(Query::CasRegister | Query::Access(_) | Query::Entry(..)) => None,
     }
 }
 

@@ -4,6 +4,7 @@
 //! Each violation message contains the name and id of the broken invariant. `docs/reliability.md` lists the
 //! ids.
 
+mod access;
 mod buyer_limit;
 mod checker;
 mod coverage;
@@ -25,7 +26,6 @@ mod reference_shard;
 mod reservation_edits;
 mod restock;
 mod value_history;
-mod waiting_lists;
 mod write_id;
 
 pub(crate) use checker::InvariantChecker;

@@ -88,7 +88,7 @@ pub(super) fn erase_buyer_from_event(event: &mut Event) -> Option<BuyerId> {
         EventPayload::Order(order) => (&mut order.buyer, &mut order.metadata.0),
         EventPayload::Dispute(dispute) => (&mut dispute.order.buyer, &mut dispute.order.metadata.0),
         EventPayload::Return(returned) => (&mut returned.order.buyer, &mut returned.order.metadata.0),
-        EventPayload::WaitingList(entry) => (&mut entry.buyer, &mut Metadata::default()),
+        EventPayload::Access(entry) => (&mut entry.buyer, &mut Metadata::default()),
         _ => return None,
     };
     *metadata = Metadata::default();

@@ -10,10 +10,10 @@ use engine::{
 };
 use raft::types::{LeaderId, LogId};
 
+use super::access::AccessCheck;
 use super::buyer_limit::BuyerLimitCheck;
 use super::orders::{OrderHistory, erase_buyer_from_event};
 use super::value_history::ValueHistory;
-use super::waiting_lists::WaitingListCheck;
 use super::write_id::{WriteId, reservation_request_of};
 
 /// A log entry as it was first applied by any replica.
@@ -55,8 +55,8 @@ pub(crate) struct ReferenceShard {
     /// after their erasure.
     pub(crate) erasure_indexes: BTreeMap<BuyerId, u64>,
     order_history: Option<OrderHistory>,
-    /// The checker for queues, waitlists and lottery draws. `None` in simulation runs that use none of these.
-    pub(super) waiting_list_check: Option<WaitingListCheck>,
+    /// The checker for queues, waitlists and draws. `None` in simulation runs that use none of these.
+    pub(super) access_check: Option<AccessCheck>,
 }
 
 /// The effects of a newly applied entry.
@@ -83,7 +83,7 @@ impl ReferenceShard {
             events: Vec::new(),
             erasure_indexes: BTreeMap::new(),
             order_history: None,
-            waiting_list_check: None,
+            access_check: None,
         }
     }
 

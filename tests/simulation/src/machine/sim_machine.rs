@@ -5,7 +5,7 @@ use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use node::waiting_lists::RandomnessBeacon;
+use node::access::RandomnessBeacon;
 use node::{Config, NodeEnvironment};
 use raft::disk::SimDisk;
 use raft::log::WriteMode;
@@ -20,8 +20,8 @@ use crate::invariant_checks::InvariantChecker;
 use crate::network::{Dialer, SimNetwork};
 use crate::payment_provider::SimPaymentProvider;
 
-/// Number of lottery entries that one Raft command marks as won or lost. The number is low so that even a
-/// small lottery takes several commands, and a fault can interrupt the lottery.
+/// Number of draw entries that one Raft command marks as won or lost. The number is low so that even a
+/// small draw takes several commands, and a fault can interrupt the draw.
 const DRAW_ENTRIES_PER_COMMAND: usize = 2;
 
 /// How a process crashes.

@@ -21,11 +21,10 @@ const CLUSTER_CHANGE_TIMEOUT_MS: u64 = 40_000;
 /// Time for stock lanes to finish transferring units and copying product edits. A lane is one shard's share
 /// of a product's stock. The timeout exceeds the longest retry backoff of that work.
 const STOCK_LANES_TIMEOUT_MS: u64 = 10_000;
-/// Time for all holds (unpaid reservations) to end. It exceeds the longest hold duration plus the allowed
-/// expiry delay.
+/// Time for all holds to end. It exceeds the longest hold duration plus the allowed expiry delay.
 const HOLDS_TIMEOUT_MS: u64 = 15_000;
-/// Time for a lottery draw to finish, and for every waiting buyer's turn to come and expire.
-const WAITING_LISTS_TIMEOUT_MS: u64 = 60_000;
+/// Time for a draw to finish, and for every waiting buyer's turn to come and expire.
+const ACCESS_TIMEOUT_MS: u64 = 60_000;
 /// Time for all payments to settle. An abandoned payment expires after two minutes, and the retry backoff of
 /// its cancellation may have grown to a minute.
 const PAYMENTS_TIMEOUT_MS: u64 = 300_000;
@@ -65,12 +64,9 @@ pub(super) fn run(sim: &mut Simulation) {
         );
         check_payments(sim);
     }
-    run_until(
-        sim,
-        WAITING_LISTS_TIMEOUT_MS,
-        "fair access (I16 to I18): a queue or draw did not finish",
-        |sim| sim.checker.borrow().are_waiting_lists_idle(),
-    );
+    run_until(sim, ACCESS_TIMEOUT_MS, "fair access (I16 to I18): a queue or draw did not finish", |sim| {
+        sim.checker.borrow().is_access_idle()
+    });
     run_until(sim, HOLDS_TIMEOUT_MS, "final status (I6): holds did not end", |sim| {
         sim.checker.borrow().live_reservations().next().is_none()
     });

@@ -69,8 +69,8 @@ fn run_fault_phase(sim: &mut Simulation, nemesis: &mut Nemesis, duration_ms: u64
     }
 }
 
-/// Advances the wall clock until the orders placed so far are old enough to be archived (moved from memory to
-/// files). Then injects faults while the nodes archive them.
+/// Advances the wall clock until the orders placed so far are old enough to be archived. Then injects faults
+/// while the nodes archive them.
 fn run_archive_phase(sim: &mut Simulation, nemesis: &mut Nemesis, phase: ArchivePhase) {
     let mut checker = sim.checker.borrow_mut();
     checker.start_order_history();

@@ -136,8 +136,8 @@ pub(crate) struct RunPlan {
     pub(crate) scale: ScalePlan,
     pub(crate) shard_count: u16,
     pub(crate) buyer_count: u64,
-    /// Whether the run adds sales with a queue, a waitlist and a lottery draw, and separate buyers for them.
-    pub(crate) has_waiting_list_sales: bool,
+    /// Whether the run adds sales with a queue, a waitlist and a draw, and separate buyers for them.
+    pub(crate) has_access_sales: bool,
     /// Duration of the fault injection phase.
     pub(crate) fault_phase_ms: u64,
     pub(crate) fault_kinds: Vec<FaultKind>,
@@ -173,8 +173,8 @@ const HOUR: Duration = Duration::from_secs(3_600);
 const ARCHIVE_PHASE_PERCENT: u64 = 25;
 /// Percentage of runs in which acknowledged events expire within seconds.
 const SHORT_RETENTION_PERCENT: u64 = 20;
-/// Percentage of runs with a queue, a waitlist and a lottery draw.
-const WAITING_LIST_SALES_PERCENT: u64 = 30;
+/// Percentage of runs with a queue, a waitlist and a draw.
+const ACCESS_SALES_PERCENT: u64 = 30;
 /// Percentage of runs that start as a rolling upgrade.
 const UPGRADE_PERCENT: u64 = 15;
 /// The node that is upgraded last in a rolling upgrade.
@@ -238,17 +238,17 @@ impl RunPlan {
                 JournalRetention::default().max_age
             },
             archive_phase,
-            has_waiting_list_sales: rng.percent_chance(WAITING_LIST_SALES_PERCENT),
+            has_access_sales: rng.percent_chance(ACCESS_SALES_PERCENT),
         };
-        if plan.has_waiting_list_sales {
+        if plan.has_access_sales {
             // These sales add their own buyers. Halving the others keeps the cost of the run about the same.
             plan.buyer_count /= 2;
         }
         plan
     }
 
-    /// Adds the features of `scale`: extra nodes, cluster changes, and stock lanes (a product's stock split
-    /// over several shards). If `scale` has none of them, the plan is unchanged.
+    /// Adds the features of `scale`: extra nodes, cluster changes, and stock lanes. If `scale` has none of
+    /// them, the plan is unchanged.
     pub(super) fn with_scale(mut self, scale: ScalePlan, rng: &SimRng) -> RunPlan {
         if !scale.is_basic() {
             // Lanes need at least two shards. Two shards also give every initial storage node a replica.

@@ -1,5 +1,5 @@
 //! Chooses which scaling features a simulation run uses: more nodes than replicas, membership changes, and
-//! lanes (a product's stock split over shards).
+//! lanes.
 
 use clap::ValueEnum;
 

@@ -9,7 +9,7 @@ use node::event_journal::JournalRetention;
 
 use super::plan::RunPlan;
 use super::scaling_plan::{RunFocus, ScalePlan};
-use crate::clients::{ClientDriver, ClientEnv, LaneSale, SimCatalog, WaitingListSale};
+use crate::clients::{AccessSale, ClientDriver, ClientEnv, LaneSale, SimCatalog};
 use crate::clock::SimClock;
 use crate::cluster_layout::{ClusterLayout, MachineRequest};
 use crate::event_receiver::SimEventReceiver;
@@ -124,10 +124,9 @@ impl Simulation {
     /// Builds the simulation for `seed`. If `is_verbose`, the timeline is printed during the run.
     pub(crate) fn new(seed: u64, node_count: u64, focus: Option<RunFocus>, is_verbose: bool) -> Simulation {
         let (rng, clock) = (SimRng::new(seed), SimClock::default());
-        // Waiting lists and cluster scaling get their own random number generators, so that their choices do
+        // Access lists and cluster scaling get their own random number generators, so that their choices do
         // not change the rest of the run.
-        let (waiting_list_rng, scale_rng) =
-            (SimRng::new(seed).fork("access"), SimRng::new(seed).fork("scale"));
+        let (access_rng, scale_rng) = (SimRng::new(seed).fork("access"), SimRng::new(seed).fork("scale"));
         let scale_plan = ScalePlan::random(&scale_rng, node_count, focus);
         let plan = RunPlan::random(&rng.fork("plan"), node_count).with_scale(scale_plan, &scale_rng);
         let timeline = Rc::new(RunTimeline::new(clock.clone(), is_verbose));
@@ -136,17 +135,17 @@ impl Simulation {
         if plan.event_retention < JournalRetention::default().max_age {
             checker.allow_event_expiry();
         }
-        let (randomness_beacon, mut waiting_list_sales) =
-            (SimRandomnessBeacon::random(waiting_list_rng.fork("beacon")), Vec::new());
-        if plan.has_waiting_list_sales {
-            checker.enable_waiting_list_checks(&randomness_beacon.signer);
-            let sales = WaitingListSale::random_of_each_kind(
-                &waiting_list_rng,
+        let (randomness_beacon, mut access_sales) =
+            (SimRandomnessBeacon::random(access_rng.fork("beacon")), Vec::new());
+        if plan.has_access_sales {
+            checker.enable_access_checks(&randomness_beacon.signer);
+            let sales = AccessSale::random_of_each_kind(
+                &access_rng,
                 plan.shard_count,
                 plan.payment_provider.is_some(),
                 &randomness_beacon,
             );
-            waiting_list_sales.extend(sales.map(Rc::new));
+            access_sales.extend(sales.map(Rc::new));
         }
         let checker = Rc::new(RefCell::new(checker));
         let op_history = OpHistory::new(clock.clone(), Rc::clone(&timeline), Rc::clone(&checker));
@@ -181,7 +180,7 @@ impl Simulation {
             checker: Rc::clone(&checker),
             timeline: Rc::clone(&timeline),
             catalog: SimCatalog::random(&rng.fork("shelf"), plan.shard_count, payment_provider.is_some()),
-            waiting_list_sales,
+            access_sales,
             lane_sales: lane_sales.unwrap_or_default(),
             layout: Rc::clone(&layout),
             shard_count: plan.shard_count,

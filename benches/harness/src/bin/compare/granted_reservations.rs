@@ -1,4 +1,4 @@
-//! Measures the cost of a hold (a granted reservation), compared with Redis and PostgreSQL implementations.
+//! Measures the cost of a hold, compared with Redis and PostgreSQL implementations.
 //!
 //! A flashsale cluster grants holds, each for a new buyer and idempotency key. Each hold is durable on a
 //! quorum before the response. Two unreplicated axum servers do the same job as baselines. One uses a Redis

@@ -50,7 +50,7 @@ pub(crate) struct Options {
 #[derive(Deserialize)]
 struct ScenarioOutput {
     rows: Vec<RatioRow<String>>,
-    /// The baselines (servers that flashsale is compared with) that could not be started.
+    /// The baselines that could not be started.
     #[serde(default)]
     missing: Vec<String>,
 }

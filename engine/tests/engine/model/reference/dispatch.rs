@@ -76,7 +76,7 @@ impl ModelShard {
         if let Some(scoped_key) = &request.scoped_key {
             self.record_result(scoped_key, &request.command, &success, &response);
         }
-        self.advance_waiting_lists();
+        self.advance_access();
         (ApplyOutcome::Done(success), Some(response))
     }
 
@@ -143,8 +143,8 @@ impl ModelShard {
             Command::RestoreOrder(command) => self.check_restore_order(command, refusals),
             Command::RewriteArchiveFile(file) => self.check_rewrite_archive_file(file, refusals),
             Command::EraseBuyer(buyer) => self.check_erasure(buyer, refusals),
-            Command::WaitingList(command) => {
-                self.check_waiting_list_command(command).unwrap_or_else(|refusal| refusals.add(refusal))
+            Command::Access(command) => {
+                self.check_access_command(command).unwrap_or_else(|refusal| refusals.add(refusal))
             }
             _ => unreachable!("lanes and the outbox have separate tests"),
         }
@@ -208,7 +208,7 @@ impl ModelShard {
             Command::RestoreOrder(command) => self.restore_order(command),
             Command::RewriteArchiveFile(file) => self.rewrite_archive_file(*file),
             Command::EraseBuyer(buyer) => self.erase_buyer(buyer),
-            Command::WaitingList(command) => return self.execute_waiting_list_command(command),
+            Command::Access(command) => return self.execute_access_command(command),
             _ => unreachable!("lanes and the outbox have separate tests"),
         }
         CommandSuccess::NoResponse
@@ -242,7 +242,7 @@ impl ModelShard {
             CommandSuccess::Group(summary) => ShardResponse::Group(*summary),
             CommandSuccess::Returned(view) => ShardResponse::Return(view.clone()),
             CommandSuccess::SyncRequested(view) => ShardResponse::Order(view.clone()),
-            CommandSuccess::WaitingLists(view) => ShardResponse::WaitingLists(view.clone()),
+            CommandSuccess::Access(view) => ShardResponse::Access(view.clone()),
             CommandSuccess::Entry(view) => ShardResponse::Entry(view.clone()),
             CommandSuccess::Refunded(id) | CommandSuccess::RefundStarted(id) => {
                 ShardResponse::Refund(Box::new(self.refund_view(*id)))
@@ -279,7 +279,7 @@ fn required_state_machine_version(command: &Command) -> u16 {
         | Command::RestoreOrder(_)
         | Command::RewriteArchiveFile(_)
         | Command::EraseBuyer(_)
-        | Command::WaitingList(_) => 2,
+        | Command::Access(_) => 2,
         Command::ReportTask(report) if needs_state_machine_v2(&report.result) => 2,
         Command::Pay(pay) if *pay.params.options != PaymentOptions::default() => 2,
         Command::Purchase(purchase) if *purchase.params.options != PaymentOptions::default() => 2,

@@ -1,5 +1,5 @@
-//! The reference model's commands on a hold (an unpaid reservation): cancellation, payment and order
-//! creation. Tests compare the real engine with this model.
+//! The reference model's commands on a hold: cancellation, payment and order creation. Tests compare the real
+//! engine with this model.
 
 use engine::command::{AbandonCheckout, AbandonPayment, Cancel, Checkout, Confirm, Pay};
 use engine::saga::PaymentParams;

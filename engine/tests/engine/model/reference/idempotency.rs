@@ -76,7 +76,7 @@ pub(crate) fn reservation_id_of(success: &CommandSuccess) -> Option<engine::Rese
         | CommandSuccess::SyncRequested(_)
         | CommandSuccess::Product { .. }
         | CommandSuccess::Group(_)
-        | CommandSuccess::WaitingLists(_)
+        | CommandSuccess::Access(_)
         | CommandSuccess::Entry(_)
         | CommandSuccess::Adjusted(_)
         | CommandSuccess::Refunded(_)

@@ -5,6 +5,7 @@
 //! per-buyer limits and refunded amounts are recounted on every use. Deadlines are found by a full scan. To
 //! refuse a command, the model collects every reason that applies and then chooses one.
 
+mod access;
 mod buyer_erasure;
 mod dispatch;
 mod holds;
@@ -23,7 +24,6 @@ mod reservation_requests;
 mod returns;
 mod time_advance;
 mod views;
-mod waiting_lists;
 
 pub(crate) use dispatch::{Request, needs_state_machine_v2};
 pub(crate) use model_shard::ModelShard;

@@ -7,9 +7,9 @@ use engine::command::CasRegister;
 use engine::view::{OrderStatus, RefundStatus};
 use engine::{AccountName, BuyerId, EventPayload, OrderId, ProductId, RefundId, ReservationId, UnixMillis};
 
+use super::access::Access;
 use super::order_archiving::Archive;
 use super::records::{IdempotencyRecord, Order, Product, Refund, Reservation};
-use super::waiting_lists::WaitingLists;
 
 #[derive(Default)]
 pub(crate) struct ModelShard {
@@ -25,11 +25,11 @@ pub(crate) struct ModelShard {
     pub(crate) payment_event_cursors: BTreeMap<AccountName, UnixMillis>,
     /// Opaque bytes that the shard stores on behalf of the server, which updates them by compare-and-set.
     pub(crate) compare_and_set_value: CasRegister,
-    /// The queues, waitlists and lottery draws.
-    pub(crate) waiting_lists: WaitingLists,
+    /// The queues, waitlists and draws.
+    pub(crate) access: Access,
     /// The events that the real engine emitted for the current batch of commands. The model copies from them
     /// only the ids that it cannot predict. These are the ids of refunds made directly at the payment
-    /// provider, and of the reservations and orders created for waitlisted buyers and lottery winners.
+    /// provider, and of the reservations and orders created for waitlisted buyers and draw winners.
     pub(crate) engine_events: Vec<EventPayload>,
     /// Labels of the edge cases that were reached. The test drains this list to measure its coverage.
     pub(crate) edge_cases: Vec<String>,

@@ -1,9 +1,9 @@
 //! The reference model's version of the commands that create and change products. Each `check_*` method
 //! collects every reason to refuse a command.
 
+use engine::access::AccessField;
 use engine::command::{ChangeGroup, ChangeStock, PutProduct, SaveProduct, StockChange};
 use engine::view::{Adjustment, GroupSummary};
-use engine::waiting_lists::WaitingListField;
 use engine::{
     CommandSuccess, ConflictingStatus, DurationMillis, InvalidField, PaymentMode, ProductDetails, ProductId,
     ProductStatus, Refusal, SaleTerms,
@@ -51,8 +51,7 @@ impl ModelShard {
         self.check_put_product(&save.put, refusals);
         let valid_offer_ms = 1_000..=hold_ms_max(save.put.terms.payment_mode);
         let is_invalid = save.details.offer_duration.is_some_and(|offer| !valid_offer_ms.contains(&offer.0));
-        refusals
-            .add_if(is_invalid, Refusal::Invalid(InvalidField::WaitingList(WaitingListField::OfferSeconds)));
+        refusals.add_if(is_invalid, Refusal::Invalid(InvalidField::Access(AccessField::OfferSeconds)));
     }
 
     pub(crate) fn check_revision(

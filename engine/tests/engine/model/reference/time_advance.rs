@@ -16,7 +16,7 @@ impl ModelShard {
             self.fire_timeout(deadline, id);
         }
         if is_later {
-            self.advance_waiting_lists();
+            self.advance_access();
         }
     }
 

@@ -30,7 +30,7 @@ pub(super) struct ReserveRequest {
     pub(super) buyer: String,
     pub(super) idempotency_key: String,
     pub(super) quantity: u32,
-    /// The id that the hold (the unpaid reservation) gets if the request is granted.
+    /// The id that the hold gets if the request is granted.
     pub(super) hold_id: String,
 }
 

@@ -86,8 +86,8 @@ pub(super) fn compare_lane_counts(options: &LoadOptions, binary: &Path) -> Scena
     load_measurement::audit_and_report(&mut fixtures, &cases, rows)
 }
 
-/// Compares requests sent to a gateway (a node without replicas) with requests sent to the leader. All
-/// requests are for shard 0, so each node has exactly one role: leader, follower or gateway.
+/// Compares requests sent to a gateway with requests sent to the leader. All requests are for shard 0, so
+/// each node has exactly one role: leader, follower or gateway.
 pub(super) fn compare_gateway_with_leader(options: &LoadOptions, binary: &Path) -> ScenarioReport {
     const LEADER_NODE: u16 = 0;
     const GATEWAY_NODE: u16 = DEFAULT_NODE_COUNT;

@@ -1,5 +1,5 @@
-//! A running cluster for benchmarks. It counts the holds (unpaid reservations) that clients are granted, and
-//! checks that count against the cluster's audit endpoint.
+//! A running cluster for benchmarks. It counts the holds that clients are granted, and checks that count
+//! against the cluster's audit endpoint.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;

@@ -28,7 +28,7 @@ pub(crate) enum Scenario {
     /// (lanes) and for a product on one shard.
     Lanes(LoadOptions),
     /// Measure each node's CPU time per reservation request, sent either directly to the leader or through a
-    /// gateway (a node without replicas).
+    /// gateway.
     Gateway(LoadOptions),
     /// Compare reservation throughput before and while replicas move to a new node.
     Moves(replica_moves::Options),

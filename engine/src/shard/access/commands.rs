@@ -1,0 +1,201 @@
+//! Dispatches the commands for the three kinds of access list: queues, waitlists and draws. Also handles a
+//! buyer's request to join or leave a list.
+
+use super::{access_mode, conflict_refusal, draw, queue, waitlist};
+use crate::shard::Shard;
+use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget, OK_NO_RESPONSE};
+use crate::state::StorageSlot;
+use crate::state::access_list::{AccessEntry, AccessKind, PriorityTier, TicketAndReservation};
+use crate::types::access::{
+    AccessCommand, AccessConflict, AccessListId, AccessListName, EntryStatus, JoinRequest,
+};
+use crate::types::{BuyerId, CommandSuccess, InvalidField, Refusal, ShardResponse, UnixMillis};
+
+pub(in crate::shard) fn run_command(ctx: &mut ApplyContext<'_>, command: &AccessCommand) -> HandlerResult {
+    ctx.check_operator_idempotency_key_limit()?;
+    ctx.check_idempotency_key_unused()?;
+    let product = match command {
+        AccessCommand::SetMode { group, mode, force } => {
+            access_mode::set_access_mode(ctx.shard, group, mode, *force)?
+        }
+        AccessCommand::ChangeQueue(group, patch) => access_mode::change_queue(ctx.shard, group, patch)?,
+        AccessCommand::Admit { group, buyers, expires_at } => {
+            queue::admit_by_operator(ctx, group, buyers, *expires_at)?
+        }
+        AccessCommand::ClearWaitlist(product) => {
+            return waitlist::clear_waitlist(ctx.shard, product).and(OK_NO_RESPONSE);
+        }
+        AccessCommand::Join(buyer, request) => return join(ctx, buyer, request),
+        AccessCommand::Leave(buyer, name) => return leave(ctx, buyer, name).and(OK_NO_RESPONSE),
+        AccessCommand::Shuffle { queue, seed } => {
+            return queue::set_shuffle_seed(ctx.shard, *queue, *seed).and(OK_NO_RESPONSE);
+        }
+        AccessCommand::CommitDraw { draw, commitment } => {
+            draw::record_commitment(ctx.shard, *draw, *commitment)?
+        }
+        AccessCommand::RevealDraw { draw, signature } => {
+            draw::record_beacon_signature(ctx.shard, *draw, *signature)?
+        }
+        AccessCommand::AllocateDraw { draw, start, entries } => {
+            draw::allocate_units(ctx, *draw, *start, entries)?
+        }
+    };
+    ctx.run_due_access_steps();
+    let view = ctx.shard.access_view(product).ok_or(Refusal::NotFound)?;
+    Ok((CommandSuccess::Access(Box::new(view)), IdempotencyTarget::Admin))
+}
+
+/// What a valid request to join would do.
+pub(super) enum JoinPlan {
+    /// Return the buyer's existing entry.
+    ExistingEntry(StorageSlot),
+    New {
+        /// `None` for a waitlist that does not exist yet.
+        list: Option<AccessListId>,
+        product: StorageSlot,
+        position: EntryPosition,
+    },
+}
+
+/// The position of a new entry.
+pub(super) enum EntryPosition {
+    /// Behind the other entries of this priority tier. A list is sorted by tier first.
+    EndOfTier(PriorityTier),
+    /// At this sort key. A queued buyer who joins a waitlist can keep the sort key of their queue entry.
+    AtSortKey(u64),
+}
+
+impl Shard {
+    /// Returns the result of a buyer's command if it would change nothing, so that the leader can answer
+    /// without a log entry.
+    pub fn answer_without_log_entry(
+        &self,
+        command: &AccessCommand,
+    ) -> Option<Result<ShardResponse, Refusal>> {
+        match command {
+            AccessCommand::Join(buyer, request) => match self.plan_join(buyer, request) {
+                Ok(JoinPlan::ExistingEntry(slot)) => {
+                    Some(Ok(ShardResponse::Entry(Box::new(self.entry_view(self.access.entry(slot))))))
+                }
+                Ok(JoinPlan::New { .. }) => None,
+                Err(refusal) => Some(Err(refusal)),
+            },
+            AccessCommand::Leave(buyer, name) => self.plan_leave(buyer, name).err().map(Err),
+            _ => None,
+        }
+    }
+
+    fn plan_join(&self, buyer: &BuyerId, request: &JoinRequest) -> Result<JoinPlan, Refusal> {
+        if buyer.is_erased() {
+            return Err(Refusal::Invalid(InvalidField::Buyer));
+        }
+        let plan = match request {
+            JoinRequest::Queue(group) => queue::plan_join(self, group, buyer),
+            JoinRequest::Waitlist { product, quantity } => {
+                waitlist::plan_join(self, product, buyer, *quantity)
+            }
+            JoinRequest::Draw { product, quantity, .. } => draw::plan_join(self, product, buyer, *quantity),
+        }?;
+        if let JoinPlan::New { list, .. } = plan {
+            self.check_entry_capacity(list, 1)?;
+        }
+        Ok(plan)
+    }
+
+    fn plan_leave(&self, buyer: &BuyerId, name: &AccessListName) -> Result<StorageSlot, Refusal> {
+        let slot = self.find_named_entry(name, buyer)?;
+        match &self.access.list(self.access.entry(slot).list).kind {
+            AccessKind::Draw(draw) => draw::check_open(self, draw)?,
+            AccessKind::Waitlist => _ = waitlist::offer_to_cancel(self, slot)?,
+            AccessKind::Queue(_) | AccessKind::Dropped => {}
+        }
+        Ok(slot)
+    }
+
+    /// Adds an entry with the status `Waiting`, and removes the buyer's earlier entry in `list`, if any.
+    /// Callers must ensure that the earlier entry has ended.
+    pub(super) fn add_waiting_entry(
+        &mut self,
+        list: AccessListId,
+        buyer: &BuyerId,
+        position: EntryPosition,
+        (product, quantity): (StorageSlot, u32),
+        entry_ids: Option<Box<TicketAndReservation>>,
+    ) -> StorageSlot {
+        if let Some(ended) = self.find_entry(list, buyer) {
+            self.remove_entry(ended);
+        }
+        let sort_key = match position {
+            EntryPosition::EndOfTier(tier) => tier.sort_key(self.take_entry_number(list)),
+            EntryPosition::AtSortKey(key) => key,
+        };
+        let (status, deadline) = (EntryStatus::Waiting, UnixMillis::NEVER);
+        self.add_entry(AccessEntry {
+            buyer: buyer.clone(),
+            list,
+            sort_key,
+            status,
+            deadline,
+            product,
+            quantity,
+            ticket_and_reservation: entry_ids,
+        })
+    }
+
+    /// Handles a repeated join. Returns the existing entry if the product and quantity are the same, and
+    /// otherwise refuses.
+    pub(super) fn plan_repeated_join(
+        &self,
+        slot: StorageSlot,
+        product: StorageSlot,
+        quantity: u32,
+    ) -> Result<JoinPlan, Refusal> {
+        let entry = self.access.entry(slot);
+        let is_same = (entry.product, entry.quantity) == (product, quantity);
+        if is_same {
+            Ok(JoinPlan::ExistingEntry(slot))
+        } else {
+            Err(conflict_refusal(AccessConflict::EntryExists))
+        }
+    }
+}
+
+fn join(ctx: &mut ApplyContext<'_>, buyer: &BuyerId, request: &JoinRequest) -> HandlerResult {
+    let shard = &mut *ctx.shard;
+    let slot = match shard.plan_join(buyer, request)? {
+        JoinPlan::ExistingEntry(slot) => slot,
+        JoinPlan::New { list, product, position } => {
+            let list = list.unwrap_or_else(|| shard.create_list(product, AccessKind::Waitlist));
+            let (quantity, ticket) = match *request {
+                JoinRequest::Queue(_) => {
+                    // A sold-out queue is purged some time after `finished_at`. Restart that period, so that
+                    // the new entry is not purged early.
+                    let now = shard.now;
+                    shard
+                        .access
+                        .change_queue(list, |queue| queue.finished_at = queue.finished_at.and(Some(now)));
+                    (1, None)
+                }
+                JoinRequest::Waitlist { quantity, .. } => (quantity, None),
+                JoinRequest::Draw { quantity, ticket, .. } => (quantity, Some(ticket)),
+            };
+            let ids = ticket.map(|_| Box::new(TicketAndReservation { ticket, reservation: None }));
+            shard.add_waiting_entry(list, buyer, position, (product, quantity), ids)
+        }
+    };
+    let joined_entry = ctx.shard.access.entry(slot).clone();
+    // Process the lists first, so that the response shows whether the buyer was admitted or offered units at
+    // once. Processing may delete this entry, but it adds no entries, so `slot` cannot hold another one.
+    ctx.run_due_access_steps();
+    let view = ctx.shard.entry_view(ctx.shard.access.get_entry(slot).unwrap_or(&joined_entry));
+    Ok((CommandSuccess::Entry(Box::new(view)), IdempotencyTarget::Admin))
+}
+
+fn leave(ctx: &mut ApplyContext<'_>, buyer: &BuyerId, name: &AccessListName) -> Result<(), Refusal> {
+    let slot = ctx.shard.plan_leave(buyer, name)?;
+    if let Some(hold) = waitlist::offer_to_cancel(ctx.shard, slot)? {
+        crate::shard::commands::cancel::cancel_hold(ctx, hold)?;
+    }
+    ctx.shard.remove_entry(slot);
+    Ok(())
+}

@@ -1,0 +1,298 @@
+//! A queue: the waiting room of a product group. The queue admits buyers in order. An admitted buyer may
+//! reserve for a limited time, and normally takes one of the queue's `max_active` admission slots.
+
+use super::commands::{EntryPosition, JoinPlan};
+use super::{IMMEDIATELY, conflict_refusal};
+use crate::shard::Shard;
+use crate::shard::context::ApplyContext;
+use crate::state::access_list::{AccessList, PriorityTier, QueueRecord};
+use crate::state::access_store::{ListSchedule, StockSupply};
+use crate::state::{StorageSlot, hashing};
+use crate::types::access::{
+    AccessConflict, AccessField, AccessListId, EntryStatus, QueueSettings, QueueState,
+};
+use crate::types::idempotency::keyed_hash;
+use crate::types::limits::{ACCESS_RETENTION, ADMIT_BUYERS_MAX};
+use crate::types::view::ReservationStatus;
+use crate::types::{BuyerId, GroupId, InvalidField, Refusal, UnixMillis};
+
+/// How far a queue may catch up on admissions that its rate limit has already allowed. The shard admits
+/// buyers only when it applies a batch of commands, so a high rate needs several admissions in each batch.
+/// This limit bounds the resulting burst.
+const ADMISSION_CATCH_UP_MAX_US: u64 = 100_000;
+
+impl Shard {
+    pub(super) fn require_queue(
+        &self,
+        product_slot: StorageSlot,
+    ) -> Result<(AccessListId, &QueueRecord), Refusal> {
+        self.queue_of(product_slot)
+            .ok_or_else(|| conflict_refusal(AccessConflict::Mode(self.access_mode_of(product_slot))))
+    }
+
+    pub(super) fn queue_state(&self, list: &AccessList, queue: &QueueRecord) -> QueueState {
+        match self.supply_of_group(list.product) {
+            StockSupply::SaleEnded => QueueState::Ended,
+            _ if is_before_opening(self, queue) => QueueState::Scheduled,
+            _ if self.has_unshuffled_entries(list.id) => QueueState::Shuffling,
+            StockSupply::SoldOut => QueueState::SoldOut,
+            _ if queue.settings.paused => QueueState::Paused,
+            StockSupply::AvailableLater => QueueState::WaitingForStock,
+            StockSupply::Available => QueueState::Admitting,
+        }
+    }
+
+    /// Returns whether any buyer who joined before the opening has yet to get a random position.
+    pub(super) fn has_unshuffled_entries(&self, queue: AccessListId) -> bool {
+        self.access
+            .index(queue)
+            .waiting
+            .first()
+            .is_some_and(|first| PriorityTier::Early.contains_key(first.sort_key))
+    }
+
+    /// Frees the admission slot, if any, of the queue entry at storage index `entry_slot`. Call this before
+    /// the admission ends.
+    pub(super) fn release_admission_slot(&mut self, entry_slot: StorageSlot) {
+        let (entry, now) = (self.access.entry(entry_slot), self.now);
+        if entry.has_admission_slot() {
+            self.access.change_queue(entry.list, |queue| {
+                queue.admission_slots.release(now, queue.settings.max_active)
+            });
+        }
+    }
+}
+
+fn is_before_opening(shard: &Shard, queue: &QueueRecord) -> bool {
+    queue.settings.opens_at.is_some_and(|opens_at| shard.now < opens_at)
+}
+
+/// Returns the time between admissions under the rate limit, or 0 if there is no limit.
+pub(super) fn admission_interval_us(settings: &QueueSettings) -> u64 {
+    settings.admit_per_minute.map_or(0, |rate| 60_000_000_u64.div_ceil(rate.max(1).into()))
+}
+
+/// Validates a request to join. A buyer whose admission expired gets a new entry at the back. A buyer who has
+/// used an admission (status `Done`) is not queued again, because a web page may send this request on every
+/// load.
+pub(super) fn plan_join(shard: &Shard, group: &GroupId, buyer: &BuyerId) -> Result<JoinPlan, Refusal> {
+    let product = shard.any_product_of_group(group)?;
+    let (id, queue) = shard.require_queue(product)?;
+    let entry_slot = shard.find_entry(id, buyer);
+    if let Some(slot) = entry_slot.filter(|&slot| shard.access.entry(slot).status != EntryStatus::Expired) {
+        return Ok(JoinPlan::ExistingEntry(slot));
+    }
+    if shard.supply_of_group(product) == StockSupply::SaleEnded {
+        return Err(Refusal::SaleEnded);
+    }
+    if shard.access.index(id).waiting.len() >= queue.settings.max_waiting {
+        return Err(Refusal::ListFull { limit: queue.settings.max_waiting });
+    }
+    let tier = if is_before_opening(shard, queue) { PriorityTier::Early } else { PriorityTier::AfterOpening };
+    Ok(JoinPlan::New { list: Some(id), product, position: EntryPosition::EndOfTier(tier) })
+}
+
+/// Admits `buyers` at an operator's request, for example for a presale. These admissions take no admission
+/// slot, so that a long presale cannot stall the queue.
+pub(super) fn admit_by_operator(
+    ctx: &mut ApplyContext<'_>,
+    group: &GroupId,
+    buyers: &[BuyerId],
+    expires_at: Option<UnixMillis>,
+) -> Result<StorageSlot, Refusal> {
+    if !(1..=ADMIT_BUYERS_MAX).contains(&buyers.len()) || buyers.iter().any(BuyerId::is_erased) {
+        return Err(Refusal::Invalid(InvalidField::Access(AccessField::Buyers)));
+    }
+    if expires_at.is_some_and(|time| time <= ctx.now() || time == UnixMillis::NEVER) {
+        return Err(Refusal::Invalid(InvalidField::Access(AccessField::AdmissionExpiresAt)));
+    }
+    let product = ctx.shard.any_product_of_group(group)?;
+    let (id, QueueRecord { settings, .. }) = ctx.shard.require_queue(product)?;
+    ctx.shard.check_entry_capacity(Some(id), u32::try_from(buyers.len()).unwrap_or(u32::MAX))?;
+    let starts_at = settings.opens_at.unwrap_or_default().max(ctx.now());
+    let deadline = expires_at.unwrap_or(starts_at.after(settings.admission_duration));
+    for buyer in buyers {
+        let shard = &mut *ctx.shard;
+        let admitted_entry = shard.entry_of(id, buyer).filter(|entry| entry.status == EntryStatus::Admitted);
+        let old_deadline = admitted_entry.map(|entry| entry.deadline);
+        let slot = shard.add_waiting_entry(
+            id,
+            buyer,
+            EntryPosition::EndOfTier(PriorityTier::Early),
+            (product, 1),
+            None,
+        );
+        shard.change_entry(slot, |entry| {
+            (entry.status, entry.deadline) =
+                (EntryStatus::Admitted, deadline.max(old_deadline.unwrap_or_default()));
+        });
+        if old_deadline.is_none() {
+            ctx.emit_entry_event(slot);
+        }
+    }
+    Ok(product)
+}
+
+pub(super) fn set_shuffle_seed(shard: &mut Shard, id: AccessListId, seed: [u8; 16]) -> Result<(), Refusal> {
+    let queue = shard.access.get_list(id).and_then(AccessList::queue);
+    if !queue.is_some_and(|queue| needs_shuffle_seed(shard, id, queue)) {
+        return Err(conflict_refusal(AccessConflict::Stale));
+    }
+    shard.access.change_queue(id, |queue| queue.shuffle_seed = Some(seed));
+    Ok(())
+}
+
+fn needs_shuffle_seed(shard: &Shard, id: AccessListId, queue: &QueueRecord) -> bool {
+    queue.has_opened && queue.shuffle_seed.is_none() && shard.has_unshuffled_entries(id)
+}
+
+#[derive(Clone, Copy)]
+enum QueueStep {
+    Open,
+    EndAdmission(StorageSlot),
+    /// Moves the first waiting entry to its random position. The value is the shuffle seed.
+    Shuffle([u8; 16]),
+    /// Records that the product group has sold out or its sale has ended (`true`), or that it is on sale
+    /// again.
+    SetFinished(bool),
+    Admit,
+}
+
+/// Returns the earliest time at which a step is due, and the step to take. If several steps are due, an
+/// admission comes last.
+fn next_step(shard: &Shard, list: &AccessList, queue: &QueueRecord) -> Option<(UnixMillis, QueueStep)> {
+    let index = shard.access.index(list.id);
+    let state = shard.queue_state(list, queue);
+    // Treat the queue as unopened until `QueueStep::Open` has run, even if the opening time has passed.
+    // Otherwise the result would depend on when it is computed. A replica that recomputes it after loading a
+    // snapshot could then process the access lists in a different order than the other replicas.
+    let state = if queue.has_opened || state == QueueState::Ended { state } else { QueueState::Scheduled };
+    let is_finished = matches!(state, QueueState::SoldOut | QueueState::Ended);
+    let can_admit = state == QueueState::Admitting
+        && index.waiting.len() > 0
+        && queue.admission_slots.active_count < queue.settings.max_active;
+    let steps = [
+        (!queue.has_opened).then(|| (queue.settings.opens_at.unwrap_or(IMMEDIATELY), QueueStep::Open)),
+        index.admitted.first().map(|&(deadline, _, slot)| (deadline, QueueStep::EndAdmission(slot))),
+        queue
+            .shuffle_seed
+            .filter(|_| shard.has_unshuffled_entries(list.id))
+            .map(|seed| (IMMEDIATELY, QueueStep::Shuffle(seed))),
+        (is_finished != queue.finished_at.is_some())
+            .then_some((IMMEDIATELY, QueueStep::SetFinished(is_finished))),
+        can_admit.then(|| (UnixMillis(queue.next_admission_us.div_ceil(1_000)), QueueStep::Admit)),
+    ];
+    let earliest = steps.iter().flatten().map(|&(time, _)| time).min()?;
+    let step = steps.into_iter().flatten().find(|&(time, _)| time <= earliest.max(shard.now))?;
+    Some((earliest, step.1))
+}
+
+pub(super) fn compute_schedule(shard: &Shard, list: &AccessList, queue: &QueueRecord) -> ListSchedule {
+    ListSchedule {
+        // Schedule the step later than `IMMEDIATELY`, so that waitlists run first. A waitlist can reserve the
+        // free units for its own buyers, which can also mark their queue entries as done.
+        step_at: next_step(shard, list, queue).map(|(time, _)| time.max(UnixMillis(IMMEDIATELY.0 + 1))),
+        purge_at: purge_time(shard, list.id, queue),
+        needs_leader_command: needs_shuffle_seed(shard, list.id, queue),
+    }
+}
+
+fn purge_time(shard: &Shard, id: AccessListId, queue: &QueueRecord) -> Option<UnixMillis> {
+    let has_waiting = shard.access.index(id).waiting.len() > 0;
+    queue.finished_at.filter(|_| has_waiting).map(|time| time.after(ACCESS_RETENTION))
+}
+
+pub(super) fn run_due_step(ctx: &mut ApplyContext<'_>, id: AccessListId) -> bool {
+    let (now, shard) = (ctx.now(), &mut *ctx.shard);
+    let list = shard.access.list(id);
+    let Some(queue) = list.queue() else { return false };
+    let first_waiting_slot = shard.access.index(id).waiting.first().map(|waiter| waiter.entry_slot);
+    let step = next_step(shard, list, queue).filter(|&(time, _)| time <= now).map(|(_, step)| step);
+    match (step, first_waiting_slot) {
+        (Some(QueueStep::Open), _) => shard.access.change_queue(id, |queue| queue.has_opened = true),
+        (Some(QueueStep::EndAdmission(slot)), _) => end_admission(shard, slot),
+        (Some(QueueStep::Shuffle(seed)), Some(slot)) => shard.change_entry(slot, |entry| {
+            let [a, b, c, d, ..] = keyed_hash(&seed, &entry.number().to_le_bytes());
+            let random = u64::from(u32::from_le_bytes([a, b, c, d]));
+            entry.sort_key = PriorityTier::Shuffled.sort_key(random << 32 | u64::from(entry.number()));
+        }),
+        (Some(QueueStep::SetFinished(is_finished)), _) => {
+            shard.access.change_queue(id, |queue| queue.finished_at = is_finished.then_some(now));
+        }
+        (Some(QueueStep::Admit), Some(slot)) => {
+            let deadline = now.after(queue.settings.admission_duration);
+            admit(shard, id, slot, deadline);
+            ctx.emit_entry_event(slot);
+        }
+        (None, Some(slot)) if purge_time(shard, id, queue).is_some_and(|time| time <= now) => {
+            shard.remove_entry(slot);
+        }
+        _ => return false,
+    }
+    true
+}
+
+fn admit(shard: &mut Shard, id: AccessListId, entry_slot: StorageSlot, deadline: UnixMillis) {
+    let now = shard.now;
+    shard
+        .change_entry(entry_slot, |entry| (entry.status, entry.deadline) = (EntryStatus::Admitted, deadline));
+    shard.access.change_queue(id, |queue| {
+        let earliest_us = now.0.saturating_mul(1_000).saturating_sub(ADMISSION_CATCH_UP_MAX_US);
+        queue.next_admission_us =
+            queue.next_admission_us.max(earliest_us).saturating_add(admission_interval_us(&queue.settings));
+        queue.admission_slots.acquire(now);
+        queue.admitted_total = queue.admitted_total.saturating_add(1);
+    });
+}
+
+/// Ends an admission whose time is up. A buyer who has an unpaid reservation has used the admission, and can
+/// still pay. A buyer who found no units to reserve waits again at the same position. This happens when a
+/// single unit goes back on sale and the queue admits many buyers for it.
+fn end_admission(shard: &mut Shard, entry_slot: StorageSlot) {
+    let entry = shard.access.entry(entry_slot);
+    let buyer_hash = hashing::hash_text(&shard.hash_key.unwrap_or_default(), &entry.buyer);
+    let (buyer, group) =
+        (shard.buyers.find(buyer_hash, &entry.buyer), shard.purchase_limit_key(entry.product).group);
+    let supply = shard.supply_of_group(entry.product);
+    if buyer.is_some_and(|buyer| shard.buyers.live_reservations_of_group(buyer, group).next().is_some()) {
+        shard.end_entry(entry_slot, EntryStatus::Done);
+    } else if !entry.has_admission_slot() || supply == StockSupply::SaleEnded {
+        shard.end_entry(entry_slot, EntryStatus::Expired);
+    } else if supply != StockSupply::Available {
+        shard.release_admission_slot(entry_slot);
+        shard.change_entry(entry_slot, |waiting_entry| {
+            (waiting_entry.status, waiting_entry.deadline) = (EntryStatus::Waiting, UnixMillis::NEVER)
+        });
+    } else {
+        shard
+            .access
+            .change_queue(entry.list, |queue| queue.no_show_total = queue.no_show_total.saturating_add(1));
+        shard.end_entry(entry_slot, EntryStatus::Expired);
+    }
+}
+
+/// If the reservation was paid, ends the buyer's admission and frees its admission slot.
+pub(super) fn on_hold_ended(shard: &mut Shard, reservation_slot: StorageSlot) {
+    let hold = shard.reservations.at(reservation_slot);
+    if hold.status == ReservationStatus::Paid {
+        mark_entry_done(
+            shard,
+            hold.product_slot,
+            &shard.buyers.id(hold.buyer_slot).clone(),
+            &[EntryStatus::Admitted],
+        );
+    }
+}
+
+/// Marks the buyer's queue entry as done if it has one of `statuses`.
+pub(super) fn mark_entry_done(
+    shard: &mut Shard,
+    product_slot: StorageSlot,
+    buyer: &BuyerId,
+    statuses: &[EntryStatus],
+) {
+    let entry_slot = shard.queue_of(product_slot).and_then(|(id, _)| shard.find_entry(id, buyer));
+    if let Some(slot) = entry_slot.filter(|&slot| statuses.contains(&shard.access.entry(slot).status)) {
+        shard.end_entry(slot, EntryStatus::Done);
+    }
+}

@@ -1,0 +1,213 @@
+//! The stored state of queues, waitlists and draws. Each of them is one [`AccessList`], with one
+//! [`AccessEntry`] per buyer.
+//!
+//! Snapshots store both types without conversion. Both refer to a product by its `StorageSlot`. That index is
+//! the same on every replica, because products are never removed.
+
+use std::collections::BTreeMap;
+
+use bincode::{Decode, Encode};
+
+use super::StorageSlot;
+use super::state_hash::{self, DigestKind, DigestMixer};
+use crate::types::access::{
+    AccessListId, DrawProgress, DrawSettings, DrawTicket, EntryStatus, QueueSettings,
+};
+use crate::types::{BuyerId, DurationMillis, GroupId, ReservationId, UnixMillis};
+
+#[derive(Clone, Encode, Decode)]
+pub(crate) struct AccessList {
+    pub(crate) id: AccessListId,
+    /// For a waitlist, its product. A queue or a draw covers a product group, and stores any product of that
+    /// group.
+    pub(crate) product: StorageSlot,
+    /// The number of entries ever added.
+    pub(crate) next_entry_number: u32,
+    pub(crate) kind: AccessKind,
+}
+
+#[derive(Clone, Encode, Decode)]
+pub(crate) enum AccessKind {
+    Queue(Box<QueueRecord>),
+    Waitlist,
+    Draw(Box<DrawRecord>),
+    /// A list that is no longer visible. Its entries are deleted gradually, over several command batches.
+    Dropped,
+}
+
+impl AccessList {
+    pub(crate) fn digest(&self) -> u64 {
+        DigestMixer::new(DigestKind::AccessList).mix_encoded(self).finish()
+    }
+
+    pub(crate) fn queue(&self) -> Option<&QueueRecord> {
+        if let AccessKind::Queue(queue) = &self.kind { Some(queue) } else { None }
+    }
+
+    pub(crate) fn draw(&self) -> Option<&DrawRecord> {
+        if let AccessKind::Draw(draw) = &self.kind { Some(draw) } else { None }
+    }
+}
+
+#[derive(Clone, Encode, Decode)]
+pub(crate) struct QueueRecord {
+    pub(crate) group: GroupId,
+    pub(crate) settings: QueueSettings,
+    pub(crate) shuffle_seed: Option<[u8; 16]>,
+    /// Whether the queue has opened. The shard sets this flag at the opening time. The leader then proposes
+    /// `shuffle_seed`, which puts the buyers who joined before the opening in random order.
+    pub(crate) has_opened: bool,
+    /// The earliest time, in microseconds, at which the queue's rate limit allows admitting the next buyer.
+    pub(crate) next_admission_us: u64,
+    /// When the product group sold out or its sale ended. If a buyer joins after that, this becomes the time
+    /// of the join.
+    pub(crate) finished_at: Option<UnixMillis>,
+    pub(crate) admission_slots: AdmissionSlotUsage,
+    pub(crate) admitted_total: u64,
+    /// The number of admitted buyers whose turn ended without a reservation or an order, although units were
+    /// free.
+    pub(crate) no_show_total: u64,
+}
+
+/// Tracks a queue's admission slots. The queue has `max_active` slots, and an admitted buyer occupies one.
+///
+/// The mean time for which a buyer keeps a slot is estimated as `busy_ms / release_count`. `busy_ms` includes
+/// the slots that are still occupied. Without them the mean would be too low, because fast buyers finish
+/// first.
+#[derive(Clone, Copy, Default, Encode, Decode)]
+pub(crate) struct AdmissionSlotUsage {
+    pub(crate) active_count: u32,
+    busy_ms: u64,
+    release_count: u64,
+    updated_at: UnixMillis,
+}
+
+impl AdmissionSlotUsage {
+    pub(crate) fn acquire(&mut self, now: UnixMillis) {
+        (self.busy_ms, self.updated_at) = (self.busy_ms_at(now), now);
+        self.active_count = self.active_count.saturating_add(1);
+    }
+
+    pub(crate) fn release(&mut self, now: UnixMillis, max_active: u32) {
+        (self.busy_ms, self.updated_at) = (self.busy_ms_at(now), now);
+        self.active_count = self.active_count.saturating_sub(1);
+        self.release_count = self.release_count.saturating_add(1);
+        // Halve both totals to give recent admissions more weight. Up to `max_active` unused admissions can
+        // expire at once. The threshold is several times that number, so that one such wave does not dominate
+        // the mean.
+        if self.release_count >= 8 * u64::from(max_active.max(32)) {
+            (self.busy_ms, self.release_count) = (self.busy_ms / 2, self.release_count / 2);
+        }
+    }
+
+    /// Returns the mean time for which a buyer keeps a slot, capped at the allowed time `admission_duration`.
+    pub(crate) fn mean_occupancy_time(
+        &self,
+        now: UnixMillis,
+        admission_duration: DurationMillis,
+    ) -> DurationMillis {
+        self.busy_ms_at(now)
+            .checked_div(self.release_count)
+            .map_or(admission_duration, DurationMillis)
+            .min(admission_duration)
+    }
+
+    fn busy_ms_at(&self, now: UnixMillis) -> u64 {
+        self.busy_ms.saturating_add(now.since(self.updated_at).0.saturating_mul(self.active_count.into()))
+    }
+}
+
+#[derive(Clone, Encode, Decode)]
+pub(crate) struct DrawRecord {
+    pub(crate) group: GroupId,
+    pub(crate) settings: DrawSettings,
+    pub(crate) progress: DrawProgress,
+    /// Whether the product group is still sold through this draw. Otherwise the draw is over and is kept so
+    /// that its result can be verified.
+    pub(crate) is_current_access_mode: bool,
+    /// For each product: (units available when the draw closed to new entries, units not yet won).
+    pub(crate) stock: BTreeMap<StorageSlot, (u64, u64)>,
+    pub(crate) done_at: Option<UnixMillis>,
+}
+
+/// An entry's priority class, stored in the top two bits of its sort key. The key's low 32 bits are the
+/// entry's number, which makes keys unique.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum PriorityTier {
+    /// Joined a queue before it opened and is not shuffled yet, or was admitted by an operator. Draw entries
+    /// also use this tier. Its bits are zero, so a draw entry's sort key equals its number.
+    Early,
+    /// Joined a queue before the opening and was shuffled. The key has 30 random bits above the number.
+    Shuffled,
+    /// Joined a queue after the opening.
+    AfterOpening,
+    /// Joined a waitlist, with no earlier queue position to carry over.
+    Last,
+}
+
+impl PriorityTier {
+    pub(crate) fn sort_key(self, low_bits: u64) -> u64 {
+        (self as u64) << 62 | (low_bits & (u64::MAX >> 2))
+    }
+
+    pub(crate) fn contains_key(self, key: u64) -> bool {
+        key >> 62 == self as u64
+    }
+}
+
+#[derive(Clone, Encode, Decode)]
+pub(crate) struct AccessEntry {
+    pub(crate) buyer: BuyerId,
+    pub(crate) list: AccessListId,
+    /// The entry's order in its list. See [`PriorityTier`].
+    pub(crate) sort_key: u64,
+    pub(crate) status: EntryStatus,
+    /// For an admitted entry, when its admission ends. For an ended entry, when it is deleted.
+    /// [`UnixMillis::NEVER`] for other entries.
+    pub(crate) deadline: UnixMillis,
+    pub(crate) product: StorageSlot,
+    pub(crate) quantity: u32,
+    /// The entry's draw ticket and reservation id. They are boxed to save memory, because an entry that waits
+    /// in a queue or waitlist has neither.
+    pub(crate) ticket_and_reservation: Option<Box<TicketAndReservation>>,
+}
+
+const _: () = assert!(size_of::<Option<AccessEntry>>() <= 64);
+
+#[derive(Clone, Copy, Default, Encode, Decode)]
+pub(crate) struct TicketAndReservation {
+    pub(crate) ticket: Option<DrawTicket>,
+    pub(crate) reservation: Option<ReservationId>,
+}
+
+impl AccessEntry {
+    pub(crate) fn ticket_and_reservation(&self) -> TicketAndReservation {
+        self.ticket_and_reservation.as_deref().copied().unwrap_or_default()
+    }
+
+    pub(crate) fn set_reservation(&mut self, reservation: ReservationId) {
+        self.ticket_and_reservation.get_or_insert_default().reservation = Some(reservation);
+    }
+
+    #[expect(clippy::cast_possible_truncation, reason = "the number is the low half of the key")]
+    pub(crate) fn number(&self) -> u32 {
+        self.sort_key as u32
+    }
+
+    /// Returns whether the entry counts against its queue's `max_active`.
+    pub(crate) fn has_admission_slot(&self) -> bool {
+        self.status == EntryStatus::Admitted && !PriorityTier::Early.contains_key(self.sort_key)
+    }
+
+    pub(crate) fn digest(&self) -> u64 {
+        let mixer = DigestMixer::new(DigestKind::AccessEntry)
+            .mix_bytes(self.buyer.as_bytes())
+            .mix_u32_pair(self.list, self.status as u32)
+            .mix_u64(self.sort_key)
+            .mix_u64(self.deadline.0)
+            .mix_u32_pair(self.product, self.quantity);
+        let TicketAndReservation { ticket, reservation } = self.ticket_and_reservation();
+        let mixer = ticket.map_or(mixer, |ticket| mixer.mix_bytes(&ticket));
+        reservation.map_or(mixer, |id| mixer.mix_u64(state_hash::id_digest(id.0))).finish()
+    }
+}

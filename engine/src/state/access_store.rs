@@ -1,0 +1,374 @@
+//! Stores a shard's access lists and their indexes. An access list holds the buyers' entries of one queue,
+//! waitlist or draw.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::access_list::{AccessEntry, AccessKind, AccessList, DrawRecord, QueueRecord};
+use super::hash_index::HashIndex;
+use super::paged_slab::{PagedSlab, SlabSnapshot};
+use super::state_hash::{DigestKind, DigestMixer, DigestSum};
+use super::waiting_buyers::{SortedWaiters, Waiter};
+use super::{StorageSlot, hashing};
+use crate::types::UnixMillis;
+use crate::types::access::{AccessListId, EntryStatus};
+
+/// A list's entries by status.
+#[derive(Default)]
+pub(crate) struct AccessIndex {
+    list_slot: StorageSlot,
+    pub(crate) waiting: SortedWaiters,
+    /// Entries of buyers whom a queue has admitted, as (deadline, sort key, storage slot). Sort keys are
+    /// unique, so slots never decide the order.
+    pub(crate) admitted: BTreeSet<(UnixMillis, u64, StorageSlot)>,
+    /// Entries that are neither waiting nor admitted, as (deadline, sort key, storage slot).
+    pub(crate) other_entries: BTreeSet<(UnixMillis, u64, StorageSlot)>,
+    /// The list's contribution to the state hash as of the last [`Access::flush_digests`].
+    flushed_digest: u64,
+    schedule: ListSchedule,
+}
+
+impl AccessIndex {
+    pub(crate) fn len(&self) -> usize {
+        self.waiting.len() as usize + self.admitted.len() + self.other_entries.len()
+    }
+
+    fn add(&mut self, entry: &AccessEntry, entry_slot: StorageSlot) {
+        match entry.status {
+            EntryStatus::Waiting => {
+                self.waiting.insert(Waiter {
+                    sort_key: entry.sort_key,
+                    entry_slot,
+                    quantity: entry.quantity,
+                });
+            }
+            EntryStatus::Admitted => _ = self.admitted.insert((entry.deadline, entry.sort_key, entry_slot)),
+            _ => _ = self.other_entries.insert((entry.deadline, entry.sort_key, entry_slot)),
+        }
+    }
+
+    fn remove(&mut self, entry: &AccessEntry, slot: StorageSlot) {
+        match entry.status {
+            EntryStatus::Waiting => self.waiting.remove(entry.sort_key),
+            EntryStatus::Admitted => _ = self.admitted.remove(&(entry.deadline, entry.sort_key, slot)),
+            _ => _ = self.other_entries.remove(&(entry.deadline, entry.sort_key, slot)),
+        }
+    }
+}
+
+/// When a list next has work to do. The schedule is derived from the state, so snapshots do not store it.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct ListSchedule {
+    /// When the list's next step is due. A step is work that needs no command, such as admitting a buyer.
+    pub(crate) step_at: Option<UnixMillis>,
+    /// When old entries can be deleted. Deletion can wait for the next batch of commands, so this time does
+    /// not wake an idle shard.
+    pub(crate) purge_at: Option<UnixMillis>,
+    /// Whether the list waits for a command from the Raft leader, such as one with the seed to shuffle a
+    /// queue.
+    pub(crate) needs_leader_command: bool,
+}
+
+/// The availability of a product's units to the buyers in its product group's queue. The variants are ordered
+/// from best to worst for a waiting buyer.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum StockSupply {
+    Available,
+    /// Units are reserved but unpaid, or are not on sale yet.
+    AvailableLater,
+    SoldOut,
+    SaleEnded,
+}
+
+/// A product group's current lists. Lists that are being deleted are not included.
+#[derive(Default)]
+pub(crate) struct ProductGroupLists {
+    pub(crate) queue: Option<AccessListId>,
+    pub(crate) draw: Option<AccessListId>,
+    pub(crate) waitlists: BTreeMap<StorageSlot, AccessListId>,
+    /// The supply of each product in the group. The set is sorted, so the best supply is found without a
+    /// scan.
+    supplies: BTreeSet<(StockSupply, StorageSlot)>,
+}
+
+impl ProductGroupLists {
+    /// Returns the best supply among the group's products.
+    pub(crate) fn best_supply(&self) -> StockSupply {
+        self.supplies.first().map_or(StockSupply::SaleEnded, |&(supply, _)| supply)
+    }
+
+    /// Returns whether the product's supply changed.
+    pub(crate) fn set_supply(&mut self, product_slot: StorageSlot, supply: StockSupply) -> bool {
+        let is_changed = self.supplies.insert((supply, product_slot));
+        let all_supplies = [
+            StockSupply::Available,
+            StockSupply::AvailableLater,
+            StockSupply::SoldOut,
+            StockSupply::SaleEnded,
+        ];
+        for other in all_supplies.into_iter().filter(|&other| is_changed && other != supply) {
+            self.supplies.remove(&(other, product_slot));
+        }
+        is_changed
+    }
+}
+
+/// All queues, waitlists and draws of a shard.
+#[derive(Default)]
+pub(crate) struct Access {
+    lists: PagedSlab<AccessList>,
+    entries: PagedSlab<AccessEntry>,
+    next_list_id: AccessListId,
+    entries_by_buyer: HashIndex,
+    indexes: BTreeMap<AccessListId, AccessIndex>,
+    /// The lists of each product group, by the group's number within this shard.
+    pub(crate) groups: BTreeMap<u32, ProductGroupLists>,
+    /// The lists, ordered by [`ListSchedule::step_at`].
+    by_step_time: BTreeSet<(UnixMillis, AccessListId)>,
+    /// The lists, ordered by [`ListSchedule::purge_at`].
+    by_purge_time: BTreeSet<(UnixMillis, AccessListId)>,
+    /// The lists for which [`ListSchedule::needs_leader_command`] is set.
+    pub(crate) lists_awaiting_leader: BTreeSet<AccessListId>,
+    /// The lists whose schedule may be outdated.
+    pub(crate) lists_to_reschedule: Vec<AccessListId>,
+    /// The lists whose record changed since the last [`Access::flush_digests`].
+    lists_with_stale_digest: BTreeSet<AccessListId>,
+    /// The number of list steps that may still run during the current batch of commands.
+    pub(crate) step_budget: usize,
+}
+
+impl Access {
+    /// Returns whether the shard has never had a list.
+    pub(crate) fn is_unused(&self) -> bool {
+        self.next_list_id == 0
+    }
+
+    pub(crate) fn entry_count(&self) -> usize {
+        self.entries.len()
+    }
+
+    pub(crate) fn non_empty_lists(&self) -> impl Iterator<Item = AccessListId> {
+        self.indexes.iter().filter(|(_, index)| index.len() > 0).map(|(&id, _)| id)
+    }
+
+    pub(crate) fn get_list(&self, id: AccessListId) -> Option<&AccessList> {
+        self.indexes.get(&id).map(|index| self.lists.at(index.list_slot))
+    }
+
+    /// Panics if the list does not exist. A list id taken from an entry or a product group is safe to pass,
+    /// because a list is removed only after all such references are gone.
+    pub(crate) fn index(&self, id: AccessListId) -> &AccessIndex {
+        &self.indexes[&id]
+    }
+
+    pub(crate) fn list(&self, id: AccessListId) -> &AccessList {
+        self.lists.at(self.index(id).list_slot)
+    }
+
+    pub(crate) fn next_list_id(&self) -> AccessListId {
+        self.next_list_id
+    }
+
+    pub(crate) fn set_next_list_id(&mut self, next_list_id: AccessListId, state_hash: &mut DigestSum) {
+        state_hash.replace(digest_of_next_list_id(self.next_list_id), digest_of_next_list_id(next_list_id));
+        self.next_list_id = next_list_id;
+    }
+
+    pub(crate) fn add_list(&mut self, list: AccessList) {
+        let id = list.id;
+        self.indexes.insert(id, AccessIndex { list_slot: self.lists.insert(list), ..AccessIndex::default() });
+        self.change_list(id);
+    }
+
+    pub(crate) fn change_list(&mut self, id: AccessListId) -> &mut AccessList {
+        self.lists_with_stale_digest.insert(id);
+        self.reschedule(id);
+        self.lists.at_mut(self.indexes[&id].list_slot)
+    }
+
+    pub(crate) fn change_queue(&mut self, id: AccessListId, change: impl FnOnce(&mut QueueRecord)) {
+        if let AccessKind::Queue(queue) = &mut self.change_list(id).kind {
+            change(queue);
+        }
+    }
+
+    pub(crate) fn change_draw(&mut self, id: AccessListId, change: impl FnOnce(&mut DrawRecord)) {
+        if let AccessKind::Draw(draw) = &mut self.change_list(id).kind {
+            change(draw);
+        }
+    }
+
+    /// Removes a list that was marked for deletion and has no entries left.
+    pub(crate) fn remove_list(&mut self, id: AccessListId, state_hash: &mut DigestSum) {
+        self.set_schedule(id, ListSchedule::default());
+        self.lists_with_stale_digest.remove(&id);
+        if let Some(index) = self.indexes.remove(&id) {
+            state_hash.subtract(index.flushed_digest);
+            self.lists.remove(index.list_slot);
+        }
+    }
+
+    /// Updates the state hash for the lists whose record has changed since the last call.
+    pub(crate) fn flush_digests(&mut self, state_hash: &mut DigestSum) {
+        while let Some(index) =
+            self.lists_with_stale_digest.pop_first().and_then(|id| self.indexes.get_mut(&id))
+        {
+            let digest = self.lists.at(index.list_slot).digest();
+            state_hash.replace(std::mem::replace(&mut index.flushed_digest, digest), digest);
+        }
+    }
+
+    pub(crate) fn find_entry(
+        &self,
+        hash_key: &[u8; 16],
+        list: AccessListId,
+        buyer: &str,
+    ) -> Option<StorageSlot> {
+        self.entries_by_buyer.find(entry_hash(hash_key, list, buyer), |slot| {
+            let entry = self.entries.at(slot);
+            entry.list == list && &*entry.buyer == buyer
+        })
+    }
+
+    pub(crate) fn get_entry(&self, slot: StorageSlot) -> Option<&AccessEntry> {
+        self.entries.get(slot)
+    }
+
+    pub(crate) fn entry(&self, slot: StorageSlot) -> &AccessEntry {
+        self.entries.at(slot)
+    }
+
+    /// Adds an entry. No other entry of the list may have the same buyer or sort key.
+    pub(crate) fn add_entry(
+        &mut self,
+        hash_key: &[u8; 16],
+        entry: AccessEntry,
+        state_hash: &mut DigestSum,
+    ) -> StorageSlot {
+        // Do not index the entry if the buyer's personal data was erased. All such buyers share one
+        // placeholder id, so their entries would overload one hash bucket.
+        let hash = (!entry.buyer.is_erased()).then(|| entry_hash(hash_key, entry.list, &entry.buyer));
+        let slot = self.entries.insert(entry);
+        hash.into_iter().for_each(|hash| self.entries_by_buyer.insert(hash, slot));
+        self.index_entry(slot, state_hash);
+        slot
+    }
+
+    /// Changes an entry and updates its indexes. `change` must not change the entry's buyer or list.
+    pub(crate) fn change_entry(
+        &mut self,
+        slot: StorageSlot,
+        state_hash: &mut DigestSum,
+        change: impl FnOnce(&mut AccessEntry),
+    ) {
+        self.unindex_entry(slot, state_hash);
+        change(self.entries.at_mut(slot));
+        self.index_entry(slot, state_hash);
+    }
+
+    pub(crate) fn remove_entry(
+        &mut self,
+        hash_key: &[u8; 16],
+        slot: StorageSlot,
+        state_hash: &mut DigestSum,
+    ) -> AccessEntry {
+        self.unindex_entry(slot, state_hash);
+        let entry = self.entries.remove(slot).expect("the entry was just read");
+        self.entries_by_buyer.remove(entry_hash(hash_key, entry.list, &entry.buyer), slot);
+        entry
+    }
+
+    fn index_entry(&mut self, slot: StorageSlot, state_hash: &mut DigestSum) {
+        let entry = self.entries.at(slot);
+        state_hash.add(entry.digest());
+        self.indexes.entry(entry.list).and_modify(|index| index.add(entry, slot));
+        self.reschedule(entry.list);
+    }
+
+    fn unindex_entry(&mut self, slot: StorageSlot, state_hash: &mut DigestSum) {
+        let entry = self.entries.at(slot);
+        state_hash.subtract(entry.digest());
+        self.indexes.entry(entry.list).and_modify(|index| index.remove(entry, slot));
+        self.reschedule(entry.list);
+    }
+
+    pub(crate) fn reschedule(&mut self, id: AccessListId) {
+        if self.lists_to_reschedule.last() != Some(&id) {
+            self.lists_to_reschedule.push(id);
+        }
+    }
+
+    pub(crate) fn set_schedule(&mut self, id: AccessListId, new: ListSchedule) {
+        let Some(index) = self.indexes.get_mut(&id).filter(|index| index.schedule != new) else { return };
+        let old = std::mem::replace(&mut index.schedule, new);
+        for (times, old, new) in [
+            (&mut self.by_step_time, old.step_at, new.step_at),
+            (&mut self.by_purge_time, old.purge_at, new.purge_at),
+        ] {
+            old.into_iter().for_each(|time| _ = times.remove(&(time, id)));
+            times.extend(new.map(|time| (time, id)));
+        }
+        if new.needs_leader_command {
+            self.lists_awaiting_leader.insert(id);
+        } else {
+            self.lists_awaiting_leader.remove(&id);
+        }
+    }
+
+    pub(crate) fn next_step_time(&self) -> Option<UnixMillis> {
+        self.by_step_time.first().map(|&(time, _)| time)
+    }
+
+    pub(crate) fn next_purge_time(&self) -> Option<UnixMillis> {
+        self.by_purge_time.first().map(|&(time, _)| time)
+    }
+
+    /// Iterates over the lists that have a step due, earliest first.
+    pub(crate) fn lists_with_due_step(
+        &self,
+        now: UnixMillis,
+    ) -> impl DoubleEndedIterator<Item = AccessListId> {
+        self.by_step_time.range(..=(now, AccessListId::MAX)).map(|&(_, id)| id)
+    }
+
+    pub(crate) fn lists_with_due_purge(&self, now: UnixMillis) -> impl Iterator<Item = AccessListId> {
+        self.by_purge_time.range(..=(now, AccessListId::MAX)).map(|&(_, id)| id)
+    }
+
+    pub(crate) fn snapshot(&self) -> AccessSnapshot {
+        AccessSnapshot {
+            lists: self.lists.snapshot(),
+            entries: self.entries.snapshot(),
+            next_list_id: self.next_list_id,
+        }
+    }
+}
+
+#[derive(Clone, Default)]
+pub(crate) struct AccessSnapshot {
+    pub(crate) lists: SlabSnapshot<AccessList>,
+    pub(crate) entries: SlabSnapshot<AccessEntry>,
+    pub(crate) next_list_id: AccessListId,
+}
+
+impl AccessSnapshot {
+    /// Recomputes the access lists' contribution to the shard's state hash.
+    pub(crate) fn digest(&self) -> u64 {
+        let digests =
+            self.lists.iter().map(AccessList::digest).chain(self.entries.iter().map(AccessEntry::digest));
+        digests.fold(digest_of_next_list_id(self.next_list_id), u64::wrapping_add)
+    }
+}
+
+/// Returns the contribution of `next_list_id` to the state hash. Zero contributes nothing, so a shard that
+/// never had a list has the same hash as in releases without access lists.
+fn digest_of_next_list_id(next_list_id: AccessListId) -> u64 {
+    if next_list_id == 0 {
+        0
+    } else {
+        DigestMixer::new(DigestKind::AccessListCount).mix_u64(next_list_id.into()).finish()
+    }
+}
+
+fn entry_hash(hash_key: &[u8; 16], list: AccessListId, buyer: &str) -> u64 {
+    hashing::hash_text(hash_key, buyer) ^ hashing::hash_random_bits(list.into())
+}

@@ -1,0 +1,299 @@
+//! Performs two kinds of background task for the shards that this node leads: shuffling a queue when it
+//! opens, and advancing a draw.
+//!
+//! After a draw closes, three steps decide it. `commit_draw` records the commitment, which is a hash of the
+//! draw's entries and stock. `reveal_draw` records the signature that a public randomness beacon publishes in
+//! a round chosen in advance. `allocate_draw` ranks the entries by that randomness and assigns the units.
+//!
+//! Each shuffle, and each phase of a draw, is a job that runs concurrently with the others. A job starts from
+//! the replicated state and keeps no progress of its own, so a new leader can resume it. The engine refuses a
+//! command that does not match the current progress, so two nodes can safely run the same job.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use draw::Signature;
+use engine::access::{AccessCommand, AccessListId, AccessTask, DrawContents, DrawPhase, DrawView};
+use engine::{Command, CommandResult, GroupId, ShardResponse, UnixMillis};
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use raft::blocking;
+use tokio::sync::{Mutex, Semaphore};
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+use tracing::{debug, info, warn};
+
+use super::{BeaconFetchStats, RandomnessBeacon, draw_proof};
+use crate::Node;
+use crate::replica::Replica;
+use crate::replicas::Replicas;
+use crate::route::ShardRouter;
+use crate::shard::clock::ClockReading;
+use crate::shard::request::ShardOp;
+
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
+/// Pause before a command is sent again, and before a job restarts.
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+const BEACON_FETCH_BACKOFF_MAX: Duration = Duration::from_secs(10);
+/// Maximum sleep while waiting for a beacon round, so that corrections of the leader's clock take effect.
+const BEACON_WAIT_SLEEP_MAX: Duration = Duration::from_secs(60);
+/// How long a beacon round may be overdue before the first warning is logged.
+const OVERDUE_WARN_AFTER_MS: u64 = 10_000;
+/// Interval between later warnings about the same overdue round.
+const WARN_INTERVAL_MS: u64 = 300_000;
+/// Maximum number of threads that compute commitments, and separately of threads that rank entries. The limit
+/// bounds memory, because each thread holds a copy of a draw's entries.
+const COMPUTE_THREADS_MAX: usize = 2;
+
+pub(crate) struct AccessTaskRunner {
+    replicas: Replicas,
+    router: ShardRouter,
+    randomness_beacon: RandomnessBeacon,
+    beacon_fetch_stats: Arc<BeaconFetchStats>,
+    /// Maximum number of draw entries whose results are recorded in one Raft command.
+    draw_entries_per_command: usize,
+    /// Separate from `ranking_thread_permits`, so that a ranking never delays a commitment. A commitment must
+    /// be recorded before the beacon publishes the draw's randomness.
+    commitment_thread_permits: Semaphore,
+    ranking_thread_permits: Semaphore,
+}
+
+impl Node {
+    pub fn randomness_beacon(&self) -> &RandomnessBeacon {
+        &self.randomness_beacon
+    }
+
+    pub fn beacon_fetch_stats(&self) -> &BeaconFetchStats {
+        &self.beacon_fetch_stats
+    }
+}
+
+impl AccessTaskRunner {
+    pub(crate) fn new(node: &Node, draw_entries_per_command: usize) -> AccessTaskRunner {
+        AccessTaskRunner {
+            replicas: node.replicas.clone(),
+            router: node.router().clone(),
+            randomness_beacon: node.randomness_beacon.clone(),
+            beacon_fetch_stats: Arc::clone(&node.beacon_fetch_stats),
+            draw_entries_per_command,
+            commitment_thread_permits: Semaphore::new(COMPUTE_THREADS_MAX),
+            ranking_thread_permits: Semaphore::new(COMPUTE_THREADS_MAX),
+        }
+    }
+
+    /// Runs until `stop` is cancelled.
+    pub(crate) async fn run(self, stop: CancellationToken) {
+        stop.run_until_cancelled(self.replicas.run_for_each(|replica| self.run_replica_jobs(replica))).await;
+    }
+
+    /// Keeps one job running for each task that `replica` currently lists as pending.
+    async fn run_replica_jobs(&self, replica: Arc<Replica>) {
+        let replica = &*replica;
+        let (mut published_tasks, allocation_lock) = (replica.access_tasks.tasks.clone(), Mutex::new(()));
+        let mut cancel_tokens_by_job = BTreeMap::<JobKey, CancellationToken>::new();
+        let mut jobs = FuturesUnordered::new();
+        loop {
+            let mut tasks: BTreeMap<JobKey, AccessTask> = published_tasks
+                .borrow_and_update()
+                .iter()
+                .map(|task| (job_key(task), task.clone()))
+                .collect();
+            for (key, cancel_token) in &cancel_tokens_by_job {
+                if tasks.remove(key).is_none() {
+                    cancel_token.cancel();
+                }
+            }
+            for (key, task) in tasks {
+                let cancel_token = cancel_tokens_by_job.entry(key).or_default().clone();
+                let job =
+                    AccessJob { runner: self, replica, allocation_lock: &allocation_lock, cancel_token };
+                jobs.push(async move {
+                    job.run(task).await;
+                    key
+                });
+            }
+            tokio::select! {
+                biased;
+                changed = published_tasks.changed() => if changed.is_err() { return },
+                Some(key) = jobs.next() => drop(cancel_tokens_by_job.remove(&key)),
+            }
+        }
+    }
+}
+
+type JobKey = (AccessListId, Option<DrawPhase>);
+
+fn job_key(task: &AccessTask) -> JobKey {
+    match task {
+        AccessTask::Shuffle { queue, .. } => (*queue, None),
+        AccessTask::Draw(draw) => (draw.id, Some(draw.progress.phase)),
+    }
+}
+
+/// One attempt to perform a pending shuffle or draw phase. The attempt ends when a method returns `None`. If
+/// the task is then still pending, the runner starts a new job for it.
+struct AccessJob<'a> {
+    runner: &'a AccessTaskRunner,
+    replica: &'a Replica,
+    /// Held while an `AllocateDraw` command is in flight. Each of the shard's log entries then contains at
+    /// most one such command, even if many draws end together.
+    allocation_lock: &'a Mutex<()>,
+    /// Cancelled once the task is no longer pending or this node no longer leads. A job's own successful
+    /// command removes the task, which cancels the job before the reply arrives. The job therefore keeps
+    /// waiting for a command in flight, so that it can log the result.
+    cancel_token: CancellationToken,
+}
+
+impl AccessJob<'_> {
+    async fn run(&self, task: AccessTask) {
+        match task {
+            AccessTask::Shuffle { queue, group } => self.shuffle_queue(queue, &group).await,
+            AccessTask::Draw(draw) => match draw.progress.phase {
+                DrawPhase::Closed => self.commit_draw(&draw).await,
+                DrawPhase::Committed => self.reveal_draw(&draw).await,
+                _ => self.allocate_draw(&draw).await,
+            },
+        };
+        self.sleep_unless_cancelled(RETRY_INTERVAL).await;
+    }
+
+    async fn shuffle_queue(&self, queue: AccessListId, product_group: &GroupId) -> Option<()> {
+        // The seed must be unpredictable. A version 4 UUID takes its random bits from the operating system.
+        let seed = uuid::Uuid::new_v4().into_bytes();
+        self.submit(AccessCommand::Shuffle { queue, seed }).await?;
+        info!(group = %product_group, seed = hex::encode(seed), "shuffling the buyers who joined before the opening");
+        Some(())
+    }
+
+    async fn commit_draw(&self, draw: &DrawView) -> Option<()> {
+        let commitment = self
+            .compute_on_draw_contents(
+                draw,
+                &self.runner.commitment_thread_permits,
+                draw_proof::compute_commitment,
+            )
+            .await?;
+        let response = self.submit(AccessCommand::CommitDraw { draw: draw.id, commitment }).await?;
+        let (group, round) = (&draw.group, draw.settings.beacon_round.round);
+        info!(%group, round, entries = draw.entry_count, commitment = hex::encode(commitment), "committed to a draw");
+        if matches!(response, ShardResponse::Access(view) if view.draw.as_ref().is_some_and(DrawView::is_committed_late))
+        {
+            warn!(
+                %group,
+                round,
+                "the draw was committed after its beacon round was due: it continues, but its proof is marked \
+                 late and does not show that the result was unpredictable"
+            );
+        }
+        Some(())
+    }
+
+    async fn reveal_draw(&self, draw: &DrawView) -> Option<()> {
+        let signature = self.cancel_token.run_until_cancelled(self.wait_for_signature(draw)).await?;
+        self.submit(AccessCommand::RevealDraw { draw: draw.id, signature }).await.map(drop)
+    }
+
+    /// Waits until the draw's beacon round is due, and fetches the round's signature. Retries forever,
+    /// because a draw cannot switch to another round.
+    async fn wait_for_signature(&self, draw: &DrawView) -> Signature {
+        let (AccessTaskRunner { randomness_beacon, beacon_fetch_stats, .. }, round) =
+            (self.runner, draw.settings.beacon_round);
+        while let wait_ms @ 1.. = round.due_at.since(self.now()).0 {
+            sleep(Duration::from_millis(wait_ms).min(BEACON_WAIT_SLEEP_MAX)).await;
+        }
+        let (mut backoff, mut warn_after_ms) = (RETRY_INTERVAL, OVERDUE_WARN_AFTER_MS);
+        loop {
+            let cause = if round.chain_hash == randomness_beacon.chain.hash {
+                match randomness_beacon.fetch_signature(round.round, beacon_fetch_stats).await {
+                    Ok(signature) => return signature,
+                    Err(cause) => cause,
+                }
+            } else {
+                format!(
+                    "the draw uses the chain {}; set `draw.chain_file` to it",
+                    hex::encode(round.chain_hash)
+                )
+            };
+            let overdue_ms = self.now().since(round.due_at).0;
+            if overdue_ms >= warn_after_ms {
+                warn_after_ms = overdue_ms + WARN_INTERVAL_MS;
+                warn!(
+                    group = %draw.group,
+                    round = round.round,
+                    overdue_seconds = overdue_ms / 1_000,
+                    cause,
+                    "a draw is waiting for its beacon round: restore access to a relay, or submit the signature \
+                     to POST /v1/groups/{{group}}/draw/beacon"
+                );
+            }
+            sleep(backoff).await;
+            backoff = (backoff * 2).min(BEACON_FETCH_BACKOFF_MAX);
+        }
+    }
+
+    async fn allocate_draw(&self, draw: &DrawView) -> Option<()> {
+        let (commitment, signature) = draw.progress.commitment.zip(draw.progress.signature)?;
+        let rank = move |contents: DrawContents| {
+            (
+                contents.view.progress.decided_count,
+                draw_proof::rank_entries(&contents.entries, &commitment, &signature),
+            )
+        };
+        let (decided_count, ranking) =
+            self.compute_on_draw_contents(draw, &self.runner.ranking_thread_permits, rank).await?;
+        let chunks = ranking.get(decided_count as usize..)?.chunks(self.runner.draw_entries_per_command);
+        for (start, entries) in (decided_count..).step_by(self.runner.draw_entries_per_command).zip(chunks) {
+            let _allocating = self.allocation_lock.lock().await;
+            self.submit(AccessCommand::AllocateDraw { draw: draw.id, start, entries: entries.to_vec() })
+                .await?;
+        }
+        info!(group = %draw.group, entries = draw.entry_count, "finished a draw");
+        Some(())
+    }
+
+    /// Runs `compute` on the draw's contents, on a blocking thread limited by `thread_permits`. Returns
+    /// `None` if the draw has left its phase.
+    async fn compute_on_draw_contents<T: Send + 'static>(
+        &self,
+        draw: &DrawView,
+        thread_permits: &Semaphore,
+        compute: impl FnOnce(DrawContents) -> T + Send + 'static,
+    ) -> Option<T> {
+        let permit = self.cancel_token.run_until_cancelled(thread_permits.acquire()).await?.ok()?;
+        let group = draw.group.clone();
+        let snapshot = self.replica.inbox.inspect(move |core| core.engine().draw_snapshot(&group)).await??;
+        if (snapshot.view.id, snapshot.view.progress.phase) != (draw.id, draw.progress.phase) {
+            return None;
+        }
+        let result = blocking::run(move || compute(snapshot.into_contents())).await;
+        drop(permit);
+        result.ok()
+    }
+
+    /// Sends `command` until it is applied or refused, or the job is cancelled.
+    async fn submit(&self, command: AccessCommand) -> Option<ShardResponse> {
+        let (shard, op) = (self.replica.shard, ShardOp::Command(Command::Access(Box::new(command)), None));
+        while !self.cancel_token.is_cancelled() {
+            match self.runner.router.request(shard, op.clone(), Instant::now() + COMMAND_TIMEOUT).await {
+                Ok(CommandResult::Done { response, .. }) => return Some(response),
+                Ok(CommandResult::Refused(refusal)) => {
+                    debug!(%shard, ?refusal, "an access task has already advanced");
+                    break;
+                }
+                Err(_) => self.sleep_unless_cancelled(RETRY_INTERVAL).await,
+            }
+        }
+        None
+    }
+
+    async fn sleep_unless_cancelled(&self, duration: Duration) {
+        self.cancel_token.run_until_cancelled(sleep(duration)).await;
+    }
+
+    fn now(&self) -> UnixMillis {
+        let reading = ClockReading::now();
+        let leader_info = self.replica.leader_info.borrow();
+        leader_info.as_ref().map_or(UnixMillis(reading.wall_ms), |leader| leader.clock.now(reading))
+    }
+}

@@ -1,0 +1,156 @@
+//! Formats a product group's access mode, queue status and draw status as text.
+
+use std::time::Duration;
+
+use serde::Deserialize;
+
+use crate::admin_client::table;
+
+#[derive(Deserialize)]
+pub(super) struct AccessModeResponse {
+    group: String,
+    mode: String,
+    queue: Option<QueueSettingsAndState>,
+    /// The latest draw. The server still reports it after the group has switched to another sale mode.
+    draw: Option<DrawDetails>,
+    waitlisted: u64,
+}
+
+#[derive(Deserialize)]
+struct QueueSettingsAndState {
+    state: String,
+    paused: bool,
+    waiting: u64,
+    max_waiting: u64,
+    active: u64,
+    max_active: u64,
+    admitted_total: u64,
+    no_show_total: u64,
+    admit_per_minute: Option<u64>,
+    admission_seconds: u64,
+    opens_at: Option<String>,
+    message: Option<String>,
+    seed: Option<String>,
+}
+
+#[derive(Deserialize)]
+pub(super) struct QueuePublicStatus {
+    group: String,
+    mode: String,
+    state: Option<String>,
+    waiting: Option<u64>,
+    admitted_total: Option<u64>,
+    estimated_wait_seconds: Option<u64>,
+    opens_at: Option<String>,
+    message: Option<String>,
+}
+
+#[derive(Deserialize)]
+pub(super) struct DrawDetails {
+    group: String,
+    status: String,
+    opens_at: Option<String>,
+    closes_at: String,
+    chain: String,
+    round: u64,
+    round_due_at: String,
+    draw_delay_seconds: u64,
+    entries: u64,
+    commitment: Option<String>,
+    committed_at: Option<String>,
+    late: bool,
+    signature: Option<String>,
+    winners: u64,
+    offer_seconds: Option<u64>,
+    message: Option<String>,
+}
+
+/// The label and value of one output line. The line is omitted if the value is `None`.
+type LabeledLine = (&'static str, Option<String>);
+
+pub(super) fn format_access_mode(
+    AccessModeResponse { group, mode, queue, draw, waitlisted }: AccessModeResponse,
+) -> String {
+    let mut lines =
+        vec![("group", Some(group)), ("mode", Some(mode)), ("waitlisted", Some(waitlisted.to_string()))];
+    lines.extend(queue.into_iter().flat_map(queue_lines));
+    lines.extend(draw.into_iter().flat_map(draw_lines));
+    render_lines(lines)
+}
+
+pub(super) fn format_queue_status(status: QueuePublicStatus) -> String {
+    render_lines([
+        ("group", Some(status.group)),
+        ("mode", Some(status.mode)),
+        ("queue", status.state),
+        ("waiting", status.waiting.map(|count| count.to_string())),
+        ("admitted", status.admitted_total.map(|count| format!("{count} so far"))),
+        (
+            "wait",
+            status
+                .estimated_wait_seconds
+                .map(|wait| format!("about {} for a new buyer", format_seconds(wait))),
+        ),
+        ("opens", status.opens_at),
+        ("message", status.message),
+    ])
+}
+
+pub(super) fn format_draw(draw: DrawDetails) -> String {
+    render_lines([("group", Some(draw.group.clone()))].into_iter().chain(draw_lines(draw)))
+}
+
+fn queue_lines(queue: QueueSettingsAndState) -> [LabeledLine; 9] {
+    let QueueSettingsAndState {
+        state,
+        waiting,
+        max_waiting,
+        active,
+        max_active,
+        admitted_total,
+        no_show_total,
+        ..
+    } = queue;
+    // Another state, such as `sold_out`, can take precedence over `paused` in `state`. Then show both.
+    let state = if queue.paused && state != "paused" { format!("{state}, paused") } else { state };
+    let rate = queue.admit_per_minute.map_or("unlimited".to_owned(), |rate| format!("{rate} per minute"));
+    [
+        ("queue", Some(state)),
+        ("waiting", Some(format!("{waiting} of at most {max_waiting}"))),
+        ("active", Some(format!("{active} of at most {max_active}"))),
+        ("admitted", Some(format!("{admitted_total} so far, {no_show_total} no-shows"))),
+        ("rate", Some(rate)),
+        ("admission", Some(format_seconds(queue.admission_seconds))),
+        ("opens", queue.opens_at),
+        ("message", queue.message),
+        ("seed", queue.seed),
+    ]
+}
+
+fn draw_lines(draw: DrawDetails) -> [LabeledLine; 13] {
+    let late_note = if draw.late { ", after the round was due: the draw is unproven" } else { "" };
+    [
+        ("draw", Some(draw.status)),
+        ("entries", Some(draw.entries.to_string())),
+        ("winners", draw.signature.as_ref().map(|_| draw.winners.to_string())),
+        ("opens", draw.opens_at),
+        ("closes", Some(draw.closes_at)),
+        // Show plain seconds, so that the value can be passed to the `--draw-delay-seconds` option.
+        ("delay", Some(format!("{} seconds", draw.draw_delay_seconds))),
+        ("chain", Some(draw.chain)),
+        ("round", Some(format!("{}, due at {}", draw.round, draw.round_due_at))),
+        ("commitment", draw.commitment),
+        ("committed", draw.committed_at.map(|time| format!("{time}{late_note}"))),
+        ("signature", draw.signature),
+        ("offer", draw.offer_seconds.map(format_seconds)),
+        ("message", draw.message),
+    ]
+}
+
+fn render_lines(lines: impl IntoIterator<Item = LabeledLine>) -> String {
+    table::render_labeled_values(lines.into_iter().filter_map(|(label, value)| Some((label, value?))))
+}
+
+fn format_seconds(seconds: u64) -> String {
+    humantime::format_duration(Duration::from_secs(seconds)).to_string()
+}
