@@ -9,7 +9,7 @@ use std::ops::Deref;
 
 use bincode::config::{self, Configuration, Limit, LittleEndian, Varint};
 use bincode::de::read::Reader;
-use bincode::de::{BorrowDecode, BorrowDecoder, Decode, Decoder};
+use bincode::de::{BorrowDecode, BorrowDecoder, Decode, Decoder, DecoderImpl};
 use bincode::enc::write::{SizeWriter, Writer};
 use bincode::enc::{Encode, Encoder};
 use bincode::error::{DecodeError, EncodeError};
@@ -131,34 +131,61 @@ pub fn decode<T: Decode<()>>(bytes: &[u8]) -> Result<T, Error> {
 
 /// Decodes the output of [`encode_into`], consuming the whole input.
 pub fn decode_without_format_byte<T: Decode<()>>(bytes: &[u8]) -> Result<T, Error> {
-    let (value, bytes_read) = decode_with_allocation_limit(bytes)?;
-    match bytes.len() - bytes_read {
+    let mut decoder = limited_decoder(bytes);
+    let value = T::decode(&mut decoder).map_err(|error| malformed(bytes, error))?;
+    match decoder.reader().0.len() {
         0 => Ok(value),
         trailing_bytes => Err(Error::TrailingBytes { bytes: bytes.len(), trailing_bytes }),
     }
 }
 
-/// Decodes with an allocation limit, so that a short input that declares a billion items fails early.
-///
-/// bincode's limit is a const parameter, so each range of input lengths has its own configuration. The limit
-/// is 32 times the longest input in the range, because a decoded value can be 32 times as large as its
-/// encoding. The last range has no upper bound, so its limit assumes 16 MiB, which no real input reaches.
-fn decode_with_allocation_limit<T: Decode<()>>(bytes: &[u8]) -> Result<(T, usize), Error> {
-    let decoded = match bytes.len() {
-        0..0x400 => bincode::decode_from_slice(bytes, config_with_limit::<0x8000>()),
-        0x400..0x1000 => bincode::decode_from_slice(bytes, config_with_limit::<0x2_0000>()),
-        0x1000..0x4000 => bincode::decode_from_slice(bytes, config_with_limit::<0x8_0000>()),
-        0x4000..0x1_0000 => bincode::decode_from_slice(bytes, config_with_limit::<0x20_0000>()),
-        0x1_0000..0x4_0000 => bincode::decode_from_slice(bytes, config_with_limit::<0x80_0000>()),
-        0x4_0000..0x10_0000 => bincode::decode_from_slice(bytes, config_with_limit::<0x200_0000>()),
-        0x10_0000..0x40_0000 => bincode::decode_from_slice(bytes, config_with_limit::<0x800_0000>()),
-        _ => bincode::decode_from_slice(bytes, config_with_limit::<0x2000_0000>()),
-    };
-    decoded.map_err(|error| Error::Malformed { bytes: bytes.len(), reason: error.to_string() })
+#[cold]
+fn malformed(bytes: &[u8], error: DecodeError) -> Error {
+    Error::Malformed { bytes: bytes.len(), reason: error.to_string() }
 }
 
-fn config_with_limit<const BYTES: usize>() -> Configuration<LittleEndian, Varint, Limit<BYTES>> {
-    config::standard().with_limit::<BYTES>()
+/// The allocation limit for an input of 16 MiB, which no real input reaches.
+const ALLOCATION_MAX: usize = 512 << 20;
+
+type LimitedConfig = Configuration<LittleEndian, Varint, Limit<ALLOCATION_MAX>>;
+
+/// Returns a decoder with an allocation limit, so that a short input that declares a billion items fails early.
+///
+/// bincode's limit is a const parameter, and every decoder is compiled again for each value of it. All inputs
+/// therefore have the same limit, of which a short input has spent most before it is read.
+#[inline]
+fn limited_decoder(bytes: &[u8]) -> DecoderImpl<SliceReader<'_>, LimitedConfig, ()> {
+    // A decoded value can be 32 times as large as its encoding. Stored data was written under a limit of up to
+    // four times that, and must stay readable.
+    let limit = bytes.len().saturating_mul(128).clamp(32 << 10, ALLOCATION_MAX);
+    let mut decoder = DecoderImpl::new(SliceReader(bytes), config::standard().with_limit(), ());
+    decoder.claim_bytes_read(ALLOCATION_MAX - limit).expect("the claim is below the limit");
+    decoder
+}
+
+/// The unread input. bincode's own reader does not expose its length.
+struct SliceReader<'a>(&'a [u8]);
+
+impl Reader for SliceReader<'_> {
+    #[inline(always)]
+    fn read(&mut self, bytes: &mut [u8]) -> Result<(), DecodeError> {
+        let Some((read, rest)) = self.0.split_at_checked(bytes.len()) else {
+            return Err(DecodeError::UnexpectedEnd { additional: bytes.len() - self.0.len() });
+        };
+        bytes.copy_from_slice(read);
+        self.0 = rest;
+        Ok(())
+    }
+
+    #[inline]
+    fn peek_read(&mut self, n: usize) -> Option<&[u8]> {
+        self.0.get(..n)
+    }
+
+    #[inline]
+    fn consume(&mut self, n: usize) {
+        self.0 = self.0.get(n..).unwrap_or_default();
+    }
 }
 
 #[cfg(test)]
@@ -203,8 +230,16 @@ mod tests {
     }
 
     #[test]
+    fn value_may_be_much_larger_than_its_encoding() {
+        for length in [1, 0x3ff, 0x400, 0x1_0000] {
+            let value = vec![None::<[u8; 99]>; length];
+            assert_eq!(decode(&encode(&value)), Ok(value));
+        }
+    }
+
+    #[test]
     fn declared_length_is_limited_to_128_times_input() {
-        for length in [0x400, 0x1000, 0x4000, 0x1_0000, 0x4_0000, 0x10_0000, 0x40_0000] {
+        for length in [0x100, 0x3ff, 0x400, 0x1000, 0x4000, 0x1_0000, 0x4_0000, 0x10_0000, 0x40_0000] {
             let mut bytes = vec![0; length];
             let mut length_prefix = Vec::new();
             encode_into(&(128 * length as u64), &mut length_prefix);
