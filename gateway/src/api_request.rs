@@ -29,8 +29,8 @@ pub(crate) struct ApiRequest {
 }
 
 impl ApiRequest {
-    pub(crate) fn new<B>(
-        context: &HandlerContext<B>,
+    pub(crate) fn new(
+        context: &HandlerContext,
         client_ip: Option<IpAddr>,
         request: Request,
         arrived_at: Instant,
@@ -98,10 +98,10 @@ impl ApiRequest {
     }
 }
 
-impl<B: Send + Sync> FromRequest<HandlerContext<B>> for ApiRequest {
+impl FromRequest<HandlerContext> for ApiRequest {
     type Rejection = Infallible;
 
-    async fn from_request(request: Request, context: &HandlerContext<B>) -> Result<ApiRequest, Infallible> {
+    async fn from_request(request: Request, context: &HandlerContext) -> Result<ApiRequest, Infallible> {
         let client_ip = request.extensions().get().map(|&ClientAddr(client)| client);
         Ok(ApiRequest::new(context, client_ip, request, Instant::now()))
     }

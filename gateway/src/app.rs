@@ -22,7 +22,7 @@ use tower::{Service, ServiceExt};
 
 use crate::backend_api::SubmitError;
 use crate::body::{BodyDrainer, RequestBody};
-use crate::context::DrainFlag;
+use crate::context::{DrainFlag, HandlerContext};
 use crate::cors::CorsPolicy;
 use crate::limits::{
     AdaptiveBackoff, AdmittedRequest, ClientAddr, ClientPermit, Limiter, classify_payment_request,
@@ -32,7 +32,6 @@ use crate::problem::Problem;
 use crate::request_id::RequestId;
 use crate::routes::{self, BoxResponseFuture, FastPathHandler};
 use crate::server::ConnectionConfig;
-use crate::streams::StreamPublisher;
 
 /// The HTTP service: a router behind admission control that sheds excess requests before doing any work.
 /// Cheap to clone.
@@ -57,7 +56,7 @@ pub(crate) struct AppState {
     /// public page could otherwise use an operator's session.
     pub(crate) ignores_cookies: bool,
     pub(crate) connection_config: ConnectionConfig,
-    pub(crate) stream_publisher: Arc<dyn StreamPublisher>,
+    pub(crate) context: HandlerContext,
 }
 
 /// Number of payment requests that may be in flight beyond `in_flight_max`, so that buyers who hold a unit
@@ -85,8 +84,8 @@ impl App {
         &self.0.metrics
     }
 
-    pub(crate) fn stream_publisher(&self) -> &dyn StreamPublisher {
-        &*self.0.stream_publisher
+    pub(crate) fn context(&self) -> &HandlerContext {
+        &self.0.context
     }
 
     /// Admits a connection, unless `peer` has too many open connections, or recently opened too many

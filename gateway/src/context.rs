@@ -15,8 +15,8 @@ use prometheus_client::registry::Registry;
 use tokio::sync::Semaphore;
 
 use crate::assets::Assets;
-use crate::backend::BackendServices;
-use crate::backend_api::{BatchSubmission, CommandResult, CommandSubmission, ShardClient, SubmitError};
+use crate::backend::Backend;
+use crate::backend_api::{BatchSubmission, CommandResult, CommandSubmission, SubmitError};
 use crate::bot_challenge::ChallengeEnforcer;
 use crate::identity::{Authenticator, Role};
 use crate::limits::{BatchCapacity, Limiter};
@@ -33,12 +33,13 @@ use crate::time;
 const DEADLINE_GRACE: Duration = Duration::from_millis(250);
 
 /// A reference-counted handle to [`HandlerState`].
-pub(crate) struct HandlerContext<B>(Arc<HandlerState<B>>);
+#[derive(Clone)]
+pub(crate) struct HandlerContext(Arc<HandlerState>);
 
 /// State shared by all handlers.
-pub(crate) struct HandlerState<B> {
+pub(crate) struct HandlerState {
     pub(crate) cluster_name: String,
-    pub(crate) backend: B,
+    pub(crate) backend: Backend,
     pub(crate) assets: Assets,
     /// Whether the listeners serve HTTPS.
     pub(crate) is_tls: bool,
@@ -86,38 +87,26 @@ impl DrainFlag {
     }
 }
 
-impl<B> HandlerContext<B> {
-    pub(crate) fn new(state: HandlerState<B>) -> HandlerContext<B> {
-        HandlerContext(Arc::new(state))
-    }
-}
+impl Deref for HandlerContext {
+    type Target = HandlerState;
 
-impl<B> Clone for HandlerContext<B> {
-    fn clone(&self) -> HandlerContext<B> {
-        HandlerContext(Arc::clone(&self.0))
-    }
-}
-
-impl<B> Deref for HandlerContext<B> {
-    type Target = HandlerState<B>;
-
-    fn deref(&self) -> &HandlerState<B> {
+    fn deref(&self) -> &HandlerState {
         &self.0
     }
 }
 
-impl<B: BackendServices> HandlerContext<B> {
+impl HandlerContext {
+    pub(crate) fn new(state: HandlerState) -> HandlerContext {
+        HandlerContext(Arc::new(state))
+    }
+
     pub(crate) fn shard_of(&self, product: &ProductId) -> ShardId {
-        product.shard(self.backend.shard_client().shard_count())
+        product.shard(self.backend.shard_client.shard_count())
     }
 
     /// Returns `shard` if it exists, and a 404 problem otherwise. Use it for a shard number taken from an id.
     pub(crate) fn check_shard_exists(&self, shard: ShardId) -> Result<ShardId, Problem> {
-        if shard.0 < self.backend.shard_client().shard_count() {
-            Ok(shard)
-        } else {
-            Err(Problem::not_found())
-        }
+        if shard.0 < self.backend.shard_client.shard_count() { Ok(shard) } else { Err(Problem::not_found()) }
     }
 
     /// Submits a command and waits for its result.
@@ -131,7 +120,7 @@ impl<B: BackendServices> HandlerContext<B> {
         deadline: Instant,
     ) -> impl Future<Output = Result<CommandOutput, Problem>> {
         let submission = self.build_submission(shard, command, scoped_key, deadline);
-        self.await_command_output(shard, deadline, self.backend.shard_client().submit(submission))
+        self.await_command_output(shard, deadline, self.backend.shard_client.submit(submission))
     }
 
     /// Like [`HandlerContext::submit`], for a command that had to wait for other work. Meanwhile, a retry of
@@ -146,7 +135,7 @@ impl<B: BackendServices> HandlerContext<B> {
     ) -> impl Future<Output = Result<CommandOutput, Problem>> {
         let submission =
             CommandSubmission { shard, command, scoped_key: Some(scoped_key), arrived_at, deadline };
-        self.await_command_output(shard, deadline, self.backend.shard_client().submit_delayed(submission))
+        self.await_command_output(shard, deadline, self.backend.shard_client.submit_delayed(submission))
     }
 
     /// Like [`HandlerContext::submit`], for several commands of one shard. Returns one result per command.
@@ -159,7 +148,7 @@ impl<B: BackendServices> HandlerContext<B> {
         let count = commands.len();
         let submission =
             BatchSubmission { shard, commands, arrived_at: self.arrival_time(deadline), deadline };
-        let results = with_deadline(deadline, self.backend.shard_client().submit_batch(submission)).await;
+        let results = with_deadline(deadline, self.backend.shard_client.submit_batch(submission)).await;
         let results = results.unwrap_or_else(|| vec![Err(SubmitError::OutcomeUnknown); count]);
         for result in &results {
             if let Ok(CommandResult::Done { response, .. }) = result {
@@ -179,7 +168,7 @@ impl<B: BackendServices> HandlerContext<B> {
         deadline: Instant,
     ) -> impl Future<Output = Result<CommandOutput, Problem>> {
         let submission = self.build_submission(shard, command, scoped_key, deadline);
-        self.await_command_output(shard, deadline, self.backend.shard_client().submit_for_order(submission))
+        self.await_command_output(shard, deadline, self.backend.shard_client.submit_for_order(submission))
     }
 
     fn build_submission(
@@ -229,7 +218,7 @@ impl<B: BackendServices> HandlerContext<B> {
         query: Query,
         deadline: Instant,
     ) -> Result<ShardResponse, Problem> {
-        match with_deadline(deadline, self.backend.shard_client().query(shard, query, deadline)).await {
+        match with_deadline(deadline, self.backend.shard_client.query(shard, query, deadline)).await {
             None | Some(Err(SubmitError::OutcomeUnknown)) => Err(SubmitError::Unavailable.into()),
             Some(Err(error)) => Err(self.limiter.submit_error_problem(shard, error)),
             Some(Ok(Err(refusal))) => Err(refusal.into()),
@@ -250,7 +239,7 @@ impl<B: BackendServices> HandlerContext<B> {
         deadline: Instant,
     ) -> Result<(), Problem> {
         self.authenticator.authorize_role(headers, Role::Viewer)?;
-        let shard_count = self.backend.shard_client().shard_count();
+        let shard_count = self.backend.shard_client.shard_count();
         let Some(product) = product else {
             return self.catch_up_shards((0..shard_count).map(ShardId).collect(), deadline).await;
         };
@@ -259,7 +248,7 @@ impl<B: BackendServices> HandlerContext<B> {
         // product's stock can be split into lanes, which are on consecutive shards. Lane 0 is on the same
         // shard for the whole group, so the product with the most lanes covers all of the group's shards.
         let group_filter = ProductFilter { sku: None, group: product.group().parse().ok() };
-        let products = self.backend.shard_client().cached_products(&group_filter, None, PRODUCTS_PER_SHARD);
+        let products = self.backend.shard_client.cached_products(&group_filter, None, PRODUCTS_PER_SHARD);
         let lane_count = products.into_iter().map(|view| view.terms.lane_count).max().unwrap_or(1);
         self.catch_up_shards(
             (1..lane_count).map(|lane| lane_shard(&product, lane, shard_count)).collect(),
@@ -269,7 +258,7 @@ impl<B: BackendServices> HandlerContext<B> {
     }
 
     async fn catch_up_shards(&self, shards: Vec<ShardId>, deadline: Instant) -> Result<(), Problem> {
-        let shard_client = self.backend.shard_client();
+        let shard_client = &*self.backend.shard_client;
         let barriers = shards.into_iter().map(|shard| async move {
             let response = self.query(shard, Query::EventSequence, deadline).await?;
             let ShardResponse::EventSequence(sequence) = response else {
@@ -293,8 +282,7 @@ impl<B: BackendServices> HandlerContext<B> {
         if self.stream_ticket_keys.has_key(shard) {
             return true;
         }
-        match with_deadline(Instant::now(), self.backend.shard_client().stream_url_key(shard)).await.flatten()
-        {
+        match with_deadline(Instant::now(), self.backend.shard_client.stream_url_key(shard)).await.flatten() {
             Some(key) => self.stream_ticket_keys.set_key(shard, &key),
             None => return false,
         }

@@ -7,7 +7,6 @@ use tokio::sync::Semaphore;
 
 use crate::app::{App, AppState};
 use crate::backend::Backend;
-use crate::backend_api::{ClusterAdmin, PaymentProvider, ReservationAndOrderLister, ShardClient};
 use crate::bot_challenge::ChallengeEnforcer;
 use crate::config::{Config, OperatorListener};
 use crate::context::{DrainFlag, HandlerContext, HandlerState};
@@ -24,22 +23,18 @@ use crate::stream_ticket::StreamTicketKeys;
 use crate::streams::StreamHub;
 
 /// The HTTP API of a node.
-pub struct Gateway<I, L, C, P> {
-    context: HandlerContext<Backend<I, L, C, P>>,
+pub struct Gateway {
+    context: HandlerContext,
     operator_listener: OperatorListener,
     in_flight_requests_max: usize,
     cors: CorsPolicy,
     connection_config: ConnectionConfig,
 }
 
-impl<I: ShardClient, L: ReservationAndOrderLister, C: ClusterAdmin, P: PaymentProvider> Gateway<I, L, C, P> {
+impl Gateway {
     /// Creates a gateway and registers its metrics in `metrics_registry`. `/metrics` reads the registry on
     /// each request, so other components can register their metrics before or after this call.
-    pub fn new(
-        config: Config,
-        backend: Backend<I, L, C, P>,
-        metrics_registry: Arc<Mutex<Registry>>,
-    ) -> Gateway<I, L, C, P> {
+    pub fn new(config: Config, backend: Backend, metrics_registry: Arc<Mutex<Registry>>) -> Gateway {
         let metrics = Metrics::register(&mut metrics_registry.lock().unwrap_or_else(PoisonError::into_inner));
         let api_tokens = config.api_tokens.for_cluster(&config.cluster_name);
         let limiter = Arc::new(Limiter::new(
@@ -120,7 +115,7 @@ impl<I: ShardClient, L: ReservationAndOrderLister, C: ClusterAdmin, P: PaymentPr
             cors,
             ignores_cookies: route_set == RouteSet::Public,
             connection_config: self.connection_config.clone(),
-            stream_publisher: Arc::new(self.context.clone()),
+            context: self.context.clone(),
         })
     }
 }

@@ -14,8 +14,7 @@ use engine::{
 };
 use futures_util::future::try_join_all;
 
-use crate::backend::BackendServices;
-use crate::backend_api::{ShardClient, SubmitError};
+use crate::backend_api::SubmitError;
 use crate::context::{CommandOutput, HandlerContext, with_deadline};
 use crate::problem::{ErrorCode, Problem};
 use crate::responses;
@@ -33,11 +32,11 @@ const REDUCTION_RETRY_PAUSE: Duration = Duration::from_millis(25);
 /// Maximum number of products whose lanes are updated concurrently after a change to a product group.
 const CONCURRENT_SYNCS_MAX: usize = 16;
 
-impl<B: BackendServices> HandlerContext<B> {
+impl HandlerContext {
     /// Returns the shard for a buyer's reservation request: the shard of the one lane that this buyer always
     /// uses (the home lane). `buyer` is `None` if authentication failed.
     pub(crate) fn shard_for_reservation(&self, product: &ProductId, buyer: Option<&BuyerId>) -> ShardId {
-        let shard_client = self.backend.shard_client();
+        let shard_client = &*self.backend.shard_client;
         match (shard_client.lane_count(product), buyer) {
             (lane_count @ 2.., Some(buyer)) => {
                 lane_shard(product, home_lane(product, buyer, lane_count), shard_client.shard_count())
@@ -47,7 +46,7 @@ impl<B: BackendServices> HandlerContext<B> {
     }
 
     pub(crate) fn check_lane_count(&self, lane_count: u16) -> Result<(), Problem> {
-        let shard_count = self.backend.shard_client().shard_count();
+        let shard_count = self.backend.shard_client.shard_count();
         if lane_count <= shard_count {
             return Ok(());
         }
@@ -65,7 +64,7 @@ impl<B: BackendServices> HandlerContext<B> {
         lane: u16,
         deadline: Instant,
     ) -> Result<Option<Box<ProductView>>, Problem> {
-        let shard = lane_shard(id, lane, self.backend.shard_client().shard_count());
+        let shard = lane_shard(id, lane, self.backend.shard_client.shard_count());
         match self.query(shard, Query::Product(id.clone()), deadline).await {
             Err(problem) if problem.code() == ErrorCode::NotFound => Ok(None),
             response => responses::expect_product(response?).map(|(view, _)| Some(view)),
@@ -117,7 +116,7 @@ impl<B: BackendServices> HandlerContext<B> {
         scoped_key: Option<ScopedIdempotencyKey>,
         deadline: Instant,
     ) -> Result<CommandOutput, Problem> {
-        let lane_count = self.backend.shard_client().lane_count(id);
+        let lane_count = self.backend.shard_client.lane_count(id);
         if lane_count > 1 {
             // Errors are ignored, because an unreachable lane must not prevent an operator from pausing the
             // product. The result then has that lane's last known counts.
@@ -134,7 +133,7 @@ impl<B: BackendServices> HandlerContext<B> {
     }
 
     async fn sync_lanes(&self, id: &ProductId, deadline: Instant) -> Result<(), Problem> {
-        let result = with_deadline(deadline, self.backend.shard_client().sync_lanes(id, deadline)).await;
+        let result = with_deadline(deadline, self.backend.shard_client.sync_lanes(id, deadline)).await;
         result.and_then(Result::ok).ok_or_else(lanes_behind_problem)
     }
 
@@ -150,7 +149,7 @@ impl<B: BackendServices> HandlerContext<B> {
             .await
             .map_err(|_| lanes_behind_problem())?;
         let filter = ProductFilter { sku: None, group: Some(group.clone()) };
-        let mut products = self.backend.shard_client().cached_products(&filter, None, usize::MAX);
+        let mut products = self.backend.shard_client.cached_products(&filter, None, usize::MAX);
         products.retain(|product| product.terms.lane_count > 1);
         for products in products.chunks(CONCURRENT_SYNCS_MAX) {
             let syncs: Vec<_> =
@@ -168,7 +167,7 @@ impl<B: BackendServices> HandlerContext<B> {
         (command, scoped_key): (Command, ScopedIdempotencyKey),
         deadline: Instant,
     ) -> Result<CommandOutput, Problem> {
-        let (shard_client, shard) = (self.backend.shard_client(), self.shard_of(id));
+        let (shard_client, shard) = (&*self.backend.shard_client, self.shard_of(id));
         let lane_count = match shard_client.cached_product(id) {
             Some(product) => product.terms.lane_count,
             None => self.read_lane(id, 0, deadline).await?.map_or(1, |first| first.terms.lane_count),

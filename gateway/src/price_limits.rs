@@ -9,7 +9,7 @@ use crate::problem::Problem;
 /// reach the provider's minimum charge, and the total of the largest allowed purchase must not exceed its
 /// maximum charge.
 pub(crate) fn check_chargeable(
-    payment_provider: &impl PaymentProvider,
+    payment_provider: &dyn PaymentProvider,
     terms: &SaleTerms,
 ) -> Result<(), Problem> {
     if terms.payment_mode != PaymentMode::Provider {

@@ -13,8 +13,7 @@ use engine::{GroupId, ProductFilter, ProductId, Query};
 use governor::{DefaultDirectRateLimiter, Quota, RateLimiter};
 use tokio::time::timeout_at;
 
-use crate::backend::BackendServices;
-use crate::backend_api::{ShardClient, SubmitError};
+use crate::backend_api::SubmitError;
 use crate::context::{HandlerContext, with_deadline};
 use crate::json::to_json_bytes;
 use crate::problem::Problem;
@@ -113,7 +112,7 @@ impl PublicGroupStatus {
     }
 }
 
-impl<B: BackendServices> HandlerContext<B> {
+impl HandlerContext {
     /// Returns a group's public status, which can be about a second out of date.
     pub(crate) async fn public_group_status(&self, group: &GroupId, deadline: Instant) -> ReadResult {
         let cached = match self.group_status_cache.find(group) {
@@ -160,12 +159,12 @@ impl<B: BackendServices> HandlerContext<B> {
 
     fn has_group_locally(&self, group: &GroupId) -> bool {
         let filter = ProductFilter { sku: None, group: Some(group.clone()) };
-        !self.backend.shard_client().cached_products(&filter, None, 1).is_empty()
+        !self.backend.shard_client.cached_products(&filter, None, 1).is_empty()
     }
 
     async fn read_access(&self, group: &GroupId, deadline: Instant) -> Result<AccessView, Problem> {
         let shard = self.shard_of(&ProductId::from(group));
-        let local_query = self.backend.access().local_query(shard, Query::Access(group.clone()));
+        let local_query = self.backend.access.local_query(shard, Query::Access(group.clone()));
         match with_deadline(deadline, local_query).await.flatten() {
             Some(Ok(response)) => Ok(*expect_access(response)?),
             Some(Err(_)) | None => self.access_from_leader(group, deadline).await,

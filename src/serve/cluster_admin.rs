@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use engine::{ProductId, ShardId};
 use gateway::backend_api::{
@@ -35,6 +36,7 @@ pub(super) struct NodeClusterAdmin {
     pub(super) was_ready: AtomicBool,
 }
 
+#[async_trait]
 impl ClusterAdmin for NodeClusterAdmin {
     async fn cluster_status(&self) -> ClusterStatus {
         cluster_status::collect(&self.node, &self.http_addresses).await

@@ -241,13 +241,6 @@ fn build_registry(
     registry
 }
 
-type NodeBackend = Backend<
-    shard_client::NodeShardClient,
-    ListCache,
-    cluster_admin::NodeClusterAdmin,
-    payments::NodePaymentProvider,
->;
-
 fn build_backend(
     config: &Config,
     node: &Arc<Node>,
@@ -255,7 +248,7 @@ fn build_backend(
     is_draining: &Arc<AtomicBool>,
     payment_worker: Option<&Arc<PaymentWorker>>,
     delivery_tasks: &EventDeliveryTasks,
-) -> NodeBackend {
+) -> Backend {
     let http_addresses: BTreeMap<u64, String> =
         config.nodes.iter().map(|node| (node.id, node.http.advertise.clone())).collect();
     let cluster_admin = cluster_admin::NodeClusterAdmin {

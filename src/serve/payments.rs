@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use engine::{AccountName, AmountLimits, BuyerId, Currency};
 use gateway::backend_api::{PaymentAccount, PaymentProvider, ProviderWebhookError, ProviderWebhookOutcome};
@@ -18,6 +19,7 @@ pub(super) struct NodePaymentProvider {
     pub(super) provider_handle: Option<ProviderHandle>,
 }
 
+#[async_trait]
 impl PaymentProvider for NodePaymentProvider {
     fn is_configured(&self) -> bool {
         self.provider_handle.is_some()

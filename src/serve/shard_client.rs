@@ -4,10 +4,12 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use async_trait::async_trait;
 use engine::view::ProductView;
 use engine::{
     BuyerId, CommandResult, ProductFilter, ProductId, Query, Refusal, ShardId, ShardResponse, SubmitError,
 };
+use futures_util::future::BoxFuture;
 use gateway::backend_api::{
     BatchSubmission, CommandSubmission, EventPage, EventPosition, ReadEventsError, ShardClient, StateChanges,
 };
@@ -23,22 +25,20 @@ pub(super) struct NodeShardClient {
     pub(super) list_cache: ListCache,
 }
 
+#[async_trait]
 impl ShardClient for NodeShardClient {
     fn shard_count(&self) -> u16 {
         self.node.config().shard_count
     }
 
-    fn submit(
-        &self,
-        submission: CommandSubmission,
-    ) -> impl Future<Output = Result<CommandResult, SubmitError>> {
+    fn submit(&self, submission: CommandSubmission) -> BoxFuture<'_, Result<CommandResult, SubmitError>> {
         let CommandSubmission { shard, command, scoped_key, arrived_at, deadline } = submission;
         self.node.record_gateway_latency(shard, arrived_at.elapsed(), 1);
-        self.node.router().request_without_timeout(
+        Box::pin(self.node.router().request_without_timeout(
             shard,
             ShardOp::Command(command, scoped_key),
             deadline.into(),
-        )
+        ))
     }
 
     async fn submit_delayed(&self, submission: CommandSubmission) -> Result<CommandResult, SubmitError> {
@@ -79,8 +79,7 @@ impl ShardClient for NodeShardClient {
         deadline: Instant,
     ) -> Result<Result<ShardResponse, Refusal>, SubmitError> {
         let result = if matches!(query, Query::Order(..) | Query::Refund(_) | Query::Refunds { .. }) {
-            // Boxed to keep this function's future small. That future is embedded in the future of every
-            // reservation request, because such a request may query a product.
+            // Boxed to keep this function's future small.
             Box::pin(self.node.request_with_archive(shard, ShardOp::Query(query), deadline.into())).await?
         } else {
             self.node.request(shard, ShardOp::Query(query), deadline.into()).await?

@@ -3,6 +3,7 @@
 use std::io;
 use std::time::Instant;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use engine::ProductId;
 use futures_util::stream::BoxStream;
@@ -14,39 +15,38 @@ use super::cluster_change::{ClusterChange, ClusterChangeError, ClusterChangeStat
 use super::node_replacement::{NodeReplacement, ReplacementError, ReplacementStatus};
 
 /// The operations that the cluster provides to the administration routes and the readiness probe.
+#[async_trait]
 pub trait ClusterAdmin: Send + Sync + 'static {
-    fn cluster_status(&self) -> impl Future<Output = ClusterStatus> + Send;
+    async fn cluster_status(&self) -> ClusterStatus;
 
     /// Advances a node replacement as far as possible without waiting. Call it repeatedly until the
     /// replacement is done. Cancel safe.
     ///
     /// # Errors
     /// Fails if the replacement is not allowed, or if this node cannot coordinate it.
-    fn replace_node(
-        &self,
-        replacement: NodeReplacement,
-    ) -> impl Future<Output = Result<ReplacementStatus, ReplacementError>> + Send;
+    async fn replace_node(&self, replacement: NodeReplacement)
+    -> Result<ReplacementStatus, ReplacementError>;
 
     /// Starts `change` unless it is in progress or complete, and returns its progress. The cluster finishes a
     /// started change without further calls. A dry run only reports which replicas would move. Cancel safe.
     ///
     /// # Errors
     /// Fails if the change is not allowed, or cannot be recorded at the moment.
-    fn change_cluster(
+    async fn change_cluster(
         &self,
         change: ClusterChange,
         is_dry_run: bool,
-    ) -> impl Future<Output = Result<ClusterChangeStatus, ClusterChangeError>> + Send;
+    ) -> Result<ClusterChangeStatus, ClusterChangeError>;
 
     /// Returns a snapshot of a shard that includes every write acknowledged before the call.
     ///
     /// # Errors
     /// Fails if the shard does not exist, or if this node cannot produce a snapshot at the moment.
-    fn export_snapshot(
+    async fn export_snapshot(
         &self,
         shard: u16,
         deadline: Instant,
-    ) -> impl Future<Output = Result<ShardSnapshot, SnapshotExportError>> + Send;
+    ) -> Result<ShardSnapshot, SnapshotExportError>;
 
     /// Takes snapshots of several shards for a backup, so that their stock adds up. A product's stock can be
     /// split over several shards. This call snapshots all such shards while no units move between them. Each
@@ -54,46 +54,46 @@ pub trait ClusterAdmin: Send + Sync + 'static {
     ///
     /// # Errors
     /// Fails if one of those shards has no leader, or its leader does not respond in time.
-    fn take_consistent_cut(&self) -> impl Future<Output = Result<ConsistentCut, SnapshotExportError>> + Send;
+    async fn take_consistent_cut(&self) -> Result<ConsistentCut, SnapshotExportError>;
 
     /// Returns the shard's snapshot that [`ClusterAdmin::take_consistent_cut`] took and named `name`.
     ///
     /// # Errors
     /// Fails if the snapshot has expired, or if the node that holds it does not respond.
-    fn export_cut_snapshot(
+    async fn export_cut_snapshot(
         &self,
         shard: u16,
         name: &str,
         deadline: Instant,
-    ) -> impl Future<Output = Result<ShardSnapshot, SnapshotExportError>> + Send;
+    ) -> Result<ShardSnapshot, SnapshotExportError>;
 
     /// Returns one encoded page of a shard's events. The page starts at sequence number `after + 1`, and ends
     /// at `through` or earlier.
     ///
     /// # Errors
     /// Fails if the shard does not exist, or if this node cannot read the next event at the moment.
-    fn read_journal_page(
+    async fn read_journal_page(
         &self,
         shard: u16,
         after: u64,
         through: u64,
-    ) -> impl Future<Output = Result<Bytes, SnapshotExportError>> + Send;
+    ) -> Result<Bytes, SnapshotExportError>;
 
     /// Returns the archive file `name`, which holds orders of a finished sale. Each snapshot lists the
     /// shard's archive files; `log_index` identifies the snapshot in which the caller found `name`.
     ///
     /// # Errors
     /// Fails if the shard does not exist, the file is outdated, or this node cannot read it at the moment.
-    fn read_archive_file(
+    async fn read_archive_file(
         &self,
         shard: u16,
         name: &str,
         log_index: u64,
-    ) -> impl Future<Output = Result<Bytes, SnapshotExportError>> + Send;
+    ) -> Result<Bytes, SnapshotExportError>;
 
     /// Recounts the stock, reservations, orders and payments of one product, or of all products, on every
     /// replica.
-    fn audit(&self, product: Option<ProductId>) -> impl Future<Output = AuditReport> + Send;
+    async fn audit(&self, product: Option<ProductId>) -> AuditReport;
 
     /// Checks that this node can route reservation requests and is not shutting down. The error says why the
     /// node is not ready.

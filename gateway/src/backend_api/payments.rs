@@ -3,11 +3,13 @@
 
 use std::time::Instant;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use engine::{AccountName, AmountLimits, BuyerId, Currency};
 
 /// The backend's integration with a payment provider such as Stripe. A backend without a provider implements
 /// it too, and returns `false` from [`Self::is_configured`].
+#[async_trait]
 pub trait PaymentProvider: Send + Sync + 'static {
     fn is_configured(&self) -> bool;
 
@@ -26,12 +28,12 @@ pub trait PaymentProvider: Send + Sync + 'static {
     ///
     /// # Errors
     /// The [`ProviderWebhookError`] variant determines whether the provider should retry.
-    fn receive_webhook(
+    async fn receive_webhook(
         &self,
         signature: &str,
         body: Bytes,
         deadline: Instant,
-    ) -> impl Future<Output = Result<ProviderWebhookOutcome, ProviderWebhookError>> + Send;
+    ) -> Result<ProviderWebhookOutcome, ProviderWebhookError>;
 }
 
 /// The public details of a payment provider account.

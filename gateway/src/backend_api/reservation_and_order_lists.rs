@@ -1,26 +1,28 @@
 //! The interface through which the gateway lists reservations and orders.
 
+use async_trait::async_trait;
 pub use engine::record_lists::{ListFilter, ListPage};
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
 use engine::{OrderId, ReservationId};
 
 /// Reads from any replica of each shard, so results can be about a second out of date.
+#[async_trait]
 pub trait ReservationAndOrderLister: Send + Sync + 'static {
     /// Returns a page of reservations, newest first, starting after `after`.
-    fn list_reservations(
+    async fn list_reservations(
         &self,
         filter: ListFilter<ReservationStatus>,
         after: Option<ReservationId>,
         limit: usize,
-    ) -> impl Future<Output = Result<ListPage<ReservationView>, ListQueryUnavailable>> + Send;
+    ) -> Result<ListPage<ReservationView>, ListQueryUnavailable>;
 
     /// Returns a page of orders, newest first, starting after `after`.
-    fn list_orders(
+    async fn list_orders(
         &self,
         filter: ListFilter<OrderStatus>,
         after: Option<OrderId>,
         limit: usize,
-    ) -> impl Future<Output = Result<ListPage<OrderView>, ListQueryUnavailable>> + Send;
+    ) -> Result<ListPage<OrderView>, ListQueryUnavailable>;
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

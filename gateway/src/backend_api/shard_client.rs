@@ -6,11 +6,13 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use async_trait::async_trait;
 use engine::view::ProductView;
 use engine::{
     BuyerId, Command, CommandResult, Event, ProductFilter, ProductId, Query, Refusal, ReservationId,
     ScopedIdempotencyKey, ShardId, ShardResponse, SubmitError,
 };
+use futures_util::future::BoxFuture;
 
 /// A command addressed to a shard.
 #[derive(Clone, Debug)]
@@ -37,59 +39,50 @@ pub struct BatchSubmission {
 
 /// Access to the replicated state. Commands and queries are routed to the shard's leader on whichever node it
 /// runs.
+#[async_trait]
 pub trait ShardClient: Send + Sync + 'static {
     fn shard_count(&self) -> u16;
 
     /// Proposes a command and waits for its result. After an unknown outcome, retries with the same
     /// idempotency key until the deadline. Each buyer always reserves from the same lane, so a reservation
     /// request that reaches another lane is resent to the buyer's lane.
-    fn submit(
-        &self,
-        submission: CommandSubmission,
-    ) -> impl Future<Output = Result<CommandResult, SubmitError>> + Send;
+    ///
+    /// Not an `async fn`: the generated future would hold two copies of the command.
+    fn submit(&self, submission: CommandSubmission) -> BoxFuture<'_, Result<CommandResult, SubmitError>>;
 
     /// Like [`ShardClient::submit`], for a command that the gateway held back after its request arrived.
     /// Fails with `Unavailable` if the leader refused the same idempotency key after
     /// [`CommandSubmission::arrived_at`]. In that case the client's retry was already refused, so the
     /// original command must not take effect.
-    fn submit_delayed(
-        &self,
-        submission: CommandSubmission,
-    ) -> impl Future<Output = Result<CommandResult, SubmitError>> + Send;
+    async fn submit_delayed(&self, submission: CommandSubmission) -> Result<CommandResult, SubmitError>;
 
     /// Like [`ShardClient::submit`], for several commands of one shard. Starts them in order, and returns one
     /// result for each. A command that is unfinished at the deadline does not affect the others' results.
-    fn submit_batch(
-        &self,
-        submission: BatchSubmission,
-    ) -> impl Future<Output = Vec<Result<CommandResult, SubmitError>>> + Send;
+    async fn submit_batch(&self, submission: BatchSubmission) -> Vec<Result<CommandResult, SubmitError>>;
 
     /// Like [`ShardClient::submit`], for a command that changes an order. It loads the order from the on-disk
     /// archive if necessary. It is a separate method so that the loading does not enlarge `submit`'s future.
-    fn submit_for_order(
-        &self,
-        submission: CommandSubmission,
-    ) -> impl Future<Output = Result<CommandResult, SubmitError>> + Send;
+    async fn submit_for_order(&self, submission: CommandSubmission) -> Result<CommandResult, SubmitError>;
 
     /// Erases a buyer's personal data on every shard. After an error, the erasure may be incomplete.
-    fn erase_buyer(
+    async fn erase_buyer(
         &self,
         buyer: &BuyerId,
         deadline: Instant,
-    ) -> impl Future<Output = Result<Result<(), Refusal>, SubmitError>> + Send;
+    ) -> Result<Result<(), Refusal>, SubmitError>;
 
     /// Runs a linearizable query, which sees every write acknowledged before it. It also finds archived
     /// orders.
-    fn query(
+    async fn query(
         &self,
         shard: ShardId,
         query: Query,
         deadline: Instant,
-    ) -> impl Future<Output = Result<Result<ShardResponse, Refusal>, SubmitError>> + Send;
+    ) -> Result<Result<ShardResponse, Refusal>, SubmitError>;
 
     /// Returns the cluster-wide secret that signs anti-bot challenges, so that any node can verify a
     /// challenge that another issued. Returns `None` if this node does not know it yet.
-    fn challenge_secret(&self) -> impl Future<Output = Option<String>> + Send;
+    async fn challenge_secret(&self) -> Option<String>;
 
     /// Returns the minimum time that reservation requests recently spent queued at `shard`, as far as this
     /// node knows, or zero if there were none. Costs a few atomic loads.
@@ -105,20 +98,16 @@ pub trait ShardClient: Send + Sync + 'static {
 
     /// Waits until every lane of the product exists and has the product settings that lane 0 had before this
     /// call.
-    fn sync_lanes(
-        &self,
-        product: &ProductId,
-        deadline: Instant,
-    ) -> impl Future<Output = Result<(), SubmitError>> + Send;
+    async fn sync_lanes(&self, product: &ProductId, deadline: Instant) -> Result<(), SubmitError>;
 
     /// Moves units from the other lanes until lane 0 has `units` available, unless all lanes together have
     /// fewer.
-    fn gather_units(
+    async fn gather_units(
         &self,
         product: &ProductId,
         units: u64,
         deadline: Instant,
-    ) -> impl Future<Output = Result<(), SubmitError>> + Send;
+    ) -> Result<(), SubmitError>;
 
     /// Returns up to `limit` matching products from this node's cache, sorted by id, starting after
     /// `after_product`.
@@ -131,31 +120,27 @@ pub trait ShardClient: Send + Sync + 'static {
 
     /// Waits until this node's product cache and its lists of reservations and orders reflect the shard's
     /// events up to `sequence`. Returns `None` if the node stops.
-    fn wait_for_event_sequence(
-        &self,
-        shard: ShardId,
-        sequence: u64,
-    ) -> impl Future<Output = Option<()>> + Send;
+    async fn wait_for_event_sequence(&self, shard: ShardId, sequence: u64) -> Option<()>;
 
     /// Waits until something has changed on this node since the previous call. Supports only one consumer,
     /// because each call consumes the changes. Cancel safe.
-    fn next_changes(&self) -> impl Future<Output = StateChanges> + Send;
+    async fn next_changes(&self) -> StateChanges;
 
     /// Reads up to `limit` of the shard's events after `position` from this node's disk. The result includes
     /// internal events, which must not be published.
     ///
     /// # Errors
     /// Fails if some of the events are no longer retained, or if the replica is unavailable.
-    fn read_events(
+    async fn read_events(
         &self,
         shard: ShardId,
         position: EventPosition,
         limit: usize,
-    ) -> impl Future<Output = Result<EventPage, ReadEventsError>> + Send;
+    ) -> Result<EventPage, ReadEventsError>;
 
     /// Returns the key that signs the URLs of a shard's server-sent event streams. The key is the same on
     /// every node and never changes. Returns `None` if this node does not know it yet.
-    fn stream_url_key(&self, shard: ShardId) -> impl Future<Output = Option<[u8; 32]>> + Send;
+    async fn stream_url_key(&self, shard: ShardId) -> Option<[u8; 32]>;
 }
 
 /// The objects that changed on this node since the previous notification.

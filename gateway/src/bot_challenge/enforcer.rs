@@ -66,9 +66,9 @@ impl ChallengeEnforcer {
     ///
     /// `suspicion_level` is 0 while the caller stays within [`BotChallengeConfig::suspicious_rate`], and rises
     /// as the caller exceeds that rate. The proof of work doubles in cost each time the level doubles.
-    pub(crate) fn enforce<S: ShardClient>(
+    pub(crate) fn enforce(
         &self,
-        shard_client: &S,
+        shard_client: &dyn ShardClient,
         solution_source: &impl SolutionSource,
         scope: ChallengeScope<'_>,
         suspicion_level: u32,
@@ -81,9 +81,9 @@ impl ChallengeEnforcer {
 
     /// Like [`ChallengeEnforcer::enforce`], for a request to join a queue, waitlist or draw. It does not
     /// check that `scope.product` exists, because for a queue that field holds the id of a product group.
-    pub(crate) fn enforce_on_join<S: ShardClient>(
+    pub(crate) fn enforce_on_join(
         &self,
-        shard_client: &S,
+        shard_client: &dyn ShardClient,
         solution_source: &impl SolutionSource,
         scope: ChallengeScope<'_>,
         suspicion_level: u32,
@@ -99,13 +99,13 @@ impl ChallengeEnforcer {
         headers.contains_key(CHALLENGE_SOLUTION_HEADER)
     }
 
-    async fn enforce_if<S: ShardClient>(
+    async fn enforce_if(
         &self,
-        shard_client: &S,
+        shard_client: &dyn ShardClient,
         solution_source: &impl SolutionSource,
         scope: ChallengeScope<'_>,
         suspicion_level: u32,
-        applies_to: impl FnOnce(&S, &ProductId) -> bool,
+        applies_to: impl FnOnce(&dyn ShardClient, &ProductId) -> bool,
     ) -> Result<(), Problem> {
         if !self.is_required(scope.product_or_group, suspicion_level)
             || !applies_to(shard_client, scope.product_or_group)

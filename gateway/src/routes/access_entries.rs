@@ -12,8 +12,6 @@ use serde::Serialize;
 use super::product_groups::explain_group_not_found;
 use super::reservation_steps::{self, AdmittedBuyerRequest};
 use crate::api_request::ApiRequest;
-use crate::backend::BackendServices;
-use crate::backend_api::ShardClient;
 use crate::bot_challenge::{ChallengeEnforcer, ChallengeScope};
 use crate::context::{HandlerContext, with_deadline};
 use crate::idempotency::IdempotencyKey;
@@ -35,10 +33,7 @@ pub(super) fn join_operation(
         .error_codes(&errors)
 }
 
-pub(super) fn shard_of_list<B: BackendServices>(
-    context: &HandlerContext<B>,
-    list: &AccessListName,
-) -> ShardId {
+pub(super) fn shard_of_list(context: &HandlerContext, list: &AccessListName) -> ShardId {
     match list {
         AccessListName::Queue(group) | AccessListName::Draw(group) => {
             context.shard_of(&ProductId::from(group))
@@ -48,20 +43,20 @@ pub(super) fn shard_of_list<B: BackendServices>(
 }
 
 /// A request to join that has passed the same rate limits and load checks as a reservation request.
-pub(super) struct AcceptedJoinRequest<'c, B> {
-    context: &'c HandlerContext<B>,
+pub(super) struct AcceptedJoinRequest<'c> {
+    context: &'c HandlerContext,
     /// The authenticated buyer. An authentication error is kept here, and is returned only after the body has
     /// been validated.
     buyer: Result<BuyerId, Problem>,
     admission: AdmittedBuyerRequest<'c>,
 }
 
-impl<'c, B: BackendServices> AcceptedJoinRequest<'c, B> {
+impl<'c> AcceptedJoinRequest<'c> {
     pub(super) fn admit(
-        context: &'c HandlerContext<B>,
+        context: &'c HandlerContext,
         shard: ShardId,
         api_request: &ApiRequest,
-    ) -> Result<AcceptedJoinRequest<'c, B>, Problem> {
+    ) -> Result<AcceptedJoinRequest<'c>, Problem> {
         let buyer = context.authenticator.authorize_buyer(&api_request.headers);
         let admission =
             AdmittedBuyerRequest::admit(context, shard, buyer.as_ref().ok(), api_request.client_ip)?;
@@ -87,15 +82,15 @@ impl<'c, B: BackendServices> AcceptedJoinRequest<'c, B> {
     }
 }
 
-async fn submit_join<B: BackendServices>(
-    context: &HandlerContext<B>,
+async fn submit_join(
+    context: &HandlerContext,
     admission: &AdmittedBuyerRequest<'_>,
     buyer: BuyerId,
     request: JoinRequest,
     headers: &HeaderMap,
     deadline: Instant,
 ) -> Result<Box<EntryView>, Problem> {
-    let (shard, shard_client) = (admission.shard, context.backend.shard_client());
+    let (shard, shard_client) = (admission.shard, &*context.backend.shard_client);
     let (route, challenged_product_or_group) = match &request {
         JoinRequest::Queue(group) => ("queue", ProductId::from(group)),
         JoinRequest::Waitlist { product, .. } => ("waitlist", product.clone()),
@@ -108,7 +103,7 @@ async fn submit_join<B: BackendServices>(
         {
             let query = Query::Entry(AccessListName::Queue(group.clone()), buyer.clone());
             let local_lookup =
-                Box::pin(with_deadline(deadline, context.backend.access().local_query(shard, query)));
+                Box::pin(with_deadline(deadline, context.backend.access.local_query(shard, query)));
             if let Some(Ok(ShardResponse::Entry(entry))) = local_lookup.await.flatten()
                 && entry.status != EntryStatus::Expired
             {
@@ -140,8 +135,8 @@ async fn submit_join<B: BackendServices>(
 }
 
 /// Removes the calling buyer's entry from `list`.
-pub(super) async fn remove_own_entry<B: BackendServices>(
-    context: &HandlerContext<B>,
+pub(super) async fn remove_own_entry(
+    context: &HandlerContext,
     list: AccessListName,
     api_request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -149,8 +144,8 @@ pub(super) async fn remove_own_entry<B: BackendServices>(
     remove_entry(context, list, buyer, api_request.deadline).await
 }
 
-pub(super) async fn remove_entry<B: BackendServices>(
-    context: &HandlerContext<B>,
+pub(super) async fn remove_entry(
+    context: &HandlerContext,
     list: AccessListName,
     buyer: BuyerId,
     deadline: Instant,

@@ -12,7 +12,6 @@ use super::access_entries;
 use super::product_groups::{explain_group_not_found, reject_preconditions};
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
-use crate::backend::BackendServices;
 use crate::body::{AccessModeBody, AdmissionBody, QueuePatchBody};
 use crate::context::HandlerContext;
 use crate::identity::Role;
@@ -27,7 +26,7 @@ const ACCESS_MODE_PATH: &str = "/v1/groups/{group}/access";
 /// escaped with a backslash.
 const ADMISSIONS_BODY_BYTES_MAX: usize = 512 * 1024;
 
-pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
+pub(super) fn declare_routes(table: &mut RouteTable) {
     get(ACCESS_MODE_PATH, "get_access", "Retrieve a group's access mode")
         .requires_auth(AuthRequirement::Role(Role::Viewer))
         .json_response::<AccessModeJson<'_>>(200, "Returns the mode, and the state of the queue or draw.")
@@ -68,8 +67,8 @@ pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
 }
 
 /// Returns a product group's access mode. The read is linearizable.
-async fn get_access_mode<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn get_access_mode(
+    State(context): State<HandlerContext>,
     PathId(group): PathId<GroupId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -78,12 +77,12 @@ async fn get_access_mode<B: BackendServices>(
     access_mode_response(context.query(shard, Query::Access(group), request.deadline).await)
 }
 
-async fn set_access_mode<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn set_access_mode(
+    State(context): State<HandlerContext>,
     PathId(group): PathId<GroupId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let (mode, force) = request.parse_body::<AccessModeBody>().await?.validate(context.backend.access())?;
+    let (mode, force) = request.parse_body::<AccessModeBody>().await?.validate(&*context.backend.access)?;
     submit_access_command(
         &context,
         &group,
@@ -93,8 +92,8 @@ async fn set_access_mode<B: BackendServices>(
     .await
 }
 
-async fn update_queue<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn update_queue(
+    State(context): State<HandlerContext>,
     PathId(group): PathId<GroupId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -102,8 +101,8 @@ async fn update_queue<B: BackendServices>(
     submit_access_command(&context, &group, request, AccessCommand::ChangeQueue(group.clone(), patch)).await
 }
 
-async fn admit_buyers<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn admit_buyers(
+    State(context): State<HandlerContext>,
     PathId(group): PathId<GroupId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -120,8 +119,8 @@ async fn admit_buyers<B: BackendServices>(
     .await
 }
 
-async fn remove_buyer<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn remove_buyer(
+    State(context): State<HandlerContext>,
     PathIds(group, buyer): PathIds<GroupId, BuyerId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -129,8 +128,8 @@ async fn remove_buyer<B: BackendServices>(
     access_entries::remove_entry(&context, AccessListName::Queue(group), buyer, request.deadline).await
 }
 
-async fn submit_access_command<B: BackendServices>(
-    context: &HandlerContext<B>,
+async fn submit_access_command(
+    context: &HandlerContext,
     group: &GroupId,
     request: ApiRequest,
     command: AccessCommand,

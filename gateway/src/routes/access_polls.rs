@@ -11,8 +11,6 @@ use engine::{BuyerId, GroupId, ProductId, Query, Refusal, ShardId, ShardResponse
 use super::access_entries::{explain_entry_not_found, shard_of_list};
 use super::assets::is_sale_page_asset;
 use crate::api_request::ApiRequest;
-use crate::backend::BackendServices;
-use crate::backend_api::ShardClient;
 use crate::context::{HandlerContext, with_deadline};
 use crate::limits::PollFailure;
 use crate::problem::{ErrorCode, Problem};
@@ -47,8 +45,8 @@ pub(crate) fn is_polled_path(path: &str) -> bool {
 }
 
 /// Returns the calling buyer's entry in `access_list`.
-pub(super) async fn read_access_entry<B: BackendServices>(
-    context: &HandlerContext<B>,
+pub(super) async fn read_access_entry(
+    context: &HandlerContext,
     access_list: AccessListName,
     request: ApiRequest,
 ) -> Result<Box<EntryView>, Problem> {
@@ -68,7 +66,7 @@ pub(super) async fn read_access_entry<B: BackendServices>(
 
 /// Authenticates the polling buyer. If the client's IP address has sent too many invalid credentials, a
 /// request that needs a JWT signature check is refused. Other requests from that address are still served.
-fn authorize_poll<B>(context: &HandlerContext<B>, request: &ApiRequest) -> Result<BuyerId, Problem> {
+fn authorize_poll(context: &HandlerContext, request: &ApiRequest) -> Result<BuyerId, Problem> {
     let poll_limits = &context.limiter.poll_limits;
     let wait_secs = poll_limits.wait_secs(request.client_ip, PollFailure::InvalidCredentials);
     if let Some(secs) = wait_secs.filter(|_| context.authenticator.needs_signature_check(&request.headers)) {
@@ -88,15 +86,15 @@ fn authorize_poll<B>(context: &HandlerContext<B>, request: &ApiRequest) -> Resul
 
 /// Answers `query` from this node's replica. If the replica refuses the query, asks the leader. The replica
 /// may be behind: for example, it may not know yet that the buyer has joined the access list.
-async fn query_replica_or_leader<B: BackendServices>(
-    context: &HandlerContext<B>,
+async fn query_replica_or_leader(
+    context: &HandlerContext,
     shard: ShardId,
     query: Query,
     client_ip: Option<IpAddr>,
     deadline: Instant,
 ) -> Result<ShardResponse, Problem> {
     let local_result =
-        with_deadline(deadline, context.backend.access().local_query(shard, query.clone())).await;
+        with_deadline(deadline, context.backend.access.local_query(shard, query.clone())).await;
     match local_result.flatten() {
         Some(Ok(response)) => Ok(response),
         // Boxed, so that this rare case does not enlarge the future of other polls.
@@ -107,8 +105,8 @@ async fn query_replica_or_leader<B: BackendServices>(
     }
 }
 
-async fn query_leader<B: BackendServices>(
-    context: &HandlerContext<B>,
+async fn query_leader(
+    context: &HandlerContext,
     shard: ShardId,
     query: Query,
     client_ip: Option<IpAddr>,
@@ -123,7 +121,7 @@ async fn query_leader<B: BackendServices>(
         let conflict = local_refusal.filter(|refusal| matches!(refusal, Refusal::Conflict(_)));
         return Err(conflict.map_or_else(|| poll_limits.refusal_problem(secs), Problem::from));
     }
-    context.limiter.check_shard_capacity(shard, || context.backend.shard_client().queue_delay(shard))?;
+    context.limiter.check_shard_capacity(shard, || context.backend.shard_client.queue_delay(shard))?;
     let _permit = poll_limits.acquire_leader_query_permit(shard)?;
     context.query(shard, query, deadline).await.inspect_err(|problem| {
         if matches!(problem.code(), ErrorCode::NotFound | ErrorCode::Conflict) {

@@ -7,13 +7,12 @@ use axum::response::{IntoResponse, Response};
 use utoipa::openapi::{self, Content, Object, ResponseBuilder, Type};
 
 use super::route_table::{RouteCategory, RouteTable};
-use crate::backend::BackendServices;
 use crate::context::HandlerContext;
 use crate::html::{self, ContentSecurityPolicy, HtmlPage};
 use crate::openapi::{get, parameters};
 use crate::problem::Problem;
 
-pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
+pub(super) fn declare_routes(table: &mut RouteTable) {
     get("/console", "get_console", "Open the console")
         .raw_response("text/html", "Returns an HTML page, which asks for a token.")
         .register(table, RouteCategory::Operator, get_console_page);
@@ -43,7 +42,7 @@ pub(super) fn is_sale_page_asset(path: &str) -> bool {
     matches!(path, "/assets/shop.js" | "/assets/shop.css" | "/assets/icon.svg")
 }
 
-async fn get_console_page<B: BackendServices>(State(context): State<HandlerContext<B>>) -> HtmlPage {
+async fn get_console_page(State(context): State<HandlerContext>) -> HtmlPage {
     html::render_app_shell(
         &context.assets,
         "Console · flashsale",
@@ -52,8 +51,8 @@ async fn get_console_page<B: BackendServices>(State(context): State<HandlerConte
     )
 }
 
-async fn get_asset<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn get_asset(
+    State(context): State<HandlerContext>,
     name: Result<Path<String>, PathRejection>,
     RawQuery(query): RawQuery,
     headers: HeaderMap,

@@ -9,8 +9,7 @@ use utoipa::ToSchema;
 
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
-use crate::backend::BackendServices;
-use crate::backend_api::{ShardClient, SubmitError};
+use crate::backend_api::SubmitError;
 use crate::body::ErasureBody;
 use crate::context::{HandlerContext, with_deadline};
 use crate::identity::Role;
@@ -19,7 +18,7 @@ use crate::path_id::PathId;
 use crate::problem::{ErrorCode, Problem};
 use crate::responses::json_response;
 
-pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
+pub(super) fn declare_routes(table: &mut RouteTable) {
     post("/v1/buyers/{id}/erase", "erase_buyer", "Erase a buyer")
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .description(
@@ -55,8 +54,8 @@ struct ErasureJson<'a> {
 
 impl ResponseObject for ErasureJson<'_> {}
 
-async fn erase_by_path<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn erase_by_path(
+    State(context): State<HandlerContext>,
     PathId(buyer): PathId<BuyerId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -64,22 +63,18 @@ async fn erase_by_path<B: BackendServices>(
     erase(&context, &buyer, request).await
 }
 
-async fn erase_by_body<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn erase_by_body(
+    State(context): State<HandlerContext>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     let buyer = request.parse_body::<ErasureBody>().await?.validate()?;
     erase(&context, &buyer, request).await
 }
 
-async fn erase<B: BackendServices>(
-    context: &HandlerContext<B>,
-    buyer: &BuyerId,
-    request: ApiRequest,
-) -> Result<Response, Problem> {
+async fn erase(context: &HandlerContext, buyer: &BuyerId, request: ApiRequest) -> Result<Response, Problem> {
     context.authenticator.authorize_role(&request.headers, Role::Admin)?;
     let result =
-        with_deadline(request.deadline, context.backend.shard_client().erase_buyer(buyer, request.deadline))
+        with_deadline(request.deadline, context.backend.shard_client.erase_buyer(buyer, request.deadline))
             .await;
     let incomplete_erasure_problem = |error| {
         Problem::from(error).with_detail("the erasure has not finished on every shard; repeat the request")

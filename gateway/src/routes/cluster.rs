@@ -15,10 +15,9 @@ use prometheus_client::registry::Registry;
 use super::products;
 use super::route_table::{RouteCategory, RouteSet, RouteTable};
 use crate::api_request::ApiRequest;
-use crate::backend::BackendServices;
 use crate::backend_api::{
-    AuditReport, ClusterAdmin, ClusterChangeError, ClusterChangeStatus, ClusterStatus, ConsistentCut,
-    NodeReplacement, ReplacementError, ReplacementStatus, ShardSnapshot, SnapshotExportError, SubmitError,
+    AuditReport, ClusterChangeError, ClusterChangeStatus, ClusterStatus, ConsistentCut, NodeReplacement,
+    ReplacementError, ReplacementStatus, ShardSnapshot, SnapshotExportError, SubmitError,
 };
 use crate::body::{ClusterChangeBody, NodeReplacementBody};
 use crate::context::{HandlerContext, with_deadline};
@@ -43,7 +42,7 @@ const FILE_NAME_EXPECTED: &str = "the name of an archive file, as `NUMBER-VERSIO
 const CUT_SNAPSHOT_NAME_EXPECTED: &str = "a `capture` from the response to `POST /v1/cluster/cuts`";
 const OPENMETRICS_MEDIA_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
-pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
+pub(super) fn declare_routes(table: &mut RouteTable) {
     get("/v1/audit", "audit", "Run a consistency audit")
         .requires_auth(AuthRequirement::Role(Role::Viewer))
         .description(
@@ -156,10 +155,7 @@ pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
     }
 }
 
-async fn run_audit<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
-    request: ApiRequest,
-) -> Result<Response, Problem> {
+async fn run_audit(State(context): State<HandlerContext>, request: ApiRequest) -> Result<Response, Problem> {
     let product =
         request.parse_query(&["product_id"])?.parse_param::<ProductId>("product_id", ProductId::EXPECTED)?;
     context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
@@ -167,27 +163,27 @@ async fn run_audit<B: BackendServices>(
         products::check_product_exists(&context, product, request.deadline).await?;
     }
     let report =
-        with_deadline(Instant::now() + AUDIT_TIMEOUT, context.backend.cluster_admin().audit(product)).await;
+        with_deadline(Instant::now() + AUDIT_TIMEOUT, context.backend.cluster_admin.audit(product)).await;
     Ok(json_response(StatusCode::OK, &report.ok_or(SubmitError::Unavailable)?))
 }
 
-async fn get_cluster_status<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn get_cluster_status(
+    State(context): State<HandlerContext>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
-    let status = with_deadline(request.deadline, context.backend.cluster_admin().cluster_status()).await;
+    let status = with_deadline(request.deadline, context.backend.cluster_admin.cluster_status()).await;
     Ok(json_response(StatusCode::OK, &status.ok_or(SubmitError::Unavailable)?))
 }
 
-async fn change_cluster<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn change_cluster(
+    State(context): State<HandlerContext>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     let (change, is_dry_run) = request.parse_body::<ClusterChangeBody>().await?.validate()?;
     context.authenticator.authorize_role(&request.headers, Role::Admin)?;
     let unavailable = |reason: String| Problem::new(ErrorCode::Unavailable, reason).with_retry_after(1);
-    let cluster_admin = context.backend.cluster_admin();
+    let cluster_admin = &*context.backend.cluster_admin;
     // Refuse if this node has not joined yet, because its view of the cluster is then incomplete.
     cluster_admin.check_ready().map_err(unavailable)?;
     let result = with_deadline(request.deadline, cluster_admin.change_cluster(change, is_dry_run)).await;
@@ -199,19 +195,19 @@ async fn change_cluster<B: BackendServices>(
 }
 
 /// Advances a node replacement. The client repeats the request until it is done.
-async fn replace_node<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn replace_node(
+    State(context): State<HandlerContext>,
     PathId(old_node_id): PathId<NodeId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     let (new_node, peer_address) = request.parse_body::<NodeReplacementBody>().await?.validate()?;
     context.authenticator.authorize_role(&request.headers, Role::Admin)?;
-    if context.backend.cluster_admin().check_ready().is_err() {
+    if context.backend.cluster_admin.check_ready().is_err() {
         return Err(SubmitError::Unavailable.into());
     }
     let replacement = NodeReplacement { old_node: u64::from(old_node_id.get()), new_node, peer_address };
     let result =
-        with_deadline(request.deadline, context.backend.cluster_admin().replace_node(replacement)).await;
+        with_deadline(request.deadline, context.backend.cluster_admin.replace_node(replacement)).await;
     let status = result.ok_or(SubmitError::OutcomeUnknown)?;
     let status = status.map_err(|error| match error {
         ReplacementError::Refused(reason) => Problem::new(ErrorCode::Conflict, reason),
@@ -225,34 +221,34 @@ async fn replace_node<B: BackendServices>(
 }
 
 /// Streams a snapshot that includes every write acknowledged before the request.
-async fn download_snapshot<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn download_snapshot(
+    State(context): State<HandlerContext>,
     PathId(shard): PathId<ShardNumber>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     context.authenticator.authorize_role(&request.headers, Role::Admin)?;
     let deadline = Instant::now() + SNAPSHOT_TIMEOUT;
-    stream_snapshot(context.backend.cluster_admin().export_snapshot(shard, deadline), deadline).await
+    stream_snapshot(context.backend.cluster_admin.export_snapshot(shard, deadline), deadline).await
 }
 
 /// Takes a consistent cut (a set of mutually consistent snapshots) for a backup. A product's stock can be
 /// split across shards, so those shards are snapshotted while no units move between them.
-async fn create_consistent_cut<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn create_consistent_cut(
+    State(context): State<HandlerContext>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     context.authenticator.authorize_role(&request.headers, Role::Admin)?;
     let cut = with_deadline(
         Instant::now() + EXPORT_READ_TIMEOUT,
-        context.backend.cluster_admin().take_consistent_cut(),
+        context.backend.cluster_admin.take_consistent_cut(),
     )
     .await;
     Ok(json_response(StatusCode::OK, &cut.ok_or(SubmitError::Unavailable)?.map_err(export_problem)?))
 }
 
 /// Streams one of the shard snapshots that [`create_consistent_cut`] took.
-async fn download_cut_snapshot<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn download_cut_snapshot(
+    State(context): State<HandlerContext>,
     PathId(shard): PathId<ShardNumber>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -260,8 +256,7 @@ async fn download_cut_snapshot<B: BackendServices>(
     let name = query.get("name").ok_or_else(|| Problem::invalid_field("name", CUT_SNAPSHOT_NAME_EXPECTED))?;
     context.authenticator.authorize_role(&request.headers, Role::Admin)?;
     let deadline = Instant::now() + SNAPSHOT_TIMEOUT;
-    stream_snapshot(context.backend.cluster_admin().export_cut_snapshot(shard, name, deadline), deadline)
-        .await
+    stream_snapshot(context.backend.cluster_admin.export_cut_snapshot(shard, name, deadline), deadline).await
 }
 
 async fn stream_snapshot(
@@ -280,8 +275,8 @@ async fn stream_snapshot(
 }
 
 /// Returns a page of a shard's events, for a backup.
-async fn download_journal_page<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn download_journal_page(
+    State(context): State<HandlerContext>,
     PathId(shard): PathId<ShardNumber>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -294,11 +289,11 @@ async fn download_journal_page<B: BackendServices>(
     if through <= after {
         return Err(Problem::invalid_field("through", "an integer above `after`"));
     }
-    binary_response(context.backend.cluster_admin().read_journal_page(shard, after, through)).await
+    binary_response(context.backend.cluster_admin.read_journal_page(shard, after, through)).await
 }
 
-async fn download_archive_file<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn download_archive_file(
+    State(context): State<HandlerContext>,
     PathId(shard): PathId<ShardNumber>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -307,7 +302,7 @@ async fn download_archive_file<B: BackendServices>(
     let log_index = query.parse_param("log_index", POSITION_EXPECTED)?;
     let log_index = log_index.ok_or_else(|| Problem::invalid_field("log_index", POSITION_EXPECTED))?;
     context.authenticator.authorize_role(&request.headers, Role::Admin)?;
-    binary_response(context.backend.cluster_admin().read_archive_file(shard, name, log_index)).await
+    binary_response(context.backend.cluster_admin.read_archive_file(shard, name, log_index)).await
 }
 
 async fn binary_response(
@@ -335,17 +330,15 @@ fn export_problem(error: SnapshotExportError) -> Problem {
 }
 
 /// Returns the metrics to a caller with any API token.
-async fn get_metrics<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn get_metrics(
+    State(context): State<HandlerContext>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     context.authenticator.require_api_token(&request.headers)?;
     render_metrics(&context.metrics_registry)
 }
 
-async fn get_metrics_without_token<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
-) -> Result<Response, Problem> {
+async fn get_metrics_without_token(State(context): State<HandlerContext>) -> Result<Response, Problem> {
     render_metrics(&context.metrics_registry)
 }
 

@@ -14,7 +14,6 @@ use utoipa::openapi::Response as ResponseDescription;
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_enum::ApiEnum;
 use crate::api_request::ApiRequest;
-use crate::backend::BackendServices;
 use crate::backend_api::{BeaconError, SubmitError};
 use crate::body::BeaconSignatureBody;
 use crate::context::{HandlerContext, with_deadline};
@@ -29,7 +28,7 @@ use crate::view::{AccessModeJson, DrawJson};
 /// because the product group's next draw uses the same URL.
 const CACHE_FOR_A_MINUTE: HeaderValue = HeaderValue::from_static("public, max-age=60");
 
-pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
+pub(super) fn declare_routes(table: &mut RouteTable) {
     get("/v1/groups/{group}/draw", "get_draw", "Retrieve a draw")
         .description("The response is the same for every client, and a CDN can cache it for a second.")
         .json_response::<DrawJson<'_>>(
@@ -63,8 +62,8 @@ pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
 
 impl ResponseObject for DrawJson<'_> {}
 
-async fn get_draw<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn get_draw(
+    State(context): State<HandlerContext>,
     PathId(group): PathId<GroupId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -79,8 +78,8 @@ async fn get_draw<B: BackendServices>(
     Ok(cacheable_json_response(body.clone(), CACHE_FOR_A_SECOND))
 }
 
-async fn get_draw_proof<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn get_draw_proof(
+    State(context): State<HandlerContext>,
     PathId(group): PathId<GroupId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -110,7 +109,7 @@ async fn get_draw_proof<B: BackendServices>(
     let mut response = if matches_etag(&request.headers, &etag) {
         (StatusCode::NOT_MODIFIED, [(header::CACHE_CONTROL, cache_control)]).into_response()
     } else {
-        let document = context.backend.access().draw_proof(context.shard_of(&ProductId::from(&group)), draw);
+        let document = context.backend.access.draw_proof(context.shard_of(&ProductId::from(&group)), draw);
         let document = with_deadline(request.deadline, document).await.flatten().ok_or_else(|| {
             Problem::from(SubmitError::Unavailable)
                 .with_detail("this node is still preparing the proof; retry")
@@ -129,8 +128,8 @@ fn matches_etag(headers: &HeaderMap, etag: &str) -> bool {
     tags.any(|tag| tag == "*" || tag.strip_prefix("W/").unwrap_or(tag) == etag)
 }
 
-async fn submit_beacon_signature<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn submit_beacon_signature(
+    State(context): State<HandlerContext>,
     PathId(group): PathId<GroupId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -151,7 +150,7 @@ async fn submit_beacon_signature<B: BackendServices>(
     if !is_recorded(draw) {
         let verification = with_deadline(
             request.deadline,
-            context.backend.access().verify_beacon_signature(beacon_round, signature),
+            context.backend.access.verify_beacon_signature(beacon_round, signature),
         );
         verification.await.ok_or(SubmitError::Unavailable)?.map_err(|error| beacon_problem(error, draw))?;
         let command = Command::Access(Box::new(AccessCommand::RevealDraw { draw: draw.id, signature }));

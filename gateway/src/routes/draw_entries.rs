@@ -10,7 +10,6 @@ use super::access_entries::{self, AcceptedJoinRequest, entry_response, join_oper
 use super::access_polls;
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
-use crate::backend::BackendServices;
 use crate::body::DrawEntryBody;
 use crate::context::HandlerContext;
 use crate::ids;
@@ -21,7 +20,7 @@ use crate::view::DrawEntryJson;
 
 const DRAW_ENTRIES_PATH: &str = "/v1/groups/{group}/draw/entries";
 
-pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
+pub(super) fn declare_routes(table: &mut RouteTable) {
     join_operation(DRAW_ENTRIES_PATH, "enter_draw", "Enter a draw")
         .description("A buyer has one entry per group. Repeating the request returns the same entry.")
         .request_body::<DrawEntryBody>()
@@ -42,8 +41,8 @@ pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
         .register(table, RouteCategory::Shop, withdraw_from_draw);
 }
 
-async fn enter_draw<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn enter_draw(
+    State(context): State<HandlerContext>,
     PathId(group): PathId<GroupId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -60,8 +59,8 @@ async fn enter_draw<B: BackendServices>(
         .await)
 }
 
-async fn get_draw_entry<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn get_draw_entry(
+    State(context): State<HandlerContext>,
     PathId(group): PathId<GroupId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -69,8 +68,8 @@ async fn get_draw_entry<B: BackendServices>(
     entry_response(DrawEntryJson::new(&entry))
 }
 
-async fn withdraw_from_draw<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn withdraw_from_draw(
+    State(context): State<HandlerContext>,
     PathId(group): PathId<GroupId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {

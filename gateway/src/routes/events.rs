@@ -11,8 +11,7 @@ use futures_util::future::try_join_all;
 
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
-use crate::backend::BackendServices;
-use crate::backend_api::{EventPage, EventPosition, ReadEventsError, ShardClient, SubmitError};
+use crate::backend_api::{EventPage, EventPosition, ReadEventsError, SubmitError};
 use crate::context::{HandlerContext, with_deadline};
 use crate::event_cursor::{EventCursor, HistoryId, StartPosition};
 use crate::identity::Role;
@@ -31,7 +30,7 @@ const READS_PER_SHARD_MAX: usize = 100;
 /// Time after which a request returns the matches that it has found, so that a slow disk causes no timeout.
 const SCAN_TIME_MAX: Duration = Duration::from_millis(500);
 
-pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
+pub(super) fn declare_routes(table: &mut RouteTable) {
     get("/v1/events", "list_events", "List events")
         .requires_auth(AuthRequirement::Role(Role::Service))
         .description(
@@ -54,8 +53,8 @@ pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
 
 /// Returns the events after a cursor, merged across shards by time. Each shard's events stay in sequence
 /// order.
-async fn list_events<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn list_events(
+    State(context): State<HandlerContext>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     let query = request.parse_query(&["limit", "after", "types"])?;
@@ -66,7 +65,7 @@ async fn list_events<B: BackendServices>(
     let history_id =
         context.stream_ticket_keys.history_id(&context.cluster_name).ok_or(SubmitError::Unavailable)?;
     let positions =
-        start_positions(usize::from(context.backend.shard_client().shard_count()), history_id, after)?;
+        start_positions(usize::from(context.backend.shard_client.shard_count()), history_id, after)?;
     let mut scans: Vec<ShardScan> = (0..).map(ShardId).zip(positions).map(ShardScan::new).collect();
     scan_shards(&context, &mut scans, &types, limit, request.deadline).await?;
     Ok(merge_into_response(scans, history_id, limit))
@@ -101,9 +100,9 @@ impl ShardScan {
     }
 
     /// Examines the next `count` events.
-    async fn advance<B: BackendServices>(
+    async fn advance(
         &mut self,
-        context: &HandlerContext<B>,
+        context: &HandlerContext,
         types: &[EventType],
         count: usize,
         deadline: Instant,
@@ -131,8 +130,8 @@ fn feed_sort_key(shard: ShardId, event: &Event) -> (UnixMillis, ShardId, u64) {
 
 /// Advances `scans` until it is known which `limit` matches are the oldest, and whether more matches follow.
 /// Stops earlier after [`READS_PER_SHARD_MAX`] reads per shard or after [`SCAN_TIME_MAX`].
-async fn scan_shards<B: BackendServices>(
-    context: &HandlerContext<B>,
+async fn scan_shards(
+    context: &HandlerContext,
     scans: &mut [ShardScan],
     types: &[EventType],
     limit: usize,
@@ -205,14 +204,14 @@ fn start_positions(
     }
 }
 
-async fn read_events<B: BackendServices>(
-    context: &HandlerContext<B>,
+async fn read_events(
+    context: &HandlerContext,
     shard: ShardId,
     position: EventPosition,
     limit: usize,
     deadline: Instant,
 ) -> Result<EventPage, Problem> {
-    match with_deadline(deadline, context.backend.shard_client().read_events(shard, position, limit)).await {
+    match with_deadline(deadline, context.backend.shard_client.read_events(shard, position, limit)).await {
         Some(Ok(page)) => Ok(page),
         Some(Err(ReadEventsError::NoLongerRetained)) => Err(events_missed_problem()),
         Some(Err(ReadEventsError::Unavailable)) | None => Err(SubmitError::Unavailable.into()),

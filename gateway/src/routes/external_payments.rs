@@ -9,7 +9,6 @@ use engine::{Command, ReservationId};
 
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
-use crate::backend::BackendServices;
 use crate::body::PaymentConfirmationBody;
 use crate::context::HandlerContext;
 use crate::idempotency::IdempotencyKey;
@@ -21,7 +20,7 @@ use crate::stream_ticket::ResponseAudience;
 use crate::view::ReservationJson;
 use crate::{ids, responses};
 
-pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
+pub(super) fn declare_routes(table: &mut RouteTable) {
     let step_operation = |path, id, summary| {
         post(path, id, summary)
             .requires_auth(AuthRequirement::Role(Role::Service))
@@ -64,8 +63,8 @@ pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
 }
 
 /// Marks an external payment as started.
-async fn start_checkout<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn start_checkout(
+    State(context): State<HandlerContext>,
     PathId(reservation): PathId<ReservationId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -76,8 +75,8 @@ async fn start_checkout<B: BackendServices>(
 }
 
 /// Records a successful external payment and creates the order.
-async fn confirm_payment<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn confirm_payment(
+    State(context): State<HandlerContext>,
     PathId(reservation): PathId<ReservationId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -96,8 +95,8 @@ async fn confirm_payment<B: BackendServices>(
 }
 
 /// Records that an external payment failed or was abandoned.
-async fn release_payment<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn release_payment(
+    State(context): State<HandlerContext>,
     PathId(reservation): PathId<ReservationId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -120,8 +119,8 @@ struct ExternalPaymentRequest {
 }
 
 impl ExternalPaymentRequest {
-    fn new<B>(
-        context: &HandlerContext<B>,
+    fn new(
+        context: &HandlerContext,
         request: ApiRequest,
         reservation: ReservationId,
         action: &'static str,
@@ -131,11 +130,7 @@ impl ExternalPaymentRequest {
         Ok(ExternalPaymentRequest { request, reservation, action, caller, idempotency_key })
     }
 
-    async fn submit<B: BackendServices>(
-        self,
-        context: &HandlerContext<B>,
-        command: Command,
-    ) -> Result<Response, Problem> {
+    async fn submit(self, context: &HandlerContext, command: Command) -> Result<Response, Problem> {
         let shard = context.check_shard_exists(self.reservation.shard())?;
         let route = format!("POST /v1/reservations/{}/{}", self.reservation, self.action);
         let scoped_key =

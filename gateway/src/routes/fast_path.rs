@@ -15,7 +15,6 @@ use futures_util::FutureExt;
 
 use super::{queue, reservations};
 use crate::api_request::ApiRequest;
-use crate::backend::BackendServices;
 use crate::context::HandlerContext;
 use crate::metrics::RouteMetrics;
 use crate::path_id::PathId;
@@ -40,7 +39,7 @@ const RESERVE_PATH_PARTS: (&str, &str) = split_at_parameter(reservations::CREATE
 const QUEUE_PATH_PARTS: (&str, &str) = split_at_parameter(queue::QUEUE_PATH);
 
 /// Returns a handler that behaves like the router's handlers, and records the same latency metrics.
-pub(crate) fn build_fast_path_handler<B: BackendServices>(context: HandlerContext<B>) -> FastPathHandler {
+pub(crate) fn build_fast_path_handler(context: HandlerContext) -> FastPathHandler {
     let reserve_metrics = context.metrics.route_metrics("POST", reservations::CREATE_RESERVATION_PATH);
     let [join_metrics, poll_metrics] =
         ["POST", "GET"].map(|method| context.metrics.route_metrics(method, queue::QUEUE_PATH));

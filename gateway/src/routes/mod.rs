@@ -46,7 +46,6 @@ pub(crate) use route_table::RouteSet;
 use route_table::RouteTable;
 pub(crate) use webhooks::{CONCURRENT_WEBHOOKS_MAX, PROVIDER_WEBHOOK_PATH};
 
-use crate::backend::BackendServices;
 use crate::context::HandlerContext;
 
 /// The paths that accept requests to reserve or purchase units.
@@ -58,7 +57,7 @@ pub(crate) const RESERVE_AND_PURCHASE_PATHS: [&str; 3] = [
 
 /// Builds the router for a set of routes. The sections of the OpenAPI document are declared in the same order
 /// as in `docs/api.md`.
-pub(crate) fn router<B: BackendServices>(context: &HandlerContext<B>, route_set: RouteSet) -> Router {
+pub(crate) fn router(context: &HandlerContext, route_set: RouteSet) -> Router {
     let mut table = RouteTable::new(context.clone(), route_set);
     table.start_section(
         "Products",

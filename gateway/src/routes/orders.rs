@@ -10,7 +10,6 @@ use engine::{Command, OrderId, Query, RefundId, ShardResponse};
 use super::reservation_and_order_lists;
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
-use crate::backend::BackendServices;
 use crate::body::{RefundBody, ReturnBody};
 use crate::context::HandlerContext;
 use crate::idempotency::IdempotencyKey;
@@ -23,7 +22,7 @@ use crate::responses::{self, json_response};
 use crate::view::{OrderJson, RefundJson, ReturnJson};
 use crate::{ids, schemas};
 
-pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
+pub(super) fn declare_routes(table: &mut RouteTable) {
     get("/v1/orders", "list_orders", "List orders, newest first")
         .requires_auth(AuthRequirement::BuyerOrApiToken)
         .parameters([
@@ -33,11 +32,7 @@ pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
             parameters::consistent_read_flag(),
         ])
         .list_response::<OrderJson<'_>>(schemas::uuid())
-        .register(
-            table,
-            RouteCategory::SharedRead,
-            reservation_and_order_lists::list_for_buyer::<OrderView, B>,
-        );
+        .register(table, RouteCategory::SharedRead, reservation_and_order_lists::list_for_buyer::<OrderView>);
     get("/v1/orders/{id}", "get_order", "Retrieve an order")
         .requires_auth(AuthRequirement::BuyerOrApiToken)
         .json_response::<OrderJson<'_>>(200, "Returns the order.")
@@ -81,8 +76,8 @@ pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
 }
 
 /// Returns an order, read linearizably.
-async fn get_order<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn get_order(
+    State(context): State<HandlerContext>,
     PathId(id): PathId<OrderId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -93,8 +88,8 @@ async fn get_order<B: BackendServices>(
     Ok(json_response(StatusCode::OK, &OrderJson::from(&*order)))
 }
 
-async fn create_refund<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn create_refund(
+    State(context): State<HandlerContext>,
     PathId(order): PathId<OrderId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -114,8 +109,8 @@ async fn create_refund<B: BackendServices>(
     Ok(responses::with_replayed_header(response, output.replayed))
 }
 
-async fn list_refunds<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn list_refunds(
+    State(context): State<HandlerContext>,
     PathId(order): PathId<OrderId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -137,8 +132,8 @@ async fn list_refunds<B: BackendServices>(
 }
 
 /// Returns a refund, read linearizably.
-async fn get_refund<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn get_refund(
+    State(context): State<HandlerContext>,
     PathId(id): PathId<RefundId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -149,8 +144,8 @@ async fn get_refund<B: BackendServices>(
     Ok(json_response(StatusCode::OK, &RefundJson::from(&*refund)))
 }
 
-async fn create_return<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn create_return(
+    State(context): State<HandlerContext>,
     PathId(order): PathId<OrderId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -173,8 +168,8 @@ async fn create_return<B: BackendServices>(
 
 /// Asks the shard to read the order's payment again from the payment provider. Repeating that read is
 /// harmless, so this route needs no idempotency key.
-async fn sync_order<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn sync_order(
+    State(context): State<HandlerContext>,
     PathId(id): PathId<OrderId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {

@@ -13,8 +13,7 @@ use super::requester::{BuyerOrShop, shop_role};
 use super::reservation_steps::add_reservation_id_to_span;
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
-use crate::backend::BackendServices;
-use crate::backend_api::{PaymentAccount, PaymentProvider};
+use crate::backend_api::PaymentAccount;
 use crate::body::{JsonBody, PaymentDetails, PaymentDetailsBody};
 use crate::context::HandlerContext;
 use crate::idempotency::IdempotencyKey;
@@ -26,7 +25,7 @@ use crate::responses::{self, json_response};
 use crate::stream_ticket::ResponseAudience;
 use crate::view::ReservationJson;
 
-pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
+pub(super) fn declare_routes(table: &mut RouteTable) {
     get("/v1/payment-config", "get_payment_config", "Retrieve a buyer's payment configuration")
         .requires_auth(AuthRequirement::Buyer)
         .json_response::<PaymentConfigJson<'_>>(
@@ -76,8 +75,8 @@ struct PaymentConfigJson<'a> {
 
 impl ResponseObject for PaymentConfigJson<'_> {}
 
-async fn get_payment_config<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn get_payment_config(
+    State(context): State<HandlerContext>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     let buyer = context.authenticator.authorize_buyer(&request.headers)?;
@@ -86,8 +85,8 @@ async fn get_payment_config<B: BackendServices>(
     Ok(json_response(StatusCode::OK, &body))
 }
 
-async fn pay_reservation<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn pay_reservation(
+    State(context): State<HandlerContext>,
     PathId(reservation): PathId<ReservationId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -113,15 +112,15 @@ async fn pay_reservation<B: BackendServices>(
 
 /// Abandons a payment that is waiting for the buyer's action, such as 3-D Secure, so that the buyer can use
 /// another card.
-async fn abandon_payment<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn abandon_payment(
+    State(context): State<HandlerContext>,
     PathId(reservation): PathId<ReservationId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     let key = IdempotencyKey::from_optional_header(&request.headers)?;
     let requester = BuyerOrShop::authorize(&context, &request.headers)?;
     let shard = context.check_shard_exists(reservation.shard())?;
-    if !context.backend.payment_provider().is_configured() {
+    if !context.backend.payment_provider.is_configured() {
         return Err(no_provider_problem());
     }
     let scoped_key = requester.scoped_key(key, format!("DELETE /v1/reservations/{reservation}/payment"));
@@ -139,8 +138,8 @@ async fn abandon_payment<B: BackendServices>(
 
 /// Builds a payment's parameters, and chooses the merchant's Stripe account that receives it. Only the shop's
 /// backend may set the `customer` and `account` fields.
-pub(super) fn payment_params<B: BackendServices>(
-    context: &HandlerContext<B>,
+pub(super) fn payment_params(
+    context: &HandlerContext,
     headers: &HeaderMap,
     buyer: &BuyerId,
     PaymentDetails { method, return_url, options, account }: PaymentDetails,
@@ -153,17 +152,14 @@ pub(super) fn payment_params<B: BackendServices>(
     }
     let account = match account {
         None => account_for(context, buyer)?.name,
-        Some(name) if context.backend.payment_provider().has_account(&name) => name,
+        Some(name) if context.backend.payment_provider.has_account(&name) => name,
         Some(_) => return Err(PaymentDetailsBody::invalid_field("account")),
     };
     Ok(PaymentParams { account, options: OmittedIfDefault(options), method, return_url })
 }
 
-fn account_for<B: BackendServices>(
-    context: &HandlerContext<B>,
-    buyer: &BuyerId,
-) -> Result<PaymentAccount, Problem> {
-    context.backend.payment_provider().account_for(buyer).ok_or_else(no_provider_problem)
+fn account_for(context: &HandlerContext, buyer: &BuyerId) -> Result<PaymentAccount, Problem> {
+    context.backend.payment_provider.account_for(buyer).ok_or_else(no_provider_problem)
 }
 
 pub(super) fn no_provider_problem() -> Problem {

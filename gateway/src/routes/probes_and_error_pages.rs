@@ -5,8 +5,6 @@ use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Response};
 
 use super::route_table::{RouteCategory, RouteTable};
-use crate::backend::BackendServices;
-use crate::backend_api::ClusterAdmin;
 use crate::context::HandlerContext;
 use crate::html::HtmlPage;
 use crate::openapi::get;
@@ -14,7 +12,7 @@ use crate::problem::{ErrorCode, Problem, help_page};
 
 const RETRY_AFTER_SECS: u64 = 1;
 
-pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
+pub(super) fn declare_routes(table: &mut RouteTable) {
     get("/healthz", "get_health", "Check liveness")
         .raw_response("text/plain", "The process is running.")
         .register(table, RouteCategory::Probe, liveness_probe);
@@ -36,10 +34,10 @@ async fn liveness_probe() -> &'static str {
 }
 
 /// Succeeds if this node can route reservation requests and is not draining.
-async fn readiness_probe<B: BackendServices>(State(context): State<HandlerContext<B>>) -> Response {
+async fn readiness_probe(State(context): State<HandlerContext>) -> Response {
     let readiness = match context.drain_flag.is_draining() {
         true => Err("this node is draining".to_owned()),
-        false => context.backend.cluster_admin().check_ready(),
+        false => context.backend.cluster_admin.check_ready(),
     };
     match readiness {
         Ok(()) => "ready".into_response(),
@@ -49,12 +47,12 @@ async fn readiness_probe<B: BackendServices>(State(context): State<HandlerContex
     }
 }
 
-async fn get_problem_index<B: BackendServices>(State(context): State<HandlerContext<B>>) -> HtmlPage {
+async fn get_problem_index(State(context): State<HandlerContext>) -> HtmlPage {
     help_page::render_index(&context.assets)
 }
 
-async fn get_problem_page<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn get_problem_page(
+    State(context): State<HandlerContext>,
     code: Result<Path<String>, PathRejection>,
 ) -> Result<HtmlPage, Problem> {
     let code = code.ok().and_then(|Path(code)| code.parse::<ErrorCode>().ok());

@@ -13,7 +13,6 @@ use engine::{Command, ProductId, ProductStatus};
 use super::products::ETAG_HEADER_DOC;
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
-use crate::backend::BackendServices;
 use crate::backend_api::SubmitError;
 use crate::body::{ProductBody, ProductPatch, ValidatedProduct};
 use crate::context::{CommandOutput, HandlerContext};
@@ -31,7 +30,7 @@ use crate::{price_limits, responses, schemas};
 /// if the client escapes every character.
 const PRODUCT_BODY_BYTES_MAX: usize = 512 << 10;
 
-pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
+pub(super) fn declare_routes(table: &mut RouteTable) {
     put("/v1/products/{id}", "put_product", "Create or replace a product")
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .description(
@@ -75,7 +74,7 @@ pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
             .response_headers(&[ETAG_HEADER_DOC, REPLAYED_HEADER_DOC])
             .error_codes(&[ErrorCode::PreconditionFailed, ErrorCode::Conflict])
             .register(table, RouteCategory::Operator, move |context, id, request| {
-                change_status::<B>(context, id, request, change)
+                change_status(context, id, request, change)
             });
     };
     declare_status_route(
@@ -100,8 +99,8 @@ pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
 
 /// Creates a product or replaces its sale terms (name, price, limits and so on). If the request omits the
 /// SKU, description, image, metadata, `paused`, `waitlist` or `offer_seconds`, the stored value is kept.
-async fn put_product<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn put_product(
+    State(context): State<HandlerContext>,
     PathId(id): PathId<ProductId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -118,7 +117,7 @@ async fn put_product<B: BackendServices>(
     };
     context.authenticator.authorize_role(&request.headers, Role::Admin)?;
     context.check_lane_count(validated_product.terms.lane_count)?;
-    price_limits::check_chargeable(context.backend.payment_provider(), &validated_product.terms)?;
+    price_limits::check_chargeable(&*context.backend.payment_provider, &validated_product.terms)?;
     let (stock, lane_count) = (validated_product.terms.stock, validated_product.terms.lane_count);
     let result = if validated_product.has_only_terms() || precondition == Precondition::MustNotExist {
         let if_revision = required_revision(&context, &id, request.deadline, &precondition).await?;
@@ -146,8 +145,8 @@ async fn put_product<B: BackendServices>(
 }
 
 /// Changes only the given fields.
-async fn update_product<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn update_product(
+    State(context): State<HandlerContext>,
     PathId(id): PathId<ProductId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -159,7 +158,7 @@ async fn update_product<B: BackendServices>(
         let stored = stored.ok_or_else(Problem::not_found)?;
         let validated_product = patch.apply(&ProductJson::new(stored, &context.stream_url_signer()))?;
         if validated_product.terms != stored.terms {
-            price_limits::check_chargeable(context.backend.payment_provider(), &validated_product.terms)?;
+            price_limits::check_chargeable(&*context.backend.payment_provider, &validated_product.terms)?;
         }
         Ok(validated_product)
     };
@@ -168,8 +167,8 @@ async fn update_product<B: BackendServices>(
 }
 
 /// Pauses, resumes or archives a product.
-async fn change_status<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn change_status(
+    State(context): State<HandlerContext>,
     PathId(product): PathId<ProductId>,
     mut request: ApiRequest,
     change: StatusChange,
@@ -212,8 +211,8 @@ fn raise_body_limit_for_admin(authenticator: &Authenticator, request: &mut ApiRe
 ///
 /// `edit` runs in the gateway, not in the shard's state machine, because only the gateway can check the
 /// result against the payment provider's price limits.
-async fn compare_and_swap_product<B: BackendServices>(
-    context: &HandlerContext<B>,
+async fn compare_and_swap_product(
+    context: &HandlerContext,
     id: &ProductId,
     precondition: &Precondition,
     deadline: Instant,
@@ -264,8 +263,8 @@ fn saved_product_response(output: CommandOutput, signer: &StreamUrlSigner<'_>) -
 
 /// Reduces a precondition to the single revision that a command can require. `Some(0)` means that the product
 /// must not exist, and `None` that any revision is accepted.
-pub(super) async fn required_revision<B: BackendServices>(
-    context: &HandlerContext<B>,
+pub(super) async fn required_revision(
+    context: &HandlerContext,
     id: &ProductId,
     deadline: Instant,
     precondition: &Precondition,

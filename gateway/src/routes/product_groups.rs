@@ -10,7 +10,6 @@ use engine::{Command, GroupId, ProductId, ShardResponse};
 
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
-use crate::backend::BackendServices;
 use crate::body::ScheduleBody;
 use crate::context::HandlerContext;
 use crate::etag_precondition::Precondition;
@@ -22,7 +21,7 @@ use crate::problem::{ErrorCode, Problem};
 use crate::responses::{self, json_response};
 use crate::view::ProductGroupChangeJson;
 
-pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
+pub(super) fn declare_routes(table: &mut RouteTable) {
     let group_operation = |path, id, summary| {
         post(path, id, summary)
             .requires_auth(AuthRequirement::Role(Role::Admin))
@@ -33,20 +32,20 @@ pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
     group_operation("/v1/groups/{group}/pause", "pause_group", "Pause a group")
         .requires_empty_body()
         .register(table, RouteCategory::Operator, |context, group, request| {
-            set_paused::<B>(context, group, request, true)
+            set_paused(context, group, request, true)
         });
     group_operation("/v1/groups/{group}/resume", "resume_group", "Resume a group")
         .requires_empty_body()
         .register(table, RouteCategory::Operator, |context, group, request| {
-            set_paused::<B>(context, group, request, false)
+            set_paused(context, group, request, false)
         });
     group_operation("/v1/groups/{group}/schedule", "schedule_group", "Schedule a group")
         .request_body::<ScheduleBody>()
         .register(table, RouteCategory::Operator, schedule_group);
 }
 
-async fn set_paused<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn set_paused(
+    State(context): State<HandlerContext>,
     PathId(group): PathId<GroupId>,
     mut request: ApiRequest,
     paused: bool,
@@ -56,8 +55,8 @@ async fn set_paused<B: BackendServices>(
     submit_group_change(&context, group, request, if paused { "pause" } else { "resume" }, change).await
 }
 
-async fn schedule_group<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn schedule_group(
+    State(context): State<HandlerContext>,
     PathId(group): PathId<GroupId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -65,8 +64,8 @@ async fn schedule_group<B: BackendServices>(
     submit_group_change(&context, group, request, "schedule", change).await
 }
 
-async fn submit_group_change<B: BackendServices>(
-    context: &HandlerContext<B>,
+async fn submit_group_change(
+    context: &HandlerContext,
     group: GroupId,
     request: ApiRequest,
     action: &str,

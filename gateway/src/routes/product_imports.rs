@@ -14,10 +14,7 @@ use utoipa::openapi::{Object, ObjectBuilder, Type};
 
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
-use crate::backend::BackendServices;
-use crate::backend_api::{
-    ImportOptions, ImportPreview, ImportTarget, PaymentProvider, ShardClient, SubmitError,
-};
+use crate::backend_api::{ImportOptions, ImportPreview, ImportTarget, SubmitError};
 use crate::context::{HandlerContext, with_deadline};
 use crate::identity::Role;
 use crate::openapi::{AuthRequirement, ResponseObject, parameters, post};
@@ -33,7 +30,7 @@ const UPLOAD_TIMEOUT: Duration = Duration::from_secs(120);
 /// lock short.
 const PRODUCT_CACHE_PAGE_SIZE: usize = 1_000;
 
-pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
+pub(super) fn declare_routes(table: &mut RouteTable) {
     post("/v1/product-imports/preview", "preview_product_import", "Preview the import of a product file")
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .description(
@@ -105,8 +102,8 @@ fn parse_options(request: &ApiRequest) -> Result<ImportOptions, Problem> {
     })
 }
 
-async fn preview_import<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn preview_import(
+    State(context): State<HandlerContext>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     let options = parse_options(&request)?;
@@ -141,13 +138,13 @@ async fn preview_import<B: BackendServices>(
     })?
 }
 
-fn plan_import<B: BackendServices>(
-    context: &HandlerContext<B>,
+fn plan_import(
+    context: &HandlerContext,
     file_bytes: &[u8],
     options: ImportOptions,
 ) -> Result<ImportPreview, Problem> {
     let (shard_client, signer, no_filter) =
-        (context.backend.shard_client(), context.stream_url_signer(), ProductFilter::default());
+        (&*context.backend.shard_client, context.stream_url_signer(), ProductFilter::default());
     let pages = std::iter::successors(
         Some(shard_client.cached_products(&no_filter, None, PRODUCT_CACHE_PAGE_SIZE)),
         |page| {
@@ -157,7 +154,7 @@ fn plan_import<B: BackendServices>(
     let target = ImportTarget {
         existing_products: &mut pages.flatten().map(|product| json!(ProductJson::new(&product, &signer))),
         shard_count: NonZeroU16::new(shard_client.shard_count()).unwrap_or(NonZeroU16::MIN),
-        has_payment_provider: context.backend.payment_provider().is_configured(),
+        has_payment_provider: context.backend.payment_provider.is_configured(),
     };
-    context.backend.import_planner().plan(file_bytes, options, target).map_err(Problem::invalid_request)
+    context.backend.import_planner.plan(file_bytes, options, target).map_err(Problem::invalid_request)
 }

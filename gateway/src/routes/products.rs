@@ -9,8 +9,6 @@ use engine::{ProductFilter, ProductId, Sku, Stock};
 
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
-use crate::backend::BackendServices;
-use crate::backend_api::ShardClient;
 use crate::context::HandlerContext;
 use crate::list_query::ListPageJson;
 use crate::openapi::{AuthRequirement, get, parameters};
@@ -24,7 +22,7 @@ use crate::view::ProductJson;
 pub(super) const ETAG_HEADER_DOC: (&str, &str) =
     ("ETag", "The product's revision. Send it in `If-Match` to make an update conditional.");
 
-pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
+pub(super) fn declare_routes(table: &mut RouteTable) {
     get("/v1/products", "list_products", "List products, sorted by ID")
         .requires_auth(AuthRequirement::CatalogReader)
         .parameters([
@@ -46,8 +44,8 @@ pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
 }
 
 /// Lists products from this node's cache.
-async fn list_products<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn list_products(
+    State(context): State<HandlerContext>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     let query = request.parse_query(&["limit", "after", "sku", "group", "consistent"])?;
@@ -65,7 +63,7 @@ async fn list_products<B: BackendServices>(
             .await?;
     }
     // Fetch one extra product to learn whether there is another page.
-    let mut products = context.backend.shard_client().cached_products(&filter, after.as_ref(), limit + 1);
+    let mut products = context.backend.shard_client.cached_products(&filter, after.as_ref(), limit + 1);
     let has_more = products.len() > limit;
     products.truncate(limit);
     for product in &products {
@@ -82,8 +80,8 @@ async fn list_products<B: BackendServices>(
 }
 
 /// Returns a product, read linearizably.
-async fn get_product<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn get_product(
+    State(context): State<HandlerContext>,
     PathId(id): PathId<ProductId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -94,24 +92,24 @@ async fn get_product<B: BackendServices>(
 
 /// Checks that a product exists. The cache can be a second out of date, so a miss is confirmed with a shard's
 /// leader. A product's stock may be split across shards (lanes); the check reads lane 0, which always exists.
-pub(super) async fn check_product_exists<B: BackendServices>(
-    context: &HandlerContext<B>,
+pub(super) async fn check_product_exists(
+    context: &HandlerContext,
     id: &ProductId,
     deadline: Instant,
 ) -> Result<(), Problem> {
-    match context.backend.shard_client().cached_product(id) {
+    match context.backend.shard_client.cached_product(id) {
         Some(_) => Ok(()),
         None => context.read_lane(id, 0, deadline).await?.map(drop).ok_or_else(Problem::not_found),
     }
 }
 
 /// Returns the stock from this node's cache, or from the leader if the product is not cached yet.
-pub(super) async fn read_stock<B: BackendServices>(
-    context: &HandlerContext<B>,
+pub(super) async fn read_stock(
+    context: &HandlerContext,
     id: &ProductId,
     deadline: Instant,
 ) -> Result<Stock, Problem> {
-    match context.backend.shard_client().cached_product(id) {
+    match context.backend.shard_client.cached_product(id) {
         Some(product) => Ok(product.stock),
         None => Ok(context.read_product(id, deadline).await?.stock),
     }

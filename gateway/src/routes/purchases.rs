@@ -12,8 +12,6 @@ use super::reservation_steps::{
 };
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
-use crate::backend::BackendServices;
-use crate::backend_api::{PaymentProvider, ShardClient};
 use crate::body::{PaymentDetails, PurchaseBody};
 use crate::bot_challenge::ChallengeScope;
 use crate::context::{CommandOutput, HandlerContext};
@@ -24,7 +22,7 @@ use crate::view::ReservationJson;
 
 pub(super) const CREATE_PURCHASE_PATH: &str = "/v1/products/{id}/purchases";
 
-pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
+pub(super) fn declare_routes(table: &mut RouteTable) {
     reservation_steps::attempt_operation(CREATE_PURCHASE_PATH, "purchase", "Reserve and pay in one request")
         .description(
             "If the product's `payment` is `provider`, `payment_method` or `confirmation_token` is \
@@ -44,8 +42,8 @@ pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
 }
 
 /// Reserves units and pays by card, or creates the order immediately if the product needs no payment.
-async fn create_purchase<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn create_purchase(
+    State(context): State<HandlerContext>,
     PathId(product): PathId<ProductId>,
     mut request: ApiRequest,
 ) -> Response {
@@ -60,8 +58,8 @@ async fn create_purchase<B: BackendServices>(
     }
 }
 
-async fn submit_purchase<B: BackendServices>(
-    context: &HandlerContext<B>,
+async fn submit_purchase(
+    context: &HandlerContext,
     product: ProductId,
     buyer: Result<BuyerId, Problem>,
     request: &mut ApiRequest,
@@ -79,7 +77,7 @@ async fn submit_purchase<B: BackendServices>(
     };
     context
         .challenge_enforcer
-        .enforce(context.backend.shard_client(), &request.headers, scope, admission.suspicion_level)
+        .enforce(&*context.backend.shard_client, &request.headers, scope, admission.suspicion_level)
         .await?;
     let attempt =
         ReservationAttempt { shard: admission.shard, product, buyer, fields: reservation_fields, kind };
@@ -89,18 +87,18 @@ async fn submit_purchase<B: BackendServices>(
 /// Decides whether the purchase starts a payment. The card is ignored if the product needs no payment or no
 /// payment provider is configured. The cached product used here can be a second out of date. That is safe,
 /// because the shard checks the product's payment mode again when it applies the command.
-fn attempt_kind<B: BackendServices>(
-    context: &HandlerContext<B>,
+fn attempt_kind(
+    context: &HandlerContext,
     headers: &HeaderMap,
     product: &ProductId,
     buyer: &BuyerId,
     card: Option<PaymentDetails>,
 ) -> Result<AttemptKind, Problem> {
     let needs_no_payment = |payment| payment == PaymentMode::None;
-    let product = context.backend.shard_client().cached_product(product);
+    let product = context.backend.shard_client.cached_product(product);
     match card {
         Some(card)
-            if context.backend.payment_provider().is_configured()
+            if context.backend.payment_provider.is_configured()
                 && !product.is_some_and(|product| needs_no_payment(product.terms.payment_mode)) =>
         {
             payment_params(context, headers, buyer, card).map(AttemptKind::Payment)

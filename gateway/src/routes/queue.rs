@@ -10,7 +10,6 @@ use super::access_entries::{self, AcceptedJoinRequest, entry_response, join_oper
 use super::access_polls;
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
-use crate::backend::BackendServices;
 use crate::context::HandlerContext;
 use crate::openapi::{AuthRequirement, delete, get};
 use crate::path_id::PathId;
@@ -19,7 +18,7 @@ use crate::view::QueuePlaceJson;
 
 pub(super) const QUEUE_PATH: &str = "/v1/groups/{group}/queue";
 
-pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
+pub(super) fn declare_routes(table: &mut RouteTable) {
     join_operation(QUEUE_PATH, "join_queue", "Join a queue")
         .description(
             "A buyer has one place, and joining again returns it. A buyer whose admission expired gets a new \
@@ -42,8 +41,8 @@ pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
 }
 
 /// To save routing time, `fast_path.rs` also calls this handler directly, without the axum router.
-pub(super) async fn join_queue<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+pub(super) async fn join_queue(
+    State(context): State<HandlerContext>,
     PathId(group): PathId<GroupId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -58,8 +57,8 @@ pub(super) async fn join_queue<B: BackendServices>(
 }
 
 /// To save routing time, `fast_path.rs` also calls this handler directly, without the axum router.
-pub(super) async fn get_place<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+pub(super) async fn get_place(
+    State(context): State<HandlerContext>,
     PathId(group): PathId<GroupId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -68,8 +67,8 @@ pub(super) async fn get_place<B: BackendServices>(
     entry_response(QueuePlaceJson::new(&group, &entry))
 }
 
-async fn leave_queue<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn leave_queue(
+    State(context): State<HandlerContext>,
     PathId(group): PathId<GroupId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {

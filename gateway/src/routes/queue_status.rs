@@ -9,7 +9,6 @@ use super::product_groups::explain_group_not_found;
 use super::route_table::{RouteCategory, RouteTable};
 use super::streams::acquire_stream_slot;
 use crate::api_request::ApiRequest;
-use crate::backend::BackendServices;
 use crate::context::HandlerContext;
 use crate::openapi::{EVENT_STREAM_MEDIA_TYPE, ResponseObject, get};
 use crate::path_id::PathId;
@@ -18,7 +17,7 @@ use crate::responses::{CACHE_FOR_A_SECOND, cacheable_json_response};
 use crate::streams::{QueueEventSource, SseSubscriber, StreamKind};
 use crate::view::QueueStatusJson;
 
-pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
+pub(super) fn declare_routes(table: &mut RouteTable) {
     get("/v1/groups/{group}/queue/status", "get_queue_status", "Retrieve a queue's status")
         .description("The response is the same for every client, and a CDN can cache it for a second.")
         .json_response::<QueueStatusJson<'_>>(
@@ -39,8 +38,8 @@ pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
 
 impl ResponseObject for QueueStatusJson<'_> {}
 
-async fn get_queue_status<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn get_queue_status(
+    State(context): State<HandlerContext>,
     PathId(group): PathId<GroupId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -49,8 +48,8 @@ async fn get_queue_status<B: BackendServices>(
     Ok(cacheable_json_response(group_status.queue_status_json.clone(), CACHE_FOR_A_SECOND))
 }
 
-async fn stream_queue_status<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn stream_queue_status(
+    State(context): State<HandlerContext>,
     PathId(group): PathId<GroupId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {

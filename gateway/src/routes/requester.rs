@@ -18,10 +18,7 @@ pub(super) struct BuyerOrShop {
 }
 
 impl BuyerOrShop {
-    pub(super) fn authorize<B>(
-        context: &HandlerContext<B>,
-        headers: &HeaderMap,
-    ) -> Result<BuyerOrShop, Problem> {
+    pub(super) fn authorize(context: &HandlerContext, headers: &HeaderMap) -> Result<BuyerOrShop, Problem> {
         let buyer = context.authenticator.authorize_buyer_or_service(headers)?;
         Ok(BuyerOrShop { buyer, shop_role: shop_role(context, headers) })
     }
@@ -48,6 +45,6 @@ impl BuyerOrShop {
 
 /// Returns the caller's role if the caller has a `service` or `admin` token. Such a caller is the shop, even
 /// if it names a buyer in the `Buyer-Id` header.
-pub(super) fn shop_role<B>(context: &HandlerContext<B>, headers: &HeaderMap) -> Option<Role> {
+pub(super) fn shop_role(context: &HandlerContext, headers: &HeaderMap) -> Option<Role> {
     context.authenticator.authorize_role(headers, Role::Service).ok().map(|operator| operator.role)
 }

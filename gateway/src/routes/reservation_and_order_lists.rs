@@ -15,7 +15,6 @@ use super::products;
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_enum::ApiEnum;
 use crate::api_request::ApiRequest;
-use crate::backend::BackendServices;
 use crate::backend_api::{
     ListFilter, ListPage, ListQueryUnavailable, ReservationAndOrderLister, SubmitError,
 };
@@ -30,7 +29,7 @@ use crate::schemas;
 use crate::stream_ticket::{ResponseAudience, StreamUrlSigner};
 use crate::view::{OrderJson, ReservationJson};
 
-pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
+pub(super) fn declare_routes(table: &mut RouteTable) {
     let buyer_parameter = || {
         parameters::optional_query_parameter(
             "buyer_id",
@@ -51,7 +50,7 @@ pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
         parameters::consistent_read_flag(),
     ])
     .list_response::<ReservationJson<'_>>(schemas::uuid())
-    .register(table, RouteCategory::Operator, list_for_product::<ReservationView, B>);
+    .register(table, RouteCategory::Operator, list_for_product::<ReservationView>);
     get("/v1/products/{id}/orders", "list_orders_of_product", "List a product's orders, newest first")
         .requires_auth(AuthRequirement::Role(Role::Viewer))
         .parameters([
@@ -61,7 +60,7 @@ pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
             parameters::consistent_read_flag(),
         ])
         .list_response::<OrderJson<'_>>(schemas::uuid())
-        .register(table, RouteCategory::Operator, list_for_product::<OrderView, B>);
+        .register(table, RouteCategory::Operator, list_for_product::<OrderView>);
 }
 
 /// An object type that has list endpoints.
@@ -76,8 +75,8 @@ pub(super) trait ListItem: Sized + Send + Sync + 'static {
 
     fn to_json(&self, audience: ResponseAudience, stream_url_signer: &StreamUrlSigner<'_>) -> Self::Json<'_>;
 
-    fn read_page<L: ReservationAndOrderLister>(
-        list_reader: &L,
+    fn read_page(
+        list_reader: &dyn ReservationAndOrderLister,
         filter: ListFilter<Self::Status>,
         after: Option<Self::Id>,
         limit: usize,
@@ -105,8 +104,8 @@ impl ListItem for ReservationView {
         ReservationJson::new(self, audience, stream_url_signer)
     }
 
-    fn read_page<L: ReservationAndOrderLister>(
-        list_reader: &L,
+    fn read_page(
+        list_reader: &dyn ReservationAndOrderLister,
         filter: ListFilter<ReservationStatus>,
         after: Option<ReservationId>,
         limit: usize,
@@ -132,8 +131,8 @@ impl ListItem for OrderView {
         OrderJson::from(self)
     }
 
-    fn read_page<L: ReservationAndOrderLister>(
-        list_reader: &L,
+    fn read_page(
+        list_reader: &dyn ReservationAndOrderLister,
         filter: ListFilter<OrderStatus>,
         after: Option<OrderId>,
         limit: usize,
@@ -144,8 +143,8 @@ impl ListItem for OrderView {
 
 /// Lists the calling buyer's reservations or orders. If the caller has an API token and sends no `Buyer-Id`
 /// header, lists those of all buyers.
-pub(super) async fn list_for_buyer<T: ListItem, B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+pub(super) async fn list_for_buyer<T: ListItem>(
+    State(context): State<HandlerContext>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     let query = request.parse_query(&["limit", "after", "status", "reference", "group", "consistent"])?;
@@ -163,12 +162,12 @@ pub(super) async fn list_for_buyer<T: ListItem, B: BackendServices>(
             .await?;
     }
     let filter = ListFilter { product: None, group: product_group, reference, buyer, status };
-    page_response::<T, B>(&context, request.deadline, filter, after, limit, audience).await
+    page_response::<T>(&context, request.deadline, filter, after, limit, audience).await
 }
 
 /// Lists a product's reservations or orders.
-async fn list_for_product<T: ListItem, B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn list_for_product<T: ListItem>(
+    State(context): State<HandlerContext>,
     PathId(product): PathId<ProductId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -182,11 +181,11 @@ async fn list_for_product<T: ListItem, B: BackendServices>(
         context.catch_up_product_group(&request.headers, Some(product.clone()), request.deadline).await?;
     }
     let filter = ListFilter { product: Some(product), group: None, reference, buyer, status };
-    page_response::<T, B>(&context, request.deadline, filter, after, limit, ResponseAudience::Observer).await
+    page_response::<T>(&context, request.deadline, filter, after, limit, ResponseAudience::Observer).await
 }
 
-async fn page_response<T: ListItem, B: BackendServices>(
-    context: &HandlerContext<B>,
+async fn page_response<T: ListItem>(
+    context: &HandlerContext,
     deadline: Instant,
     filter: ListFilter<T::Status>,
     after: Option<T::Id>,
@@ -195,7 +194,7 @@ async fn page_response<T: ListItem, B: BackendServices>(
 ) -> Result<Response, Problem> {
     let page = with_deadline(
         deadline,
-        T::read_page(context.backend.reservation_and_order_lister(), filter, after, limit),
+        T::read_page(&*context.backend.reservation_and_order_lister, filter, after, limit),
     )
     .await;
     let page = page.ok_or(SubmitError::Unavailable)??;

@@ -24,7 +24,6 @@ use super::reservation_steps::{
 use super::reservations::CREATE_RESERVATION_PATH;
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
-use crate::backend::BackendServices;
 use crate::backend_api::SubmitError;
 use crate::body::{self, BatchAttempt, BatchBody};
 use crate::bot_challenge::ChallengeScope;
@@ -44,7 +43,7 @@ const BODY_BYTES_MAX: usize = 8 << 20;
 /// takes hundreds of hashes, so verifying a thousand in a row would delay other requests.
 const CHALLENGES_PER_YIELD: usize = 32;
 
-pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
+pub(super) fn declare_routes(table: &mut RouteTable) {
     post(BATCH_RESERVATION_PATH, "reserve_batch", "Create reservations in a batch")
         .requires_auth(AuthRequirement::ShopBackend)
         .description(
@@ -65,8 +64,8 @@ pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
         .register(table, RouteCategory::Shop, reserve_batch);
 }
 
-async fn reserve_batch<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn reserve_batch(
+    State(context): State<HandlerContext>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     // Unlike the non-batch endpoint, authorize before reading the body, because the body is large.
@@ -105,8 +104,8 @@ async fn reserve_batch<B: BackendServices>(
 }
 
 /// What the attempts of one request have in common.
-struct BatchRunner<'c, B> {
-    context: &'c HandlerContext<B>,
+struct BatchRunner<'c> {
+    context: &'c HandlerContext,
     role: Option<Role>,
     client_ip: Option<IpAddr>,
     deadline: Instant,
@@ -131,7 +130,7 @@ struct ShardAttempts<'c> {
 /// The outcomes of some attempts, each with its position in the request.
 type IndexedOutputs = Vec<(usize, Result<CommandOutput, Problem>)>;
 
-impl<B: BackendServices> BatchRunner<'_, B> {
+impl BatchRunner<'_> {
     /// Submits the attempts to their shards in request order. Writes each result to `results` on arrival, so
     /// the caller keeps the finished results if it drops this future at the deadline.
     async fn run(&self, attempts: &[&RawValue], results: &mut [Option<Result<GrantedReservation, Problem>>]) {
@@ -218,7 +217,7 @@ impl<B: BackendServices> BatchRunner<'_, B> {
             product_or_group: &attempt.product,
             idempotency_key: &key,
         };
-        let shard_client = self.context.backend.shard_client();
+        let shard_client = &*self.context.backend.shard_client;
         self.context
             .challenge_enforcer
             .enforce(shard_client, &challenge_solution.as_deref(), scope, suspicion_level)

@@ -10,8 +10,6 @@ use super::requester::BuyerOrShop;
 use super::reservation_steps::{self, AdmittedBuyerRequest};
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
-use crate::backend::BackendServices;
-use crate::backend_api::PaymentProvider;
 use crate::body::ReservationPatch;
 use crate::bot_challenge::ChallengeScope;
 use crate::context::HandlerContext;
@@ -24,7 +22,7 @@ use crate::view::ReservationJson;
 
 const PATH: &str = "/v1/reservations/{id}";
 
-pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
+pub(super) fn declare_routes(table: &mut RouteTable) {
     patch(PATH, "update_reservation", "Update a reservation")
         .requires_auth(AuthRequirement::BuyerOrService)
         .accepts_idempotency_key()
@@ -42,8 +40,8 @@ pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
         .register(table, RouteCategory::Shop, update_reservation);
 }
 
-async fn update_reservation<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn update_reservation(
+    State(context): State<HandlerContext>,
     PathId(reservation): PathId<ReservationId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -76,7 +74,7 @@ async fn update_reservation<B: BackendServices>(
             );
             let challenge_scope =
                 ChallengeScope { route: PATH, buyer, product_or_group: &hold.product, idempotency_key };
-            let shard_client = context.backend.shard_client();
+            let shard_client = &*context.backend.shard_client;
             context
                 .challenge_enforcer
                 .enforce(shard_client, headers, challenge_scope, admission.suspicion_level)
@@ -86,7 +84,7 @@ async fn update_reservation<B: BackendServices>(
             reservation,
             buyer: requester.buyer.clone(),
             is_from_buyer: requester.direct_buyer().is_some(),
-            provider_limits: context.backend.payment_provider().amount_limits(hold.price.currency),
+            provider_limits: context.backend.payment_provider.amount_limits(hold.price.currency),
             ..changes
         }));
         let scoped_key =

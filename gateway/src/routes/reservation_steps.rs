@@ -15,8 +15,6 @@ use futures_util::future::{Either, ready};
 use telemetry::traces::Span;
 use utoipa::openapi::path::Parameter;
 
-use crate::backend::BackendServices;
-use crate::backend_api::ShardClient;
 use crate::body::ReservationFields;
 use crate::context::{CommandOutput, HandlerContext};
 use crate::idempotency::IdempotencyKey;
@@ -72,22 +70,22 @@ impl<'c> AdmittedBuyerRequest<'c> {
     ///
     /// This does not take one of the permits that limit the shard's concurrent requests. [`prepare_attempt`]
     /// takes the permit after the body is read, so that slow senders cannot block other buyers.
-    pub(super) fn admit<B: BackendServices>(
-        context: &'c HandlerContext<B>,
+    pub(super) fn admit(
+        context: &'c HandlerContext,
         shard: ShardId,
         buyer: Option<&BuyerId>,
         client_ip: Option<IpAddr>,
     ) -> Result<AdmittedBuyerRequest<'c>, Problem> {
         let admission = AdmittedBuyerRequest::admit_without_shedding(context, shard, buyer, client_ip)?;
-        let queue_delay = || context.backend.shard_client().queue_delay(shard);
+        let queue_delay = || context.backend.shard_client.queue_delay(shard);
         context.limiter.check_shard_capacity(shard, queue_delay)?;
         Ok(admission)
     }
 
     /// Like [`AdmittedBuyerRequest::admit`], but skips the shard's load check. Payment requests use this,
     /// because they must succeed even while overload causes new reservations to be rejected.
-    pub(super) fn admit_without_shedding<B: BackendServices>(
-        context: &'c HandlerContext<B>,
+    pub(super) fn admit_without_shedding(
+        context: &'c HandlerContext,
         shard: ShardId,
         buyer: Option<&BuyerId>,
         client_ip: Option<IpAddr>,
@@ -136,8 +134,8 @@ impl AttemptKind {
 }
 
 /// Submits an attempt to its shard and waits for the result until `deadline`.
-pub(super) fn submit_attempt<B: BackendServices>(
-    context: &HandlerContext<B>,
+pub(super) fn submit_attempt(
+    context: &HandlerContext,
     attempt: ReservationAttempt,
     key: IdempotencyKey,
     deadline: Instant,
@@ -153,8 +151,8 @@ pub(super) fn submit_attempt<B: BackendServices>(
 
 /// Builds an attempt's command and takes the shard's concurrency permit, which the caller must hold until the
 /// result arrives.
-pub(super) fn prepare_attempt<B: BackendServices>(
-    context: &HandlerContext<B>,
+pub(super) fn prepare_attempt(
+    context: &HandlerContext,
     attempt: ReservationAttempt,
     key: IdempotencyKey,
 ) -> Result<(Command, ScopedIdempotencyKey, ShardPermit<'_>), Problem> {
@@ -163,7 +161,7 @@ pub(super) fn prepare_attempt<B: BackendServices>(
     let scoped_key =
         key.into_scoped(&buyer, ["POST /v1/products/", &product, "/", kind.path_segment()].concat());
     let permit =
-        context.limiter.acquire_shard_permit(shard, || context.backend.shard_client().queue_delay(shard))?;
+        context.limiter.acquire_shard_permit(shard, || context.backend.shard_client.queue_delay(shard))?;
     let (reservation, order) = ids::new_reservation_and_order_ids(shard);
     let order_immediately = matches!(kind, AttemptKind::Order);
     let reserve = Reserve {
@@ -183,7 +181,7 @@ pub(super) fn prepare_attempt<B: BackendServices>(
     Ok((command, scoped_key, permit))
 }
 
-pub(super) fn record_outcome<B>(context: &HandlerContext<B>, result: &Result<CommandOutput, Problem>) {
+pub(super) fn record_outcome(context: &HandlerContext, result: &Result<CommandOutput, Problem>) {
     match result {
         Ok(CommandOutput { replayed, .. }) => context.metrics.record_reservation_granted(*replayed),
         Err(problem) => context.metrics.record_reservation_refused(problem.code()),
@@ -192,8 +190,8 @@ pub(super) fn record_outcome<B>(context: &HandlerContext<B>, result: &Result<Com
 
 /// Records the attempt's outcome in the metrics and builds the response: 202 if a payment is in progress,
 /// otherwise 201.
-pub(super) fn record_and_respond<B>(
-    context: &HandlerContext<B>,
+pub(super) fn record_and_respond(
+    context: &HandlerContext,
     result: Result<CommandOutput, Problem>,
 ) -> Result<Response, Problem> {
     record_outcome(context, &result);

@@ -15,7 +15,6 @@ use super::reservation_steps::{
 use super::route_table::{RouteCategory, RouteTable};
 use super::{reservation_and_order_lists, streams};
 use crate::api_request::ApiRequest;
-use crate::backend::BackendServices;
 use crate::body::ReservationBody;
 use crate::bot_challenge::ChallengeScope;
 use crate::context::{CommandOutput, HandlerContext};
@@ -29,7 +28,7 @@ use crate::{responses, schemas};
 
 pub(super) const CREATE_RESERVATION_PATH: &str = "/v1/products/{id}/reservations";
 
-pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
+pub(super) fn declare_routes(table: &mut RouteTable) {
     reservation_steps::attempt_operation(CREATE_RESERVATION_PATH, "reserve", "Create a reservation")
         .description(
             "Holds units for the buyer for the product's `hold_seconds`. If the buyer does not pay in time, \
@@ -54,7 +53,7 @@ pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
         .register(
             table,
             RouteCategory::SharedRead,
-            reservation_and_order_lists::list_for_buyer::<ReservationView, B>,
+            reservation_and_order_lists::list_for_buyer::<ReservationView>,
         );
     get("/v1/reservations/{id}", "get_reservation", "Retrieve a reservation")
         .requires_auth(AuthRequirement::BuyerOrApiToken)
@@ -84,8 +83,8 @@ pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
 
 /// Reserves units for a buyer. For speed, `fast_path.rs` also calls this handler without the axum router.
 #[expect(clippy::manual_async_fn, reason = "an `async fn` would store the call twice")]
-pub(super) fn create_reservation<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+pub(super) fn create_reservation(
+    State(context): State<HandlerContext>,
     PathId(product): PathId<ProductId>,
     mut request: ApiRequest,
 ) -> impl Future<Output = Response> {
@@ -102,8 +101,8 @@ pub(super) fn create_reservation<B: BackendServices>(
     }
 }
 
-async fn submit_reservation<B: BackendServices>(
-    context: &HandlerContext<B>,
+async fn submit_reservation(
+    context: &HandlerContext,
     product: ProductId,
     buyer: Result<BuyerId, Problem>,
     request: &mut ApiRequest,
@@ -120,7 +119,7 @@ async fn submit_reservation<B: BackendServices>(
     };
     context
         .challenge_enforcer
-        .enforce(context.backend.shard_client(), &request.headers, challenge_scope, admission.suspicion_level)
+        .enforce(&*context.backend.shard_client, &request.headers, challenge_scope, admission.suspicion_level)
         .await?;
     let attempt = ReservationAttempt {
         shard: admission.shard,
@@ -133,8 +132,8 @@ async fn submit_reservation<B: BackendServices>(
 }
 
 /// Returns a reservation, read linearizably.
-async fn get_reservation<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn get_reservation(
+    State(context): State<HandlerContext>,
     PathId(id): PathId<ReservationId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -152,8 +151,8 @@ async fn get_reservation<B: BackendServices>(
 }
 
 /// Cancels a reservation. The operation is idempotent, so it needs no idempotency key.
-async fn cancel_reservation<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn cancel_reservation(
+    State(context): State<HandlerContext>,
     PathId(id): PathId<ReservationId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {

@@ -18,8 +18,8 @@ use utoipa::openapi::{HttpMethod, Tag};
 use utoipa_axum::router::OpenApiRouter;
 
 use super::docs::{self, DocsPages, HomePageRoute};
+use super::fast_path::BoxResponseFuture;
 use crate::assets::Assets;
-use crate::backend::BackendServices;
 use crate::context::HandlerContext;
 use crate::identity::BuyerAuth;
 use crate::metrics::RouteMetrics;
@@ -66,14 +66,13 @@ impl RouteSet {
 }
 
 /// The routes declared so far for one listener.
-pub(super) struct RouteTable<B> {
+pub(super) struct RouteTable {
     pub(super) route_set: RouteSet,
-    context: HandlerContext<B>,
+    context: HandlerContext,
     current_tag: Tag,
     routes: Vec<Route>,
 }
 
-/// A declared route. Unlike [`RouteTable`], it is not generic, so `build_router` is compiled only once.
 struct Route {
     operation: ApiOperation,
     tag: Tag,
@@ -83,21 +82,18 @@ struct Route {
 
 impl ApiOperation {
     /// Adds the described route to `table`, with `handler` serving it.
-    pub(super) fn register<B, H, T>(self, table: &mut RouteTable<B>, category: RouteCategory, handler: H)
+    pub(super) fn register<H, T>(self, table: &mut RouteTable, category: RouteCategory, handler: H)
     where
-        B: BackendServices,
-        H: Handler<T, HandlerContext<B>, Future: Unpin>,
+        H: Handler<T, HandlerContext, Future = BoxResponseFuture>,
         T: 'static,
     {
-        let (filter, method) = method_filter_and_name(&self.method);
-        let handler =
-            TimedHandler { handler, route_metrics: table.context.metrics.route_metrics(method, self.path) };
-        table.add(self, category, on(filter, handler).with_state(table.context.clone()));
+        let handler = Arc::new(move |request, context| handler.clone().call(request, context));
+        table.add_timed(self, category, handler);
     }
 }
 
-impl<B> RouteTable<B> {
-    pub(super) fn new(context: HandlerContext<B>, route_set: RouteSet) -> RouteTable<B> {
+impl RouteTable {
+    pub(super) fn new(context: HandlerContext, route_set: RouteSet) -> RouteTable {
         RouteTable { route_set, context, current_tag: Tag::default(), routes: Vec::new() }
     }
 
@@ -105,6 +101,13 @@ impl<B> RouteTable<B> {
     /// tag.
     pub(super) fn start_section(&mut self, name: &str, description: &str) {
         self.current_tag = TagBuilder::new().name(name).description(Some(description)).build();
+    }
+
+    fn add_timed(&mut self, operation: ApiOperation, category: RouteCategory, handler: DynHandler) {
+        let (filter, method) = method_filter_and_name(&operation.method);
+        let route_metrics = self.context.metrics.route_metrics(method, operation.path);
+        let handler = on(filter, TimedHandler { handler, route_metrics }).with_state(self.context.clone());
+        self.add(operation, category, handler);
     }
 
     fn add(&mut self, operation: ApiOperation, category: RouteCategory, handler: MethodRouter<DocsPages>) {
@@ -179,38 +182,33 @@ async fn route_not_found() -> Problem {
     Problem::not_found().with_detail("no such route; `GET /` lists the available routes")
 }
 
+/// A handler without its type, so that axum's services are compiled once instead of once per route.
+type DynHandler = Arc<dyn Fn(Request, HandlerContext) -> BoxResponseFuture + Send + Sync>;
+
 /// A handler that records its latency in its route's metrics. It is not a middleware, because a middleware
 /// would add a boxed future to every request.
 #[derive(Clone)]
-struct TimedHandler<H> {
-    handler: H,
+struct TimedHandler {
+    handler: DynHandler,
     route_metrics: Arc<RouteMetrics>,
 }
 
-impl<H, T, S> Handler<T, S> for TimedHandler<H>
-where
-    H: Handler<T, S>,
-    H::Future: Unpin,
-{
-    type Future = TimedFuture<H::Future>;
+impl Handler<(), HandlerContext> for TimedHandler {
+    type Future = TimedFuture;
 
-    fn call(self, request: Request, state: S) -> TimedFuture<H::Future> {
+    fn call(self, request: Request, context: HandlerContext) -> TimedFuture {
         let started_at = Instant::now();
-        TimedFuture {
-            inner: self.handler.call(request, state),
-            route_metrics: self.route_metrics,
-            started_at,
-        }
+        TimedFuture { inner: (self.handler)(request, context), route_metrics: self.route_metrics, started_at }
     }
 }
 
-struct TimedFuture<F> {
-    inner: F,
+struct TimedFuture {
+    inner: BoxResponseFuture,
     route_metrics: Arc<RouteMetrics>,
     started_at: Instant,
 }
 
-impl<F: Future<Output = Response> + Unpin> Future for TimedFuture<F> {
+impl Future for TimedFuture {
     type Output = Response;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Response> {

@@ -13,7 +13,6 @@ use utoipa::openapi::{Content, Object, ResponseBuilder, Type};
 use super::reservation_steps::AdmittedBuyerRequest;
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
-use crate::backend::BackendServices;
 use crate::body::ContactBody;
 use crate::context::HandlerContext;
 use crate::openapi::{AuthRequirement, ResponseObject, get, put};
@@ -23,7 +22,7 @@ use crate::responses::{self, CACHE_FOR_A_SECOND, cacheable_json_response};
 use crate::stream_ticket::ResponseAudience;
 use crate::view::{ReservationJson, SalePageJson, SalePageStockJson};
 
-pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
+pub(super) fn declare_routes(table: &mut RouteTable) {
     let not_found_response = ResponseBuilder::new()
         .description("Returns the same page, which tells the buyer that there is no such sale.")
         .content("text/html", Content::new(Some(Object::with_type(Type::String))));
@@ -69,8 +68,8 @@ impl ResponseObject for SalePageStockJson<'_> {}
 
 /// Returns the sale page's HTML even if the product group cannot be loaded. The page's script then explains
 /// the error to the buyer, and retries if that can help.
-async fn get_sale_page_html<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn get_sale_page_html(
+    State(context): State<HandlerContext>,
     group: Result<PathId<GroupId>, Problem>,
     request: ApiRequest,
 ) -> Response {
@@ -85,8 +84,8 @@ async fn get_sale_page_html<B: BackendServices>(
     (status, context.sale_page.page.clone()).into_response()
 }
 
-async fn get_settings_and_products<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn get_settings_and_products(
+    State(context): State<HandlerContext>,
     PathId(group): PathId<GroupId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -96,8 +95,8 @@ async fn get_settings_and_products<B: BackendServices>(
     ))
 }
 
-async fn get_stock<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn get_stock(
+    State(context): State<HandlerContext>,
     PathId(group): PathId<GroupId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -107,8 +106,8 @@ async fn get_stock<B: BackendServices>(
     ))
 }
 
-async fn put_contact<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn put_contact(
+    State(context): State<HandlerContext>,
     PathId(reservation_id): PathId<ReservationId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -137,8 +136,8 @@ async fn put_contact<B: BackendServices>(
 /// Reads the reservation first, to learn its product group and to detect a retry that changes nothing. Such a
 /// retry succeeds without an edit. An edit could be refused, because buyers may not edit a reservation after
 /// the merchant has added `charges` (such as shipping).
-async fn store_contact<B: BackendServices>(
-    context: &HandlerContext<B>,
+async fn store_contact(
+    context: &HandlerContext,
     reservation: ReservationId,
     buyer: BuyerId,
     contact: MetadataPatch,

@@ -9,7 +9,6 @@ use utoipa::openapi::{self, Object, ObjectBuilder, Type};
 
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
-use crate::backend::BackendServices;
 use crate::body::SignInBody;
 use crate::context::HandlerContext;
 use crate::identity::{Role, Session, SetCookie, is_same_origin_script};
@@ -21,7 +20,7 @@ use crate::schemas;
 
 const SESSION_PATH: &str = "/v1/session";
 
-pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
+pub(super) fn declare_routes(table: &mut RouteTable) {
     let session_header = || {
         let header_schema = ObjectBuilder::new().schema_type(Type::String).enum_values(Some(["1"])).build();
         let description = "Prevents cross-site request forgery. Without it, a session cookie is ignored.";
@@ -80,8 +79,8 @@ fn role_schema() -> Object {
         .build()
 }
 
-async fn sign_in<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn sign_in(
+    State(context): State<HandlerContext>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     check_origin(&request.headers)?;
@@ -95,8 +94,8 @@ async fn sign_in<B: BackendServices>(
     Ok(with_cookies(session_response(&context, session), &cookies, context.is_tls, &request.headers))
 }
 
-async fn get_session<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn get_session(
+    State(context): State<HandlerContext>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     let session = context.authenticator.api_tokens().session_signer().verify(&request.headers);
@@ -107,10 +106,7 @@ async fn get_session<B: BackendServices>(
     })
 }
 
-async fn sign_out<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
-    request: ApiRequest,
-) -> Result<Response, Problem> {
+async fn sign_out(State(context): State<HandlerContext>, request: ApiRequest) -> Result<Response, Problem> {
     check_origin(&request.headers)?;
     let cookies = context.authenticator.api_tokens().session_signer().deletion_cookies(&request.headers);
     Ok(with_cookies(no_content_response(), &cookies, context.is_tls, &request.headers))
@@ -122,7 +118,7 @@ fn check_origin(headers: &HeaderMap) -> Result<(), Problem> {
     if is_same_origin_script(headers) { Ok(()) } else { Err(Problem::new(ErrorCode::Forbidden, detail)) }
 }
 
-fn session_response<B>(context: &HandlerContext<B>, Session { role, expires_at }: Session) -> Response {
+fn session_response(context: &HandlerContext, Session { role, expires_at }: Session) -> Response {
     let cluster_name = &context.cluster_name;
     json_response(
         StatusCode::OK,

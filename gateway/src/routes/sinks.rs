@@ -10,7 +10,6 @@ use utoipa::ToSchema;
 
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
-use crate::backend::BackendServices;
 use crate::backend_api::{ReplayError, SinkStatus, SubmitError};
 use crate::body::EventReplayBody;
 use crate::context::{HandlerContext, with_deadline};
@@ -21,7 +20,7 @@ use crate::problem::Problem;
 use crate::responses::json_response;
 use crate::time;
 
-pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
+pub(super) fn declare_routes(table: &mut RouteTable) {
     get("/v1/sinks", "list_sinks", "Retrieve the status of webhooks and sinks")
         .requires_auth(AuthRequirement::Role(Role::Viewer))
         .json_response::<SinkList>(200, "Returns the lag and errors of every webhook and sink.")
@@ -57,17 +56,14 @@ struct ReplayJson<'a> {
 impl ResponseObject for SinkList {}
 impl ResponseObject for ReplayJson<'_> {}
 
-async fn list_sinks<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
-    request: ApiRequest,
-) -> Result<Response, Problem> {
+async fn list_sinks(State(context): State<HandlerContext>, request: ApiRequest) -> Result<Response, Problem> {
     context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
-    let sink_statuses = with_deadline(request.deadline, context.backend.sink_admin().status()).await;
+    let sink_statuses = with_deadline(request.deadline, context.backend.sink_admin.status()).await;
     Ok(json_response(StatusCode::OK, &SinkList { sinks: sink_statuses.ok_or(SubmitError::Unavailable)? }))
 }
 
-async fn replay_events<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn replay_events(
+    State(context): State<HandlerContext>,
     PathId(sink_name): PathId<ConsumerName>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -75,7 +71,7 @@ async fn replay_events<B: BackendServices>(
     context.authenticator.authorize_role(&request.headers, Role::Admin)?;
     let result = with_deadline(
         request.deadline,
-        context.backend.sink_admin().replay(&sink_name, replay_start, request.deadline),
+        context.backend.sink_admin.replay(&sink_name, replay_start, request.deadline),
     )
     .await;
     match result.unwrap_or(Err(ReplayError::Submit(SubmitError::OutcomeUnknown))) {

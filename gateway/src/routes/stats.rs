@@ -7,7 +7,6 @@ use axum::response::Response;
 use super::product_groups::explain_group_not_found;
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
-use crate::backend::BackendServices;
 use crate::backend_api::SubmitError;
 use crate::context::{HandlerContext, with_deadline};
 use crate::identity::Role;
@@ -17,7 +16,7 @@ use crate::responses::json_response;
 use crate::schemas;
 use crate::view::StatsJson;
 
-pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
+pub(super) fn declare_routes(table: &mut RouteTable) {
     get("/v1/stats", "get_stats", "Retrieve live statistics")
         .requires_auth(AuthRequirement::Role(Role::Viewer))
         .description("Works without a quorum, and is cheap enough to poll every second.")
@@ -34,14 +33,11 @@ pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
         .register(table, RouteCategory::Operator, get_stats);
 }
 
-async fn get_stats<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
-    request: ApiRequest,
-) -> Result<Response, Problem> {
+async fn get_stats(State(context): State<HandlerContext>, request: ApiRequest) -> Result<Response, Problem> {
     let product_group = request.parse_query(&["group"])?.group()?;
     context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
     let stats =
-        with_deadline(request.deadline, context.backend.stats_source().read(product_group.as_ref())).await;
+        with_deadline(request.deadline, context.backend.stats_source.read(product_group.as_ref())).await;
     let stats = stats
         .ok_or(SubmitError::Unavailable)?
         .ok_or_else(|| explain_group_not_found(Problem::not_found()))?;

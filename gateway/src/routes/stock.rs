@@ -10,7 +10,6 @@ use super::product_edits::required_revision;
 use super::route_table::{RouteCategory, RouteTable};
 use super::{products, streams};
 use crate::api_request::ApiRequest;
-use crate::backend::BackendServices;
 use crate::body::StockAdjustmentBody;
 use crate::context::HandlerContext;
 use crate::etag_precondition::Precondition;
@@ -23,7 +22,7 @@ use crate::problem::{ErrorCode, Problem};
 use crate::responses::{self, json_response};
 use crate::view::{AdjustmentJson, StockJson};
 
-pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
+pub(super) fn declare_routes(table: &mut RouteTable) {
     get("/v1/products/{id}/stock", "get_stock", "Retrieve a product's stock")
         .requires_auth(AuthRequirement::CatalogReader)
         .json_response::<StockJson>(
@@ -52,8 +51,8 @@ pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
         .register(table, RouteCategory::Operator, adjust_stock);
 }
 
-async fn get_stock<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn get_stock(
+    State(context): State<HandlerContext>,
     PathId(id): PathId<ProductId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -63,8 +62,8 @@ async fn get_stock<B: BackendServices>(
 }
 
 /// Adds units to the stock, removes units from it, or sets it to a given number.
-async fn adjust_stock<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn adjust_stock(
+    State(context): State<HandlerContext>,
     PathId(product): PathId<ProductId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {

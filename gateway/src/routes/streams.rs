@@ -8,8 +8,7 @@ use engine::{ProductId, ReservationId, ShardId};
 
 use super::products;
 use crate::api_request::ApiRequest;
-use crate::backend::BackendServices;
-use crate::backend_api::{ShardClient, SubmitError};
+use crate::backend_api::SubmitError;
 use crate::context::HandlerContext;
 use crate::identity::ReadPermission;
 use crate::path_id::PathId;
@@ -17,8 +16,8 @@ use crate::problem::{ErrorCode, Problem};
 use crate::stream_ticket::{ResponseAudience, StreamTicketSubject};
 use crate::streams::{FINAL_EVENT_ID, ReservationEventSource, SseSubscriber, StreamKind, StreamSlot};
 
-pub(super) async fn stream_stock<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+pub(super) async fn stream_stock(
+    State(context): State<HandlerContext>,
     PathId(id): PathId<ProductId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -30,7 +29,7 @@ pub(super) async fn stream_stock<B: BackendServices>(
         context.authenticator.authorize_catalog_read(&request.headers)?;
     }
     let stock = products::read_stock(&context, &id, request.deadline).await?;
-    let shard_client = context.backend.shard_client();
+    let shard_client = &*context.backend.shard_client;
     // Read the cached stock while subscribing, so that a change since `read_stock` is not lost.
     let mut event_source = context.streams.subscribe_stock(id.clone(), || {
         shard_client.cached_product(&id).map_or(stock, |product| product.stock)
@@ -42,8 +41,8 @@ pub(super) async fn stream_stock<B: BackendServices>(
 }
 
 /// Streams a reservation until its status is final.
-pub(super) async fn stream_reservation<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+pub(super) async fn stream_reservation(
+    State(context): State<HandlerContext>,
     PathId(id): PathId<ReservationId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -67,8 +66,8 @@ pub(super) async fn stream_reservation<B: BackendServices>(
 }
 
 /// Counts a new stream against the per-client and per-node limits, until the returned slot is dropped.
-pub(super) fn acquire_stream_slot<B: BackendServices>(
-    context: &HandlerContext<B>,
+pub(super) fn acquire_stream_slot(
+    context: &HandlerContext,
     request: &ApiRequest,
     kind: StreamKind,
 ) -> Result<StreamSlot, Problem> {
@@ -90,8 +89,8 @@ fn presented_tickets(request: &ApiRequest) -> Result<Option<[String; 2]>, Proble
 
 /// Verifies the tickets, if there are any, and returns the kind of caller that the first valid ticket was
 /// issued to.
-async fn verify_tickets<B: BackendServices>(
-    context: &HandlerContext<B>,
+async fn verify_tickets(
+    context: &HandlerContext,
     tickets: Option<[String; 2]>,
     shard: ShardId,
     subject: StreamTicketSubject<'_>,

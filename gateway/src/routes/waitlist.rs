@@ -10,7 +10,6 @@ use super::access_entries::{self, AcceptedJoinRequest, entry_response, join_oper
 use super::access_polls;
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
-use crate::backend::BackendServices;
 use crate::body::WaitlistBody;
 use crate::context::HandlerContext;
 use crate::identity::Role;
@@ -22,7 +21,7 @@ use crate::view::WaitlistEntryJson;
 
 const PATH: &str = "/v1/products/{id}/waitlist";
 
-pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
+pub(super) fn declare_routes(table: &mut RouteTable) {
     join_operation(PATH, "join_waitlist", "Join a waitlist")
         .description(
             "Registers the buyer before the sale opens or while too few units are available. Free units become \
@@ -49,8 +48,8 @@ pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
         .register(table, RouteCategory::Operator, clear_waitlist);
 }
 
-async fn join_waitlist<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn join_waitlist(
+    State(context): State<HandlerContext>,
     PathId(product): PathId<ProductId>,
     mut api_request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -64,8 +63,8 @@ async fn join_waitlist<B: BackendServices>(
         .await)
 }
 
-async fn get_waitlist_entry<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn get_waitlist_entry(
+    State(context): State<HandlerContext>,
     PathId(product): PathId<ProductId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -73,16 +72,16 @@ async fn get_waitlist_entry<B: BackendServices>(
     entry_response(WaitlistEntryJson::new(&entry))
 }
 
-async fn leave_waitlist<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn leave_waitlist(
+    State(context): State<HandlerContext>,
     PathId(product): PathId<ProductId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     access_entries::remove_own_entry(&context, AccessListName::Waitlist(product), request).await
 }
 
-async fn clear_waitlist<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn clear_waitlist(
+    State(context): State<HandlerContext>,
     PathId(product): PathId<ProductId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {

@@ -9,8 +9,7 @@ use utoipa::openapi::{Object, Response, Type};
 use super::payments;
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
-use crate::backend::BackendServices;
-use crate::backend_api::{PaymentProvider, ProviderWebhookError, ProviderWebhookOutcome, SubmitError};
+use crate::backend_api::{ProviderWebhookError, ProviderWebhookOutcome, SubmitError};
 use crate::context::{HandlerContext, with_deadline};
 use crate::header::single_header_value;
 use crate::openapi::{parameters, post};
@@ -29,7 +28,7 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(1);
 const SIGNATURE_HEADER: HeaderName = HeaderName::from_static("stripe-signature");
 const EXPECTED_SIGNATURE_FORMAT: &str = "the provider's signature of the body, in the form t=…,v1=…";
 
-pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
+pub(super) fn declare_routes(table: &mut RouteTable) {
     post(PROVIDER_WEBHOOK_PATH, "receive_stripe_event", "Receive a Stripe webhook event")
         .description(
             "Called by the payment provider. The event must be signed and no larger than 256 KiB. After \
@@ -48,8 +47,8 @@ pub(super) fn declare_routes<B: BackendServices>(table: &mut RouteTable<B>) {
 
 /// Handles a webhook and counts its outcome. A 2xx response means that the event was recorded durably or
 /// needs no action. The work that a recorded event requires is done later, in the background.
-async fn handle_event<B: BackendServices>(
-    State(context): State<HandlerContext<B>>,
+async fn handle_event(
+    State(context): State<HandlerContext>,
     request: ApiRequest,
 ) -> Result<StatusCode, Problem> {
     let outcome = receive_event(&context, request).await;
@@ -65,8 +64,8 @@ async fn handle_event<B: BackendServices>(
     outcome.map(|_| StatusCode::OK)
 }
 
-async fn receive_event<B: BackendServices>(
-    context: &HandlerContext<B>,
+async fn receive_event(
+    context: &HandlerContext,
     mut request: ApiRequest,
 ) -> Result<ProviderWebhookOutcome, Problem> {
     let signature = read_signature_header(&request)?;
@@ -78,7 +77,7 @@ async fn receive_event<B: BackendServices>(
     let Some(_permits) = permits else { return Err(SubmitError::Overloaded.into()) };
     let read_result = tokio::time::timeout(BODY_TIMEOUT, request.read_raw_body(EVENT_BYTES_MAX)).await;
     let body = read_result.map_err(|_| SubmitError::Overloaded)??;
-    let future = context.backend.payment_provider().receive_webhook(&signature, body, request.deadline);
+    let future = context.backend.payment_provider.receive_webhook(&signature, body, request.deadline);
     match with_deadline(request.deadline, future).await {
         Some(Ok(outcome)) => Ok(outcome),
         Some(Err(ProviderWebhookError::NotConfigured)) => Err(payments::no_provider_problem()),

@@ -17,8 +17,7 @@ use engine::view::ProductView;
 use engine::{GroupId, ProductFilter, ProductId, ProductStatus};
 
 use crate::assets::Assets;
-use crate::backend::BackendServices;
-use crate::backend_api::{ShardClient, SubmitError};
+use crate::backend_api::SubmitError;
 use crate::context::HandlerContext;
 use crate::html::{self, HtmlPage};
 use crate::json::to_json_bytes;
@@ -112,7 +111,7 @@ impl SalePageData {
     }
 }
 
-impl<B: BackendServices> HandlerContext<B> {
+impl HandlerContext {
     /// Returns the data of a group's page, which can be about a second out of date.
     pub(crate) async fn sale_page_data(
         &self,
@@ -179,7 +178,7 @@ impl<B: BackendServices> HandlerContext<B> {
     /// Returns the products of a group that is known to exist.
     fn products_on_page(&self, group: &GroupId) -> Result<Vec<Arc<ProductView>>, Problem> {
         let filter = ProductFilter { sku: None, group: Some(group.clone()) };
-        let mut products = self.backend.shard_client().cached_products(&filter, None, PRODUCTS_READ_MAX);
+        let mut products = self.backend.shard_client.cached_products(&filter, None, PRODUCTS_READ_MAX);
         // The group exists on its shard's leader, so an empty result means that this node's product cache is
         // behind.
         if products.is_empty() {

@@ -74,7 +74,7 @@ async fn serve_until_drained(
     }
     drop(listener);
     stop.cancel();
-    app.stream_publisher().close();
+    app.context().close_streams();
     publisher_task.shutdown().await;
     drain(&app, connections).await
 }
@@ -88,7 +88,7 @@ async fn wait_for_shutdown(app: &App, shutdown: BoxFuture<'static, ()>) {
 
 /// Runs the task that publishes server-sent events, and restarts it after a panic.
 async fn supervise_publisher(app: App) {
-    while let Err(panic) = AssertUnwindSafe(app.stream_publisher().run()).catch_unwind().await {
+    while let Err(panic) = AssertUnwindSafe(app.context().publish_to_streams()).catch_unwind().await {
         app.report_panic(&*panic);
         tokio::time::sleep(PUBLISHER_RESTART_DELAY).await;
     }

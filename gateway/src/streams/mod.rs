@@ -17,7 +17,6 @@ mod subscriber;
 
 pub(crate) use hub::StreamHub;
 pub(crate) use metrics::{StreamKind, StreamMetrics};
-pub(crate) use publisher::StreamPublisher;
 pub(crate) use queue_status::QueueEventSource;
 pub(crate) use reservation::ReservationEventSource;
 pub(crate) use stream_limit::StreamSlot;

@@ -10,7 +10,6 @@ use futures_util::{StreamExt, stream};
 use super::channels::Subscription;
 use super::metrics::StreamKind;
 use super::subscriber::{SseSource, encode_event_from_json};
-use crate::backend::BackendServices;
 use crate::context::HandlerContext;
 use crate::problem::Problem;
 
@@ -23,8 +22,8 @@ pub(crate) struct QueueEventSource(Subscription<GroupId, Bytes>);
 
 impl QueueEventSource {
     /// Subscribes to the status of the group's queue. Fails if the group does not exist.
-    pub(crate) async fn open<B: BackendServices>(
-        context: &HandlerContext<B>,
+    pub(crate) async fn open(
+        context: &HandlerContext,
         group: GroupId,
         deadline: Instant,
     ) -> Result<QueueEventSource, Problem> {
@@ -50,7 +49,7 @@ impl SseSource for QueueEventSource {
 }
 
 /// Publishes the status of each group that has subscribers, until the future is dropped.
-pub(super) async fn publish_queue_statuses<B: BackendServices>(context: &HandlerContext<B>) {
+pub(super) async fn publish_queue_statuses(context: &HandlerContext) {
     loop {
         let groups = context.streams.queue_channels.keys();
         if groups.is_empty() {
@@ -67,7 +66,7 @@ pub(super) async fn publish_queue_statuses<B: BackendServices>(context: &Handler
 
 /// Publishes a group's status if it has changed. A failed or slow read is dropped and retried at the next
 /// poll, so that one slow shard does not delay the groups on other shards.
-async fn publish_group_status<B: BackendServices>(context: &HandlerContext<B>, group: GroupId) {
+async fn publish_group_status(context: &HandlerContext, group: GroupId) {
     let reading = context.public_group_status(&group, Instant::now() + context.request_timeout);
     if let Ok(Ok(group_status)) = tokio::time::timeout(POLL_INTERVAL, reading).await {
         context

@@ -10,7 +10,6 @@ use engine::{Query, ReservationId};
 use super::channels::Subscription;
 use super::metrics::StreamKind;
 use super::subscriber::{SseSource, encode_event, mark_as_final_event};
-use crate::backend::BackendServices;
 use crate::context::HandlerContext;
 use crate::identity::ReadPermission;
 use crate::problem::{ErrorCode, Problem};
@@ -23,22 +22,22 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Source of reservation updates. This node's change notifications are only hints: the state is always read
 /// from the shard leader. An older state therefore never follows a newer one, even if this node's replica
 /// lags.
-pub(crate) struct ReservationEventSource<B> {
-    context: HandlerContext<B>,
+pub(crate) struct ReservationEventSource {
+    context: HandlerContext,
     change_notifications: Subscription<ReservationId, ()>,
     permission: ReadPermission,
     latest_view: Box<ReservationView>,
     needs_reread: bool,
 }
 
-impl<B: BackendServices> ReservationEventSource<B> {
+impl ReservationEventSource {
     /// Opens the source, if `permission` allows reading the reservation.
     pub(crate) async fn open(
-        context: &HandlerContext<B>,
+        context: &HandlerContext,
         id: ReservationId,
         permission: ReadPermission,
         deadline: Instant,
-    ) -> Result<ReservationEventSource<B>, Problem> {
+    ) -> Result<ReservationEventSource, Problem> {
         // Subscribe before reading, so that a change during the read is not missed.
         let change_notifications = context.streams.reservation_channels.subscribe(id, || ())?;
         let latest_view = read_reservation(context, id, &permission, deadline).await?;
@@ -63,7 +62,7 @@ impl<B: BackendServices> ReservationEventSource<B> {
     }
 }
 
-impl<B: BackendServices> SseSource for ReservationEventSource<B> {
+impl SseSource for ReservationEventSource {
     async fn next(&mut self) -> Option<Bytes> {
         while self.latest_view.status.is_live() {
             if !self.needs_reread {
@@ -98,8 +97,8 @@ impl<B: BackendServices> SseSource for ReservationEventSource<B> {
     }
 }
 
-async fn read_reservation<B: BackendServices>(
-    context: &HandlerContext<B>,
+async fn read_reservation(
+    context: &HandlerContext,
     id: ReservationId,
     permission: &ReadPermission,
     deadline: Instant,

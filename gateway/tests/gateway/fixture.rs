@@ -8,7 +8,7 @@ use gateway::{ApiTokens, App, BuyerAuth, Config, Role};
 use serde_json::{Value, json};
 
 use crate::client::{TestRequest, TestResponse};
-use crate::fake_backend::{FakeBackend, FakeGateway};
+use crate::fake_backend::FakeBackend;
 
 pub(crate) const VIEWER_TOKEN: &str = "viewer-token";
 pub(crate) const SERVICE_TOKEN: &str = "service-token";
@@ -20,7 +20,7 @@ pub(crate) const TEST_TIMEOUT: Duration = Duration::from_secs(20);
 /// A gateway and its backend. Test requests go to `app`, which serves the gateway's public routes.
 pub(crate) struct GatewayFixture {
     pub(crate) backend: Arc<FakeBackend>,
-    pub(crate) gateway: FakeGateway,
+    pub(crate) gateway: gateway::Gateway,
     pub(crate) app: App,
 }
 

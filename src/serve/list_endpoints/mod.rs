@@ -10,6 +10,7 @@ use std::sync::mpsc::{SyncSender, sync_channel};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use async_trait::async_trait;
 use engine::lanes::lane_shard;
 use engine::record_lists::ListCursor;
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
@@ -190,6 +191,7 @@ fn unavailable(reason: impl ToString) -> ListQueryUnavailable {
     ListQueryUnavailable { reason: reason.to_string() }
 }
 
+#[async_trait]
 impl ReservationAndOrderLister for ListCache {
     async fn list_reservations(
         &self,

@@ -3,6 +3,7 @@
 use std::sync::LazyLock;
 use std::time::Instant;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use engine::ProductId;
 use engine::snapshot::{OpenAlarms, PaymentStats};
@@ -24,6 +25,7 @@ pub(crate) static LARGE_SNAPSHOT: LazyLock<Bytes> = LazyLock::new(|| vec![0; 128
 /// backup). The API returns this name in the `capture` field.
 const CUT_SNAPSHOT_NAME: &str = "1-00000000000000ab";
 
+#[async_trait]
 impl ClusterAdmin for FakeBackend {
     async fn cluster_status(&self) -> ClusterStatus {
         if let Some(Fault::Hang) = self.next_fault() {

@@ -33,9 +33,6 @@ pub(crate) const SHARD_COUNT: u16 = 3;
 /// Secret that every shard is initialized with.
 const SHARD_SECRET: [u8; 16] = [7; 16];
 
-/// A gateway that uses a [`FakeBackend`] for all backend traits.
-pub(crate) type FakeGateway = Gateway<FakeBackend, FakeBackend, FakeBackend, FakeBackend>;
-
 pub(crate) struct FakeBackend {
     state: Mutex<BackendState>,
     change_notify: Notify,
@@ -96,7 +93,7 @@ impl FakeBackend {
     }
 
     /// Returns a gateway in front of this backend.
-    pub(crate) fn into_gateway(self: Arc<Self>, config: Config) -> FakeGateway {
+    pub(crate) fn into_gateway(self: Arc<Self>, config: Config) -> Gateway {
         let backend = Backend {
             shard_client: self.clone(),
             reservation_and_order_lister: self.clone(),

@@ -2,6 +2,7 @@
 
 use std::time::Instant;
 
+use async_trait::async_trait;
 use axum::body::Bytes;
 use engine::saga::{PaymentParams, PaymentTaskReport, ProviderResult};
 use engine::{AccountName, AmountLimits, BuyerId, Command, Currency, Proposal, ReservationId};
@@ -28,6 +29,7 @@ impl Default for FakePaymentProvider {
     }
 }
 
+#[async_trait]
 impl PaymentProvider for FakeBackend {
     fn is_configured(&self) -> bool {
         self.with_provider(|provider| provider.is_configured)

@@ -2,12 +2,14 @@
 
 use std::sync::MutexGuard;
 
+use async_trait::async_trait;
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
 use engine::{BuyerId, MerchantReference, OrderId, ProductId, ReservationId};
 use gateway::backend_api::{ListFilter, ListPage, ListQueryUnavailable, ReservationAndOrderLister};
 
 use super::{BackendState, FakeBackend};
 
+#[async_trait]
 impl ReservationAndOrderLister for FakeBackend {
     async fn list_reservations(
         &self,

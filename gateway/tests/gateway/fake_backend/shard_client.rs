@@ -4,6 +4,7 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use async_trait::async_trait;
 use engine::lane::{LaneTransfer, SyncLane};
 use engine::lanes::{lane_shard, merge_lane_views};
 use engine::view::ProductView;
@@ -11,6 +12,7 @@ use engine::{
     ApplyOutcome, BuyerId, Command, Event, IdempotencyFingerprint, ProductFilter, ProductId, Proposal, Query,
     Refusal, ShardId, ShardResponse, UnixMillis,
 };
+use futures_util::future::BoxFuture;
 use futures_util::future::join_all;
 use gateway::backend_api::{
     BatchSubmission, CommandResult, CommandSubmission, EventPage, EventPosition, ReadEventsError,
@@ -19,18 +21,19 @@ use gateway::backend_api::{
 
 use super::{FakeBackend, Fault, SHARD_COUNT, SHARD_SECRET};
 
+#[async_trait]
 impl ShardClient for FakeBackend {
     fn shard_count(&self) -> u16 {
         SHARD_COUNT
     }
 
-    async fn submit(&self, submission: CommandSubmission) -> Result<CommandResult, SubmitError> {
+    fn submit(&self, submission: CommandSubmission) -> BoxFuture<'_, Result<CommandResult, SubmitError>> {
         let is_for_order = matches!(
             submission.command,
             Command::Refund(_) | Command::ReturnUnits(_) | Command::SyncOrder(_)
         );
         assert!(!is_for_order, "`submit` does not find archived orders");
-        self.submit_for_order(submission).await
+        self.submit_for_order(submission)
     }
 
     async fn submit_delayed(&self, submission: CommandSubmission) -> Result<CommandResult, SubmitError> {
