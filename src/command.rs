@@ -6,12 +6,20 @@ use std::process::ExitCode;
 use clap::error::ErrorKind;
 use clap::{Parser, Subcommand};
 
-use crate::config::{self, Config};
 use crate::error::{CliError, EXIT_USAGE};
-use crate::{
-    admin_client, backup, certs, demo, draw_verify, logging, man_and_completions, output, payment_simulator,
-    rehearse, serve, signals, up,
-};
+use crate::man_and_completions;
+use cli::admin_client;
+use cli::backup;
+use cli::certs;
+use cli::draw_verify;
+use cli::output;
+use cli::payment_simulator;
+use cli::up;
+use config::Config;
+use load::demo;
+use load::rehearse;
+use platform::signals;
+use serve::logging;
 
 /// Sells limited stock under heavy load, without overselling or duplicate orders, even when nodes fail.
 ///

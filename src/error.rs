@@ -5,31 +5,31 @@ use std::process::ExitCode;
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CliError {
     #[error(transparent)]
-    Signals(#[from] crate::signals::Error),
+    Signals(#[from] platform::signals::Error),
     #[error(transparent)]
     UnknownPlatform(#[from] platform::UnknownPlatform),
     #[error("cannot start a runtime: {0}")]
     Runtime(std::io::Error),
     #[error(transparent)]
-    Config(#[from] crate::config::Error),
+    Config(#[from] config::Error),
     #[error(transparent)]
-    Serve(#[from] crate::serve::Error),
+    Serve(#[from] serve::Error),
     #[error(transparent)]
-    Client(#[from] crate::admin_client::Error),
+    Client(#[from] cli::admin_client::Error),
     #[error(transparent)]
-    Backup(#[from] crate::backup::Error),
+    Backup(#[from] cli::backup::Error),
     #[error(transparent)]
-    Certs(#[from] crate::certs::Error),
+    Certs(#[from] cli::certs::Error),
     #[error(transparent)]
-    UpCommand(#[from] crate::up::Error),
+    UpCommand(#[from] cli::up::Error),
     #[error(transparent)]
-    PaymentSimulator(#[from] crate::payment_simulator::Error),
+    PaymentSimulator(#[from] cli::payment_simulator::Error),
     #[error(transparent)]
-    Demo(#[from] crate::demo::Error),
+    Demo(#[from] load::demo::Error),
     #[error(transparent)]
-    Rehearse(#[from] crate::rehearse::Error),
+    Rehearse(#[from] load::rehearse::Error),
     #[error(transparent)]
-    DrawVerification(#[from] crate::draw_verify::Error),
+    DrawVerification(#[from] cli::draw_verify::Error),
     #[error(transparent)]
     ManAndCompletions(#[from] crate::man_and_completions::Error),
 }
@@ -45,7 +45,7 @@ impl CliError {
         let is_usage_error = match self {
             CliError::Signals(_) | CliError::Runtime(_) | CliError::ManAndCompletions(_) => false,
             CliError::UnknownPlatform(_) | CliError::Config(_) => true,
-            CliError::Serve(error) => matches!(error, crate::serve::Error::Config(_)),
+            CliError::Serve(error) => matches!(error, serve::Error::Config(_)),
             CliError::Client(error) => error.is_usage_error(),
             CliError::Backup(error) => error.is_usage_error(),
             CliError::Certs(error) => error.is_usage_error(),

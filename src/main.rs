@@ -1,27 +1,10 @@
 //! The `flashsale` binary: server, local cluster, demo, load generator and admin CLI.
 //!
-//! This is the only package that depends on all the other crates and connects them.
+//! It only parses and dispatches. The work is in the crates beside this file, which compile in parallel.
 
-mod admin_client;
-mod backup;
-mod certs;
 mod command;
-mod config;
-mod demo;
-mod draw_verify;
 mod error;
-mod loadgen;
-mod logging;
 mod man_and_completions;
-mod outbound_http;
-mod output;
-mod payment_simulator;
-mod product_input;
-mod rehearse;
-mod serve;
-mod signals;
-mod tls;
-mod up;
 
 use std::process::ExitCode;
 
@@ -37,7 +20,7 @@ fn main() -> ExitCode {
     match command.run() {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            output::print_error(&error);
+            cli::output::print_error(&error);
             error.exit_code()
         }
     }

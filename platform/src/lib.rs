@@ -14,6 +14,7 @@
 #[cfg(target_os = "linux")]
 mod linux;
 mod portable;
+pub mod signals;
 mod system_calls;
 
 use std::fs::File;

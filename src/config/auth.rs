@@ -9,20 +9,20 @@ use super::secret::Secret;
 use super::untyped_settings::RawSettings;
 
 #[derive(Clone, Debug, Deserialize)]
-pub(crate) struct AuthConfig {
+pub struct AuthConfig {
     #[serde(skip)]
-    pub(crate) buyers: BuyerAuthConfig,
+    pub buyers: BuyerAuthConfig,
     /// Tokens with read access.
-    pub(crate) viewer: Vec<Secret>,
+    pub viewer: Vec<Secret>,
     /// Tokens that can act on behalf of buyers.
-    pub(crate) service: Vec<Secret>,
+    pub service: Vec<Secret>,
     /// Tokens with full access.
-    pub(crate) admin: Vec<Secret>,
+    pub admin: Vec<Secret>,
 }
 
 /// How a request identifies and authenticates its buyer.
 #[derive(Clone, Debug, Default)]
-pub(crate) enum BuyerAuthConfig {
+pub enum BuyerAuthConfig {
     /// The `Buyer-Id` header, unauthenticated.
     Open,
     /// The `Buyer-Id` header together with a service token.

@@ -15,7 +15,7 @@ use super::schema::{
 use super::untyped_settings::{RawSettings, format_for_display, mask_secrets};
 use super::validated_config::Config;
 use super::{file_and_env, warnings};
-use crate::tls::inspect::{self, CertificateSummary};
+use crate::tls_files::inspect::{self, CertificateSummary};
 
 /// Key prefixes of the settings that must be the same on all nodes.
 const CLUSTER_WIDE_KEY_PREFIXES: [&str; 8] =
@@ -23,7 +23,7 @@ const CLUSTER_WIDE_KEY_PREFIXES: [&str; 8] =
 
 /// Output of `flashsale config check`.
 #[derive(Debug, Serialize)]
-pub(crate) struct ConfigReport {
+pub struct ConfigReport {
     /// Always `true`: an invalid configuration is reported as an error.
     ok: bool,
     path: String,
@@ -53,7 +53,7 @@ struct SettingRow {
 
 /// Validates the configuration at `path` and reports its settings. If `node_id` is given, the report omits
 /// the other nodes.
-pub(crate) fn build_report(path: &Path, node_id: Option<u64>) -> Result<ConfigReport, Error> {
+pub fn build_report(path: &Path, node_id: Option<u64>) -> Result<ConfigReport, Error> {
     let settings = file_and_env::read_settings(path)?;
     let config = Config::from_settings(&settings)?;
     let nodes: Vec<&NodeSection> = match node_id {

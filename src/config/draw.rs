@@ -15,9 +15,9 @@ const BEACON_URLS_KEY: &str = "draw.beacon_urls";
 const RELAYS_MAX: usize = 16;
 
 #[derive(Clone, Debug)]
-pub(crate) struct DrawConfig {
-    pub(crate) chain: BeaconChain,
-    pub(crate) beacon_urls: Vec<Uri>,
+pub struct DrawConfig {
+    pub chain: BeaconChain,
+    pub beacon_urls: Vec<Uri>,
 }
 
 pub(super) fn read_section(settings: &RawSettings) -> Result<DrawConfig, Error> {

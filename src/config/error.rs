@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 /// Where a setting's value came from. Error messages and `flashsale config check` show it.
 #[derive(Clone, Debug)]
-pub(crate) enum SettingOrigin {
+pub enum SettingOrigin {
     /// The path of the configuration file and a line number in it.
     FileLine(PathBuf, usize),
     /// The setting is missing from the configuration file at this path.
@@ -24,7 +24,7 @@ impl fmt::Display for SettingOrigin {
 }
 
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Error {
+pub enum Error {
     #[error("{path}: cannot be read: {source}; --config must be the path of the cluster's TOML file")]
     Unreadable { path: PathBuf, source: std::io::Error },
     #[error("{origin}: {}", unknown_key_message(key, nearest_key))]
@@ -37,7 +37,7 @@ pub(crate) enum Error {
     #[error("{origin}: {message}")]
     Rejected { origin: SettingOrigin, message: String },
     #[error(transparent)]
-    Certificates(#[from] crate::tls::Error),
+    Certificates(#[from] crate::tls_files::Error),
     #[error("[auth.jwt]: cannot create the client that fetches the keys: {0}")]
     JwtKeyClient(#[source] crate::outbound_http::Error),
     #[error("--node {node}: no such node; the configuration has {known_node_ids}")]

@@ -17,14 +17,14 @@ const KAFKA_TYPE: &str = "kafka";
 
 /// A database or message broker that receives events.
 #[derive(Clone, Debug)]
-pub(crate) struct SinkConfig {
-    pub(crate) name: String,
-    pub(crate) kind: SinkKind,
+pub struct SinkConfig {
+    pub name: String,
+    pub kind: SinkKind,
 }
 
 #[derive(Clone, Debug)]
 #[allow(clippy::large_enum_variant, reason = "there are at most 15 sinks")]
-pub(crate) enum SinkKind {
+pub enum SinkKind {
     Postgres(postgres::ConnectionOptions),
     Kafka(kafka::Options),
 }

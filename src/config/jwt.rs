@@ -16,16 +16,16 @@ use super::untyped_settings::RawSettings;
 const DISCOVERY_PATH: &str = "/.well-known/openid-configuration";
 
 #[derive(Clone, Debug)]
-pub(crate) struct JwtConfig {
-    pub(crate) claims_policy: ClaimsPolicy,
+pub struct JwtConfig {
+    pub claims_policy: ClaimsPolicy,
     /// HS256 secrets shared with the issuer.
-    pub(crate) hmac_secrets: KeySet,
-    pub(crate) key_source: Option<JwtKeySource>,
+    pub hmac_secrets: KeySet,
+    pub key_source: Option<JwtKeySource>,
 }
 
 /// Source of the identity provider's public keys.
 #[derive(Clone, Debug)]
-pub(crate) enum JwtKeySource {
+pub enum JwtKeySource {
     /// A file and the keys that it held at startup.
     File(KeyFile, KeySet),
     IdentityProvider {
@@ -35,7 +35,7 @@ pub(crate) enum JwtKeySource {
 }
 
 #[derive(Clone, Debug)]
-pub(crate) enum JwtKeyLocation {
+pub enum JwtKeyLocation {
     KeysUrl(Uri),
     /// URL of a discovery document, which contains the URL of the keys.
     DiscoveryUrl(Uri),
@@ -152,7 +152,7 @@ fn discovery_url<'de, D: Deserializer<'de>>(input: D) -> Result<Option<Uri>, D::
 
 /// Parses a URL from which keys may be fetched. Anyone who can alter the response can substitute their own
 /// keys and forge tokens, so plain HTTP is allowed only on loopback.
-pub(crate) fn parse_key_url(text: &str) -> Option<Uri> {
+pub fn parse_key_url(text: &str) -> Option<Uri> {
     // Use the HTTP client's parser first, because it is stricter than `Uri`'s, for example about ports.
     let url: Uri = reqwest::Url::parse(text).ok()?.as_str().parse().ok()?;
     let is_secure = match url.scheme_str()? {
@@ -163,7 +163,7 @@ pub(crate) fn parse_key_url(text: &str) -> Option<Uri> {
     (is_secure && !has_credentials(&url)).then_some(url)
 }
 
-pub(crate) fn is_loopback_url(url: &Uri) -> bool {
+pub fn is_loopback_url(url: &Uri) -> bool {
     let host = url.host().unwrap_or_default().trim_matches(['[', ']']);
     host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
 }

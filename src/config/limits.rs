@@ -15,63 +15,63 @@ use super::secret::Secret;
 use super::untyped_settings::RawSettings;
 
 #[derive(Clone, Debug, Deserialize)]
-pub(crate) struct LimitsConfig {
+pub struct LimitsConfig {
     #[serde(deserialize_with = "number::<_, _, 1_024, { 1 << 20 }>")]
-    pub(crate) body_bytes: usize,
+    pub body_bytes: usize,
     /// Maximum concurrent requests.
     #[serde(deserialize_with = "number::<_, _, 1, 1_000_000>")]
-    pub(crate) in_flight: usize,
+    pub in_flight: usize,
     #[serde(deserialize_with = "duration::<_, 100, 60_000>")]
-    pub(crate) request_timeout: Duration,
+    pub request_timeout: Duration,
     /// Maximum open client connections.
     #[serde(deserialize_with = "number::<_, _, 1, 1_000_000>")]
-    pub(crate) connections: usize,
+    pub connections: usize,
     /// Maximum open server-sent event streams.
     #[serde(deserialize_with = "number::<_, _, 0, 1_000_000>")]
-    pub(crate) streams: usize,
+    pub streams: usize,
     /// Number of worker threads; at least one.
     #[serde(deserialize_with = "deserialize_thread_count")]
-    pub(crate) threads: usize,
+    pub threads: usize,
     /// Memory that the node may use, or 0 to detect it.
     #[serde(deserialize_with = "deserialize_memory_bytes")]
-    pub(crate) memory_bytes: u64,
+    pub memory_bytes: u64,
     /// How long connections are still accepted after the shutdown signal, while `/readyz` fails.
     #[serde(deserialize_with = "duration::<_, 0, 300_000>")]
-    pub(crate) drain_notice: Duration,
+    pub drain_notice: Duration,
     /// Timeout for a client to send a request's headers or to read a response.
     #[serde(deserialize_with = "duration::<_, 1_000, 600_000>")]
-    pub(crate) client_timeout: Duration,
+    pub client_timeout: Duration,
     /// Time that a connection stays open between requests.
     #[serde(skip)]
-    pub(crate) idle_timeout: Duration,
+    pub idle_timeout: Duration,
     /// Rate limits and per-client limits.
     #[serde(skip)]
-    pub(crate) rate_limits: LimiterConfig,
+    pub rate_limits: LimiterConfig,
     /// Determines which reservation requests must pass a bot challenge.
     #[serde(skip)]
-    pub(crate) challenges: BotChallengeConfig,
+    pub challenges: BotChallengeConfig,
     /// External CAPTCHA service to use instead of the built-in proof-of-work challenge.
     #[serde(skip)]
-    pub(crate) captcha: Option<CaptchaConfig>,
+    pub captcha: Option<CaptchaConfig>,
 }
 
 /// External CAPTCHA service, such as Turnstile or hCaptcha.
 #[derive(Clone, Debug, Deserialize)]
-pub(crate) struct CaptchaConfig {
+pub struct CaptchaConfig {
     /// URL of the `siteverify` endpoint.
     #[serde(deserialize_with = "deserialize_captcha_url")]
-    pub(crate) url: Uri,
+    pub url: Uri,
     /// Public key that browsers send to the service.
     #[serde(deserialize_with = "public_key")]
-    pub(crate) site_key: String,
+    pub site_key: String,
     /// Secret that nodes send to the service.
-    pub(crate) secret: Secret,
+    pub secret: Secret,
     /// The action that a token must have been issued for, if any.
     #[serde(deserialize_with = "deserialize_captcha_action")]
-    pub(crate) action: Option<String>,
+    pub action: Option<String>,
     /// The sites on which a token may have been issued. An empty list accepts any site.
     #[serde(deserialize_with = "deserialize_host_names")]
-    pub(crate) hostnames: Vec<String>,
+    pub hostnames: Vec<String>,
 }
 
 /// The `[limits]` settings that go into the gateway's `LimiterConfig` and `BotChallengeConfig`.

@@ -9,11 +9,11 @@ use super::{
     auth, draw, event_sink, file_and_env, limits, nodes, outbound_connections, payment_provider, retention,
     sale_page, tls, validate, webhook,
 };
-use crate::tls::load_peer_credentials;
+use crate::tls_files::load_peer_credentials;
 
 impl Config {
     /// Loads the file at `path` and applies environment overrides.
-    pub(crate) fn load(path: &Path) -> Result<Config, Error> {
+    pub fn load(path: &Path) -> Result<Config, Error> {
         Config::from_settings(&file_and_env::read_settings(path)?)
     }
 
@@ -68,7 +68,7 @@ impl Config {
 
 impl Topology {
     /// Loads the file at `path` and applies environment overrides, without resolving secrets.
-    pub(crate) fn load(path: &Path) -> Result<Topology, Error> {
+    pub fn load(path: &Path) -> Result<Topology, Error> {
         let settings = file_and_env::read_settings(path)?;
         let cluster: ClusterSection = settings.parse_section("cluster")?;
         Ok(Topology {
@@ -81,7 +81,7 @@ impl Topology {
 
 impl StorageConfig {
     /// Loads the file at `path` and applies environment overrides, without resolving secrets.
-    pub(crate) fn load(path: &Path) -> Result<StorageConfig, Error> {
+    pub fn load(path: &Path) -> Result<StorageConfig, Error> {
         file_and_env::read_settings(path)?.parse_section("storage")
     }
 }

@@ -15,29 +15,29 @@ const ZONE_BYTES_MAX: usize = 64;
 
 /// One `[[node]]` section.
 #[derive(Clone, Debug)]
-pub(crate) struct NodeSection {
-    pub(crate) id: u64,
-    pub(crate) attributes: NodeAttributes,
-    pub(crate) http: ListenerConfig,
+pub struct NodeSection {
+    pub id: u64,
+    pub attributes: NodeAttributes,
+    pub http: ListenerConfig,
     /// Listener for traffic between nodes. It is `None` if the configuration has only one node. That node
     /// must be restarted with this listener before other nodes can be added.
-    pub(crate) peer: Option<ListenerConfig>,
+    pub peer: Option<ListenerConfig>,
     /// Separate listener for operator routes and metrics. If `None`, they are served on `http`.
-    pub(crate) admin: Option<ListenerConfig>,
-    pub(crate) data_dir: PathBuf,
+    pub admin: Option<ListenerConfig>,
+    pub data_dir: PathBuf,
 }
 
 /// Listen address and advertised address of a listener.
 #[derive(Clone, Debug)]
-pub(crate) struct ListenerConfig {
-    pub(crate) listen: SocketAddr,
+pub struct ListenerConfig {
+    pub listen: SocketAddr,
     /// The `host:port` address at which clients or other nodes reach this listener.
-    pub(crate) advertise: String,
+    pub advertise: String,
 }
 
 impl NodeSection {
     /// Returns the node's listeners with their section names.
-    pub(crate) fn listeners(&self) -> impl Iterator<Item = (&'static str, &ListenerConfig)> {
+    pub fn listeners(&self) -> impl Iterator<Item = (&'static str, &ListenerConfig)> {
         let admin = self.admin.as_ref().map(|admin| ("admin", admin));
         let peer = self.peer.as_ref().map(|peer| ("peer", peer));
         [("http", &self.http)].into_iter().chain(peer).chain(admin)
@@ -45,12 +45,12 @@ impl NodeSection {
 }
 
 impl ListenerConfig {
-    pub(crate) fn is_loopback(&self) -> bool {
+    pub fn is_loopback(&self) -> bool {
         self.listen.ip().is_loopback()
     }
 
     /// Returns the advertised host, without IPv6 brackets.
-    pub(crate) fn host(&self) -> Option<String> {
+    pub fn host(&self) -> Option<String> {
         let (host, _port) = self.advertise.rsplit_once(':')?;
         Some(host.trim_start_matches('[').trim_end_matches(']').to_owned())
     }

@@ -17,9 +17,9 @@ const LOOPBACK_HOSTS: &str = "localhost,127.0.0.0/8,::1";
 /// Settings for outgoing HTTP calls. They apply to the payment provider, webhook endpoints, the identity
 /// provider, the CAPTCHA verifier and drand (the public source of randomness for draws).
 #[derive(Clone)]
-pub(crate) struct OutboundConfig {
+pub struct OutboundConfig {
     /// Do not log it: its `Debug` output includes the password.
-    pub(crate) proxy: Option<Proxy>,
+    pub proxy: Option<Proxy>,
 }
 
 impl fmt::Debug for OutboundConfig {
@@ -68,11 +68,11 @@ fn parse_bare_url(text: &str) -> Option<Url> {
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct TracesConfig {
+pub struct TracesConfig {
     /// OTLP/HTTP URL of the collector.
-    pub(crate) endpoint: String,
+    pub endpoint: String,
     /// One in this many requests is traced.
-    pub(crate) requests_per_trace: u64,
+    pub requests_per_trace: u64,
 }
 
 #[derive(Deserialize)]

@@ -14,10 +14,10 @@ const TEXT_SECRET_BYTES_MAX: usize = 4_096;
 /// A secret string, redacted in `Debug` output. Deserializing does not resolve or validate it, so deserialize
 /// only values that [`Secret::resolve`] has returned.
 #[derive(Clone, PartialEq, Eq, Deserialize)]
-pub(crate) struct Secret(String);
+pub struct Secret(String);
 
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Error {
+pub enum Error {
     #[error("cannot read the file {path}: {source}")]
     UnreadableFile { path: PathBuf, source: std::io::Error },
     #[error("the environment variable {name} is not set")]
@@ -63,7 +63,7 @@ impl Secret {
 
     /// Creates a secret, which must be valid in an HTTP header. Drops a byte order mark and surrounding
     /// whitespace.
-    pub(crate) fn new(text: &str) -> Result<Secret, Error> {
+    pub fn new(text: &str) -> Result<Secret, Error> {
         let text = text.trim_start_matches('\u{feff}').trim();
         match text {
             "" => Err(Error::Empty),
@@ -77,7 +77,7 @@ impl Secret {
     }
 
     /// Returns the secret value. Use it only to compare or send the secret.
-    pub(crate) fn expose(&self) -> &str {
+    pub fn expose(&self) -> &str {
         &self.0
     }
 
@@ -102,7 +102,7 @@ impl fmt::Debug for Secret {
 
 /// Reads an environment variable and removes any byte order mark and line ending. A value that was set with
 /// `$(cat FILE)` can contain them.
-pub(crate) fn env_var(name: &str) -> Option<String> {
+pub fn env_var(name: &str) -> Option<String> {
     std::env::var_os(name).as_deref().map(decode_env_value)
 }
 

@@ -11,10 +11,10 @@ use super::untyped_settings::RawSettings;
 /// TLS settings. The certificate and key files are only named here, not read or checked. In a file name,
 /// `{node}` stands for the node id.
 #[derive(Clone, Debug, Deserialize)]
-pub(crate) struct TlsConfig {
+pub struct TlsConfig {
     /// Base directory for relative file names.
     #[serde(skip)]
-    pub(crate) directory: PathBuf,
+    pub directory: PathBuf,
     ca: String,
     certificate: String,
     key: String,
@@ -26,20 +26,20 @@ pub(crate) struct TlsConfig {
 
 /// Resolved TLS paths of one node.
 #[derive(Clone, Debug)]
-pub(crate) struct TlsPaths {
+pub struct TlsPaths {
     /// Bundle of trusted CA certificates.
-    pub(crate) ca: PathBuf,
+    pub ca: PathBuf,
     /// Certificate presented to peers.
-    pub(crate) peer: CertKeyPaths,
+    pub peer: CertKeyPaths,
     /// Certificate presented to clients; `None` if they use plain HTTP.
-    pub(crate) http: Option<CertKeyPaths>,
+    pub http: Option<CertKeyPaths>,
 }
 
 /// Paths of a certificate and its key, which may be the same file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct CertKeyPaths {
-    pub(crate) certificate: PathBuf,
-    pub(crate) key: PathBuf,
+pub struct CertKeyPaths {
+    pub certificate: PathBuf,
+    pub key: PathBuf,
 }
 
 /// Reads the `[tls]` section, if present.
@@ -67,15 +67,15 @@ impl Default for TlsConfig {
 }
 
 impl TlsConfig {
-    pub(crate) fn with_directory(self, directory: &Path) -> TlsConfig {
+    pub fn with_directory(self, directory: &Path) -> TlsConfig {
         TlsConfig { directory: directory.to_owned(), ..self }
     }
 
-    pub(crate) fn is_https_enabled(&self) -> bool {
+    pub fn is_https_enabled(&self) -> bool {
         self.http
     }
 
-    pub(crate) fn paths(&self, node: u64) -> TlsPaths {
+    pub fn paths(&self, node: u64) -> TlsPaths {
         let resolve_path = |name: &str| self.directory.join(name.replace("{node}", &node.to_string()));
         let peer =
             CertKeyPaths { certificate: resolve_path(&self.certificate), key: resolve_path(&self.key) };

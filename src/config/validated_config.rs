@@ -19,72 +19,72 @@ use super::webhook::WebhookConfig;
 
 /// Cluster configuration, shared by all nodes.
 #[derive(Clone, Debug)]
-pub(crate) struct Config {
-    pub(crate) cluster: ClusterSection,
+pub struct Config {
+    pub cluster: ClusterSection,
     /// Sorted by id.
-    pub(crate) nodes: Vec<NodeSection>,
+    pub nodes: Vec<NodeSection>,
     /// The reason why the configured peer port is invalid. It is set only in a single-node cluster, where the
     /// node then runs without opening that port.
     pub(super) peer_port_error: Option<String>,
-    pub(crate) tls: Option<TlsConfig>,
-    pub(crate) storage: StorageConfig,
-    pub(crate) auth: AuthConfig,
+    pub tls: Option<TlsConfig>,
+    pub storage: StorageConfig,
+    pub auth: AuthConfig,
     /// Origins that may call a node from a browser.
-    pub(crate) cors: gateway::CorsPolicy,
+    pub cors: gateway::CorsPolicy,
     /// The sale page that flashsale hosts for buyers, if enabled.
-    pub(crate) sale_page: Option<gateway::SalePageConfig>,
-    pub(crate) limits: LimitsConfig,
+    pub sale_page: Option<gateway::SalePageConfig>,
+    pub limits: LimitsConfig,
     /// Trace export, if enabled.
-    pub(crate) traces: Option<TracesConfig>,
-    pub(crate) outbound_http: OutboundConfig,
+    pub traces: Option<TracesConfig>,
+    pub outbound_http: OutboundConfig,
     /// Settings of the randomness beacon that decides draws.
-    pub(crate) draw: DrawConfig,
+    pub draw: DrawConfig,
     /// Payment provider, if configured.
-    pub(crate) payment: Option<payment::config::Config>,
+    pub payment: Option<payment::config::Config>,
     /// Outbound webhook endpoints.
-    pub(crate) webhooks: Vec<WebhookConfig>,
+    pub webhooks: Vec<WebhookConfig>,
     /// PostgreSQL databases and Kafka clusters that receive events.
-    pub(crate) event_sinks: Vec<SinkConfig>,
+    pub event_sinks: Vec<SinkConfig>,
     /// Retention limits for the journal files, which store each shard's events.
-    pub(crate) journal_retention: node::event_journal::JournalRetention,
+    pub journal_retention: node::event_journal::JournalRetention,
     /// Time after which a finished sale's orders move from memory to archive files, or `None` if they never
     /// do.
-    pub(crate) archive_orders_after: Option<Duration>,
+    pub archive_orders_after: Option<Duration>,
 }
 
 /// The part of the configuration that can be loaded without the cluster's secrets.
 #[derive(Clone, Debug)]
-pub(crate) struct Topology {
-    pub(crate) cluster_name: String,
+pub struct Topology {
+    pub cluster_name: String,
     /// Sorted by id.
-    pub(crate) nodes: Vec<NodeSection>,
-    pub(crate) tls: Option<TlsConfig>,
+    pub nodes: Vec<NodeSection>,
+    pub tls: Option<TlsConfig>,
 }
 
 /// Settings that must be identical on all nodes.
 #[derive(Clone, Debug, Deserialize)]
-pub(crate) struct ClusterSection {
+pub struct ClusterSection {
     /// The cluster's name, which prevents a node from joining the wrong cluster.
     #[serde(deserialize_with = "cluster_name")]
-    pub(crate) name: String,
+    pub name: String,
     /// Number of shards, each of which is one Raft group. It cannot change after the cluster is created,
     /// because products are assigned to shards by a hash modulo this number.
     #[serde(deserialize_with = "number::<_, _, 1, 4_096>")]
-    pub(crate) shards: u16,
+    pub shards: u16,
     /// Replicas of each shard in a new cluster. See [`Config::replica_count`] for the default.
     #[serde(deserialize_with = "replica_count")]
-    pub(crate) replicas: Option<u16>,
+    pub replicas: Option<u16>,
     #[serde(deserialize_with = "duration::<_, 5, 10_000>")]
-    pub(crate) heartbeat: Duration,
+    pub heartbeat: Duration,
     #[serde(deserialize_with = "duration::<_, 20, 60_000>")]
-    pub(crate) election_timeout_min: Duration,
+    pub election_timeout_min: Duration,
     #[serde(deserialize_with = "duration::<_, 20, 60_000>")]
-    pub(crate) election_timeout_max: Duration,
+    pub election_timeout_max: Duration,
     /// Allows three things on non-loopback addresses: unauthenticated buyers, unencrypted peer traffic, and
     /// plain HTTP to the payment provider.
-    pub(crate) insecure: bool,
+    pub insecure: bool,
     /// Whether recent events are retained for `GET /v1/events`.
-    pub(crate) keep_events: bool,
+    pub keep_events: bool,
 }
 
 /// Cluster names have the same syntax as product ids.
@@ -100,19 +100,19 @@ fn replica_count<'de, D: Deserializer<'de>>(input: D) -> Result<Option<u16>, D::
 
 /// Disk and memory settings.
 #[derive(Clone, Debug, Deserialize)]
-pub(crate) struct StorageConfig {
+pub struct StorageConfig {
     /// Size of a write-ahead log segment.
     #[serde(deserialize_with = "segment_bytes")]
-    pub(crate) segment_bytes: u64,
+    pub segment_bytes: u64,
     /// Size of the in-memory cache of recent log entries.
     #[serde(deserialize_with = "number::<_, _, { 1 << 20 }, { 64 << 30 }>")]
-    pub(crate) cache_bytes: u64,
+    pub cache_bytes: u64,
     /// Minimum amount of log written between snapshots.
     #[serde(deserialize_with = "number::<_, _, { 1 << 20 }, { 64 << 30 }>")]
-    pub(crate) snapshot_log_bytes: u64,
+    pub snapshot_log_bytes: u64,
     /// Memory to prefault at startup; 0 disables prefaulting.
     #[serde(deserialize_with = "number::<_, _, 0, { 64 << 30 }>")]
-    pub(crate) prefault_bytes: u64,
+    pub prefault_bytes: u64,
 }
 
 fn segment_bytes<'de, D: Deserializer<'de>>(input: D) -> Result<u64, D::Error> {
@@ -125,24 +125,24 @@ fn segment_bytes<'de, D: Deserializer<'de>>(input: D) -> Result<u64, D::Error> {
 impl Config {
     /// Returns the peer address of every node. The address is empty in a single-node cluster without a peer
     /// port.
-    pub(crate) fn peer_addresses(&self) -> BTreeMap<u64, String> {
+    pub fn peer_addresses(&self) -> BTreeMap<u64, String> {
         let address =
             |node: &NodeSection| node.peer.as_ref().map(|peer| peer.advertise.clone()).unwrap_or_default();
         self.nodes.iter().map(|node| (node.id, address(node))).collect()
     }
 
-    pub(crate) fn storage_node_count(&self) -> usize {
+    pub fn storage_node_count(&self) -> usize {
         self.nodes.iter().filter(|node| node.attributes.role == Role::Storage).count()
     }
 
     /// Returns the number of replicas of each shard in a new cluster.
-    pub(crate) fn replica_count(&self) -> u16 {
+    pub fn replica_count(&self) -> u16 {
         self.cluster
             .replicas
             .unwrap_or_else(|| node::Config::default_replica_count(self.storage_node_count()))
     }
 
-    pub(crate) fn node(&self, id: u64) -> Result<&NodeSection, Error> {
+    pub fn node(&self, id: u64) -> Result<&NodeSection, Error> {
         find_node(&self.nodes, id)
     }
 }
@@ -156,7 +156,7 @@ fn find_node(nodes: &[NodeSection], id: u64) -> Result<&NodeSection, Error> {
 
 impl Topology {
     /// Returns the nodes with these ids, or all nodes if `ids` is empty.
-    pub(crate) fn select_nodes(&self, ids: &[u64]) -> Result<Vec<&NodeSection>, Error> {
+    pub fn select_nodes(&self, ids: &[u64]) -> Result<Vec<&NodeSection>, Error> {
         if ids.is_empty() {
             return Ok(self.nodes.iter().collect());
         }

@@ -12,11 +12,11 @@ use super::validate::{TOKEN_LENGTH_MIN, api_tokens, short_tokens};
 use super::validated_config::Config;
 
 /// The warning that the CLI shows when it configures, starts or inspects a cluster of one node.
-pub(crate) const NO_FAILOVER_WARNING: &str = "a single node has no failover: sales stop while it is down, and its disk holds the \
+pub const NO_FAILOVER_WARNING: &str = "a single node has no failover: sales stop while it is down, and its disk holds the \
                                       only copy of the data; run `flashsale backup` regularly";
 
 impl Config {
-    pub(crate) fn warnings(&self, node_id: u64) -> Vec<String> {
+    pub fn warnings(&self, node_id: u64) -> Vec<String> {
         let nodes: Vec<&NodeSection> = self.nodes.iter().filter(|node| node.id == node_id).collect();
         collect_warnings(self, &nodes)
     }

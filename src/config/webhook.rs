@@ -17,13 +17,13 @@ pub(super) const WEBHOOKS_AND_SINKS_MAX: usize = engine::limits::EVENT_CONSUMERS
 
 /// An outbound webhook.
 #[derive(Clone, Debug)]
-pub(crate) struct WebhookConfig {
+pub struct WebhookConfig {
     /// Name, URL and signing keys.
-    pub(crate) endpoint: WebhookEndpoint,
+    pub endpoint: WebhookEndpoint,
     /// Event types to deliver.
-    pub(crate) event_types: Vec<EventType>,
+    pub event_types: Vec<EventType>,
     /// Maximum number of events in a delivery.
-    pub(crate) batch_size: usize,
+    pub batch_size: usize,
 }
 
 #[derive(Deserialize)]

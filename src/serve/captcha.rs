@@ -11,8 +11,8 @@ use serde::Deserialize;
 use tracing::warn;
 use uuid::Uuid;
 
-use crate::config::CaptchaConfig;
-use crate::outbound_http;
+use config::CaptchaConfig;
+use config::outbound_http;
 
 /// Timeout for a verification, kept short because a buyer's request is waiting.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
@@ -160,7 +160,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::config::Secret;
+    use config::Secret;
 
     type StringMap = HashMap<String, String>;
 

@@ -3,12 +3,12 @@
 use std::io;
 use std::net::SocketAddr;
 
-use crate::outbound_http;
+use config::outbound_http;
 
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Error {
+pub enum Error {
     #[error(transparent)]
-    Config(#[from] crate::config::Error),
+    Config(#[from] config::Error),
     #[error(
         "{listener} cannot listen on {address}: {cause}; free the port or change node.{node}.{listener}.listen"
     )]
@@ -28,5 +28,5 @@ pub(crate) enum Error {
     #[error("cannot start a runtime: {0}")]
     RuntimeStart(#[source] io::Error),
     #[error(transparent)]
-    Signals(crate::signals::Error),
+    Signals(platform::signals::Error),
 }

@@ -10,7 +10,7 @@ use gateway::{
 use tokio::runtime::Handle;
 
 use super::{assets, jwt_keys, open_file_limit};
-use crate::config::{self, Config};
+use config::Config;
 
 /// Builds the gateway's configuration.
 ///

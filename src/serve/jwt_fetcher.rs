@@ -10,8 +10,8 @@ use http::{StatusCode, Uri};
 use reqwest::{Client, Proxy};
 use serde::Deserialize;
 
-use crate::config::{JwtKeyLocation, is_loopback_url, parse_key_url};
-use crate::outbound_http;
+use config::outbound_http;
+use config::{JwtKeyLocation, is_loopback_url, parse_key_url};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const RESPONSE_BYTES_MAX: usize = 1 << 20;

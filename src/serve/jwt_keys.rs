@@ -11,8 +11,8 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use super::jwt_fetcher::JwtKeyFetcher;
-use crate::config::{BuyerAuthConfig, Config, JwtConfig, JwtKeySource};
-use crate::outbound_http;
+use config::outbound_http;
+use config::{BuyerAuthConfig, Config, JwtConfig, JwtKeySource};
 
 /// Interval between reads of the key file. It is polled because not every file system supports change
 /// notifications.

@@ -10,7 +10,7 @@ use std::{env, iter};
 use rustix::process::{Resource, getrlimit};
 use tracing::{info, warn};
 
-use crate::config::StorageConfig;
+use config::StorageConfig;
 
 /// Setting this environment variable to [`NEVER_PURGE`] stops mimalloc from returning memory to the OS.
 /// mimalloc reads it before `main`. Changing the option later needs unsafe code, so the process re-executes
@@ -31,7 +31,7 @@ const ADDRESS_SPACE_HEADROOM_BYTES: u64 = 1 << 30;
 /// Call this before consuming any input that can be read only once, such as a secret in a pipe, because the
 /// new process reads its input again. Configuration errors are ignored here and reported when the whole
 /// configuration is loaded.
-pub(crate) fn reexec_if_prefault_enabled(path: &Path) {
+pub fn reexec_if_prefault_enabled(path: &Path) {
     let is_enabled =
         || path.is_file() && StorageConfig::load(path).is_ok_and(|storage| storage.prefault_bytes > 0);
     if env::var_os(PURGE_DELAY_VAR).is_none() && is_enabled() {

@@ -7,7 +7,7 @@ use gateway::backend_api::{
     ImportOptions, ImportPlanner, ImportPreview, ImportRow, ImportTarget, ImportWarning, InvalidImportRow,
 };
 
-use crate::product_input::{
+use config::product_input::{
     now, parse_decimal_separator, parse_stock_meaning, parse_time, provider_charge_limits,
 };
 
@@ -168,7 +168,7 @@ mod tests {
     /// so the compiler cannot tell when a replacement no longer matches.
     #[test]
     fn replacements_match_catalog_messages() {
-        let mut text = source_code(&Path::new(env!("CARGO_MANIFEST_DIR")).join("catalog/src"));
+        let mut text = source_code(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../catalog/src"));
         for (from, to) in MESSAGE_REPLACEMENTS {
             assert!(text.contains(from), "no message contains {from:?}; update MESSAGE_REPLACEMENTS");
             text = text.replace(from, to);

@@ -11,8 +11,8 @@ use node::access::{BeaconRelay, RandomnessBeacon};
 use reqwest::{Client, Proxy};
 use tokio::sync::OnceCell;
 
-use crate::config::Config;
-use crate::outbound_http;
+use config::Config;
+use config::outbound_http;
 
 /// Maximum size of a relay's response. A valid response is about 250 bytes.
 const RESPONSE_BYTES_MAX: usize = 4 << 10;

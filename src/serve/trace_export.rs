@@ -8,8 +8,8 @@ use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::trace::SdkTracerProvider;
 use rustls::RootCertStore;
 
-use crate::config::Config;
-use crate::outbound_http;
+use config::Config;
+use config::outbound_http;
 
 /// Timeout for flushing the remaining spans at shutdown.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);

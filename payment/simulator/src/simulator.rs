@@ -1,6 +1,7 @@
 //! Starts and stops the Stripe simulator. The simulator stores its state in a write-ahead log (the ledger).
 
 use std::net::SocketAddr;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -31,7 +32,12 @@ impl Simulator {
     ///
     /// Fails if the options are invalid, the ledger cannot be opened, the address cannot be bound or the CA
     /// certificates cannot be loaded.
-    pub async fn start(options: Options) -> Result<RunningSimulator, Error> {
+    pub fn start(options: Options) -> Pin<Box<dyn Future<Output = Result<RunningSimulator, Error>> + Send>> {
+        // An `async fn` would be compiled, with the whole server, in every crate that awaits it.
+        Box::pin(Simulator::init(options))
+    }
+
+    async fn init(options: Options) -> Result<RunningSimulator, Error> {
         options.validate()?;
         let initial_state = InitialState::replay(&options)?;
         let listen_error = |source| Error::Listen { address: options.listen, source };

@@ -26,7 +26,7 @@ const LANE_REREAD_TIMEOUT: Duration = Duration::from_secs(5);
 const CONCURRENT_LANE_CHECKS_MAX: usize = 16;
 
 /// Audits one product, or all products.
-pub(in crate::serve) async fn run(node: &Node, product: Option<&ProductId>) -> AuditReport {
+pub(crate) async fn run(node: &Node, product: Option<&ProductId>) -> AuditReport {
     let shard_count = node.config().shard_count;
     let shard_reports = match product {
         None => audit_shards(node, (0..shard_count).map(ShardId).collect(), None).await,

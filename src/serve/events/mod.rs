@@ -31,8 +31,8 @@ use tracing::error;
 use webhook::WebhookDestination;
 
 use super::{Error, metrics};
-use crate::config::{Config, SinkConfig, SinkKind};
-use crate::outbound_http;
+use config::outbound_http;
+use config::{Config, SinkConfig, SinkKind};
 
 /// The longest delay between a sink's retries. A sink is the operator's own server, so it is retried more
 /// often than a webhook.

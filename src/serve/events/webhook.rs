@@ -7,7 +7,7 @@ use gateway::EventType;
 use node::delivery::{ConsumerPosition, DeliveryError, EventBatch, EventDestination};
 use reqwest::Client;
 
-use crate::config::WebhookConfig;
+use config::WebhookConfig;
 
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 

@@ -272,7 +272,7 @@ mod tests {
     use node::shard::request;
 
     use super::*;
-    use crate::serve::test_node::{sample_sale_terms, start_cluster};
+    use crate::test_node::{sample_sale_terms, start_cluster};
 
     async fn submit_command(node: &Node, command: Command) {
         let deadline = Instant::now() + Duration::from_secs(60);

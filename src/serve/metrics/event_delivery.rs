@@ -12,7 +12,7 @@ use super::writer::{MetricWriter, WriteResult};
 
 type Labels = Vec<(&'static str, String)>;
 
-pub(in crate::serve) fn register(registry: &mut Registry, node: &Arc<Node>) {
+pub(crate) fn register(registry: &mut Registry, node: &Arc<Node>) {
     registry.register_collector(Box::new(DeliveryMetrics(Arc::downgrade(node))));
 }
 

@@ -58,7 +58,7 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
-    use crate::serve::test_node::start_cluster;
+    use crate::test_node::start_cluster;
 
     fn scrape(node: &Arc<Node>) -> String {
         let mut registry = Registry::default();

@@ -11,7 +11,7 @@ use prometheus_client::registry::Registry;
 
 use super::writer::{MetricWriter, WriteResult};
 
-pub(in crate::serve) fn register(registry: &mut Registry, worker: &Arc<PaymentWorker>) {
+pub(crate) fn register(registry: &mut Registry, worker: &Arc<PaymentWorker>) {
     registry.register_collector(Box::new(PaymentMetrics(Arc::downgrade(worker))));
 }
 

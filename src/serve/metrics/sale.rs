@@ -167,7 +167,7 @@ mod tests {
     use engine::UnixMillis;
 
     use super::*;
-    use crate::serve::test_node::sample_sale_terms;
+    use crate::test_node::sample_sale_terms;
 
     fn product(id: &str, status: ProductStatus, version: u64) -> Arc<ProductView> {
         let stock = Stock { total: 10, available: 10, version, ..Stock::default() };

@@ -1,0 +1,186 @@
+//! `flashsale access`: shows and sets how buyers get the units of a group of products: directly, through a
+//! queue or by a draw.
+
+mod display;
+pub(super) mod draw;
+pub(super) mod queue;
+mod queue_admit;
+pub(super) mod waitlist;
+
+use std::time::Duration;
+
+use catalog::time::{parse_seconds, parse_zone};
+use clap::Subcommand;
+use jiff::tz::TimeZone;
+use serde_json::{Value, json};
+
+use super::product::fields::{now, object_without_empty_members, parse_time};
+use super::url_path::encode_segment;
+use super::{ApiRequest, ConnectionArgs, Error};
+
+/// Subcommands of `flashsale access`.
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// Shows a group's mode, and the settings and state of its queue or draw.
+    Show(GroupArgs),
+    /// Lets any buyer reserve. This is the default mode.
+    Open(ModeChangeArgs),
+    /// Makes buyers wait in a queue until they are admitted.
+    ///
+    /// If the group already has a queue, its buyers keep their places and omitted settings are reset. Use
+    /// `queue set` to change single settings.
+    #[command(mut_arg("max_active", |arg| arg.required(true)))]
+    Queue {
+        #[command(flatten)]
+        limits: queue::QueueLimitArgs,
+        /// Admit no buyers until `queue resume`.
+        #[arg(long)]
+        paused: bool,
+        #[command(flatten)]
+        opening: QueueOrDrawArgs,
+        #[command(flatten)]
+        change: ModeChangeArgs,
+    },
+    /// Gives the units to the winners of a draw that anyone can verify.
+    ///
+    /// If the group already has a draw with the same --closes-at and --draw-delay-seconds, its entries are
+    /// kept and omitted settings are reset. Other values start a new draw.
+    Draw {
+        /// When entries close, in the same forms as --opens-at.
+        #[arg(long, value_name = "TIME")]
+        closes_at: String,
+        /// The time from closing until the public random value that decides the draw is published, such as
+        /// 300 or 5m; 5m if unset.
+        #[arg(long, value_name = "DURATION", value_parser = parse_seconds)]
+        draw_delay_seconds: Option<u64>,
+        /// How long a winner has to pay; if unset, as long as a buyer from the product's waitlist has.
+        #[arg(long, value_name = "DURATION", value_parser = parse_seconds)]
+        offer_seconds: Option<u64>,
+        #[command(flatten)]
+        opening: QueueOrDrawArgs,
+        #[command(flatten)]
+        change: ModeChangeArgs,
+    },
+}
+
+/// The arguments that select a product group and the cluster to connect to.
+#[derive(Debug, clap::Args)]
+pub struct GroupArgs {
+    /// The group: the part of its products' ids before the first dot.
+    #[arg(value_name = "GROUP")]
+    name: String,
+    #[command(flatten)]
+    connection: ConnectionArgs,
+}
+
+#[derive(Debug, clap::Args)]
+pub struct ModeChangeArgs {
+    /// Change the mode even if that discards the places and entries of waiting buyers.
+    #[arg(long)]
+    force: bool,
+    #[command(flatten)]
+    group: GroupArgs,
+}
+
+/// The settings that queues and draws share.
+#[derive(Debug, clap::Args)]
+pub struct QueueOrDrawArgs {
+    /// When it opens: 2030-11-27T10:00:00+01:00, a local time with --timezone, `in 10m` or `now`; immediately
+    /// if unset.
+    #[arg(long, value_name = "TIME")]
+    opens_at: Option<String>,
+    /// The time zone of times without a UTC offset, such as Europe/Berlin.
+    #[arg(long, value_name = "ZONE", value_parser = parse_zone)]
+    timezone: Option<TimeZone>,
+    /// A public message for buyers, up to 1000 characters.
+    #[arg(long, value_name = "TEXT")]
+    message: Option<String>,
+}
+
+pub(super) async fn run(command: Command) -> Result<(), Error> {
+    match command {
+        Command::Show(group) => group.call_and_print(ApiRequest::get(group.api_path("/access"))).await,
+        Command::Open(change) => change.send("open", json!({})).await,
+        Command::Queue { limits, paused, opening, change } => {
+            let mut body = limits.into_request_body();
+            body["paused"] = paused.into();
+            opening.add_to_body(&mut body, &change.group, "queue").await?;
+            change.send("queue", body).await
+        }
+        Command::Draw { closes_at, draw_delay_seconds, offer_seconds, opening, change } => {
+            let mut body = object_without_empty_members([
+                ("closes_at", parse_time_flag("--closes-at", &closes_at, opening.timezone.as_ref())?),
+                ("draw_delay_seconds", json!(draw_delay_seconds)),
+                ("offer_seconds", json!(offer_seconds)),
+            ]);
+            opening.add_to_body(&mut body, &change.group, "draw").await?;
+            change.send("draw", body).await
+        }
+    }
+}
+
+impl GroupArgs {
+    fn api_path(&self, suffix: &str) -> String {
+        format!("/v1/groups/{}{suffix}", encode_segment(&self.name))
+    }
+
+    /// Sends a request that returns the group's mode and the state of its queue or draw, and prints the
+    /// response.
+    async fn call_and_print(&self, request: ApiRequest) -> Result<(), Error> {
+        self.connection.call_and_print(request, display::format_access_mode).await
+    }
+}
+
+impl ModeChangeArgs {
+    async fn send(&self, mode: &str, mut body: Value) -> Result<(), Error> {
+        body["mode"] = mode.into();
+        body["force"] = self.force.into();
+        match self.group.call_and_print(ApiRequest::put(self.group.api_path("/access"), body)).await {
+            Err(Error::Refused { status, code, detail }) if code == "buyers_waiting" => {
+                Err(Error::Refused { status, code, detail: format!("{detail} (--force)") })
+            }
+            result => result,
+        }
+    }
+}
+
+impl QueueOrDrawArgs {
+    /// Adds the settings to `body`. Omitting --opens-at means "open now", which cannot be undone. This method
+    /// therefore fails if the flag is omitted while the queue or draw is scheduled to open later.
+    async fn add_to_body(&self, body: &mut Value, group: &GroupArgs, mode: &str) -> Result<(), Error> {
+        body["message"] = json!(self.message);
+        match &self.opens_at {
+            Some(text) if text.eq_ignore_ascii_case("now") => {}
+            Some(text) => body["opens_at"] = parse_time_flag("--opens-at", text, self.timezone.as_ref())?,
+            None => {
+                let current_access = group
+                    .connection
+                    .api_client()?
+                    .call(ApiRequest::get(group.api_path("/access")))
+                    .await?
+                    .body;
+                let opens_at =
+                    current_access[mode]["opens_at"].as_str().and_then(|time| parse_time(time, None).ok());
+                if let Some(time) = opens_at.filter(|time| *time > now()) {
+                    return Err(Error::Usage(format!(
+                        "the {mode} is scheduled; pass --opens-at {time} to keep that time, or --opens-at now"
+                    )));
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Converts the value of `flag` to UTC. Accepts the same time formats as the product commands, and relative
+/// times such as `in 10m`.
+fn parse_time_flag(flag: &str, text: &str, zone: Option<&TimeZone>) -> Result<Value, Error> {
+    let time = match text.trim().to_lowercase().strip_prefix("in ") {
+        Some(delay) => parse_seconds(delay).and_then(|seconds| {
+            let time = now().checked_add(Duration::from_secs(seconds));
+            time.map_err(|_| catalog::time::Error::Invalid(text.to_owned()))
+        }),
+        None => parse_time(text, zone),
+    };
+    time.map(|time| format!("{time:.3}").into()).map_err(|error| Error::Usage(format!("{flag}: {error}")))
+}

@@ -1,0 +1,319 @@
+//! `flashsale cluster`: cluster status and membership.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use clap::Subcommand;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::response_bodies::{ClusterStatus, NodeStatus, ReplicaStatus, ShardMember, ShardStatus};
+use super::table::Table;
+use super::{ApiClient, ApiRequest, ConnectionArgs, Error, cluster_change, replace_node};
+use crate::output;
+use config::NO_FAILOVER_WARNING;
+
+/// How long `--check` waits for an election in a shard whose quorum is reachable.
+const ELECTION_WAIT: Duration = Duration::from_secs(3);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The total time that `--check` waits for one node's status, including any election.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(8);
+const SINGLE_REPLICA_WARNING: &str = "each shard has one replica, so there is no failover; with three storage nodes, \
+     run `flashsale cluster rebalance --replicas 3`";
+
+/// Subcommands of `flashsale cluster`.
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// Shows nodes, shards, leaders, replication progress and any membership change in progress.
+    Status {
+        /// Exit with status 1 unless every shard has a leader and a reachable quorum.
+        #[arg(long)]
+        check: bool,
+        #[command(flatten)]
+        connection: ConnectionArgs,
+    },
+    AddNode(cluster_change::AddNodeArgs),
+    RemoveNode(cluster_change::RemoveNodeArgs),
+    Rebalance(cluster_change::RebalanceArgs),
+    Replace(replace_node::Args),
+}
+
+pub(super) async fn run(command: Command) -> Result<(), Error> {
+    match command {
+        Command::Status { check: true, connection } => check_health(&connection).await,
+        Command::Status { check: false, connection } => {
+            connection.call_and_print(ApiRequest::get("/v1/cluster"), format_status).await
+        }
+        Command::AddNode(args) => cluster_change::add_nodes(args).await,
+        Command::RemoveNode(args) => cluster_change::remove_node(args).await,
+        Command::Rebalance(args) => cluster_change::rebalance(args).await,
+        Command::Replace(args) => replace_node::run(args).await,
+    }
+}
+
+/// Prints the status, and fails if a shard has no leader.
+async fn check_health(target: &ConnectionArgs) -> Result<(), Error> {
+    let (json, status) = fetch_healthiest_status(target).await?;
+    let leaderless_shard_names: Vec<String> =
+        leaderless_shards(&status).map(|shard| format!("shard {}", shard.id)).collect();
+    let result = if leaderless_shard_names.is_empty() {
+        Ok(())
+    } else if leaderless_shards(&status).all(has_reachable_quorum) {
+        Err(Error::NoLeader { node: status.answered_by, shards: leaderless_shard_names.join(", ") })
+    } else {
+        Err(Error::NoQuorum { shards: leaderless_shard_names.join(", ") })
+    };
+    output::print_line(if target.json { json } else { format_status(status) });
+    result
+}
+
+/// Queries all nodes and prefers a status in which every shard has a leader, because an isolated node sees no
+/// leaders. Returns the status as JSON text and in parsed form.
+async fn fetch_healthiest_status(target: &ConnectionArgs) -> Result<(String, ClusterStatus), Error> {
+    let node_clients = target.api_client_per_node()?;
+    let mut status_requests: FuturesUnordered<_> = node_clients
+        .iter()
+        .map(|(url, api)| async move { (url, timeout(CHECK_TIMEOUT, fetch_node_status(api)).await) })
+        .collect();
+    let (mut degraded_status, mut last_error, mut failures) = (None, None, Vec::new());
+    while let Some((url, view)) = status_requests.next().await {
+        match view {
+            Ok(Ok(view)) if leaderless_shards(&view.1).next().is_none() => return Ok(view),
+            Ok(Ok(view)) => degraded_status = Some(view),
+            Ok(Err(Error::NoResponse { reasons } | Error::Unavailable { reasons })) => failures.push(reasons),
+            Ok(Err(error)) => last_error = Some(error),
+            Err(_) => failures.push(format!("{url}: no response within {} s", CHECK_TIMEOUT.as_secs())),
+        }
+    }
+    degraded_status.ok_or_else(|| last_error.unwrap_or(Error::NoResponse { reasons: failures.join("; ") }))
+}
+
+/// Returns one node's status as JSON text and in parsed form, after waiting for any election in progress.
+async fn fetch_node_status(api: &ApiClient) -> Result<(String, ClusterStatus), Error> {
+    let deadline = Instant::now() + ELECTION_WAIT;
+    loop {
+        let reply = api.call(ApiRequest::get("/v1/cluster")).await?;
+        let (json, status) = (reply.raw_body.clone(), reply.json()?);
+        if !leaderless_shards(&status).any(has_reachable_quorum) || Instant::now() >= deadline {
+            return Ok((json, status));
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Returns the shards without a leader. The status names a leader only if that leader and a quorum responded
+/// while the status was being collected. A stale leader therefore cannot hide a leaderless shard.
+fn leaderless_shards(status: &ClusterStatus) -> impl Iterator<Item = &ShardStatus> {
+    status.shards.iter().filter(|shard| shard.leader.is_none())
+}
+
+fn has_reachable_quorum(shard: &ShardStatus) -> bool {
+    let voters = || shard.members.iter().filter(|member| member.role != "learner");
+    let is_reached = |member: &&ShardMember| shard.replicas.iter().any(|replica| replica.node == member.node);
+    voters().filter(is_reached).count() * 2 > voters().count()
+}
+
+fn format_status(cluster: ClusterStatus) -> String {
+    let mut node_table = Table::new(["node", "", "http", "peer", "role", "zone", "replicas", "leads"]);
+    for node in &cluster.nodes {
+        let reachable = if node.reachable { "reachable" } else { "not reachable" };
+        let (role, zone) = (node.role.as_deref().unwrap_or("storage"), node.zone.as_deref().unwrap_or("-"));
+        let members = cluster.shards.iter().flat_map(|shard| &shard.members);
+        let replica_count = members.filter(|member| member.node == node.id).count();
+        let led_shard_count = cluster.shards.iter().filter(|shard| shard.leader == Some(node.id)).count();
+        node_table.push_row([
+            &node.id,
+            &reachable,
+            &node.http,
+            &node.peer,
+            &role,
+            &zone,
+            &replica_count,
+            &led_shard_count,
+        ]);
+    }
+    let mut shard_table = Table::new(["shard", "members", "leader", "term", "applied by node"]);
+    for shard in &cluster.shards {
+        shard_table.push_row([
+            &shard.id,
+            &format_members(shard),
+            &format_leader(shard),
+            &shard.term,
+            &format_replicas(shard),
+        ]);
+    }
+    let heading = format!("cluster {}, as seen by node {}", cluster.name, cluster.answered_by);
+    let mut sections = vec![heading, node_table.render(), shard_table.render()];
+    if let Some(change) = &cluster.change {
+        let (description, progress) =
+            (cluster_change::describe_change(change), cluster_change::format_progress(change));
+        sections.push(format!("in progress: {description}\n{progress}"));
+    }
+    sections.extend(cluster_warnings(&cluster));
+    sections.join("\n\n")
+}
+
+/// Returns a warning for each unreachable node, and for each problem with how replicas are spread over the
+/// nodes.
+pub(super) fn cluster_warnings(cluster: &ClusterStatus) -> Vec<String> {
+    let unreachable = cluster.nodes.iter().filter(|node| !node.reachable);
+    let mut lines = Vec::from_iter(unreachable.map(|node| unreachable_warning(cluster.answered_by, node)));
+    if cluster.nodes.len() == 1 {
+        lines.push(format!("warning: {NO_FAILOVER_WARNING}"));
+    } else if cluster.shards.iter().any(|shard| shard.members.len() == 1) && cluster.change.is_none() {
+        lines.push(format!("warning: {SINGLE_REPLICA_WARNING}"));
+    }
+    if cluster.change.is_none() {
+        lines.extend(cluster.nodes.iter().filter_map(|node| gateway_warning(node, &cluster.shards)));
+        lines.extend(zone_warning(cluster));
+    }
+    lines
+}
+
+fn gateway_warning(node: &NodeStatus, shards: &[ShardStatus]) -> Option<String> {
+    let holds_replicas = shards.iter().flat_map(|shard| &shard.members).any(|member| member.node == node.id);
+    (holds_replicas && node.role.as_deref() == Some("gateway")).then(|| {
+        format!(
+            "warning: node {} is a gateway, but still holds replicas; run `flashsale cluster rebalance` to move \
+             them, or restart it with the role \"storage\"",
+            node.id
+        )
+    })
+}
+
+/// Warns if the storage nodes span several zones, but the loss of a single zone would stop a replicated
+/// shard.
+fn zone_warning(cluster: &ClusterStatus) -> Option<String> {
+    let storage_nodes = cluster.nodes.iter().filter(|node| node.role.as_deref() != Some("gateway"));
+    let zone_of: BTreeMap<u64, &str> =
+        storage_nodes.filter_map(|node| Some((node.id, node.zone.as_deref()?))).collect();
+    let zones: BTreeSet<&str> = zone_of.values().copied().collect();
+    if zones.len() < 2 {
+        return None;
+    }
+    let is_replicated_and_stable = |shard: &&ShardStatus| {
+        shard.members.len() > 1 && shard.members.iter().all(|member| member.role == "voter")
+    };
+    let (shard, zone) = cluster.shards.iter().filter(is_replicated_and_stable).find_map(|shard| {
+        let has_majority = |zone: &&str| {
+            let in_zone =
+                shard.members.iter().filter(|member| zone_of.get(&member.node).copied() == Some(*zone));
+            in_zone.count() * 2 > shard.members.len()
+        };
+        Some((shard.id, zones.iter().copied().find(has_majority)?))
+    })?;
+    Some(format!(
+        "warning: zone {zone} holds a majority of the replicas of shard {shard}, so its loss would stop that shard; \
+         spread the storage nodes evenly over at least three zones, then run `flashsale cluster rebalance`"
+    ))
+}
+
+fn unreachable_warning(observer: u64, NodeStatus { id, peer, recorded_peer, .. }: &NodeStatus) -> String {
+    let remedy = match recorded_peer {
+        Some(recorded) => format!(
+            "that address is from node {observer}'s configuration, but the cluster has recorded {recorded}; unless \
+             node {id} has moved, correct the configuration and restart node {observer}"
+        ),
+        None => {
+            "it is still a member, so start it or, if it is permanently lost, replace or remove it".to_owned()
+        }
+    };
+    format!("warning: node {observer} cannot reach node {id} at {peer}: {remedy}")
+}
+
+/// Formats a shard's members, with the role of each member that is not a plain voter.
+fn format_members(shard: &ShardStatus) -> String {
+    let member = |ShardMember { node, role }: &ShardMember| match role.as_str() {
+        "voter" => node.to_string(),
+        role => format!("{node} ({role})"),
+    };
+    shard.members.iter().map(member).collect::<Vec<_>>().join(", ")
+}
+
+/// Formats a shard's leader, or the reason why it has none.
+fn format_leader(shard: &ShardStatus) -> String {
+    match shard.leader {
+        Some(leader) => leader.to_string(),
+        None if !has_reachable_quorum(shard) => "no quorum".to_owned(),
+        None => "none".to_owned(),
+    }
+}
+
+fn format_replicas(shard: &ShardStatus) -> String {
+    let replica = |replica: &ReplicaStatus| match replica.lag {
+        0 => format!("{}: {}", replica.node, replica.applied_index),
+        lag => format!("{}: {} ({lag} behind)", replica.node, replica.applied_index),
+    };
+    shard.replicas.iter().map(replica).collect::<Vec<_>>().join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn shard(leader: Option<u64>, lags: &[u64]) -> ShardStatus {
+        let replica = |(node, &lag)| ReplicaStatus { node, applied_index: 40 - lag, lag };
+        let replicas = (1..).zip(lags).map(replica).collect();
+        let members = (1..4).map(|node| member(node, "voter")).collect();
+        ShardStatus { id: 0, leader, term: 3, members, replicas }
+    }
+
+    fn member(node: u64, role: &str) -> ShardMember {
+        ShardMember { node, role: role.to_owned() }
+    }
+
+    #[test]
+    fn leaderless_shard_shows_reason() {
+        assert_eq!(format_leader(&shard(Some(2), &[0, 0])), "2");
+        assert_eq!(format_leader(&shard(None, &[0, 0])), "none");
+        assert_eq!(format_leader(&shard(None, &[0])), "no quorum");
+    }
+
+    #[test]
+    fn unreachable_node_shows_an_overridden_address() {
+        let node = serde_json::json!({ "id": 4, "http": "", "peer": "d:1", "recorded_peer": "d:2", "reachable": false });
+        let warning = unreachable_warning(5, &serde_json::from_value(node).expect("a valid node"));
+        assert!(warning.contains("node 4 at d:1") && warning.contains("has recorded d:2"), "{warning}");
+    }
+
+    #[test]
+    fn warns_of_zone_majority_and_gateway_with_replicas() {
+        let warnings_for = |zones: [&str; 3], role: &str| {
+            let node = |(id, zone): (u64, &str)| NodeStatus {
+                id,
+                http: String::new(),
+                peer: String::new(),
+                recorded_peer: None,
+                reachable: true,
+                role: Some(if id == 3 { role } else { "storage" }.to_owned()),
+                zone: Some(zone.to_owned()),
+            };
+            let (nodes, shards) = ((1..).zip(zones).map(node).collect(), vec![shard(Some(1), &[0, 0, 0])]);
+            cluster_warnings(&ClusterStatus {
+                name: String::new(),
+                answered_by: 1,
+                nodes,
+                shards,
+                change: None,
+            })
+            .concat()
+        };
+        assert_eq!(warnings_for(["a", "b", "c"], "storage"), "");
+        assert_eq!(warnings_for(["a", "a", "a"], "storage"), "");
+        assert!(warnings_for(["c", "b", "c"], "storage").contains("zone c holds a majority"));
+        assert!(warnings_for(["a", "b", "c"], "gateway").contains("node 3 is a gateway, but still holds"));
+    }
+
+    #[test]
+    fn non_voter_shows_role() {
+        let mut shard = shard(Some(1), &[0, 0]);
+        shard.members.push(member(4, "learner"));
+        assert_eq!(format_members(&shard), "1, 2, 3, 4 (learner)");
+    }
+
+    #[test]
+    fn lag_is_shown_only_when_nonzero() {
+        assert_eq!(format_replicas(&shard(Some(1), &[0, 2])), "1: 40, 2: 38 (2 behind)");
+    }
+}

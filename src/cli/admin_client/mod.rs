@@ -1,0 +1,94 @@
+//! Admin commands: a command-line client for the cluster's HTTP API.
+
+mod access_mode;
+mod api;
+mod api_response;
+mod audit;
+mod backup;
+mod buyer;
+mod cluster;
+mod cluster_change;
+mod connection_args;
+mod endpoint;
+mod error;
+mod input_file;
+mod order;
+mod product;
+mod reconcile;
+mod replace_node;
+mod response_bodies;
+mod sink;
+mod table;
+mod tls_setup;
+mod url_path;
+
+pub use access_mode::draw::Command as DrawCommand;
+pub use api::{ApiClient, ApiRequest};
+use clap::Subcommand;
+pub use connection_args::ConnectionArgs;
+pub use endpoint::{NodeEndpoint, NodeStream};
+pub use error::Error;
+pub use response_bodies::{AuditReport, ClusterStatus, ListPage, Order, Product, Refund, SinkList, Stock};
+pub use url_path::product_path;
+
+/// Commands that operate on a running cluster.
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// Imports, creates, updates, shows and pauses products.
+    #[command(subcommand)]
+    Product(Box<product::Command>),
+    /// Shows or sets how buyers get a product group's units: directly, through a queue or by a draw.
+    #[command(subcommand)]
+    Access(access_mode::Command),
+    /// Shows, adjusts and pauses a product group's waiting queue, and admits or removes buyers.
+    #[command(subcommand)]
+    Queue(access_mode::queue::Command),
+    /// Clears a product's waitlist.
+    #[command(subcommand)]
+    Waitlist(access_mode::waitlist::Command),
+    /// Lists, shows, exports and refunds orders, and records returns.
+    #[command(subcommand)]
+    Order(order::Command),
+    /// Erases a buyer's data.
+    #[command(subcommand)]
+    Buyer(buyer::Command),
+    /// Shows the status of webhooks and sinks, and replays events to them.
+    #[command(subcommand)]
+    Sink(sink::Command),
+    // The next three variants have no doc comment, because it would replace the help text of their `Args`.
+    Audit(audit::Args),
+    Reconcile(reconcile::Args),
+    Backup(backup::Args),
+    /// Shows cluster status; adds, removes and replaces nodes.
+    #[command(subcommand)]
+    Cluster(cluster::Command),
+}
+
+pub fn run(command: Command) -> Result<(), Error> {
+    block_on(async {
+        match command {
+            Command::Product(command) => product::run(*command).await,
+            Command::Access(command) => access_mode::run(command).await,
+            Command::Queue(command) => access_mode::queue::run(command).await,
+            Command::Waitlist(command) => access_mode::waitlist::run(command).await,
+            Command::Order(command) => order::run(command).await,
+            Command::Buyer(command) => buyer::run(command).await,
+            Command::Sink(command) => sink::run(command).await,
+            Command::Audit(args) => audit::run(args).await,
+            Command::Reconcile(args) => reconcile::run(args).await,
+            Command::Backup(args) => backup::run(args).await,
+            Command::Cluster(command) => cluster::run(command).await,
+        }
+    })
+}
+
+/// Runs a `flashsale draw` subcommand that calls a cluster. These subcommands are not part of [`Command`],
+/// because the top-level parser combines them with `draw verify`, which does not use this client.
+pub fn run_draw(command: DrawCommand) -> Result<(), Error> {
+    block_on(access_mode::draw::run(command))
+}
+
+fn block_on(command: impl Future<Output = Result<(), Error>>) -> Result<(), Error> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    runtime.map_err(|source| Error::Runtime { source })?.block_on(command)
+}

@@ -1,0 +1,263 @@
+//! `flashsale order`: lists, shows, exports, refunds and syncs orders, and records returns.
+
+mod csv_writer;
+mod export;
+mod query;
+
+use catalog::money::format_with_currency;
+use clap::Subcommand;
+use query::{Dispute, OrderCharge, OrderDetails, OrderFilter, Paginator};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::product::fields::parse_minor_units;
+use super::response_bodies::{ListPage, Order, Refund};
+use super::table::{self, Table};
+use super::{ApiClient, ApiRequest, ConnectionArgs, Error, url_path};
+use crate::output;
+
+/// Subcommands of `flashsale order`.
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// Lists orders, newest first.
+    List {
+        #[command(flatten)]
+        filter: OrderFilter,
+        /// Page size, from 1 to 100.
+        #[arg(long, value_name = "N")]
+        limit: Option<u16>,
+        /// Continue from the cursor printed with the previous page.
+        #[arg(long, value_name = "CURSOR")]
+        after: Option<String>,
+        #[command(flatten)]
+        connection: ConnectionArgs,
+    },
+    /// Shows an order with its charges (such as shipping), dispute, metadata and refunds.
+    Show {
+        /// The order's id.
+        id: String,
+        #[command(flatten)]
+        connection: ConnectionArgs,
+    },
+    Export(export::Args),
+    /// Refunds an order through the payment provider. If the order was paid elsewhere, only records the
+    /// refund.
+    Refund {
+        /// The order's id.
+        id: String,
+        /// The amount in minor units [default: the unrefunded remainder].
+        #[arg(long, value_parser = parse_minor_units)]
+        amount: Option<u64>,
+        /// Put the units back on sale; allowed only if this refund completes a full refund of the order.
+        #[arg(long)]
+        restock: bool,
+        #[command(flatten)]
+        connection: ConnectionArgs,
+    },
+    /// Puts returned units of an order back on sale. It refunds no money; use `refund` for that.
+    Return {
+        /// The order's id.
+        id: String,
+        /// The number of units that the buyer returned.
+        #[arg(long, value_name = "UNITS")]
+        quantity: u32,
+        #[command(flatten)]
+        connection: ConnectionArgs,
+    },
+    /// Makes the cluster read an order's captured amount, refunds and disputes from the payment provider.
+    ///
+    /// The cluster does this automatically when the provider reports a change from the last 30 days. Use this
+    /// command for an older change, or for a difference that `flashsale reconcile` reports. The command
+    /// returns before the order is updated.
+    Sync {
+        /// The order's id.
+        id: String,
+        #[command(flatten)]
+        connection: ConnectionArgs,
+    },
+}
+
+pub(super) async fn run(command: Command) -> Result<(), Error> {
+    match command {
+        Command::List { filter, limit, after, connection } => {
+            let request = filter
+                .list_request()
+                .query("limit", limit.map(|limit| limit.to_string()))
+                .query("after", after);
+            connection.call_and_print(request, format_list).await
+        }
+        Command::Show { id, connection } => show(&id, &connection).await,
+        Command::Export(args) => export::run(args).await,
+        Command::Refund { id, amount, restock, connection } => {
+            let body = json!({"amount": amount, "restock": restock});
+            connection
+                .call_and_print(ApiRequest::post(order_path(&id, "/refunds"), Some(body)), format_refund)
+                .await
+        }
+        Command::Return { id, quantity, connection } => {
+            let request = ApiRequest::post(order_path(&id, "/returns"), Some(json!({"quantity": quantity})));
+            connection.call_and_print(request, format_return).await
+        }
+        Command::Sync { id, connection } => {
+            let render =
+                |Order { id, .. }| format!("sync requested; `flashsale order show {id}` shows the result");
+            connection.call_and_print(ApiRequest::post(order_path(&id, "/sync"), None), render).await
+        }
+    }
+}
+
+fn order_path(id: &str, suffix: &str) -> String {
+    format!("/v1/orders/{}{suffix}", url_path::encode_segment(id))
+}
+
+fn format_list(orders: ListPage<OrderDetails>) -> String {
+    let headings = [
+        "order", "status", "units", "returned", "amount", "refunded", "dispute", "buyer", "created",
+        "product", "sku",
+    ];
+    let mut table = Table::new(headings);
+    for OrderDetails { order, product_id, sku, returned_quantity, dispute, .. } in orders.data {
+        let Order { id, status, quantity, buyer_id, created_at, currency, .. } = order;
+        let [amount, refunded] =
+            [order.amount, order.refunded_amount].map(|amount| format_with_currency(amount, &currency));
+        let sku = sku.unwrap_or_default();
+        let returned = returned_quantity.map(|units| units.to_string()).unwrap_or_default();
+        let dispute = dispute.map(|dispute| dispute.status).unwrap_or_default();
+        table.push_row([
+            &id,
+            &status,
+            &quantity,
+            &returned,
+            &amount,
+            &refunded,
+            &dispute,
+            &buyer_id,
+            &created_at,
+            &product_id,
+            &sku,
+        ]);
+    }
+    table::with_next_page_hint(table.render(), orders.next_cursor.filter(|_| orders.has_more))
+}
+
+fn format_refund(refund: Refund) -> String {
+    let Refund { id, order_id, amount, currency, status } = refund;
+    format!("refund {id} of {} for order {order_id}: {status}", format_with_currency(amount, &currency))
+}
+
+#[derive(Deserialize)]
+struct ReturnResponse {
+    id: String,
+    order_id: String,
+    quantity: u64,
+    /// The total units returned from the order, including this return.
+    returned_quantity: u64,
+}
+
+fn format_return(ReturnResponse { id, order_id, quantity, returned_quantity }: ReturnResponse) -> String {
+    format!("return {id} for order {order_id}: {quantity} back on sale, {returned_quantity} in total")
+}
+
+#[derive(Deserialize)]
+struct RefundDetails {
+    #[serde(flatten)]
+    refund: Refund,
+    source: String,
+    restock: bool,
+    failure_reason: Option<String>,
+    created_at: String,
+}
+
+async fn show(id: &str, connection_args: &ConnectionArgs) -> Result<(), Error> {
+    let api = connection_args.api_client()?;
+    let reply = api.call(ApiRequest::get(order_path(id, ""))).await?;
+    let mut json = reply.body.clone();
+    let order = reply.json()?;
+    let (refunds, refunds_json) = match list_refunds(&api, id).await {
+        // Older servers cannot list refunds and respond with 405. Then show the order without its refunds.
+        Err(Error::Refused { status: 405, .. }) => None,
+        result => Some(result?),
+    }
+    .unzip();
+    if connection_args.json {
+        json["refunds"] = refunds_json.into();
+        output::print_json(&json);
+    } else {
+        output::print_line(format_details(order));
+        let refunds = refunds.map_or("upgrade the nodes to list refunds".to_owned(), format_refunds);
+        output::print_line(format_args!("\n{refunds}"));
+    }
+    Ok(())
+}
+
+/// Returns an order's refunds, both parsed and as JSON.
+async fn list_refunds(api: &ApiClient, id: &str) -> Result<(Vec<RefundDetails>, Vec<Value>), Error> {
+    let (mut pages, mut refunds) =
+        (Paginator::new(api, ApiRequest::get(order_path(id, "/refunds"))), Vec::new());
+    while let Some(page) = pages.next_page().await? {
+        refunds.extend(page);
+    }
+    Ok(refunds.into_iter().unzip())
+}
+
+fn format_details(details: OrderDetails) -> String {
+    let OrderDetails { order, product_id, sku, reference, metadata, charges, returned_quantity, dispute } =
+        details;
+    let currency = &order.currency;
+    let fields = [
+        ("status", Some(order.status)),
+        ("created", Some(order.created_at)),
+        ("product", Some(product_id)),
+        ("sku", sku),
+        ("units", Some(order.quantity.to_string())),
+        ("returned", returned_quantity.map(|units| units.to_string())),
+        ("amount", Some(format_with_currency(order.amount, currency))),
+        ("charges", charges.map(|charges| format_charges(&charges, currency))),
+        ("captured", order.captured_amount.map(|amount| format_with_currency(amount, currency))),
+        ("refunded", Some(format_with_currency(order.refunded_amount, currency))),
+        ("capture", Some(order.capture)),
+        ("dispute", dispute.map(|dispute| format_dispute(dispute, currency))),
+        ("payment", order.payment_id),
+        ("buyer", Some(order.buyer_id)),
+        ("reference", reference),
+        ("reservation", Some(order.reservation_id)),
+    ];
+    let fields = fields.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)));
+    let metadata = metadata.into_iter().map(|(key, value)| (format!("metadata.{key}"), value));
+    let mut table = Table::new(["order", &order.id]);
+    fields.chain(metadata).for_each(|(name, value)| table.push_row([&name, &value]));
+    table.render()
+}
+
+fn format_charges(charges: &[OrderCharge], currency: &str) -> String {
+    let format_charge = |OrderCharge { kind, amount }: &OrderCharge| {
+        let sign = if *amount < 0 { "-" } else { "" };
+        format!("{kind} {sign}{}", format_with_currency(amount.unsigned_abs(), currency))
+    };
+    let charges: Vec<String> = charges.iter().map(format_charge).collect();
+    if charges.is_empty() { "none".to_owned() } else { charges.join(", ") }
+}
+
+fn format_dispute(dispute: Dispute, currency: &str) -> String {
+    let Dispute { id, status, open, reason, amount, evidence_due_by } = dispute;
+    let deadline = evidence_due_by.filter(|_| open).map(|time| format!(", evidence due by {time}"));
+    format!(
+        "{id} of {} ({reason}): {status}{}",
+        format_with_currency(amount, currency),
+        deadline.unwrap_or_default()
+    )
+}
+
+fn format_refunds(refunds: Vec<RefundDetails>) -> String {
+    if refunds.is_empty() {
+        return "no refunds".to_owned();
+    }
+    let mut table = Table::new(["refund", "status", "amount", "source", "restock", "created", "failure"]);
+    for RefundDetails { refund, source, restock, failure_reason, created_at } in refunds {
+        let (amount, failure) =
+            (format_with_currency(refund.amount, &refund.currency), failure_reason.unwrap_or_default());
+        let restock = if restock { "yes" } else { "no" };
+        table.push_row([&refund.id, &refund.status, &amount, &source, &restock, &created_at, &failure]);
+    }
+    table.render()
+}

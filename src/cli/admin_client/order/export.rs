@@ -1,0 +1,144 @@
+//! `flashsale order export`: streams orders to stdout, holding one page in memory.
+
+use std::io::{self, BufWriter, IsTerminal, Write};
+
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
+use serde_json::Value;
+
+use super::csv_writer::{self, MetadataKeyCounts, OrderCsvWriter};
+use super::query::{OrderDetails, OrderFilter, Paginator};
+use crate::admin_client::{ApiClient, ApiRequest, ConnectionArgs, Error};
+use crate::output;
+
+/// Writes orders to stdout as CSV or JSON Lines, newest first.
+///
+/// The export contains every matching order that was acknowledged before it started, including refunded and
+/// cancelled ones. If a node fails, the export continues on the next --url. The exit status is 0 only if the
+/// export is complete.
+#[derive(Debug, clap::Args)]
+#[command(mut_arg("json", |json| json.help("Same as --format jsonl")))]
+pub struct Args {
+    #[command(flatten)]
+    filter: OrderFilter,
+    /// Only orders created at or after this time, such as 2030-11-27T10:00:00+01:00.
+    #[arg(long, value_name = "TIME")]
+    since: Option<String>,
+    /// Time zone of the CSV's times and of a --since without an offset, such as Europe/Berlin.
+    #[arg(long, value_name = "ZONE", value_parser = catalog::time::parse_zone)]
+    timezone: Option<TimeZone>,
+    /// Output format.
+    #[arg(long, value_enum, default_value = "csv", ignore_case = true, conflicts_with = "json")]
+    format: ExportFormat,
+    #[command(flatten)]
+    csv: csv_writer::CsvOptions,
+    #[command(flatten)]
+    connection: ConnectionArgs,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, clap::ValueEnum)]
+enum ExportFormat {
+    Csv,
+    #[value(alias = "ndjson")]
+    Jsonl,
+}
+
+pub(super) async fn run(args: Args) -> Result<(), Error> {
+    let is_jsonl = args.connection.json || args.format == ExportFormat::Jsonl;
+    if is_jsonl && args.csv != csv_writer::CsvOptions::default() {
+        return Err(Error::Usage("--metadata-keys, --delimiter and --bom need --format csv".to_owned()));
+    }
+    let since = args.since.map(|text| catalog::time::parse(&text, args.timezone.as_ref())).transpose();
+    let since = since.map_err(|error| Error::Usage(format!("--since: {error}")))?;
+    let export =
+        OrderExport { api: args.connection.api_client()?, filter: args.filter, created_since: since };
+    export.check_group_has_products().await?;
+    let result =
+        if is_jsonl { export.write_jsonl().await } else { export.write_csv(args.csv, args.timezone).await };
+    let count =
+        result.inspect_err(|_| output::print_error(&"the export is incomplete; discard its output"))?;
+    output::print_note(format_args!("exported {count} {}", if count == 1 { "order" } else { "orders" }));
+    Ok(())
+}
+
+struct OrderExport {
+    api: ApiClient,
+    filter: OrderFilter,
+    created_since: Option<Timestamp>,
+}
+
+impl OrderExport {
+    /// Fails if the product group that `--group` names has no products. Without this check, a mistyped group
+    /// name would produce an empty export instead of an error.
+    async fn check_group_has_products(&self) -> Result<(), Error> {
+        let Some(group) = &self.filter.group else { return Ok(()) };
+        let request =
+            ApiRequest::get("/v1/products").query("group", Some(group)).query("consistent", Some("true"));
+        if Paginator::new(&self.api, request).next_page::<Value>().await?.unwrap_or_default().is_empty() {
+            return Err(Error::Usage(format!("group {group} has no products; see `flashsale product list`")));
+        }
+        Ok(())
+    }
+
+    async fn write_jsonl(&self) -> Result<u64, Error> {
+        let mut out = BufWriter::new(io::stdout());
+        let count = self
+            .for_each_order(|_, _, json| writeln!(out, "{}", output::escape_for_terminal(&json.to_string())))
+            .await?;
+        out.flush().map_err(|source| Error::WriteStdout { source })?;
+        Ok(count)
+    }
+
+    async fn write_csv(
+        &self,
+        mut options: csv_writer::CsvOptions,
+        zone: Option<TimeZone>,
+    ) -> Result<u64, Error> {
+        // The header row needs a column for each common metadata key, so a first pass over the orders counts
+        // the keys. Reading the orders twice avoids holding them in memory.
+        if options.metadata_keys.is_empty() {
+            let mut key_counts = MetadataKeyCounts::default();
+            self.for_each_order(|order, _, _| {
+                order.metadata.into_keys().for_each(|key| key_counts.add(key));
+                Ok(())
+            })
+            .await?;
+            options.metadata_keys = key_counts.most_frequent_keys();
+        }
+        let output_error = |source| Error::WriteStdout { source };
+        let mut writer = OrderCsvWriter::start(io::stdout(), io::stdout().is_terminal(), options, zone)
+            .map_err(output_error)?;
+        let count =
+            self.for_each_order(|order, created_at, _| writer.write_order(&order, created_at)).await?;
+        writer.finish().map_err(output_error)?;
+        Ok(count)
+    }
+
+    /// Visits each selected order with its creation time and its JSON. Returns the number of orders.
+    async fn for_each_order(
+        &self,
+        mut visit: impl FnMut(OrderDetails, Timestamp, Value) -> io::Result<()>,
+    ) -> Result<u64, Error> {
+        // Request a consistent read for every page, because the export may switch to a lagging node if its
+        // current node fails.
+        let mut paginator =
+            Paginator::new(&self.api, self.filter.list_request().query("consistent", Some("true")));
+        let mut count = 0;
+        while let Some(page) = paginator.next_page::<OrderDetails>().await? {
+            for (details, json) in page {
+                let invalid_time_error = |error| Error::InvalidResponse {
+                    url: "a node".to_owned(),
+                    reason: format!("created_at: {error}"),
+                };
+                let created_at: Timestamp = details.order.created_at.parse().map_err(invalid_time_error)?;
+                // The list is sorted newest first, so all remaining orders are older.
+                if self.created_since.is_some_and(|since| created_at < since) {
+                    return Ok(count);
+                }
+                visit(details, created_at, json).map_err(|source| Error::WriteStdout { source })?;
+                count += 1;
+            }
+        }
+        Ok(count)
+    }
+}

@@ -1,0 +1,233 @@
+//! `flashsale product`: manages products and their stock.
+
+mod display;
+mod edit;
+pub(super) mod fields;
+mod import;
+
+use clap::{ArgGroup, Subcommand};
+use display::{format_list, format_product};
+use edit::{IfMatchArgs, PutArgs, UpdateArgs};
+use fields::{SaleScheduleArgs, object_without_empty_members};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::response_bodies::StockAdjustment;
+use super::url_path::{encode_segment, product_path as path};
+use super::{ApiRequest, ConnectionArgs, Error};
+
+/// Subcommands of `flashsale product`.
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// Creates and updates products from a shop's export or a spreadsheet.
+    ///
+    /// Reads Shopify, WooCommerce and Vendure exports, and sheets with the columns sku, name, price (in major
+    /// units, such as 19.99) and stock. All rows are validated before anything is written. Importing again
+    /// changes only the fields that the file contains, and finishes an interrupted import. See
+    /// docs/catalog.md.
+    Import(import::Args),
+    /// Creates or replaces a product, and prints what changed.
+    ///
+    /// Omitted fields are reset. For example, without --opens-at, a scheduled sale opens immediately. These
+    /// fields are kept if omitted: the SKU, description, image, metadata, --buyer-can-edit,
+    /// --require-charges, --waitlist and --offer-seconds. Use `update` to change single fields, and `adjust`
+    /// to change the stock.
+    Put(PutArgs),
+    /// Changes only the given fields of a product, atomically. Use `adjust` to change the stock.
+    Update(UpdateArgs),
+    /// Lists products with their stock.
+    List {
+        /// Only products with exactly this SKU.
+        #[arg(long)]
+        sku: Option<String>,
+        /// Only products of this group.
+        #[arg(long)]
+        group: Option<String>,
+        /// Page size, from 1 to 100.
+        #[arg(long, value_name = "N")]
+        limit: Option<u16>,
+        /// Continue from the cursor printed with the previous page.
+        #[arg(long, value_name = "CURSOR")]
+        after: Option<String>,
+        #[command(flatten)]
+        connection: ConnectionArgs,
+    },
+    /// Shows a product.
+    Show {
+        /// The product's id.
+        id: String,
+        #[command(flatten)]
+        connection: ConnectionArgs,
+    },
+    /// Changes a product's stock by a number of units, or sets it. Held and sold units cannot be removed.
+    #[command(group = ArgGroup::new("units").required(true))]
+    Adjust {
+        /// The product's id.
+        id: String,
+        /// Units to add, or to remove if negative.
+        #[arg(long, allow_negative_numbers = true, value_name = "UNITS", group = "units")]
+        delta: Option<i64>,
+        /// The new number of available + held + sold units.
+        #[arg(long, value_name = "UNITS", group = "units")]
+        total: Option<u64>,
+        /// The new number of available + held units.
+        #[arg(long, value_name = "UNITS", group = "units", requires = "expected_sold")]
+        on_hand: Option<u64>,
+        /// Fail unless exactly this many units are sold.
+        #[arg(long, value_name = "UNITS")]
+        expected_sold: Option<u64>,
+        /// The reason, recorded with the adjustment.
+        #[arg(long, value_name = "TEXT")]
+        reason: String,
+        #[command(flatten)]
+        precondition: IfMatchArgs,
+        #[command(flatten)]
+        connection: ConnectionArgs,
+    },
+    /// Stops new reservations for a product or a group. Existing holds and payments continue.
+    Pause(ProductOrGroupArgs),
+    /// Allows reservations for a paused product or group again.
+    Resume(ProductOrGroupArgs),
+    /// Sets when the sale of a product or a group opens or closes. A time that is not given is kept.
+    #[command(group = ArgGroup::new("times").args(["opens_at", "closes_at"]).required(true).multiple(true))]
+    Schedule {
+        #[command(flatten)]
+        schedule: SaleScheduleArgs,
+        #[command(flatten)]
+        selection: ProductOrGroupArgs,
+    },
+    /// Permanently removes a product from sale. Existing holds, payments and orders are unaffected.
+    Archive {
+        /// The product's id.
+        id: String,
+        #[command(flatten)]
+        precondition: IfMatchArgs,
+        #[command(flatten)]
+        connection: ConnectionArgs,
+    },
+}
+
+/// One product, or all products of a group.
+#[derive(Debug, clap::Args)]
+pub struct ProductOrGroupArgs {
+    /// The product's id.
+    #[arg(required_unless_present = "group")]
+    id: Option<String>,
+    /// Change all products of this group atomically. A group is the part of an id before the first dot.
+    #[arg(long, conflicts_with_all = ["id", "if_match"])]
+    group: Option<String>,
+    #[command(flatten)]
+    precondition: IfMatchArgs,
+    #[command(flatten)]
+    connection: ConnectionArgs,
+}
+
+/// The response to a change of all products in a group.
+#[derive(Deserialize)]
+struct ProductGroupChangeCounts {
+    products: u64,
+    changed: u64,
+    skipped: u64,
+}
+
+impl ProductOrGroupArgs {
+    /// Sends a POST to `action`, such as `/pause`, under the path of the product or product group. Only
+    /// `/schedule` has a `body`, and that route exists only for product groups. To schedule a single product,
+    /// this sends the `body` in a PATCH of the product.
+    async fn send(self, action: &str, body: Option<Value>) -> Result<(), Error> {
+        let ProductOrGroupArgs { precondition, connection, .. } = self;
+        let id = self.id.unwrap_or_default();
+        match (self.group, body) {
+            (Some(group), body) => {
+                let render = |ProductGroupChangeCounts { products, changed, skipped }| {
+                    format!(
+                        "{group}: {changed} of {products} products changed, {skipped} skipped (archived or frozen)"
+                    )
+                };
+                let request =
+                    ApiRequest::post(format!("/v1/groups/{}{action}", encode_segment(&group)), body);
+                connection.call_and_print(request, render).await
+            }
+            (None, Some(body)) => {
+                edit::write_and_print(
+                    &connection,
+                    &id,
+                    precondition.add_if_match_header(ApiRequest::patch(path(&id, ""), body)),
+                )
+                .await
+            }
+            (None, None) => {
+                connection
+                    .call_and_print(
+                        precondition.add_if_match_header(ApiRequest::post(path(&id, action), None)),
+                        format_product,
+                    )
+                    .await
+            }
+        }
+    }
+}
+
+pub(super) async fn run(command: Command) -> Result<(), Error> {
+    match command {
+        Command::Import(args) => import::run(args).await,
+        Command::Put(args) => edit::put(args).await,
+        Command::Update(args) => edit::update(args).await,
+        Command::List { sku, group, limit, after, connection } => {
+            let sku = match sku {
+                Some(sku) => Some(resolve_stored_sku(&connection, sku).await?),
+                None => None,
+            };
+            let request =
+                ApiRequest::get("/v1/products").query("limit", limit.map(|limit| limit.to_string()));
+            let request = request.query("after", after).query("sku", sku).query("group", group);
+            connection.call_and_print(request, format_list).await
+        }
+        Command::Show { id, connection } => {
+            connection.call_and_print(ApiRequest::get(path(&id, "")), format_product).await
+        }
+        Command::Adjust { id, delta, total, on_hand, expected_sold, reason, precondition, connection } => {
+            let body = object_without_empty_members([
+                ("delta", json!(delta)),
+                ("total", json!(total)),
+                ("on_hand", json!(on_hand)),
+                ("expected_sold", json!(expected_sold)),
+                ("reason", json!(reason)),
+            ]);
+            let request = ApiRequest::post(path(&id, "/stock-adjustments"), Some(body));
+            let render = |adjustment: StockAdjustment| {
+                format!("{id}: {:+} units ({})", adjustment.delta, adjustment.reason)
+            };
+            connection.call_and_print(precondition.add_if_match_header(request), render).await
+        }
+        Command::Pause(selection) => selection.send("/pause", None).await,
+        Command::Resume(selection) => selection.send("/resume", None).await,
+        Command::Schedule { schedule, selection } => {
+            let mut body = json!({});
+            schedule.apply_to_body(&mut body)?;
+            selection.send("/schedule", Some(body)).await
+        }
+        Command::Archive { id, precondition, connection } => {
+            connection
+                .call_and_print(
+                    precondition.add_if_match_header(ApiRequest::post(path(&id, "/archive"), None)),
+                    format_product,
+                )
+                .await
+        }
+    }
+}
+
+/// Returns `sku` unchanged if a product has exactly that SKU. Otherwise returns its Unicode NFC form. Either
+/// form may be stored: catalog imports normalize SKUs to NFC, but the API does not.
+async fn resolve_stored_sku(connection_args: &ConnectionArgs, sku: String) -> Result<String, Error> {
+    let normalized = catalog::text::to_nfc(&sku).into_owned();
+    if normalized == sku {
+        return Ok(sku);
+    }
+    let exact_matches = connection_args
+        .api_client()?
+        .call(ApiRequest::get("/v1/products").query("sku", Some(sku.clone())))
+        .await?;
+    Ok(if exact_matches.body["data"][0].is_null() { normalized } else { sku })
+}

@@ -1,0 +1,242 @@
+//! The `flashsale product put` and `product update` commands. Both write a product and print what changed.
+
+use std::path::{Path, PathBuf};
+
+use catalog::product::{self, FieldChange};
+use serde_json::{Map, Value, json};
+
+use super::display;
+use super::fields::{self, ProductFieldArgs};
+use crate::admin_client::{ApiClient, ApiRequest, ConnectionArgs, Error, product_path};
+use crate::output;
+
+/// Arguments of `product put`.
+#[derive(Debug, clap::Args)]
+#[command(mut_args = |arg| match arg.get_id().as_str() {
+    "name" | "price" | "currency" | "stock" => arg.required_unless_present("file"),
+    _ => arg,
+})]
+pub struct PutArgs {
+    /// The product's id: 1 to 64 characters of A-Z a-z 0-9 _ . - ; the part before the first dot is its
+    /// group.
+    id: String,
+    /// Read the product from a JSON file: a body of `PUT /v1/products/ID`, or the output of
+    /// `product show --json`.
+    #[arg(long, value_name = "FILE")]
+    file: Option<PathBuf>,
+    /// The initial stock.
+    #[arg(long, value_name = "UNITS", conflicts_with = "file")]
+    stock: Option<u64>,
+    /// Split the stock over this many shards, for a product that one shard cannot serve; 1 if unset. It
+    /// cannot be changed later.
+    #[arg(long, value_name = "COUNT", conflicts_with = "file")]
+    lanes: Option<u16>,
+    #[command(flatten)]
+    fields: ProductFieldArgs,
+    /// Pause the product in the same write, so that a new one is never on sale.
+    #[arg(long)]
+    paused: bool,
+    #[command(flatten)]
+    precondition: IfMatchArgs,
+    #[command(flatten)]
+    connection: ConnectionArgs,
+}
+
+/// Arguments of `product update`.
+#[derive(Debug, clap::Args)]
+pub struct UpdateArgs {
+    /// The product's id.
+    id: String,
+    /// Read the changes from a JSON file: a body of `PATCH /v1/products/ID`.
+    #[arg(long, value_name = "FILE")]
+    file: Option<PathBuf>,
+    /// The number of lanes cannot be changed. This flag exists only so that the command can say so.
+    #[arg(long, value_name = "COUNT", hide = true)]
+    lanes: Option<u16>,
+    #[command(flatten)]
+    fields: ProductFieldArgs,
+    #[command(flatten)]
+    precondition: IfMatchArgs,
+    #[command(flatten)]
+    connection: ConnectionArgs,
+}
+
+/// The `--if-match` flag, which makes a write conditional on the product's revision.
+#[derive(Debug, clap::Args)]
+pub struct IfMatchArgs {
+    /// Fail unless the product is at this revision, as `product show` prints it.
+    #[arg(long, value_name = "REVISION")]
+    if_match: Option<String>,
+}
+
+impl IfMatchArgs {
+    pub(super) fn add_if_match_header(&self, request: ApiRequest) -> ApiRequest {
+        match &self.if_match {
+            // Quote a revision number to make it an ETag. Any other value is either an ETag already, or a
+            // mistake that the server reports.
+            Some(revision) if revision.parse::<u64>().is_ok() => {
+                request.header("If-Match", format!("\"{revision}\""))
+            }
+            Some(etag) => request.header("If-Match", etag),
+            None => request,
+        }
+    }
+}
+
+pub(super) async fn put(args: PutArgs) -> Result<(), Error> {
+    let mut body = build_body(&args.fields, args.file.as_deref())?;
+    let input = body.clone();
+    // Remove the read-only fields that `product show --json` prints, because older servers reject them.
+    if let Some(fields) = body.as_object_mut() {
+        fields.retain(|name, _| !product::READ_ONLY_FIELDS.contains(&name.as_str()));
+    }
+    if let Some(stock) = args.stock {
+        body["stock"] = stock.into();
+    }
+    if let Some(lanes) = args.lanes {
+        body["lanes"] = lanes.into();
+    }
+    if args.paused || (input["status"] == "paused" && body.get("paused").is_none()) {
+        body["paused"] = true.into();
+    }
+    let request = ApiRequest::put(product_path(&args.id, ""), body);
+    let is_show_output = input.get("id").or(input.get("revision")).is_some();
+    let conditional_request = if is_show_output && args.precondition.if_match.as_deref() != Some("*") {
+        add_overwrite_precondition(&args, &input, request).await?
+    } else {
+        args.precondition.add_if_match_header(request)
+    };
+    write_and_print(&args.connection, &args.id, conditional_request).await
+}
+
+/// Adds a precondition to a PUT whose `input` is the output of `product show --json`, so that it cannot
+/// overwrite another product or undo a later edit.
+async fn add_overwrite_precondition(
+    args: &PutArgs,
+    input: &Value,
+    request: ApiRequest,
+) -> Result<ApiRequest, Error> {
+    let id = &args.id;
+    let has_if_match = args.precondition.if_match.is_some();
+    let Some(current_product) = find_product(&args.connection.api_client()?, id).await? else {
+        return Ok(if has_if_match {
+            args.precondition.add_if_match_header(request)
+        } else {
+            request.header("If-None-Match", "*")
+        });
+    };
+    let usage_error = |cause: String| {
+        Error::Usage(format!(
+            "{cause}; edit the output of `flashsale product show {id} --json`, or pass --if-match '*' to overwrite it"
+        ))
+    };
+    if input.get("id").is_some_and(|input| *input != current_product["id"]) {
+        let file_id = &input["id"];
+        return Err(usage_error(format!(
+            "the file describes the product {file_id}, and {id} already exists"
+        )));
+    }
+    if has_if_match {
+        return Ok(args.precondition.add_if_match_header(request));
+    }
+    let revision = &current_product["revision"];
+    if let Some(stale_revision) = input.get("revision").filter(|&input| input != revision) {
+        return Err(usage_error(format!(
+            "the file has revision {stale_revision}, but {id} is at {revision}"
+        )));
+    }
+    if current_product["status"] == "paused" && input["status"] != "paused" && input["paused"] != false {
+        output::print_note(format_args!(
+            "warning: {id} stays paused; run `flashsale product resume {id}` to resume it"
+        ));
+    }
+    Ok(request.header("If-Match", format!("\"{revision}\"")))
+}
+
+async fn find_product(api: &ApiClient, id: &str) -> Result<Option<Value>, Error> {
+    match api.call(ApiRequest::get(product_path(id, ""))).await {
+        Ok(reply) => Ok(Some(reply.body)),
+        // Either the product does not exist yet, or the write that follows fails too and reports the cause.
+        Err(Error::Refused { .. }) => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+pub(super) async fn update(args: UpdateArgs) -> Result<(), Error> {
+    if args.lanes.is_some() {
+        return Err(Error::Usage(
+            "the number of lanes cannot be changed; create another product with `flashsale product put --lanes`"
+                .to_owned(),
+        ));
+    }
+    let body = build_body(&args.fields, args.file.as_deref())?;
+    if body == json!({}) {
+        return Err(Error::Usage("nothing to update; pass a field, such as --price".to_owned()));
+    }
+    let request = ApiRequest::patch(product_path(&args.id, ""), body);
+    write_and_print(&args.connection, &args.id, args.precondition.add_if_match_header(request)).await
+}
+
+fn build_body(fields: &ProductFieldArgs, file: Option<&Path>) -> Result<Value, Error> {
+    let body_from_flags = fields.to_request_body()?;
+    let Some(path) = file else { return Ok(body_from_flags) };
+    if body_from_flags != json!({}) {
+        return Err(Error::Usage(
+            "--file cannot be used with field flags; put the fields in the file".to_owned(),
+        ));
+    }
+    let invalid = |reason: String| Error::InvalidProductFile { path: path.to_owned(), reason };
+    let text = catalog::text::read(path).map_err(|error| invalid(error.to_string()))?;
+    let mut body =
+        serde_json::from_str::<Map<_, _>>(&text).map_err(|error| invalid(error.to_string()))?.into();
+    fields.schedule.apply_to_body(&mut body)?;
+    Ok(body)
+}
+
+/// Sends a request that writes a product, and prints the product and what changed. With `--json`, the changes
+/// go to stderr so that stdout has only the API response.
+pub(super) async fn write_and_print(
+    connection: &ConnectionArgs,
+    id: &str,
+    request: ApiRequest,
+) -> Result<(), Error> {
+    let api = connection.api_client()?;
+    let old_product = find_product(&api, id).await?;
+    let reply = api.call(request).await?;
+    let new_product = &reply.body;
+    let summary = old_product.as_ref().map_or("created".to_owned(), |old| describe_changes(old, new_product));
+    if let Some(currency) = new_product["price"]["currency"]
+        .as_str()
+        .filter(|code| catalog::money::decimal_places(code).is_none())
+    {
+        output::print_note(format_args!(
+            "warning: {currency} is not an ISO 4217 currency; correct it with `flashsale product update {id} --currency CODE`"
+        ));
+    }
+    let future_opening = |product: &Value| {
+        product["opens_at"].as_str()?.parse::<jiff::Timestamp>().ok().filter(|time| *time > fields::now())
+    };
+    if let (Some(time), None) = (old_product.as_ref().and_then(future_opening), future_opening(new_product)) {
+        let status = new_product["status"].as_str().unwrap_or_default();
+        output::print_note(format_args!(
+            "warning: the sale was scheduled for {time} and is now {status}, with no future opening time; to undo this, run `flashsale product update {id} --opens-at {time}`"
+        ));
+    }
+    if connection.json {
+        output::print_note(summary);
+        output::print_line(&reply.raw_body);
+    } else {
+        output::print_line(format_args!("{}\n\n{summary}", display::format_product(reply.json()?)));
+    }
+    Ok(())
+}
+
+fn describe_changes(old: &Value, new: &Value) -> String {
+    let mut changes = product::diff(old, new);
+    if old["status"] != new["status"] {
+        let (from, to) = (old["status"].clone(), new["status"].clone());
+        changes.push(FieldChange { field: "status".to_owned(), from, to });
+    }
+    let lines: Vec<_> = changes.iter().map(|change| format!("changed {change}")).collect();
+    if lines.is_empty() { "nothing changed".to_owned() } else { lines.join("\n") }
+}

@@ -1,0 +1,148 @@
+//! `flashsale product import`: plans an import with the `catalog` crate and executes it.
+
+mod execute;
+mod summary;
+
+use std::num::NonZeroU16;
+use std::path::PathBuf;
+
+use catalog::{Catalog, ClusterState, ParseOptions, SizeLimits, StockMeaning};
+use jiff::tz::TimeZone;
+
+use crate::admin_client::{
+    ApiClient, ApiRequest, ClusterStatus, ConnectionArgs, Error, ListPage, Product, input_file,
+};
+use crate::output;
+use config::product_input::{
+    now, parse_decimal_separator, parse_stock_meaning, parse_time, provider_charge_limits,
+};
+
+/// Arguments of `product import`.
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// A CSV, XLSX or JSON Lines file of up to 128 MiB and 250,000 rows, or - for stdin.
+    file: PathBuf,
+    /// The currency of prices, if the file has none.
+    #[arg(long, value_name = "CODE")]
+    currency: Option<String>,
+    /// The payment mode of new products, if the file has none: `provider` (the default), `external` or
+    /// `none`.
+    #[arg(long, value_name = "MODE")]
+    payment: Option<String>,
+    /// The stock of new products, if the file has none.
+    #[arg(long, value_name = "UNITS")]
+    stock: Option<u64>,
+    /// When new products go on sale, if the file has no time. The default is immediately.
+    #[arg(long, value_name = "TIME")]
+    opens_at: Option<String>,
+    /// The time zone of times without a UTC offset, such as Europe/Berlin.
+    #[arg(long, value_name = "ZONE", value_parser = catalog::time::parse_zone)]
+    timezone: Option<TimeZone>,
+    /// Also set the stock of existing products. The value says what the file's quantity means: `total`
+    /// (available + held + sold) or `on-hand` (available + held).
+    #[arg(long, value_name = "MEANING", value_parser = parse_stock_meaning)]
+    stock_is: Option<StockMeaning>,
+    /// Import the valid rows even if others are invalid.
+    #[arg(long)]
+    skip_invalid: bool,
+    /// Show the changes without writing them.
+    #[arg(long)]
+    dry_run: bool,
+    /// `point` or `comma`; needed only for ambiguous numbers such as 1.299.
+    #[arg(long, value_name = "MARK", value_parser = parse_decimal_separator)]
+    decimal_separator: Option<char>,
+    /// The text encoding, such as windows-1250, if the detected one is wrong.
+    #[arg(long, value_name = "NAME")]
+    encoding: Option<String>,
+    /// The worksheet to read, if several have products.
+    #[arg(long, value_name = "NAME")]
+    sheet: Option<String>,
+    #[command(flatten)]
+    connection: ConnectionArgs,
+}
+
+pub(super) async fn run(args: Args) -> Result<(), Error> {
+    let opens_at = args.opens_at.map(|text| parse_time(&text, args.timezone.as_ref())).transpose();
+    let options = ParseOptions {
+        default_currency: args.currency,
+        default_payment_mode: args.payment,
+        default_stock: args.stock,
+        default_opens_at: opens_at.map_err(|error| Error::Usage(format!("--opens-at: {error}")))?,
+        timezone: args.timezone,
+        stock_meaning: args.stock_is,
+        decimal_separator: args.decimal_separator,
+        encoding: args.encoding,
+        sheet: args.sheet,
+        limits: SizeLimits::default(),
+    };
+    let file = args.file;
+    let import_error =
+        |reason: &dyn std::fmt::Display| Error::Usage(format!("cannot import {}: {reason}", file.display()));
+    let catalog = {
+        let bytes = input_file::read_file_or_stdin(&file, catalog::FILE_BYTES_MAX)
+            .map_err(|error| import_error(&error))?;
+        Catalog::parse(&bytes, options, now()).map_err(|error| import_error(&error))?
+    };
+
+    let api = args.connection.api_client()?;
+    let provider_limits =
+        has_payment_provider(&api).await?.then_some(provider_charge_limits as fn(&str) -> _);
+    let status: ClusterStatus = api.call_with_backoff(ApiRequest::get("/v1/cluster")).await?.json()?;
+    let shard_count =
+        u16::try_from(status.shards.len()).ok().and_then(NonZeroU16::new).unwrap_or(NonZeroU16::MIN);
+    let plan = catalog.plan(ClusterState {
+        shard_count,
+        products: &list_products(&api).await?,
+        charge_limits: provider_limits,
+    });
+    let abort_reason = match (plan.products.len(), plan.report.invalid.len()) {
+        (0, _) => Some("it has no valid product rows; nothing was written".to_owned()),
+        (valid, invalid) if invalid > 0 && !args.skip_invalid => Some(format!(
+            "nothing was written because of invalid rows ({invalid}); fix them, or pass --skip-invalid to import the other {valid}"
+        )),
+        _ => None,
+    };
+    if !args.connection.json {
+        summary::print_parse_report(&plan.report);
+    }
+    let mut outcome = execute::ImportOutcome::default();
+    let mut result = abort_reason.map_or(Ok(()), |reason| Err(import_error(&reason)));
+    if args.dry_run {
+        plan.products.iter().for_each(|planned_product| outcome.record(planned_product));
+    } else if result.is_ok() {
+        result = execute::run(&api, &plan.products, &mut outcome).await;
+    }
+    let summary = summary::ImportSummary { dry_run: args.dry_run, outcome, plan };
+    if args.connection.json {
+        output::print_json(&summary);
+    } else {
+        summary.print();
+    }
+    result
+}
+
+async fn has_payment_provider(api: &ApiClient) -> Result<bool, Error> {
+    match api.call_with_backoff(ApiRequest::get("/v1/payment-config").header("Buyer-Id", "import")).await {
+        Err(Error::Refused { status: 404, .. }) => Ok(false),
+        other => other.map(|_| true),
+    }
+}
+
+/// Lists all products with consistent reads. The import matches rows to existing products by SKU, so it would
+/// create a duplicate of any product that a stale list omits.
+async fn list_products(api: &ApiClient) -> Result<Vec<Product>, Error> {
+    let list_request =
+        ApiRequest::get("/v1/products").query("limit", Some("100")).query("consistent", Some("true"));
+    let (mut products, mut after) = (Vec::new(), None::<String>);
+    let mut progress = execute::ImportProgress::new("existing products read", None);
+    loop {
+        let page: ListPage<Product> =
+            api.call_with_backoff(list_request.clone().query("after", after)).await?.json()?;
+        progress.advance(page.data.len());
+        products.extend(page.data);
+        after = page.next_cursor.filter(|_| page.has_more);
+        if after.is_none() {
+            return Ok(products);
+        }
+    }
+}

@@ -1,0 +1,111 @@
+//! `flashsale reconcile`: compares orders with the payment provider's ledger.
+
+mod order_source;
+mod report;
+
+use std::collections::HashMap;
+use std::path::PathBuf;
+use std::time::SystemTime;
+
+use jiff::tz::TimeZone;
+use order_source::unix_secs;
+use payment::Provider;
+use payment::client::{CallOutcome, ProviderCall, ProviderObject};
+use payment::reconcile::{Difference, ReconcileError, ReconcilePeriod};
+use tokio_util::sync::CancellationToken;
+
+use super::{ConnectionArgs, Error};
+use config::Config;
+use config::outbound_http;
+
+/// The provider's payments are fetched from this long before `--since`, because a payment is created before
+/// its order. A reservation that is paid through the provider lasts at most one day, which limits the gap.
+/// The second day is a margin.
+const LOOKBACK_SECS: u64 = 2 * 86_400;
+
+/// Compares orders with the payment provider's ledger; exits with status 1 if they differ.
+///
+/// Requires access to the configuration's secrets, and a token with the viewer role in FLASHSALE_TOKEN. The
+/// ledger is read sequentially through the provider's API, 100 payments per call, within the configured rate
+/// limits. The nodes use the same provider accounts, and do not count these calls against their own limits.
+///
+/// Each mismatch is rechecked on both sides. Payments and refunds in progress are not reported. Exits with
+/// status 0 if both sides match, 1 if they differ or cannot be read, and 2 if the configuration or an option
+/// is invalid.
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// The cluster's configuration file, for its [payment] section.
+    #[arg(long, value_name = "FILE")]
+    config: PathBuf,
+    /// Check only payments from this time on, such as 2026-11-27T18:00:00Z [default: all].
+    #[arg(long, value_name = "TIME")]
+    since: Option<String>,
+    /// Time zone of a --since without an offset, such as Europe/Berlin.
+    #[arg(long, value_name = "ZONE", value_parser = catalog::time::parse_zone)]
+    timezone: Option<TimeZone>,
+    #[command(flatten)]
+    connection: ConnectionArgs,
+}
+
+pub(super) async fn run(args: Args) -> Result<(), Error> {
+    let config = Config::load(&args.config).map_err(Box::new)?;
+    let proxy = config.outbound_http.proxy;
+    let payment_config = config.payment.ok_or(Error::NoPaymentProvider { path: args.config })?;
+    let transport = outbound_http::payment_provider_transport(&payment_config, proxy.as_ref());
+    let provider =
+        Provider::new(transport.map_err(|source| Error::PaymentProviderClient { source })?, &payment_config);
+    let since = args.since.map(|text| catalog::time::parse(&text, args.timezone.as_ref())).transpose();
+    let since = since.map_err(|error| Error::Usage(format!("--since: {error}")))?;
+    let since = since.map_or(0, |since| u64::try_from(since.as_second()).unwrap_or(0));
+    let fetch_since_secs = since.saturating_sub(LOOKBACK_SECS);
+    let api = args.connection.api_client()?;
+    let paid_orders = order_source::list_paid_orders(&api, fetch_since_secs, since).await?;
+    let period = ReconcilePeriod { since: fetch_since_secs, until: unix_secs(SystemTime::now()) };
+    let mut currency_by_intent = paid_orders
+        .iter()
+        .map(|order| (order.intent.to_string(), order.paid_amount.currency.to_string()))
+        .collect();
+    let result = payment::reconcile::reconcile(&provider, paid_orders, &api, period).await;
+    if let Ok(result) = &result
+        && !args.connection.json
+    {
+        add_currencies(&provider, &result.differences, &mut currency_by_intent).await;
+    }
+    provider.shutdown().await;
+    let result = result.map_err(|failure| match failure {
+        ReconcileError::ReadProviderLedger(source) => Error::ListProviderPayments { source },
+        ReconcileError::ReadClusterOrders(error) => error,
+    })?;
+    if args.connection.json {
+        crate::output::print_json(&report::to_json(&result));
+    } else {
+        crate::output::print_line(report::to_text(&result, &currency_by_intent));
+    }
+    match result.is_clean() {
+        true => Ok(()),
+        false => Err(Error::ReconcileDifferences {
+            count: result.differences.len() as u64 + result.unlisted_difference_count,
+        }),
+    }
+}
+
+/// Asks the provider for the currency of each payment that has no order, and adds it to `currency_by_intent`.
+/// Stops at the first failed call. Amounts whose currency stays unknown are printed in minor units.
+async fn add_currencies(
+    provider: &Provider,
+    differences: &[Difference],
+    currency_by_intent: &mut HashMap<String, String>,
+) {
+    for difference in differences {
+        if let Difference::CaptureWithoutOrder { account, intent, .. }
+        | Difference::AuthorizationWithoutOrder { account, intent, .. } = difference
+            && !currency_by_intent.contains_key(intent)
+            && let Ok(id) = intent.parse()
+        {
+            let outcome =
+                provider.call(&ProviderCall::get_intent(account, &id), None, &CancellationToken::new()).await;
+            let CallOutcome::Success(ProviderObject::Intent(payment)) = outcome else { return };
+            currency_by_intent.extend(payment.currency.map(|currency| (intent.clone(), currency)));
+        }
+    }
+}

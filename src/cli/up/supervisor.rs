@@ -1,0 +1,234 @@
+//! The lifecycle of `flashsale up`: starts the cluster, monitors it and stops it.
+
+use std::path::PathBuf;
+
+use http::Uri;
+use serde_json::json;
+
+use super::cluster_dir::{NODE_COUNT_MAX, default_replica_count};
+use super::node::NodeProcess;
+use super::{ClusterDir, ClusterPorts, Error, LocalCluster, LocalClusterOptions, PaymentSimulatorOptions};
+use crate::admin_client::{self, ApiRequest};
+use crate::output;
+use config::NO_FAILOVER_WARNING;
+use platform::signals::ShutdownSignals;
+
+const SAMPLE_PRODUCT_ID: &str = "sample";
+
+/// Runs a cluster on this machine until Ctrl-C.
+///
+/// Node i serves HTTP on port HTTP_PORT + i - 1. Once all nodes are ready, the command prints a line for
+/// each, a curl command that reserves a sample product, links to the console and to the product's sale page,
+/// and finally `ready`. Acknowledged writes persist across runs with the same --data.
+///
+/// Environment variables configure the sale page, such as FLASHSALE__SHOP__NAME, FLASHSALE__SHOP__COLOR and
+/// FLASHSALE__SHOP__CHECKOUT_URL.
+///
+/// Payments go to a provider simulator, which stores its ledger in DIR/provider and accepts the provider's
+/// test cards, such as `pm_card_visa`.
+///
+/// Draws get their randomness from a local beacon service. To verify a draw, pass `--chain
+/// DIR/beacon.json` to `flashsale draw verify`.
+///
+/// Buyers are not authenticated (`auth.buyers = "open"`), so the nodes listen on loopback only. The admin
+/// token is read from FLASHSALE_ADMIN_TOKEN or generated, and stored in DIR/admin.token. DIR/viewer.token has
+/// a read-only token. Each node logs to DIR/node-i.log.
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// Number of nodes, from 1 (no failover) to 32 [default: as many as DIR has, or 3].
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=NODE_COUNT_MAX))]
+    nodes: Option<u64>,
+    /// Replicas of each shard: 1, 3, 5 or 7 [default: N if it is one of these, otherwise 3].
+    #[arg(long, value_name = "R", value_parser = parse_replica_count)]
+    replicas: Option<u16>,
+    /// The directory for the cluster's configuration, data and logs.
+    #[arg(long, value_name = "DIR", default_value = "flashsale-local")]
+    data: PathBuf,
+    /// The first node's HTTP port, up to 63535, or 0 to pick free ports. The other nodes use the following
+    /// ports, peer traffic uses ports 1000 higher, and the payment provider simulator uses the port 2000
+    /// higher.
+    #[arg(long, alias = "port", value_name = "PORT", default_value_t = 8080, value_parser = clap::value_parser!(u16).range(0..=i64::from(ClusterPorts::FIRST_HTTP_PORT_MAX)))]
+    http_port: u16,
+    /// Delete the data of an earlier `up` in DIR before starting.
+    #[arg(long)]
+    fresh: bool,
+    /// Use generated certificates for mutual TLS between nodes and HTTPS for clients. Clients must trust
+    /// DIR/tls/ca.crt.
+    #[arg(long)]
+    tls: bool,
+    /// Apply the default rate and connection limits to buyers and local clients.
+    #[arg(long)]
+    limits: bool,
+    /// Send webhook events to URL, signed with the key in DIR/webhook.key.
+    #[arg(long, value_name = "URL")]
+    webhook: Option<Uri>,
+    /// Print one JSON object when ready, instead of text.
+    #[arg(long)]
+    json: bool,
+}
+
+fn parse_replica_count(text: &str) -> Result<u16, &'static str> {
+    let count = text.parse().ok().filter(|count| node::Config::REPLICA_COUNTS.contains(count));
+    count.ok_or("a shard has 1, 3, 5 or 7 replicas")
+}
+
+/// Runs a local cluster until SIGINT or SIGTERM.
+pub async fn run(args: &Args) -> Result<(), Error> {
+    let mut signals = ShutdownSignals::install()?;
+    let cluster_dir = ClusterDir::open(&args.data, args.fresh)?;
+    let (node_count, replica_count) = cluster_dir.resolve_cluster_size(args.nodes, args.replicas)?;
+    let ports = ClusterPorts::starting_at(args.http_port, node_count)?;
+    if ports.node_count == 1 {
+        output::print_note(format_args!("warning: {NO_FAILOVER_WARNING}"));
+    }
+    let options = LocalClusterOptions {
+        applies_limits: args.limits,
+        uses_tls: args.tls,
+        replica_count: (replica_count != default_replica_count(node_count)).then_some(replica_count),
+        webhook_url: args.webhook.clone(),
+    };
+    let mut cluster =
+        LocalCluster::start(cluster_dir, ports, PaymentSimulatorOptions::default(), &options).await?;
+    let result = tokio::select! {
+        result = supervise(&mut cluster, replica_count, args.json) => result,
+        () = signals.recv() => Ok(()),
+    };
+    stop(cluster, &mut signals).await;
+    result
+}
+
+/// Waits until the cluster is ready, and then reports each node that exits. Returns once no node is left.
+async fn supervise(cluster: &mut LocalCluster, replica_count: u16, as_json: bool) -> Result<(), Error> {
+    cluster.wait_ready().await?;
+    create_sample_product(cluster).await?;
+    print_ready(cluster, as_json);
+    while !cluster.nodes.is_empty() {
+        let (node, status) = cluster.next_exit().await;
+        remove_exited_node(cluster, replica_count, node, &status);
+    }
+    Err(Error::AllNodesExited)
+}
+
+/// Creates a product for the user to try out, unless it already exists.
+async fn create_sample_product(cluster: &LocalCluster) -> Result<(), Error> {
+    let api = cluster.api_client()?;
+    let path = format!("/v1/products/{SAMPLE_PRODUCT_ID}");
+    match api.call(ApiRequest::get(&path)).await {
+        Err(admin_client::Error::Refused { status: 404, .. }) => {}
+        result => return Ok(result.map(drop)?),
+    }
+    let product = json!({"name": "A sample", "price": {"amount": 1999, "currency": "usd"}, "stock": 100});
+    api.call(ApiRequest::put(path, product)).await?;
+    Ok(())
+}
+
+/// Returns a curl command that reserves one unit of the product `SAMPLE_PRODUCT_ID`.
+fn sample_curl_command(cluster: &LocalCluster) -> String {
+    let url = cluster.nodes.first().map(NodeProcess::url).unwrap_or_default();
+    let ca_option =
+        cluster.ca_path.as_ref().map(|ca| format!("--cacert {} ", ca.display())).unwrap_or_default();
+    format!(
+        "curl -si {ca_option}{url}/v1/products/{SAMPLE_PRODUCT_ID}/reservations -H 'Buyer-Id: alice' -H 'Idempotency-Key: alice-1' \
+         -H 'Content-Type: application/json' -d '{{\"quantity\": 1}}'"
+    )
+}
+
+/// Prints what the user needs to try the cluster: node addresses, token paths, a curl command and links. The
+/// text output ends with the line `ready`.
+fn print_ready(cluster: &LocalCluster, as_json: bool) {
+    let (admin_token_path, curl) =
+        (cluster.cluster_dir.file_path("admin.token"), sample_curl_command(cluster));
+    let beacon_chain_path = cluster.cluster_dir.randomness_beacon_info_path();
+    let viewer_token_path = cluster.cluster_dir.file_path("viewer.token");
+    let url = cluster.nodes.first().map(NodeProcess::url).unwrap_or_default();
+    let console_url = format!("{url}/console");
+    let sale_page_url = cluster.has_sale_page.then(|| format!("{url}/shop/{SAMPLE_PRODUCT_ID}"));
+    if as_json {
+        let node_json = |node: &NodeProcess| json!({"id": node.id, "http": node.url(), "pid": node.pid(), "log": node.log_path});
+        let nodes: Vec<_> = cluster.nodes.iter().map(node_json).collect();
+        return output::print_json(&json!({
+            "nodes": nodes, "product": SAMPLE_PRODUCT_ID, "curl": curl, "admin_token": admin_token_path, "ca": cluster.ca_path,
+            "beacon_chain": beacon_chain_path, "viewer_token": viewer_token_path, "console_url": console_url,
+            "shop_url": sale_page_url, "ready": true,
+        }));
+    }
+    for node in &cluster.nodes {
+        let pid = node.pid().unwrap_or_default();
+        output::print_line(format_args!(
+            "node {}  {}  pid {pid}  log {}",
+            node.id,
+            node.url(),
+            node.log_path.display()
+        ));
+    }
+    output::print_line(format_args!(
+        "admin token in {0}: export FLASHSALE_TOKEN=$(cat {0})",
+        admin_token_path.display()
+    ));
+    if let Some(ca) = &cluster.ca_path {
+        output::print_line(format_args!("CA certificate in {}", ca.display()));
+    }
+    output::print_line(format_args!(
+        "draws use a local beacon; verify them with --chain {}",
+        beacon_chain_path.display()
+    ));
+    output::print_line(format_args!("product `{SAMPLE_PRODUCT_ID}`, 100 units; reserve one:\n  {curl}"));
+    if let Some(sale_page_url) = sale_page_url {
+        output::print_line(format_args!("sale page  {sale_page_url}"));
+    }
+    output::print_line(format_args!(
+        "console    {console_url}  (sign in with the admin token, or read-only with the one in {})",
+        viewer_token_path.display()
+    ));
+    output::print_line("ready");
+}
+
+/// Removes a node that has exited from the cluster, and prints how to restart it.
+fn remove_exited_node(cluster: &mut LocalCluster, replica_count: u16, node: u64, status: &str) {
+    let program = std::env::current_exe().unwrap_or_else(|_| "flashsale".into());
+    let config_path = cluster.cluster_dir.config_path();
+    let last_error = cluster.node(node).map(|node| node.last_error()).unwrap_or_default();
+    cluster.nodes.retain(|other| other.id != node);
+    output::print_note(format_args!(
+        "node {node} exited ({status}), {}: {last_error}\nto restart it (you must then stop it yourself):\n  \
+         {} serve --config {} --node {node}",
+        describe_availability(cluster.nodes.len() as u64, cluster.ports.node_count, replica_count.into()),
+        program.display(),
+        config_path.display()
+    ));
+}
+
+/// Describes the cluster's availability with `running_count` of `node_count` nodes.
+fn describe_availability(running_count: u64, node_count: u64, replica_count: u64) -> &'static str {
+    match running_count {
+        0 => "and none is left running",
+        _ if (node_count - running_count) * 2 < replica_count => "the others keep serving",
+        _ if replica_count < node_count => "and some shards may have no quorum until more nodes run",
+        _ => "and there is no quorum, so requests are refused until more nodes run",
+    }
+}
+
+/// Stops the cluster gracefully. A second signal kills the nodes by dropping them, which is safe because
+/// acknowledged writes are on disk.
+async fn stop(cluster: LocalCluster, signals: &mut ShutdownSignals) {
+    output::print_note("stopping; press Ctrl-C again to kill the remaining nodes");
+    tokio::select! {
+        killed_nodes = cluster.stop() => for node in killed_nodes {
+            output::print_note(format_args!("node {node} did not stop in time and was killed"));
+        },
+        () = signals.recv() => output::print_note("killed the remaining nodes"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn availability_requires_quorum() {
+        assert!(describe_availability(2, 3, 3).contains("keep serving"));
+        assert!(describe_availability(2, 5, 5).contains("is no quorum"));
+        assert!(describe_availability(4, 6, 3).contains("some shards"));
+        assert!(describe_availability(0, 1, 1).contains("none"));
+    }
+}

@@ -1,0 +1,151 @@
+//! The load generator's thread and the state shared by its tasks.
+
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Instant;
+
+use tokio::sync::oneshot;
+use tokio::task::LocalSet;
+use tokio_util::sync::CancellationToken;
+
+use super::Error;
+use super::buyer::BuyerAttempt;
+use super::client_pool::ClientPool;
+use super::failover_client::TargetNodes;
+use super::http_request::RequestFactory;
+use super::leader_outage::LeaderOutageTracker;
+use super::progress::LoadProgress;
+use super::reservation_batch::{self, BatchQueue};
+use super::stats::ClientStats;
+use super::workload::Workload;
+use cli::admin_client::NodeEndpoint;
+
+/// Maximum concurrent checkout requests (pay, poll, cancel), separate from the limit on reservation requests.
+const CHECKOUT_CONCURRENCY: usize = 48;
+/// New buyers stop arriving while more than this many checkout requests are waiting.
+const CHECKOUT_QUEUE_MAX: usize = 200;
+/// Maximum reservation requests waiting for a connection. At this limit, they use about 100 MB of memory.
+const WAITING_REQUESTS_MAX: usize = 100_000;
+
+/// State shared by all simulated buyers.
+pub struct LoadGenerator {
+    pub workload: Workload,
+    pub(super) request_factory: RequestFactory,
+    pub reservation_pool: ClientPool,
+    /// Reservation requests waiting to be sent in batches. If set, it is used instead of `reservation_pool`.
+    pub(super) batch_queue: Option<Rc<BatchQueue>>,
+    /// Clients for paying, polling and cancelling reservations.
+    pub(super) checkout_pool: ClientPool,
+    /// Client for the payment provider's 3-D Secure pages.
+    pub(super) card_auth_client: reqwest::Client,
+    pub progress: Arc<LoadProgress>,
+    pub outage_tracker: Arc<LeaderOutageTracker>,
+    /// Buyers who will try again if units become available.
+    pub returning_buyers: RefCell<VecDeque<BuyerAttempt>>,
+    /// The number of unfinished reservation requests, plus the reservations whose checkout is unfinished.
+    in_flight_count: Cell<usize>,
+    /// Cancelled once all buyers have arrived.
+    pub arrivals_done: CancellationToken,
+    /// Cancelled to make the buyers in a queue or on a waitlist stop polling.
+    pub sale_ended: CancellationToken,
+    pub stats: RefCell<ClientStats>,
+}
+
+#[derive(Debug)]
+pub struct LoadConfig {
+    pub workload: Workload,
+    pub nodes: Vec<NodeEndpoint>,
+    pub progress: Arc<LoadProgress>,
+    pub outage_tracker: Arc<LeaderOutageTracker>,
+}
+
+/// Starts the load generator on a dedicated thread, so that other work cannot delay it.
+///
+/// `run_buyers` schedules the arrivals and returns when all buyers have finished. The returned future then
+/// yields the statistics.
+pub fn spawn_load_generator<F>(
+    config: LoadConfig,
+    run_buyers: F,
+) -> Result<impl Future<Output = Result<ClientStats, Error>>, Error>
+where
+    F: AsyncFnOnce(&Rc<LoadGenerator>) + Send + 'static,
+{
+    let (sender, receiver) = oneshot::channel();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(|source| Error::Runtime { source })?;
+    let thread_builder = std::thread::Builder::new().name("loadgen".to_owned());
+    let spawned = thread_builder.spawn(move || {
+        let stats = LocalSet::new().block_on(&runtime, run(config, run_buyers));
+        // The receiver is gone only if the CLI command was interrupted.
+        let _ = sender.send(stats);
+    });
+    spawned.map_err(|source| Error::Runtime { source })?;
+    let exited_early = || Error::Thread { reason: "exited without a result".to_owned() };
+    Ok(async move { receiver.await.unwrap_or_else(|_| Err(exited_early())) })
+}
+
+async fn run(
+    config: LoadConfig,
+    run_buyers: impl AsyncFnOnce(&Rc<LoadGenerator>),
+) -> Result<ClientStats, Error> {
+    let LoadConfig { workload, nodes, progress, outage_tracker } = config;
+    let nodes = Rc::new(TargetNodes::new(nodes));
+    let auth_client = config::outbound_http::external_client([], None);
+    let card_auth_client = auth_client.map_err(|error| Error::Thread { reason: error.to_string() })?;
+    let generator = Rc::new(LoadGenerator {
+        request_factory: RequestFactory::new(&workload),
+        reservation_pool: ClientPool::new(Rc::clone(&nodes), workload.requests_in_flight_max),
+        batch_queue: workload.batch_size_max.map(|size| Rc::new(BatchQueue::new(size))),
+        checkout_pool: ClientPool::new(Rc::clone(&nodes), CHECKOUT_CONCURRENCY),
+        workload,
+        card_auth_client,
+        progress,
+        outage_tracker,
+        returning_buyers: RefCell::default(),
+        in_flight_count: Cell::new(0),
+        arrivals_done: CancellationToken::new(),
+        sale_ended: CancellationToken::new(),
+        stats: RefCell::new(ClientStats::new()),
+    });
+    reservation_batch::spawn_senders(&generator, &nodes);
+    generator.stats.borrow_mut().started_at = Instant::now();
+    run_buyers(&generator).await;
+    let mut stats = generator.stats.replace(ClientStats::new());
+    stats.finished_at = Instant::now();
+    Ok(stats)
+}
+
+impl LoadGenerator {
+    /// Counts a reservation request or a checkout as in flight.
+    pub(super) fn increment_in_flight(&self) {
+        self.in_flight_count.set(self.in_flight_count.get() + 1);
+    }
+
+    /// Counts a reservation request or a checkout as finished.
+    pub(super) fn decrement_in_flight(&self) {
+        self.in_flight_count.set(self.in_flight_count.get().saturating_sub(1));
+    }
+
+    pub fn is_idle(&self) -> bool {
+        self.in_flight_count.get() == 0
+    }
+
+    /// Returns the number of reservation requests that are waiting for a connection.
+    pub fn waiting_request_count(&self) -> usize {
+        self.batch_queue.as_ref().map_or(self.reservation_pool.waiter_count(), |queue| queue.ready_count())
+    }
+
+    /// Returns whether the waiting reservation requests have reached the limit that bounds their memory use.
+    pub fn is_request_queue_full(&self) -> bool {
+        self.batch_queue
+            .as_ref()
+            .map_or(self.waiting_request_count() >= WAITING_REQUESTS_MAX, |queue| queue.is_full())
+    }
+
+    /// Returns whether the checkout queue is so long that reservations could expire before they are paid.
+    pub fn is_checkout_backlogged(&self) -> bool {
+        self.checkout_pool.waiter_count() > CHECKOUT_QUEUE_MAX
+    }
+}

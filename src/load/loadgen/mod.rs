@@ -1,0 +1,44 @@
+//! HTTP load generator that simulates buyers, shared by `flashsale demo` and `flashsale rehearse`.
+//!
+//! The [`generator`] runs on its own thread, and the caller decides when buyers arrive.
+//! - [`schedule`] computes open-loop arrival times.
+//! - [`reservation`] sends one reservation request, and [`reservation_batch`] sends many in one HTTP request.
+//! - [`queue_or_draw`] simulates buyers who must first pass a queue or win a draw.
+//! - [`checkout`] follows a granted reservation until it is paid, cancelled or expired.
+//! - [`verification`] checks after the run that the cluster's state matches the responses to buyers.
+//! - [`report`] formats the results.
+
+mod buyer;
+mod checkout;
+mod client_pool;
+mod connection;
+mod error;
+mod failover_client;
+mod generator;
+mod http_request;
+mod leader_outage;
+mod options;
+mod progress;
+mod queue_or_draw;
+mod report;
+mod reservation;
+mod reservation_batch;
+mod schedule;
+mod stats;
+mod verification;
+mod workload;
+
+pub use buyer::BuyerAttempt;
+pub use error::Error;
+pub use generator::{LoadConfig, LoadGenerator, spawn_load_generator};
+pub use leader_outage::LeaderOutageTracker;
+pub use options::{BatchArgs, parse_rate};
+pub use progress::{LoadProgress, show_progress};
+pub use queue_or_draw::{EntrantRecord, QueueOrDrawBuyer, QueueOrDrawStats};
+pub use report::{LoadReport, RunConditions, SalesTotals};
+pub use reservation::{reserve, start_reservation};
+pub use reservation_batch::check_batch_route;
+pub use schedule::{ArrivalSchedule, warn_if_behind_schedule};
+pub use stats::ClientStats;
+pub use verification::{NodeToVerify, fetch_orders, fetch_stock, retry_until_no_violations, verify_nodes};
+pub use workload::{BuyerBehavior, DEFAULT_THINK_TIME_MAX, Workload};

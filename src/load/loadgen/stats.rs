@@ -1,0 +1,170 @@
+//! Results and latencies as observed by the load generator's clients.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use hdrhistogram::Histogram;
+
+use super::leader_outage::LeaderOutageTracker;
+use super::queue_or_draw::QueueOrDrawStats;
+use super::schedule::RateReport;
+
+/// Upper bound of the latency histogram. Longer latencies are clamped to it.
+const LATENCY_MAX_MICROS: u64 = 60_000_000;
+
+/// The responses that the clients received during a run.
+#[derive(Debug)]
+pub struct ClientStats {
+    /// Number of completed reservation requests. A request and its retries count once.
+    pub(super) attempt_count: u64,
+    pub(super) grants_before_leader_kill: u64,
+    pub(super) grants_after_leader_kill: u64,
+    /// Reservation requests completed in each second since the start.
+    attempts_by_second: Vec<u64>,
+    /// Refusal counts by the error code in the response.
+    pub(super) refusals_by_code: BTreeMap<String, u64>,
+    pub(super) unknown_outcome_count: u64,
+    /// Reservation requests that were not sent, or that ended with no response, a 429 or a 5xx.
+    pub(super) unserved_attempt_count: u64,
+    /// Number of batch requests sent, including retries. A batch request carries many reservation requests.
+    pub(super) batch_count: u64,
+    /// The offered and achieved request rates. Set only if buyers arrived on a fixed schedule, once that
+    /// schedule ends.
+    pub(super) rate_report: Option<RateReport>,
+    /// Latencies of reservation requests in microseconds.
+    pub(super) latency_histogram: Histogram<u64>,
+    /// Number of reservation requests left out of `latency_histogram` because they overlapped the outage that
+    /// follows when the demo kills the shard leader.
+    pub(super) excluded_latency_count: u64,
+    pub(super) holds: Vec<HoldRecord>,
+    pub(super) declined_card_count: u64,
+    /// Results of the buyers who go through a queue, a waitlist or a draw.
+    pub queue_or_draw_stats: QueueOrDrawStats,
+    pub started_at: Instant,
+    /// When new buyers stopped arriving: the number of reservation requests completed by then, and the time.
+    pub(super) arrival_phase_end: Option<(u64, Instant)>,
+    pub(super) finished_at: Instant,
+}
+
+impl ClientStats {
+    pub(super) fn new() -> ClientStats {
+        ClientStats {
+            attempt_count: 0,
+            grants_before_leader_kill: 0,
+            grants_after_leader_kill: 0,
+            attempts_by_second: Vec::new(),
+            refusals_by_code: BTreeMap::new(),
+            unknown_outcome_count: 0,
+            unserved_attempt_count: 0,
+            batch_count: 0,
+            rate_report: None,
+            latency_histogram: Histogram::new_with_bounds(1, LATENCY_MAX_MICROS, 3)
+                .expect("the histogram bounds and precision are valid"),
+            excluded_latency_count: 0,
+            holds: Vec::new(),
+            declined_card_count: 0,
+            queue_or_draw_stats: QueueOrDrawStats::default(),
+            started_at: Instant::now(),
+            arrival_phase_end: None,
+            finished_at: Instant::now(),
+        }
+    }
+
+    /// Counts a completed reservation request, and records its latency unless the request overlapped
+    /// `outage_tracker`.
+    pub(super) fn record_attempt(
+        &mut self,
+        sent_at: Instant,
+        done_at: Instant,
+        outage_tracker: &LeaderOutageTracker,
+    ) {
+        self.attempt_count += 1;
+        self.count_by_second(done_at);
+        if outage_tracker.overlaps(sent_at, done_at) {
+            self.excluded_latency_count += 1;
+        } else {
+            let micros = u64::try_from((done_at - sent_at).as_micros()).unwrap_or(u64::MAX);
+            self.latency_histogram.saturating_record(micros);
+        }
+    }
+
+    fn count_by_second(&mut self, done_at: Instant) {
+        let second = usize::try_from((done_at - self.started_at).as_secs()).unwrap_or(usize::MAX);
+        self.attempts_by_second.resize(self.attempts_by_second.len().max(second + 1), 0);
+        self.attempts_by_second[second] += 1;
+    }
+
+    /// Returns the highest number of reservation requests completed in one second.
+    pub(super) fn peak_attempts_per_second(&self) -> u64 {
+        self.attempts_by_second.iter().copied().max().unwrap_or(0)
+    }
+
+    pub(super) fn record_grant(&mut self, done_at: Instant, outage_tracker: &LeaderOutageTracker) {
+        match outage_tracker.started_before(done_at) {
+            true => self.grants_after_leader_kill += 1,
+            false => self.grants_before_leader_kill += 1,
+        }
+    }
+
+    pub(super) fn record_refusal(&mut self, code: &str) {
+        match self.refusals_by_code.get_mut(code) {
+            Some(count) => *count += 1,
+            None => drop(self.refusals_by_code.insert(code.to_owned(), 1)),
+        }
+    }
+
+    /// Returns the buyer of each reservation that the cluster granted.
+    pub fn buyers_with_holds(&self) -> impl Iterator<Item = &str> {
+        self.holds.iter().map(|hold| hold.buyer.as_str())
+    }
+
+    /// Marks the end of the arrival phase, in which new buyers arrive.
+    pub fn end_arrival_phase(&mut self) {
+        self.arrival_phase_end = Some((self.attempt_count, Instant::now()));
+    }
+
+    /// Returns the number of reservation requests and the duration of the arrival phase. Later requests by
+    /// returning buyers are excluded.
+    pub(super) fn arrival_phase_totals(&self) -> (u64, Duration) {
+        let (attempts, ended_at) = self.arrival_phase_end.unwrap_or((self.attempt_count, self.finished_at));
+        (attempts, ended_at - self.started_at)
+    }
+}
+
+/// A hold that the cluster granted, and how it ended.
+#[derive(Clone, Debug)]
+pub(super) struct HoldRecord {
+    pub(super) reservation: String,
+    pub(super) buyer: String,
+    pub(super) outcome: HoldOutcome,
+}
+
+/// The outcome of a hold, as observed by its client.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum HoldOutcome {
+    /// The buyer abandoned the hold, and it expired.
+    Expired,
+    Cancelled,
+    /// The hold became this order.
+    Paid {
+        order: String,
+    },
+    /// The hold expired before the buyer could pay or cancel.
+    ExpiredBeforeBuyerActed,
+    /// A request or the payment timed out, or a request was unexpectedly refused.
+    Unknown,
+}
+
+impl HoldOutcome {
+    /// Returns whether the `status` and `order` reported by the cluster are consistent with this outcome.
+    pub(super) fn is_consistent_with(&self, status: &str, order: Option<&str>) -> bool {
+        match self {
+            HoldOutcome::Expired | HoldOutcome::ExpiredBeforeBuyerActed => {
+                status == "expired" && order.is_none()
+            }
+            HoldOutcome::Cancelled => status == "cancelled" && order.is_none(),
+            HoldOutcome::Paid { order: expected } => status == "paid" && order == Some(expected),
+            HoldOutcome::Unknown => true,
+        }
+    }
+}

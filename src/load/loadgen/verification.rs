@@ -1,0 +1,210 @@
+//! Checks, after a load test, that the cluster still has the holds and orders that it acknowledged.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use serde::{Deserialize, Serialize};
+use tokio::task::JoinSet;
+
+use super::Error;
+use super::stats::{ClientStats, HoldOutcome, HoldRecord};
+use super::workload::Workload;
+use cli::admin_client::{self, ApiClient, ApiRequest, AuditReport, ListPage, Order, Stock};
+
+/// How long a restarted node may take to catch up.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(15);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+const HOLD_CHECK_CONCURRENCY: usize = 32;
+
+/// A node's name and an API client that sends requests only to that node.
+#[derive(Clone, Debug)]
+pub struct NodeToVerify {
+    /// The name used in messages.
+    pub name: String,
+    pub api: Arc<ApiClient>,
+}
+
+#[derive(Debug, Default, Serialize)]
+pub struct VerificationReport {
+    pub ok: bool,
+    pub violations: Vec<String>,
+    /// The number of nodes that responded.
+    pub(super) nodes: usize,
+    /// The error for each node that did not respond.
+    #[serde(rename = "unheard")]
+    pub unreachable_errors: Vec<String>,
+    /// The number of acknowledged holds that were checked.
+    pub(super) holds: usize,
+    /// The number of orders placed by this load test's buyers.
+    pub orders: u64,
+}
+
+impl VerificationReport {
+    pub fn with_violations(mut self, violations: &[String]) -> VerificationReport {
+        self.violations.extend(violations.iter().cloned());
+        self.ok = self.violations.is_empty();
+        self
+    }
+}
+
+/// Verifies every reachable node, giving lagging nodes time to catch up. With `expect_sold_out`, also
+/// requires as many orders as there were units in stock.
+pub async fn verify_nodes(
+    workload: &Workload,
+    nodes: &[NodeToVerify],
+    stats: &ClientStats,
+    expect_sold_out: bool,
+) -> Result<VerificationReport, Error> {
+    let holds = &stats.holds;
+    let mut report = VerificationReport { holds: holds.len(), ..VerificationReport::default() };
+    let mut reachable_nodes = Vec::new();
+    for node in nodes {
+        match retry_until_no_violations(CATCH_UP_TIMEOUT, async || {
+            audit_violations(&node.api, workload).await
+        })
+        .await
+        {
+            Err(Error::Client(
+                admin_client::Error::NoResponse { reasons } | admin_client::Error::Unavailable { reasons },
+            )) => report.unreachable_errors.push(reasons),
+            violations => {
+                let name = &node.name;
+                let violations = violations?.into_iter().map(|violation| format!("{name}: {violation}"));
+                report.violations.extend(violations);
+                reachable_nodes.push(node.clone());
+            }
+        }
+    }
+    if reachable_nodes.is_empty() {
+        return Err(admin_client::Error::NoResponse { reasons: report.unreachable_errors.join("; ") }.into());
+    }
+    report.nodes = reachable_nodes.len();
+    report.violations.extend(check_holds(&reachable_nodes, holds).await?);
+    for NodeToVerify { name, api } in &reachable_nodes {
+        let violations = retry_until_no_violations(CATCH_UP_TIMEOUT, async || {
+            let mut orders = self::fetch_orders(api, &workload.product).await?;
+            orders.retain(|order| workload.has_buyer(&order.buyer_id));
+            report.orders = report.orders.max(orders.len() as u64);
+            Ok(check_orders(workload, &orders, holds, expect_sold_out))
+        });
+        let violations = violations.await?;
+        report.violations.extend(violations.into_iter().map(|violation| format!("{name}: {violation}")));
+    }
+    report.ok = report.violations.is_empty();
+    Ok(report)
+}
+
+pub async fn fetch_stock(api: &ApiClient, product: &str) -> Result<Stock, Error> {
+    Ok(api.call(ApiRequest::get(format!("/v1/products/{product}/stock"))).await?.json()?)
+}
+
+/// Repeats `check` until it finds no violations or `timeout` elapses, because a node may be lagging.
+pub async fn retry_until_no_violations(
+    timeout: Duration,
+    mut check: impl AsyncFnMut() -> Result<Vec<String>, Error>,
+) -> Result<Vec<String>, Error> {
+    let start = Instant::now();
+    loop {
+        let violations = check().await?;
+        if violations.is_empty() || start.elapsed() > timeout {
+            return Ok(violations);
+        }
+        tokio::time::sleep(RETRY_DELAY).await;
+    }
+}
+
+async fn audit_violations(api: &ApiClient, workload: &Workload) -> Result<Vec<String>, Error> {
+    let request = ApiRequest::get("/v1/audit").query("product_id", Some(workload.product.as_str()));
+    let report: AuditReport = api.call(request).await?.json()?;
+    match report.ok {
+        true => Ok(Vec::new()),
+        false if report.violations.is_empty() => {
+            Ok(vec!["the audit failed without listing a violation".to_owned()])
+        }
+        false => Ok(report.violations),
+    }
+}
+
+/// Checks that every acknowledged hold exists and has the outcome that its client saw. Each hold is fetched
+/// from one node.
+async fn check_holds(nodes: &[NodeToVerify], holds: &[HoldRecord]) -> Result<Vec<String>, Error> {
+    let mut violations = Vec::new();
+    for (index, chunk) in holds.chunks(HOLD_CHECK_CONCURRENCY).enumerate() {
+        let mut checks = JoinSet::new();
+        for hold in chunk {
+            let (api, hold) = (Arc::clone(&nodes[index % nodes.len()].api), hold.clone());
+            checks.spawn(async move { check_hold(&api, &hold).await });
+        }
+        for result in checks.join_all().await {
+            violations.extend(result?);
+        }
+    }
+    Ok(violations)
+}
+
+#[derive(Debug, Deserialize)]
+struct ReservationResponse {
+    status: String,
+    order_id: Option<String>,
+}
+
+async fn check_hold(api: &ApiClient, hold: &HoldRecord) -> Result<Option<String>, Error> {
+    let request =
+        ApiRequest::get(format!("/v1/reservations/{}", hold.reservation)).header("Buyer-Id", &hold.buyer);
+    let actual: ReservationResponse = match api.call(request).await {
+        Ok(reply) => reply.json()?,
+        Err(admin_client::Error::Refused { status: 404, .. }) => {
+            return Ok(Some(format!("acknowledged hold {} of {} is missing", hold.reservation, hold.buyer)));
+        }
+        Err(error) => return Err(error.into()),
+    };
+    let is_consistent = hold.outcome.is_consistent_with(&actual.status, actual.order_id.as_deref());
+    Ok((!is_consistent).then(|| {
+        let HoldRecord { reservation, buyer, outcome } = hold;
+        format!("hold {reservation} of {buyer} is {}, but its client saw {outcome:?}", actual.status)
+    }))
+}
+
+/// Checks that no acknowledged order is missing and that no buyer bought more than `max_per_buyer` units.
+/// With `expect_sold_out`, also requires as many orders as there were units in stock.
+fn check_orders(
+    workload: &Workload,
+    orders: &[Order],
+    holds: &[HoldRecord],
+    expect_sold_out: bool,
+) -> Vec<String> {
+    let mut violations = Vec::new();
+    if expect_sold_out && orders.len() as u64 != workload.initial_stock {
+        violations.push(format!("{} orders for {} units", orders.len(), workload.initial_stock));
+    }
+    let mut units_by_buyer: BTreeMap<&str, u64> = BTreeMap::new();
+    for order in orders {
+        *units_by_buyer.entry(&order.buyer_id).or_default() += order.quantity;
+    }
+    let over_limit = units_by_buyer.into_iter().filter(|(_, units)| *units > workload.max_per_buyer);
+    violations.extend(over_limit.map(|(buyer, units)| format!("{buyer} bought {units} units")));
+    let listed_order_ids: BTreeSet<&str> = orders.iter().map(|order| order.id.as_str()).collect();
+    let acknowledged = holds.iter().filter_map(|hold| match &hold.outcome {
+        HoldOutcome::Paid { order } => Some(order.as_str()),
+        _ => None,
+    });
+    let missing = acknowledged.filter(|order| !listed_order_ids.contains(order));
+    violations.extend(missing.map(|order| format!("acknowledged order {order} is missing from the list")));
+    violations
+}
+
+/// Fetches every page of a product's orders.
+pub async fn fetch_orders(api: &ApiClient, product: &str) -> Result<Vec<Order>, Error> {
+    let mut orders = Vec::new();
+    let mut page_cursor = None;
+    loop {
+        let request = ApiRequest::get(format!("/v1/products/{product}/orders")).query("limit", Some("100"));
+        let page: ListPage<Order> = api.call(request.query("after", page_cursor)).await?.json()?;
+        orders.extend(page.data);
+        match page.next_cursor.filter(|_| page.has_more) {
+            Some(cursor) => page_cursor = Some(cursor),
+            None => return Ok(orders),
+        }
+    }
+}

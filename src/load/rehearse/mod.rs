@@ -1,0 +1,11 @@
+//! `flashsale rehearse`: an open-loop load test of a running cluster.
+//!
+//! [`run`](mod@run) sets up the test and reports its results. The [load generator](crate::loadgen) starts
+//! simulated buyers at a fixed rate.
+
+mod error;
+mod product_copy;
+mod run;
+
+pub use error::Error;
+pub use run::{Args, run};

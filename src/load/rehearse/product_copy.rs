@@ -1,0 +1,71 @@
+//! The temporary product that the load test `flashsale rehearse --copy` sells instead of the real one.
+
+use std::time::{Duration, SystemTime};
+
+use serde_json::{Value, json};
+
+use super::Error;
+use cli::admin_client::{self, ApiClient, ApiRequest};
+use cli::output;
+
+/// Time from the test's planned end until the copy's sale closes. The closing time takes the copy off sale
+/// even if the test fails to archive it.
+const CLOSE_MARGIN: Duration = Duration::from_secs(600);
+
+/// A product that is on sale immediately, with the price, stock and limits of the original product.
+pub(super) struct ProductCopy {
+    /// The copy's id. It is random and has no dot, so that the copy cannot share a per-buyer limit with the
+    /// original. Products can share such a limit if their ids match up to the first dot.
+    pub(super) id: String,
+    create_request_body: Value,
+}
+
+impl ProductCopy {
+    /// Reads the original product and prepares the copy without creating it.
+    pub(super) async fn prepare(
+        api: &ApiClient,
+        product: &str,
+        duration: Duration,
+        will_pay: bool,
+    ) -> Result<ProductCopy, Error> {
+        let original: Value =
+            api.call(ApiRequest::get(admin_client::product_path(product, ""))).await?.json()?;
+        let payment_mode = original["payment"].as_str().unwrap_or_default();
+        if will_pay && payment_mode != "provider" {
+            return Err(Error::NotPayable {
+                product: product.to_owned(),
+                payment_mode: payment_mode.to_owned(),
+            });
+        }
+        let closes_at = SystemTime::now() + duration + CLOSE_MARGIN;
+        // No SKU or metadata, so that a warehouse cannot mistake the copy for the real product.
+        let create_request_body = json!({
+            "name": "Rehearsal (not for sale)",
+            "price": original["price"],
+            "stock": original["current_stock"]["available"],
+            "max_per_buyer": original["max_per_buyer"],
+            "max_per_buyer_in_group": original["max_per_buyer_in_group"],
+            "lanes": original["lanes"],
+            "hold_seconds": original["hold_seconds"],
+            "closes_at": humantime::format_rfc3339_seconds(closes_at).to_string(),
+            // Real buyers can see the copy. Unless the test pays, use the "external" mode, in which only the
+            // merchant can confirm a payment, so that real buyers cannot pay for the copy.
+            "payment": if will_pay { "provider" } else { "external" },
+        });
+        Ok(ProductCopy { id: format!("rehearsal-{}", uuid::Uuid::new_v4().simple()), create_request_body })
+    }
+
+    pub(super) async fn create(&self, api: &ApiClient) -> Result<(), admin_client::Error> {
+        api.call(ApiRequest::put(admin_client::product_path(&self.id, ""), self.create_request_body.clone()))
+            .await
+            .map(drop)
+    }
+
+    /// Archives the copy, if it was created.
+    pub(super) async fn archive(&self, api: &ApiClient) -> Result<(), admin_client::Error> {
+        match api.call(ApiRequest::post(admin_client::product_path(&self.id, "/archive"), None)).await {
+            Err(admin_client::Error::Refused { status: 404, .. }) => Ok(()),
+            archived => archived.map(|_| output::print_note(format_args!("archived the copy {}", self.id))),
+        }
+    }
+}

@@ -1,0 +1,330 @@
+//! `flashsale rehearse` load-tests a product on a running cluster, verifies the outcome and prints a report.
+
+use std::hash::{BuildHasher, RandomState};
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio_util::sync::CancellationToken;
+
+use super::Error;
+use super::product_copy::ProductCopy;
+use crate::loadgen::{
+    self, ArrivalSchedule, BatchArgs, BuyerBehavior, ClientStats, LeaderOutageTracker, LoadConfig,
+    LoadProgress, LoadReport, NodeToVerify, RunConditions, SalesTotals, Workload,
+};
+use cli::admin_client::{self, ApiClient, ApiRequest, ConnectionArgs, Order, Product, SinkList};
+use cli::output;
+use platform::signals::ShutdownSignals;
+
+/// Maximum reservation requests in flight. Each needs a connection, so this stays well below the common limit
+/// of 1,024 open files.
+const CONCURRENT_REQUESTS_MAX: usize = 500;
+/// How long to wait after the test for the payment provider to capture the remaining card payments.
+const CAPTURE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Load-tests a product on a running cluster and prints a report.
+///
+/// Attempts are sent at a fixed rate, without waiting for earlier responses, and latency is measured from
+/// each attempt's scheduled time. Attempts refused as overloaded or rate_limited are not retried. Without
+/// --pay, holds are kept until all buyers have arrived and then cancelled, which restores the stock. With
+/// --pay, units are sold using the payment provider's test cards: use --copy, or a product created for the
+/// test.
+///
+/// Buyer ids have the form rehearsal-NUMBER-NUMBER. FLASHSALE_TOKEN is used for the final audit, and as the
+/// service token if `auth.buyers = "service"`.
+///
+/// Ctrl-C stops the test early and prints the report. Exits with status 0 only if the final audit passes.
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// The product's id.
+    #[arg(long, value_name = "ID")]
+    product: String,
+    /// Test a temporary copy of the product that is on sale at once, even if the product's own sale has not
+    /// started. The copy is archived afterwards. The product itself is only read. Requires an admin token.
+    #[arg(long)]
+    copy: bool,
+    /// The number of distinct buyers, reused in rotation [default: one per attempt].
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    buyers: Option<u64>,
+    /// Attempts per second, up to 100000, or 1000000 with --batch.
+    #[arg(
+        long,
+        value_name = "R",
+        default_value_t = 1_000,
+        allow_negative_numbers = true,
+        value_parser = loadgen::parse_rate
+    )]
+    rate: u32,
+    /// Test duration: seconds, or a duration such as 10m, up to 1h.
+    #[arg(long, value_name = "S", default_value_t = 10, value_parser = parse_duration)]
+    duration: u64,
+    #[command(flatten)]
+    batch: BatchArgs,
+    /// Pay for granted holds.
+    #[arg(long)]
+    pay: bool,
+    /// Run although the cluster has PostgreSQL or Kafka sinks, which then receive the test's events.
+    #[arg(long)]
+    allow_sinks: bool,
+    /// URL for buyer traffic, if a node has a separate `admin` listener; --url is still used for the product,
+    /// orders and audit. Repeat the flag, or separate URLs with commas or spaces.
+    #[arg(long = "buyers-url", value_name = "URL")]
+    buyers_urls: Vec<String>,
+    #[command(flatten)]
+    connection: ConnectionArgs,
+}
+
+fn parse_duration(text: &str) -> Result<u64, String> {
+    match catalog::time::parse_seconds(text).map_err(|error| error.to_string())? {
+        seconds @ 1..=3_600 => Ok(seconds),
+        _ => Err("must be from 1s to 1h".to_owned()),
+    }
+}
+
+/// Runs the load test, prints the report, and fails if verification finds violations.
+pub async fn run(args: &Args) -> Result<(), Error> {
+    args.batch.check_rate(args.rate)?;
+    let mut signals = ShutdownSignals::install()?;
+    let api = args.connection.api_client()?;
+    if !args.allow_sinks {
+        tokio::select! {
+            checked = check_no_sinks(&api) => checked?,
+            () = signals.recv() => return Err(Error::Interrupted),
+        }
+    }
+    warn_if_queue_or_draw(&api, args).await;
+    if !args.copy {
+        return run_load_test(args, &args.product, &api, &mut signals).await;
+    }
+    let copy = tokio::select! {
+        copy = ProductCopy::prepare(&api, &args.product, Duration::from_secs(args.duration), args.pay) => copy?,
+        () = signals.recv() => return Err(Error::Interrupted),
+    };
+    // Let `create` finish even if a signal arrives. An abandoned request could still create the copy after
+    // the request below has tried to archive it, and the copy would stay on sale.
+    let result = match copy.create(&api).await {
+        Ok(()) => run_load_test(args, &copy.id, &api, &mut signals).await,
+        Err(refused @ admin_client::Error::Refused { status: 400..500, .. }) => return Err(refused.into()),
+        Err(error) => Err(error.into()),
+    };
+    let archived = tokio::select! {
+        archived = copy.archive(&api) => archived.map_err(Error::from),
+        () = signals.recv() => Err(Error::Interrupted),
+    };
+    let Err(reason) = archived else { return result };
+    if let Err(error) = result {
+        output::print_note(error);
+    }
+    Err(Error::ProductCopyNotArchived { id: copy.id, reason: reason.to_string() })
+}
+
+/// Prints a note if the product is sold through a waiting queue or a draw, because the test's buyers join
+/// neither. Prints nothing if the cluster cannot say how the product is sold, for example because it runs an
+/// older release or is being upgraded.
+async fn warn_if_queue_or_draw(api: &ApiClient, args: &Args) {
+    let id = &args.product;
+    let Ok(product) = id.parse::<engine::ProductId>() else { return };
+    let response_future = api.call(ApiRequest::get(format!("/v1/groups/{}/access", product.group())));
+    let Ok(Ok(reply)) = tokio::time::timeout(Duration::from_secs(2), response_future).await else { return };
+    let access: serde_json::Value = reply.json().unwrap_or_default();
+    let Some(mode @ ("queue" | "draw")) = access["mode"].as_str() else { return };
+    if args.copy {
+        output::print_note(format_args!(
+            "{id} is in {mode} mode, but its copy is in open mode: the {mode} is not tested"
+        ));
+    } else {
+        output::print_note(format_args!(
+            "{id} is in {mode} mode, so attempts will be refused with `not_admitted`; add --copy to test a copy \
+             in open mode"
+        ));
+    }
+}
+
+/// Fails if the cluster has sinks, because the test's holds and orders would stay there permanently.
+async fn check_no_sinks(api: &ApiClient) -> Result<(), Error> {
+    let SinkList { sinks } = match api.call(ApiRequest::get("/v1/sinks")).await {
+        // A release without this route has no sinks.
+        Err(admin_client::Error::Refused { status: 404, .. }) => return Ok(()),
+        reply => reply?.json()?,
+    };
+    let names: Vec<_> =
+        sinks.into_iter().filter(|sink| sink.kind != "webhook").map(|sink| sink.name).collect();
+    if names.is_empty() { Ok(()) } else { Err(Error::HasSinks { names: names.join(", ") }) }
+}
+
+async fn run_load_test(
+    args: &Args,
+    product: &str,
+    api: &ApiClient,
+    signals: &mut ShutdownSignals,
+) -> Result<(), Error> {
+    let buyer_api = if args.buyers_urls.is_empty() {
+        args.connection.api_client()
+    } else {
+        args.connection.api_client_for(&args.buyers_urls)
+    }?;
+    let workload = tokio::select! {
+        workload = prepare_workload(args, product, api, &buyer_api) => workload?,
+        () = signals.recv() => return Err(Error::Interrupted),
+    };
+    let attempt_count = u64::from(args.rate) * args.duration;
+    let buyer_count = args.buyers.unwrap_or(attempt_count).min(attempt_count);
+    let schedule = ArrivalSchedule {
+        attempts_per_sec: args.rate.into(),
+        attempt_count,
+        buyer_numbers: 0..buyer_count,
+        stop: CancellationToken::new(),
+    };
+    output::print_note(format_args!(
+        "{} units of {}, {} attempts per second for {} s by {buyer_count} buyers",
+        workload.initial_stock, workload.product, args.rate, args.duration
+    ));
+    let stats = generate_load_with_progress(&workload, &buyer_api, schedule, signals).await?;
+    tokio::select! {
+        result = verify_and_report(args, &workload, api, &stats, buyer_count) => result,
+        () = signals.recv() => Err(Error::Interrupted),
+    }
+}
+
+/// Checks the product and credentials up front, so that a mistake fails once instead of on every reservation
+/// request.
+async fn prepare_workload(
+    args: &Args,
+    id: &str,
+    api: &ApiClient,
+    buyer_api: &ApiClient,
+) -> Result<Workload, Error> {
+    let product: Product = api.call(ApiRequest::get(admin_client::product_path(id, ""))).await?.json()?;
+    if product.payment == "none" {
+        return Err(Error::NoPaymentStep { product: product.id });
+    }
+    if args.pay && product.payment != "provider" {
+        return Err(Error::NotPayable { product: product.id, payment_mode: product.payment });
+    }
+    if matches!(product.status.as_str(), "scheduled" | "paused" | "closed") {
+        output::print_note(format_args!(
+            "{id} is {}, so attempts will be refused; add --copy to test an open copy of it",
+            product.status
+        ));
+    }
+    let workload = build_workload(args, &product)?;
+    // Fail now if the token lacks the role that the audit after the test needs.
+    api.call(ApiRequest::get("/v1/cluster")).await?;
+    let buyer = format!("{}-0", workload.buyer_prefix);
+    match buyer_api.call(ApiRequest::get("/v1/payment-config").header("Buyer-Id", buyer)).await {
+        // A 404 means that the buyer was authenticated, but no provider is configured.
+        Ok(_) | Err(admin_client::Error::Refused { status: 404, .. }) => {}
+        Err(admin_client::Error::NoResponse { reasons }) if !args.buyers_urls.is_empty() => {
+            return Err(Error::NoReachableBuyerListener { reasons });
+        }
+        Err(error) => return Err(error.into()),
+    }
+    if workload.batch_size_max.is_some() {
+        loadgen::check_batch_route(&workload, &buyer_api.endpoints().await?).await?;
+    }
+    Ok(workload)
+}
+
+/// Verifies the results, prints the report, and fails on a violation.
+async fn verify_and_report(
+    args: &Args,
+    workload: &Workload,
+    api: &ApiClient,
+    stats: &ClientStats,
+    buyer_count: u64,
+) -> Result<(), Error> {
+    let nodes = args
+        .connection
+        .api_client_per_node()?
+        .into_iter()
+        .map(|(name, api)| NodeToVerify { name, api: Arc::new(api) });
+    let nodes: Vec<_> = nodes.collect();
+    let verification = loadgen::verify_nodes(workload, &nodes, stats, false).await?;
+    for failure in &verification.unreachable_errors {
+        output::print_note(format_args!("unreachable node excluded from the audit: {failure}"));
+    }
+    let totals = fetch_sales_totals(workload, api).await?;
+    let conditions = RunConditions { buyer_count, ..RunConditions::default() };
+    let report =
+        LoadReport::new(workload, conditions, stats, &LeaderOutageTracker::default(), totals, verification);
+    output::print_report(&report, args.connection.json);
+    match report.violations() {
+        violations if violations.is_empty() => Ok(()),
+        violations => Err(Error::VerificationFailed { reasons: violations.join("; ") }),
+    }
+}
+
+fn build_workload(args: &Args, product: &Product) -> Result<Workload, Error> {
+    // Nine digits keep the buyer ids readable.
+    let seed = RandomState::new().hash_one(&args.product) % 1_000_000_000;
+    Ok(Workload {
+        product: product.id.clone(),
+        initial_stock: product.current_stock.available,
+        hold_duration: Duration::from_secs(product.hold_seconds),
+        think_time_max: loadgen::DEFAULT_THINK_TIME_MAX,
+        max_per_buyer: product.max_per_buyer,
+        behavior: if args.pay { BuyerBehavior::Pay } else { BuyerBehavior::HoldOnly },
+        buyer_prefix: format!("rehearsal-{seed}"),
+        bearer_token: ConnectionArgs::token_from_env()?,
+        seed,
+        requests_in_flight_max: CONCURRENT_REQUESTS_MAX,
+        batch_size_max: args.batch.size(),
+    })
+}
+
+/// Runs the load generator on its own thread and the progress bar on the current thread. The first shutdown
+/// signal stops new buyers from arriving; the second aborts the test.
+async fn generate_load_with_progress(
+    workload: &Workload,
+    buyer_api: &ApiClient,
+    schedule: ArrivalSchedule,
+    signals: &mut ShutdownSignals,
+) -> Result<ClientStats, Error> {
+    let (progress, outage_tracker) =
+        (Arc::new(LoadProgress::default()), Arc::new(LeaderOutageTracker::default()));
+    let (attempt_count, stop) = (schedule.attempt_count, schedule.stop.clone());
+    let config = LoadConfig {
+        workload: workload.clone(),
+        nodes: buyer_api.endpoints().await?,
+        progress: Arc::clone(&progress),
+        outage_tracker: Arc::clone(&outage_tracker),
+    };
+    let stats = loadgen::spawn_load_generator(config, async move |generator| {
+        schedule.run_to_completion(generator).await
+    })?;
+    let interrupted = async {
+        signals.recv().await;
+        stop.cancel();
+        signals.recv().await;
+    };
+    let stats = tokio::select! {
+        stats = stats => stats?,
+        never = loadgen::show_progress(attempt_count, &progress, &outage_tracker) => match never {},
+        () = interrupted => return Err(Error::HoldsAbandoned { hold_duration: workload.hold_duration }),
+    };
+    loadgen::warn_if_behind_schedule(&stats);
+    Ok(stats)
+}
+
+/// Waits for pending captures, then totals this run's orders.
+async fn fetch_sales_totals(workload: &Workload, api: &ApiClient) -> Result<SalesTotals, Error> {
+    let mut orders: Vec<Order> = Vec::new();
+    let pending = loadgen::retry_until_no_violations(CAPTURE_TIMEOUT, async || {
+        orders = loadgen::fetch_orders(api, &workload.product).await?;
+        orders.retain(|order| workload.has_buyer(&order.buyer_id));
+        let pending = orders.iter().filter(|order| order.capture == "pending");
+        Ok(pending.map(|order| order.id.clone()).collect())
+    });
+    let pending_count = pending.await?.len();
+    if pending_count > 0 {
+        output::print_note(format_args!("{pending_count} orders are still awaiting capture"));
+    }
+    let stock = loadgen::fetch_stock(api, &workload.product).await?;
+    let count = |predicate: fn(&&Order) -> bool| orders.iter().filter(predicate).count() as u64;
+    Ok(SalesTotals {
+        sold: orders.iter().map(|order| order.quantity).sum(),
+        oversold: (stock.held + stock.sold).saturating_sub(stock.total),
+        captured: count(|order| order.capture == "captured"),
+        refunded: count(|order| order.refunded_amount > 0),
+    })
+}

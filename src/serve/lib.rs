@@ -1,0 +1,317 @@
+//! `flashsale serve`: wires up one node, runs it and shuts it down.
+
+mod access_backend;
+mod assets;
+mod audit;
+mod captcha;
+mod cluster_admin;
+mod cluster_status;
+mod error;
+mod events;
+mod gateway_config;
+mod jwt_fetcher;
+mod jwt_keys;
+mod list_endpoints;
+pub mod logging;
+pub mod memory;
+mod memory_monitor;
+mod metrics;
+mod open_file_limit;
+mod payments;
+mod product_imports;
+mod randomness_beacon_relay;
+mod shard_client;
+mod stats;
+#[cfg(test)]
+mod test_node;
+mod threads;
+mod trace_export;
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::pin::pin;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use captcha::CaptchaClient;
+pub use error::Error;
+use events::EventDeliveryTasks;
+use gateway::{Backend, Gateway};
+use jwt_keys::JwtKeyWatcher;
+use list_endpoints::ListCache;
+use memory_monitor::MemoryMonitor;
+use node::payments::{PaymentWorker, ProviderHandle};
+use node::shard::payment_admission::{AdmitAllPayments, SharedPaymentAdmission};
+use node::{Node, NodeEnvironment};
+use prometheus_client::registry::Registry;
+use threads::HttpWorkerThreads;
+use tokio::net::TcpListener;
+use tokio::runtime::{self, Handle, LocalOptions};
+use tokio::sync::Semaphore;
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+use trace_export::TraceExporter;
+use tracing::info;
+
+use config::tls_files::NodeCertificates;
+use config::{Config, NodeSection as NodeSettings};
+use config::{node_config, outbound_http};
+use platform::signals;
+
+/// At shutdown, how often to check whether the task that lists reservations and orders has dropped its
+/// `Arc<Node>`.
+const NODE_RELEASE_POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// Runs node `id` until SIGTERM or SIGINT, then shuts it down gracefully.
+pub fn run(config: Config, id: u64) -> Result<(), Error> {
+    threads::install_abort_hook();
+    log_platform();
+    let http_workers = HttpWorkerThreads::start(config.limits.threads - 1).map_err(Error::RuntimeStart)?;
+    let mut runtime = runtime::Builder::new_current_thread();
+    let runtime = runtime.enable_all().build_local(LocalOptions::default()).map_err(Error::RuntimeStart)?;
+    let result = runtime.block_on(serve(&config, id, http_workers.runtime_handles()));
+    drop((runtime, http_workers));
+    if matches!(result, Ok(()) | Err(Error::RejectedByPeer { .. })) {
+        info!(node = id, "node has stopped");
+    }
+    result
+}
+
+fn log_platform() {
+    let platform = platform::current();
+    info!(platform = platform.name(), "selected the platform implementation");
+    if let Some(limitations) = platform.limitations() {
+        tracing::warn!("{limitations}");
+    }
+    if !platform::CLOCK_COUNTS_SUSPEND {
+        tracing::warn!(
+            "this system's clock may stop during suspend, so a request that waited through one could be granted \
+             after its retry was refused; stop the node before suspending the machine"
+        );
+    }
+}
+
+async fn serve(config: &Config, id: u64, http_runtimes: Vec<Handle>) -> Result<(), Error> {
+    let node_settings = config.node(id)?;
+    let mut shutdown_signal = pin!(signals::shutdown_signal().map_err(Error::Signals)?);
+    let certificates = NodeCertificates::open(config, id).map_err(config::Error::from)?;
+    let listeners = Listeners::bind(node_settings, config.nodes.len() == 1).await?;
+    let memory_limit = memory::effective_memory_limit(config.limits.memory_bytes);
+    // Prefaulting touches memory in advance, to avoid page faults later. It runs after the ports are bound:
+    // if this node is already running, the new process then fails before it takes any memory. It runs before
+    // the stored state is loaded, so that loading can use the prefaulted memory.
+    tokio::select! {
+        () = memory::prefault(config.storage.prefault_bytes, memory_limit) => {}
+        () = &mut shutdown_signal => return Ok(()),
+    }
+    let trace_exporter = TraceExporter::start(config, id).map_err(Error::TraceExporter)?;
+    let proxy = config.outbound_http.proxy.as_ref();
+    let payment_provider = config.payment.as_ref().map(|payment| {
+        outbound_http::payment_provider_transport(payment, proxy)
+            .map(|transport| ProviderHandle::new(transport, payment))
+    });
+    let payment_provider = payment_provider.transpose().map_err(Error::PaymentProviderClient)?;
+    let captcha_client =
+        config.limits.captcha.as_ref().map(|verifier| CaptchaClient::new_verifier(verifier, proxy));
+    let captcha_client = captcha_client.transpose().map_err(Error::CaptchaClient)?;
+    let jwt_key_watcher = JwtKeyWatcher::new(config).map_err(config::Error::JwtKeyClient)?;
+    let webhook_client = events::webhook_client(config)?;
+    let payment_admission = payment_provider
+        .as_ref()
+        .map_or_else(|| Arc::new(AdmitAllPayments) as SharedPaymentAdmission, ProviderHandle::admission);
+    let env = NodeEnvironment {
+        tls: certificates.as_ref().and_then(NodeCertificates::peer_tls),
+        randomness_beacon: randomness_beacon_relay::build_beacon(config),
+        ..NodeEnvironment::real()
+    };
+    let node = Node::start_with_env(
+        env,
+        node_config::build_node_config(config, node_settings),
+        listeners.peer,
+        payment_admission,
+    )
+    .await
+    .map_err(|cause| Error::NodeStart { node: id, cause })?;
+    // Huge pages avoid most page faults while the stored state loads, so they stay enabled until here.
+    memory::disable_huge_pages();
+    let node = Arc::new(node);
+    let (list_cache, list_worker) = ListCache::start(&node);
+    let is_draining = Arc::new(AtomicBool::new(false));
+    let payment_worker = payment_provider.map(|provider| Arc::new(PaymentWorker::start(provider, &node)));
+    let mut registry = build_registry(&node, payment_worker.as_ref(), certificates.as_ref());
+    jwt_key_watcher.register_metrics(&mut registry);
+    let memory_monitor = MemoryMonitor::new(memory_limit, &mut registry);
+    let webhook_runtime = http_runtimes.first().cloned().unwrap_or_else(Handle::current);
+    let delivery_tasks =
+        EventDeliveryTasks::start(config, &node, &mut registry, webhook_runtime, webhook_client);
+    let (tls, has_admin_listener) =
+        (certificates.as_ref().and_then(NodeCertificates::https_acceptor), node_settings.admin.is_some());
+    let gateway_settings =
+        gateway_config::build(config, has_admin_listener, tls, http_runtimes, captcha_client);
+    let backend = build_backend(
+        config,
+        &node,
+        list_cache.clone(),
+        &is_draining,
+        payment_worker.as_ref(),
+        &delivery_tasks,
+    );
+    let gateway = Gateway::new(gateway_settings, backend, Arc::new(Mutex::new(registry)));
+    stats::share_attempt_counters(&node, gateway.attempt_counters());
+    let peer_address = node_settings.peer.as_ref().map(|peer| tracing::field::display(peer.listen));
+    info!(node = id, http = %node_settings.http.listen, peer = peer_address, "serving requests");
+
+    let shutdown = CancellationToken::new();
+    let public_server =
+        gateway::serve(listeners.http, gateway.public_app(), shutdown.clone().cancelled_owned());
+    let admin_server = async {
+        if let Some(listener) = listeners.admin {
+            gateway::serve(listener, gateway.admin_app(), shutdown.clone().cancelled_owned()).await;
+        }
+    };
+    let certificate_task = async {
+        if let Some(certificates) = certificates {
+            certificates.run(shutdown.clone()).await;
+        }
+    };
+    let drain = async {
+        let eviction_reason = tokio::select! {
+            () = shutdown_signal => None,
+            reason = node.wait_for_eviction() => Some(reason),
+        };
+        info!(node = id, "shutting down: transferring leadership and draining requests");
+        is_draining.store(true, Ordering::Release);
+        node.transfer_leadership().await;
+        shutdown.cancel();
+        eviction_reason
+    };
+    let jwt_key_watcher = jwt_key_watcher.run(gateway.buyer_auth(), shutdown.clone());
+    let memory_monitor = shutdown.run_until_cancelled(memory_monitor.run(&node));
+    let remote_read_server = shutdown.run_until_cancelled(Box::pin(node.serve_remote_reads(&list_cache)));
+    let (_drained, (), (), (), _, _, eviction_reason) = tokio::join!(
+        public_server,
+        admin_server,
+        jwt_key_watcher,
+        certificate_task,
+        memory_monitor,
+        remote_read_server,
+        drain
+    );
+    drop((gateway, list_cache));
+    delivery_tasks.shutdown().await;
+    if let Some(payment_worker) = payment_worker {
+        payment_worker.shutdown().await;
+    }
+    stop_node(node, list_worker).await;
+    if let Some(trace_exporter) = trace_exporter {
+        trace_exporter.shutdown().await;
+    }
+    eviction_reason.map_or(Ok(()), |reason| Err(Error::RejectedByPeer { node: id, reason }))
+}
+
+async fn stop_node(node: Arc<Node>, list_worker: JoinHandle<()>) {
+    // Stopping needs the only `Arc<Node>`. The gateway has dropped its clones, but `list_worker` holds one
+    // while it runs a query, so wait for that query to end.
+    let mut node = node;
+    let node = loop {
+        match Arc::try_unwrap(node) {
+            Ok(node) => break node,
+            Err(shared) => node = shared,
+        }
+        tokio::time::sleep(NODE_RELEASE_POLL_INTERVAL).await;
+    };
+    node.stop().await;
+    list_worker.await.expect("the list worker catches its panics");
+}
+
+/// Builds a registry with the metrics of the node, of payment processing and of the TLS certificates.
+fn build_registry(
+    node: &Arc<Node>,
+    payment_worker: Option<&Arc<PaymentWorker>>,
+    certificates: Option<&NodeCertificates>,
+) -> Registry {
+    let mut registry = Registry::default();
+    metrics::register(&mut registry, node);
+    if let Some(payment_worker) = payment_worker {
+        metrics::payments::register(&mut registry, payment_worker);
+    }
+    if let Some(certificates) = certificates {
+        certificates.register_metrics(&mut registry);
+    }
+    registry
+}
+
+fn build_backend(
+    config: &Config,
+    node: &Arc<Node>,
+    list_cache: ListCache,
+    is_draining: &Arc<AtomicBool>,
+    payment_worker: Option<&Arc<PaymentWorker>>,
+    delivery_tasks: &EventDeliveryTasks,
+) -> Backend {
+    let http_addresses: BTreeMap<u64, String> =
+        config.nodes.iter().map(|node| (node.id, node.http.advertise.clone())).collect();
+    let cluster_admin = cluster_admin::NodeClusterAdmin {
+        node: Arc::clone(node),
+        http_addresses,
+        audit_permit: Semaphore::new(1),
+        is_draining: Arc::clone(is_draining),
+        was_ready: AtomicBool::new(false),
+    };
+    Backend {
+        shard_client: Arc::new(shard_client::NodeShardClient {
+            node: Arc::clone(node),
+            list_cache: list_cache.clone(),
+        }),
+        reservation_and_order_lister: Arc::new(list_cache),
+        cluster_admin: Arc::new(cluster_admin),
+        payment_provider: Arc::new(payments::NodePaymentProvider {
+            node: Arc::clone(node),
+            provider_handle: payment_worker.map(|worker| worker.provider_handle.clone()),
+        }),
+        sink_admin: delivery_tasks.sink_admin(),
+        import_planner: Arc::new(product_imports::CatalogImportPlanner),
+        access: Arc::new(access_backend::NodeAccessBackend::new(node)),
+        stats_source: Arc::new(stats::SaleStatsReader::new(node)),
+    }
+}
+
+/// A node's sockets. They are bound before storage is opened, so that a port conflict fails fast.
+struct Listeners {
+    http: TcpListener,
+    peer: Option<TcpListener>,
+    admin: Option<TcpListener>,
+}
+
+impl Listeners {
+    async fn bind(node: &NodeSettings, is_single_node: bool) -> Result<Listeners, Error> {
+        let admin = match &node.admin {
+            Some(admin) => Some(listen("admin", node.id, admin.listen).await?),
+            None => None,
+        };
+        Ok(Listeners {
+            http: listen("http", node.id, node.http.listen).await?,
+            peer: match &node.peer {
+                Some(peer) => match listen("peer", node.id, peer.listen).await {
+                    Err(error) if is_single_node => {
+                        tracing::warn!(%error, "running without a peer port, so no node can be added");
+                        None
+                    }
+                    result => Some(result?),
+                },
+                None => None,
+            },
+            admin,
+        })
+    }
+}
+
+async fn listen(listener_name: &'static str, node: u64, address: SocketAddr) -> Result<TcpListener, Error> {
+    TcpListener::bind(address).await.map_err(|cause| Error::Listen {
+        listener: listener_name,
+        node,
+        address,
+        cause,
+    })
+}
