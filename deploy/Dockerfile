@@ -9,8 +9,7 @@ RUN apt-get update \
     && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 COPY . .
-# The profile-guided binary, as in the packages. For a faster build and a slower server, pass
-# `--build-arg BUILD="cargo build --profile production --features kafka --locked"`.
+# For profile-guided optimization, pass `--build-arg BUILD="deploy/build --pgo target/production/flashsale"`.
 ARG BUILD="deploy/build target/production/flashsale"
 # Cache mounts are not part of the layer, so the binary is copied out of the cache.
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
