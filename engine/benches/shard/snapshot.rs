@@ -5,20 +5,13 @@
 //! copies one pointer per group of pages. While the snapshot is alive, the first write to a page copies the
 //! page and its group's pointers. Encoding is measured on this thread, with no concurrent writes.
 
-mod harness;
-
 use engine::SnapshotLoader;
-use harness::{BATCH_SIZE, BuyerMix, DAY, Options, ROUND_COUNT, Reporter, SHARD_ID, ShardFixture, Timing};
 
-/// The same allocator as the server.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+use crate::{BATCH_SIZE, BuyerMix, DAY, Options, ROUND_COUNT, Reporter, SHARD_ID, ShardFixture, Timing};
 
 const WRITE_BATCH_COUNT: u64 = 50;
 
-fn main() {
-    let options = Options::from_args();
-    let reporter = Reporter::new("snapshot", options);
+pub(crate) fn run(reporter: &Reporter, options: Options) {
     for live_hold_count in [1_000_000, 10_000_000].map(|live| options.scaled(live)) {
         let mut fixture = ShardFixture::new(DAY);
         fixture.fill_with_holds(live_hold_count, true);
@@ -49,7 +42,7 @@ fn main() {
             &format!("slowest batch during a snapshot, {live_hold_count}"),
             slowest_batch_time,
         );
-        encode_and_load(&reporter, fixture, live_hold_count);
+        encode_and_load(reporter, fixture, live_hold_count);
     }
 }
 

@@ -3,23 +3,16 @@
 //!
 //! Runs with 10^5 to 10^7 live holds across eight products. The update cost is reported per new hold.
 
-mod harness;
-
 use engine::record_lists::{self, ListFilter, ShardListIndex};
 use engine::view::ReservationStatus;
-use harness::{BATCH_SIZE, BuyerMix, DAY, Options, ROUND_COUNT, Reporter, ShardFixture, Timing};
 
-/// The same allocator that the flashsale server uses.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+use crate::{BATCH_SIZE, BuyerMix, DAY, Options, ROUND_COUNT, Reporter, ShardFixture, Timing};
 
 const BATCHES_PER_UPDATE: u64 = 20;
 /// The number of page reads per measurement.
 const PAGE_READ_COUNT: u64 = 100;
 
-fn main() {
-    let options = Options::from_args();
-    let reporter = Reporter::new("lists", options);
+pub(crate) fn run(reporter: &Reporter, options: Options) {
     for live_hold_count in [100_000, 1_000_000, 10_000_000].map(|live| options.scaled(live)) {
         let mut fixture = ShardFixture::new(DAY);
         fixture.fill_with_holds(live_hold_count, true);
@@ -52,13 +45,13 @@ fn main() {
         };
         let buyer = Some("buyer-00000077".parse().expect("well formed"));
         report_page_read_time(
-            &reporter,
+            reporter,
             &format!("page of 100 by product, {live_hold_count}"),
             &index,
             &by_product,
         );
         let by_buyer = ListFilter { buyer, ..ListFilter::default() };
-        report_page_read_time(&reporter, &format!("page by buyer, {live_hold_count}"), &index, &by_buyer);
+        report_page_read_time(reporter, &format!("page by buyer, {live_hold_count}"), &index, &by_buyer);
     }
 }
 

@@ -1,5 +1,4 @@
-//! Parses a benchmark's options, as in `cargo bench -p engine --bench reserve -- --quick --json`, and prints
-//! one line of results per case.
+//! Parses the options, and prints one line of results per case.
 
 use super::timing::Timing;
 

@@ -1,10 +1,7 @@
 //! Benchmarks waiting-room queues, waitlists and draws with a million buyers.
 //!
 //! It measures the memory per buyer, and the time to join a queue and to poll a place in it. For jobs that
-//! span many command batches, such as shuffling a queue, it measures the longest batch. The separate
-//! `abandonment` benchmark simulates a sale in which most buyers never return.
-
-mod harness;
+//! span many command batches, such as shuffling a queue, it measures the longest batch.
 
 use std::ops::Range;
 
@@ -12,30 +9,26 @@ use engine::access::{
     AccessCommand, AccessListName, AccessMode, BeaconRound, DrawSettings, JoinRequest, QueueSettings,
 };
 use engine::command::{AdjustStock, PutProduct, SaveProduct};
-use engine::{AdjustmentId, Command, DurationMillis, PaymentMode, ProductDetails, Query, Refusal, limits};
-use harness::access::{
-    PRODUCT_GROUP_ID, PRODUCT_ID, access_command, buyer_id, join_command, queue_settings,
-    set_access_mode_command,
+use engine::{
+    AdjustmentId, BuyerId, Command, DurationMillis, PaymentMode, ProductDetails, Query, Refusal, limits,
 };
-use harness::fixture::{parse_text, splitmix64};
-use harness::{
+
+use crate::fixture::{parse_text, splitmix64};
+use crate::{
     BATCH_SIZE, BuyerMix, DAY, Options, ROUND_COUNT, Reporter, SHARD_ID, ShardFixture, Timing, resident_bytes,
 };
 
-/// The same allocator as the server.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+const PRODUCT_GROUP_ID: &str = "shoe-0";
+const PRODUCT_ID: &str = "shoe-0.42";
 
-fn main() {
-    let options = Options::from_args();
-    let reporter = Reporter::new("access", options);
+pub(crate) fn run(reporter: &Reporter, options: Options) {
     let buyer_count = options.scaled(1_000_000);
     // This runs first, because resident memory is an accurate measure only until some memory has been freed.
-    let queue_fixture = measure_shuffle(&reporter, buyer_count);
-    compare_poll_with_refusal(&reporter, &queue_fixture, buyer_count);
-    compare_join_with_reservation(&reporter, queue_fixture, buyer_count);
-    measure_draw(&reporter, buyer_count);
-    measure_restock(&reporter, buyer_count);
+    let queue_fixture = measure_shuffle(reporter, buyer_count);
+    compare_poll_with_refusal(reporter, &queue_fixture, buyer_count);
+    compare_join_with_reservation(reporter, queue_fixture, buyer_count);
+    measure_draw(reporter, buyer_count);
+    measure_restock(reporter, buyer_count);
 }
 
 fn measure_shuffle(reporter: &Reporter, buyer_count: u64) -> ShardFixture {
@@ -229,4 +222,33 @@ fn report_job(reporter: &Reporter, case: &str, batch_timings: &[Timing]) {
         ("total_ms_cpu", millis(batch_timings.iter().copied().sum())),
     ];
     reporter.print_figures(case, &figures);
+}
+
+/// Returns a 16-byte id.
+fn buyer_id(number: u64) -> BuyerId {
+    parse_text(&format!("{number:016}"))
+}
+
+fn access_command(command: AccessCommand) -> Command {
+    Command::Access(Box::new(command))
+}
+
+fn join_command(buyer_number: u64, request: JoinRequest) -> Command {
+    access_command(AccessCommand::Join(buyer_id(buyer_number), request))
+}
+
+fn set_access_mode_command(mode: AccessMode) -> Command {
+    access_command(AccessCommand::SetMode { group: parse_text(PRODUCT_GROUP_ID), mode, force: false })
+}
+
+fn queue_settings(max_active: u32) -> QueueSettings {
+    QueueSettings {
+        max_active,
+        admit_per_minute: None,
+        admission_duration: DurationMillis::from_secs(300),
+        opens_at: None,
+        max_waiting: limits::ACCESS_ENTRIES_MAX,
+        paused: false,
+        message: None,
+    }
 }

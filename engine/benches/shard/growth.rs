@@ -4,17 +4,9 @@
 //! machine. To help tell these causes apart, the output shows CPU time next to wall time, and also shows the
 //! tenth slowest batch.
 
-mod harness;
+use crate::{BATCH_SIZE, BuyerMix, DAY, Options, Reporter, ShardFixture, Timing};
 
-use harness::{BATCH_SIZE, BuyerMix, DAY, Options, Reporter, ShardFixture, Timing};
-
-/// The same allocator as the server.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
-fn main() {
-    let options = Options::from_args();
-    let reporter = Reporter::new("growth", options);
+pub(crate) fn run(reporter: &Reporter, options: Options) {
     for with_idempotency_keys in [false, true] {
         let key_label = if with_idempotency_keys { "with keys" } else { "without keys" };
         let mut fixture = ShardFixture::new(DAY);

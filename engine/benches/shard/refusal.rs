@@ -5,18 +5,11 @@
 //! with 10^3 and 10^6 live holds. It also times applying a batch in which every request is refused. Such a
 //! batch occurs when the stock runs out after the requests were proposed.
 
-mod harness;
-
 use engine::{Command, PREFETCH_LOOKUP_COUNT, PaymentMode, Refusal};
-use harness::{BATCH_SIZE, BuyerMix, DAY, Options, ROUND_COUNT, Reporter, ShardFixture, Timing};
 
-/// The same allocator as the server.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+use crate::{BATCH_SIZE, BuyerMix, DAY, Options, ROUND_COUNT, Reporter, ShardFixture, Timing};
 
-fn main() {
-    let options = Options::from_args();
-    let reporter = Reporter::new("refusal", options);
+pub(crate) fn run(reporter: &Reporter, options: Options) {
     for live_hold_count in [1_000, options.scaled(1_000_000)] {
         let mut fixture = sold_out_fixture(live_hold_count);
         let batch_count = options.scaled(1_000);

@@ -4,20 +4,13 @@
 //! (see `Shard::capped_batch_time`). The benchmark does the same, with one empty batch of commands per slice.
 //! The holds expire at 1,000 or 100 distinct instants, and their records are deleted a day later.
 
-mod harness;
-
 use engine::{Batch, DurationMillis, INITIAL_STATE_MACHINE_VERSION, UnixMillis, limits};
-use harness::{BATCH_SIZE, BuyerMix, Options, ROUND_COUNT, Reporter, ShardFixture, Timing};
 
-/// The same allocator as the server.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+use crate::{BATCH_SIZE, BuyerMix, Options, ROUND_COUNT, Reporter, ShardFixture, Timing};
 
 const HOLD_DURATION: DurationMillis = DurationMillis::from_secs(600);
 
-fn main() {
-    let options = Options::from_args();
-    let reporter = Reporter::new("expiry", options);
+pub(crate) fn run(reporter: &Reporter, options: Options) {
     let hold_count = options.scaled(1_000_000);
     for instant_count in [1_000, 100] {
         let (mut expiry_times, mut purge_times, mut longest_slice) =

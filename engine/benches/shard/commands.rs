@@ -4,17 +4,12 @@
 //! operates on the reservations left by the previous batch. Commands are measured with and without
 //! idempotency keys, except that payments through the payment provider are measured only without keys.
 
-mod harness;
-
 use engine::command::{AbandonCheckout, AdjustStock, Cancel, Checkout, Confirm, Pay, ProviderEvent, Refund};
 use engine::saga::{PaymentParams, PaymentTaskReport, ProviderResult};
 use engine::{AdjustmentId, ApplyOutcome, Command, PaymentMode, Proposal, RefundId};
-use harness::fixture::{fingerprint, order_id, parse_text, reservation_id, splitmix64, usd};
-use harness::{BATCH_SIZE, DAY, Options, ROUND_COUNT, Reporter, SHARD_ID, ShardFixture, Timing};
 
-/// The same allocator as the server.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+use crate::fixture::{fingerprint, order_id, parse_text, reservation_id, splitmix64, usd};
+use crate::{BATCH_SIZE, DAY, Options, ROUND_COUNT, Reporter, SHARD_ID, ShardFixture, Timing};
 
 /// A kind of command to measure. `build_command` creates the command for the reservation with the given
 /// number.
@@ -73,20 +68,18 @@ const PROVIDER_PAYMENT_COMMANDS: [CommandKind; 7] = [
 const NO_PAYMENT_COMMANDS: [CommandKind; 1] =
     [succeeding_kind("reserve, immediate order", |fixture, number| fixture.reserve_command(number, number))];
 
-fn main() {
-    let options = Options::from_args();
-    let reporter = Reporter::new("commands", options);
+pub(crate) fn run(reporter: &Reporter, options: Options) {
     for with_idempotency_keys in [false, true] {
         measure_commands(
-            &reporter,
+            reporter,
             options,
             PaymentMode::External,
             &EXTERNAL_PAYMENT_COMMANDS,
             with_idempotency_keys,
         );
-        measure_commands(&reporter, options, PaymentMode::None, &NO_PAYMENT_COMMANDS, with_idempotency_keys);
+        measure_commands(reporter, options, PaymentMode::None, &NO_PAYMENT_COMMANDS, with_idempotency_keys);
     }
-    measure_commands(&reporter, options, PaymentMode::Provider, &PROVIDER_PAYMENT_COMMANDS, false);
+    measure_commands(reporter, options, PaymentMode::Provider, &PROVIDER_PAYMENT_COMMANDS, false);
 }
 
 fn measure_commands(

@@ -5,20 +5,12 @@
 //! and always at least one batch. The last two cases measure the cost of keeping events that a consumer, such
 //! as a webhook, has not acknowledged.
 
-mod harness;
-
-use harness::{BATCH_SIZE, BuyerMix, DAY, Options, ROUND_COUNT, Reporter, ShardFixture, Timing};
-
-/// The same allocator as the server.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+use crate::{BATCH_SIZE, BuyerMix, DAY, Options, ROUND_COUNT, Reporter, ShardFixture, Timing};
 
 /// Shards with up to this many holds are rebuilt for every round. Larger ones take too long to fill.
 const REBUILD_HOLDS_MAX: u64 = 100_000;
 
-fn main() {
-    let options = Options::from_args();
-    let reporter = Reporter::new("reserve", options);
+pub(crate) fn run(reporter: &Reporter, options: Options) {
     let largest_hold_count = if options.quick { 200_000 } else { 10_000_000 };
     for live_holds in [1_000, 100_000, largest_hold_count] {
         let mut fixture = None;
