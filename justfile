@@ -9,7 +9,7 @@ test *args:
 # Checks formatting and lints, as .ci/run does.
 lint:
     cargo fmt --all --check
-    cargo clippy --workspace --all-targets -- -D warnings
+    cargo clippy --workspace --all-targets --features harness/compare -- -D warnings
 
 # Formats all code.
 fmt:
@@ -38,11 +38,11 @@ simulate *args:
 # Compares the server with its baselines: `just compare table`, `just compare batch --quick`.
 compare *args:
     cargo build --release
-    cargo run --release -p harness --bin compare -- {{args}}
+    cargo run --release -p harness --features compare -- {{args}}
 
-# Benchmarks list indexes and pages.
-bench-lists *args:
-    cargo bench -p engine --bench lists -- {{args}}
+# Benchmarks the state machine: `just bench lists --quick`.
+bench *args:
+    cargo bench -p engine --bench shard -- {{args}}
 
 # Runs all CI checks.
 ci:

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use clap::{Args, Parser};
 
-/// Options for the duration and output of a benchmark. Also accepts `--bench`, which cargo passes.
+/// Options for the duration and output of a benchmark.
 #[derive(Parser)]
-pub struct RunOptions {
+pub(crate) struct RunOptions {
     /// Run one short round as a smoke test.
     #[arg(long)]
-    pub quick: bool,
+    pub(crate) quick: bool,
     /// Number of rounds.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u16).range(1..))]
     rounds: u16,
@@ -20,17 +20,15 @@ pub struct RunOptions {
     seconds: f64,
     /// Print the results as one JSON object.
     #[arg(long)]
-    pub json: bool,
-    #[arg(long, hide = true)]
-    bench: bool,
+    pub(crate) json: bool,
 }
 
 impl RunOptions {
-    pub fn round_count(&self) -> usize {
+    pub(crate) fn round_count(&self) -> usize {
         if self.quick { 1 } else { self.rounds.into() }
     }
 
-    pub fn round_duration(&self) -> Duration {
+    pub(crate) fn round_duration(&self) -> Duration {
         Duration::from_secs_f64(if self.quick { 0.5 } else { self.seconds })
     }
 }
@@ -42,20 +40,23 @@ fn parse_seconds(text: &str) -> Result<f64, String> {
 
 /// Options for benchmarks of HTTP servers.
 #[derive(Parser)]
-pub struct HttpOptions {
+pub(crate) struct HttpOptions {
     #[command(flatten)]
-    pub run: RunOptions,
+    pub(crate) run: RunOptions,
     /// Number of concurrent clients, each with its own connection.
     #[arg(long, default_value_t = 64)]
-    pub connections: usize,
+    pub(crate) connections: usize,
+    /// Run the nodes under Linux's default scheduling policy instead of SCHED_BATCH.
+    #[arg(long)]
+    pub(crate) default_scheduler: bool,
 }
 
 /// Options for comparing with another build and for profiling.
 #[derive(Args)]
-pub struct AnalysisOptions {
+pub(crate) struct AnalysisOptions {
     /// Path to another flashsale binary to compare with.
     #[arg(long, value_name = "PATH")]
-    pub against: Option<PathBuf>,
+    pub(crate) against: Option<PathBuf>,
     /// Run an extra round under `perf` and report CPU time by request processing stage and by function.
     #[arg(long)]
     stages: bool,
@@ -63,7 +64,7 @@ pub struct AnalysisOptions {
 
 impl AnalysisOptions {
     /// Returns how long to run the profiler, or `None` if profiling is off.
-    pub fn profile_duration(&self) -> Option<Duration> {
+    pub(crate) fn profile_duration(&self) -> Option<Duration> {
         self.stages.then_some(Duration::from_secs(5))
     }
 }

@@ -32,23 +32,29 @@ pub(crate) fn seed() -> u64 {
 pub fn flashsale_binary() -> PathBuf {
     match std::env::var_os("FLASHSALE_BIN") {
         Some(path) => std::path::absolute(path).expect("FLASHSALE_BIN is a path"),
-        None => cargo_profile_dir().join("flashsale"),
+        None => cargo_profile_dir().unwrap_or_else(program_dir).join("flashsale"),
     }
 }
 
 /// Returns a scratch directory in the target directory. The system's temporary directory is avoided because
 /// it may be in memory.
 pub(crate) fn scratch_dir() -> PathBuf {
-    let mut scratch = cargo_profile_dir();
+    // `compare` must use the same disk as its baselines.
+    let Some(mut scratch) = cargo_profile_dir() else { return std::env::temp_dir() };
     scratch.pop();
     scratch.push("tmp");
     std::fs::create_dir_all(&scratch).expect("target directory is writable");
     scratch
 }
 
-fn cargo_profile_dir() -> PathBuf {
+/// Returns `None` if this program is not a test.
+fn cargo_profile_dir() -> Option<PathBuf> {
+    let mut directory = program_dir();
+    (directory.ends_with("deps") && directory.pop()).then_some(directory)
+}
+
+fn program_dir() -> PathBuf {
     let mut directory = std::env::current_exe().expect("path of the test binary is known");
-    directory.pop();
     directory.pop();
     directory
 }

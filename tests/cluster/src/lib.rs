@@ -24,6 +24,7 @@ mod payment_provider;
 mod payment_provider_api;
 mod product;
 mod randomness_beacon;
+mod raw_connection;
 mod reservation_attempt;
 mod rng;
 mod settings;
@@ -55,11 +56,12 @@ pub use payment_provider::PaymentProviderSimulator;
 pub use payment_provider_api::{ProviderApi, ProviderApiResponse, provider_event_body, stripe_signature};
 pub use product::{Product, UNIT_PRICE_CENTS, shard_of};
 pub use randomness_beacon::TestRandomnessBeacon;
+pub use raw_connection::{RawConnection, raw_request};
 pub use reservation_attempt::{
     HoldState, ReservationAttempt, ReservationOutcome, count_granted, count_unknown_outcomes,
 };
 pub use rng::TestRng;
-pub use settings::{ADMIN_TOKEN, ClusterSettings, NODE_IDS, NodeRole, PROVIDER_WEBHOOK_PATH};
+pub use settings::{ADMIN_TOKEN, ClusterSettings, NODE_IDS, NodeRole, PROVIDER_WEBHOOK_PATH, SERVICE_TOKEN};
 pub use small_disk::SmallDisk;
 pub use stock_sampler::StockSampler;
 pub use tls::{run_certs_command, tls_connector};

@@ -29,6 +29,8 @@ pub struct Node {
     pub id: u64,
     pub http_address: SocketAddr,
     pub log_path: PathBuf,
+    /// The binary for later starts.
+    pub binary: PathBuf,
     /// Log filter directives added to the defaults.
     extra_log_filter: Option<&'static str>,
     /// Wrapper command and its arguments, or empty to run the binary directly.
@@ -49,6 +51,7 @@ impl Node {
             id,
             http_address,
             log_path: directory.join(format!("node-{id}.log")),
+            binary: flashsale_binary(),
             extra_log_filter,
             wrapper_command: Vec::new(),
             environment: Vec::new(),
@@ -59,7 +62,8 @@ impl Node {
     pub fn start(&mut self, config_path: &Path) {
         assert!(self.child.is_none(), "node {} is already running", self.id);
         let log = OpenOptions::new().create(true).append(true).open(&self.log_path).expect("a log file");
-        let mut command = serve_command(&self.wrapper_command, config_path, self.id, self.extra_log_filter);
+        let mut command =
+            serve_command(&self.wrapper_command, &self.binary, config_path, self.id, self.extra_log_filter);
         command.envs(self.environment.iter().cloned());
         let mut child = command.stderr(log).spawn().expect("binary starts");
         let stdin = child.stdin.take().expect("stdin is piped");
@@ -151,7 +155,8 @@ impl Node {
     pub async fn run_until_exit(&mut self, config_path: &Path) -> CliOutput {
         let log_path = self.log_path.with_extension("failed-start.log");
         let (wrapper_command, environment) = (self.wrapper_command.clone(), self.environment.clone());
-        let mut temporary = Node { log_path, wrapper_command, environment, child: None, ..*self };
+        let binary = self.binary.clone();
+        let mut temporary = Node { log_path, binary, wrapper_command, environment, child: None, ..*self };
         temporary.start(config_path);
         let status = exit_code(temporary.wait_for_exit().await);
         let stderr = std::fs::read_to_string(&temporary.log_path).expect("log file is readable");
@@ -201,15 +206,16 @@ impl Drop for Node {
 /// set.
 fn serve_command(
     wrapper_command: &[String],
+    binary: &Path,
     config_path: &Path,
     id: u64,
     extra_log_filter: Option<&str>,
 ) -> Command {
     let mut command = match wrapper_command {
-        [] => Command::new(flashsale_binary()),
+        [] => Command::new(binary),
         [first, rest @ ..] => {
             let mut command = Command::new(first);
-            command.args(rest).arg(flashsale_binary());
+            command.args(rest).arg(binary);
             command
         }
     };

@@ -44,9 +44,11 @@ pub struct ClusterSettings {
     pub snapshot_log_bytes: u32,
     /// Log filter directives added to the defaults, for messages that a test waits for.
     pub extra_log_filter: Option<&'static str>,
-    /// Extra lines for the `[limits]` section. That section always turns the per-client rate limits off,
-    /// because tests send all their load from one address at full speed.
+    /// Extra lines for the `[limits]` section.
     pub limits_toml: &'static str,
+    /// Whether the per-client limits apply. Off by default, because tests send all their load from one
+    /// address at full speed.
+    pub has_client_limits: bool,
     /// Whether the nodes are configured to use a [`super::PaymentProviderSimulator`].
     pub has_payment_provider: bool,
     /// Interval for rechecking succeeded refunds, which can still fail at the bank. Defaults to one day.
@@ -95,6 +97,7 @@ impl Default for ClusterSettings {
             snapshot_log_bytes: 64 << 20,
             extra_log_filter: None,
             limits_toml: "",
+            has_client_limits: false,
             has_payment_provider: false,
             refund_recheck_interval: None,
             payment_window: None,
@@ -192,6 +195,7 @@ impl ClusterSettings {
             None if self.supports_released_binary => String::new(),
             None => "\n[draw]\nbeacon_urls = []\n".to_owned(),
         };
+        let client_limits = if self.has_client_limits { "" } else { NO_CLIENT_LIMITS };
         let insecure = self.proxy_url.is_some();
         let node_sections: String =
             nodes.iter().map(|&(node, role)| node_section(self, ports, node, role)).collect();
@@ -203,13 +207,15 @@ impl ClusterSettings {
              [storage]\ndata = \"nodes\"\nsegment_bytes = {segment_bytes}\nsnapshot_log_bytes = {snapshot_log_bytes}\n\n\
              [auth]\nbuyers = \"open\"\n\n\
              [auth.tokens]\nservice = [\"{SERVICE_TOKEN}\"]\nadmin = [\"{ADMIN_TOKEN}\"]\n\n\
-             [limits]\nunlimited = [\"127.0.0.0/8\"]\nper_buyer = \"off\"\nsuspicious = \"off\"\n{limits_toml}{tls}{payment}{webhook}{proxy}{draw_section}{node_sections}"
+             [limits]\n{client_limits}{limits_toml}{tls}{payment}{webhook}{proxy}{draw_section}{node_sections}"
         )
     }
 }
 
+const NO_CLIENT_LIMITS: &str = "unlimited = [\"127.0.0.0/8\"]\nper_buyer = \"off\"\nsuspicious = \"off\"\n";
+
 pub const ADMIN_TOKEN: &str = "admin-token-of-a-test";
-pub(crate) const SERVICE_TOKEN: &str = "service-token-of-a-test";
+pub const SERVICE_TOKEN: &str = "service-token-of-a-test";
 
 /// Route that receives the provider's webhook events.
 pub const PROVIDER_WEBHOOK_PATH: &str = "/v1/webhooks/stripe";

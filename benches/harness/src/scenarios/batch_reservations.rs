@@ -1,0 +1,104 @@
+//! Measures the batch reservation endpoint, compared with the non-batch ("single") endpoint and with
+//! pipelined Redis.
+//!
+//! A few clients act as a merchant's backend. They send batches of reservation requests, each request for a
+//! new buyer, and check the status of every result. The Redis baseline is an HTTP server with the same
+//! endpoint. For each batch, it sends Redis one pipeline that runs a script once per reservation request. The
+//! baseline's response has the same shape and length as flashsale's.
+
+use std::path::Path;
+use std::rc::Rc;
+
+use clap::{Args, ValueEnum, value_parser};
+
+use crate::baselines::Baseline;
+use crate::load::{RESERVATION_GRANTED_STATUS, RESERVATION_REFUSED_STATUS};
+use crate::measure::comparison::{Comparison, Metric};
+use crate::report::ScenarioReport;
+use crate::server_setup::{CommonOptions, LoadSetup};
+
+/// The default batch size. A merchant's backend sends batches of this size if it gets 100,000 reservation
+/// requests per second and collects them for 2 ms.
+pub(crate) const DEFAULT_BATCH_SIZE: u16 = 200;
+/// The default number of clients that send batches: four for each of the cluster's three nodes.
+pub(crate) const DEFAULT_BATCH_CONNECTION_COUNT: u16 = 12;
+const NON_BATCH_TARGET_NAME: &str = "single";
+
+#[derive(Args)]
+#[command(mut_arg("rounds", |arg| arg.default_value("9")), mut_arg("seconds", |arg| arg.default_value("1")))]
+pub(crate) struct Options {
+    /// The cases to measure: refused reservation requests (`refusals`) or granted ones (`holds`).
+    #[arg(value_enum, default_values_t = [BatchCase::Refusals, BatchCase::Holds])]
+    parts: Vec<BatchCase>,
+    #[command(flatten)]
+    pub(crate) common: CommonOptions,
+    /// Number of reservation requests in a batch.
+    #[arg(long, default_value_t = DEFAULT_BATCH_SIZE, value_parser = value_parser!(u16).range(1..=1_000))]
+    batch_size: u16,
+    /// Number of clients that send batches. `--connections` applies to the non-batch endpoint.
+    #[arg(long, default_value_t = DEFAULT_BATCH_CONNECTION_COUNT, value_parser = value_parser!(u16).range(1..))]
+    batch_connections: u16,
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+enum BatchCase {
+    Refusals,
+    Holds,
+}
+
+pub(crate) fn run(options: &Options, binary: &Path) -> ScenarioReport {
+    ScenarioReport::join(options.parts.iter().map(|case| match case {
+        BatchCase::Refusals => compare_refusals(options, binary),
+        BatchCase::Holds => compare_holds(options, binary),
+    }))
+}
+
+/// Returns the setups for the non-batch endpoint and for the batch endpoint.
+fn single_and_batch_setups(options: &Options, expected_status: u16) -> (LoadSetup, LoadSetup) {
+    let single = LoadSetup::new(&options.common.http, expected_status);
+    (single.clone(), single.with_batches(options.batch_size.into(), options.batch_connections.into()))
+}
+
+fn compare_refusals(options: &Options, binary: &Path) -> ScenarioReport {
+    let (single_setup, batch_setup) = single_and_batch_setups(options, RESERVATION_REFUSED_STATUS);
+    let batch_target = batch_setup.start_cluster_target("batched", binary);
+    let single_target = single_setup.warm_up_target(NON_BATCH_TARGET_NAME, Rc::clone(&batch_target.server));
+    let comparison = Comparison::run(
+        [Some(batch_target), batch_setup.start_other_build_target(&options.common), Some(single_target)],
+        &options.common,
+    );
+    let row = comparison.ratio_row(
+        "Batched refusals per second ÷ single ones",
+        Metric::RequestsPerSecond,
+        NON_BATCH_TARGET_NAME,
+    );
+    comparison.report("refusals", &[NON_BATCH_TARGET_NAME], [row])
+}
+
+fn compare_holds(options: &Options, binary: &Path) -> ScenarioReport {
+    let (single_setup, batch_setup) = single_and_batch_setups(options, RESERVATION_GRANTED_STATUS);
+    let batch_target = batch_setup.start_cluster_target("batched", binary);
+    let redis_target = batch_setup.start_baseline_target(Baseline::Redis, &batch_target);
+    // Use a separate cluster, so that the batches' reservations do not slow the non-batch endpoint.
+    let single_target = single_setup.start_cluster_target(NON_BATCH_TARGET_NAME, binary);
+    let targets = [
+        Some(batch_target),
+        batch_setup.start_other_build_target(&options.common),
+        Some(single_target),
+        redis_target,
+    ];
+    let (comparison, redis_name) = (Comparison::run(targets, &options.common), Baseline::Redis.name());
+    let rows = [
+        comparison.ratio_row(
+            "Batched holds per second ÷ single ones",
+            Metric::RequestsPerSecond,
+            NON_BATCH_TARGET_NAME,
+        ),
+        comparison.ratio_row(
+            "Batched holds per second ÷ axum + pipelined Redis",
+            Metric::RequestsPerSecond,
+            redis_name,
+        ),
+    ];
+    comparison.report("holds", &[NON_BATCH_TARGET_NAME, redis_name], rows)
+}

@@ -1,0 +1,43 @@
+//! Measures the cost of a hold, compared with Redis and PostgreSQL implementations.
+//!
+//! A flashsale cluster grants holds, each for a new buyer and idempotency key. Each hold is durable on a
+//! quorum before the response. Two unreplicated axum servers do the same job as baselines. One uses a Redis
+//! script and syncs every write. The other uses a PostgreSQL function that locks the product's row. If a
+//! database is not installed (Debian's `redis-server` or `postgresql`), its baseline is reported as skipped.
+
+use std::path::Path;
+
+use clap::Args;
+
+use crate::baselines::Baseline;
+use crate::load::RESERVATION_GRANTED_STATUS;
+use crate::measure::comparison::{Comparison, Metric};
+use crate::report::ScenarioReport;
+use crate::server_setup::{CommonOptions, LoadSetup};
+
+#[derive(Args)]
+pub(crate) struct Options {
+    #[command(flatten)]
+    pub(crate) common: CommonOptions,
+    /// Skip the PostgreSQL baseline.
+    #[arg(long)]
+    no_postgres: bool,
+}
+
+pub(crate) fn run(options: &Options, binary: &Path) -> ScenarioReport {
+    let setup = LoadSetup::new(&options.common.http, RESERVATION_GRANTED_STATUS);
+    let mut baselines = vec![Baseline::Redis];
+    baselines.extend((!options.no_postgres).then_some(Baseline::Postgres));
+    let cluster = setup.start_cluster_target("flashsale", binary);
+    let baseline_targets: Vec<_> =
+        baselines.iter().map(|&baseline| setup.start_baseline_target(baseline, &cluster)).collect();
+    let targets =
+        [Some(cluster), setup.start_other_build_target(&options.common)].into_iter().chain(baseline_targets);
+    let comparison = Comparison::run(targets, &options.common);
+    let row = comparison.ratio_row(
+        "Holds per second ÷ axum + Redis (fsync always, unreplicated)",
+        Metric::RequestsPerSecond,
+        Baseline::Redis.name(),
+    );
+    comparison.report("holds", &baselines.into_iter().map(Baseline::name).collect::<Vec<_>>(), [row])
+}

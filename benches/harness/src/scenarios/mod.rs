@@ -1,0 +1,89 @@
+//! The subcommands of `compare`.
+
+mod batch_reservations;
+mod builds;
+mod fair_access;
+mod granted_reservations;
+mod history;
+mod jwt;
+mod overload;
+mod pgo_training;
+mod production_overhead;
+mod refusal_cpu_time;
+mod restart;
+mod scale_out;
+mod summary_table;
+
+use std::path::Path;
+use std::process::ExitCode;
+
+use clap::Subcommand;
+
+use crate::baselines;
+use crate::load::current_thread_runtime;
+
+#[derive(Subcommand)]
+pub(crate) enum Scenario {
+    /// Compares the cost of refusing requests for a sold-out product with a bare axum server.
+    Attempts(refusal_cpu_time::Options),
+    /// Compares the cost of granting reservations with axum servers that use Redis or PostgreSQL.
+    Holds(granted_reservations::Options),
+    /// Compares the cost of identifying a buyer by an already verified JWT and by the `Buyer-Id` header.
+    Jwt(jwt::Options),
+    /// Compares the batch reservation endpoint with the non-batch endpoint and with pipelined Redis.
+    Batch(batch_reservations::Options),
+    /// Measures the cost of TLS, new JWTs, rate limits and a new connection per buyer, compared with axum.
+    Production(production_overhead::Options),
+    /// Measures refused reservations per second with 14,000 or more connections to one node, below and above
+    /// its default connection limit.
+    Connections(overload::connections::Options),
+    /// Measures refused reservations and payments while more clients reconnect than the connection limit
+    /// allows.
+    Overload(overload::Options),
+    /// Compares how long two binaries take to restart a cluster with many unarchived orders.
+    Restart(restart::Options),
+    /// Compares the CPU time of two binaries per refusal and per hold, among a million buyers.
+    Builds(builds::Options),
+    /// Measures the CPU time to join and to poll a queue, and the memory per waiting buyer.
+    Queue(fair_access::cpu::Options),
+    /// Measures the latency of holds while their shard shuffles a queue, decides a draw or restocks.
+    Stall(fair_access::stall::Options),
+    /// Measures how past orders affect a node's memory, restart time and order lists.
+    History(history::Options),
+    #[command(flatten)]
+    ScaleOut(scale_out::Scenario),
+    /// Runs the scenarios from `attempts` to `restart` and prints their ratios as one Markdown table.
+    Table(summary_table::Options),
+    /// Exercises flashsale and the baseline servers for profile-guided optimization.
+    Train(pgo_training::Options),
+    #[command(hide = true)]
+    Serve(baselines::ServeOptions),
+}
+
+pub(crate) fn run(scenario: &Scenario, binary: &Path) -> ExitCode {
+    match scenario {
+        Scenario::Attempts(options) => refusal_cpu_time::run(options, binary).print(&options.common.http.run),
+        Scenario::Holds(options) => {
+            granted_reservations::run(options, binary).print(&options.common.http.run)
+        }
+        Scenario::Jwt(options) => jwt::run(options, binary).print(&options.common.http.run),
+        Scenario::Batch(options) => batch_reservations::run(options, binary).print(&options.common.http.run),
+        Scenario::Production(options) => {
+            production_overhead::run(options, binary).print(&options.common.http.run)
+        }
+        Scenario::Connections(options) => overload::connections::run(options, binary).print(&options.run),
+        Scenario::Overload(options) => overload::run(options, binary).print(&options.run),
+        Scenario::Restart(options) => restart::run(options, binary).print(&options.run),
+        Scenario::Builds(options) => builds::run(options, binary).print(&options.common.http.run),
+        Scenario::Queue(options) => current_thread_runtime().block_on(fair_access::cpu::run(options, binary)),
+        Scenario::Stall(options) => {
+            current_thread_runtime().block_on(fair_access::stall::run(options, binary))
+        }
+        Scenario::History(options) => current_thread_runtime().block_on(history::run(options, binary)),
+        Scenario::ScaleOut(scenario) => scale_out::run(scenario, binary),
+        Scenario::Table(options) => return summary_table::run(options),
+        Scenario::Train(options) => pgo_training::run(options, binary),
+        Scenario::Serve(options) => baselines::serve(options),
+    }
+    ExitCode::SUCCESS
+}
