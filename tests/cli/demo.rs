@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
 
-use crate::cli_runner::run_flashsale;
+use crate::cli::cli_runner::run_flashsale;
 
 /// Runs `flashsale demo --access MODE`, asserts that it succeeds, and returns its JSON report.
 fn run_demo(access_mode: &str) -> Value {
@@ -18,6 +18,7 @@ fn run_demo(access_mode: &str) -> Value {
     run.assert_success();
     let report = run.json();
     assert_eq!(json!([report["sold"], report["leader_kills"], report["audit"]["ok"]]), json!([20, 1, true]));
+    assert_eq!(report["build"], if cfg!(debug_assertions) { "dev" } else { "release" });
     let access_mode_report = &report["access"];
     assert_eq!(
         json!([access_mode_report["mode"], access_mode_report["ok"], access_mode_report["bypassed"]]),

@@ -27,12 +27,19 @@ struct DemoReport<'a> {
     /// The check of who got the units, if the sale used a waiting room or a draw.
     #[serde(skip_serializing_if = "Option::is_none")]
     access: Option<&'a FairnessReport>,
+    /// The build that the figures come from: `dev` or `release`.
+    build: &'static str,
 }
 
 impl fmt::Display for DemoReport<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.load)?;
-        self.access.map_or(Ok(()), |access| write!(f, "\n{access}"))
+        self.access.map_or(Ok(()), |access| write!(f, "\n{access}"))?;
+        write!(f, "\nbuild      {}", self.build)?;
+        if cfg!(debug_assertions) {
+            write!(f, ", barely optimized; for real speeds, run `cargo run --release -- demo`")?;
+        }
+        Ok(())
     }
 }
 
@@ -119,7 +126,8 @@ async fn sell_and_verify(
         Some(mode) => Some(fairness::verify(mode, cluster, &stats).await?),
         None => None,
     };
-    output::print_report(&DemoReport { load: &report, access: fairness.as_ref() }, as_json);
+    let build = if cfg!(debug_assertions) { "dev" } else { "release" };
+    output::print_report(&DemoReport { load: &report, access: fairness.as_ref(), build }, as_json);
     let mut violations = report.violations();
     violations.extend(fairness.into_iter().flat_map(|fairness| fairness.violations));
     if sold != workload.initial_stock {
