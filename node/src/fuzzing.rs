@@ -65,7 +65,7 @@ pub fn decodes_as_log(bytes: &[u8]) -> bool {
 }
 
 #[cfg(test)]
-#[path = "../../raft/tests/peer/support/random.rs"]
+#[path = "../../raft/tests/raft/peer/support/random.rs"]
 #[allow(dead_code, unreachable_pub, reason = "the peer tests use the remaining items")]
 pub(crate) mod random;
 

@@ -1,6 +1,6 @@
 //! Adds and removes cluster nodes while customers buy by card, and kills nodes during every such change.
 //!
-//! For the long version, run `FLASHSALE_CHANGES=100 FLASHSALE_SEED=7 cargo test --test chaos growth:: --
+//! For the long version, run `FLASHSALE_CHANGES=100 FLASHSALE_SEED=7 cargo test --test system chaos::growth:: --
 //! --nocapture`.
 
 use std::collections::BTreeSet;

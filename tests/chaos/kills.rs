@@ -1,6 +1,6 @@
 //! Kills random nodes at random times while buyers reserve stock, and checks the cluster's invariants.
 //!
-//! For the long version, run `FLASHSALE_KILLS=200 FLASHSALE_SEED=7 cargo test --test chaos kills:: --
+//! For the long version, run `FLASHSALE_KILLS=200 FLASHSALE_SEED=7 cargo test --test system chaos::kills:: --
 //! --nocapture`. Set `FLASHSALE_BIN` to test a different binary.
 
 use std::time::Duration;

@@ -7,8 +7,8 @@ use cluster::{ApiRequest, ClusterSettings, TestRandomnessBeacon, wait_until};
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use crate::catalog::CliFixture;
-use crate::cli_runner::{path_str, windows_encodings};
+use crate::cli::catalog::CliFixture;
+use crate::cli::cli_runner::{path_str, windows_encodings};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 

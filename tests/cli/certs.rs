@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use tempfile::TempDir;
 
-use crate::cli_runner::{CliOutput, assert_usage_error, path_str, run_flashsale};
+use crate::cli::cli_runner::{CliOutput, assert_usage_error, path_str, run_flashsale};
 
 /// A cluster configuration with non-loopback addresses. The admin token comes from the environment.
 const CLUSTER_CONFIG_TOML: &str = r#"[cluster]

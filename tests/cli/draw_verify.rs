@@ -6,7 +6,7 @@ use std::process::Command;
 use draw::{LocalRandomnessBeacon, Manifest, Proof};
 use serde_json::json;
 
-use crate::cli_runner::{CliOutput, assert_usage_error, path_str, run_flashsale, windows_encodings};
+use crate::cli::cli_runner::{CliOutput, assert_usage_error, path_str, run_flashsale, windows_encodings};
 
 const PROOF_PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/draw/tests/round-123.json");
 const PROOF_JSON: &str = include_str!("../../draw/tests/round-123.json");

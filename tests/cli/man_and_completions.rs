@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::cli_runner::{assert_usage_error, path_str, run_flashsale};
+use crate::cli::cli_runner::{assert_usage_error, path_str, run_flashsale};
 
 #[test]
 fn bash_completes_nested_commands() {

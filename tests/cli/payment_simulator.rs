@@ -8,7 +8,7 @@ use cluster::http_client_builder;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
-use crate::cli_runner::{path_str, windows_encodings};
+use crate::cli::cli_runner::{path_str, windows_encodings};
 
 /// 2026-11-27T18:00:00Z, in milliseconds.
 const START_MS: i64 = 1_795_802_400_000;

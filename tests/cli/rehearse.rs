@@ -16,7 +16,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, BufReader};
 
-use crate::cli_runner::assert_usage_error;
+use crate::cli::cli_runner::assert_usage_error;
 
 const STOCK: u64 = 40;
 

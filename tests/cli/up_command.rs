@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
-use crate::cli_runner::{assert_usage_error, path_str, run_flashsale};
+use crate::cli::cli_runner::{assert_usage_error, path_str, run_flashsale};
 
 /// Time allowed for `up` to exit. It is well below the grace period after which `up` kills nodes that have
 /// not stopped.

@@ -2,7 +2,7 @@
 
 use std::net::TcpListener;
 
-use crate::cli_runner::{assert_usage_error, path_str, run_flashsale};
+use crate::cli::cli_runner::{assert_usage_error, path_str, run_flashsale};
 
 const COMMANDS: &[&[&str]] = &[
     &[],

@@ -1,7 +1,7 @@
 //! Measures the nodes' CPU time for the same load with and without TLS. The test is ignored by default:
 //!
 //! ```text
-//! cargo test --release --test tls reports_cpu_time_with_and_without_tls -- --ignored --nocapture
+//! cargo test --release --test system reports_cpu_time_with_and_without_tls -- --ignored --nocapture
 //! ```
 
 use std::net::SocketAddr;

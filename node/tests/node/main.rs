@@ -1,4 +1,4 @@
-//! Tests of complete nodes in one process, with loopback networking and real disks.
+//! Tests of the shard core, and of complete nodes in one process, with loopback networking and real disks.
 #![allow(clippy::unwrap_used, reason = "tests may panic")]
 
 mod cluster;
@@ -15,5 +15,6 @@ mod queues_and_draws;
 #[allow(dead_code, reason = "the payment crate's tests use the rest")]
 #[path = "../../../payment/tests/provider/server.rs"]
 mod server;
+mod shard_core;
 mod upgrade;
 mod webhooks;

@@ -1,7 +1,7 @@
 //! Tests the cluster under load with a seeded random mix of process, network, clock and payment provider
 //! faults.
 //!
-//! For the long version, run `FLASHSALE_MINUTES=60 FLASHSALE_SEED=7 cargo test --test chaos mix:: --
+//! For the long version, run `FLASHSALE_MINUTES=60 FLASHSALE_SEED=7 cargo test --test system chaos::mix:: --
 //! --nocapture`. Set `FLASHSALE_BIN` to test a different binary, which must be built with the `clock-offset`
 //! feature of `telemetry`.
 

@@ -3,7 +3,7 @@
 //! killed. Every payment must settle, and the provider's ledger must show no duplicate, unmatched or late
 //! charge.
 //!
-//! For the long version, run `FLASHSALE_PAYMENTS=1000 FLASHSALE_SEED=7 cargo test --test chaos payments:: --
+//! For the long version, run `FLASHSALE_PAYMENTS=1000 FLASHSALE_SEED=7 cargo test --test system chaos::payments:: --
 //! --nocapture`. It adds buyers that abandon card authentication, and more provider calls that time out.
 
 use std::future::ready;

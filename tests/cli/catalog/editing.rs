@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::catalog::CliFixture;
+use crate::cli::catalog::CliFixture;
 
 const PRODUCT_FLAGS: &str = "--name Bell --price 99 --currency EUR --stock 5 --payment external";
 

@@ -9,7 +9,7 @@ use http::StatusCode;
 use http::request::Parts;
 use serde_json::json;
 
-use crate::catalog::{CliFixture, IMPORT_COMMAND};
+use crate::cli::catalog::{CliFixture, IMPORT_COMMAND};
 
 #[tokio::test]
 async fn an_import_validates_first_and_can_be_repeated() {

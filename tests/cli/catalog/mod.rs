@@ -8,7 +8,7 @@ mod selling;
 use cluster::{ADMIN_TOKEN, Cluster, ClusterSettings};
 use serde_json::Value;
 
-use crate::cli_runner::{CliOutput, run_flashsale};
+use crate::cli::cli_runner::{CliOutput, run_flashsale};
 
 /// Command line that imports a file with seven valid products and one invalid row: row 10 has negative stock.
 /// The path is relative to the package's directory, where tests run.

@@ -4,7 +4,7 @@
 use cluster::{ADMIN_TOKEN, http_client_builder};
 use serde_json::{Value, json};
 
-use crate::catalog::{CliFixture, IMPORT_COMMAND};
+use crate::cli::catalog::{CliFixture, IMPORT_COMMAND};
 
 const SHOPIFY_CSV: &str = include_str!("../../../examples/shopify-products.csv");
 

@@ -7,7 +7,7 @@ use cluster::{Api, ApiRequest, ApiResponse};
 use futures_util::{StreamExt, stream};
 use serde_json::json;
 
-use crate::catalog::{CliFixture, IMPORT_COMMAND};
+use crate::cli::catalog::{CliFixture, IMPORT_COMMAND};
 
 /// The shoe size, stock and price of each `trail-runner` variant in the imported Shopify file.
 const VARIANTS: [(u32, usize, u64); 3] = [(41, 10, 12_900), (42, 20, 12_900), (43, 10, 13_450)];

@@ -18,7 +18,7 @@ use std::path::PathBuf;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::cli_runner::{CliOutput, assert_usage_error, path_str, run_flashsale};
+use crate::cli::cli_runner::{CliOutput, assert_usage_error, path_str, run_flashsale};
 
 /// A valid configuration. The tests depend on its line numbers.
 const VALID_CONFIG: &str = r#"[cluster]

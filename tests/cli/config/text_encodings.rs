@@ -7,7 +7,7 @@ use std::process::Command;
 use cluster::{ADMIN_TOKEN, Cluster, ClusterSettings};
 
 use super::*;
-use crate::cli_runner::windows_encodings;
+use crate::cli::cli_runner::windows_encodings;
 
 #[test]
 fn all_files_accept_windows_encodings() {

@@ -11,7 +11,7 @@ use axum::{Json, Router};
 use cluster::{ApiRequest, Cluster, ClusterSettings, NODE_IDS, shard_of, wait_until};
 use serde_json::{Value, json};
 
-use crate::archive::backdated_sale::{BackdatedSale, TIMEOUT, files_under, id_of};
+use crate::e2e::archive::backdated_sale::{BackdatedSale, TIMEOUT, files_under, id_of};
 
 const ERASED_BUYER: &str = "erika-mustermann";
 

@@ -7,7 +7,7 @@ use std::future::ready;
 use cluster::invariants::{charged_once, check_cluster_state, order_charges};
 use cluster::{LedgerIntent, ProviderApi, wait_until};
 
-use crate::membership::cluster_loss::{
+use crate::e2e::membership::cluster_loss::{
     COMPLETED_PAYMENTS, ClusterLossScenario, IN_FLIGHT_PAYMENTS, LOST_AUTHORIZED_PAYMENTS,
     LOST_CAPTURED_PAYMENTS, NEW_NODE_IDS, PAYMENT_AFTER_BACKUP, PAYMENT_TIMEOUT, pay,
 };

@@ -12,7 +12,7 @@ use cluster::{
 use serde_json::json;
 use tokio::net::TcpSocket;
 
-use crate::metrics::openmetrics_parser::MetricFamily;
+use crate::e2e::metrics::openmetrics_parser::MetricFamily;
 
 const PRODUCT: &str = "shoe";
 const STOCK: u64 = 20;

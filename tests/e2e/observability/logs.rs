@@ -4,7 +4,7 @@ use cluster::{ADMIN_TOKEN, Cluster, ClusterSettings, NODE_IDS, PaymentProviderSi
 use reqwest::Method;
 use simulator::Account;
 
-use crate::observability::buyer_client::BuyerClient;
+use crate::e2e::observability::buyer_client::BuyerClient;
 
 /// Turns on verbose logging in every crate that handles a payment, so that a logged secret would show up.
 const LOG_FILTER: &str = "flashsale=trace,gateway=trace,payment=trace,node::payments=trace,node=debug,raft=debug,hyper=trace,\

@@ -15,7 +15,7 @@ use engine::ReservationId;
 use reqwest::Method;
 use tokio::net::TcpListener;
 
-use crate::observability::buyer_client::BuyerClient;
+use crate::e2e::observability::buyer_client::BuyerClient;
 
 /// An OpenTelemetry collector that stores the span batches that it receives. Each batch comes from one node.
 #[derive(Clone, Default)]

@@ -8,8 +8,8 @@ use axum::{Json, Router};
 use cluster::{ClusterSettings, NODE_IDS, timestamp_field, wait_until};
 use serde_json::{Value, json};
 
-use crate::payments::client::PAYMENT_WAIT_TIMEOUT;
-use crate::payments::shared_cluster::{
+use crate::e2e::payments::client::PAYMENT_WAIT_TIMEOUT;
+use crate::e2e::payments::shared_cluster::{
     ChangeDetection, PaidOrder, TestShop, assert_contains, assert_response, json_contains, serve_on_free_port,
 };
 

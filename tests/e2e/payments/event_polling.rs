@@ -12,8 +12,8 @@ use cluster::{ClusterSettings, NODE_IDS, wait_until};
 use futures_util::future::join_all;
 use serde_json::json;
 
-use crate::payments::client::PAYMENT_WAIT_TIMEOUT;
-use crate::payments::shared_cluster::{
+use crate::e2e::payments::client::PAYMENT_WAIT_TIMEOUT;
+use crate::e2e::payments::shared_cluster::{
     ChangeDetection, PaidOrder, TestShop, assert_response, serve_on_free_port,
 };
 

@@ -10,7 +10,7 @@ use axum::http::{HeaderMap, Method, Uri};
 use cluster::{CardPaymentFixture, ClusterSettings, Customer, HoldState, PRODUCT_ID, TestCard, wait_until};
 use tokio::sync::watch;
 
-use crate::payments::shared_cluster::serve_on_free_port;
+use crate::e2e::payments::shared_cluster::serve_on_free_port;
 
 /// Completes one purchase on a cluster that sends its webhooks to `shop_host`. Returns the destination hosts
 /// of the requests that the proxy received.

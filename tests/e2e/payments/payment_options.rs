@@ -4,7 +4,7 @@ use cluster::{ApiRequest, TestCard};
 use serde_json::{Value, json};
 use simulator::Account;
 
-use crate::payments::shared_cluster::{
+use crate::e2e::payments::shared_cluster::{
     BUYER, ChangeDetection, PaidOrder, TestShop, assert_contains, assert_problem, assert_response,
 };
 

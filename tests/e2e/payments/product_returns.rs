@@ -3,7 +3,7 @@
 use cluster::TestCard;
 use serde_json::json;
 
-use crate::payments::shared_cluster::{
+use crate::e2e::payments::shared_cluster::{
     BUYER, ChangeDetection, TestShop, assert_contains, assert_problem, assert_response,
 };
 

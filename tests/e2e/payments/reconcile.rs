@@ -9,7 +9,7 @@ use cluster::{
 };
 use serde_json::{Value, json};
 
-use crate::payments::client::{PAYMENT_WAIT_TIMEOUT, ShopClient};
+use crate::e2e::payments::client::{PAYMENT_WAIT_TIMEOUT, ShopClient};
 
 async fn reconcile(cluster: &Cluster, flags: &str) -> CliOutput {
     cluster.run_cli(&NODE_IDS, &format!("reconcile --config cluster.toml {flags}")).await

@@ -9,7 +9,7 @@ use cluster::{
 };
 use serde_json::{Value, json};
 
-use crate::payments::client::ShopClient;
+use crate::e2e::payments::client::ShopClient;
 
 /// A well-formed id of a reservation that does not exist.
 const UNKNOWN_RESERVATION: &str = "0193a0c0-7000-7a3b-8000-3f0c5a1d2e4f";

@@ -7,7 +7,7 @@ use cluster::{
 };
 use serde_json::{Value, json};
 
-use crate::payments::client::{PAYMENT_WAIT_TIMEOUT, ShopClient, assert_refused};
+use crate::e2e::payments::client::{PAYMENT_WAIT_TIMEOUT, ShopClient, assert_refused};
 
 /// Makes the provider refuse three payments. The first is too small after currency conversion, the second has
 /// an unsupported currency, and the third fails at confirmation.

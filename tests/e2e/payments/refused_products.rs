@@ -5,7 +5,7 @@ use engine::AmountLimits;
 use reqwest::Method;
 use serde_json::json;
 
-use crate::payments::client::{ShopClient, assert_refused};
+use crate::e2e::payments::client::{ShopClient, assert_refused};
 
 /// Currencies that cover each kind of limit on amounts: a minimum, no minimum, a twelve-digit maximum, and
 /// amounts that must be multiples of 10 or 100.

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 use cluster::{ApiResponse, TestCard, timestamp_field};
 use serde_json::{Value, json};
 
-use crate::payments::shared_cluster::{
+use crate::e2e::payments::shared_cluster::{
     BUYER, ChangeDetection, Hold, TestShop, assert_contains, assert_problem, assert_response,
 };
 

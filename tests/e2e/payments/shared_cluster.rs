@@ -13,7 +13,7 @@ use cluster::{
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
-use crate::payments::client::{PAYMENT_WAIT_TIMEOUT, ShopClient};
+use crate::e2e::payments::client::{PAYMENT_WAIT_TIMEOUT, ShopClient};
 
 /// Initial stock of each product.
 pub(crate) const STOCK: u64 = 5;

@@ -5,8 +5,8 @@ use std::future::ready;
 use cluster::{ApiRequest, LedgerIntent, TestCard, wait_until, wait_until_empty, wait_until_some};
 use serde_json::{Value, json};
 
-use crate::payments::client::PAYMENT_WAIT_TIMEOUT;
-use crate::payments::shared_cluster::{
+use crate::e2e::payments::client::PAYMENT_WAIT_TIMEOUT;
+use crate::e2e::payments::shared_cluster::{
     ChangeDetection, PaidOrder, TestShop, assert_contains, assert_problem, assert_response, json_contains,
 };
 

@@ -8,7 +8,7 @@ use futures_util::future::join_all;
 use serde_json::{Value, json};
 use simulator::IntentStatus;
 
-use crate::payments::shared_cluster::{
+use crate::e2e::payments::shared_cluster::{
     BUYER, ChangeDetection, Hold, TestShop, assert_contains, assert_response,
 };
 

@@ -10,7 +10,7 @@ use cluster::{
 };
 use serde_json::{Value, json};
 
-use crate::archive::backdated_sale::{BackdatedSale, files_under, id_of};
+use crate::e2e::archive::backdated_sale::{BackdatedSale, files_under, id_of};
 
 const TIMEOUT: Duration = Duration::from_secs(40);
 

@@ -9,7 +9,7 @@ use cluster::{
 use http::Method;
 use serde_json::{Value, json};
 
-use crate::event_streams::EventStream;
+use crate::e2e::event_streams::EventStream;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 const GATEWAY_NODE_ID: u64 = 4;

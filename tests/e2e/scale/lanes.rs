@@ -12,7 +12,7 @@ use futures_util::future::{join, join_all};
 use serde_json::{Value, json};
 use tokio::sync::Notify;
 
-use crate::event_streams::EventStream;
+use crate::e2e::event_streams::EventStream;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 

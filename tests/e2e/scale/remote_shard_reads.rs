@@ -10,7 +10,7 @@ use cluster::{
 };
 use serde_json::{Value, json};
 
-use crate::archive::backdated_sale::{BackdatedSale, TIMEOUT, id_of};
+use crate::e2e::archive::backdated_sale::{BackdatedSale, TIMEOUT, id_of};
 
 const GATEWAY_NODE_ID: u64 = 4;
 const BUYERS: [&str; 3] = ["alice", "dora", "bob"];

@@ -5,6 +5,7 @@ mod api_versions;
 mod audit_report;
 mod client;
 mod confirmation_tokens;
+mod conformance;
 mod customers;
 mod dashboard;
 mod disputes;

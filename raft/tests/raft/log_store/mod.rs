@@ -1,0 +1,14 @@
+//! Write-ahead log tests, on the real disk and on a simulated disk with fault injection.
+
+mod append_cost;
+mod basic_operations;
+mod clean_shutdown;
+mod corruption;
+mod crash;
+mod data_dir;
+mod disk_faults;
+mod golden_files;
+mod openraft_suite;
+mod segment_lifecycle;
+mod simulated_disk;
+mod support;

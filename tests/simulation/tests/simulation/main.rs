@@ -1,0 +1,4 @@
+//! Runs the simulation through its command line.
+
+mod planted;
+mod seeds;
