@@ -1,11 +1,11 @@
-# Alerts for a flashsale cluster. Each `runbook` annotation links to a section of docs/operations.md.
+# Alerts for a flashsale cluster. Each `runbook` annotation links to a section of the manual.
 #
 #   critical   P0: sales have stopped or may be incorrect. Respond at once.
 #   warning    P1: buyers are affected, or soon will be. Respond within an hour.
 #   info       P2: needs attention. Respond by the next day.
 #
 # Use one job per cluster, with a name that starts with flashsale. `deploy/prometheus/check` tests every alert and
-# checks its metrics against docs/metrics.md.
+# checks its metrics against docs/reference/metrics.md.
 groups:
   - name: flashsale-p0
     rules:
@@ -21,7 +21,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.job }}: quorum lost, sales have stopped on at least one shard"
-          runbook: docs/operations.md#lost-quorum
+          runbook: docs/operate/recovery.md#lost-quorum
 
       - alert: FlashsaleShardWithoutLeader
         # If all of a shard's replicas are down, only the other nodes report that it exists.
@@ -30,7 +30,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.job }}: shard {{ $labels.shard }} has no leader; its products cannot be sold"
-          runbook: docs/operations.md#shard-without-a-leader
+          runbook: docs/operate/alerts.md#shard-without-a-leader
 
       - alert: FlashsaleReplicasDiffer
         # A diverged node exits within seconds, so keep the alert firing after the gauge resets.
@@ -38,14 +38,14 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.job }}: replicas of shard {{ $labels.shard }} have diverged"
-          runbook: docs/operations.md#diverged-replica
+          runbook: docs/operate/recovery.md#diverged-replica
 
       - alert: FlashsaleProductFrozen
         expr: max by (job, shard) (flashsale_frozen_products) > 0
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.job }}: {{ $value }} products in shard {{ $labels.shard }} are frozen by inconsistent accounting"
-          runbook: docs/operations.md#frozen-product
+          runbook: docs/operate/alerts.md#frozen-product
 
   - name: flashsale-p1
     rules:
@@ -55,7 +55,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: {{ $labels.instance }} is down; sales continue only with a quorum"
-          runbook: docs/operations.md#node-down
+          runbook: docs/operate/alerts.md#node-down
 
       - alert: FlashsaleCommitSlow
         expr: >
@@ -65,7 +65,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: p99 commit latency of shard {{ $labels.shard }} is {{ $value | humanizeDuration }}"
-          runbook: docs/operations.md#slow-commits
+          runbook: docs/operate/alerts.md#slow-commits
 
       - alert: FlashsalePaymentsFail
         # Failures are declined cards and failed create or confirm calls, excluding calls that the provider deferred.
@@ -81,7 +81,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: {{ $value | humanizePercentage }} of payment attempts are failing"
-          runbook: docs/operations.md#failing-payments
+          runbook: docs/operate/alerts.md#failing-payments
 
       - alert: FlashsalePaymentAlarm
         expr: max by (job, shard, kind) (flashsale_payment_alarms) > 0
@@ -89,7 +89,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: {{ $value }} payment alarms of kind {{ $labels.kind }} are open"
-          runbook: docs/operations.md#open-payment-alarm
+          runbook: docs/operate/alerts.md#open-payment-alarm
 
       - alert: FlashsalePaymentStuck
         expr: flashsale_payment_oldest_task_age_seconds{leg=~"capture|cancel|sync"} > 900
@@ -97,14 +97,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: a payment {{ $labels.leg }} has been pending for {{ $value | humanizeDuration }}"
-          runbook: docs/operations.md#stuck-payments
+          runbook: docs/operate/alerts.md#stuck-payments
 
       - alert: FlashsalePaymentRequestsFail
         expr: sum by (job) (increase(flashsale_payment_request_failures_total[10m])) > 0
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: the payment provider refuses payments because of the request or the account"
-          runbook: docs/operations.md#refused-payment-requests
+          runbook: docs/operate/alerts.md#refused-payment-requests
 
       - alert: FlashsaleEventPollsFail
         # The next poll repeats the work of a failed one, so one or two failures need no attention.
@@ -112,7 +112,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: polls of the payment provider's events fail; refunds and disputes may be missed"
-          runbook: docs/operations.md#failing-event-polls
+          runbook: docs/operate/alerts.md#failing-event-polls
 
       - alert: FlashsaleJwtKeysUnavailable
         expr: sum by (job, instance) (increase(flashsale_jwt_key_fetches_total{outcome="failed"}[1m])) > 0
@@ -120,7 +120,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: {{ $labels.instance }} cannot fetch the identity provider's keys"
-          runbook: docs/operations.md#identity-provider-keys-unavailable
+          runbook: docs/operate/alerts.md#identity-provider-keys-unavailable
 
       - alert: FlashsaleCaptchaUnavailable
         expr: sum by (job, instance) (increase(flashsale_challenges_total{outcome="unjudged"}[1m])) > 0
@@ -128,21 +128,21 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: {{ $labels.instance }} cannot verify CAPTCHA tokens, so challenged buyers get 503"
-          runbook: docs/operations.md#captcha-service-unavailable
+          runbook: docs/operate/alerts.md#captcha-service-unavailable
 
       - alert: FlashsaleEventsUntaken
         expr: max by (job, webhook, shard) (flashsale_event_delivery_failures) >= 10
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: {{ $value }} consecutive deliveries from shard {{ $labels.shard }} to webhook {{ $labels.webhook }} failed"
-          runbook: docs/operations.md#webhook-delivery-failures
+          runbook: docs/operate/alerts.md#webhook-delivery-failures
 
       - alert: FlashsaleEventsMissed
         expr: sum by (job, webhook) (increase(flashsale_events_missed_total[15m])) > 0
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: {{ $value | humanize }} events for webhook {{ $labels.webhook }} were dropped"
-          runbook: docs/operations.md#webhook-delivery-failures
+          runbook: docs/operate/alerts.md#webhook-delivery-failures
 
       - alert: FlashsaleSinkFailing
         # The two alerts above cover webhooks.
@@ -150,14 +150,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: {{ $value }} consecutive deliveries to sink {{ $labels.sink }} failed"
-          runbook: docs/operations.md#failing-or-lagging-sink
+          runbook: docs/operate/alerts.md#failing-or-lagging-sink
 
       - alert: FlashsaleSinkEventsMissed
         expr: sum by (job, sink) (increase(flashsale_sink_missed_events_total{type!="webhook"}[15m])) > 0
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: {{ $value | humanize }} events for sink {{ $labels.sink }} were dropped"
-          runbook: docs/operations.md#journal-filling
+          runbook: docs/operate/alerts.md#journal-filling
 
       - alert: FlashsaleDeliveryLagging
         expr: max by (job, sink) (flashsale_sink_lag_seconds) > 900
@@ -165,7 +165,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: delivery to {{ $labels.sink }} is {{ $value | humanizeDuration }} behind"
-          runbook: docs/operations.md#failing-or-lagging-sink
+          runbook: docs/operate/alerts.md#failing-or-lagging-sink
 
       - alert: FlashsaleJournalFilling
         expr: >
@@ -174,7 +174,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: undelivered events fill {{ $value | humanizePercentage }} of the journal of {{ $labels.instance }}; at 100% they are dropped"
-          runbook: docs/operations.md#journal-filling
+          runbook: docs/operate/alerts.md#journal-filling
 
       - alert: FlashsaleJournalWriteFailing
         expr: max by (job, instance) (flashsale_journal_write_failing) == 1
@@ -182,7 +182,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: {{ $labels.instance }} cannot write its event journal"
-          runbook: docs/operations.md#journal-or-archive-write-failures
+          runbook: docs/operate/alerts.md#journal-or-archive-write-failures
 
       - alert: FlashsaleArchiveFailing
         expr: max by (job, instance) (flashsale_archive_failing) == 1
@@ -190,7 +190,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: {{ $labels.instance }} cannot write or index its order archive"
-          runbook: docs/operations.md#journal-or-archive-write-failures
+          runbook: docs/operate/alerts.md#journal-or-archive-write-failures
 
       - alert: FlashsaleJournalIncomplete
         # A new or lagging node fetches events and archive files from its peers within minutes.
@@ -199,7 +199,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: {{ $labels.instance }} lacks {{ $value | humanize }} events"
-          runbook: docs/operations.md#missing-events-or-archive-files
+          runbook: docs/operate/alerts.md#missing-events-or-archive-files
 
       - alert: FlashsaleArchiveIncomplete
         expr: sum by (job, instance) (flashsale_archive_missing_files) > 0
@@ -207,7 +207,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: {{ $labels.instance }} lacks {{ $value }} archive files"
-          runbook: docs/operations.md#missing-events-or-archive-files
+          runbook: docs/operate/alerts.md#missing-events-or-archive-files
 
       - alert: FlashsaleMemoryHigh
         expr: flashsale_memory_used_bytes / flashsale_memory_limit_bytes >= 0.8
@@ -215,7 +215,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory limit; near the limit, new holds are refused"
-          runbook: docs/operations.md#high-memory-use
+          runbook: docs/operate/alerts.md#high-memory-use
 
       - alert: FlashsaleOverloaded
         expr: >
@@ -225,7 +225,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: overloaded, shedding {{ $value | humanize }} requests per second"
-          runbook: docs/operations.md#overload
+          runbook: docs/operate/alerts.md#overload
 
       - alert: FlashsaleAttemptsUnsettled
         expr: >
@@ -235,21 +235,21 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: {{ $value | humanizePercentage }} of attempts get no definite result"
-          runbook: docs/operations.md#attempts-without-a-definite-result
+          runbook: docs/operate/alerts.md#attempts-without-a-definite-result
 
       - alert: FlashsaleFaults
         expr: sum by (job, instance) (increase(flashsale_http_request_panics_total[10m])) > 0
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: a request handler panicked on {{ $labels.instance }}"
-          runbook: docs/operations.md#handler-panics
+          runbook: docs/operate/alerts.md#handler-panics
 
       - alert: FlashsaleLogShortOfRoom
         expr: flashsale_log_short_of_room == 1
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: the disk of {{ $labels.instance }} is full; the node is giving up leadership and will exit"
-          runbook: docs/operations.md#full-disk
+          runbook: docs/operate/recovery.md#full-disk
 
       - alert: FlashsaleClocksApart
         expr: max by (job) (flashsale_clock_spread_seconds) > 1
@@ -257,21 +257,21 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: node clocks differ by {{ $value | humanizeDuration }}"
-          runbook: docs/operations.md#clock-skew
+          runbook: docs/operate/alerts.md#clock-skew
 
       - alert: FlashsaleCommitmentOverdue
         expr: max by (job, group) (flashsale_draw_wait_seconds{step="commitment"}) > 30
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: the draw of {{ $labels.group }} has waited {{ $value | humanizeDuration }} for its commitment"
-          runbook: docs/operations.md#commitment-overdue
+          runbook: docs/operate/alerts.md#commitment-overdue
 
       - alert: FlashsaleBeaconOverdue
         expr: max by (job, group) (flashsale_draw_wait_seconds{step="beacon"}) > 60
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: the beacon round of the draw of {{ $labels.group }} is {{ $value | humanizeDuration }} overdue"
-          runbook: docs/operations.md#beacon-overdue
+          runbook: docs/operate/alerts.md#beacon-overdue
 
       - alert: FlashsaleDrawLate
         # A draw stays late for as long as its proof is kept, so alert only during the first hour.
@@ -281,7 +281,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: the draw of {{ $labels.group }} was committed late and is unproven"
-          runbook: docs/operations.md#late-commitment
+          runbook: docs/operate/alerts.md#late-commitment
 
       - alert: FlashsaleQueueNearlyFull
         expr: max by (job, group) (flashsale_queue_fill_ratio) > 0.9
@@ -289,7 +289,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: the queue of {{ $labels.group }} is {{ $value | humanizePercentage }} full"
-          runbook: docs/operations.md#queue-nearly-full
+          runbook: docs/operate/alerts.md#queue-nearly-full
 
   - name: flashsale-p2
     rules:
@@ -298,7 +298,7 @@ groups:
         labels: { severity: info }
         annotations:
           summary: "{{ $labels.job }}: {{ $value }} orders have an open dispute"
-          runbook: docs/operations.md#open-dispute
+          runbook: docs/operate/alerts.md#open-dispute
 
       - alert: FlashsaleReplicaBehind
         expr: max by (job, shard, node) (flashsale_raft_replication_lag_entries) > 1000
@@ -306,7 +306,7 @@ groups:
         labels: { severity: info }
         annotations:
           summary: "{{ $labels.job }}: node {{ $labels.node }} is {{ $value }} entries behind in shard {{ $labels.shard }}"
-          runbook: docs/operations.md#replica-lag
+          runbook: docs/operate/alerts.md#replica-lag
 
       - alert: FlashsaleApplyBehind
         expr: flashsale_raft_apply_lag_entries > 1000
@@ -314,14 +314,14 @@ groups:
         labels: { severity: info }
         annotations:
           summary: "{{ $labels.job }}: {{ $labels.instance }} has {{ $value }} unapplied entries in shard {{ $labels.shard }}"
-          runbook: docs/operations.md#replica-lag
+          runbook: docs/operate/alerts.md#replica-lag
 
       - alert: FlashsaleElections
         expr: max by (job, shard) (changes(flashsale_raft_term[10m])) > 3
         labels: { severity: info }
         annotations:
           summary: "{{ $labels.job }}: shard {{ $labels.shard }} held {{ $value }} elections in 10 minutes"
-          runbook: docs/operations.md#frequent-elections
+          runbook: docs/operate/alerts.md#frequent-elections
 
       - alert: FlashsaleDiskSlow
         expr: >
@@ -331,7 +331,7 @@ groups:
         labels: { severity: info }
         annotations:
           summary: "{{ $labels.job }}: p99 log sync latency of {{ $labels.instance }} is {{ $value | humanizeDuration }}"
-          runbook: docs/operations.md#slow-commits
+          runbook: docs/operate/alerts.md#slow-commits
 
       - alert: FlashsaleDiskFilling
         expr: flashsale_disk_available_bytes / flashsale_disk_size_bytes < 0.1
@@ -339,7 +339,7 @@ groups:
         labels: { severity: info }
         annotations:
           summary: "{{ $labels.job }}: {{ $labels.instance }} has {{ $value | humanizePercentage }} of its disk space left"
-          runbook: docs/operations.md#full-disk
+          runbook: docs/operate/recovery.md#full-disk
 
       - alert: FlashsaleFilesShort
         expr: process_open_fds{job=~"flashsale.*"} / process_max_fds > 0.9
@@ -347,18 +347,18 @@ groups:
         labels: { severity: info }
         annotations:
           summary: "{{ $labels.job }}: {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptor limit"
-          runbook: docs/operations.md#file-descriptor-limit
+          runbook: docs/operate/alerts.md#file-descriptor-limit
 
       - alert: FlashsaleCertificateExpires
         expr: flashsale_certificate_expiry_timestamp_seconds - time() < 7 * 86400
         labels: { severity: info }
         annotations:
           summary: "{{ $labels.job }}: the certificate that {{ $labels.instance }} presents to {{ $labels.to }} expires in {{ $value | humanizeDuration }}"
-          runbook: docs/operations.md#renew-certificates
+          runbook: docs/operate/credentials.md#renew-certificates
 
       - alert: FlashsaleEventsRefused
         expr: sum by (job) (increase(flashsale_webhooks_total{outcome="refused"}[15m])) > 20
         labels: { severity: info }
         annotations:
           summary: "{{ $labels.job }}: {{ $value | humanize }} payment provider events were rejected in 15 minutes"
-          runbook: docs/operations.md#rejected-provider-events
+          runbook: docs/operate/alerts.md#rejected-provider-events

@@ -99,7 +99,7 @@ tests:
           - exp_labels: { job: flashsale, severity: critical }
             exp_annotations:
               summary: "flashsale: quorum lost, sales have stopped on at least one shard"
-              runbook: docs/operations.md#lost-quorum
+              runbook: docs/operate/recovery.md#lost-quorum
 
   - name: a divergence seen in one scrape fires for that cluster only
     interval: 15s
@@ -185,7 +185,7 @@ tests:
           - exp_labels: { job: flashsale-key, severity: warning }
             exp_annotations:
               summary: "flashsale-key: 100% of payment attempts are failing"
-              runbook: docs/operations.md#failing-payments
+              runbook: docs/operate/alerts.md#failing-payments
 
   - name: payments are created but every card is declined
     interval: 15s
@@ -227,7 +227,7 @@ tests:
           - exp_labels: { job: flashsale, severity: info }
             exp_annotations:
               summary: "flashsale: 3 orders have an open dispute"
-              runbook: docs/operations.md#open-dispute
+              runbook: docs/operate/alerts.md#open-dispute
 
   - name: one refused payment request and repeated poll failures fire; one failed poll does not
     interval: 5m

@@ -1,4 +1,4 @@
-//! Operating system facilities that differ between Linux and other Unix systems (`docs/platforms.md`).
+//! Operating system facilities that differ between Linux and other Unix systems (`docs/operate/platforms.md`).
 //!
 //! [`Platform`] covers tuning and monitoring. It has a Linux and a portable implementation, and
 //! `FLASHSALE_PLATFORM=portable` selects the portable one on Linux.

@@ -14,7 +14,7 @@ use platform::signals::{self, ShutdownSignals};
 /// Runs a payment provider simulator until Ctrl-C.
 ///
 /// The simulator implements the provider's payment API: point `payment.base_url`, or the base URL of an
-/// official client, at it. Its state is stored in DIR and survives restarts. See docs/simulator.md for the
+/// official client, at it. Its state is stored in DIR and survives restarts. See docs/integrate/simulator.md for the
 /// supported features and fault scripts.
 #[derive(Debug, clap::Args)]
 pub struct Args {

@@ -117,7 +117,7 @@ fn address_space_limit() -> u64 {
 ///
 /// Faulting in a huge page costs as much as faulting in 512 small pages. In a VM, one such fault can stall
 /// request processing for 4.5 ms if the host must allocate the memory first. A shard gains little from huge
-/// pages, because it waits on cache misses more than on TLB misses; see `docs/performance.md`.
+/// pages, because it waits on cache misses more than on TLB misses; see `docs/adr/0007-pages.md`.
 pub(super) fn disable_huge_pages() {
     if let Err(error) = platform::current().disable_huge_pages() {
         warn!(%error, "cannot disable transparent huge pages; some batches may be slower");

@@ -69,7 +69,7 @@ fn every_command_has_help() {
 #[test]
 fn simulator_help_documents_virtual_clock() {
     let run = run_flashsale(&["simulator", "--help"], &[]);
-    for expected in ["docs/simulator.md", "--virtual-clock[=<TIME>]", "/_simulator/clock/advance"] {
+    for expected in ["docs/integrate/simulator.md", "--virtual-clock[=<TIME>]", "/_simulator/clock/advance"] {
         assert!(run.stdout.contains(expected), "`{expected}` is not in: {}", run.stdout);
     }
 }

@@ -14,7 +14,7 @@ pub trait PaymentProvider: Send + Sync + 'static {
     fn is_configured(&self) -> bool;
 
     /// Returns the provider account that tokenizes this buyer's cards, or `None` if no provider is
-    /// configured. A buyer always maps to the same account.
+    /// configured. Adding or retiring an account can change the result.
     fn account_for(&self, buyer: &BuyerId) -> Option<PaymentAccount>;
 
     /// Returns whether the configuration has a provider account with this name.

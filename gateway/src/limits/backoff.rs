@@ -32,7 +32,7 @@ impl AdaptiveBackoff {
 
     /// Creates a backoff for a node that is short of CPU. It aims for fewer rejections than
     /// [`AdaptiveBackoff::new`], because each rejection also costs CPU time for connection handling. See
-    /// docs/performance.md for the effect under overload.
+    /// docs/reference/performance.md for the effect under overload.
     pub(crate) fn for_cpu_overload() -> AdaptiveBackoff {
         AdaptiveBackoff::with_served_per_rejection(16)
     }

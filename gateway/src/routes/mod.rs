@@ -56,7 +56,7 @@ pub(crate) const RESERVE_AND_PURCHASE_PATHS: [&str; 3] = [
 ];
 
 /// Builds the router for a set of routes. The sections of the OpenAPI document are declared in the same order
-/// as in `docs/api.md`.
+/// as in `docs/reference/api.md`.
 pub(crate) fn router(context: &HandlerContext, route_set: RouteSet) -> Router {
     let mut table = RouteTable::new(context.clone(), route_set);
     table.start_section(

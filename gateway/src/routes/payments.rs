@@ -31,7 +31,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
         .json_response::<PaymentConfigJson<'_>>(
             200,
             "Returns the provider account and publishable key for tokenizing the buyer's card. A buyer \
-             always gets the same account.",
+             keeps the same account until an account is added or retired.",
         )
         .error_codes(&[ErrorCode::NotFound])
         .register(table, RouteCategory::Shop, get_payment_config);

@@ -1,4 +1,4 @@
-//! Checks that `docs/api.md` documents exactly the routes that exist, and that every error code has a page
+//! Checks that `docs/reference/api.md` documents exactly the routes that exist, and that every error code has a page
 //! under `/problems`.
 
 use std::collections::BTreeSet;
@@ -7,7 +7,7 @@ use gateway::ErrorCode;
 
 use crate::fixture::gateway_without_buyer_auth;
 
-const API_REFERENCE: &str = include_str!("../../../docs/api.md");
+const API_REFERENCE: &str = include_str!("../../../docs/reference/api.md");
 
 /// Returns the routes that the server lists on its home page, `GET /`.
 pub(crate) async fn home_page_routes() -> BTreeSet<String> {
@@ -24,7 +24,7 @@ fn text_between<'t>(text: &'t str, before: &str, after: &str) -> &'t str {
     rest.split_once(after).expect("expected markup is present").0
 }
 
-/// Returns each route in `docs/api.md` with the text of its section.
+/// Returns each route in `docs/reference/api.md` with the text of its section.
 pub(crate) fn api_reference_sections() -> Vec<(String, &'static str)> {
     let sections = API_REFERENCE.split("\n### `").skip(1);
     let section = |text: &'static str| {

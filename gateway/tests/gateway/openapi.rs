@@ -1,4 +1,4 @@
-//! Tests that the OpenAPI document is self-contained and consistent with the router and `docs/api.md`.
+//! Tests that the OpenAPI document is self-contained and consistent with the router and `docs/reference/api.md`.
 
 use std::collections::BTreeSet;
 

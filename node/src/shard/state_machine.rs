@@ -29,7 +29,7 @@ pub type Snapshot = openraft::alias::SnapshotOf<RaftTypes, SnapshotFile>;
 
 /// Limits on the entries passed to the actor at once, so that other tasks on its thread can run in between.
 /// The last entry can take a batch past the byte limit. A full batch is about 500 KB and takes a few
-/// milliseconds (docs/performance.md).
+/// milliseconds.
 const APPLY_ENTRIES_MAX: usize = 64;
 const APPLY_BYTES_MAX: u64 = 256 << 10;
 /// Initial and maximum backoff for retrying a snapshot on a full disk.

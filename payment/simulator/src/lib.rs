@@ -2,7 +2,7 @@
 //! disk, sends webhooks and injects scripted faults.
 //!
 //! Status codes, errors, retries, idempotent replays and signatures match Stripe's. The suites in
-//! `conformance/` check this with the official Python and Node clients. `docs/simulator.md` lists the
+//! `conformance/` check this with the official Python and Node clients. `docs/integrate/simulator.md` lists the
 //! supported features and the fault script format.
 //!
 //! This crate deliberately depends on no other workspace crate. If it shared code with the client under test,

@@ -14,7 +14,7 @@ const BATCH_POLICY: ThreadSchedulePolicy = ThreadSchedulePolicy::Normal(NormalTh
 ///
 /// Under `SCHED_BATCH`, a woken thread does not preempt the running thread. It waits until that thread blocks
 /// or uses up its time slice. If another CPU is idle, the woken thread does not have to wait. See
-/// docs/performance.md.
+/// docs/adr/0019-threads.md.
 pub(super) fn use_batch_policy() -> Result<(), Error> {
     if thread_schedule_policy()? != DEFAULT_POLICY {
         return Ok(());

@@ -24,7 +24,7 @@ pub enum Command {
     /// Reads Shopify, WooCommerce and Vendure exports, and sheets with the columns sku, name, price (in major
     /// units, such as 19.99) and stock. All rows are validated before anything is written. Importing again
     /// changes only the fields that the file contains, and finishes an interrupted import. See
-    /// docs/catalog.md.
+    /// docs/sell/catalog.md.
     Import(import::Args),
     /// Creates or replaces a product, and prints what changed.
     ///

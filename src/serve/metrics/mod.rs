@@ -1,5 +1,5 @@
 //! Prometheus metrics, read from the node's state and counters on each scrape. A test checks that they match
-//! `docs/metrics.md`.
+//! `docs/reference/metrics.md`.
 
 mod access;
 pub(super) mod event_delivery;

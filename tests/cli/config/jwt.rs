@@ -88,7 +88,7 @@ fn identity_provider_settings_are_validated() {
 
 #[test]
 fn documented_identity_provider_settings_are_valid() {
-    let examples = include_str!("../../../docs/identity.md").split("```toml\n[auth.jwt]\n").skip(1);
+    let examples = include_str!("../../../docs/integrate/identity.md").split("```toml\n[auth.jwt]\n").skip(1);
     let examples: Vec<_> = examples.filter_map(|text| text.split("```").next()).collect();
     assert_eq!(examples.len(), 5);
     for example in examples {

@@ -103,7 +103,7 @@ async fn check_charges(
     scenario.payment_simulator.assert_no_violations(&violations);
 }
 
-/// Resolves the payments that `flashsale reconcile` reported, as `docs/operations.md` tells operators to. If
+/// Resolves the payments that `flashsale reconcile` reported, as `docs/operate/backup.md` tells operators to. If
 /// a payment's reservation still exists, it is paid again with the same card, which causes no second charge.
 /// Payments without a reservation are cancelled or refunded at the provider.
 async fn resolve_manually(scenario: &ClusterLossScenario) {

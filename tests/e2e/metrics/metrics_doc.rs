@@ -1,8 +1,8 @@
-//! Parser for the tables in `docs/metrics.md`.
+//! Parser for the tables in `docs/reference/metrics.md`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-const METRICS_DOC: &str = include_str!("../../../docs/metrics.md");
+const METRICS_DOC: &str = include_str!("../../../docs/reference/metrics.md");
 const TABLE_HEADER: &str = "| Name | Type | Labels | Unit | Description | Use |";
 
 /// The documentation of one metric.

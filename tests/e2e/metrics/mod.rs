@@ -1,4 +1,4 @@
-//! Checks that the metrics after a sale match `docs/metrics.md` and have the correct values.
+//! Checks that the metrics after a sale match `docs/reference/metrics.md` and have the correct values.
 
 mod metrics_doc;
 mod openmetrics_parser;

@@ -29,7 +29,7 @@ const MAX_SEARCHED_ORDERS = 20_000;
 
 type Guide = { title: string; meaning: string; steps: string[]; hasOrder: boolean };
 
-/** The most urgent kind is first. The steps are those of "Open payment alarm" in docs/operations.md. */
+/** The most urgent kind is first. The steps are those of "Open payment alarm" in docs/operate/alerts.md. */
 const GUIDES: Record<AlarmKind, Guide> = {
     disputed: {
         title: "Disputes",

@@ -1,5 +1,5 @@
 //! The rules of a fault script, a file that tells the payment simulator which faults to inject. Each rule
-//! selects API requests or webhook events. `docs/simulator.md` describes each condition of a rule.
+//! selects API requests or webhook events. `docs/integrate/simulator.md` describes each condition of a rule.
 
 use std::collections::HashMap;
 

@@ -1,5 +1,5 @@
 //! Parses fault scripts: TOML files whose `[[fault]]` tables tell the Stripe simulator which faults to
-//! inject. `docs/simulator.md` describes their keys.
+//! inject. `docs/integrate/simulator.md` describes their keys.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -137,7 +137,7 @@ impl RawRule {
                 return Ok(FaultEffect::Webhook(WebhookFault::Delay { ms: self.take_seconds()? * 1_000 }));
             }
             other => {
-                return Err(format!("unknown kind {other:?}; see docs/simulator.md for the supported kinds"));
+                return Err(format!("unknown kind {other:?}; see docs/integrate/simulator.md for the supported kinds"));
             }
         };
         Ok(FaultEffect::Request(fault))

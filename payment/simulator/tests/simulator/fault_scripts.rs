@@ -37,8 +37,8 @@ fn invalid_script_error_names_the_cause() {
 
 #[test]
 fn documented_example_parses() {
-    let page = include_str!("../../../../docs/simulator.md");
+    let page = include_str!("../../../../docs/integrate/simulator.md");
     let (_, after) = page.split_once("```toml\n").expect("docs contain a TOML example");
     let (example, _) = after.split_once("```").expect("example has a closing fence");
-    FaultScript::parse(example).expect("example in docs/simulator.md is valid");
+    FaultScript::parse(example).expect("example in docs/integrate/simulator.md is valid");
 }

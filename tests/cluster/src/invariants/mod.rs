@@ -2,7 +2,7 @@
 //!
 //! Each check is a pure function from a test's observations to a list of violations, so unit tests can show
 //! that the check detects violations. Some modules also collect the observations from the cluster. A
-//! violation's message cites an invariant id, which `docs/reliability.md` defines.
+//! violation's message cites an invariant id, which `docs/reference/reliability.md` defines.
 
 pub mod audit_mismatches;
 pub mod charged_once;

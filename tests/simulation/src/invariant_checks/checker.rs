@@ -1,7 +1,7 @@
 //! Observes every replica and checks invariants as entries and snapshots are applied.
 //!
 //! Each shard has a reference copy that applies every committed entry once. The replicas are compared with
-//! that copy. Violation messages cite the invariants by their numbers in `docs/reliability.md`.
+//! that copy. Violation messages cite the invariants by their numbers in `docs/reference/reliability.md`.
 
 use std::collections::BTreeMap;
 use std::fmt;

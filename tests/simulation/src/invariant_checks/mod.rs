@@ -1,7 +1,7 @@
 //! Checks the system's invariants in a simulation. Checks run after each applied Raft entry, and over the
 //! full history at the end of a simulation run.
 //!
-//! Each violation message contains the name and id of the broken invariant. `docs/reliability.md` lists the
+//! Each violation message contains the name and id of the broken invariant. `docs/reference/reliability.md` lists the
 //! ids.
 
 mod access;

@@ -1,6 +1,6 @@
 //! A simple implementation of the engine's documented behaviour, which tests compare with the real engine.
 //!
-//! This model follows `docs/api.md` and the documentation of the engine's public types, and shares only those
+//! This model follows `docs/reference/api.md` and the documentation of the engine's public types, and shares only those
 //! types with the engine. It uses plain maps and lists, and trades speed for obvious correctness. Stock,
 //! per-buyer limits and refunded amounts are recounted on every use. Deadlines are found by a full scan. To
 //! refuse a command, the model collects every reason that applies and then chooses one.

@@ -21,7 +21,7 @@ impl Refusals {
         self.0.is_empty()
     }
 
-    /// Returns the refusal whose error code is listed first in `docs/api.md`. Ties go to the one added first.
+    /// Returns the refusal whose error code is listed first in `docs/reference/api.md`. Ties go to the one added first.
     pub(crate) fn highest_precedence(self) -> Option<Refusal> {
         self.0.into_iter().min_by_key(precedence_rank)
     }
