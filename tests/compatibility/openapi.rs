@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use crate::fixture_files;
-use crate::recorded_call::{json_array, json_str};
+use super::recorded_call::{json_array, json_str};
+use super::release::{Release, V0_1};
 
 const REQUIRED_SUFFIX: &str = " is required";
 
-/// Lists the changes from the last release's OpenAPI document to `current` that would break a client.
-pub(crate) fn breaking_changes(current: &Value) -> Vec<String> {
-    let (old, new) = (flatten_document(&released_document()), flatten_document(current));
+/// Lists the changes from a release's OpenAPI document to `current` that would break a client.
+pub(crate) fn breaking_changes(release: Release, current: &Value) -> Vec<String> {
+    let (old, new) = (flatten_document(&released_document(release)), flatten_document(current));
     let is_required_input = |fact: &&String| fact.contains(" request") && fact.ends_with(REQUIRED_SUFFIX);
     let has_released_parent =
         |fact: &&String| fact.rsplit_once('.').is_some_and(|(parent, _)| old.contains(parent));
@@ -23,8 +23,8 @@ pub(crate) fn breaking_changes(current: &Value) -> Vec<String> {
         .collect()
 }
 
-fn released_document() -> Value {
-    serde_json::from_str(&fixture_files::read("openapi.json")).expect("valid JSON")
+fn released_document(release: Release) -> Value {
+    serde_json::from_str(&release.read("openapi.json")).expect("valid JSON")
 }
 
 /// Flattens a document to a set of lines, called facts. An example is `get /v1/orders 200
@@ -121,13 +121,16 @@ fn object_members(value: &Value) -> impl Iterator<Item = (&String, &Value)> {
 #[test]
 fn breaking_changes_are_detected() {
     for name in ["/v1/audit", "refunded_amount", "partially_refunded", "Idempotency-Key", "412"] {
-        let renamed = fixture_files::read("openapi.json").replace(&format!("\"{name}\""), "\"renamed\"");
-        assert!(!breaking_changes(&serde_json::from_str(&renamed).expect("valid JSON")).is_empty(), "{name}");
+        let renamed = V0_1.read("openapi.json").replace(&format!("\"{name}\""), "\"renamed\"");
+        assert!(
+            !breaking_changes(V0_1, &serde_json::from_str(&renamed).expect("valid JSON")).is_empty(),
+            "{name}"
+        );
     }
     for required in [false, true] {
-        let mut document = released_document();
+        let mut document = released_document(V0_1);
         let parameters = document["paths"]["/v1/orders"]["get"]["parameters"].as_array_mut().expect("a list");
         parameters.push(json!({"in": "query", "name": "added", "required": required}));
-        assert_eq!(breaking_changes(&document).len(), usize::from(required));
+        assert_eq!(breaking_changes(V0_1, &document).len(), usize::from(required));
     }
 }

@@ -11,11 +11,11 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::io::AsyncReadExt;
 
-use crate::TIMEOUT;
-use crate::cli_runner::{cli_command, run_cli};
-use crate::recorded_call::{RecordedCall, json_array, json_str, record_get};
-use crate::sample_sale::{WebhookReceiver, await_subscription};
-use crate::upgrade::wait_for_state_machine_upgrade;
+use super::TIMEOUT;
+use super::cli_runner::{cli_command, run_cli};
+use super::recorded_call::{RecordedCall, json_array, json_str, record_get};
+use super::sample_sale::{WebhookReceiver, await_subscription};
+use super::upgrade::wait_for_state_machine_upgrade;
 
 type CsvRow = BTreeMap<String, String>;
 

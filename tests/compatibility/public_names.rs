@@ -1,7 +1,8 @@
-//! Tests that this build still has every public name of the last release: flags, JSON fields, settings,
+//! Tests that this build still has every public name of each release: flags, JSON fields, settings,
 //! metrics and error codes. The ignored `record` test saves the released binary's names as a fixture.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::process::Stdio;
 
 use cluster::invariants::wait_until_caught_up;
@@ -10,57 +11,63 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt, BufReader};
 
-use crate::recorded_call::{json_array, json_str, record_get};
-use crate::sample_sale::{self, WebhookReceiver, index_by_id, poll_events};
-use crate::{RELEASED_COMMIT, cli_runner, fixture_files, openapi};
+use super::recorded_call::{json_array, json_str, record_get};
+use super::release::{RELEASES, Release};
+use super::sample_sale::{self, WebhookReceiver, index_by_id, poll_events, rules_2};
+use super::{cli_runner, declared_names, openapi};
 
 #[tokio::test]
 async fn released_names_still_exist() {
-    let (names, openapi_document) = collect_public_names(include_str!("../../docs/metrics.md")).await;
-    let mut breaking_changes = openapi::breaking_changes(&openapi_document);
-    let released = fixture_files::read("names.txt");
-    breaking_changes.extend(
-        released.lines().filter(|name| !names.0.contains(*name)).map(|name| format!("removed: {name}")),
-    );
+    let [.., latest] = RELEASES;
+    let (names, openapi_document) = collect_public_names(latest, Path::new(env!("CARGO_MANIFEST_DIR"))).await;
+    let mut breaking_changes = Vec::new();
+    for release in RELEASES {
+        let released = release.read("names.txt");
+        let removed =
+            released.lines().filter(|name| !names.0.contains(*name)).map(|name| format!("removed: {name}"));
+        let changes = removed.chain(openapi::breaking_changes(release, &openapi_document));
+        breaking_changes.extend(changes.map(|change| format!("since {}, {change}", release.commit)));
+    }
     assert!(breaking_changes.is_empty(), "{breaking_changes:#?}");
 }
 
 #[tokio::test]
 #[ignore = "writes fixtures; run `.ci/extended record`"]
 async fn record() {
-    let mut git = std::process::Command::new("git");
-    let output =
-        git.args(["show", &format!("{RELEASED_COMMIT}:docs/metrics.md")]).output().expect("git runs");
-    assert!(output.status.success(), "{output:?}");
-    let (names, openapi_document) = collect_public_names(&String::from_utf8_lossy(&output.stdout)).await;
-    fixture_files::write("names.txt", names.0.into_iter().map(|name| name + "\n").collect::<String>());
-    fixture_files::write("openapi.json", format!("{openapi_document}\n"));
+    let release = Release::from_env();
+    let source = std::env::var("FLASHSALE_RELEASED_SOURCE").expect("FLASHSALE_RELEASED_SOURCE is set");
+    let (names, openapi_document) = collect_public_names(release, Path::new(&source)).await;
+    release.write("names.txt", names.0.into_iter().map(|name| name + "\n").collect::<String>());
+    release.write("openapi.json", format!("{openapi_document}\n"));
 }
 
-/// Runs the flashsale binary, and returns its public names and its OpenAPI document.
-async fn collect_public_names(metrics_reference: &str) -> (PublicNames, Value) {
+/// Uses the features of `release` on the flashsale binary, which was built from `source`. Returns its public
+/// names and its OpenAPI document.
+async fn collect_public_names(release: Release, source: &Path) -> (PublicNames, Value) {
     // Some metrics exist only after a sale, or only with TLS, a payment provider and a webhook configured.
     let webhook_receiver = WebhookReceiver::start().await;
-    let mut cluster = Cluster::prepare(ClusterSettings {
+    let mut cluster = release.prepare_cluster(ClusterSettings {
         has_tls: true,
         webhook_url: Some(webhook_receiver.url.clone()),
-        supports_released_binary: true,
         ..ClusterSettings::with_payment_provider()
     });
     let _payment_simulator = PaymentProviderSimulator::start(&cluster, "").await;
     cluster.start_all().await;
     let mut cursor = sample_sale::await_subscription(&cluster, &webhook_receiver).await;
-    sample_sale::run(&cluster.api, 1, "sale").await;
+    sample_sale::run(release, &cluster.api, 1, "sale").await;
     wait_until_caught_up(&cluster).await;
     let events = index_by_id(&poll_events(&cluster.api, 1, &mut cursor).await);
     webhook_receiver.await_events(&events).await;
 
-    let mut names = PublicNames::default();
+    let mut names = PublicNames(declared_names::collect(release, source));
     webhook_receiver.deliveries().iter().for_each(|delivery| names.add_json_fields("webhook ", delivery));
     names.add_cli_names(&cluster).await;
     names.add_json_output(&cluster).await;
+    if release.rules >= 2 {
+        names.add_rules_2_output(&cluster).await;
+        verify_sink_settings(&cluster).await;
+    }
     names.add_exit_codes(&cluster).await;
-    names.add_label_values(metrics_reference);
     for node in NODE_IDS {
         names.add_metrics(&get_text(&cluster, node, "/metrics").await);
     }
@@ -76,6 +83,33 @@ async fn collect_public_names(metrics_reference: &str) -> (PublicNames, Value) {
     (names, openapi_document)
 }
 
+/// Checks that every setting of a sink is accepted. A build without Kafka support cannot list them, but
+/// validates them before it refuses the sink.
+async fn verify_sink_settings(cluster: &Cluster) {
+    let sinks = r#"
+        [[sink]]
+        name = "reports"
+        type = "postgres"
+        url = "postgres://shop@127.0.0.1/shop"
+        [[sink]]
+        name = "stream"
+        type = "kafka"
+        brokers = ["127.0.0.1:9092"]
+        topics = { order = "orders", inventory-reserved = "reserved" }
+        tls = true
+        ca = "tls/ca.crt"
+        certificate = "tls/node-1.crt"
+        key = "tls/node-1.key"
+        sasl_mechanism = "SCRAM-SHA-512"
+        sasl_username = "shop"
+        sasl_password = "password"
+    "#;
+    let config = std::fs::read_to_string(cluster.config_path()).expect("readable") + sinks;
+    std::fs::write(cluster.file_path("sinks.toml"), config).expect("writable");
+    let output = cluster.run_cli(&[], "config check --config sinks.toml").await;
+    assert!(output.status == 0 || output.stderr.contains("no Kafka support"), "{output:?}");
+}
+
 async fn get_text(cluster: &Cluster, node: u64, path: &str) -> String {
     cluster
         .api
@@ -85,7 +119,6 @@ async fn get_text(cluster: &Cluster, node: u64, path: &str) -> String {
         .expect("a response")
 }
 
-#[derive(Default)]
 struct PublicNames(BTreeSet<String>);
 
 impl PublicNames {
@@ -144,15 +177,76 @@ impl PublicNames {
             ("certs", "--config cluster.toml --out more-certificates"),
             ("config check", "--config cluster.toml"),
         ] {
-            let output = cli_runner::run_cli(cluster, &format!("{command} {args} --json")).await;
-            let output: Value = serde_json::from_str(&output).expect("one JSON value");
-            self.add_json_fields(&format!("json {command} "), &output);
+            let output = self.add_command_output(cluster, command, args).await;
             self.0.extend(
                 json_array(&output["settings"])
                     .iter()
                     .map(|setting| format!("config {}", json_str(&setting["key"]))),
             );
         }
+    }
+
+    /// Adds the output of the commands that 0.2.0 introduced, and the fields of its event types.
+    async fn add_rules_2_output(&mut self, cluster: &Cluster) {
+        let api = &cluster.api;
+        let events =
+            record_get(api, 1, &format!("/v1/events?limit=100{}", rules_2::OPT_IN_EVENTS)).await.response;
+        let events = json_array(&events["data"]);
+        for event in events {
+            self.add_json_fields(&format!("event {} ", json_str(&event["type"])), event);
+        }
+        let field = |kind: &str, name: &str| {
+            json_str(&events.iter().find(|event| event["type"] == kind).expect("an event")["data"][name])
+        };
+        let (order, ticket) = (field("return", "order_id"), field("draw_win", "ticket"));
+        let signature = rules_2::sign_round(api, "sale-drawn").await;
+        std::fs::write(cluster.file_path("hats.csv"), "id,name,price,stock\nhat.s,Hat,9.00,50\n")
+            .expect("writable");
+        for (command, args) in [
+            ("product import", "hats.csv --currency usd --payment external"),
+            ("product update", "hat.s --price 800"),
+            ("product pause --group", "hat"),
+            ("product resume --group", "hat"),
+            ("product schedule", "hat.s --closes-at 2200-01-01T00:00Z"),
+            ("rehearse --copy", "--product hat.s --batch --rate 10 --duration 1"),
+            ("access draw", "hat --closes-at 2199-01-01T00:00Z"),
+            ("access queue", "hat --max-active 1"),
+            ("queue set", "hat --max-active 2"),
+            ("queue pause", "hat"),
+            ("queue message", "hat Soon"),
+            ("queue resume", "hat"),
+            ("queue admit", "hat ann"),
+            ("queue remove", "hat ann"),
+            ("access open", "hat --force"),
+            ("access show", "sale-queue"),
+            ("queue status", "sale-scheduled"),
+            ("waitlist clear", "sale-waitlist.item"),
+            ("draw status", "sale-drawn"),
+            ("draw beacon", &format!("sale-drawn {signature}")),
+            ("draw proof", "sale-drawn"),
+            ("draw proof --out", "proof.json sale-drawn"),
+            ("draw verify", &format!("proof.json --chain beacon.json --ticket {ticket}")),
+            ("order show", order),
+            ("order export", "--product sale-edited.item"),
+            ("order return", &format!("{order} --quantity 1")),
+            ("order sync", field("dispute", "order_id")),
+            ("buyer erase", "unknown"),
+            ("sink status", ""),
+            ("sink replay", "shop --from now"),
+            ("cluster rebalance", "--dry-run"),
+        ] {
+            self.add_command_output(cluster, command, args).await;
+        }
+        let csv = cli_runner::run_cli(cluster, "order export --product sale-edited.item").await;
+        let columns = csv.lines().next().expect("a header").split(',');
+        self.0.extend(columns.map(|column| format!("csv order export {column}")));
+    }
+
+    async fn add_command_output(&mut self, cluster: &Cluster, command: &str, args: &str) -> Value {
+        let output = cli_runner::run_cli(cluster, &format!("{command} {args} --json")).await;
+        let output = serde_json::from_str(&output).expect("one JSON value");
+        self.add_json_fields(&format!("json {command} "), &output);
+        output
     }
 
     async fn add_exit_codes(&mut self, cluster: &Cluster) {
@@ -206,20 +300,6 @@ impl PublicNames {
             } else if let Some((_, labels)) = line.split_once('{').filter(|_| !line.starts_with('#')) {
                 let labels = labels.split("\",").filter_map(|label| label.split_once('='));
                 self.0.extend(labels.map(|(label, _)| format!("metric {family} {label}")));
-            }
-        }
-    }
-
-    /// Adds the metric label values that `metrics_doc` (docs/metrics.md) lists. A running cluster would show
-    /// only some of the values. The tests in `tests/e2e/metrics` check that document against the real
-    /// metrics.
-    fn add_label_values(&mut self, metrics_doc: &str) {
-        for row in metrics_doc.lines().filter_map(|line| line.strip_prefix("| `")) {
-            let [metric, _, labels, ..] = row.split(" | ").collect::<Vec<_>>()[..] else { continue };
-            for (label, values) in labels.split("; ").filter_map(|label| label.split_once(": ")) {
-                let values =
-                    values.split(", ").filter(|value| value.starts_with('`') && value.ends_with('`'));
-                self.0.extend(values.map(|value| format!("label {metric} {label}={value}").replace('`', "")));
             }
         }
     }

@@ -1,4 +1,4 @@
-//! Tests that this build opens the data directories and the backup of the last release without losing data.
+//! Tests that this build opens the data directories and the backup of each release without losing data.
 //! The ignored `record` test creates those fixtures with the released binary.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -10,31 +10,50 @@ use cluster::{
 };
 use serde_json::Value;
 
-use crate::recorded_call::{RecordedCall, json_array, json_str, record_get, send_as_admin};
-use crate::sample_sale::{self, WebhookReceiver, index_by_id, poll_events};
-use crate::upgrade::{take_snapshots, wait_for_state_machine_upgrade};
-use crate::{TIMEOUT, cli_runner, fixture_files};
+use super::recorded_call::{RecordedCall, json_array, json_str, record_get, send_as_admin};
+use super::release::{Release, V0_1, V0_2};
+use super::sample_sale::{self, WebhookReceiver, index_by_id, poll_events, rules_2};
+use super::upgrade::{take_snapshots, wait_for_state_machine_upgrade};
+use super::{TIMEOUT, cli_runner};
 
 fn cluster_settings(name: &'static str, receiver: &WebhookReceiver) -> ClusterSettings {
     ClusterSettings {
         name,
         webhook_url: Some(receiver.url.clone()),
         segment_bytes: 1 << 20,
-        supports_released_binary: true,
         ..ClusterSettings::with_payment_provider()
     }
 }
 
 #[tokio::test]
-async fn released_data_directories_open_without_loss() {
-    let receiver = WebhookReceiver::start().await;
-    let mut cluster = Cluster::prepare(cluster_settings("released", &receiver));
-    let _provider = PaymentProviderSimulator::start(&cluster, "").await;
-    fixture_files::unpack_directory(&cluster.file_path(""), "nodes");
-    start_at_recorded_time(&mut cluster, Duration::ZERO).await;
-    verify_recorded_responses(&cluster, "nodes-responses.jsonl").await;
+async fn data_directories_of_0_1_open_without_loss() {
+    verify_data_directories(V0_1).await;
+}
 
-    let undelivered_events = index_by_id(&fixture_files::read_jsonl::<Value>("undelivered-events.jsonl"));
+#[tokio::test]
+async fn data_directories_of_0_2_open_without_loss() {
+    verify_data_directories(V0_2).await;
+}
+
+#[tokio::test]
+async fn backup_of_0_1_restores_without_loss() {
+    verify_backup(V0_1).await;
+}
+
+#[tokio::test]
+async fn backup_of_0_2_restores_without_loss() {
+    verify_backup(V0_2).await;
+}
+
+async fn verify_data_directories(release: Release) {
+    let receiver = WebhookReceiver::start().await;
+    let mut cluster = release.prepare_cluster(cluster_settings("released", &receiver));
+    let _provider = PaymentProviderSimulator::start(&cluster, "").await;
+    release.unpack_directory(&cluster.file_path(""), "nodes");
+    start_at_recorded_time(release, &mut cluster, Duration::ZERO).await;
+    verify_recorded_responses(release, &cluster, "nodes-responses.jsonl").await;
+
+    let undelivered_events = index_by_id(&release.read_jsonl::<Value>("undelivered-events.jsonl"));
     receiver.await_events(&undelivered_events).await;
     let count = |events: &Value| events.as_object().expect("an object").len();
     assert_eq!(
@@ -47,12 +66,15 @@ async fn released_data_directories_open_without_loss() {
     wait_for_state_machine_upgrade(&cluster).await;
     take_snapshots(&cluster, &[1, 3]).await;
     cluster.kill(&NODE_IDS);
-    start_at_recorded_time(&mut cluster, Duration::from_secs(3_600)).await;
-    verify_recorded_responses(&cluster, "nodes-responses.jsonl").await;
+    start_at_recorded_time(release, &mut cluster, Duration::from_secs(3_600)).await;
+    verify_recorded_responses(release, &cluster, "nodes-responses.jsonl").await;
     verify_buyer_limits(&cluster).await;
+    if release.rules >= 2 {
+        rules_2::verify_sale_continues(&cluster, "snapshot").await;
+    }
 
     cluster.kill(&NODE_IDS);
-    start_at_recorded_time(&mut cluster, Duration::from_secs(3 * 86_400)).await;
+    start_at_recorded_time(release, &mut cluster, Duration::from_secs(3 * 86_400)).await;
     wait_until("the stored holds expire", TIMEOUT, || async {
         cluster
             .api
@@ -63,27 +85,28 @@ async fn released_data_directories_open_without_loss() {
     .await;
 }
 
-#[tokio::test]
-async fn released_backup_restores_without_loss() {
+async fn verify_backup(release: Release) {
     let receiver = WebhookReceiver::start().await;
-    let mut cluster = Cluster::prepare(cluster_settings("restored", &receiver));
+    let mut cluster = release.prepare_cluster(cluster_settings("restored", &receiver));
     let _provider = PaymentProviderSimulator::start(&cluster, "").await;
-    fixture_files::unpack_directory(&cluster.file_path(""), "backup");
+    release.unpack_directory(&cluster.file_path(""), "backup");
     // Configure no payment provider. With one, `restore` checks that the backed-up cluster has stopped by
     // connecting to its ports, and this test does not own those ports.
     cluster.write_other_cluster_config("restored", &NODE_IDS, false);
     cli_runner::run_cli(&cluster, "restore --from backup --config restored.toml").await;
     std::fs::rename(cluster.file_path("restored"), cluster.file_path("nodes")).expect("restored data");
-    start_at_recorded_time(&mut cluster, Duration::ZERO).await;
-    verify_recorded_responses(&cluster, "backup-responses.jsonl").await;
+    start_at_recorded_time(release, &mut cluster, Duration::ZERO).await;
+    verify_recorded_responses(release, &cluster, "backup-responses.jsonl").await;
     verify_buyer_limits(&cluster).await;
+    if release.rules >= 2 {
+        rules_2::verify_sale_continues(&cluster, "snapshot").await;
+    }
 }
 
 /// Starts the nodes with their clocks set to `elapsed` after the fixtures were recorded, so that the test
 /// does not depend on the date.
-async fn start_at_recorded_time(cluster: &mut Cluster, elapsed: Duration) {
-    let recorded_at =
-        humantime::parse_rfc3339(fixture_files::read("recorded-at.txt").trim()).expect("a time");
+async fn start_at_recorded_time(release: Release, cluster: &mut Cluster, elapsed: Duration) {
+    let recorded_at = humantime::parse_rfc3339(release.read("recorded-at.txt").trim()).expect("a time");
     let millis = |time: SystemTime| {
         i64::try_from(time.duration_since(UNIX_EPOCH).expect("after 1970").as_millis()).expect("in range")
     };
@@ -93,10 +116,10 @@ async fn start_at_recorded_time(cluster: &mut Cluster, elapsed: Duration) {
     cluster.start_all().await;
 }
 
-async fn verify_recorded_responses(cluster: &Cluster, responses_file: &str) {
+async fn verify_recorded_responses(release: Release, cluster: &Cluster, responses_file: &str) {
     check_cluster_state(cluster, &[]).await;
     let mut differences = Vec::new();
-    for call in fixture_files::read_jsonl::<RecordedCall>(responses_file) {
+    for call in release.read_jsonl::<RecordedCall>(responses_file) {
         for node in NODE_IDS {
             differences.extend(call.replay_and_compare(&cluster.api, node).await);
         }
@@ -123,53 +146,60 @@ async fn verify_buyer_limits(cluster: &Cluster) {
 #[tokio::test]
 #[ignore = "writes fixtures; run `.ci/extended record`"]
 async fn record() {
+    let release = Release::from_env();
     let receiver = WebhookReceiver::start().await;
-    let mut cluster = Cluster::prepare(cluster_settings("released", &receiver));
+    let mut cluster = release.prepare_cluster(cluster_settings("released", &receiver));
     let _provider = PaymentProviderSimulator::start(&cluster, "").await;
-    cluster.start_all().await;
+    if release.rules >= 2 {
+        rules_2::start_with_archive(&mut cluster).await;
+    } else {
+        cluster.start_all().await;
+    }
     let api = cluster.api.clone();
     let mut cursor = sample_sale::await_subscription(&cluster, &receiver).await;
 
-    let mut recorded_writes = sample_sale::run(&api, 1, "snapshot").await;
+    let mut recorded_writes = sample_sale::run(release, &api, 1, "snapshot").await;
     wait_until_caught_up(&cluster).await;
     let events = index_by_id(&poll_events(&api, 1, &mut cursor).await);
     receiver.await_events(&events).await;
     receiver.refuse_deliveries();
     cli_runner::run_cli(&cluster, "backup --out backup").await;
-    fixture_files::pack_directory(&cluster.file_path(""), "backup");
-    // Record only the first page of events, without its cursor. A restored cluster keeps the events, but
-    // rejects the original cluster's event cursors.
-    let mut recorded_reads = record_all_reads(&api).await;
+    release.pack_directory(&cluster.file_path(""), "backup");
+    // A restored cluster keeps the events, but rejects the original cluster's event cursors. Each filter must
+    // therefore select at most one page.
+    let mut recorded_reads = record_all_reads(release, &api, &["snapshot"]).await;
     recorded_reads.retain(|read| !read.path.starts_with("/v1/events"));
-    let mut events = record_get(&api, 1, "/v1/events?limit=100").await;
-    events.response.as_object_mut().expect("a page").remove("next_cursor");
-    fixture_files::write_jsonl(
-        "backup-responses.jsonl",
-        &[recorded_writes.clone(), recorded_reads, vec![events]].concat(),
-    );
+    let filters: &[&str] = match release.rules {
+        1 => &[""],
+        _ => &["&types=product,adjustment,order,refund", "&types=reservation", rules_2::OPT_IN_EVENTS],
+    };
+    for filter in filters {
+        let mut events = record_get(&api, 1, &format!("/v1/events?limit=100{filter}")).await;
+        assert_eq!(events.response["has_more"], false);
+        events.response.as_object_mut().expect("a page").remove("next_cursor");
+        recorded_reads.push(events);
+    }
+    release.write_jsonl("backup-responses.jsonl", &[recorded_writes.clone(), recorded_reads].concat());
 
-    // Node 3 takes no snapshot. A later comparison of state hashes then checks its full log replay against
+    // Node 3 takes no snapshot here. A later comparison of state hashes then checks its log replay against
     // the snapshots that nodes 1 and 2 load.
     take_snapshots(&cluster, &[1, 2]).await;
-    recorded_writes.extend(sample_sale::run(&api, 1, "tail").await);
+    recorded_writes.extend(sample_sale::run(release, &api, 1, "tail").await);
     wait_until_caught_up(&cluster).await;
-    fixture_files::write_jsonl("undelivered-events.jsonl", &poll_events(&api, 1, &mut cursor).await);
-    fixture_files::write_jsonl(
+    release.write_jsonl("undelivered-events.jsonl", &poll_events(&api, 1, &mut cursor).await);
+    release.write_jsonl(
         "nodes-responses.jsonl",
-        &[recorded_writes, record_all_reads(&api).await].concat(),
+        &[recorded_writes, record_all_reads(release, &api, &["snapshot", "tail"]).await].concat(),
     );
     cluster.stop(1).await;
     cluster.kill(&[2, 3]);
-    fixture_files::pack_directory(&cluster.file_path(""), "nodes");
-    fixture_files::write(
-        "recorded-at.txt",
-        format!("{}\n", humantime::format_rfc3339_millis(SystemTime::now())),
-    );
+    release.pack_directory(&cluster.file_path(""), "nodes");
+    release.write("recorded-at.txt", format!("{}\n", humantime::format_rfc3339_millis(SystemTime::now())));
 }
 
 /// Records the response for every page of each list endpoint, and for each listed item fetched by its id. The
 /// pages are small, so that the recording includes pagination cursors.
-async fn record_all_reads(api: &Api) -> Vec<RecordedCall> {
+async fn record_all_reads(release: Release, api: &Api, sale_names: &[&str]) -> Vec<RecordedCall> {
     let mut reads = Vec::new();
     for list in ["products", "reservations", "orders", "events"] {
         let mut next_path = Some(format!("/v1/{list}?limit=8"));
@@ -189,6 +219,9 @@ async fn record_all_reads(api: &Api) -> Vec<RecordedCall> {
                 .then(|| format!("/v1/{list}?limit=8&after={}", json_str(&page["next_cursor"])));
             reads.push(call);
         }
+    }
+    if release.rules >= 2 {
+        reads.extend(rules_2::record_reads(api, sale_names).await);
     }
     reads
 }

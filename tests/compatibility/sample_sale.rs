@@ -1,5 +1,7 @@
-//! Runs a small sale for the compatibility tests. The sale uses every released API route that writes
-//! products, reservations or orders. This module also has a webhook receiver that collects the sale's events.
+//! Runs a small sale that stores each kind of data that a release has. This module also has a webhook
+//! receiver that collects the sale's events.
+
+pub(crate) mod rules_2;
 
 use std::future::{IntoFuture, ready};
 use std::sync::{Arc, Mutex};
@@ -11,8 +13,9 @@ use cluster::{Api, ApiRequest, Cluster, Product, TestCard, wait_until_empty, wai
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use crate::TIMEOUT;
-use crate::recorded_call::{RecordedCall, breaking_differences, json_array, json_str, record_get};
+use super::TIMEOUT;
+use super::recorded_call::{RecordedCall, breaking_differences, json_array, json_str, record_get};
+use super::release::Release;
 
 struct SaleRecorder<'a> {
     api: &'a Api,
@@ -23,10 +26,13 @@ struct SaleRecorder<'a> {
 
 /// Runs the sale through `node`, with products on every shard. Returns the API calls that had an idempotency
 /// key.
-pub(crate) async fn run(api: &Api, node: u64, sale_name: &str) -> Vec<RecordedCall> {
+pub(crate) async fn run(release: Release, api: &Api, node: u64, sale_name: &str) -> Vec<RecordedCall> {
     let [external_group, provider_group, state_change_group] =
         [0, 1, 2].map(|shard| Product::on_shard(shard, sale_name, 0).id);
     let mut sale = SaleRecorder { api, node, sale_name, calls: Vec::new() };
+    if release.rules >= 2 {
+        sale.run_rules_2().await;
+    }
     sale.run_external_payments(&external_group).await;
     sale.run_provider_payments(&provider_group).await;
     sale.run_product_state_changes(&state_change_group).await;
@@ -38,7 +44,7 @@ impl SaleRecorder<'_> {
         let product = self.put_product(group, "shoe", json!({"max_per_buyer_in_group": 3})).await;
         self.reserve(&product, "holds").await;
         let cancelled = self.reserve(&product, "cancels").await;
-        RecordedCall::record(self.api, self.node, ApiRequest::new(Method::DELETE, cancelled)).await;
+        self.send(ApiRequest::new(Method::DELETE, cancelled)).await;
         for (buyer, steps) in [("pays", &["checkout"][..]), ("fails", &["checkout", "release"])] {
             let reservation = self.reserve(&product, buyer).await;
             for step in steps {
@@ -107,7 +113,7 @@ impl SaleRecorder<'_> {
             body[field] = value.clone();
         }
         let path = format!("/v1/products/{group}.{name}");
-        RecordedCall::record(self.api, self.node, ApiRequest::new(Method::PUT, &path).body(body)).await;
+        self.send(ApiRequest::new(Method::PUT, &path).body(body)).await;
         path
     }
 
@@ -119,7 +125,15 @@ impl SaleRecorder<'_> {
     }
 
     async fn post(&mut self, path: String, buyer: Option<&str>, body: Option<Value>) -> Value {
-        let request = ApiRequest { buyer: buyer.map(str::to_owned), body, ..ApiRequest::post(path) };
+        self.send_with_key(ApiRequest { buyer: buyer.map(str::to_owned), body, ..ApiRequest::post(path) })
+            .await
+    }
+
+    async fn send(&self, request: ApiRequest) -> Value {
+        RecordedCall::record(self.api, self.node, request).await.response
+    }
+
+    async fn send_with_key(&mut self, request: ApiRequest) -> Value {
         let key = format!("{}-{}", self.sale_name, self.calls.len());
         let call = RecordedCall::record(self.api, self.node, request.idempotency_key(key)).await;
         self.calls.push(call.clone());

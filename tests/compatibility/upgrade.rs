@@ -1,4 +1,4 @@
-//! Tests a rolling upgrade from the released binary to the current build. During the upgrade, buyers make
+//! Tests a rolling upgrade from a released binary to the current build. During the upgrade, buyers make
 //! purchases, a webhook receives events, and a client polls for events.
 
 mod checkout;
@@ -15,9 +15,10 @@ use cluster::{
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use crate::TIMEOUT;
-use crate::recorded_call::{RecordedCall, breaking_differences, json_str, record_get, send_as_admin};
-use crate::sample_sale::{self, WebhookReceiver, index_by_id, poll_events};
+use super::TIMEOUT;
+use super::recorded_call::{RecordedCall, breaking_differences, json_str, record_get, send_as_admin};
+use super::release::Release;
+use super::sample_sale::{self, WebhookReceiver, index_by_id, poll_events};
 
 const SHARD_IDS: [u16; 3] = [0, 1, 2];
 
@@ -30,13 +31,13 @@ enum Build {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released binary; run `.ci/extended upgrade`"]
 async fn rolling_upgrade_loses_no_reservations_or_events() {
+    let release = Release::from_env();
     let receiver = WebhookReceiver::start().await;
     let webhook_url = Some(receiver.url.clone());
     let extra_log_filter = ClusterSettings::with_small_log().extra_log_filter;
-    let mut cluster = Cluster::prepare(ClusterSettings {
+    let mut cluster = release.prepare_cluster(ClusterSettings {
         webhook_url,
         extra_log_filter,
-        supports_released_binary: true,
         ..ClusterSettings::with_payment_provider()
     });
     let _payment_simulator = PaymentProviderSimulator::start(&cluster, "").await;
@@ -52,16 +53,16 @@ async fn rolling_upgrade_loses_no_reservations_or_events() {
         loads.push(BuyerLoad::start(&cluster, Product::on_shard(shard, "load", 1_000_000), profile).await);
     }
     api.put_product(&Product::new("plain", 10)).await;
-    let mut writes = sample_sale::run(&api, 1, "released").await;
+    let mut writes = sample_sale::run(release, &api, 1, "released").await;
 
     restart_with_build(&mut cluster, 1, Build::Current).await;
-    verify_mixed_versions(&cluster, "one-upgraded", &mut writes).await;
+    verify_mixed_versions(release, &cluster, "one-upgraded", &mut writes).await;
     restart_with_build(&mut cluster, 2, Build::Current).await;
     install_snapshots_on_released_node(&mut cluster).await;
-    verify_mixed_versions(&cluster, "two-upgraded", &mut writes).await;
+    verify_mixed_versions(release, &cluster, "two-upgraded", &mut writes).await;
     // The released build must read the snapshots and the log that the current build wrote.
     restart_with_build(&mut cluster, 2, Build::Released).await;
-    verify_mixed_versions(&cluster, "rolled-back", &mut writes).await;
+    verify_mixed_versions(release, &cluster, "rolled-back", &mut writes).await;
     restart_with_build(&mut cluster, 2, Build::Current).await;
     restart_with_build(&mut cluster, 3, Build::Current).await;
     wait_for_state_machine_upgrade(&cluster).await;
@@ -83,9 +84,12 @@ async fn rolling_upgrade_loses_no_reservations_or_events() {
 
     cluster.stop(3).await;
     select_build(&mut cluster, 3, Build::Released);
-    let exit = cluster.start_expecting_exit(3).await;
-    assert!(exit.status != 0 && exit.stderr.contains("newer flashsale"), "{exit:?}");
-    select_build(&mut cluster, 3, Build::Current);
+    // A release can rejoin unless the upgrade activated rules that it lacks.
+    if release.rules < u64::from(engine::MAX_STATE_MACHINE_VERSION) {
+        let exit = cluster.start_expecting_exit(3).await;
+        assert!(exit.status != 0 && exit.stderr.contains("newer flashsale"), "{exit:?}");
+        select_build(&mut cluster, 3, Build::Current);
+    }
     cluster.start_and_wait(&[3]).await;
 
     let mut buyer_request_history = Vec::new();
@@ -159,8 +163,7 @@ async fn install_snapshots_on_released_node(cluster: &mut Cluster) {
     }
 }
 
-/// Checks a cluster in which node 1 runs the current build and node 3 the released one.
-async fn verify_mixed_versions(cluster: &Cluster, phase_name: &str, writes: &mut Vec<RecordedCall>) {
+async fn verify_rules_2_is_refused(cluster: &Cluster) {
     let api = &cluster.api;
     for (request, _) in requests_with_new_values() {
         for (node, status) in [(1, 503), (3, 400)] {
@@ -177,8 +180,21 @@ async fn verify_mixed_versions(cluster: &Cluster, phase_name: &str, writes: &mut
         }
     }
     cluster.run_cli(&[1], "cluster rebalance").await.assert_fails(1, "upgrade every node");
-    writes.extend(sample_sale::run(api, 1, &format!("{phase_name}-current")).await);
-    let released_node_writes = sample_sale::run(api, 3, &format!("{phase_name}-released")).await;
+}
+
+/// Checks a cluster in which node 1 runs the current build and node 3 the released one.
+async fn verify_mixed_versions(
+    release: Release,
+    cluster: &Cluster,
+    phase_name: &str,
+    writes: &mut Vec<RecordedCall>,
+) {
+    let api = &cluster.api;
+    if release.rules < 2 {
+        verify_rules_2_is_refused(cluster).await;
+    }
+    writes.extend(sample_sale::run(release, api, 1, &format!("{phase_name}-current")).await);
+    let released_node_writes = sample_sale::run(release, api, 3, &format!("{phase_name}-released")).await;
     verify_idempotent_replays(api, &released_node_writes).await;
     writes.extend(released_node_writes);
     for node in [1, 3] {
@@ -190,10 +206,15 @@ async fn verify_mixed_versions(cluster: &Cluster, phase_name: &str, writes: &mut
             )
         })
         .await;
-        assert!(runs_state_machine_version(api, node, 1).await, "new rules are active in a mixed cluster");
+        assert!(
+            runs_state_machine_version(api, node, release.rules).await,
+            "new rules are active in a mixed cluster"
+        );
     }
-    assert_eq!(send_as_admin(api, 1, ApiRequest::get("/v1/products/with-sku")).await.status, 404);
-    assert_eq!(record_get(api, 1, "/v1/products/plain").await.response["current_stock"]["held"], 0);
+    if release.rules < 2 {
+        assert_eq!(send_as_admin(api, 1, ApiRequest::get("/v1/products/with-sku")).await.status, 404);
+        assert_eq!(record_get(api, 1, "/v1/products/plain").await.response["current_stock"]["held"], 0);
+    }
 }
 
 async fn verify_idempotent_replays(api: &Api, writes: &[RecordedCall]) {
@@ -204,8 +225,7 @@ async fn verify_idempotent_replays(api: &Api, writes: &[RecordedCall]) {
     }
 }
 
-/// Returns requests with field values that only the current state machine version accepts. Each comes with a
-/// part of its expected response.
+/// Returns requests with field values that need rules 2, each with a part of its expected response.
 fn requests_with_new_values() -> [(ApiRequest, Value); 3] {
     let mut product = Product::new("with-sku", 10).to_json();
     product["sku"] = json!("Größe-M");
@@ -218,8 +238,8 @@ fn requests_with_new_values() -> [(ApiRequest, Value); 3] {
     ]
 }
 
-/// Returns requests to routes that the released build lacks, each with a part of its expected response. The
-/// test also sends these requests during the upgrade, when they must be refused. The first request must later
+/// Returns requests to routes that release 0.1.0 lacks, each with a part of its expected response. The
+/// test also sends these requests during its upgrade, when they must be refused. The first request must later
 /// find an empty queue, which shows that the refused requests to join it had no effect.
 fn requests_to_new_routes() -> [(ApiRequest, Value); 2] {
     let queue_settings = json!({"mode": "queue", "max_active": 1, "paused": true});

@@ -1,5 +1,5 @@
-//! Tests a rolling upgrade from the released binary to the current build. Holds, payments and orders are
-//! created before the upgrade, and changed after it with commands that only the current build supports.
+//! Tests a rolling upgrade from a released binary to the current build. Holds, payments and orders are
+//! created before the upgrade, and changed after it with commands that need rules 2.
 
 use cluster::{
     Api, ApiRequest, Cluster, ClusterSettings, NODE_IDS, PaymentProviderSimulator, Product, ProviderApi,
@@ -8,18 +8,17 @@ use cluster::{
 use reqwest::Method;
 use serde_json::{Value, json};
 
+use super::super::cli_runner;
+use super::super::recorded_call::{RecordedCall, json_str, record_get, send_as_admin};
+use super::super::release::Release;
+use super::super::sample_sale::await_field;
 use super::{Build, restart_with_build, select_build, wait_for_state_machine_upgrade};
-use crate::cli_runner;
-use crate::recorded_call::{RecordedCall, json_str, record_get, send_as_admin};
-use crate::sample_sale::await_field;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released binary; run `.ci/extended upgrade`"]
 async fn payments_survive_upgrade_and_new_commands_need_all_nodes_upgraded() {
-    let mut cluster = Cluster::prepare(ClusterSettings {
-        supports_released_binary: true,
-        ..ClusterSettings::with_payment_provider()
-    });
+    let release = Release::from_env();
+    let mut cluster = release.prepare_cluster(ClusterSettings::with_payment_provider());
     let provider = PaymentProviderSimulator::start(&cluster, "").await;
     NODE_IDS.into_iter().for_each(|node| select_build(&mut cluster, node, Build::Released));
     cluster.start_all().await;
@@ -27,8 +26,8 @@ async fn payments_survive_upgrade_and_new_commands_need_all_nodes_upgraded() {
     api.put_product(&Product { max_per_buyer: 2, ..Product::new("shoe", 10).with_provider_payment() }).await;
     let order_path = await_captured_order(api, &purchase(api, "buys", TestCard::GOOD).await).await;
     verify_cli_reads(&cluster, &order_path).await;
-    // `verify_cli_reads` refunded part of the order. Refund the rest directly at the provider, which the
-    // released build does not notice.
+    // `verify_cli_reads` refunded part of the order. Refund the rest directly at the provider, which
+    // release 0.1.0 does not notice.
     let intent = &provider.ledger()[0];
     let refund_form = format!("payment_intent={}", intent.id);
     provider_api.post(&intent.secret_key(), "/v1/refunds", &refund_form).await.assert_ok();
@@ -54,15 +53,17 @@ async fn payments_survive_upgrade_and_new_commands_need_all_nodes_upgraded() {
         }
         state
     };
-    let before = read_state().await;
-    for request in &requests {
-        for (node, statuses) in [(1, &[503][..]), (3, &[400, 404, 405])] {
-            let response =
-                api.client.send(node, &request.clone().with_admin_token()).await.expect("a response");
-            assert!(statuses.contains(&response.status), "node {node}: {request:?}: {response:?}");
+    if release.rules < 2 {
+        let before = read_state().await;
+        for request in &requests {
+            for (node, statuses) in [(1, &[503][..]), (3, &[400, 404, 405])] {
+                let response =
+                    api.client.send(node, &request.clone().with_admin_token()).await.expect("a response");
+                assert!(statuses.contains(&response.status), "node {node}: {request:?}: {response:?}");
+            }
         }
+        assert_eq!(read_state().await, before);
     }
-    assert_eq!(read_state().await, before);
 
     restart_with_build(&mut cluster, 3, Build::Current).await;
     wait_for_state_machine_upgrade(&cluster).await;
@@ -84,7 +85,7 @@ async fn payments_survive_upgrade_and_new_commands_need_all_nodes_upgraded() {
     cli_runner::run_cli(&cluster, "reconcile --config cluster.toml").await;
 }
 
-/// Returns one request for each checkout feature that works only after all nodes are upgraded.
+/// Returns one request for each checkout feature that needs rules 2.
 fn requests_for_new_features(held_path: &str, awaiting_3ds_path: &str, order_path: &str) -> [ApiRequest; 7] {
     let put_product = |field: &str, value: Value| {
         let mut product = Product::new(field, 1).to_json();
