@@ -8,6 +8,7 @@ use cluster::{
     Api, Cluster, ClusterSettings, NODE_IDS, PaymentProviderSimulator, Product, ReservationRequest,
     wait_until,
 };
+use futures_util::future::join_all;
 use serde_json::Value;
 
 use super::recorded_call::{RecordedCall, json_array, json_str, record_get, send_as_admin};
@@ -119,9 +120,10 @@ async fn start_at_recorded_time(release: Release, cluster: &mut Cluster, elapsed
 async fn verify_recorded_responses(release: Release, cluster: &Cluster, responses_file: &str) {
     check_cluster_state(cluster, &[]).await;
     let mut differences = Vec::new();
-    for call in release.read_jsonl::<RecordedCall>(responses_file) {
+    for calls in release.read_jsonl::<RecordedCall>(responses_file).chunks(32) {
         for node in NODE_IDS {
-            differences.extend(call.replay_and_compare(&cluster.api, node).await);
+            let replays = calls.iter().map(|call| call.replay_and_compare(&cluster.api, node));
+            differences.extend(join_all(replays).await.concat());
         }
     }
     assert!(differences.is_empty(), "{differences:#?}");
