@@ -55,7 +55,7 @@ pub(crate) struct NodePeerRequestHandler {
     pub(crate) order_archive: Archive,
     /// Answers the reads of nodes that cache a shard instead of holding a replica.
     pub(crate) remote_cache: RemoteShardCache,
-    /// Handles requests to transfer units between the shards that share a product's stock (its lanes).
+    /// Handles requests to transfer units between a product's lanes.
     pub(crate) stock_lanes: LanesHandle,
     pub(crate) delivery_progress: DeliveryProgressByConsumer,
     /// Reads the HTTP layer's counters of reservation and purchase requests.

@@ -1,5 +1,4 @@
-//! State transitions of holds (reservations with the status `Held` or `Paying`), and the stock changes that
-//! they cause.
+//! State transitions of holds, and the stock changes that they cause.
 
 use super::context::{ApplyContext, IdempotencyTarget};
 use crate::state::stock::StockCounter;

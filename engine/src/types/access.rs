@@ -170,7 +170,7 @@ pub enum AccessConflict {
     /// The shard's leader proposed a step of a shuffle or draw, but the step was already applied, or its list
     /// has been replaced.
     Stale,
-    /// A group cannot have a queue or draw while a product's stock is split across shards (into lanes).
+    /// A group cannot have a queue or draw while a product's stock is split into lanes.
     Lanes,
 }
 

@@ -293,7 +293,7 @@ impl AccessCommand {
 }
 
 /// Returns the state machine version that a product's sale terms need. Version 2 is needed to split stock
-/// across shards (into lanes), or to hold units for more than a day. A value that is invalid in every version
+/// into lanes, or to hold units for more than a day. A value that is invalid in every version
 /// needs only version 1, because that version can already refuse it.
 fn state_machine_version_for_terms(terms: &SaleTerms) -> u16 {
     let is_long_hold = terms.hold_duration > HOLD_DURATION_MAX

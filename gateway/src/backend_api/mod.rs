@@ -1,5 +1,5 @@
 //! The traits through which the HTTP gateway calls the rest of the server, and the types that they use. The
-//! `flashsale` binary implements the traits.
+//! `flashsale-serve` crate implements the traits.
 
 mod access;
 mod audit;

@@ -1,4 +1,4 @@
-//! The files that store one shard's events (its journal). The functions that use the disk block the thread.
+//! The files of one shard's journal. The functions that use the disk block the thread.
 //!
 //! The journal's directory holds:
 //!

@@ -69,7 +69,7 @@ pub(crate) enum RemoteRead {
 /// A request about the snapshots that one node keeps for a backup. `id` identifies a download or a cut.
 ///
 /// A cut is a consistent set of snapshots of several shards. It is needed when a product's stock is split
-/// over those shards (into lanes). Stock transfers between lanes are paused while a cut is taken.
+/// over those shards. Stock transfers between lanes are paused while a cut is taken.
 #[derive(Encode, Decode)]
 pub(crate) enum BackupRequest {
     PauseLaneTransfers {

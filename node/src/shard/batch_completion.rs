@@ -1,8 +1,8 @@
 //! Replies to the waiting clients when a proposed batch is applied or lost. A batch is lost if Raft rejected
 //! it or did not report its outcome.
 //!
-//! Before a command is proposed, [`super::admission`] may set aside units of stock (a claim) and capacity at
-//! the payment provider (a payment slot) for it. This module also releases those.
+//! Before a command is proposed, [`super::admission`] may claim units and a payment slot for it. This
+//! module also releases those.
 
 use std::hint::black_box;
 

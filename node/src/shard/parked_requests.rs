@@ -1,7 +1,7 @@
 //! Parked reservation requests, which wait in arrival order for units of stock.
 //!
 //! A request is parked if an earlier, uncommitted request may take the same units. It is also parked if the
-//! product's stock is split across shards, and this shard's share (its lane) has too few units. The shard's
+//! product's stock is split across shards, and this shard's lane has too few units. The shard's
 //! leader then sends a [`UnitRequest`] to get units from other lanes; see [`super::stock_lane_shortage`].
 
 use std::collections::{BTreeMap, VecDeque};

@@ -377,8 +377,8 @@ export interface components {
             paused?: boolean | null;
         };
         /**
-         * @description A buyer was admitted from a queue, was offered units by a waitlist, or won or lost a lottery draw. Fields
-         *     that do not apply are null.
+         * @description A buyer was admitted from a queue, was offered units by a waitlist, or won or lost a draw. Fields that do
+         *     not apply are null.
          */
         AccessResult: {
             /** @example alice */
@@ -968,7 +968,7 @@ export interface components {
         };
         /** @description A set of shard snapshots for a backup, taken while no stock moved between the shards. */
         Cut: {
-            /** @description The shards that hold a lane (a share of the stock) of a product that is split across shards. */
+            /** @description The shards that hold a lane of a product that is split across shards. */
             shards: components["schemas"]["CutShard"][];
         };
         /** @description One shard's snapshot in a set that was taken together for a backup. */
@@ -1034,9 +1034,9 @@ export interface components {
              */
             stage: "done";
         };
-        /** @description A lottery draw for the units of a product group. */
+        /** @description A draw for the units of a product group. */
         Draw: {
-            /** @description The hash that identifies the drand beacon (a public source of randomness), in hexadecimal. */
+            /** @description The hash that identifies the drand beacon, in hexadecimal. */
             chain: string;
             /** Format: date-time */
             closes_at: string;
@@ -1092,7 +1092,7 @@ export interface components {
             winners: number;
         };
         /**
-         * @description A buyer's entry in a lottery draw.
+         * @description A buyer's entry in a draw.
          * @example {
          *       "expires_at": null,
          *       "group": "sneaker",
@@ -1153,7 +1153,7 @@ export interface components {
              */
             type: "draw_loss";
         };
-        /** @description The counts of a product group's latest lottery draw, or their sums over several groups. */
+        /** @description The counts of a product group's latest draw, or their sums over several groups. */
         DrawTotals: {
             /**
              * Format: int64
@@ -1196,7 +1196,7 @@ export interface components {
         };
         /**
          * @description A change to a product, its stock, a reservation, an order, a refund or a dispute. An event can also report
-         *     returned units, or a buyer's result in a queue, a waitlist or a lottery draw.
+         *     returned units, or a buyer's result in a queue, a waitlist or a draw.
          * @example {
          *       "created_at": "2026-11-27T18:01:15.630Z",
          *       "data": {
@@ -1961,10 +1961,7 @@ export interface components {
             /** @enum {string} */
             payment: "provider" | "external" | "none";
             price: components["schemas"]["Price"];
-            /**
-             * @description Whether you must set a reservation's `charges` (amounts added to the price, such as shipping) before
-             *     it can be paid.
-             */
+            /** @description Whether you must set a reservation's `charges` before it can be paid. */
             require_charges: boolean;
             /**
              * Format: int64

@@ -82,7 +82,7 @@ fn check_access_mode_replaceable(
         return Err(Refusal::Invalid(InvalidField::Access(AccessField::DrawClosesAt)));
     }
     let is_queue_or_draw = *mode != AccessMode::Open;
-    // A queue or draw cannot control stock that is split across shards (into lanes). An archived product is
+    // A queue or draw cannot control stock that is split into lanes. An archived product is
     // exempt, because it never sells again.
     let sells_in_lanes = |member: &Product| member.lane.is_some() && !member.archived;
     if is_queue_or_draw

@@ -1,6 +1,5 @@
-//! Changes the quantity, metadata, deadline or charges of a held reservation (a hold). Charges are amounts
-//! that the shop adds to the price, such as shipping. The unit price stays, and a refused edit leaves the
-//! hold as it was.
+//! Changes the quantity, metadata, deadline or charges of a hold. The unit price stays, and a refused edit
+//! leaves the hold as it was.
 
 use super::reservation_checks;
 use crate::shard::Shard;

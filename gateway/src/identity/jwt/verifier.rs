@@ -98,7 +98,7 @@ impl JwtVerifier {
     ///
     /// A cached token costs one hash. Any other token costs a signature check. The cache matters because
     /// most requests of a sale are refused as sold out, and an ES256 check costs more than all the other work
-    /// of such a request (see `gateway/benches/tokens.rs`).
+    /// of such a request.
     ///
     /// # Errors
     /// Returns a [`JwtError`] whose message is suitable for the client.

@@ -45,7 +45,7 @@ struct BackendState {
     retained_events: Vec<Vec<Event>>,
     /// The number of events that the gateway has read.
     read_event_count: usize,
-    /// Starting point of the last request to redeliver events to an external system (a sink).
+    /// Starting point of the last request to redeliver events to a sink.
     last_replay: Option<ReplayFrom>,
     /// The latest view of each reservation and order, built from events.
     reservations: BTreeMap<ReservationId, ReservationView>,

@@ -1,7 +1,7 @@
 //! Checks fairness: within a leader term, units of a product are granted in the order in which the leader
 //! received the reservation requests.
 //!
-//! If a product's stock is split over several shards, each shard's share (a lane) is checked separately. A
+//! If a product's stock is split over several shards, each lane is checked separately. A
 //! request that finds its lane sold out can wait for units from another lane. Later requests may overtake the
 //! waiting request, so the check skips it.
 

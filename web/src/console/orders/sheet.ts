@@ -1,4 +1,4 @@
-// Writes orders as CSV, byte for byte as src/admin_client/order/csv_writer.rs does.
+// Writes orders as CSV, byte for byte as src/cli/admin_client/order/csv_writer.rs does.
 
 import type { Order } from "@flashsale/client";
 import { majorUnits } from "../kit/parse";
