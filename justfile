@@ -2,7 +2,7 @@
 default:
     @just --list
 
-# Runs all tests.
+# Runs the tests, except those of .ci/slow-tests.
 test *args:
     cargo test --workspace {{args}}
 
@@ -25,7 +25,7 @@ deny:
 
 # Runs a sale on three nodes and kills the leader.
 demo *args:
-    cargo run --release -- demo {{args}}
+    cargo run --features test-build -- demo {{args}}
 
 # Starts a local cluster.
 up *args:

@@ -5,9 +5,6 @@ use std::process::ExitCode;
 
 use clap::error::ErrorKind;
 use clap::{Parser, Subcommand};
-
-use crate::error::{CliError, EXIT_USAGE};
-use crate::man_and_completions;
 use cli::admin_client;
 use cli::backup;
 use cli::certs;
@@ -20,6 +17,9 @@ use load::demo;
 use load::rehearse;
 use platform::signals;
 use serve::logging;
+
+use crate::error::{CliError, EXIT_USAGE};
+use crate::man_and_completions;
 
 /// Sells limited stock under heavy load, without overselling or duplicate orders, even when nodes fail.
 ///

@@ -1,5 +1,7 @@
 //! Operating system facilities that differ between Linux and other Unix systems (`docs/operate/platforms.md`).
 //!
+//! [`signals`] is the same on all of them.
+//!
 //! [`Platform`] covers tuning and monitoring. It has a Linux and a portable implementation, and
 //! `FLASHSALE_PLATFORM=portable` selects the portable one on Linux.
 //!

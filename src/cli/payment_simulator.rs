@@ -3,13 +3,13 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use config::tls_files::pem;
+use platform::signals::{self, ShutdownSignals};
 use serde_json::json;
 use simulator::{ClockMode, FaultScript, Options, ScriptError, Simulator};
 use tempfile::NamedTempFile;
 
 use crate::output;
-use config::tls_files::pem;
-use platform::signals::{self, ShutdownSignals};
 
 /// Runs a payment provider simulator until Ctrl-C.
 ///

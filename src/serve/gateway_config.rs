@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use config::Config;
 use gateway::backend_api::CaptchaVerifier;
 use gateway::{
     ApiTokens, BotChallengeConfig, BuyerAuth, Config as GatewayConfig, ConnectionConfig, HttpsAcceptor,
@@ -10,7 +11,6 @@ use gateway::{
 use tokio::runtime::Handle;
 
 use super::{assets, jwt_keys, open_file_limit};
-use config::Config;
 
 /// Builds the gateway's configuration.
 ///

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use config::outbound_http;
+use config::{BuyerAuthConfig, Config, JwtConfig, JwtKeySource};
 use gateway::BuyerAuth;
 use gateway::jwt::{JwtVerifier, KeyFile, KeyFileError, KeySet};
 use prometheus_client::metrics::counter::Counter;
@@ -11,8 +13,6 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use super::jwt_fetcher::JwtKeyFetcher;
-use config::outbound_http;
-use config::{BuyerAuthConfig, Config, JwtConfig, JwtKeySource};
 
 /// Interval between reads of the key file. It is polled because not every file system supports change
 /// notifications.

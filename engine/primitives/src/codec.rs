@@ -144,7 +144,7 @@ fn malformed(bytes: &[u8], error: DecodeError) -> Error {
     Error::Malformed { bytes: bytes.len(), reason: error.to_string() }
 }
 
-/// The allocation limit for an input of 16 MiB, which no real input reaches.
+/// The largest allocation limit. It is enough for an input of 16 MiB, which no real input reaches.
 const ALLOCATION_MAX: usize = 512 << 20;
 
 type LimitedConfig = Configuration<LittleEndian, Varint, Limit<ALLOCATION_MAX>>;

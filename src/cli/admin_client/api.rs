@@ -6,6 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
+use config::Secret;
+use config::outbound_http;
 use http::header::{AUTHORIZATION, HeaderValue};
 use http::uri::InvalidUri;
 use http::{Method, Uri};
@@ -19,8 +21,6 @@ use super::api_response::ApiResponse;
 use super::endpoint::NodeEndpoint;
 use super::tls_setup::{self, describe_root_cause};
 use crate::backup;
-use config::Secret;
-use config::outbound_http;
 
 /// How long a failed request is retried.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(15);

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use clap::Subcommand;
+use config::NO_FAILOVER_WARNING;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use tokio::time::{Instant, sleep, timeout};
@@ -12,7 +13,6 @@ use super::response_bodies::{ClusterStatus, NodeStatus, ReplicaStatus, ShardMemb
 use super::table::Table;
 use super::{ApiClient, ApiRequest, ConnectionArgs, Error, cluster_change, replace_node};
 use crate::output;
-use config::NO_FAILOVER_WARNING;
 
 /// How long `--check` waits for an election in a shard whose quorum is reachable.
 const ELECTION_WAIT: Duration = Duration::from_secs(3);

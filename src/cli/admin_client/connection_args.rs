@@ -2,9 +2,10 @@
 
 use std::path::PathBuf;
 
+use config::Secret;
+
 use super::{ApiClient, ApiRequest, Error};
 use crate::output;
-use config::Secret;
 
 /// Connection and output options shared by the admin commands.
 #[derive(Debug, clap::Args)]

@@ -7,6 +7,8 @@ use std::collections::HashMap;
 use std::path::PathBuf;
 use std::time::SystemTime;
 
+use config::Config;
+use config::outbound_http;
 use jiff::tz::TimeZone;
 use order_source::unix_secs;
 use payment::Provider;
@@ -15,8 +17,6 @@ use payment::reconcile::{Difference, ReconcileError, ReconcilePeriod};
 use tokio_util::sync::CancellationToken;
 
 use super::{ConnectionArgs, Error};
-use config::Config;
-use config::outbound_http;
 
 /// The provider's payments are fetched from this long before `--since`, because a payment is created before
 /// its order. A reservation that is paid through the provider lasts at most one day, which limits the gap.

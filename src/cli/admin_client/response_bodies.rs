@@ -41,9 +41,9 @@ pub struct Refund {
 }
 
 #[derive(Debug, Deserialize)]
-pub struct StockAdjustment {
-    pub delta: i64,
-    pub reason: String,
+pub(crate) struct StockAdjustment {
+    pub(crate) delta: i64,
+    pub(crate) reason: String,
 }
 
 /// The cluster's status as seen by one node.
@@ -121,21 +121,21 @@ pub struct ShardMove {
 }
 
 #[derive(Debug, Deserialize)]
-pub struct ReplacementStatus {
-    pub done: bool,
-    pub shards: Vec<ShardReplacementStatus>,
+pub(crate) struct ReplacementStatus {
+    pub(crate) done: bool,
+    pub(crate) shards: Vec<ShardReplacementStatus>,
     /// The condition that the replacement is waiting for.
-    pub waiting: Option<String>,
+    pub(crate) waiting: Option<String>,
 }
 
 /// One shard's progress in a node replacement.
 #[derive(Debug, Deserialize)]
-pub struct ShardReplacementStatus {
-    pub id: u16,
-    pub stage: String,
+pub(crate) struct ShardReplacementStatus {
+    pub(crate) id: u16,
+    pub(crate) stage: String,
     /// The number of log entries that the new node lacks.
-    pub behind: Option<u64>,
-    pub reason: Option<String>,
+    pub(crate) behind: Option<u64>,
+    pub(crate) reason: Option<String>,
 }
 
 #[derive(Debug, Deserialize)]

@@ -2,13 +2,13 @@
 
 use std::path::Path;
 
+use config::outbound_http;
+use config::tls_files::pem;
 use http::Uri;
 use http::uri::Scheme;
 use rustls::{ClientConfig, RootCertStore};
 
 use super::Error;
-use config::outbound_http;
-use config::tls_files::pem;
 
 /// Builds a TLS configuration that trusts the certificates in `ca_file`, or else the system's roots.
 pub(super) fn tls_config(urls: &[Uri], ca_file: Option<&Path>) -> Result<ClientConfig, Error> {

@@ -3,12 +3,12 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use config::node_config;
+use config::{Config, NodeSection};
 use serde_json::json;
 
 use super::{Error, Manifest};
 use crate::output;
-use config::node_config;
-use config::{Config, NodeSection};
 
 /// Connect timeout for probing a node of the old cluster.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);

@@ -6,6 +6,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
+use config::tls_files::pem;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose,
 };
@@ -15,7 +16,6 @@ use rustls::sign::CertifiedKey;
 use time::OffsetDateTime;
 
 use super::Error;
-use config::tls_files::pem;
 
 /// Validity period of a CA certificate.
 const CA_LIFETIME: Duration = Duration::from_secs(3_650 * 86_400);

@@ -5,6 +5,8 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use config::tls_files::{CertificateInfo, pem};
+use config::{NodeSection, TlsConfig};
 use rcgen::string::Ia5String;
 use rcgen::{CertificateParams, ExtendedKeyUsagePurpose, KeyUsagePurpose, SanType};
 use serde::Serialize;
@@ -14,8 +16,6 @@ use super::authority::{
     CERTIFICATE_FILE_MODE, CaPaths, CertificateAuthority, KEY_FILE_MODE, common_name, write_atomically,
 };
 use crate::backup::private_files;
-use config::tls_files::{CertificateInfo, pem};
-use config::{NodeSection, TlsConfig};
 
 /// Loopback names included in every node certificate.
 const LOOPBACK_NAMES: [&str; 2] = ["localhost", "127.0.0.1"];

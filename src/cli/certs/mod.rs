@@ -7,11 +7,11 @@ mod issue;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use config::Topology;
 pub use error::Error;
 pub use issue::{IssuanceMode, IssuanceRequest, issue_certificates};
 
 use crate::output;
-use config::Topology;
 
 /// Creates a CA and a certificate for each node in a configuration.
 ///

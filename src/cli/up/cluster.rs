@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use config::{Config, Secret, env_var};
 use draw::LocalRelay;
 use futures_util::future::select_all;
 use rustix::process::Signal;
@@ -16,7 +17,6 @@ use super::{
 };
 use crate::admin_client::{ApiClient, ApiRequest, ClusterStatus};
 use crate::output;
-use config::{Config, Secret, env_var};
 
 /// Startup timeout, which allows for crash recovery and replaying long logs.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);

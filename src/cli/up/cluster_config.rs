@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use config::Topology;
 use draw::LocalRelay;
 use http::Uri;
 use uuid::Uuid;
@@ -12,7 +13,6 @@ use uuid::Uuid;
 use super::cluster_dir::{CERTIFICATES_DIR, WEBHOOK_KEY_FILE};
 use super::{ClusterDir, ClusterPorts, Error, PaymentSimulatorOptions, payment_simulator, randomness_beacon};
 use crate::certs::{self, IssuanceMode, IssuanceRequest};
-use config::Topology;
 
 /// Validity of a node certificate. Each start of the cluster issues new certificates.
 const CERTIFICATE_LIFETIME: Duration = Duration::from_secs(365 * 86_400);

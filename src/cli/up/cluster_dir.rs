@@ -5,9 +5,10 @@ use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
+use config::Secret;
+
 use super::Error;
 use crate::backup::private_files;
-use config::Secret;
 
 /// The size of a new local cluster, unless `--nodes` is given.
 pub const DEFAULT_NODE_COUNT: u64 = 3;

@@ -2,8 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::admin_client;
 use platform::signals;
+
+use crate::admin_client;
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {

@@ -2,7 +2,9 @@
 
 use std::path::PathBuf;
 
+use config::NO_FAILOVER_WARNING;
 use http::Uri;
+use platform::signals::ShutdownSignals;
 use serde_json::json;
 
 use super::cluster_dir::{NODE_COUNT_MAX, default_replica_count};
@@ -10,8 +12,6 @@ use super::node::NodeProcess;
 use super::{ClusterDir, ClusterPorts, Error, LocalCluster, LocalClusterOptions, PaymentSimulatorOptions};
 use crate::admin_client::{self, ApiRequest};
 use crate::output;
-use config::NO_FAILOVER_WARNING;
-use platform::signals::ShutdownSignals;
 
 const SAMPLE_PRODUCT_ID: &str = "sample";
 

@@ -2,10 +2,11 @@
 
 use std::path::PathBuf;
 
-use crate::loadgen;
 use cli::admin_client;
 use cli::up;
 use platform::signals;
+
+use crate::loadgen;
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {

@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
+use cli::admin_client::ApiRequest;
+use cli::up::LocalCluster;
 use draw::{BeaconChain, Proof, VerifyOptions};
 use serde::Serialize;
 
@@ -10,8 +12,6 @@ use super::Error;
 use super::queue_or_draw::product_group_path;
 use super::sale_plan::{AccessMode, DemoPlan};
 use crate::loadgen::{self, ClientStats, EntrantRecord, QueueOrDrawStats};
-use cli::admin_client::ApiRequest;
-use cli::up::LocalCluster;
 
 /// Maximum number of violations to report, because one fault can affect every buyer.
 const VIOLATIONS_MAX: usize = 10;

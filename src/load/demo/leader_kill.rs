@@ -2,6 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use cli::admin_client::{ApiClient, ApiRequest, ClusterStatus};
+use cli::up::LocalCluster;
 use engine::{ProductId, ShardId};
 use rustix::process::Signal;
 
@@ -9,8 +11,6 @@ use super::Error;
 use super::sale_plan::{AccessMode, DemoPlan};
 use super::watch_pace::WatchPace;
 use crate::loadgen::{LeaderOutageTracker, LoadProgress};
-use cli::admin_client::{ApiClient, ApiRequest, ClusterStatus};
-use cli::up::LocalCluster;
 
 const CONDITION_POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// Interval between requests for the leader's id.

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use cli::admin_client::{ApiClient, Order};
 use simulator::{AuditedIntent, RunningSimulator};
 
 use super::Error;
 use super::sale_plan::DemoPlan;
 use crate::loadgen;
-use cli::admin_client::{ApiClient, Order};
 
 /// How long captures and cancellations may take to finish after the sale.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);

@@ -6,6 +6,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use cli::admin_client::{ApiClient, ApiRequest};
 use jiff::Timestamp;
 use serde_json::json;
 use tokio::task::JoinSet;
@@ -16,7 +17,6 @@ use super::Error;
 use super::sale_plan::{AccessMode, DemoPlan};
 use super::watch_pace::WatchPace;
 use crate::loadgen::{self, BuyerAttempt, LoadGenerator, QueueOrDrawBuyer};
-use cli::admin_client::{ApiClient, ApiRequest};
 
 /// Interval between the reservation requests of buyers who ignore the queue or draw.
 const BYPASS_ATTEMPT_INTERVAL: Duration = Duration::from_millis(20);

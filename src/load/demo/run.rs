@@ -4,6 +4,10 @@
 use std::fmt;
 use std::sync::Arc;
 
+use cli::admin_client::ApiRequest;
+use cli::output;
+use cli::up::{ClusterDir, ClusterPorts, DEFAULT_NODE_COUNT, LocalCluster, LocalClusterOptions};
+use platform::signals::ShutdownSignals;
 use serde::Serialize;
 use serde_json::json;
 
@@ -15,10 +19,6 @@ use crate::loadgen::{
     self, ClientStats, LeaderOutageTracker, LoadConfig, LoadProgress, LoadReport, NodeToVerify,
     RunConditions, SalesTotals,
 };
-use cli::admin_client::ApiRequest;
-use cli::output;
-use cli::up::{ClusterDir, ClusterPorts, DEFAULT_NODE_COUNT, LocalCluster, LocalClusterOptions};
-use platform::signals::ShutdownSignals;
 
 #[derive(Serialize)]
 struct DemoReport<'a> {

@@ -3,12 +3,12 @@
 use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
+use cli::up::PaymentSimulatorOptions;
 use simulator::FaultScript;
 
 use super::Error;
 use super::watch_pace::WatchPace;
 use crate::loadgen::{BatchArgs, BuyerBehavior, DEFAULT_THINK_TIME_MAX, Workload, parse_rate};
-use cli::up::PaymentSimulatorOptions;
 
 /// Selling out takes several buyers per unit, because some buyers reserve a unit and never pay.
 const BUYERS_PER_UNIT_MIN: u32 = 5;

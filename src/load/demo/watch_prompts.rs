@@ -3,13 +3,13 @@
 
 use std::io::IsTerminal;
 
+use cli::output;
+use cli::up::LocalCluster;
 use tokio::sync::mpsc;
 
 use super::Error;
 use super::leader_kill::find_leader;
 use super::watch_pace::WatchPace;
-use cli::output;
-use cli::up::LocalCluster;
 
 pub(super) struct WatchPrompts {
     pace: WatchPace,

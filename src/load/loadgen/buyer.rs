@@ -6,7 +6,7 @@ use super::workload::{BuyerBehavior, Workload};
 
 /// One reservation request of a simulated buyer. A buyer may return and make further attempts.
 #[derive(Clone, Copy, Debug)]
-pub struct BuyerAttempt {
+pub(crate) struct BuyerAttempt {
     pub(super) buyer_number: u64,
     pub(super) earlier_attempt_count: u64,
     /// The scheduled send time. If it is set, latency is measured from it instead of from the first send.
@@ -34,11 +34,11 @@ pub(super) enum HoldAction {
 }
 
 impl BuyerAttempt {
-    pub fn first(buyer_number: u64) -> BuyerAttempt {
+    pub(crate) fn first(buyer_number: u64) -> BuyerAttempt {
         BuyerAttempt { buyer_number, earlier_attempt_count: 0, scheduled_at: None, has_valid_card: true }
     }
 
-    pub fn new_scheduled(
+    pub(crate) fn new_scheduled(
         buyer_number: u64,
         earlier_attempt_count: u64,
         scheduled_at: Instant,

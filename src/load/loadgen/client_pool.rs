@@ -10,7 +10,7 @@ use super::http_request::RawRequest;
 
 /// A pool that creates clients on demand, up to a limit.
 #[derive(Debug)]
-pub struct ClientPool {
+pub(crate) struct ClientPool {
     nodes: Rc<TargetNodes>,
     permits: Semaphore,
     waiter_count: Cell<usize>,
@@ -48,7 +48,7 @@ impl ClientPool {
         outcome
     }
 
-    pub fn waiter_count(&self) -> usize {
+    pub(crate) fn waiter_count(&self) -> usize {
         self.waiter_count.get()
     }
 

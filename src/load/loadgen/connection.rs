@@ -6,11 +6,11 @@
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use cli::admin_client::{NodeEndpoint, NodeStream};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
 use super::http_request::RawRequest;
-use cli::admin_client::{NodeEndpoint, NodeStream};
 
 /// Timeout for connecting and for each request. It is slightly longer than the server's own request timeout.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(6);
@@ -29,7 +29,7 @@ pub(super) struct Connection {
 }
 
 #[derive(Clone, Debug)]
-pub struct RawResponse {
+pub(crate) struct RawResponse {
     pub(super) status: u16,
     pub(super) body: Bytes,
 }

@@ -4,9 +4,10 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use cli::admin_client::NodeEndpoint;
+
 use super::connection::{Connection, NoResponse, RawResponse};
 use super::http_request::RawRequest;
-use cli::admin_client::NodeEndpoint;
 
 /// How long a request is retried.
 pub(super) const RETRY_TIMEOUT: Duration = Duration::from_secs(30);

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Instant;
 
+use cli::admin_client::NodeEndpoint;
 use tokio::sync::oneshot;
 use tokio::task::LocalSet;
 use tokio_util::sync::CancellationToken;
@@ -20,7 +21,6 @@ use super::progress::LoadProgress;
 use super::reservation_batch::{self, BatchQueue};
 use super::stats::ClientStats;
 use super::workload::Workload;
-use cli::admin_client::NodeEndpoint;
 
 /// Maximum concurrent checkout requests (pay, poll, cancel), separate from the limit on reservation requests.
 const CHECKOUT_CONCURRENCY: usize = 48;
@@ -30,42 +30,42 @@ const CHECKOUT_QUEUE_MAX: usize = 200;
 const WAITING_REQUESTS_MAX: usize = 100_000;
 
 /// State shared by all simulated buyers.
-pub struct LoadGenerator {
-    pub workload: Workload,
+pub(crate) struct LoadGenerator {
+    pub(crate) workload: Workload,
     pub(super) request_factory: RequestFactory,
-    pub reservation_pool: ClientPool,
+    pub(crate) reservation_pool: ClientPool,
     /// Reservation requests waiting to be sent in batches. If set, it is used instead of `reservation_pool`.
     pub(super) batch_queue: Option<Rc<BatchQueue>>,
     /// Clients for paying, polling and cancelling reservations.
     pub(super) checkout_pool: ClientPool,
     /// Client for the payment provider's 3-D Secure pages.
     pub(super) card_auth_client: reqwest::Client,
-    pub progress: Arc<LoadProgress>,
-    pub outage_tracker: Arc<LeaderOutageTracker>,
+    pub(crate) progress: Arc<LoadProgress>,
+    pub(crate) outage_tracker: Arc<LeaderOutageTracker>,
     /// Buyers who will try again if units become available.
-    pub returning_buyers: RefCell<VecDeque<BuyerAttempt>>,
+    pub(crate) returning_buyers: RefCell<VecDeque<BuyerAttempt>>,
     /// The number of unfinished reservation requests, plus the reservations whose checkout is unfinished.
     in_flight_count: Cell<usize>,
     /// Cancelled once all buyers have arrived.
-    pub arrivals_done: CancellationToken,
+    pub(crate) arrivals_done: CancellationToken,
     /// Cancelled to make the buyers in a queue or on a waitlist stop polling.
-    pub sale_ended: CancellationToken,
-    pub stats: RefCell<ClientStats>,
+    pub(crate) sale_ended: CancellationToken,
+    pub(crate) stats: RefCell<ClientStats>,
 }
 
 #[derive(Debug)]
-pub struct LoadConfig {
-    pub workload: Workload,
-    pub nodes: Vec<NodeEndpoint>,
-    pub progress: Arc<LoadProgress>,
-    pub outage_tracker: Arc<LeaderOutageTracker>,
+pub(crate) struct LoadConfig {
+    pub(crate) workload: Workload,
+    pub(crate) nodes: Vec<NodeEndpoint>,
+    pub(crate) progress: Arc<LoadProgress>,
+    pub(crate) outage_tracker: Arc<LeaderOutageTracker>,
 }
 
 /// Starts the load generator on a dedicated thread, so that other work cannot delay it.
 ///
 /// `run_buyers` schedules the arrivals and returns when all buyers have finished. The returned future then
 /// yields the statistics.
-pub fn spawn_load_generator<F>(
+pub(crate) fn spawn_load_generator<F>(
     config: LoadConfig,
     run_buyers: F,
 ) -> Result<impl Future<Output = Result<ClientStats, Error>>, Error>
@@ -128,24 +128,24 @@ impl LoadGenerator {
         self.in_flight_count.set(self.in_flight_count.get().saturating_sub(1));
     }
 
-    pub fn is_idle(&self) -> bool {
+    pub(crate) fn is_idle(&self) -> bool {
         self.in_flight_count.get() == 0
     }
 
     /// Returns the number of reservation requests that are waiting for a connection.
-    pub fn waiting_request_count(&self) -> usize {
+    pub(crate) fn waiting_request_count(&self) -> usize {
         self.batch_queue.as_ref().map_or(self.reservation_pool.waiter_count(), |queue| queue.ready_count())
     }
 
     /// Returns whether the waiting reservation requests have reached the limit that bounds their memory use.
-    pub fn is_request_queue_full(&self) -> bool {
+    pub(crate) fn is_request_queue_full(&self) -> bool {
         self.batch_queue
             .as_ref()
             .map_or(self.waiting_request_count() >= WAITING_REQUESTS_MAX, |queue| queue.is_full())
     }
 
     /// Returns whether the checkout queue is so long that reservations could expire before they are paid.
-    pub fn is_checkout_backlogged(&self) -> bool {
+    pub(crate) fn is_checkout_backlogged(&self) -> bool {
         self.checkout_pool.waiter_count() > CHECKOUT_QUEUE_MAX
     }
 }

@@ -8,7 +8,7 @@ const RECOVERY_PERIOD: Duration = Duration::from_secs(1);
 
 /// The timestamps of an outage, each set once when it is observed.
 #[derive(Debug, Default)]
-pub struct LeaderOutageTracker {
+pub(crate) struct LeaderOutageTracker {
     killed_at: OnceLock<Instant>,
     /// When the killed process was seen to have exited. It cannot have served any request sent after this.
     exited_at: OnceLock<Instant>,
@@ -17,18 +17,18 @@ pub struct LeaderOutageTracker {
 
 impl LeaderOutageTracker {
     /// Records that the leader is about to be killed.
-    pub fn record_kill(&self) {
+    pub(crate) fn record_kill(&self) {
         let _ = self.killed_at.set(Instant::now());
     }
 
     /// Records that the leader's process has exited.
-    pub fn record_exit(&self) {
+    pub(crate) fn record_exit(&self) {
         let _ = self.exited_at.set(Instant::now());
     }
 
     /// Records that a request was granted or refused. `sent_at` is when it was last sent. The first such
     /// request that was sent after the leader exited ends the outage.
-    pub fn record_response(&self, sent_at: Instant, now: Instant) {
+    pub(crate) fn record_response(&self, sent_at: Instant, now: Instant) {
         if self.recovered_at.get().is_none()
             && self.exited_at.get().is_some_and(|exited_at| sent_at > *exited_at)
         {
@@ -37,29 +37,29 @@ impl LeaderOutageTracker {
     }
 
     /// Returns whether the leader was killed at or before `moment`.
-    pub fn started_before(&self, moment: Instant) -> bool {
+    pub(crate) fn started_before(&self, moment: Instant) -> bool {
         self.killed_at.get().is_some_and(|killed_at| *killed_at <= moment)
     }
 
     /// Returns whether the leader has been killed.
-    pub fn has_started(&self) -> bool {
+    pub(crate) fn has_started(&self) -> bool {
         self.killed_at.get().is_some()
     }
 
     /// Returns whether the new leader has responded.
-    pub fn is_over(&self) -> bool {
+    pub(crate) fn is_over(&self) -> bool {
         self.recovered_at.get().is_some()
     }
 
     /// Returns whether a request overlapped the outage or the `RECOVERY_PERIOD` after it.
-    pub fn overlaps(&self, sent_at: Instant, done_at: Instant) -> bool {
+    pub(crate) fn overlaps(&self, sent_at: Instant, done_at: Instant) -> bool {
         let is_after_recovery_period =
             self.recovered_at.get().is_some_and(|recovered_at| sent_at > *recovered_at + RECOVERY_PERIOD);
         self.started_before(done_at) && !is_after_recovery_period
     }
 
     /// Returns the time from the kill until the new leader first granted or refused a request.
-    pub fn duration(&self) -> Option<Duration> {
+    pub(crate) fn duration(&self) -> Option<Duration> {
         Some(self.recovered_at.get()?.duration_since(*self.killed_at.get()?))
     }
 }

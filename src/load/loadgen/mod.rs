@@ -28,17 +28,19 @@ mod stats;
 mod verification;
 mod workload;
 
-pub use buyer::BuyerAttempt;
-pub use error::Error;
-pub use generator::{LoadConfig, LoadGenerator, spawn_load_generator};
-pub use leader_outage::LeaderOutageTracker;
-pub use options::{BatchArgs, parse_rate};
-pub use progress::{LoadProgress, show_progress};
-pub use queue_or_draw::{EntrantRecord, QueueOrDrawBuyer, QueueOrDrawStats};
-pub use report::{LoadReport, RunConditions, SalesTotals};
-pub use reservation::{reserve, start_reservation};
-pub use reservation_batch::check_batch_route;
-pub use schedule::{ArrivalSchedule, warn_if_behind_schedule};
-pub use stats::ClientStats;
-pub use verification::{NodeToVerify, fetch_orders, fetch_stock, retry_until_no_violations, verify_nodes};
-pub use workload::{BuyerBehavior, DEFAULT_THINK_TIME_MAX, Workload};
+pub(crate) use buyer::BuyerAttempt;
+pub(crate) use error::Error;
+pub(crate) use generator::{LoadConfig, LoadGenerator, spawn_load_generator};
+pub(crate) use leader_outage::LeaderOutageTracker;
+pub(crate) use options::{BatchArgs, parse_rate};
+pub(crate) use progress::{LoadProgress, show_progress};
+pub(crate) use queue_or_draw::{EntrantRecord, QueueOrDrawBuyer, QueueOrDrawStats};
+pub(crate) use report::{LoadReport, RunConditions, SalesTotals};
+pub(crate) use reservation::{reserve, start_reservation};
+pub(crate) use reservation_batch::check_batch_route;
+pub(crate) use schedule::{ArrivalSchedule, warn_if_behind_schedule};
+pub(crate) use stats::ClientStats;
+pub(crate) use verification::{
+    NodeToVerify, fetch_orders, fetch_stock, retry_until_no_violations, verify_nodes,
+};
+pub(crate) use workload::{BuyerBehavior, DEFAULT_THINK_TIME_MAX, Workload};

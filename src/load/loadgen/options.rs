@@ -7,7 +7,7 @@ const RATE_MAX: u32 = 1_000_000;
 const UNBATCHED_RATE_MAX: u32 = 100_000;
 
 #[derive(Clone, Copy, Debug, clap::Args)]
-pub struct BatchArgs {
+pub(crate) struct BatchArgs {
     /// Send attempts through POST /v1/reservations/batch, up to SIZE per request, from 1 to 1000. A batch is
     /// sent when it is full or after 2 ms [default without SIZE: 500].
     #[arg(
@@ -23,11 +23,11 @@ pub struct BatchArgs {
 
 impl BatchArgs {
     /// Returns the batch size, or `None` to send each reservation attempt in its own HTTP request.
-    pub fn size(self) -> Option<usize> {
+    pub(crate) fn size(self) -> Option<usize> {
         self.batch
     }
 
-    pub fn check_rate(self, rate: u32) -> Result<(), Error> {
+    pub(crate) fn check_rate(self, rate: u32) -> Result<(), Error> {
         if self.batch.is_none() && rate > UNBATCHED_RATE_MAX {
             return Err(Error::RateNeedsBatch { rate, max: UNBATCHED_RATE_MAX });
         }
@@ -35,7 +35,7 @@ impl BatchArgs {
     }
 }
 
-pub fn parse_rate(text: &str) -> Result<u32, &'static str> {
+pub(crate) fn parse_rate(text: &str) -> Result<u32, &'static str> {
     let rate = text.parse().ok().filter(|rate| (1..=RATE_MAX).contains(rate));
     rate.ok_or("expected a number of attempts per second from 1 to 1000000, like 10000")
 }

@@ -12,44 +12,44 @@ const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The progress of a load test, as observed by its simulated buyers. Other threads may read it.
 #[derive(Debug, Default)]
-pub struct LoadProgress {
+pub(crate) struct LoadProgress {
     /// Completed reservation requests.
-    pub completed_requests: SharedCounter,
-    pub refused_requests: SharedCounter,
-    pub granted_holds: SharedCounter,
+    pub(crate) completed_requests: SharedCounter,
+    pub(crate) refused_requests: SharedCounter,
+    pub(crate) granted_holds: SharedCounter,
     /// Units that are reserved but not yet sold, including those being paid for.
-    pub held_units: SharedCounter,
+    pub(crate) held_units: SharedCounter,
     /// Units with a payment in progress.
-    pub units_in_payment: SharedCounter,
-    pub sold_units: SharedCounter,
+    pub(crate) units_in_payment: SharedCounter,
+    pub(crate) sold_units: SharedCounter,
     /// Buyers who have arrived so far. A buyer who returns to try again is not counted twice.
-    pub arrived_buyers: SharedCounter,
+    pub(crate) arrived_buyers: SharedCounter,
 }
 
 /// A counter that one thread writes and others read.
 #[derive(Debug, Default)]
-pub struct SharedCounter(AtomicI64);
+pub(crate) struct SharedCounter(AtomicI64);
 
 impl SharedCounter {
-    pub fn add(&self, delta: i64) {
+    pub(crate) fn add(&self, delta: i64) {
         self.0.fetch_add(delta, Ordering::Relaxed);
     }
 
-    pub fn get(&self) -> i64 {
+    pub(crate) fn get(&self) -> i64 {
         self.0.load(Ordering::Relaxed)
     }
 }
 
 impl LoadProgress {
     /// Returns the number of units that are neither held nor sold.
-    pub fn available_units(&self, stock: u64) -> i64 {
+    pub(crate) fn available_units(&self, stock: u64) -> i64 {
         i64::try_from(stock).unwrap_or(i64::MAX) - self.held_units.get() - self.sold_units.get()
     }
 }
 
 /// Draws the progress bar until the future is dropped. Draws nothing unless stderr is a terminal. `total` is
 /// the expected number of buyer arrivals.
-pub async fn show_progress(
+pub(crate) async fn show_progress(
     total: u64,
     progress: &LoadProgress,
     outage_tracker: &LeaderOutageTracker,

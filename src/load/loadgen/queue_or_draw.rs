@@ -18,26 +18,26 @@ const WINNERS_PER_INVALID_CARD: u64 = 10;
 
 /// What the buyers of a queue or draw were told.
 #[derive(Debug, Default)]
-pub struct QueueOrDrawStats {
+pub(crate) struct QueueOrDrawStats {
     /// The buyers who joined the queue or entered the draw, by id.
-    pub buyers: BTreeMap<String, EntrantRecord>,
-    pub poll_count: u64,
+    pub(crate) buyers: BTreeMap<String, EntrantRecord>,
+    pub(crate) poll_count: u64,
     /// The hash of the draw's entries and stock, as published by the cluster. The hash must be fixed before
     /// the random value that decides the draw is known, so a hash that is first seen later is not recorded.
-    pub entries_hash: Option<String>,
+    pub(crate) entries_hash: Option<String>,
     /// Responses that a correct cluster does not give, such as reporting that a queued buyer has no place.
-    pub violations: Vec<String>,
+    pub(crate) violations: Vec<String>,
     winner_count: u64,
 }
 
 #[derive(Debug, Default)]
-pub struct EntrantRecord {
+pub(crate) struct EntrantRecord {
     /// The public id of the buyer's draw entry.
-    pub ticket: Option<String>,
+    pub(crate) ticket: Option<String>,
     /// Whether the queue admitted the buyer, or the buyer won the draw.
-    pub was_admitted_or_won: bool,
+    pub(crate) was_admitted_or_won: bool,
     /// Whether the waitlist reserved units for the buyer.
-    pub has_waitlist_reservation: bool,
+    pub(crate) has_waitlist_reservation: bool,
 }
 
 /// The fields that a buyer reads from a place in a queue, or from an entry in a waitlist or draw.
@@ -54,14 +54,14 @@ struct EntryResponse {
 /// is its own group, so the product id is used there.
 ///
 /// The `buy_via_*` methods return `Some` only if the draw or the waitlist reserved units for the buyer.
-pub struct QueueOrDrawBuyer {
+pub(crate) struct QueueOrDrawBuyer {
     generator: Rc<LoadGenerator>,
     attempt: BuyerAttempt,
     id: String,
 }
 
 impl QueueOrDrawBuyer {
-    pub fn new(generator: &Rc<LoadGenerator>, attempt: BuyerAttempt) -> QueueOrDrawBuyer {
+    pub(crate) fn new(generator: &Rc<LoadGenerator>, attempt: BuyerAttempt) -> QueueOrDrawBuyer {
         QueueOrDrawBuyer {
             generator: Rc::clone(generator),
             attempt,
@@ -71,7 +71,7 @@ impl QueueOrDrawBuyer {
 
     /// Joins the queue, polls as instructed, and reserves when admitted. If the units are gone by then, joins
     /// the waitlist.
-    pub async fn buy_via_queue(mut self) -> Option<()> {
+    pub(crate) async fn buy_via_queue(mut self) -> Option<()> {
         let path = format!("/v1/groups/{}/queue", self.generator.workload.product);
         let mut place = self.join(&path, "{}").await?;
         self.record_join(None);
@@ -96,7 +96,7 @@ impl QueueOrDrawBuyer {
     }
 
     /// Enters the draw, and reads the result once `draw_done` completes. A loser then polls the waitlist.
-    pub async fn buy_via_draw(mut self, draw_done: impl Future<Output = ()>) -> Option<()> {
+    pub(crate) async fn buy_via_draw(mut self, draw_done: impl Future<Output = ()>) -> Option<()> {
         let product = &self.generator.workload.product;
         let path = format!("/v1/groups/{product}/draw/entries");
         let mut entry = self.join(&path, &format!("{{\"product_id\":\"{product}\"}}")).await?;

@@ -15,7 +15,7 @@ use super::verification::VerificationReport;
 use super::workload::Workload;
 
 #[derive(Debug, Serialize)]
-pub struct LoadReport {
+pub(crate) struct LoadReport {
     /// Units available at the start.
     stock: u64,
     buyers: u64,
@@ -68,23 +68,23 @@ struct BatchReport {
 
 /// Totals read from the cluster or the payment provider after a run.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
-pub struct SalesTotals {
+pub(crate) struct SalesTotals {
     /// Units sold.
-    pub sold: u64,
+    pub(crate) sold: u64,
     /// Units sold or held in excess of the stock.
-    pub oversold: u64,
+    pub(crate) oversold: u64,
     /// Captured charges.
-    pub captured: u64,
+    pub(crate) captured: u64,
     /// Successful refunds.
-    pub refunded: u64,
+    pub(crate) refunded: u64,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-pub struct RunConditions {
-    pub buyer_count: u64,
+pub(crate) struct RunConditions {
+    pub(crate) buyer_count: u64,
     /// The number of faults injected at the payment provider. It is known only for the built-in simulator.
-    pub provider_fault_count: Option<u64>,
-    pub killed_node: Option<u64>,
+    pub(crate) provider_fault_count: Option<u64>,
+    pub(crate) killed_node: Option<u64>,
 }
 
 /// Latencies of reservation requests in milliseconds. A latency starts at the request's scheduled time, or at
@@ -114,7 +114,7 @@ impl LatencyPercentiles {
 }
 
 impl LoadReport {
-    pub fn new(
+    pub(crate) fn new(
         workload: &Workload,
         conditions: RunConditions,
         stats: &ClientStats,
@@ -154,7 +154,7 @@ impl LoadReport {
     }
 
     /// Returns the violated invariants, including overselling.
-    pub fn violations(&self) -> Vec<String> {
+    pub(crate) fn violations(&self) -> Vec<String> {
         let mut violations = self.audit.violations.clone();
         if self.totals.oversold > 0 {
             violations.push(format!("{} units were oversold", self.totals.oversold));
@@ -163,7 +163,7 @@ impl LoadReport {
     }
 
     /// Returns whether units were granted both before and after the leader was killed.
-    pub fn has_grants_around_kill(&self) -> bool {
+    pub(crate) fn has_grants_around_kill(&self) -> bool {
         self.grants_before_kill > 0 && self.grants_after_kill > 0
     }
 

@@ -1,4 +1,4 @@
-//! Sends a simulated buyer's reservation request (an attempt) and records its result.
+//! Sends a simulated buyer's attempt and records its result.
 
 use std::rc::Rc;
 use std::time::Instant;
@@ -56,7 +56,7 @@ pub(super) struct AttemptTiming {
 
 /// Starts an attempt without waiting for it. If batching is enabled, the attempt joins the next batch
 /// request. Otherwise it runs in a task of its own.
-pub fn start_reservation(generator: &Rc<LoadGenerator>, attempt: BuyerAttempt) {
+pub(crate) fn start_reservation(generator: &Rc<LoadGenerator>, attempt: BuyerAttempt) {
     generator.increment_in_flight();
     if let Some(queue) = &generator.batch_queue {
         return queue.push(attempt);
@@ -70,7 +70,7 @@ pub fn start_reservation(generator: &Rc<LoadGenerator>, attempt: BuyerAttempt) {
 
 /// Sends a reservation request, and starts the checkout if the reservation is granted. Returns the final
 /// response, or `None` if the retries timed out.
-pub async fn reserve(generator: &Rc<LoadGenerator>, attempt: BuyerAttempt) -> Option<RawResponse> {
+pub(crate) async fn reserve(generator: &Rc<LoadGenerator>, attempt: BuyerAttempt) -> Option<RawResponse> {
     let build_request =
         || generator.request_factory.reserve_request(attempt, &attempt.buyer_id(&generator.workload));
     let should_retry_rejected = generator.workload.behavior == BuyerBehavior::Realistic;

@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use cli::admin_client::NodeEndpoint;
 use serde::Deserialize;
 use tokio::sync::{Mutex, Notify};
 use tokio::task::spawn_local;
@@ -23,7 +24,6 @@ use super::generator::LoadGenerator;
 use super::http_request::RequestFactory;
 use super::reservation::{self, AttemptResult, AttemptTiming};
 use super::workload::{BuyerBehavior, Workload};
-use cli::admin_client::NodeEndpoint;
 
 /// How long the oldest attempt waits for its batch to fill.
 const BATCH_FILL_TIMEOUT: Duration = Duration::from_millis(2);
@@ -205,7 +205,7 @@ fn parse_results(response: &RawResponse, count: usize) -> Vec<AttemptResult<'_>>
 
 /// Checks that every node that responds accepts batches. During a rolling upgrade, older nodes may lack the
 /// endpoint.
-pub async fn check_batch_route(workload: &Workload, nodes: &[NodeEndpoint]) -> Result<(), Error> {
+pub(crate) async fn check_batch_route(workload: &Workload, nodes: &[NodeEndpoint]) -> Result<(), Error> {
     // The batch has one invalid attempt, so nothing is reserved. It is padded to the size of a full batch, to
     // detect a proxy whose body size limit is too low.
     let requests = RequestFactory::new(workload);

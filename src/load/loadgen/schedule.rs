@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use cli::output;
 use serde::Serialize;
 use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
@@ -13,7 +14,6 @@ use super::generator::LoadGenerator;
 use super::progress::per_second;
 use super::reservation::{record_not_sent, start_reservation};
 use super::stats::ClientStats;
-use cli::output;
 
 /// How often the scheduler wakes to start the requests that are due.
 const TICK_INTERVAL: Duration = Duration::from_millis(1);
@@ -21,14 +21,14 @@ const TICK_INTERVAL: Duration = Duration::from_millis(1);
 const LAG_WARNING_MS: u64 = 50;
 
 #[derive(Clone, Debug)]
-pub struct ArrivalSchedule {
+pub(crate) struct ArrivalSchedule {
     /// Reservation requests per second.
-    pub attempts_per_sec: u64,
-    pub attempt_count: u64,
+    pub(crate) attempts_per_sec: u64,
+    pub(crate) attempt_count: u64,
     /// The range of buyer numbers. Requests cycle through these buyers.
-    pub buyer_numbers: Range<u64>,
+    pub(crate) buyer_numbers: Range<u64>,
     /// Cancelling this token stops the schedule from starting more requests.
-    pub stop: CancellationToken,
+    pub(crate) stop: CancellationToken,
 }
 
 /// How well the load generator and the cluster kept up with a schedule.
@@ -45,7 +45,7 @@ pub(super) struct RateReport {
 impl ArrivalSchedule {
     /// Sends all reservation requests, then waits until each granted reservation is paid, cancelled or
     /// expired.
-    pub async fn run_to_completion(self, generator: &Rc<LoadGenerator>) {
+    pub(crate) async fn run_to_completion(self, generator: &Rc<LoadGenerator>) {
         self.run_arrivals(generator).await;
         generator.arrivals_done.cancel();
         while !generator.is_idle() {
@@ -55,7 +55,7 @@ impl ArrivalSchedule {
 
     /// Sends all reservation requests, waits for their results, and records the achieved rate. Does not wait
     /// for the payments.
-    pub async fn run_arrivals(&self, generator: &Rc<LoadGenerator>) {
+    pub(crate) async fn run_arrivals(&self, generator: &Rc<LoadGenerator>) {
         let started_at = Instant::now();
         let (arrival_count, lag) = self.send_attempts(generator, started_at).await;
         while generator.progress.completed_requests.get() < generator.progress.arrived_buyers.get() {
@@ -113,7 +113,7 @@ impl ArrivalSchedule {
 }
 
 /// Prints a note if the load generator fell behind its schedule.
-pub fn warn_if_behind_schedule(stats: &ClientStats) {
+pub(crate) fn warn_if_behind_schedule(stats: &ClientStats) {
     if let Some(RateReport { lag_ms, .. }) = stats.rate_report.filter(|rate| rate.lag_ms > LAG_WARNING_MS) {
         output::print_note(format_args!(
             "this machine sent attempts up to {lag_ms} ms late, which inflates the latencies; use another \

@@ -14,7 +14,7 @@ const LATENCY_MAX_MICROS: u64 = 60_000_000;
 
 /// The responses that the clients received during a run.
 #[derive(Debug)]
-pub struct ClientStats {
+pub(crate) struct ClientStats {
     /// Number of completed reservation requests. A request and its retries count once.
     pub(super) attempt_count: u64,
     pub(super) grants_before_leader_kill: u64,
@@ -39,8 +39,8 @@ pub struct ClientStats {
     pub(super) holds: Vec<HoldRecord>,
     pub(super) declined_card_count: u64,
     /// Results of the buyers who go through a queue, a waitlist or a draw.
-    pub queue_or_draw_stats: QueueOrDrawStats,
-    pub started_at: Instant,
+    pub(crate) queue_or_draw_stats: QueueOrDrawStats,
+    pub(crate) started_at: Instant,
     /// When new buyers stopped arriving: the number of reservation requests completed by then, and the time.
     pub(super) arrival_phase_end: Option<(u64, Instant)>,
     pub(super) finished_at: Instant,
@@ -114,12 +114,12 @@ impl ClientStats {
     }
 
     /// Returns the buyer of each reservation that the cluster granted.
-    pub fn buyers_with_holds(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn buyers_with_holds(&self) -> impl Iterator<Item = &str> {
         self.holds.iter().map(|hold| hold.buyer.as_str())
     }
 
     /// Marks the end of the arrival phase, in which new buyers arrive.
-    pub fn end_arrival_phase(&mut self) {
+    pub(crate) fn end_arrival_phase(&mut self) {
         self.arrival_phase_end = Some((self.attempt_count, Instant::now()));
     }
 

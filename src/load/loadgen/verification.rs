@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use cli::admin_client::{self, ApiClient, ApiRequest, AuditReport, ListPage, Order, Stock};
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
 
 use super::Error;
 use super::stats::{ClientStats, HoldOutcome, HoldRecord};
 use super::workload::Workload;
-use cli::admin_client::{self, ApiClient, ApiRequest, AuditReport, ListPage, Order, Stock};
 
 /// How long a restarted node may take to catch up.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(15);
@@ -19,29 +19,29 @@ const HOLD_CHECK_CONCURRENCY: usize = 32;
 
 /// A node's name and an API client that sends requests only to that node.
 #[derive(Clone, Debug)]
-pub struct NodeToVerify {
+pub(crate) struct NodeToVerify {
     /// The name used in messages.
-    pub name: String,
-    pub api: Arc<ApiClient>,
+    pub(crate) name: String,
+    pub(crate) api: Arc<ApiClient>,
 }
 
 #[derive(Debug, Default, Serialize)]
-pub struct VerificationReport {
-    pub ok: bool,
-    pub violations: Vec<String>,
+pub(crate) struct VerificationReport {
+    pub(crate) ok: bool,
+    pub(crate) violations: Vec<String>,
     /// The number of nodes that responded.
     pub(super) nodes: usize,
     /// The error for each node that did not respond.
     #[serde(rename = "unheard")]
-    pub unreachable_errors: Vec<String>,
+    pub(crate) unreachable_errors: Vec<String>,
     /// The number of acknowledged holds that were checked.
     pub(super) holds: usize,
     /// The number of orders placed by this load test's buyers.
-    pub orders: u64,
+    pub(crate) orders: u64,
 }
 
 impl VerificationReport {
-    pub fn with_violations(mut self, violations: &[String]) -> VerificationReport {
+    pub(crate) fn with_violations(mut self, violations: &[String]) -> VerificationReport {
         self.violations.extend(violations.iter().cloned());
         self.ok = self.violations.is_empty();
         self
@@ -50,7 +50,7 @@ impl VerificationReport {
 
 /// Verifies every reachable node, giving lagging nodes time to catch up. With `expect_sold_out`, also
 /// requires as many orders as there were units in stock.
-pub async fn verify_nodes(
+pub(crate) async fn verify_nodes(
     workload: &Workload,
     nodes: &[NodeToVerify],
     stats: &ClientStats,
@@ -95,12 +95,12 @@ pub async fn verify_nodes(
     Ok(report)
 }
 
-pub async fn fetch_stock(api: &ApiClient, product: &str) -> Result<Stock, Error> {
+pub(crate) async fn fetch_stock(api: &ApiClient, product: &str) -> Result<Stock, Error> {
     Ok(api.call(ApiRequest::get(format!("/v1/products/{product}/stock"))).await?.json()?)
 }
 
 /// Repeats `check` until it finds no violations or `timeout` elapses, because a node may be lagging.
-pub async fn retry_until_no_violations(
+pub(crate) async fn retry_until_no_violations(
     timeout: Duration,
     mut check: impl AsyncFnMut() -> Result<Vec<String>, Error>,
 ) -> Result<Vec<String>, Error> {
@@ -195,7 +195,7 @@ fn check_orders(
 }
 
 /// Fetches every page of a product's orders.
-pub async fn fetch_orders(api: &ApiClient, product: &str) -> Result<Vec<Order>, Error> {
+pub(crate) async fn fetch_orders(api: &ApiClient, product: &str) -> Result<Vec<Order>, Error> {
     let mut orders = Vec::new();
     let mut page_cursor = None;
     loop {

@@ -5,41 +5,41 @@ use std::time::Duration;
 use config::Secret;
 
 /// The default for [`Workload::think_time_max`]. `flashsale demo` can raise it so that viewers can follow.
-pub const DEFAULT_THINK_TIME_MAX: Duration = Duration::from_millis(60);
+pub(crate) const DEFAULT_THINK_TIME_MAX: Duration = Duration::from_millis(60);
 
 /// The product under test and the behavior of its buyers.
 #[derive(Clone, Debug)]
-pub struct Workload {
-    pub product: String,
+pub(crate) struct Workload {
+    pub(crate) product: String,
     /// Units available at the start.
-    pub initial_stock: u64,
-    pub hold_duration: Duration,
+    pub(crate) initial_stock: u64,
+    pub(crate) hold_duration: Duration,
     /// The longest time that a buyer keeps a hold before paying or cancelling.
-    pub think_time_max: Duration,
-    pub max_per_buyer: u64,
-    pub behavior: BuyerBehavior,
+    pub(crate) think_time_max: Duration,
+    pub(crate) max_per_buyer: u64,
+    pub(crate) behavior: BuyerBehavior,
     /// The prefix that identifies this run's buyer ids.
-    pub buyer_prefix: String,
+    pub(crate) buyer_prefix: String,
     /// The bearer token that lets the generator act for buyers, if the cluster requires one.
-    pub bearer_token: Option<Secret>,
+    pub(crate) bearer_token: Option<Secret>,
     /// The seed for the buyers' random choices.
-    pub seed: u64,
+    pub(crate) seed: u64,
     /// Maximum number of single (unbatched) reservation requests in flight across all nodes.
-    pub requests_in_flight_max: usize,
+    pub(crate) requests_in_flight_max: usize,
     /// Maximum number of reservation attempts in a batch request. `None` sends each attempt in its own
     /// request.
-    pub batch_size_max: Option<usize>,
+    pub(crate) batch_size_max: Option<usize>,
 }
 
 impl Workload {
     /// Returns whether a buyer id belongs to this run.
-    pub fn has_buyer(&self, buyer: &str) -> bool {
+    pub(crate) fn has_buyer(&self, buyer: &str) -> bool {
         buyer.strip_prefix(&self.buyer_prefix).is_some_and(|rest| rest.starts_with('-'))
     }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum BuyerBehavior {
+pub(crate) enum BuyerBehavior {
     /// Some buyers abandon their hold, some cancel it, and some cards are declined. Buyers retry on 429 and
     /// 503, and come back after `sold_out` if units may become available again.
     Realistic,

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use crate::loadgen;
 use cli::admin_client;
 use platform::signals;
+
+use crate::loadgen;
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {

@@ -2,11 +2,11 @@
 
 use std::time::{Duration, SystemTime};
 
+use cli::admin_client::{self, ApiClient, ApiRequest};
+use cli::output;
 use serde_json::{Value, json};
 
 use super::Error;
-use cli::admin_client::{self, ApiClient, ApiRequest};
-use cli::output;
 
 /// Time from the test's planned end until the copy's sale closes. The closing time takes the copy off sale
 /// even if the test fails to archive it.

@@ -4,6 +4,9 @@ use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 use std::time::Duration;
 
+use cli::admin_client::{self, ApiClient, ApiRequest, ConnectionArgs, Order, Product, SinkList};
+use cli::output;
+use platform::signals::ShutdownSignals;
 use tokio_util::sync::CancellationToken;
 
 use super::Error;
@@ -12,9 +15,6 @@ use crate::loadgen::{
     self, ArrivalSchedule, BatchArgs, BuyerBehavior, ClientStats, LeaderOutageTracker, LoadConfig,
     LoadProgress, LoadReport, NodeToVerify, RunConditions, SalesTotals, Workload,
 };
-use cli::admin_client::{self, ApiClient, ApiRequest, ConnectionArgs, Order, Product, SinkList};
-use cli::output;
-use platform::signals::ShutdownSignals;
 
 /// Maximum reservation requests in flight. Each needs a connection, so this stays well below the common limit
 /// of 1,024 open files.

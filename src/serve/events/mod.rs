@@ -12,6 +12,8 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
+use config::outbound_http;
+use config::{Config, SinkConfig, SinkKind};
 use engine::ShardId;
 use futures_util::FutureExt;
 use gateway::backend_api::SinkAdmin;
@@ -31,8 +33,6 @@ use tracing::error;
 use webhook::WebhookDestination;
 
 use super::{Error, metrics};
-use config::outbound_http;
-use config::{Config, SinkConfig, SinkKind};
 
 /// The longest delay between a sink's retries. A sink is the operator's own server, so it is retried more
 /// often than a webhook.

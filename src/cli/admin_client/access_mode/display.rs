@@ -11,7 +11,7 @@ pub(super) struct AccessModeResponse {
     group: String,
     mode: String,
     queue: Option<QueueSettingsAndState>,
-    /// The latest draw. The server still reports it after the group has switched to another sale mode.
+    /// The latest draw. The server still reports it after the group has switched to another mode.
     draw: Option<DrawDetails>,
     waitlisted: u64,
 }

@@ -7,15 +7,15 @@ use std::num::NonZeroU16;
 use std::path::PathBuf;
 
 use catalog::{Catalog, ClusterState, ParseOptions, SizeLimits, StockMeaning};
+use config::product_input::{
+    now, parse_decimal_separator, parse_stock_meaning, parse_time, provider_charge_limits,
+};
 use jiff::tz::TimeZone;
 
 use crate::admin_client::{
     ApiClient, ApiRequest, ClusterStatus, ConnectionArgs, Error, ListPage, Product, input_file,
 };
 use crate::output;
-use config::product_input::{
-    now, parse_decimal_separator, parse_stock_meaning, parse_time, provider_charge_limits,
-};
 
 /// Arguments of `product import`.
 #[derive(Debug, clap::Args)]
