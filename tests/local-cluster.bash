@@ -21,7 +21,7 @@ begin() {
     local root flashsale
     root=$(dirname "${BASH_SOURCE[0]}")/..
     flashsale=$(realpath "${FLASHSALE:-${CARGO_TARGET_DIR:-$root/target}/debug/flashsale}")
-    [ -x "$flashsale" ] || fail "there is no $flashsale: build it with cargo build, or name another in FLASHSALE"
+    [ -x "$flashsale" ] || fail "there is no $flashsale: build it with cargo build --features test-build, or name another in FLASHSALE"
     : >"$work/up.log"
     "$flashsale" up --http-port 0 --data "$work/cluster" "$@" >"$work/up.log" 2>&1 &
     cluster=$!

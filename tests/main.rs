@@ -5,5 +5,7 @@
 
 mod chaos;
 mod cli;
+mod compatibility;
 mod e2e;
+mod overload;
 mod tls;

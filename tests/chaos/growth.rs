@@ -1,7 +1,6 @@
 //! Adds and removes cluster nodes while customers buy by card, and kills nodes during every such change.
 //!
-//! For the long version, run `FLASHSALE_CHANGES=100 FLASHSALE_SEED=7 cargo test --test system chaos::growth:: --
-//! --nocapture`.
+//! For the long version, run `FLASHSALE_CHANGES=100 FLASHSALE_SEED=7 .ci/extended growth`.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -32,6 +31,7 @@ const DOWNTIME_MS_MAX: u64 = 1_500;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by .ci/slow-tests"]
 async fn purchases_survive_growing_and_shrinking_under_kills() {
     let changes_wanted = env_number("FLASHSALE_CHANGES").unwrap_or(if_short_run_else(2, 8));
     let mut changes_done = 0;

@@ -1,7 +1,7 @@
 //! Kills random nodes at random times while buyers reserve stock, and checks the cluster's invariants.
 //!
-//! For the long version, run `FLASHSALE_KILLS=200 FLASHSALE_SEED=7 cargo test --test system chaos::kills:: --
-//! --nocapture`. Set `FLASHSALE_BIN` to test a different binary.
+//! For the long version, run `FLASHSALE_KILLS=200 FLASHSALE_SEED=7 .ci/extended kills`.
+//! Set `FLASHSALE_BIN` to test a different binary.
 
 use std::time::Duration;
 
@@ -21,6 +21,7 @@ const LONG_RUN_KILLS: u64 = 10;
 const SHORT_RUN_KILLS: u64 = 3;
 
 #[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
 async fn invariants_hold_under_random_kills() {
     let requested_kill_count = env_number("FLASHSALE_KILLS");
     let (kills_min, kills_max) = (

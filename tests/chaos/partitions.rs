@@ -23,6 +23,7 @@ const PINNED_BUYER_COUNT: u64 = 8;
 
 /// Two nodes cannot reach each other, but both can reach the third.
 #[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
 async fn cluster_stays_available_in_bridge_partition() {
     let mut sale = NetworkFaultFixture::start().await;
     for link_state in [LinkState::Blackhole, LinkState::Disconnected] {
@@ -64,6 +65,7 @@ async fn isolated_leader_serves_nothing_while_others_keep_selling() {
 }
 
 #[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
 async fn isolated_follower_rejoins_without_election() {
     let mut sale = NetworkFaultFixture::start_with(ClusterSettings::with_exclusive_machine_use()).await;
     for link_state in [LinkState::Blackhole, LinkState::Disconnected] {
@@ -130,6 +132,7 @@ async fn acknowledged_writes_survive_partition_with_restart() {
 }
 
 #[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
 async fn leadership_transfers_under_load_on_slow_links() {
     let mut sale = NetworkFaultFixture::start().await;
     sale.cluster.set_all_links(LinkState::Delayed(Duration::from_millis(20)));
@@ -147,11 +150,13 @@ async fn leadership_transfers_under_load_on_slow_links() {
 }
 
 #[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
 async fn leader_with_broken_outgoing_links_is_replaced() {
     check_sale_survives_broken_links(|leader, follower| (leader, follower)).await;
 }
 
 #[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
 async fn sale_continues_when_links_from_followers_to_leader_break() {
     check_sale_survives_broken_links(|leader, follower| (follower, leader)).await;
 }

@@ -210,6 +210,7 @@ async fn replay_repeats_events_with_new_delivery_ids() {
 }
 
 #[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
 async fn every_order_of_a_large_sale_arrives_after_an_outage_and_a_failover() {
     // The test must emit over 32 MiB of events, which was the most that version 1 of the state machine kept
     // for a shard. This shows that the limit no longer applies. A short test run uses few large events, and a

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use cluster::{RawConnection, raw_request};
 use tokio::task::JoinSet;
 
-use crate::stats::LoadStats;
+use crate::overload::stats::LoadStats;
 
 /// The product that all buyers reserve.
 pub(crate) const PRODUCT_ID: &str = "shoe";

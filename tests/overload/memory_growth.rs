@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use cluster::{Cluster, ClusterSettings, NODE_IDS, Product};
 
-use crate::buyer::{BuyerPool, PRODUCT_ID};
-use crate::stats::LoadStats;
+use crate::overload::buyer::{BuyerPool, PRODUCT_ID};
+use crate::overload::stats::LoadStats;
 
 /// The amount of memory that node 1 prefaults (touches in advance). The other nodes serve as the baseline.
 const PREFAULT_BYTES: u64 = 256 << 20;

@@ -10,8 +10,8 @@ use cluster::{
     Api, BackgroundTask, Cluster, ClusterSettings, NODE_IDS, Product, StopSignal, is_full_test_run,
 };
 
-use crate::buyer::{BuyerPool, PRODUCT_ID};
-use crate::stats::LoadStats;
+use crate::overload::buyer::{BuyerPool, PRODUCT_ID};
+use crate::overload::stats::LoadStats;
 
 /// The ratio of overload buyers to baseline buyers.
 const OVERLOAD_FACTOR: usize = 10;

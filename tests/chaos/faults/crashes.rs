@@ -91,6 +91,7 @@ async fn killed_leader_is_replaced_before_election_timeout() {
 }
 
 #[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
 async fn five_nodes_keep_selling_after_two_leaders_are_killed() {
     let mut cluster =
         Cluster::start(ClusterSettings { storage_node_count: 5, ..ClusterSettings::default() }).await;

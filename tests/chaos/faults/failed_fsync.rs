@@ -16,7 +16,12 @@ const CHILD_ENV_VAR: &str = "FLASHSALE_TEST_VICTIM";
 #[test]
 fn failed_sync_logs_one_error_and_exits_with_1() {
     let mut child = Command::new(std::env::current_exe().expect("a test binary"));
-    child.args(["--exact", "chaos::faults::failed_fsync::exits_when_a_sync_fails", "--ignored", "--nocapture"]);
+    child.args([
+        "--exact",
+        "chaos::faults::failed_fsync::exits_when_a_sync_fails",
+        "--ignored",
+        "--nocapture",
+    ]);
     let output = child.env(CHILD_ENV_VAR, "1").output().expect("child process starts");
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{stderr}");

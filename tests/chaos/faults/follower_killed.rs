@@ -68,6 +68,7 @@ async fn follower_behind_purge_point_catches_up_from_snapshot() {
 }
 
 #[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
 async fn follower_killed_during_snapshot_transfer_recovers() {
     let mut cluster = Cluster::start_with_proxies(ClusterSettings::with_small_log()).await;
     let profile = LoadProfile {

@@ -1,8 +1,8 @@
 //! Tests the cluster under load with a seeded random mix of process, network, clock and payment provider
 //! faults.
 //!
-//! For the long version, run `FLASHSALE_MINUTES=60 FLASHSALE_SEED=7 cargo test --test system chaos::mix:: --
-//! --nocapture`. Set `FLASHSALE_BIN` to test a different binary, which must be built with the `clock-offset`
+//! For the long version, run `FLASHSALE_MINUTES=60 FLASHSALE_SEED=7 .ci/extended mix`.
+//! Set `FLASHSALE_BIN` to test a different binary, which must be built with the `clock-offset`
 //! feature of `telemetry`.
 
 mod card_payments;
@@ -30,6 +30,7 @@ const DEFAULT_RUN_MINUTES: f64 = 0.5;
 const FAULT_DELAY_MS_MAX: u64 = 500;
 
 #[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
 async fn invariants_hold_under_random_faults() {
     let minutes = env_number::<f64>("FLASHSALE_MINUTES");
     let is_short = minutes.is_none() && !is_full_test_run();

@@ -3,8 +3,8 @@
 //! killed. Every payment must settle, and the provider's ledger must show no duplicate, unmatched or late
 //! charge.
 //!
-//! For the long version, run `FLASHSALE_PAYMENTS=1000 FLASHSALE_SEED=7 cargo test --test system chaos::payments:: --
-//! --nocapture`. It adds buyers that abandon card authentication, and more provider calls that time out.
+//! For the long version, run `FLASHSALE_PAYMENTS=1000 FLASHSALE_SEED=7 .ci/extended payments`.
+//! It adds buyers that abandon card authentication, and more provider calls that time out.
 
 use std::future::ready;
 use std::sync::Arc;
@@ -51,6 +51,7 @@ const REFUND_RECHECK_INTERVAL: &str = "5s";
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(300);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by .ci/slow-tests"]
 async fn payments_settle_under_combined_faults() {
     let payment_count = env_number("FLASHSALE_PAYMENTS").unwrap_or(DEFAULT_PAYMENT_COUNT);
     let is_long_run = payment_count >= LONG_RUN_PAYMENTS_MIN;

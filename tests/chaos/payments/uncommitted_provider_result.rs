@@ -84,6 +84,7 @@ async fn next_leader_recovers_uncommitted_provider_result() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by .ci/slow-tests"]
 async fn stale_and_new_leader_execute_payment_once() {
     run_all_scenarios(LeaderFault::Paused).await;
 }

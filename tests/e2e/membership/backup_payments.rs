@@ -56,6 +56,7 @@ async fn immediate_restore_completes_inflight_payments() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by .ci/slow-tests"]
 async fn late_restore_reverses_or_reports_inflight_payments() {
     let mut scenario = ClusterLossScenario::run().await;
     scenario.in_flight_buyers.abort();

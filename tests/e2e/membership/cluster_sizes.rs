@@ -103,6 +103,7 @@ async fn backup_restores_into_any_cluster_size() {
 }
 
 #[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
 async fn two_lost_nodes_of_five_are_replaced() {
     let mut cluster = Cluster::start(ClusterSettings {
         storage_node_count: 5,

@@ -34,6 +34,7 @@ enum KillStage {
 }
 
 #[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
 async fn interrupted_replacement_resumes() {
     let mut cluster =
         Cluster::start(ClusterSettings { spare_nodes: &[4, 5, 6], ..ClusterSettings::with_small_log() })

@@ -28,6 +28,7 @@ enum OldNodeState {
 }
 
 #[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
 async fn lost_new_node_and_running_old_node_are_replaced() {
     run_scenario(OldNodeState::Running).await;
 }

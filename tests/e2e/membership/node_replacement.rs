@@ -65,6 +65,7 @@ async fn lost_node_is_replaced_and_new_node_votes() {
 }
 
 #[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
 async fn running_node_is_replaced_and_exits() {
     let mut cluster = Cluster::start(settings_with_spare_node()).await;
     let load =

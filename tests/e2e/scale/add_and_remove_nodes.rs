@@ -97,8 +97,8 @@ async fn one_node_grows_to_three_and_six_during_a_sale() {
     load.stop_and_check(&cluster).await;
 }
 
-/// Waits until a shard's voters, and no other nodes, have its files of old orders (the archive) and of events
-/// (the journal). Also checks that every node serves `orders` and `events`.
+/// Waits until a shard's voters, and no other nodes, have its archive and its journal.
+/// Also checks that every node serves `orders` and `events`.
 async fn assert_order_and_event_files_on_voters(sale: &BackdatedSale, orders: &[Value], events: &[Value]) {
     let cluster = &sale.cluster;
     let voters = cluster.voters_by_shard().await;
@@ -154,6 +154,7 @@ async fn event_and_order_files_move_with_their_replicas() {
 }
 
 #[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
 async fn adding_a_node_resumes_after_a_crash_and_a_dead_new_node_can_be_removed() {
     let mut cluster =
         Cluster::start(ClusterSettings { spare_nodes: &[4, 5, 6], ..ClusterSettings::with_small_log() })

@@ -2,17 +2,14 @@
 //! order. The clients write raw HTTP to save CPU time, because they share the machine with the nodes under
 //! test.
 
-use std::io;
 use std::net::SocketAddr;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use cluster::{Cluster, let_time_pass};
+use cluster::{Cluster, RawConnection, let_time_pass};
 use engine::OrderId;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -34,8 +31,7 @@ pub(super) struct PurchaseLoad {
 struct BuyerConnection {
     load: Arc<PurchaseLoad>,
     node_index: usize,
-    stream: Option<TcpStream>,
-    response: Vec<u8>,
+    raw: RawConnection,
 }
 
 impl PurchaseLoad {
@@ -48,6 +44,10 @@ impl PurchaseLoad {
         })
     }
 
+    fn connection_to(&self, node_index: usize) -> RawConnection {
+        RawConnection::new(self.addresses[node_index % self.addresses.len()])
+    }
+
     /// Sells one unit to each of `buyers`, and starts `fault` halfway. Returns the acknowledged orders once
     /// the purchases and `fault` have finished.
     pub(super) async fn sell_during_fault(
@@ -58,7 +58,7 @@ impl PurchaseLoad {
         assert!(!buyers.is_empty(), "FLASHSALE_ORDERS is too small");
         self.next_buyer.store(buyers.start, Ordering::Relaxed);
         let clients = JoinSet::from_iter((0..CONNECTION_COUNT).map(|node_index| {
-            BuyerConnection { load: Arc::clone(self), node_index, stream: None, response: Vec::new() }
+            BuyerConnection { load: Arc::clone(self), node_index, raw: self.connection_to(node_index) }
                 .run(buyers.clone())
         }));
         let delayed_fault = async {
@@ -93,8 +93,8 @@ impl BuyerConnection {
         );
         let started_at = Instant::now();
         loop {
-            let result = timeout(REQUEST_TIMEOUT, self.send(&request)).await;
-            let response = str::from_utf8(&self.response).unwrap_or_default();
+            let result = timeout(REQUEST_TIMEOUT, self.raw.send(request.as_bytes())).await;
+            let response = self.raw.body();
             match result {
                 Ok(Ok(201)) => {
                     let id =
@@ -107,33 +107,9 @@ impl BuyerConnection {
                 Ok(Ok(_)) => panic!("buyer {buyer} was refused: {response}"),
             }
             assert!(started_at.elapsed() < PURCHASE_TIMEOUT, "buyer {buyer} gave up: {result:?} {response}");
-            (self.node_index, self.stream) = (self.node_index + 1, None);
+            self.node_index += 1;
+            self.raw = self.load.connection_to(self.node_index);
             let_time_pass(RETRY_DELAY).await;
         }
-    }
-
-    /// Reads the whole response into `self.response`, and returns its status.
-    async fn send(&mut self, request: &str) -> io::Result<u16> {
-        self.response.clear();
-        let address = self.load.addresses[self.node_index % self.load.addresses.len()];
-        let stream = match &mut self.stream {
-            Some(stream) => stream,
-            None => self.stream.insert(TcpStream::connect(address).await?),
-        };
-        stream.write_all(request.as_bytes()).await?;
-        while stream.read_buf(&mut self.response).await? > 0 {
-            let mut headers = [httparse::EMPTY_HEADER; 32];
-            let mut head = httparse::Response::new(&mut headers);
-            let httparse::Status::Complete(head_len) = head.parse(&self.response).expect("valid HTTP") else {
-                continue;
-            };
-            let length =
-                head.headers.iter().find(|header| header.name.eq_ignore_ascii_case("content-length"));
-            let length = length.and_then(|header| str::from_utf8(header.value).ok()?.parse::<usize>().ok());
-            if self.response.len() == head_len + length.expect("a content length") {
-                return Ok(head.code.expect("a status"));
-            }
-        }
-        Err(io::ErrorKind::UnexpectedEof.into())
     }
 }

@@ -52,6 +52,7 @@ const PROVIDER_FAULTS: [(&str, &str, f64); 15] = [
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by .ci/slow-tests"]
 async fn changed_orders_match_provider_after_lost_webhooks_and_kills() {
     let payment_count = env_number("FLASHSALE_PAYMENTS").unwrap_or(DEFAULT_PAYMENT_COUNT);
     let settings = ClusterSettings {

@@ -53,16 +53,19 @@ fn strip_node_prefix(violation: &str) -> &str {
 }
 
 #[test]
+#[ignore = "run by .ci/slow-tests"]
 fn detects_ack_before_sync() {
     assert_detected(3, "ack-before-sync", 40, &["log conflict", "durability", "failed to start: "]);
 }
 
 #[test]
+#[ignore = "run by .ci/slow-tests"]
 fn detects_unpersisted_vote() {
     assert_detected(3, "vote-forgotten", 40, &["log conflict", "exited unexpectedly: ", "panic: "]);
 }
 
 #[test]
+#[ignore = "run by .ci/slow-tests"]
 fn detects_response_before_first_entry_of_term() {
     // With this bug, a new leader answers before it has applied its term's first entry. The `delivery` check
     // can fail too: such a leader reads an outdated position of an event consumer, and therefore reports
@@ -71,16 +74,19 @@ fn detects_response_before_first_entry_of_term() {
 }
 
 #[test]
+#[ignore = "run by .ci/slow-tests"]
 fn detects_refusal_without_leadership_check() {
     assert_detected(3, "no-confirmation", 100, &["linearizability", "idempotency"]);
 }
 
 #[test]
+#[ignore = "run by .ci/slow-tests"]
 fn detects_proposals_timed_by_wall_clock() {
     assert_detected(3, "wall-clock", 40, &["hold expiry", "final status"]);
 }
 
 #[test]
+#[ignore = "run by .ci/slow-tests"]
 fn detects_delayed_duplicate_after_refusal() {
     assert_detected(3, "late-twin", 400, &["idempotency"]);
 }
@@ -91,11 +97,13 @@ fn detects_units_released_twice() {
 }
 
 #[test]
+#[ignore = "run by .ci/slow-tests"]
 fn detects_returned_units_restocked_again() {
     assert_detected(3, "restocked-twice", 60, &["stock counts", "unit conservation"]);
 }
 
 #[test]
+#[ignore = "run by .ci/slow-tests"]
 fn detects_idempotency_keys_missing_from_snapshots() {
     assert_detected(
         3,
@@ -111,6 +119,7 @@ fn detects_newest_request_served_first() {
 }
 
 #[test]
+#[ignore = "run by .ci/slow-tests"]
 fn detects_new_idempotency_key_per_provider_call() {
     assert_detected(3, "fresh-keys", 200, &["settlement (I5): "]);
 }
@@ -123,11 +132,13 @@ fn detects_duplicate_charge_after_timeout() {
 /// With this bug, a membership change counts as done while a shard is still in joint consensus. The shard can
 /// then lose its quorum when the removed node exits.
 #[test]
+#[ignore = "run by .ci/slow-tests"]
 fn detects_membership_change_that_ends_in_joint_consensus() {
     assert_detected(3, "joint-counts-as-done", 40, &["membership (I19)", "recovery (I10)"]);
 }
 
 #[test]
+#[ignore = "run by .ci/slow-tests"]
 fn detects_sold_out_while_another_lane_has_units() {
     // A lane is one shard's share of a product's stock. The bug answers "sold out" although a lane has just
     // gained units. If that lane is the one that answered, the per-lane linearizability check fails too.
@@ -142,11 +153,13 @@ fn detects_ack_before_sync_with_one_node() {
 /// With this bug, Raft log entries are purged before their events are synced to the event journal, so a crash
 /// loses events. The test uses one node, because a replica with peers would fetch the lost events from them.
 #[test]
+#[ignore = "run by .ci/slow-tests"]
 fn detects_log_purged_before_events_are_synced_with_one_node() {
     assert_detected(1, "purge-before-journal", 40, &["delivery (I13)", "journal (I13)"]);
 }
 
 #[test]
+#[ignore = "run by .ci/slow-tests"]
 fn detects_missing_leadership_check_with_five_nodes() {
     assert_detected(5, "no-confirmation", 100, &["linearizability", "idempotency"]);
 }

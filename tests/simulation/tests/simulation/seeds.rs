@@ -51,6 +51,7 @@ fn replay(arguments: &[&str]) -> RunReport {
 }
 
 #[test]
+#[ignore = "run by .ci/slow-tests"]
 fn three_node_runs_keep_invariants_and_cover_every_fault() {
     let total_seeds = seed_count(50, 200);
     let summary = run_campaign(&["--seeds", &total_seeds.to_string()]);
@@ -135,6 +136,7 @@ fn three_node_runs_keep_invariants_and_cover_every_fault() {
 }
 
 #[test]
+#[ignore = "run by .ci/slow-tests"]
 fn clusters_of_one_five_and_seven_nodes_keep_invariants() {
     for (node_count, total_seeds) in [(1, seed_count(4, 20)), (5, seed_count(3, 12)), (7, seed_count(2, 6))] {
         let summary =
@@ -154,6 +156,7 @@ const REGRESSION_SEEDS: [&str; 11] =
     ["33", "44", "54", "66", "841", "1041", "1529", "2571", "2749", "3062", "3484"];
 
 #[test]
+#[ignore = "run by .ci/slow-tests"]
 fn regression_seeds_pass() {
     for seed in REGRESSION_SEEDS {
         let report = replay(&[seed, "--focus=basic"]);

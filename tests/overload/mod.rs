@@ -5,7 +5,7 @@
 //! The long test takes two minutes and prints its measurements. Set `FLASHSALE_BIN` to test another binary.
 //!
 //! ```text
-//! cargo test --release -p flashsale --test overload -- --ignored --nocapture
+//! .ci/extended overload
 //! ```
 
 mod buyer;

@@ -7,7 +7,7 @@ mod public_names;
 mod recorded_call;
 mod release;
 mod released_data;
-// Not a compatibility test. It is here to reuse the CLI runner, and to avoid linking another test binary.
+// Not a compatibility test. It is here to reuse the CLI runner.
 mod order_command;
 mod sample_sale;
 mod upgrade;
