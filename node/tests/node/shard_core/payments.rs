@@ -61,7 +61,10 @@ fn inflight_purchase_keeps_its_unit_from_other_buyers() {
     shard.commit_oldest_proposal();
     shard.finish_leadership_check(true);
     assert!(is_done(shard.replies.get("a"), false));
-    assert!(crate::shard_core::is_sold_out(shard.replies.get("b")) && crate::shard_core::is_sold_out(shard.replies.get("c")));
+    assert!(
+        crate::shard_core::is_sold_out(shard.replies.get("b"))
+            && crate::shard_core::is_sold_out(shard.replies.get("c"))
+    );
     assert_eq!(shard.core.engine().payment_tasks(None).count(), 1);
 }
 

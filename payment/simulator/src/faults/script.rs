@@ -137,7 +137,9 @@ impl RawRule {
                 return Ok(FaultEffect::Webhook(WebhookFault::Delay { ms: self.take_seconds()? * 1_000 }));
             }
             other => {
-                return Err(format!("unknown kind {other:?}; see docs/integrate/simulator.md for the supported kinds"));
+                return Err(format!(
+                    "unknown kind {other:?}; see docs/integrate/simulator.md for the supported kinds"
+                ));
             }
         };
         Ok(FaultEffect::Request(fault))

@@ -109,7 +109,9 @@ async fn skip_notice_bypasses_output_capture() {
     for (test, suite) in [("python_client_conformance", "Python"), ("node_client_conformance", "Node")] {
         let test_binary = std::env::current_exe().expect("locate test binary");
         let mut test_command = Command::new(test_binary);
-        test_command.args(["--exact", &format!("conformance::{test}")]).env("FLASHSALE_CONFORMANCE_DIR", empty_dir.path());
+        test_command
+            .args(["--exact", &format!("conformance::{test}")])
+            .env("FLASHSALE_CONFORMANCE_DIR", empty_dir.path());
         let output =
             test_command.env_remove("FLASHSALE_CONFORMANCE").output().await.expect("run test binary");
         let stderr = String::from_utf8_lossy(&output.stderr);

@@ -11,7 +11,9 @@ use crate::peer::support::node::{
     ANY_PORT, PersistentState, TestNode, call_node_2, client_for_node, listen, start_server,
 };
 use crate::peer::support::random::SeededRng;
-use crate::peer::support::raw_frames::{capture_hello_bytes, encode_frame, read_frame, write_and_await_close};
+use crate::peer::support::raw_frames::{
+    capture_hello_bytes, encode_frame, read_frame, write_and_await_close,
+};
 use crate::peer::support::request_handler::{ECHO_CALL, HOSTED_SHARD, NEVER_ANSWERED_CALL};
 use crate::peer::support::{TEST_TIMEOUT, peer_options, wait_until};
 
