@@ -13,6 +13,10 @@ use std::process::ExitCode;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
+    // Not a subcommand, because completion scripts would offer even a hidden one.
+    if std::env::args_os().nth(1).is_some_and(|arg| arg == serve::import_process::ARGUMENT) {
+        return serve::import_process::run();
+    }
     let command = match command::parse() {
         Ok(command) => command,
         Err(code) => return code,

@@ -88,6 +88,22 @@ pub fn parse_id(text: &str) -> Result<String, String> {
     }
 }
 
+/// Returns a warning if `ids` has whole numbers that a spreadsheet or pandas has written as decimals.
+pub fn decimal_ids_warning(ids: &[String]) -> Option<String> {
+    let whole_number = |id: &str| {
+        let (whole, fraction) = id.split_once(['.', ','])?;
+        let is_whole = whole.parse::<u128>().is_ok() && matches!(fraction, "0" | "00");
+        is_whole.then(|| whole.to_owned())
+    };
+    let mut decimals = ids.iter().filter_map(|id| Some((id, whole_number(id)?)));
+    let (id, whole) = decimals.next()?;
+    Some(format!(
+        "{id} does not admit the buyer {whole}; if a spreadsheet added the decimals, format the column as text \
+         (ids like this: {})",
+        1 + decimals.count()
+    ))
+}
+
 /// Keeps the first occurrence of each id.
 pub fn without_duplicates(mut ids: Vec<String>) -> Vec<String> {
     let mut seen = HashSet::new();

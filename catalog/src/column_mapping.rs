@@ -1,57 +1,297 @@
-//! Maps the columns of an imported spreadsheet to product fields, and reads a row by field name.
+//! Decides which column of an imported spreadsheet holds which product field.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use crate::column_layout::{detect_layout, metadata_key, normalize_header, split_suffix};
-use crate::number::DecimalSeparator;
-use crate::report::FieldError;
-use crate::row::{Cell, CellKind, Row, Sheet};
-use crate::{ColumnLayout, Error, ImportReport, ParseOptions};
+use crate::column_layout::{
+    self as layout, is_among, metadata_key, names_header, normalize_header, split_suffix,
+};
+use crate::message::{self, Message};
+use crate::parsed_product::parse_bool;
+use crate::report::Column;
+use crate::row::{Cell, Row, Sheet};
+use crate::{ColumnLayout, Error, ImportReport, ParseOptions, price, text};
 
 /// The column of each field in a sheet.
 #[derive(Default)]
 pub(crate) struct ColumnMap<'a> {
     pub(crate) headers: BTreeMap<&'static str, &'a Cell>,
     /// The `KEY` of each `metadata.KEY` column, by column index.
-    metadata_keys: BTreeMap<usize, &'a str>,
+    pub(crate) metadata_keys: BTreeMap<usize, &'a str>,
+    /// The columns with the name and the values of each WooCommerce attribute, by its number.
+    pub(crate) attributes: BTreeMap<u16, [Option<usize>; 2]>,
+    /// The columns of further locations, which are added to the stock.
+    pub(crate) more_stock: Vec<&'a Cell>,
+}
+
+/// A header that the user has neither mapped nor ignored.
+struct Candidate<'a> {
+    cell: &'a Cell,
+    /// The normalized header, whole and without a suffix such as `(EUR)`.
+    names: [String; 2],
 }
 
 impl<'a> ColumnMap<'a> {
-    /// Matches the cells of the header row to product fields. Records the detected file format (`layout`) and
-    /// the ignored columns in `report`.
-    pub(crate) fn new(sheet: &'a Sheet, report: &mut ImportReport) -> Result<ColumnMap<'a>, Error> {
-        report.layout = detect_layout(&sheet.header).ok_or(Error::NoHeader)?;
+    /// Matches the cells of the header row to product fields, and records the result in `report`. Fails if
+    /// leaving out a column could change what is sold.
+    pub(crate) fn new(
+        sheet: &'a Sheet,
+        options: &'a ParseOptions,
+        report: &mut ImportReport,
+    ) -> Result<ColumnMap<'a>, Error> {
+        report.layout =
+            layout::detect_layout(&sheet.header, options).ok_or_else(|| Error::no_header(&sheet.header))?;
         let mut columns = ColumnMap::default();
-        let mut candidates = Vec::new();
-        for cell in &sheet.header.cells {
-            match metadata_key(&cell.text) {
-                Some(key) => drop(columns.metadata_keys.insert(cell.column, key)),
-                None => candidates.push((
-                    cell,
-                    [normalize_header(&cell.text), normalize_header(split_suffix(&cell.text).0)],
-                )),
-            }
+        let problems = columns.assign(sheet, options, report.layout).unwrap_or_else(|problem| vec![problem]);
+        report.columns = Column::list(
+            &sheet.header,
+            |cell| columns.field_of(cell.column),
+            |cell| problems.iter().any(|(column, _)| *column == Some(cell.column)),
+        );
+        if let Some((_, message)) = problems.into_iter().next() {
+            return Err(Error::Columns(message, std::mem::take(&mut report.columns)));
         }
-        for &(field, aliases) in report.layout.header_aliases() {
-            // Try the whole header first (`form` 0). Then try it without a suffix such as `(EUR)` (`form` 1).
-            for (form, alias) in
-                [0, 1].into_iter().flat_map(|form| aliases.iter().map(move |alias| (form, alias)))
-            {
-                let mut matches =
-                    candidates.iter().filter(|(_, names)| names[form] == *alias).map(|(cell, _)| *cell);
-                let Some(first) = matches.next() else { continue };
-                // Exports from the Vendure shop system repeat a column for each language, as in `name:en`.
-                // Use the first such column. Any other repeated column is an error.
-                if let Some(second) = matches.find(|cell| !cell.text.contains(':')) {
-                    return Err(Error::DuplicateColumn(first.text.to_string(), second.text.to_string()));
-                }
-                columns.headers.insert(field, first);
-                report.headers.insert(field, first.text.to_string());
-                break;
-            }
-        }
+        report.headers =
+            columns.headers.iter().map(|(&field, cell)| (field, text::abbreviate(&cell.text))).collect();
         report.ignored_columns = columns.ignored_headers(sheet);
         Ok(columns)
+    }
+
+    /// Assigns the columns, and returns those that the user must map or ignore.
+    fn assign(
+        &mut self,
+        sheet: &'a Sheet,
+        options: &'a ParseOptions,
+        layout: ColumnLayout,
+    ) -> Result<Vec<Problem>, Problem> {
+        let mut candidates = self.assign_named(sheet, options, layout)?;
+        let mut problems = Vec::new();
+        let is_plain_count = |name: &str| name != "available" && layout::plain_field(name) == Some("stock");
+        let has_other_count = candidates.iter().any(|candidate| is_plain_count(&candidate.names[1]));
+        // `Available` is a count in some files. In others it says whether or when a product can be delivered.
+        let flag = candidates.iter().position(|Candidate { cell, names }| {
+            let is_count = |text: &str| match text.replace([',', '.', ' ', '\''], "").parse::<i64>() {
+                Ok(0 | 1) => !has_other_count,
+                number => number.is_ok() || normalize_header(text) == "notstocked",
+            };
+            names[1] == "available" && !values(sheet, cell).any(is_count)
+        });
+        if let Some(flag) = flag.map(|index| candidates.remove(index)) {
+            self.headers.entry("in_stock").or_insert(flag.cell);
+        }
+        for (field, aliases) in layout.header_aliases() {
+            if !self.headers.contains_key(field) {
+                problems.extend(self.assign_field(field, aliases, &mut candidates).err());
+            }
+        }
+        if layout == ColumnLayout::WooCommerce {
+            candidates.retain(|candidate| !self.assign_attribute(candidate));
+        }
+        // An inventory export can have a column for each location.
+        if !options.locations.is_empty() && !self.headers.contains_key("location") {
+            for name in &options.locations {
+                if !candidates.iter().any(|other| names_header(name, &other.cell.text)) {
+                    let name = text::abbreviate(name);
+                    return Err((
+                        None,
+                        format!("the file has no location column, and no column {name:?}").into(),
+                    ));
+                }
+            }
+            let is_chosen = |other: &mut Candidate<'_>| {
+                options.locations.iter().any(|name| names_header(name, &other.cell.text))
+            };
+            self.more_stock.extend(candidates.extract_if(.., is_chosen).map(|chosen| chosen.cell));
+            self.headers.extend(self.more_stock.pop().map(|cell| ("stock", cell)));
+        }
+        problems.extend(candidates.iter().filter_map(|candidate| {
+            let message = self.effect_of_ignoring(candidate, sheet, layout)?;
+            Some((Some(candidate.cell.column), message))
+        }));
+        let has_count =
+            ["stock", "on_hand", "on_hand_new"].iter().any(|field| self.headers.contains_key(field));
+        if layout == ColumnLayout::Shopify
+            && !has_count
+            && let Some(last) = candidates.iter().position(|candidate| candidate.names[0] == "coo")
+            && last + 1 < candidates.len()
+        {
+            let names = candidates[last + 1..].iter().map(|candidate| &*candidate.cell.text);
+            let cause = format!("the file has a stock column for each location: {}", text::list(names));
+            problems.push((None, message::LOCATION.after(cause)));
+        }
+        Ok(problems)
+    }
+
+    /// Applies the user's mapping and finds the metadata columns. Returns the remaining headers.
+    fn assign_named(
+        &mut self,
+        sheet: &'a Sheet,
+        options: &'a ParseOptions,
+        layout: ColumnLayout,
+    ) -> Result<Vec<Candidate<'a>>, Problem> {
+        let mut decided = BTreeSet::new();
+        let mapped = options.mapped_columns.iter().map(|(name, field)| (name, Some(field)));
+        for (name, target) in mapped.chain(options.ignored_columns.iter().map(|name| (name, None))) {
+            let error = |cause: String| (None, Message::from(cause));
+            let name_text = text::abbreviate(name);
+            let exact = sheet.header.cells.iter().filter(|cell| *cell.text == *name.trim());
+            let similar = sheet.header.cells.iter().filter(|cell| names_header(name, &cell.text));
+            let cells: Vec<_> = if exact.clone().count() > 0 { exact.collect() } else { similar.collect() };
+            if cells.is_empty() {
+                let headers = text::list(sheet.header.cells.iter().map(|cell| &*cell.text));
+                return Err(error(format!(
+                    "the file has no column {name_text:?}; its columns are {headers}"
+                )));
+            }
+            for cell in cells {
+                if !decided.insert(cell.column) {
+                    return Err(error(format!(
+                        "the column {name_text:?} is mapped or ignored twice; keep one"
+                    )));
+                }
+                let Some(target) = target else { continue };
+                if let Some(key) = metadata_key(target) {
+                    self.metadata_keys.insert(cell.column, key);
+                    continue;
+                }
+                let fields = || layout.header_aliases().map(|(field, _)| field);
+                let field = fields().find(|field| names_header(target, field)).ok_or_else(|| {
+                    let (target, fields) = (text::abbreviate(target), Vec::from_iter(fields()).join(", "));
+                    error(format!(
+                        "{target:?} is not a field of this file; use metadata.KEY or one of {fields}"
+                    ))
+                })?;
+                if self.headers.insert(field, cell).is_some() {
+                    return Err(error(format!("several columns are mapped to {field}; keep or rename one")));
+                }
+            }
+        }
+        let mut candidates = Vec::new();
+        for cell in sheet.header.cells.iter().filter(|cell| !decided.contains(&cell.column)) {
+            match metadata_key(&cell.text) {
+                Some(key) => drop(self.metadata_keys.insert(cell.column, key)),
+                None => {
+                    let names = [&*cell.text, split_suffix(&cell.text).0].map(normalize_header);
+                    candidates.push(Candidate { cell, names });
+                }
+            }
+        }
+        Ok(candidates)
+    }
+
+    /// Gives `field` the best of the `candidates`, and removes it from them.
+    fn assign_field(
+        &mut self,
+        field: &'static str,
+        aliases: &str,
+        candidates: &mut Vec<Candidate<'a>>,
+    ) -> Result<(), Problem> {
+        let is_count = matches!(field, "stock" | "on_hand");
+        // Try the whole header first (`form` 0).
+        for (form, alias) in
+            [0, 1].into_iter().flat_map(|form| aliases.split(' ').map(move |alias| (form, alias)))
+        {
+            let mut matches = candidates.iter().enumerate().filter(|(_, Candidate { cell, names })| {
+                names[form] == alias
+                    && (form == 0
+                        || !is_count
+                        || is_among(&normalize_header(split_suffix(&cell.text).1), layout::STOCK_UNITS))
+            });
+            let Some((index, first)) = matches.next() else { continue };
+            // Vendure repeats a column for each language, as in `name:en`. The first one is used.
+            if let Some((_, second)) = matches.find(|(_, other)| !other.cell.text.contains(':')) {
+                let [first_text, second_text] = [first, second].map(|it| text::abbreviate(&it.cell.text));
+                let cause = format!("the columns {first_text:?} and {second_text:?} hold the same field");
+                return Err((Some(second.cell.column), message::IGNORE.about(&second_text, cause)));
+            }
+            self.headers.insert(field, candidates.remove(index).cell);
+            break;
+        }
+        Ok(())
+    }
+
+    fn assign_attribute(&mut self, candidate: &Candidate<'_>) -> bool {
+        let (digits, name): (String, String) = candidate.names[0].chars().partition(char::is_ascii_digit);
+        let kind =
+            [layout::ATTRIBUTE_NAMES, layout::ATTRIBUTE_VALUES].iter().position(|list| is_among(&name, list));
+        let Some((kind, number)) = kind.zip(digits.parse().ok().filter(|&number| number <= ATTRIBUTES_MAX))
+        else {
+            return false;
+        };
+        self.attributes.entry(number).or_default()[kind] = Some(candidate.cell.column);
+        true
+    }
+
+    /// Returns an error if leaving out this unassigned column could change a price, a stock or what is on sale.
+    fn effect_of_ignoring(
+        &self,
+        candidate: &Candidate<'_>,
+        sheet: &Sheet,
+        layout: ColumnLayout,
+    ) -> Option<Message> {
+        let (header, name) = (text::abbreviate(&candidate.cell.text), candidate.names[1].as_str());
+        let values = || values(sheet, candidate.cell);
+        let has_value = || {
+            values().any(|text| parse_bool(text) != Ok(false) && !text.chars().all(|c| "0.,%- ".contains(c)))
+        };
+        if let Some((effect, _)) = layout::UNSUPPORTED_HEADERS.iter().find(|(_, list)| is_among(name, list)) {
+            let cause = format!("the column {header:?} {effect}, and cannot be read as it is");
+            return has_value().then(|| message::MAP_OR_IGNORE.about(&header, cause));
+        }
+        if layout == ColumnLayout::Plain
+            && is_among(name, layout::ROW_TYPES)
+            && values().any(|text| is_among(&text.to_lowercase(), layout::VARIANT_ROW_TYPES))
+        {
+            let cause = format!(
+                "the column {header:?} marks rows as variants of others, but each row would be sold on its own"
+            );
+            return Some(message::IGNORE.about(&header, cause));
+        }
+        if self.headers.contains_key("sale_price")
+            && layout::SALE_WORDS.iter().any(|word| name.contains(word))
+            && values().take(SAMPLED_VALUES).any(price::is_sale_date)
+        {
+            let cause = format!("the column {header:?} may be the sale price's `sale_starts` or `sale_ends`");
+            return Some(message::MAP_OR_IGNORE.about(&header, cause));
+        }
+        let (field, _) = layout.header_aliases().find(|(_, aliases)| is_among(name, aliases))?;
+        let Some(used) = self.headers.get(field) else {
+            let cause = format!("the column {header:?} may or may not be the stock");
+            let is_needed = ["stock", "on_hand"].iter().all(|field| !self.headers.contains_key(field));
+            return (matches!(field, "stock" | "on_hand") && is_needed && has_value())
+                .then(|| message::MAP_OR_IGNORE.about(&header, cause));
+        };
+        // Other fields have headers that often stand side by side with different meanings, such as the price
+        // and the price per unit of weight.
+        let is_rival = match field {
+            "price" => candidate.names[0] == "price" && normalize_header(&used.text) == "regularprice",
+            // The API's own products have an object with this name.
+            "stock" if sheet.is_json && name == "currentstock" => false,
+            "stock" | "on_hand" => candidate.names[0] == name,
+            _ => matches!(field, "sale_price" | "published" | "visibility" | "paused"),
+        };
+        let differs = |row: &Row| {
+            let [ours, theirs] =
+                [candidate.cell, *used].map(|cell| row.cell(cell.column).map(|cell| &*cell.text));
+            let are_same_flag = ours
+                .zip(theirs)
+                .is_some_and(|(a, b)| parse_bool(a).is_ok() && parse_bool(a) == parse_bool(b));
+            ours.is_some() && ours != theirs && !are_same_flag
+        };
+        let row = sheet.rows.iter().find(|row| is_rival && differs(row))?;
+        let cause = format!(
+            "the columns {:?} and {header:?} disagree in row {}",
+            text::abbreviate(&used.text),
+            row.number
+        );
+        Some(message::MAP_OR_IGNORE.about(&header, cause))
+    }
+
+    fn field_of(&self, column: usize) -> Option<String> {
+        let mut fields = self.headers.iter().chain(self.more_stock.iter().map(|cell| (&"stock", cell)));
+        let field = fields.find(|(_, cell)| cell.column == column).map(|(field, _)| (*field).to_owned());
+        field.or_else(|| self.metadata_keys.get(&column).map(|key| format!("metadata.{key}"))).or_else(|| {
+            self.attributes.values().any(|pair| pair.contains(&Some(column))).then(|| "attribute".to_owned())
+        })
     }
 
     fn ignored_headers(&self, sheet: &Sheet) -> Vec<String> {
@@ -60,12 +300,9 @@ impl<'a> ColumnMap<'a> {
         for header in &sheet.header.cells {
             filled_columns.entry(header.column).and_modify(|name| *name = Some(header.text.to_string()));
         }
-        for used_column in self.headers.values().map(|header| &header.column).chain(self.metadata_keys.keys())
-        {
-            filled_columns.remove(used_column);
-        }
         filled_columns
             .into_iter()
+            .filter(|(column, _)| self.field_of(*column).is_none())
             .map(|(column, name)| name.unwrap_or_else(|| format!("unnamed column {}", column + 1)))
             .collect()
     }
@@ -86,6 +323,18 @@ impl<'a> ColumnMap<'a> {
     }
 }
 
+/// The column that is at fault, if one is, and the error.
+type Problem = (Option<usize>, Message);
+
+/// Every variation reads each attribute, so their number multiplies the cost of a file.
+const ATTRIBUTES_MAX: u16 = 100;
+/// How many values of an unknown column are tried as dates.
+const SAMPLED_VALUES: usize = 20;
+
+fn values<'a>(sheet: &'a Sheet, header: &'a Cell) -> impl Iterator<Item = &'a str> {
+    sheet.rows.iter().filter_map(|row| Some(&*row.cell(header.column)?.text)).filter(|text| !text.is_empty())
+}
+
 /// The texts that spreadsheets show for a failed formula. CSV has no cell types, so only the text reveals the
 /// failure.
 pub(crate) const FORMULA_ERRORS: [&str; 5] = ["#N/A", "#REF!", "#VALUE!", "#NAME?", "#DIV/0!"];
@@ -98,101 +347,4 @@ pub(crate) fn without_text_marker(text: &str) -> &str {
 /// Returns whether a spreadsheet has written a long number in scientific notation, losing digits.
 pub(crate) fn is_rounded_number(text: &str) -> bool {
     text.contains("E+") && text.replace(',', ".").parse::<f64>().is_ok()
-}
-
-/// Fields that a product variant inherits from its parent product's row if the variant's own cell is empty.
-const INHERITED_FIELDS: [&str; 16] = [
-    "name",
-    "description",
-    "summary",
-    "image_url",
-    "currency",
-    "payment",
-    "opens_at",
-    "closes_at",
-    "hold_seconds",
-    "max_per_buyer",
-    "max_per_buyer_in_group",
-    "buyer_can_edit",
-    "require_charges",
-    "waitlist",
-    "offer_seconds",
-    "lanes",
-];
-
-/// A spreadsheet row that describes one product. Its cells are accessed by field name.
-#[derive(Clone, Copy)]
-pub(crate) struct ProductRecord<'a> {
-    pub(crate) row: &'a Row,
-    pub(crate) options: &'a ParseOptions,
-    pub(crate) layout: ColumnLayout,
-    /// The row of the parent product, if this row is a variant (such as one size of a shoe).
-    pub(crate) parent_row: Option<&'a Row>,
-    pub(crate) columns: &'a ColumnMap<'a>,
-    pub(crate) decimal_separator: DecimalSeparator,
-}
-
-impl<'a> ProductRecord<'a> {
-    /// Returns the record of the parent product, or this record if it has no parent.
-    pub(crate) fn parent_record(&self) -> ProductRecord<'a> {
-        ProductRecord { row: self.parent_row.unwrap_or(self.row), ..*self }
-    }
-
-    fn source_row(&self, field: &str) -> &'a Row {
-        self.parent_row
-            .filter(|_| INHERITED_FIELDS.contains(&field) && self.columns.text(self.row, field).is_none())
-            .unwrap_or(self.row)
-    }
-
-    pub(crate) fn text(&self, field: &str) -> Option<&'a str> {
-        self.columns.text(self.source_row(field), field)
-    }
-
-    pub(crate) fn cell_kind(&self, field: &str) -> Option<CellKind> {
-        self.columns.cell(self.source_row(field), field).map(|cell| cell.kind)
-    }
-
-    pub(crate) fn parse<T, E: ToString>(
-        &self,
-        field: &'static str,
-        parse: impl FnOnce(&'a str) -> Result<T, E>,
-    ) -> Result<Option<T>, FieldError> {
-        self.text(field).map(parse).transpose().map_err(|error| (field, error.to_string()))
-    }
-
-    pub(crate) fn decimal_separator(&self, field: &str) -> DecimalSeparator {
-        if self.cell_kind(field) == Some(CellKind::Number) {
-            DecimalSeparator::Fixed('.')
-        } else {
-            self.decimal_separator
-        }
-    }
-
-    /// The unit in a header such as `Price (EUR)`, or an empty string.
-    pub(crate) fn header_unit(&self, field: &str) -> &'a str {
-        self.columns.headers.get(field).map_or("", |header| split_suffix(&header.text).1)
-    }
-
-    /// The keys and values of the `metadata.KEY` columns.
-    pub(crate) fn metadata(&self) -> impl Iterator<Item = (&'a str, &'a str)> {
-        self.row
-            .cells
-            .iter()
-            .filter_map(|cell| Some((*self.columns.metadata_keys.get(&cell.column)?, &*cell.text)))
-    }
-
-    pub(crate) fn check_formulas(&self) -> Result<(), FieldError> {
-        for &field in self.columns.headers.keys() {
-            if let Some(cell) = self.columns.cell(self.source_row(field), field)
-                && (cell.kind == CellKind::Error || FORMULA_ERRORS.contains(&&*cell.text))
-            {
-                let message = format!(
-                    "the formula has no result ({}); fix or recalculate it and save the file",
-                    cell.text
-                );
-                return Err((field, message));
-            }
-        }
-        Ok(())
-    }
 }

@@ -2,6 +2,11 @@
 
 use html5gum::{DefaultEmitter, Token, Tokenizer};
 
+/// Returns whether `text` has the paragraphs, lists or line breaks of HTML.
+pub(crate) fn has_blocks(text: &str) -> bool {
+    ["</p>", "</div>", "</li>", "<br>", "<br/>", "<br />"].iter().any(|tag| text.contains(tag))
+}
+
 /// Drops markup, scripts and styles, and decodes entities. Each block element starts a new line.
 pub(crate) fn to_plain_text(html: &str) -> String {
     let mut emitter = DefaultEmitter::default();

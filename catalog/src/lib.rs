@@ -11,16 +11,20 @@ pub mod buyers;
 mod column_layout;
 mod column_mapping;
 mod html;
+mod message;
 pub mod money;
 mod number;
 mod parsed_product;
 mod plan;
+mod price;
 pub mod product;
 mod product_id;
 mod product_rows;
+mod record;
 mod report;
 mod row;
 mod sheet;
+mod stock;
 #[cfg(test)]
 mod tests;
 pub mod text;
@@ -29,8 +33,9 @@ pub mod time;
 pub use column_layout::ColumnLayout;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
+pub use message::Message;
 pub use plan::{ChargeLimits, ClusterState};
-pub use report::{Error, ImportAction, ImportPlan, ImportReport, PlannedProduct, RowError};
+pub use report::{Column, Error, ImportAction, ImportPlan, ImportReport, PlannedProduct, RowError};
 
 /// The largest file accepted.
 pub const FILE_BYTES_MAX: usize = 128 << 20;
@@ -79,6 +84,8 @@ pub struct ParseOptions {
     pub default_stock: Option<u64>,
     /// The default opening time of new products.
     pub default_opens_at: Option<Timestamp>,
+    /// A warning for the rows that get `default_opens_at`.
+    pub opens_at_warning: Option<String>,
     /// The time zone for times without a UTC offset.
     pub timezone: Option<TimeZone>,
     /// The meaning of the stock column for existing products. `None` leaves their stock unchanged.
@@ -89,7 +96,22 @@ pub struct ParseOptions {
     pub encoding: Option<String>,
     /// The worksheet to read; needed only if several worksheets contain products.
     pub sheet: Option<String>,
+    /// Headers and the fields to read them as.
+    pub mapped_columns: Vec<(String, String)>,
+    /// Headers whose columns are not read.
+    pub ignored_columns: Vec<String>,
+    /// The locations whose stock is sold; needed only if the file has a product at several.
+    pub locations: Vec<String>,
     pub limits: SizeLimits,
+}
+
+/// Parses `HEADER=field`.
+pub fn parse_mapping(text: &str) -> Result<(String, String), String> {
+    let pair =
+        text.rsplit_once('=').map(|(header, field)| (header.trim().to_owned(), field.trim().to_owned()));
+    pair.filter(|(header, field)| !header.is_empty() && !field.is_empty()).ok_or_else(|| {
+        format!("{:?} is not a mapping; write it like \"Unit cost=price\"", text::abbreviate(text))
+    })
 }
 
 /// A parsed catalog file.
@@ -109,16 +131,16 @@ impl Catalog {
             .as_deref()
             .map(money::parse_currency)
             .transpose()
-            .map_err(Error::InvalidOption)?;
+            .map_err(|error| Error::InvalidOption(error.into()))?;
         options.default_payment_mode = options
             .default_payment_mode
             .as_deref()
             .map(parsed_product::parse_payment_mode)
             .transpose()
-            .map_err(Error::InvalidOption)?;
+            .map_err(|error| Error::InvalidOption(error.into()))?;
         let mut report = ImportReport::default();
         let sheet = sheet::read_sheet(bytes, &options, &mut report)?;
-        let parsed_products = product_rows::read_products(&sheet, &options, now, &mut report)?;
+        let parsed_products = product_rows::read_products(&sheet, &options, &mut report)?;
         Ok(Catalog { parsed_products, report, options, now })
     }
 }

@@ -1,5 +1,7 @@
 //! Parses decimal numbers in the notations of different locales, without floating point.
 
+use crate::{Message, message};
+
 /// What is known about the decimal separator in a product file that is being imported.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum DecimalSeparator {
@@ -12,12 +14,13 @@ pub(crate) enum DecimalSeparator {
 }
 
 /// Parses a non-negative number and multiplies it by 10^`decimals`. Never rounds.
-pub(crate) fn parse(text: &str, decimals: usize, separator: DecimalSeparator) -> Result<u64, String> {
+pub(crate) fn parse(text: &str, decimals: usize, separator: DecimalSeparator) -> Result<u64, Message> {
     let invalid = || {
-        format!("{text:?} is not a number; write it like {}", if decimals == 0 { "1299" } else { "1299.50" })
+        let example = if decimals == 0 { "1299" } else { "1299.50" };
+        Message::from(format!("{text:?} is not a number; write it like {example}"))
     };
     if text.starts_with(['-', '−', '(']) && text.contains(|c: char| c.is_ascii_digit()) {
-        return Err(format!("{text:?} is negative; use 0 or more"));
+        return Err(format!("{text:?} is negative; use 0 or more").into());
     }
     let digits = text.strip_prefix('+').unwrap_or(text);
     let decimal_separator = match (separator, ambiguous_mark(digits)) {
@@ -25,9 +28,8 @@ pub(crate) fn parse(text: &str, decimals: usize, separator: DecimalSeparator) ->
         (_, None) => decimal_mark(digits),
         (DecimalSeparator::Inferred(point), Some(mark)) if point != mark => None,
         (_, Some(mark)) => {
-            return Err(format!(
-                "{text:?} is ambiguous: {mark:?} could separate thousands or decimals; pass --decimal-separator point or comma"
-            ));
+            let cause = format!("{text:?} is ambiguous: {mark:?} could separate thousands or decimals");
+            return Err(message::DECIMAL_SEPARATOR.after(cause));
         }
     };
     let (whole, fraction) =
@@ -49,11 +51,11 @@ pub(crate) fn parse(text: &str, decimals: usize, separator: DecimalSeparator) ->
     let fraction = fraction.trim_end_matches('0');
     if fraction.len() > decimals {
         return Err(match decimals {
-            0 => format!("{text:?} is not a whole number"),
-            _ => format!("{text:?} has more than {decimals} decimals; round it"),
+            0 => format!("{text:?} is not a whole number").into(),
+            _ => format!("{text:?} has more than {decimals} decimals; round it").into(),
         });
     }
-    format!("0{whole}{fraction:0<decimals$}").parse().map_err(|_| format!("{text:?} is too large"))
+    format!("0{whole}{fraction:0<decimals$}").parse().map_err(|_| format!("{text:?} is too large").into())
 }
 
 /// Infers the decimal separator from the unambiguous `numbers`. It is unknown if there are none or they

@@ -10,11 +10,12 @@ use engine::limits;
 use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 
-use crate::column_mapping::{self, ProductRecord};
-use crate::number::{self, DecimalSeparator};
+use crate::column_layout::{is_among, normalize_header};
+use crate::price::{Discount, PriceText};
+use crate::record::ProductRecord;
 use crate::report::FieldError;
 use crate::row::CellKind;
-use crate::{ColumnLayout, html, money, text, time};
+use crate::{ColumnLayout, Message, column_mapping, html, money, number, stock, text, time};
 
 /// One product as parsed from a file.
 #[derive(Debug)]
@@ -27,6 +28,7 @@ pub(crate) struct ParsedProduct {
     /// A JSON object with the fields that are sent to the API unchanged.
     pub(crate) api_fields: Value,
     pub(crate) price_text: Option<PriceText>,
+    pub(crate) discount: Option<Discount>,
     pub(crate) currency: Option<String>,
     pub(crate) stock: Option<u64>,
     /// The number of units that had been sold when `stock` was counted. If the cluster now reports a
@@ -34,60 +36,7 @@ pub(crate) struct ParsedProduct {
     pub(crate) expected_sold: Option<u64>,
     pub(crate) paused: Option<bool>,
     pub(crate) metadata: BTreeMap<String, String>,
-    pub(crate) warnings: Vec<&'static str>,
-}
-
-/// A price not yet converted to minor units, because its currency may come from the existing product.
-#[derive(Debug)]
-pub(crate) struct PriceText {
-    pub(crate) field: &'static str,
-    number: String,
-    /// The currency symbols or codes around the number and in the column's header.
-    currency_symbols: Vec<String>,
-    decimal_separator: DecimalSeparator,
-}
-
-impl PriceText {
-    pub(crate) fn read(record: &ProductRecord<'_>, field: &'static str) -> Option<PriceText> {
-        let (number, [before, after]) = money::split_number_and_symbols(record.text(field)?);
-        let currency_symbols = [before, after, record.header_unit(field)]
-            .into_iter()
-            .filter(|symbol| !symbol.is_empty())
-            .map(text::abbreviate)
-            .collect();
-        Some(PriceText {
-            field,
-            number: number.to_owned(),
-            currency_symbols,
-            decimal_separator: record.decimal_separator(field),
-        })
-    }
-
-    /// The currency that the cell or its header names.
-    pub(crate) fn currency(&self) -> Option<String> {
-        self.currency_symbols.iter().find_map(|symbol| money::currency_for_code_or_symbol(symbol))
-    }
-
-    pub(crate) fn minor_units(&self, currency: &str) -> Result<u64, String> {
-        let code = currency.to_ascii_uppercase();
-        let decimals = money::decimal_places(currency)
-            .ok_or_else(|| format!("{code} is not an ISO 4217 currency; add a currency column"))?;
-        let amount = number::parse(&self.number, decimals, self.decimal_separator)?;
-        if let Some(symbol) =
-            self.currency_symbols.iter().find(|symbol| !money::accepts_symbol(currency, symbol))
-        {
-            return Err(format!(
-                "{symbol:?} does not match the currency {code}; remove it or correct the currency"
-            ));
-        }
-        if amount > limits::UNIT_PRICE_MAX {
-            return Err(format!(
-                "must be at most {}",
-                money::format_with_currency(limits::UNIT_PRICE_MAX, currency)
-            ));
-        }
-        Ok(amount)
-    }
+    pub(crate) warnings: Vec<Message>,
 }
 
 impl ParsedProduct {
@@ -103,21 +52,22 @@ impl ParsedProduct {
             })
         };
         let read_limit = |field| read_count(field, 1..=u32::MAX.into());
-        let read_time = |field| {
-            // A header such as `opens_at (UTC)` overrides --timezone.
-            let zone = Some(record.header_unit(field))
-                .filter(|name| !name.is_empty())
-                .and_then(|name| time::parse_zone(name).ok());
-            record.parse(field, |text| {
-                let time = time::parse(text, zone.as_ref().or(record.options.timezone.as_ref()));
-                format_api_time(time.map_err(|error| error.to_string())?)
-            })
+        let mut warnings = Vec::new();
+        let mut read_time = |field| {
+            let Some(time) = record.time(field)? else { return Ok(None) };
+            let (text, zone) = (record.text(field).unwrap_or_default(), record.zone(field));
+            warnings.extend(time::zone_warning(text, zone.as_ref()).map(Message::from));
+            if field == "closes_at" && record.is_date_only(field) {
+                warnings.push(time::LAST_DAY_WARNING.into());
+            }
+            format_api_time(time).map(Some).map_err(|error| (field, error))
         };
+        let (opens_at, closes_at) = (read_time("opens_at")?, read_time("closes_at")?);
         let read_seconds = |field| {
             record.parse(field, |text| {
                 let seconds = number::parse(text, 0, record.decimal_separator(field)).or_else(|error| {
                     if text.contains(char::is_alphabetic) {
-                        time::parse_seconds(text).map_err(|error| error.to_string())
+                        time::parse_seconds(text).map_err(Message::from)
                     } else {
                         Err(error)
                     }
@@ -138,21 +88,20 @@ impl ParsedProduct {
         })?;
         if record.text("price").is_some_and(|price| price.starts_with('{')) {
             let message = r#"must be a number, or an object with whole minor units like {"amount": 1999, "currency": "eur"}"#;
-            return Err(("price", message.to_owned()));
+            return Err(("price", message.into()));
         }
         let sku = record.parse("sku", parse_sku)?;
-        let mut warnings = Vec::new();
         if record.cell_kind("sku") == Some(CellKind::Number) {
-            warnings.push("the SKU is stored as a number, so it has no leading zeros; store it as text if it needs them");
+            warnings.push("the SKU is stored as a number, so it has no leading zeros; store it as text if it needs them".into());
         }
         let fields = [
             ("sku", json!(sku)),
             ("name", json!(name)),
-            ("description", json!(read_description(record)?)),
+            ("description", json!(read_description(record, &mut warnings)?)),
             ("image_url", json!(read_image_url(record, &mut warnings)?)),
             ("payment", json!(record.parse("payment", parse_payment_mode)?)),
-            ("opens_at", json!(read_time("opens_at")?)),
-            ("closes_at", json!(read_time("closes_at")?)),
+            ("opens_at", json!(opens_at)),
+            ("closes_at", json!(closes_at)),
             ("hold_seconds", json!(read_seconds("hold_seconds")?)),
             ("max_per_buyer", json!(read_limit("max_per_buyer")?)),
             ("max_per_buyer_in_group", json!(read_limit("max_per_buyer_in_group")?)),
@@ -175,8 +124,9 @@ impl ParsedProduct {
                 .filter(|(field, value)| !value.is_null() || is_cleared(field))
                 .collect(),
             price_text: PriceText::read(record, "price"),
+            discount: Discount::read(record)?,
             currency: record.parse("currency", money::parse_currency)?,
-            stock: read_count("stock", 0..=limits::STOCK_MAX)?,
+            stock: stock::read(record, &mut warnings)?,
             expected_sold: read_count("expected_sold", 0..=limits::STOCK_MAX)?,
             paused: read_paused(record)?.max(read_paused(&record.parent_record())?),
             metadata: read_metadata(record)?,
@@ -194,21 +144,17 @@ pub(crate) fn validate_as<T: FromStr<Err: Display>>(text: &str) -> Result<String
     text.parse::<T>().map(|_| text.to_owned()).map_err(|error| format!("must be {error}"))
 }
 
-pub(crate) fn check_range(number: u64, range: RangeInclusive<u64>) -> Result<u64, String> {
+pub(crate) fn check_range(number: u64, range: RangeInclusive<u64>) -> Result<u64, Message> {
     if range.contains(&number) {
         Ok(number)
     } else {
-        Err(format!("must be from {} to {}", range.start(), range.end()))
+        Err(format!("must be from {} to {}", range.start(), range.end()).into())
     }
 }
 
 /// Formats a time exactly as the API does, so that times can be compared as text.
-pub(crate) fn format_api_time(time: Timestamp) -> Result<String, String> {
-    if time.as_millisecond() > 0 {
-        Ok(format!("{time:.3}"))
-    } else {
-        Err("must be after 1970-01-01".to_owned())
-    }
+pub(crate) fn format_api_time(time: Timestamp) -> Result<String, Message> {
+    if time.as_millisecond() > 0 { Ok(format!("{time:.3}")) } else { Err("must be after 1970-01-01".into()) }
 }
 
 pub(crate) fn parse_payment_mode(text: &str) -> Result<String, String> {
@@ -221,8 +167,8 @@ pub(crate) fn parse_payment_mode(text: &str) -> Result<String, String> {
 pub(crate) fn parse_bool(text: &str) -> Result<bool, String> {
     // Accept German, French and Spanish too, because spreadsheets localize TRUE and FALSE in CSV files.
     match text.to_lowercase().trim_end_matches(".0") {
-        "true" | "yes" | "y" | "1" | "wahr" | "vrai" | "verdadero" => Ok(true),
-        "false" | "no" | "n" | "0" | "falsch" | "faux" | "falso" => Ok(false),
+        "true" | "yes" | "y" | "1" | "wahr" | "vrai" | "verdadero" | "ja" | "oui" | "sí" | "si" => Ok(true),
+        "false" | "no" | "n" | "0" | "falsch" | "faux" | "falso" | "nein" | "non" => Ok(false),
         _ => Err(format!("{text:?} is not recognized; use true or false")),
     }
 }
@@ -236,51 +182,72 @@ fn parse_sku(text: &str) -> Result<String, String> {
     validate_as::<engine::Sku>(text)
 }
 
-/// Returns whether the `published`, `status` or `paused` column takes the product off sale, or `None` if all
-/// three are empty.
+/// Returns whether one of the columns for publication takes the product off sale, or `None` if all are empty.
 fn read_paused(record: &ProductRecord<'_>) -> Result<Option<bool>, FieldError> {
-    let is_unpublished = |text: &str| match text.to_lowercase().as_str() {
-        "active" | "published" | "publish" | "open" | "scheduled" | "sold_out" | "closed" => Ok(false),
-        "draft" | "archived" | "unlisted" | "unpublished" | "inactive" | "private" | "pending" | "paused"
-        | "frozen" => Ok(true),
-        "-1" | "2" if record.layout == ColumnLayout::WooCommerce => Ok(true),
+    let is_unpublished = |text: &str| match text.to_lowercase().trim_end_matches(".0") {
+        "active" | "published" | "publish" | "enabled" | "open" | "scheduled" | "sold_out" | "closed" => {
+            Ok(false)
+        }
+        "draft" | "archived" | "unlisted" | "unpublished" | "inactive" | "disabled" | "private"
+        | "pending" | "paused" | "frozen" => Ok(true),
+        "-1" | "2" if matches!(record.layout, ColumnLayout::WooCommerce | ColumnLayout::Magento) => Ok(true),
         _ => parse_bool(text)
             .map(|published| !published)
             .map_err(|error| format!("{error}, or active or draft")),
     };
+    let is_hidden = |text: &str| match normalize_header(text).as_str() {
+        // Magento sells such a product only as a variant of another.
+        "notvisibleindividually" => Ok(record.parent_row.is_none()),
+        "1" if record.layout == ColumnLayout::Magento => Ok(record.parent_row.is_none()),
+        "2" | "3" | "4" if record.layout == ColumnLayout::Magento => Ok(false),
+        word if is_among(word, "visible public both catalog search catalogsearch") => Ok(false),
+        // WooCommerce only leaves a hidden product out of its lists.
+        "hidden" if record.layout == ColumnLayout::WooCommerce => Ok(false),
+        word if is_among(word, "hidden invisible none unavailable") => Ok(true),
+        _ => is_unpublished(text),
+    };
     Ok(record
         .parse("published", is_unpublished)?
+        .max(record.parse("visibility", is_hidden)?)
         .max(record.parse("status", is_unpublished)?)
         .max(record.parse("paused", parse_bool)?))
 }
 
-fn read_description(record: &ProductRecord<'_>) -> Result<Option<String>, FieldError> {
+fn read_description(
+    record: &ProductRecord<'_>,
+    warnings: &mut Vec<Message>,
+) -> Result<Option<String>, FieldError> {
     let Some(source) = record.text("description").or(record.text("summary")) else { return Ok(None) };
     let text = match record.layout {
-        ColumnLayout::Plain => source.to_owned(),
+        // JSON can be the API's own output, whose text must come back unchanged.
+        ColumnLayout::Plain if record.is_json || !html::has_blocks(source) => source.to_owned(),
+        ColumnLayout::Plain => {
+            warnings.push("the description is converted from HTML to plain text".into());
+            html::to_plain_text(source)
+        }
         // WooCommerce writes a line break as a backslash and an `n`.
         ColumnLayout::WooCommerce => html::to_plain_text(&source.replace("\\n", "\n")),
-        ColumnLayout::Shopify | ColumnLayout::Vendure => html::to_plain_text(source),
+        ColumnLayout::Shopify | ColumnLayout::Vendure | ColumnLayout::Magento => html::to_plain_text(source),
     };
     (!text.is_empty())
         .then(|| validate_as::<engine::LongText>(&text))
         .transpose()
-        .map_err(|error| ("description", error))
+        .map_err(|error| ("description", error.into()))
 }
 
 fn read_image_url(
     record: &ProductRecord<'_>,
-    warnings: &mut Vec<&'static str>,
+    warnings: &mut Vec<Message>,
 ) -> Result<Option<String>, FieldError> {
     let Some(urls) = record.text("variant_image").or(record.text("image_url")) else { return Ok(None) };
     // Take the first URL of a list. A bare comma is not a separator, because it can be part of a URL.
     let end = ["|", ", ", ",http"].iter().filter_map(|separator| urls.find(separator)).min();
     match parse_image_url(urls[..end.unwrap_or(urls.len())].trim()) {
         Ok(url) => Ok(Some(url)),
-        Err(error) if record.layout == ColumnLayout::Plain => Err(("image_url", error)),
+        Err(error) if record.layout == ColumnLayout::Plain => Err(("image_url", error.into())),
         // A shop's export may name image files on the shop's own disk, so this is only a warning.
         Err(_) => {
-            warnings.push("the image is not imported because it is not an http(s) URL");
+            warnings.push("the image is not imported because it is not an http(s) URL".into());
             Ok(None)
         }
     }
@@ -311,5 +278,9 @@ fn read_metadata(record: &ProductRecord<'_>) -> Result<BTreeMap<String, String>,
         other => (key, other.to_string()),
     });
     let columns = record.metadata().map(|(key, value)| (text::abbreviate(key), value.to_owned()));
-    Ok(entries.chain(columns).filter(|(_, value)| !value.is_empty()).collect())
+    let metadata: BTreeMap<_, _> = entries.chain(columns).filter(|(_, value)| !value.is_empty()).collect();
+    // Planning checks the merged metadata. Checking here too keeps oversized maps from piling up until then.
+    engine::Metadata::new(metadata.clone())
+        .map_err(|error| ("metadata", format!("is invalid: {error}").into()))?;
+    Ok(metadata)
 }

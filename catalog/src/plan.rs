@@ -6,13 +6,15 @@ use std::collections::HashMap;
 use std::num::NonZeroU16;
 
 use engine::{ShardId, limits};
+use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::parsed_product::{self, ParsedProduct};
 use crate::product::{self, FieldChange, Price, Product};
 use crate::report::FieldError;
 use crate::{
-    Catalog, ImportAction, ImportPlan, ParseOptions, PlannedProduct, StockMeaning, money, product_id, text,
+    Catalog, ImportAction, ImportPlan, ImportReport, Message, ParseOptions, PlannedProduct, StockMeaning,
+    message, money, product_id, text,
 };
 
 /// The state that an import is planned against.
@@ -40,7 +42,7 @@ impl Catalog {
     /// Computes the API requests that make the products in `cluster` match this catalog.
     pub fn plan(self, cluster: ClusterState<'_>) -> ImportPlan {
         let Catalog { parsed_products, mut report, options, now } = self;
-        let mut planner = Planner::new(cluster, &options, format!("{now:.3}"));
+        let mut planner = Planner::new(cluster, &options, now, &report);
         let matches: Vec<_> = parsed_products.iter().map(|parsed| planner.find_existing(parsed)).collect();
         let mut rows_per_id: HashMap<String, usize> = HashMap::new();
         for (parsed, match_result) in parsed_products.iter().zip(&matches) {
@@ -55,7 +57,7 @@ impl Catalog {
             let planned_product = match_result.and_then(|existing| {
                 let id = existing.map_or(&parsed.id, |product| &product.id).clone();
                 if rows_per_id[&id] > 1 {
-                    return Err(("id", format!("several rows describe the product {id}; remove the repeats or give them different options")));
+                    return Err(("id", format!("several rows describe the product {id}; remove the repeats or give them different options").into()));
                 }
                 let action = match existing {
                     Some(product) => planner.plan_update(&mut parsed, product)?,
@@ -65,7 +67,8 @@ impl Catalog {
             });
             match planned_product {
                 Ok(planned_product) => {
-                    parsed.warnings.iter().for_each(|warning| report.warn(parsed.row_number, warning));
+                    parsed.warnings.extend(planner.similar_group_warning(&planned_product));
+                    parsed.warnings.into_iter().for_each(|warning| report.warn(parsed.row_number, warning));
                     planned_products.push(planned_product);
                 }
                 Err(error) => report.reject(parsed.row_number, error),
@@ -79,8 +82,11 @@ impl Catalog {
 struct Planner<'a> {
     cluster: ClusterState<'a>,
     options: &'a ParseOptions,
-    /// The current time as an RFC 3339 string in UTC, so comparing strings compares times.
-    now: String,
+    now: Timestamp,
+    /// The fields for which the file has a column.
+    fields: Vec<&'static str>,
+    /// The first spelling of each group, by its name in lowercase.
+    group_spellings: HashMap<String, String>,
     products_by_id: HashMap<&'a str, &'a Product>,
     products_by_sku: HashMap<Cow<'a, str>, Vec<&'a Product>>,
     /// For each product group, whether any of its products is on sale.
@@ -90,12 +96,19 @@ struct Planner<'a> {
 }
 
 impl<'a> Planner<'a> {
-    fn new(cluster: ClusterState<'a>, options: &'a ParseOptions, now: String) -> Planner<'a> {
+    fn new(
+        cluster: ClusterState<'a>,
+        options: &'a ParseOptions,
+        now: Timestamp,
+        report: &ImportReport,
+    ) -> Planner<'a> {
         let products_by_id = cluster.products.iter().map(|product| (product.id.as_str(), product)).collect();
         let mut planner = Planner {
             cluster,
             options,
             now,
+            fields: report.headers.keys().copied().collect(),
+            group_spellings: HashMap::new(),
             products_by_id,
             products_by_sku: HashMap::new(),
             is_group_on_sale: HashMap::new(),
@@ -103,6 +116,8 @@ impl<'a> Planner<'a> {
         };
         for product in cluster.products {
             planner.add_to_shard(&product.id);
+            let group = product_id::group_of(&product.id);
+            planner.group_spellings.entry(group.to_lowercase()).or_insert_with(|| group.to_owned());
             if let Some(sku) = &product.sku {
                 planner.products_by_sku.entry(text::to_nfc(sku)).or_default().push(product);
             }
@@ -120,6 +135,18 @@ impl<'a> Planner<'a> {
         *count
     }
 
+    fn similar_group_warning(&mut self, planned: &PlannedProduct) -> Option<Message> {
+        let group = product_id::group_of(&planned.id);
+        let first = self.group_spellings.entry(group.to_lowercase()).or_insert_with(|| group.to_owned());
+        (first != group && !self.is_group_on_sale.contains_key(group)).then(|| {
+            format!(
+                "{first} and {group} are different groups, each with its own page, queue and limit per buyer; spell \
+                 them alike if they are one"
+            )
+            .into()
+        })
+    }
+
     /// Finds the existing product that a row refers to. Tries the row's `id` column, then its SKU, and then
     /// the id that was generated for the row.
     fn find_existing(&self, parsed: &ParsedProduct) -> Result<Option<&'a Product>, FieldError> {
@@ -133,25 +160,27 @@ impl<'a> Planner<'a> {
             by_sku.iter().copied().filter(|product| product.status != "archived").collect();
         match unarchived[..] {
             _ if parsed.id_is_explicit && by_id.is_some_and(|product| product.sku == parsed.sku) => Ok(by_id),
-            [product, ..] if parsed.id_is_explicit => {
-                Err(("id", format!("the product {} already has this SKU; use that id or none", product.id)))
-            }
+            [product, ..] if parsed.id_is_explicit => Err((
+                "id",
+                format!("the product {} already has this SKU; use that id or none", product.id).into(),
+            )),
             [product] => Ok(Some(product)),
             [first, second, ..] => Err((
                 "sku",
                 format!(
                     "the products {} and {} both have this SKU; change one, or use a sheet with an id column",
                     first.id, second.id
-                ),
+                )
+                .into(),
             )),
             [] => match by_id {
                 Some(Product { id, sku: Some(sku), .. })
                     if parsed.sku.as_ref().is_some_and(|new_sku| new_sku != sku) =>
                 {
-                    let message = format!(
-                        "the product {id} has the SKU {sku:?}; if it is the same product, run `product update {id} --sku` first"
-                    );
-                    Err(("sku", message))
+                    Err((
+                        "sku",
+                        message::OTHER_SKU.about(id, format!("the product {id} has the SKU {sku:?}")),
+                    ))
                 }
                 // The id derived from the SKU collides with the id of an unrelated product.
                 Some(Product { id, sku: None, name, .. })
@@ -159,10 +188,7 @@ impl<'a> Planner<'a> {
                         && parsed.sku.is_some()
                         && parsed.api_fields.get("name").is_some_and(|new_name| new_name != name) =>
                 {
-                    let message = format!(
-                        "its id {id} belongs to {name:?}; if it is the same product, run `product update {id} --sku` first, otherwise change the SKU or give an id"
-                    );
-                    Err(("sku", message))
+                    Err(("sku", message::ID_TAKEN.about(id, format!("its id {id} belongs to {name:?}"))))
                 }
                 // If an archived product has this SKU, return it. Otherwise the import would put that product
                 // on sale again under a new id.
@@ -173,17 +199,20 @@ impl<'a> Planner<'a> {
     }
 
     fn plan_create(&mut self, parsed: &mut ParsedProduct) -> Result<ImportAction, FieldError> {
-        let missing_field_error =
-            |field, remedy| (field, format!("missing, and a new product needs it; fill it in{remedy}"));
+        const MISSING: &str = "missing, and a new product needs it";
+        let missing = |field: &'static str, remedy: &str| match self.fields.contains(&field) {
+            true => (field, format!("{MISSING}; fill it in{remedy}").into()),
+            false => (field, message::MISSING_COLUMN.about(field, format!("{MISSING}{remedy}"))),
+        };
         if parsed.api_fields.get("name").is_none() {
-            return Err(missing_field_error("name", ", or check the SKU if the product should exist"));
+            return Err(missing("name", " (check the SKU if the product should exist)"));
         }
         let mut product = self.build_body(parsed, None)?;
-        product.get("price").ok_or_else(|| missing_field_error("price", ""))?;
+        product.get("price").ok_or_else(|| missing("price", ""))?;
         let stock = parsed
             .stock
             .or(self.options.default_stock)
-            .ok_or_else(|| missing_field_error("stock", " or pass --stock"))?;
+            .ok_or_else(|| ("stock", message::STOCK.after(MISSING)))?;
         product["stock"] = parsed_product::check_range(stock, 0..=limits::STOCK_MAX)
             .map_err(|error| ("stock", error))?
             .into();
@@ -191,23 +220,23 @@ impl<'a> Planner<'a> {
             product["payment"] = self.options.default_payment_mode.as_deref().unwrap_or("provider").into();
         }
         if let Some(time) = self.options.default_opens_at.filter(|_| product["opens_at"].is_null()) {
+            parsed.warnings.extend(self.options.opens_at_warning.clone().map(Message::from));
             product["opens_at"] =
                 parsed_product::format_api_time(time).map_err(|error| ("opens_at", error))?.into();
         }
         if parsed.paused == Some(true) {
             product["paused"] = true.into();
-            parsed.warnings.push("created paused because the file marks it as unpublished");
+            parsed.warnings.push("created paused because the file marks it as unpublished".into());
         } else if self.is_within_schedule(&product)
             && self.is_group_on_sale.get(product_id::group_of(&parsed.id)) == Some(&false)
         {
             product["paused"] = true.into();
             parsed.warnings.push(
-                "created paused because no other variant of its group is on sale; schedule and resume it",
+                "created paused because no other variant of its group is on sale; schedule and resume it"
+                    .into(),
             );
         } else if self.is_within_schedule(&product) {
-            parsed
-                .warnings
-                .push("on sale immediately, because neither the file nor --opens-at gives a later time");
+            parsed.warnings.push(message::OPENS_NOW.after(""));
         }
         self.validate(&product)?;
         if self.add_to_shard(&parsed.id) > limits::PRODUCTS_PER_SHARD {
@@ -215,7 +244,7 @@ impl<'a> Planner<'a> {
                 "its shard is full ({} products); use a cluster with more shards",
                 limits::PRODUCTS_PER_SHARD
             );
-            return Err(("id", message));
+            return Err(("id", message.into()));
         }
         Ok(ImportAction::Create { product })
     }
@@ -226,21 +255,23 @@ impl<'a> Planner<'a> {
         if body.get("lanes").is_some_and(|lanes| *lanes != product.lanes) {
             let message =
                 format!("cannot be changed after creation; use {} or leave it empty", product.lanes);
-            return Err(("lanes", message));
+            return Err(("lanes", message.into()));
         }
         let is_read_only = matches!(product.status.as_str(), "archived" | "frozen");
         match (parsed.paused, product.status == "paused") {
             (Some(true), false) if !is_read_only => {
                 body["paused"] = true.into();
-                parsed.warnings.push("paused because the file marks it as unpublished");
+                parsed.warnings.push("paused because the file marks it as unpublished".into());
             }
             (Some(false), true) => parsed
                 .warnings
-                .push("stays paused although the file marks it as published; use `product resume`"),
+                .push(message::STAYS_PAUSED.after("stays paused although the file marks it as published")),
             _ => {}
         }
         if product.sku.is_none() && parsed.sku.is_some() && !parsed.id_is_explicit {
-            parsed.warnings.push("matched by its derived id to an existing product, which gets this SKU");
+            parsed
+                .warnings
+                .push("matched by its derived id to an existing product, which gets this SKU".into());
         }
         self.warn_about_unused_options(parsed, &body, product);
         let mut changes = product::diff(&old_product_json, &body);
@@ -258,7 +289,7 @@ impl<'a> Planner<'a> {
                 "the product {} is {} and cannot be changed; remove the row",
                 product.id, product.status
             );
-            return Err(("sku", message));
+            return Err(("sku", message.into()));
         }
         if patch.is_some() {
             self.validate(&new_product_json)?;
@@ -269,12 +300,9 @@ impl<'a> Planner<'a> {
         {
             // An outdated file must not start a sale, which cannot be undone.
             if self.is_within_schedule(&new_product_json) && !self.is_within_schedule(&old_product_json) {
-                let message =
-                    "this would open the sale immediately; if that is intended, use `product schedule`"
-                        .to_owned();
-                return Err((field, message));
+                return Err((field, message::WOULD_OPEN.after("this would open the sale immediately")));
             }
-            parsed.warnings.push("rescheduled to the times in the file");
+            parsed.warnings.push("rescheduled to the times in the file".into());
         }
         Ok(ImportAction::Update { changes, revision: product.revision, patch, adjustment })
     }
@@ -285,16 +313,12 @@ impl<'a> Planner<'a> {
             && default_opens_at
                 .is_some_and(|time| parsed_product::format_api_time(time).ok() != product.opens_at)
         {
-            parsed
-                .warnings
-                .push("--opens-at applies only to new products; use `product schedule` for existing ones");
+            parsed.warnings.push(message::OPENING_UNUSED.after(""));
         }
         if body.get("payment").is_none()
             && default_payment_mode.as_ref().is_some_and(|mode| *mode != product.payment)
         {
-            parsed
-                .warnings
-                .push("--payment applies only to new products; add a payment column to change existing ones");
+            parsed.warnings.push(message::PAYMENT_UNUSED.after(""));
         }
     }
 
@@ -305,27 +329,44 @@ impl<'a> Planner<'a> {
         existing: Option<&Product>,
     ) -> Result<Value, FieldError> {
         let mut body = parsed.api_fields.take();
-        if let Some(price) = self.resolve_price(parsed, existing.map(|product| &product.price.currency))? {
+        let current_opening = existing.map_or(self.options.default_opens_at, |product| {
+            product.opens_at.as_ref().and_then(|time| time.parse().ok())
+        });
+        let opens_at = body.get("opens_at").map_or(current_opening, |time| time.as_str()?.parse().ok());
+        let price_time = opens_at.map_or(self.now, |time| time.max(self.now));
+        if let Some(price) = self.resolve_price(parsed, existing.map(|product| &product.price), price_time)? {
             body["price"] = json!(price);
         }
         if !parsed.metadata.is_empty() {
             let mut metadata = existing.map(|product| product.metadata.clone()).unwrap_or_default();
             metadata.append(&mut parsed.metadata);
             body["metadata"] = json!(metadata);
-            engine::Metadata::new(metadata).map_err(|error| ("metadata", format!("is invalid: {error}")))?;
+            engine::Metadata::new(metadata)
+                .map_err(|error| ("metadata", format!("is invalid: {error}").into()))?;
         }
         Ok(body)
     }
 
+    /// Returns the row's price at `time`.
     fn resolve_price(
         &self,
-        parsed: &ParsedProduct,
-        current_currency: Option<&String>,
+        parsed: &mut ParsedProduct,
+        current: Option<&Price>,
+        time: Timestamp,
     ) -> Result<Option<Price>, FieldError> {
-        let Some(price) = &parsed.price_text else {
+        let current_currency = current.map(|price| &price.currency);
+        let applies = parsed.discount.as_ref().map(|discount| discount.applies_at(time)).transpose()?;
+        let discount = parsed.discount.as_ref().filter(|_| applies == Some(true));
+        if parsed.discount.is_some() && discount.is_none() {
+            let when = if time == self.now { "today" } else { "at the opening" };
+            parsed.warnings.push(
+                format!("the regular price is used because the sale price does not apply {when}").into(),
+            );
+        }
+        let Some(price) = parsed.price_text.as_ref().or(discount.map(|discount| &discount.price)) else {
             return match (&parsed.currency, current_currency) {
                 (Some(new), Some(old)) if new != old => {
-                    Err(("price", "missing; a new currency needs a new price".to_owned()))
+                    Err(("price", "missing; a new currency needs a new price".into()))
                 }
                 _ => Ok(None),
             };
@@ -336,22 +377,34 @@ impl<'a> Planner<'a> {
             .or(self.options.default_currency.as_ref())
             .or(current_currency)
             .cloned()
-            .or_else(|| price.currency());
-        let currency = currency
-            .ok_or_else(|| ("currency", "missing; pass --currency or add a currency column".to_owned()))?;
+            .or_else(|| price.currency())
+            .or_else(|| discount?.price.currency());
+        let currency = currency.ok_or_else(|| ("currency", message::CURRENCY.after("missing")))?;
         if let Some(current) =
             current_currency.filter(|&current| parsed.currency.is_none() && *current != currency)
         {
-            let current = current.to_ascii_uppercase();
-            let message = format!(
-                "the product is priced in {current}; correct --currency, or add a currency column to change it"
-            );
-            return Err(("currency", message));
+            let cause = format!("the product is priced in {}", current.to_ascii_uppercase());
+            return Err(("currency", message::OTHER_CURRENCY.after(cause)));
         }
-        Ok(Some(Price {
-            amount: price.minor_units(&currency).map_err(|error| (price.field, error))?,
-            currency,
-        }))
+        let regular = price.minor_units(&currency)?;
+        let discounted = discount.map(|discount| discount.price.minor_units(&currency)).transpose()?;
+        match discounted {
+            Some(amount)
+                if parsed.price_text.is_none() && current.is_some_and(|price| price.amount < amount) =>
+            {
+                parsed
+                    .warnings
+                    .push("the price rises, because the sale price is above the current price".into());
+            }
+            Some(amount) if amount < regular || parsed.price_text.is_none() => {
+                parsed.warnings.push("the sale price is used instead of the regular price".into());
+            }
+            Some(amount) if amount > regular => {
+                parsed.warnings.push("the regular price is used because the sale price is higher".into());
+            }
+            _ => {}
+        }
+        Ok(Some(Price { amount: discounted.map_or(regular, |amount| amount.min(regular)), currency }))
     }
 
     /// Returns the body of the stock adjustment request, or `None` if the stock stays unchanged. Also appends
@@ -365,11 +418,11 @@ impl<'a> Planner<'a> {
         let stock = &product.current_stock;
         let (Some(units), Some(meaning)) = (parsed.stock, self.options.stock_meaning) else {
             if parsed.stock.is_some() {
-                parsed.warnings.push(
-                    "existing stock is left unchanged; pass --stock-is total or --stock-is on-hand to set it",
-                );
+                parsed.warnings.push(message::STOCK_MEANING.after("existing stock is left unchanged"));
             } else if self.options.default_stock.is_some() || self.options.stock_meaning.is_some() {
-                parsed.warnings.push("existing stock is left unchanged because the file gives no quantity");
+                parsed
+                    .warnings
+                    .push("existing stock is left unchanged because the file gives no quantity".into());
             }
             return Ok(None);
         };
@@ -385,17 +438,17 @@ impl<'a> Planner<'a> {
             // The stock already matches, so units sold since the file was written cause only a warning. This
             // lets an interrupted import be run again during a sale.
             if is_outdated {
-                parsed.warnings.push("expected_sold is outdated, but the stock needs no change");
+                parsed.warnings.push("expected_sold is outdated, but the stock needs no change".into());
             }
             return Ok(None);
         }
         if is_outdated {
             let message = format!("{} units are sold by now; count the stock again", stock.sold);
-            return Err(("expected_sold", message));
+            return Err(("expected_sold", message.into()));
         }
         let (held, sold) = (stock.held, stock.sold);
         parsed_product::check_range(total, held + sold..=limits::STOCK_MAX).map_err(|error| {
-            ("stock", format!("with {held} held and {sold} sold, the total ({total}) {error}"))
+            ("stock", format!("with {held} held and {sold} sold, the total ({total}) {error}").into())
         })?;
         changes.push(FieldChange { field: "total".to_owned(), from: stock.total.into(), to: total.into() });
         let mut body = json!({field: units, "reason": "catalog import"});
@@ -407,7 +460,8 @@ impl<'a> Planner<'a> {
 
     /// Whether the current time is within a product's schedule.
     fn is_within_schedule(&self, product: &Value) -> bool {
-        let now = self.now.as_str();
+        // Times in this format compare like their text.
+        let now = &*format!("{:.3}", self.now);
         product["opens_at"].as_str().is_none_or(|time| time <= now)
             && product["closes_at"].as_str().is_none_or(|time| time > now)
     }
@@ -417,37 +471,38 @@ impl<'a> Planner<'a> {
         if let (Some(opens), Some(closes)) = (product["opens_at"].as_str(), product["closes_at"].as_str())
             && closes <= opens
         {
-            return Err(("closes_at", format!("must be after the opening time, {opens}")));
+            return Err(("closes_at", format!("must be after the opening time, {opens}").into()));
         }
         let (lane_count, shard_count) =
             (product["lanes"].as_u64().unwrap_or(1), self.cluster.shard_count.get());
         if lane_count > u64::from(shard_count) {
-            return Err(("lanes", format!("must be at most {shard_count}, the cluster's number of shards")));
+            return Err((
+                "lanes",
+                format!("must be at most {shard_count}, the cluster's number of shards").into(),
+            ));
         }
         if lane_count > 1 && (product["waitlist"] == true || !product["max_per_buyer_in_group"].is_null()) {
             let message = "a product with lanes cannot have a waitlist or a group limit; remove one of them";
-            return Err(("lanes", message.to_owned()));
+            return Err(("lanes", message.into()));
         }
         let hold_seconds_max = limits::HOLD_DURATION_MAX.0 / 1_000;
         for field in ["hold_seconds", "offer_seconds"] {
             if product["payment"] != "external" && product[field].as_u64() > Some(hold_seconds_max) {
                 return Err((
                     field,
-                    format!("must be at most {hold_seconds_max} unless the payment is external"),
+                    format!("must be at most {hold_seconds_max} unless the payment is external").into(),
                 ));
             }
         }
         if product["payment"] != "provider" {
             return Ok(());
         }
-        let charge_limits = self.cluster.charge_limits.ok_or_else(|| {
-            let message = "the cluster has no payment provider; use --payment external or --payment none";
-            ("payment", message.to_owned())
-        })?;
+        let no_provider = || ("payment", message::NO_PROVIDER.after("the cluster has no payment provider"));
+        let charge_limits = self.cluster.charge_limits.ok_or_else(no_provider)?;
         let amount = product["price"]["amount"].as_u64().unwrap_or_default();
         let currency = product["price"]["currency"].as_str().unwrap_or_default();
         let ChargeLimits { min, max, step } = charge_limits(currency).ok_or_else(|| {
-            ("currency", "the payment provider does not support it; use --payment external".to_owned())
+            ("currency", message::UNSUPPORTED_CURRENCY.after("the payment provider does not support it"))
         })?;
         let format_amount = |amount| money::format_with_currency(amount, currency);
         if !(min..=max).contains(&amount) || !amount.is_multiple_of(step) {
@@ -455,7 +510,7 @@ impl<'a> Planner<'a> {
             let message = format!(
                 "the payment provider cannot charge {amount}, only {min} to {max} in steps of {step}; change the price or the payment mode"
             );
-            return Err(("price", message));
+            return Err(("price", message.into()));
         }
         let group_limit = product["max_per_buyer_in_group"].as_u64().unwrap_or(u64::MAX);
         let units =
@@ -466,7 +521,7 @@ impl<'a> Planner<'a> {
                 max / amount,
                 format_amount(max)
             );
-            return Err(("max_per_buyer", message));
+            return Err(("max_per_buyer", message.into()));
         }
         Ok(())
     }

@@ -1,26 +1,27 @@
-//! Turns the rows of an imported spreadsheet into products. Shopify, WooCommerce and Vendure each have their
-//! own conventions for which rows are products, and for linking a variant to its article (parent product).
+//! Turns the rows of an imported spreadsheet into products. Each layout has its own conventions for which rows
+//! are products, and for linking a variant to its article.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap, HashSet};
 
-use jiff::{SignedDuration, Timestamp};
-
-use crate::column_mapping::{ColumnMap, ProductRecord};
+use crate::column_layout::names_header;
+use crate::column_mapping::ColumnMap;
 use crate::number::{self, DecimalSeparator};
-use crate::parsed_product::{self, ParsedProduct, PriceText};
+use crate::parsed_product::{self, ParsedProduct};
+use crate::record::ProductRecord;
 use crate::report::FieldError;
-use crate::row::{CellKind, Sheet};
-use crate::{ColumnLayout, Error, ImportReport, ParseOptions, RowError, SizeLimits, money, product_id, time};
+use crate::row::{CellKind, Row, Sheet};
+use crate::{
+    ColumnLayout, Error, ImportReport, ParseOptions, RowError, SizeLimits, message, money, product_id, text,
+};
 
 /// Returns the valid products, and records the invalid rows in `report`.
 pub(crate) fn read_products(
     sheet: &Sheet,
     options: &ParseOptions,
-    now: Timestamp,
     report: &mut ImportReport,
 ) -> Result<Vec<ParsedProduct>, Error> {
-    let columns = &ColumnMap::new(sheet, report)?;
-    let layout = report.layout;
+    let columns = &ColumnMap::new(sheet, options, report)?;
+    let (layout, is_json) = (report.layout, sheet.is_json);
     let prices = sheet
         .rows
         .iter()
@@ -33,17 +34,28 @@ pub(crate) fn read_products(
     let mut records: Vec<_> = sheet
         .rows
         .iter()
-        .map(|row| ProductRecord { row, options, layout, parent_row: None, columns, decimal_separator })
+        .map(|row| ProductRecord {
+            row,
+            options,
+            layout,
+            is_json,
+            parent_row: None,
+            columns,
+            decimal_separator,
+        })
         .collect();
+    drop_translations(&mut records, report);
     link_variants_to_parents(&mut records);
     check_inherited_size(&records, options.limits)?;
+    select_locations(&mut records, &options.locations)?;
+    let parents: HashSet<_> = records.iter().filter_map(|record| Some(record.parent_row?.number)).collect();
 
     // Include invalid rows when looking for repeated SKUs. Otherwise a valid row could take an invalid row's
     // SKU, and a later import of the corrected file could give that SKU to a different product.
-    let mut rows_by_sku: HashMap<&str, Vec<usize>> = HashMap::new();
-    for record in records.iter().filter(|record| !is_woocommerce_parent(record)) {
+    let mut rows_by_sku: HashMap<_, Vec<usize>> = HashMap::new();
+    for record in records.iter().filter(|record| !is_parent_only(record)) {
         if let Some(sku) = record.text("sku") {
-            rows_by_sku.entry(sku).or_default().push(record.row.number);
+            rows_by_sku.entry((sku, record.text("location"))).or_default().push(record.row.number);
         }
     }
     let mut products = Vec::new();
@@ -57,26 +69,134 @@ pub(crate) fn read_products(
                 .map(|_| format!("the article's row {} is malformed; fix it first", parent_row.number))
         };
         if let Some(message) = record.row.parse_error.clone().or_else(parent_row_error) {
-            report.invalid.push(RowError { row: row_number, column: None, message });
+            report.invalid.push(RowError {
+                row: row_number,
+                column: None,
+                message: message.into(),
+                code: None,
+            });
             continue;
         }
-        match record.check_formulas().and_then(|()| read_product(record, now, report)) {
-            Ok(Some(product)) => match record.text("sku").map(|sku| (sku, &rows_by_sku[sku])) {
-                Some((sku, rows)) if rows.len() > 1 => {
-                    let message = format!(
-                        "the SKU {sku:?} is repeated ({} rows, first in row {}); make it unique",
-                        rows.len(),
-                        rows[0]
-                    );
-                    report.reject(row_number, ("sku", message));
+        if is_parent_only(record) && !parents.contains(&row_number) {
+            report.warn(row_number, "not imported: the file has no variants of this article");
+        }
+        match record.check_cells().and_then(|()| read_product(record, report)) {
+            Ok(Some(product)) => {
+                match record.text("sku").map(|sku| (sku, &rows_by_sku[&(sku, record.text("location"))])) {
+                    Some((sku, rows)) if rows.len() > 1 => {
+                        let message = format!(
+                            "the SKU {sku:?} is repeated ({} rows, first in row {}); make it unique",
+                            rows.len(),
+                            rows[0]
+                        );
+                        report.reject(row_number, ("sku", message.into()));
+                    }
+                    _ => products.push((product, record)),
                 }
-                _ => products.push(product),
-            },
+            }
             Ok(None) => {}
             Err(error) => report.reject(row_number, error),
         }
     }
-    Ok(products)
+    Ok(add_up_locations(products, &records, report))
+}
+
+/// Removes the rows in which Magento repeats a product for another store view.
+fn drop_translations(records: &mut Vec<ProductRecord<'_>>, report: &mut ImportReport) {
+    let has_view = |record: &ProductRecord<'_>| record.text("store_view").is_some();
+    if !records.iter().any(has_view) {
+        return;
+    }
+    let skus: HashSet<_> =
+        records.iter().filter(|record| !has_view(record)).map(|record| record.text("sku")).collect();
+    records.retain(|record| {
+        let is_translation = has_view(record) && skus.contains(&record.text("sku"));
+        if is_translation {
+            report.warn(record.row.number, "not imported: the values of the default store view are used");
+        }
+        !is_translation
+    });
+}
+
+/// Keeps the rows of the `chosen` locations. Without a choice, fails if a product has rows for several.
+fn select_locations(records: &mut Vec<ProductRecord<'_>>, chosen: &[String]) -> Result<(), Error> {
+    let names: BTreeSet<_> = records.iter().filter_map(|record| record.text("location")).collect();
+    let error = |cause: &str| {
+        let cause = format!("{cause}; the locations are {}", text::list(names.iter().copied()));
+        Err(Error::InvalidOption(message::LOCATION.after(cause)))
+    };
+    if let Some(unknown) =
+        chosen.iter().find(|name| !names.is_empty() && !names.iter().any(|it| names_header(name, it)))
+    {
+        return error(&format!("the file has no location {:?}", text::abbreviate(unknown)));
+    }
+    if !chosen.is_empty() {
+        let names: HashSet<_> =
+            names.iter().filter(|it| chosen.iter().any(|name| names_header(name, it))).collect();
+        records.retain(|record| record.text("location").is_none_or(|name| names.contains(&name)));
+        return Ok(());
+    }
+    let mut locations = HashMap::new();
+    let is_at_several = records.iter().any(|record| {
+        let Some(location) = record.text("location") else { return false };
+        *locations.entry(product_key(record)).or_insert(location) != location
+    });
+    if is_at_several { error("the file has a product at several locations") } else { Ok(()) }
+}
+
+/// Returns the cells that a product's rows for different locations have in common.
+fn product_key<'a>(record: &ProductRecord<'a>) -> ([Option<&'a str>; 3], Vec<&'a str>) {
+    (["id", "sku", "group"].map(|field| record.text(field)), record.option_values())
+}
+
+/// Merges the rows that describe one product at different locations into the first of them. Rejects all of them if
+/// one is invalid or has another price, because a part would be a wrong stock.
+fn add_up_locations(
+    rows: Vec<(ParsedProduct, &ProductRecord<'_>)>,
+    records: &[ProductRecord<'_>],
+    report: &mut ImportReport,
+) -> Vec<ParsedProduct> {
+    let invalid_rows: HashSet<_> = report.invalid.iter().map(|error| error.row).collect();
+    let (mut faults, mut prices) = (HashMap::new(), HashMap::new());
+    for record in records.iter().filter(|record| record.text("location").is_some()) {
+        let (key, row) = (product_key(record), record.row.number);
+        let differs = |field: &&'static str| {
+            record
+                .text(field)
+                .is_some_and(|text| *prices.entry((key.clone(), *field)).or_insert(text) != text)
+        };
+        if invalid_rows.contains(&row) {
+            faults.insert(key, ("location", format!("the product's row {row} is invalid; fix it first")));
+        } else if let Some(field) = ["price", "sale_price"].into_iter().find(differs) {
+            faults.insert(
+                key,
+                (field, format!("row {row} has another price for this product; make them equal")),
+            );
+        }
+    }
+    let (mut products, mut first_rows, mut seen) =
+        (Vec::<ParsedProduct>::new(), HashMap::new(), HashSet::new());
+    for (product, record) in rows {
+        let location = record.text("location");
+        if let Some((field, message)) = location.and_then(|_| faults.get(&product_key(record))) {
+            report.reject(record.row.number, (field, message.clone().into()));
+            continue;
+        }
+        let key = || (product.id.clone(), product.sku.clone());
+        let index = match location {
+            Some(location) if seen.insert((key(), location)) => {
+                *first_rows.entry(key()).or_insert(products.len())
+            }
+            _ => products.len(),
+        };
+        match products.get_mut(index) {
+            Some(first) => {
+                first.stock = first.stock.into_iter().chain(product.stock).reduce(u64::saturating_add)
+            }
+            None => products.push(product),
+        }
+    }
+    products
 }
 
 /// Fails if the variants would inherit too much text. Every variant gets a copy of its article's cells, so a
@@ -96,50 +216,67 @@ fn link_variants_to_parents(records: &mut [ProductRecord<'_>]) {
     for record in records.iter_mut() {
         let is_named = record.text("name").is_some();
         let keys = match record.layout {
-            ColumnLayout::Shopify if is_named => [record.text("group").map(str::to_owned), None],
-            ColumnLayout::WooCommerce if is_woocommerce_parent(record) => woocommerce_keys(record),
+            ColumnLayout::Shopify if is_named => Vec::from_iter(record.text("group").map(str::to_owned)),
+            ColumnLayout::WooCommerce if is_parent_only(record) => woocommerce_keys(record).collect(),
+            // The list is `sku=A,size=S|sku=B,size=M`.
+            ColumnLayout::Magento => {
+                let pairs = record.text("variants").into_iter().flat_map(|list| list.split(['|', ',']));
+                pairs.filter_map(|pair| Some(pair.trim().strip_prefix("sku=")?.to_owned())).collect()
+            }
             // A row without a name is another variant of the article above it.
-            ColumnLayout::Vendure => {
+            ColumnLayout::Vendure | ColumnLayout::Plain => {
+                let is_variant = record.layout == ColumnLayout::Vendure || !record.option_values().is_empty();
                 last_named_row = if is_named { Some(record.row) } else { last_named_row };
-                record.parent_row = last_named_row;
+                record.parent_row = last_named_row.filter(|_| is_variant);
                 continue;
             }
             _ => continue,
         };
-        for key in keys.into_iter().flatten() {
+        for key in keys {
             parent_rows_by_key.entry(key).or_insert(record.row);
         }
     }
+    let mut variant_counts = HashMap::<_, usize>::new();
+    for record in
+        records.iter().filter(|record| record.layout == ColumnLayout::Plain && record.parent_row.is_some())
+    {
+        *variant_counts.entry(record.text("name")).or_default() += 1;
+    }
     for record in records {
-        record.parent_row =
-            record.parent_row.or_else(|| parent_rows_by_key.get(record.text("group")?).copied());
+        // A row whose name no other has is a product of its own.
+        if record.parent_row.is_some_and(|row| row.number == record.row.number)
+            && variant_counts.get(&record.text("name")) == Some(&1)
+        {
+            record.parent_row = None;
+        }
+        let key = record.text(if record.layout == ColumnLayout::Magento { "sku" } else { "group" });
+        record.parent_row = record.parent_row.or_else(|| parent_rows_by_key.get(key?).copied());
     }
 }
 
 /// Parses a row into a product, or returns `None` if the row does not describe one.
 fn read_product(
     record: &ProductRecord<'_>,
-    now: Timestamp,
     report: &mut ImportReport,
 ) -> Result<Option<ParsedProduct>, FieldError> {
+    if is_parent_only(record) {
+        return Ok(None);
+    }
+    if ["grouped", "external", "bundle"].iter().any(|name| has_type(record, name)) {
+        let kinds = if has_type(record, "bundle") { "bundles" } else { "grouped and external products" };
+        report.warn(record.row.number, format!("not imported: {kinds} have no stock of their own"));
+        return Ok(None);
+    }
     match record.layout {
-        ColumnLayout::Plain => read_plain(record).map(Some),
+        ColumnLayout::Plain | ColumnLayout::Magento => read_plain(record).map(Some),
         ColumnLayout::Shopify => read_shopify(record),
         ColumnLayout::Vendure => read_vendure(record).map(Some),
-        ColumnLayout::WooCommerce if is_woocommerce_parent(record) => Ok(None),
-        ColumnLayout::WooCommerce if has_type(record, "grouped") || has_type(record, "external") => {
-            report.warn(
-                record.row.number,
-                "not imported: grouped and external products have no stock of their own",
-            );
-            Ok(None)
-        }
-        ColumnLayout::WooCommerce => read_woocommerce(record, now).map(Some),
+        ColumnLayout::WooCommerce => read_woocommerce(record).map(Some),
     }
 }
 
 fn missing_identifier_error(field: &'static str) -> FieldError {
-    (field, "missing; it is needed to identify the product".to_owned())
+    (field, "missing; it is needed to identify the product".into())
 }
 
 fn read_plain(record: &ProductRecord<'_>) -> Result<ParsedProduct, FieldError> {
@@ -147,26 +284,56 @@ fn read_plain(record: &ProductRecord<'_>) -> Result<ParsedProduct, FieldError> {
         "." | ".." => Err("must not be . or ..".to_owned()),
         _ => parsed_product::validate_as::<engine::ProductId>(id),
     })?;
-    let id = match (record.text("id"), record.text("group"), record.text("sku")) {
-        (Some(id), Some(group), _) if product_id::group_of(id) != group => {
+    let article = record.parent_row.and_then(|_| {
+        let parent = record.parent_record();
+        parent.text("group").or(parent.text(if record.layout == ColumnLayout::Magento {
+            "sku"
+        } else {
+            "name"
+        }))
+    });
+    let id = match (record.text("id"), record.text("group").or(article), record.text("sku")) {
+        (Some(id), ..) if record.text("group").is_some_and(|group| product_id::group_of(id) != group) => {
             let message = format!(
                 "the id {id:?} is in the group {:?}; remove the id or the group",
                 product_id::group_of(id)
             );
-            return Err(("group", message));
+            return Err(("group", message.into()));
         }
         (Some(id), ..) => id.to_owned(),
         (None, Some(group), Some(sku)) => product_id::derive_product_id(group, &[sku]),
         (None, None, Some(sku)) => product_id::derive_product_id(sku, &[]),
         (None, _, None) => return Err(missing_identifier_error("sku")),
     };
-    ParsedProduct::read(record, id, &[])
+    let mut option_values = record.option_values();
+    // Square's name for the only variant of an article.
+    option_values.retain(|&option| option != "Regular");
+    ParsedProduct::read(record, id, &missing_from_name(record, option_values))
+}
+
+/// Returns the options that the row's name does not mention yet.
+fn missing_from_name<'a>(record: &ProductRecord<'a>, mut options: Vec<&'a str>) -> Vec<&'a str> {
+    if options.is_empty() {
+        return options;
+    }
+    let words = |text: &str| {
+        let words = text.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty());
+        format!(" {} ", Vec::from_iter(words).join(" ").to_lowercase())
+    };
+    let name = record.text("name").unwrap_or_default();
+    // The article's own name tells no variants apart: "Red Wing Boot" can be red or black.
+    let article = record
+        .parent_row
+        .filter(|row| row.number != record.row.number)
+        .and(record.parent_record().text("name"));
+    let own_part = words(article.and_then(|article| name.strip_prefix(article)).unwrap_or(name));
+    options.retain(|option| !own_part.contains(&words(option)));
+    options
 }
 
 fn read_shopify(record: &ProductRecord<'_>) -> Result<Option<ParsedProduct>, FieldError> {
     let handle = record.text("group").ok_or_else(|| missing_identifier_error("group"))?;
-    let mut option_values: Vec<_> =
-        ["option1", "option2", "option3"].iter().filter_map(|field| record.text(field)).collect();
+    let mut option_values = record.option_values();
     // Shopify exports each additional image as a row without product data. Skip such rows.
     if option_values.is_empty()
         && ["name", "sku", "price", "stock"]
@@ -184,7 +351,7 @@ fn read_shopify(record: &ProductRecord<'_>) -> Result<Option<ParsedProduct>, Fie
         && record.columns.headers.contains_key("tracker")
         && record.text("tracker").is_none()
     {
-        product.warnings.push("Shopify does not track this inventory; check the quantity");
+        product.warnings.push("Shopify does not track this inventory; check the quantity".into());
     }
     Ok(Some(product))
 }
@@ -206,19 +373,23 @@ fn has_type(record: &ProductRecord<'_>, product_type: &str) -> bool {
         .is_some_and(|types| types.split(',').any(|word| word.trim().eq_ignore_ascii_case(product_type)))
 }
 
-/// Returns whether this is a WooCommerce variable product, which is only the parent of its variations.
-fn is_woocommerce_parent(record: &ProductRecord<'_>) -> bool {
-    has_type(record, "variable")
+/// Returns whether this row only describes an article whose variants have rows of their own.
+fn is_parent_only(record: &ProductRecord<'_>) -> bool {
+    has_type(record, "variable") || has_type(record, "configurable")
 }
 
-/// Returns the two values by which the `Parent` column can refer to this row: its SKU and its post id.
-fn woocommerce_keys(record: &ProductRecord<'_>) -> [Option<String>; 2] {
-    [record.text("sku").map(str::to_owned), record.text("post_id").map(|id| format!("id:{id}"))]
+/// Returns the values by which the `Parent` column can refer to this row: its SKU and its post id.
+fn woocommerce_keys(record: &ProductRecord<'_>) -> impl Iterator<Item = String> {
+    record
+        .text("sku")
+        .map(str::to_owned)
+        .into_iter()
+        .chain(record.text("post_id").map(|id| format!("id:{id}")))
 }
 
-fn read_woocommerce(record: &ProductRecord<'_>, now: Timestamp) -> Result<ParsedProduct, FieldError> {
+fn read_woocommerce(record: &ProductRecord<'_>) -> Result<ParsedProduct, FieldError> {
     let key = |record: &ProductRecord<'_>| {
-        woocommerce_keys(record).into_iter().flatten().next().ok_or_else(|| missing_identifier_error("sku"))
+        woocommerce_keys(record).next().ok_or_else(|| missing_identifier_error("sku"))
     };
     let id = match record.text("group") {
         Some(_) if record.parent_row.is_some() => {
@@ -230,27 +401,37 @@ fn read_woocommerce(record: &ProductRecord<'_>, now: Timestamp) -> Result<Parsed
     // "parent" means that the variations share their parent's stock. Reject the row, because giving each
     // variation the default quantity from `--stock` could oversell that stock.
     if record.text("stock") == Some("parent") {
-        let message = "variations cannot share their parent's stock; enter a quantity for each".to_owned();
-        return Err(("stock", message));
+        return Err((
+            "stock",
+            "variations cannot share their parent's stock; enter a quantity for each".into(),
+        ));
     }
-    let mut product = ParsedProduct::read(record, id, &[])?;
-    if product.stock.is_none() && record.text("in_stock").map(parsed_product::parse_bool) == Some(Ok(false)) {
-        product.stock = Some(0);
-    }
-    if let Some(price) = PriceText::read(record, "sale_price") {
-        let read_time =
-            |field| record.parse(field, |text| time::parse(text, record.options.timezone.as_ref()));
-        // An end date without a time includes that day.
-        let is_date_only = record.text("sale_ends").is_some_and(|text| !text.contains(':'));
-        let end_day_length = SignedDuration::from_hours(if is_date_only { 24 } else { 0 });
-        if read_time("sale_starts")?.is_none_or(|start| start <= now)
-            && read_time("sale_ends")?.is_none_or(|end| now.duration_since(end) < end_day_length)
-        {
-            product.price_text = Some(price);
-            product.warnings.push("the sale price is used instead of the regular price");
-        } else {
-            product.warnings.push("the regular price is used because the sale price does not apply today");
+    let options = if record.text("group").is_some() { read_attributes(record)? } else { Vec::new() };
+    ParsedProduct::read(record, id, &missing_from_name(record, options))
+}
+
+/// Returns the values of a WooCommerce variation's attributes.
+fn read_attributes<'a>(record: &ProductRecord<'a>) -> Result<Vec<&'a str>, FieldError> {
+    let attributes = |row: &'a Row| {
+        let text = move |column: Option<usize>| Some(&*row.cell(column?)?.text);
+        record.columns.attributes.values().map(move |columns| columns.map(text))
+    };
+    let mut values = Vec::new();
+    for [name, value] in attributes(record.row) {
+        // A name without a value stands for every value of the article.
+        let of_article = || attributes(record.parent_row?).find(|[other, _]| *other == name)?[1];
+        match (name, value) {
+            (_, Some(value)) => values.push(value),
+            (Some(name), None) => values.push(of_article().filter(|list| !list.contains(',')).ok_or_else(|| {
+                let name = text::abbreviate(name);
+                let message = format!(
+                    "this variation is for any {name}, so every {name} shares one stock and an order would not say \
+                     which was bought; add a variation with its own stock for each {name}"
+                );
+                ("stock", message.into())
+            })?),
+            (None, None) => {}
         }
     }
-    Ok(product)
+    Ok(values)
 }

@@ -7,30 +7,75 @@ use serde::Serialize;
 use serde_json::Value;
 
 use crate::product::FieldChange;
-use crate::{ColumnLayout, SizeLimits};
+use crate::row::{Cell, Row};
+use crate::{ColumnLayout, Message, SizeLimits, message};
+
+/// The most columns that a report lists.
+const LISTED_COLUMNS_MAX: usize = 500;
 
 /// Why a whole file was rejected.
 #[derive(Debug, thiserror::Error)]
+#[error("{}", self.message())]
 pub enum Error {
-    #[error(
-        "the file exceeds a limit ({} MiB, {} MiB when expanded, {} rows, {} filled cells); split it",
-        .0.file_bytes_max >> 20, .0.expanded_bytes_max >> 20, .0.row_count_max, .0.cell_count_max
-    )]
     TooLarge(SizeLimits),
-    #[error(
-        "no header row found; expected a Shopify, WooCommerce or Vendure export with English headers, or the columns sku, name, price and stock"
-    )]
-    NoHeader,
-    #[error("the file has no product rows")]
     Empty,
-    #[error("the columns {0:?} and {1:?} hold the same field; remove or rename one")]
-    DuplicateColumn(String, String),
+    /// The columns cannot be read until the user maps or ignores some.
+    Columns(Message, Vec<Column>),
     /// The file is damaged or has an unsupported format.
-    #[error("{0}")]
-    Unreadable(String),
+    Unreadable(Message),
     /// An import option is invalid or missing.
-    #[error("{0}")]
-    InvalidOption(String),
+    InvalidOption(Message),
+}
+
+impl Error {
+    pub fn message(&self) -> Message {
+        match self {
+            Error::TooLarge(limits) => message::TOO_LARGE.after(format!(
+                "the file exceeds a limit ({} MiB, {} MiB when expanded, {} rows, {} filled cells)",
+                limits.file_bytes_max >> 20,
+                limits.expanded_bytes_max >> 20,
+                limits.row_count_max,
+                limits.cell_count_max
+            )),
+            Error::Empty => "the file has no product rows".into(),
+            Error::Columns(message, _) | Error::Unreadable(message) | Error::InvalidOption(message) => {
+                message.clone()
+            }
+        }
+    }
+
+    /// Creates the error for a file whose headers are unknown. `likely_header` is the row that most resembles them.
+    pub(crate) fn no_header(likely_header: &Row) -> Error {
+        let cause = "no header row found; expected a shop's product export, or the columns sku, name, price and stock";
+        let field = |cell: &Cell| crate::column_layout::plain_field(&cell.text).map(str::to_owned);
+        Error::Columns(message::NAME_COLUMNS.after(cause), Column::list(likely_header, field, |_| false))
+    }
+}
+
+/// How a column of the file is read.
+#[derive(Debug, Serialize)]
+pub struct Column {
+    pub header: String,
+    /// `None` if the column is not imported.
+    pub field: Option<String>,
+    /// Whether the import stops until this column is mapped or ignored.
+    pub undecided: bool,
+}
+
+impl Column {
+    pub(crate) fn list(
+        header: &Row,
+        field: impl Fn(&Cell) -> Option<String>,
+        is_undecided: impl Fn(&Cell) -> bool,
+    ) -> Vec<Column> {
+        let cells = header.cells.iter().filter(|cell| cell.text.len() <= crate::sheet::HEADER_CHARS_MAX);
+        let column = |cell: &Cell| Column {
+            header: cell.text.to_string(),
+            field: field(cell),
+            undecided: is_undecided(cell),
+        };
+        cells.take(LISTED_COLUMNS_MAX).map(column).collect()
+    }
 }
 
 /// Why a row is invalid.
@@ -40,8 +85,9 @@ pub struct RowError {
     pub row: usize,
     /// The column's header, or the field's name if the file has no such column.
     pub column: Option<String>,
-    /// The cause and the remedy.
-    pub message: String,
+    pub message: Message,
+    /// [`Message::code`].
+    pub code: Option<&'static str>,
 }
 
 /// The detected format of a file, its invalid rows and its warnings.
@@ -50,30 +96,37 @@ pub struct ImportReport {
     pub layout: ColumnLayout,
     /// The detected text encoding; `None` for XLSX.
     pub encoding: Option<&'static str>,
+    pub columns: Vec<Column>,
     /// Columns that have values but are not imported.
     pub ignored_columns: Vec<String>,
     /// One entry per invalid row, in row order.
     pub invalid: Vec<RowError>,
     /// Each warning with the rows it applies to.
-    pub warnings: BTreeMap<&'static str, Vec<usize>>,
+    pub warnings: BTreeMap<Message, Vec<usize>>,
     /// The file's header for each product field.
     #[serde(skip)]
     pub(crate) headers: BTreeMap<&'static str, String>,
 }
 
 impl ImportReport {
-    pub(crate) fn warn(&mut self, row: usize, message: &'static str) {
-        self.warnings.entry(message).or_default().push(row);
+    pub(crate) fn warn(&mut self, row: usize, message: impl Into<Message>) {
+        self.warnings.entry(message.into()).or_default().push(row);
     }
 
     pub(crate) fn reject(&mut self, row: usize, (field, message): FieldError) {
         let column = self.headers.get(field).map_or(field, String::as_str).to_owned();
-        self.invalid.push(RowError { row, column: Some(column), message });
+        // A merchant's own column can have the name of such a field by chance.
+        let is_optional = matches!(field, "on_sale" | "committed" | "unavailable" | "visibility" | "paused");
+        let message = match message.code() {
+            None if is_optional => message::IGNORE.about(&column, message.to_string()),
+            _ => message,
+        };
+        self.invalid.push(RowError { row, column: Some(column), code: message.code(), message });
     }
 }
 
 /// The name of an invalid field, and the message for it.
-pub(crate) type FieldError = (&'static str, String);
+pub(crate) type FieldError = (&'static str, Message);
 
 /// The API requests that import a file's valid rows.
 #[derive(Debug, Serialize)]

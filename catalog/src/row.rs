@@ -5,6 +5,8 @@ pub(crate) enum CellKind {
     Text,
     /// A cell that the file stores as a number. Its decimal separator is always a point.
     Number,
+    /// A workbook's date without a time of day. Its text has the time 00:00:00.
+    Date,
     /// JSON `null`.
     Null,
     /// A formula that failed or has no stored result.
@@ -38,4 +40,5 @@ impl Row {
 pub(crate) struct Sheet {
     pub(crate) header: Row,
     pub(crate) rows: Vec<Row>,
+    pub(crate) is_json: bool,
 }

@@ -3,6 +3,7 @@
 
 mod file_parsing;
 mod import_planning;
+mod shop_columns;
 
 use std::io::{Cursor, Write};
 use std::num::NonZeroU16;

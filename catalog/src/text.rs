@@ -33,3 +33,10 @@ pub(crate) fn to_single_line(text: &str) -> String {
 pub fn abbreviate(text: &str) -> String {
     text.char_indices().nth(100).map_or_else(|| text.to_owned(), |(end, _)| format!("{}...", &text[..end]))
 }
+
+/// Quotes the first few of `items` for a message.
+pub(crate) fn list<'a>(mut items: impl Iterator<Item = &'a str>) -> String {
+    let listed =
+        Vec::from_iter(items.by_ref().take(20).map(|item| format!("{:?}", abbreviate(item)))).join(", ");
+    if items.next().is_some() { listed + " and more" } else { listed }
+}

@@ -5,13 +5,15 @@ use jiff::civil::DateTime;
 use jiff::fmt::strtime;
 use jiff::tz::{AmbiguousOffset, Offset, TimeZone};
 
+use crate::{Message, message};
+
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     #[error("{0:?} is not a valid time; write it like 2030-11-27T10:00:00+01:00 or 2030-11-27 10:00")]
     Invalid(String),
     #[error("{0:?} is ambiguous: the day or the month could be first; write the date as YYYY-MM-DD")]
     AmbiguousDate(String),
-    #[error("{0:?} has no UTC offset; add one (Z, +01:00) or pass --timezone, such as Europe/Berlin")]
+    #[error("{}", no_zone_message(.0))]
     NoZone(String),
     #[error("{0:?} does not exist in this time zone because the clocks go forward; choose another time")]
     SkippedByClockChange(String),
@@ -22,6 +24,27 @@ pub enum Error {
     #[error("{0:?} is not a duration in whole seconds; write it like 600, 10m or 1h 30m")]
     InvalidDuration(String),
 }
+
+fn no_zone_message(text: &str) -> Message {
+    message::TIMEZONE.after(format!("{text:?} has no UTC offset"))
+}
+
+impl From<Error> for Message {
+    fn from(error: Error) -> Message {
+        match error {
+            Error::NoZone(text) => no_zone_message(&text),
+            error => error.to_string().into(),
+        }
+    }
+}
+
+/// The warning for a closing time for which [`is_date_only`] holds.
+pub const LAST_DAY_WARNING: &str = "the date has no time, so it ends at 00:00 and that whole last day is lost; \
+    add a time such as 23:59";
+
+/// Zones that never change their clocks, although people use their names for a place that does.
+const FIXED_ZONES: [(&str, &str); 3] =
+    [("EST", "America/New_York"), ("MST", "America/Denver"), ("GMT", "Europe/London")];
 
 /// The accepted date formats. Every format is tried, so `01/02/2030` matches twice and is reported as
 /// ambiguous.
@@ -58,6 +81,32 @@ pub fn parse(text: &str, zone: Option<&TimeZone>) -> Result<Timestamp, Error> {
             time.unambiguous().map_err(|_| Error::Invalid(text.to_owned()))
         }
     }
+}
+
+/// Returns whether `text` is a date without a time of day.
+pub fn is_date_only(text: &str) -> bool {
+    let is_midnight = parse_local(text.trim().trim_end_matches("UTC").trim_end_matches("GMT").trim_end())
+        .is_ok_and(|time| time.time() == jiff::civil::Time::midnight());
+    is_midnight && !text.contains(':') && !text.trim().to_lowercase().ends_with("am")
+}
+
+/// Returns a warning if `zone` probably gives the local time `text` another meaning than its writer intended.
+pub fn zone_warning(text: &str, zone: Option<&TimeZone>) -> Option<String> {
+    let needs_zone = matches!(parse(text, None), Err(Error::NoZone(_)));
+    let (zone, local) = (zone.filter(|_| needs_zone)?, parse_local(text.trim()).ok()?);
+    let (name, offset) = (zone.iana_name()?, zone.to_offset(zone.to_timestamp(local).ok()?));
+    if name.starts_with("Etc/GMT") && offset != Offset::UTC {
+        return Some(format!(
+            "the time zone {name} is UTC{offset}, the opposite of its sign; use a name such as Europe/Berlin"
+        ));
+    }
+    let (_, place) = FIXED_ZONES.iter().find(|(fixed, _)| *fixed == name)?;
+    (parse_zone(place).ok()?.to_offset(zone.to_timestamp(local).ok()?) != offset).then(|| {
+        format!(
+            "the time zone {name} has no daylight saving time, so this time is an hour later on the clocks of \
+             {place}; use that name if you mean local time there"
+        )
+    })
 }
 
 fn parse_local(text: &str) -> Result<DateTime, Error> {

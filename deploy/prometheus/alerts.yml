@@ -57,6 +57,16 @@ groups:
           summary: "{{ $labels.job }}: {{ $labels.instance }} is down; sales continue only with a quorum"
           runbook: docs/operate/alerts.md#node-down
 
+      # The age restarts with each leader, so repeated failures count too.
+      - alert: FlashsaleBackupOverdue
+        expr: >-
+          max by (job) (flashsale_backup_age_seconds - flashsale_backup_interval_seconds) > 900
+          or sum by (job) (increase(flashsale_backup_failures_total[15m])) > 5
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: scheduled backups are overdue or failing"
+          runbook: docs/operate/backup.md#failures
+
       - alert: FlashsaleCommitSlow
         expr: >
           histogram_quantile(0.99,

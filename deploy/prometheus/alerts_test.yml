@@ -418,3 +418,19 @@ tests:
       - expr: 'ALERTS{alertstate="firing"}'
         eval_time: 65m
         exp_samples: []
+
+  - name: hanging and failing backups, beside hourly ones
+    interval: 1m
+    input_series:
+      - { series: 'flashsale_backup_age_seconds{job="hanging", instance="a"}', values: '0+60x20' }
+      - { series: 'flashsale_backup_interval_seconds{job="hanging", instance="a"}', values: '60x20' }
+      - { series: 'flashsale_backup_age_seconds{job="hourly", instance="a"}', values: '0+60x20' }
+      - { series: 'flashsale_backup_interval_seconds{job="hourly", instance="a"}', values: '3600x20' }
+      - { series: 'flashsale_backup_failures_total{job="hourly", instance="a"}', values: '0x10 1x10' }
+      - { series: 'flashsale_backup_failures_total{job="failing", instance="a"}', values: '0+1x20' }
+    promql_expr_test:
+      - expr: 'ALERTS{alertstate="firing"}'
+        eval_time: 20m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="FlashsaleBackupOverdue", alertstate="firing", job="hanging", severity="warning"}', value: 1 }
+          - { labels: 'ALERTS{alertname="FlashsaleBackupOverdue", alertstate="firing", job="failing", severity="warning"}', value: 1 }

@@ -28,7 +28,8 @@ pub use types::{
     ImageUrl, IntentId, InvalidField, InvalidMetadata, LongText, MAX_STATE_MACHINE_VERSION,
     MerchantReference, MessageToBuyers, Metadata, MetadataPatch, Money, NextAction, OrderId, PaymentMethod,
     PaymentMode, PaymentReference, ProductDetails, ProductFilter, ProductId, ProductName, ProductStatus,
-    Proposal, ProviderErrorCode, ProviderEventId, ProviderRefundId, Query, RefundId, Refusal, ReservationId,
-    ReturnId, ReturnUrl, Revenue, SaleTerms, SalesStats, ScopedIdempotencyKey, ShardId, ShardResponse, Sku,
-    Stock, SubmitError, UnixMillis, access, archive, command, command_policy, lane, limits, saga, view,
+    Proposal, ProviderErrorCode, ProviderEventId, ProviderRefundId, Query, Recovery, RefundId, Refusal,
+    ReservationId, ReturnId, ReturnUrl, Revenue, SaleTerms, SalesStats, ScopedIdempotencyKey, ShardId,
+    ShardResponse, Sku, Stock, SubmitError, UnixMillis, access, archive, command, command_policy, lane,
+    limits, saga, view,
 };

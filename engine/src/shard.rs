@@ -11,6 +11,7 @@ mod holds;
 mod outbox;
 mod prefetch;
 mod records;
+mod recovery;
 mod responses;
 mod saga;
 #[cfg(test)]
@@ -41,8 +42,8 @@ use crate::state::timers::ReservationTimers;
 use crate::types::command::CasRegister;
 use crate::types::view::ProductView;
 use crate::types::{
-    AccountName, EventBlock, INITIAL_STATE_MACHINE_VERSION, MAX_STATE_MACHINE_VERSION, ProductId, SalesStats,
-    ShardId, UnixMillis,
+    AccountName, EventBlock, INITIAL_STATE_MACHINE_VERSION, MAX_STATE_MACHINE_VERSION, ProductId, Recovery,
+    SalesStats, ShardId, UnixMillis,
 };
 
 /// The state of one shard. An unpaid reservation uses about 200 bytes of memory, including its indexes, timer
@@ -88,6 +89,7 @@ pub struct Shard {
     pub(crate) payment_event_cursors: BTreeMap<AccountName, UnixMillis>,
     /// A compare-and-set value that the shard does not interpret. Nodes store the cluster's layout in it.
     pub(crate) cas_register: CasRegister,
+    pub(crate) recovery: Recovery,
     pub(crate) stats: StatsByProduct,
     /// The sum of the hashes of all stored objects, used in the state hash. When a product changes, its hash
     /// is updated only at the end of the batch.
@@ -122,6 +124,7 @@ impl Shard {
             access: Access::default(),
             payment_event_cursors: BTreeMap::new(),
             cas_register: CasRegister::default(),
+            recovery: Recovery::default(),
             stats: StatsByProduct::default(),
             digest: DigestSum::default(),
         }

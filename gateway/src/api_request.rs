@@ -57,6 +57,11 @@ impl ApiRequest {
         self.body.size_hint().exact().and_then(|length| length.try_into().ok())
     }
 
+    /// Buffers enough of the body to tell whether it has more than `bytes`.
+    pub(crate) async fn is_body_longer_than(&mut self, bytes: usize) -> Result<bool, Problem> {
+        body::exceeds(&mut self.body, BodyLimits { bytes_max: bytes, deadline: self.deadline }).await
+    }
+
     /// Reads the body and deserializes it from JSON.
     pub(crate) async fn parse_body<T: JsonBody + DeserializeOwned>(&mut self) -> Result<T, Problem> {
         body::check_json_content_type(&self.headers)?;

@@ -25,6 +25,8 @@ pub struct Config {
     pub streams_max: usize,
     /// Maximum size of a request body.
     pub body_bytes_max: usize,
+    /// The memory that the process may use, if known. It limits the batch requests in progress.
+    pub memory_limit_bytes: Option<u64>,
     pub limiter_config: LimiterConfig,
     /// Conditions under which a reservation request requires a solved anti-bot challenge.
     pub challenges: BotChallengeConfig,
@@ -48,6 +50,7 @@ impl Default for Config {
             in_flight_max: 20_000,
             streams_max: 10_000,
             body_bytes_max: 16 * 1024,
+            memory_limit_bytes: None,
             limiter_config: LimiterConfig::default(),
             challenges: BotChallengeConfig::default(),
             operator_listener: OperatorListener::PublicListener,

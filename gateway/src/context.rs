@@ -24,6 +24,7 @@ use crate::metrics::Metrics;
 use crate::problem::Problem;
 use crate::product_group_status_cache::GroupStatusCache;
 use crate::sale_page::SalePageState;
+use crate::server::request_date_us;
 use crate::stream_ticket::{StreamTicketKeys, StreamUrlSigner};
 use crate::streams::StreamHub;
 use crate::time;
@@ -123,19 +124,20 @@ impl HandlerContext {
         self.await_command_output(shard, deadline, self.backend.shard_client.submit(submission))
     }
 
-    /// Like [`HandlerContext::submit`], for a command that had to wait for other work. Meanwhile, a retry of
-    /// the same request may have been refused. The command must not succeed after that, so it has no effect
-    /// if the leader refused the same idempotency key after `arrived_at`.
-    pub(crate) fn submit_delayed(
+    /// Like [`HandlerContext::submit`], with an explicit [`CommandSubmission::date_us`]. A handler that repeats
+    /// a refused command must date it after that refusal.
+    pub(crate) fn submit_dated(
         &self,
         shard: ShardId,
         (command, scoped_key): (Command, ScopedIdempotencyKey),
-        arrived_at: Instant,
+        date_us: u64,
         deadline: Instant,
     ) -> impl Future<Output = Result<CommandOutput, Problem>> {
-        let submission =
-            CommandSubmission { shard, command, scoped_key: Some(scoped_key), arrived_at, deadline };
-        self.await_command_output(shard, deadline, self.backend.shard_client.submit_delayed(submission))
+        let submission = CommandSubmission {
+            date_us,
+            ..self.build_submission(shard, command, Some(scoped_key), deadline)
+        };
+        self.await_command_output(shard, deadline, self.backend.shard_client.submit(submission))
     }
 
     /// Like [`HandlerContext::submit`], for several commands of one shard. Returns one result per command.
@@ -146,8 +148,13 @@ impl HandlerContext {
         deadline: Instant,
     ) -> impl Iterator<Item = Result<CommandOutput, Problem>> {
         let count = commands.len();
-        let submission =
-            BatchSubmission { shard, commands, arrived_at: self.arrival_time(deadline), deadline };
+        let submission = BatchSubmission {
+            shard,
+            commands,
+            date_us: request_date_us(),
+            arrived_at: self.arrival_time(deadline),
+            deadline,
+        };
         let results = with_deadline(deadline, self.backend.shard_client.submit_batch(submission)).await;
         let results = results.unwrap_or_else(|| vec![Err(SubmitError::OutcomeUnknown); count]);
         for result in &results {
@@ -178,7 +185,14 @@ impl HandlerContext {
         scoped_key: Option<ScopedIdempotencyKey>,
         deadline: Instant,
     ) -> CommandSubmission {
-        CommandSubmission { shard, command, scoped_key, arrived_at: self.arrival_time(deadline), deadline }
+        CommandSubmission {
+            shard,
+            command,
+            scoped_key,
+            date_us: request_date_us(),
+            arrived_at: self.arrival_time(deadline),
+            deadline,
+        }
     }
 
     /// Returns the time at which a request arrived, which is `request_timeout` before its deadline.
@@ -257,7 +271,11 @@ impl HandlerContext {
         .await
     }
 
-    async fn catch_up_shards(&self, shards: Vec<ShardId>, deadline: Instant) -> Result<(), Problem> {
+    pub(crate) async fn catch_up_shards(
+        &self,
+        shards: Vec<ShardId>,
+        deadline: Instant,
+    ) -> Result<(), Problem> {
         let shard_client = &*self.backend.shard_client;
         let barriers = shards.into_iter().map(|shard| async move {
             let response = self.query(shard, Query::EventSequence, deadline).await?;

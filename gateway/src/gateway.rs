@@ -54,7 +54,7 @@ impl Gateway {
             assets: config.assets,
             is_tls: config.connection_config.tls.is_some(),
             limiter,
-            batch_capacity: BatchCapacity::new(config.in_flight_max, &metrics),
+            batch_capacity: BatchCapacity::new(config.in_flight_max, config.memory_limit_bytes, &metrics),
             challenge_enforcer: ChallengeEnforcer::new(config.challenges, metrics.clone()),
             authenticator: Authenticator::new(config.buyer_auth, api_tokens),
             metrics,

@@ -34,6 +34,16 @@ impl IdempotencyKey {
         key.map(Some).ok_or_else(|| Problem::invalid_field("Idempotency-Key", Self::EXPECTED_FORMAT))
     }
 
+    /// Returns the request's key, if it has one, scoped to `principal` and `route`.
+    pub(crate) fn scoped_from_optional_header(
+        headers: &HeaderMap,
+        principal: &str,
+        route: std::fmt::Arguments<'_>,
+    ) -> Result<Option<ScopedIdempotencyKey>, Problem> {
+        Ok(IdempotencyKey::from_optional_header(headers)?
+            .map(|key| key.into_scoped(principal, route.to_string())))
+    }
+
     /// Parses the `idempotency_key` field of one request in a batch. It is trimmed as HTTP trims a header
     /// value, so that the same text gives the same key in a batch and in the `Idempotency-Key` header.
     pub(crate) fn from_batch_field(text: Option<&str>) -> Result<IdempotencyKey, Problem> {

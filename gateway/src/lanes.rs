@@ -176,7 +176,7 @@ impl HandlerContext {
             return self.submit(shard, command, Some(scoped_key), deadline).await;
         }
         let arrived_at = self.arrival_time(deadline);
-        let mut claimed_arrival = arrived_at;
+        let (mut claimed_arrival, mut date_us) = (arrived_at, crate::server::request_date_us());
         loop {
             let other_lanes = self.report_lane_usage(id, lane_count, deadline).await?;
             let first_lane = self.read_lane(id, 0, deadline).await?;
@@ -200,10 +200,7 @@ impl HandlerContext {
                 let gathered = with_deadline(deadline, shard_client.gather_units(id, units, deadline)).await;
                 gathered.and_then(Result::ok).ok_or(SubmitError::Unavailable)?;
             }
-            match self
-                .submit_delayed(shard, (command.clone(), scoped_key.clone()), claimed_arrival, deadline)
-                .await
-            {
+            match self.submit_dated(shard, (command.clone(), scoped_key.clone()), date_us, deadline).await {
                 Err(problem) if has_enough_units && problem.code() == ErrorCode::StockCommitted => {}
                 // After this node's process was suspended, the node treats requests as if they had arrived
                 // when the suspension began. A retry can then seem older than the previous try's refusal, so
@@ -212,7 +209,7 @@ impl HandlerContext {
                 result => return result,
             }
             tokio::time::sleep(REDUCTION_RETRY_PAUSE).await;
-            claimed_arrival = Instant::now();
+            (claimed_arrival, date_us) = (Instant::now(), platform::micros_since_boot());
         }
     }
 }

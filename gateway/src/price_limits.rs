@@ -3,7 +3,7 @@
 use engine::{AmountLimits, PaymentMode, SaleTerms, limits};
 
 use crate::backend_api::PaymentProvider;
-use crate::problem::Problem;
+use crate::problem::{Problem, ProblemExtension};
 
 /// Checks that the provider can charge for every purchase that `terms` allows. The price of one unit must
 /// reach the provider's minimum charge, and the total of the largest allowed purchase must not exceed its
@@ -17,7 +17,8 @@ pub(crate) fn check_chargeable(
     }
     if !payment_provider.is_configured() {
         let expected = "\"external\" or \"none\": this cluster has no payment provider configured";
-        return Err(Problem::invalid_field("payment", expected));
+        let reason = ProblemExtension::Reason(Box::new(("no_payment_provider".to_owned(), Vec::new())));
+        return Err(Problem::invalid_field("payment", expected).with_extension(reason));
     }
     let Some(amount_limits) = payment_provider.amount_limits(terms.price.currency) else {
         let expected = "a currency that the payment provider supports when `payment` is \"provider\"";

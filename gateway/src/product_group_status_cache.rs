@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use engine::access::{AccessModeKind, AccessView, DrawView};
-use engine::{GroupId, ProductFilter, ProductId, Query};
+use engine::{GroupId, ProductFilter, ProductId, ProductStatus, Query};
 use governor::{DefaultDirectRateLimiter, Quota, RateLimiter};
 use tokio::time::timeout_at;
 
@@ -29,6 +29,8 @@ const STALE_AGE_MAX: Duration = Duration::from_secs(1);
 /// wait only if no cached result is younger than [`STALE_AGE_MAX`].
 const REFRESH_WAIT_MAX: Duration = Duration::from_millis(500);
 const CACHED_GROUPS_MAX: usize = 16_384;
+/// The units of a larger group are not counted, because that would occupy an HTTP thread.
+const COUNTED_PRODUCTS_MAX: usize = 5_000;
 /// The maximum rate at which this node queries shard leaders on behalf of anonymous clients.
 const LEADER_READS_PER_SECOND: NonZeroU32 = NonZeroU32::new(20).expect("20 is not zero");
 
@@ -58,6 +60,8 @@ struct CachedGroup {
     refresh_lock: tokio::sync::Mutex<()>,
     /// The time until which other requests wait for `refresh_lock`.
     wait_until: Mutex<Option<tokio::time::Instant>>,
+    /// The time and result of the latest [`HandlerContext::unsold_units`].
+    unsold_units: Mutex<Option<(tokio::time::Instant, u64)>>,
 }
 
 impl Default for GroupStatusCache {
@@ -103,9 +107,10 @@ impl CachedGroup {
 }
 
 impl PublicGroupStatus {
-    fn render(view: AccessView) -> ReadResult {
+    fn render(view: AccessView, context: &HandlerContext) -> ReadResult {
+        let units = if view.queue.is_some() { context.unsold_units(&view.group) } else { 0 };
         let queue_status_json =
-            to_json_bytes(&QueueStatusJson::from(&view)).map_err(|_| Problem::internal())?;
+            to_json_bytes(&QueueStatusJson::new(&view, units)).map_err(|_| Problem::internal())?;
         let draw = view.draw.map(|draw| to_json_bytes(&DrawJson::from(&draw)).map(|body| (draw, body)));
         let draw_view_and_json = draw.transpose().map_err(|_| Problem::internal())?;
         Ok(Arc::new(PublicGroupStatus { access_mode: view.mode, queue_status_json, draw_view_and_json }))
@@ -135,7 +140,9 @@ impl HandlerContext {
             return result;
         }
         // Boxed, so that the future of a cache hit stays small.
-        let result = Box::pin(self.read_access(group, deadline)).await.and_then(PublicGroupStatus::render);
+        let result = Box::pin(self.read_access(group, deadline))
+            .await
+            .and_then(|view| PublicGroupStatus::render(view, self));
         *cached.lock_last_read() = Some((tokio::time::Instant::now(), result.clone()));
         result
     }
@@ -145,7 +152,7 @@ impl HandlerContext {
     /// anonymous clients can trigger it. Calls beyond [`LEADER_READS_PER_SECOND`] fail with `not_found`.
     pub(crate) async fn group_status_from_leader(&self, group: &GroupId, deadline: Instant) -> ReadResult {
         self.group_status_cache.leader_read_limiter.check().map_err(|_| Problem::not_found())?;
-        PublicGroupStatus::render(self.access_from_leader(group, deadline).await?)
+        PublicGroupStatus::render(self.access_from_leader(group, deadline).await?, self)
     }
 
     pub(crate) async fn access_from_leader(
@@ -155,6 +162,26 @@ impl HandlerContext {
     ) -> Result<AccessView, Problem> {
         let shard = self.shard_of(&ProductId::from(group));
         Ok(*expect_access(self.query(shard, Query::Access(group.clone()), deadline).await?)?)
+    }
+
+    /// Returns a recent count of the available and held units that the group's sale can still hand out, or
+    /// `u64::MAX` if this node cannot tell.
+    pub(crate) fn unsold_units(&self, group: &GroupId) -> u64 {
+        let cached =
+            self.group_status_cache.find(group).unwrap_or_else(|| self.group_status_cache.insert(group));
+        let mut last = cached.unsold_units.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((_, units)) = last.filter(|(counted_at, _)| counted_at.elapsed() < FRESH_AGE_MAX) {
+            return units;
+        }
+        let filter = ProductFilter { sku: None, group: Some(group.clone()) };
+        let products = self.backend.shard_client.cached_products(&filter, None, COUNTED_PRODUCTS_MAX);
+        let on_sale = products
+            .iter()
+            .filter(|it| !matches!(it.status, ProductStatus::Closed | ProductStatus::Archived));
+        let units =
+            on_sale.map(|product| product.stock.available + product.stock.held).fold(0, u64::saturating_add);
+        let is_complete = (1..COUNTED_PRODUCTS_MAX).contains(&products.len());
+        last.insert((tokio::time::Instant::now(), if is_complete { units } else { u64::MAX })).1
     }
 
     fn has_group_locally(&self, group: &GroupId) -> bool {

@@ -189,8 +189,11 @@ pub(crate) fn next_action_or_null() -> Object {
     open_object()
         .schema_type(SchemaType::from_iter([Type::Object, Type::Null]))
         .description(Some(description))
-        .property("type", text("`redirect_to_url` or `use_stripe_sdk`."))
-        .property("client_secret", text("For `use_stripe_sdk`, the argument of `stripe.handleNextAction`."))
+        .property("type", text("Such as `redirect_to_url` or `use_stripe_sdk`."))
+        .property(
+            "client_secret",
+            text("Unless the action has a URL to redirect to, the argument of `stripe.handleNextAction`."),
+        )
         .property("redirect_to_url", open_object().property("url", text("The page to send the buyer to.")))
         .build()
 }

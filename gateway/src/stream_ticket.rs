@@ -76,8 +76,8 @@ impl StreamTicketKeys {
     }
 
     /// Returns an id that distinguishes this cluster's events from those of any other cluster, or `None`
-    /// until the key of shard 0 is known. A re-created cluster has a new key and a restored cluster has a new
-    /// name, so both get a new id.
+    /// until the key of shard 0 is known. A re-created or restored cluster has a new key, except that
+    /// restores by releases up to 0.2.0 changed only the name.
     pub(crate) fn history_id(&self, cluster_name: &str) -> Option<HistoryId> {
         let mac = self.mac(ShardId(0), &[b"history ", cluster_name.as_bytes()])?;
         mac.as_ref().first_chunk().copied()

@@ -76,20 +76,33 @@ impl Node {
         shard: ShardId,
         deadline: Instant,
     ) -> Result<SnapshotFile, BackupSnapshotError> {
-        let replica = self.replicas.get(shard).ok_or(BackupSnapshotError::UnknownShard)?;
-        let replica_reports = self.replica_reports(shard, false, None).await;
+        let _throttle_bypass = self.snapshot_store.throttle_bypass().engage();
+        self.take_throttled_snapshot(shard, deadline).await
+    }
+
+    /// Returns a log index of `shard` that covers every write acknowledged before this call.
+    pub async fn acknowledged_log_index(&self, shard: ShardId) -> Result<u64, BackupSnapshotError> {
+        let reports = self.replica_reports(shard, false, None).await;
+        let nodes = reports.iter().map(|report| report.node).collect();
         // Every quorum includes a node whose log has all acknowledged entries, so the highest reported index
         // covers them.
-        if !replica.membership.get().is_quorum(&replica_reports.iter().map(|report| report.node).collect()) {
-            return Err(BackupSnapshotError::NoQuorum);
-        }
-        let required_index = replica_reports
-            .iter()
-            .map(|ReplicaReport { last_log_index, .. }| *last_log_index)
-            .max()
-            .unwrap_or(0);
+        let is_quorum = match self.replicas.get(shard) {
+            Some(replica) => replica.membership.get().is_quorum(&nodes),
+            None => self.cluster_view.members(shard).is_quorum(&nodes),
+        };
+        let index = reports.iter().map(|ReplicaReport { last_log_index, .. }| *last_log_index).max();
+        index.filter(|_| is_quorum).ok_or(BackupSnapshotError::NoQuorum)
+    }
+
+    /// Like [`Node::take_backup_snapshot`], but writes at the pace of background work.
+    pub async fn take_throttled_snapshot(
+        &self,
+        shard: ShardId,
+        deadline: Instant,
+    ) -> Result<SnapshotFile, BackupSnapshotError> {
+        let replica = self.replicas.get(shard).ok_or(BackupSnapshotError::UnknownShard)?;
+        let required_index = self.acknowledged_log_index(shard).await?;
         let snapshot_index = || replica.raft.metrics().borrow_watched().snapshot.map_or(0, |last| last.index);
-        let _throttle_bypass = self.snapshot_store.throttle_bypass().engage();
         let mut triggered_at: Option<Instant> = None;
         while snapshot_index() < required_index {
             if Instant::now() >= deadline {
@@ -195,6 +208,20 @@ impl Node {
         self.read_archive_bytes(shard, id).await.map_err(unavailable_error)
     }
 
+    /// Returns the term in which this node leads shard 0, and so takes the scheduled backups.
+    pub fn backup_term(&self) -> Option<u64> {
+        self.watch_leader_info(ShardId(0))?.borrow().as_ref().map(|info| info.leader_term.term)
+    }
+
+    /// Confirms with a quorum that this node still leads shard 0 in `term`.
+    pub async fn confirm_backup_term(&self, term: u64) -> bool {
+        let Some(replica) = self.replicas.get(ShardId(0)) else { return false };
+        let reports = self.replica_reports(ShardId(0), false, None).await;
+        // A later leader would have raised the term on a member of every quorum.
+        let nodes = reports.iter().filter(|report| report.term == term).map(|report| report.node).collect();
+        replica.membership.get().is_quorum(&nodes) && self.backup_term() == Some(term)
+    }
+
     async fn read_remote_file(&self, shard: ShardId, read: RemoteRead) -> Result<Bytes, BackupReadError> {
         self.replicas.slot(shard).ok_or(BackupReadError::UnknownShard)?;
         let file: Option<Vec<u8>> =
@@ -209,7 +236,10 @@ pub(crate) fn acknowledged_sequence(state: &Shard) -> u64 {
     consumers.map(|(_, cursor)| cursor).fold(state.event_sequence(), u64::min)
 }
 
-fn redact_blocks(blocks: &[EventBlock], erasures: &ErasedBuyers) -> Result<Vec<EventBlock>, codec::Error> {
+pub(crate) fn redact_blocks(
+    blocks: &[EventBlock],
+    erasures: &ErasedBuyers,
+) -> Result<Vec<EventBlock>, codec::Error> {
     let mut redacted = Vec::new();
     for event in blocks.iter().flat_map(|block| block.events_after(0)) {
         let mut event = event?;

@@ -25,7 +25,7 @@ pub const MATCH_INDEX: CallKind = CallKind(9);
 pub const EVENT_JOURNAL: CallKind = CallKind(10);
 /// Stores, fetches or lists the replica's archive files, which hold old orders.
 pub const ORDER_ARCHIVE: CallKind = CallKind(11);
-/// Checks whether the node is short of memory. Not specific to a shard.
+/// Checks whether the node is short of memory, and how much room it has. Not specific to a shard.
 pub const MEMORY_SHORTAGE: CallKind = CallKind(12);
 /// Fetches the errors from delivering events to webhooks, Kafka and PostgreSQL, for the shards the node
 /// leads.

@@ -173,6 +173,7 @@ mod tests {
             Event {
                 sequence: number,
                 occurred_at: UnixMillis(1),
+                restore_id: engine::OmittedIfDefault(0),
                 payload: EventPayload::Reservation(Box::new(view)),
             }
         };

@@ -32,6 +32,8 @@ pub struct Config {
     pub peer_addresses: BTreeMap<NodeId, String>,
     /// Zone and role of the nodes in `peer_addresses`. A node without an entry here has the defaults.
     pub node_attributes: BTreeMap<NodeId, NodeAttributes>,
+    /// Whether this node may create a new cluster if neither it nor its peers have data.
+    pub is_bootstrap_allowed: bool,
     /// Number of replicas of each shard in a new cluster.
     pub replica_count: u16,
     /// Number of shards. Fixed when the cluster is created.

@@ -55,6 +55,23 @@ impl Node {
         self.product_cache().summary(shard).hash_key.map(|secret| derive_key_from_secret(&secret, purpose))
     }
 
+    /// Returns `name`, followed by `/` and a random id if `shard` was restored from a backup. Each restore has
+    /// another id. Returns `None` if this node does not know the shard's state yet.
+    pub fn with_restore_id(&self, shard: ShardId, name: &str) -> Option<String> {
+        let summary = self.product_cache().summary(shard);
+        summary.hash_key.map(|_| match *summary.restore_id {
+            0 => name.to_owned(),
+            id => format!("{name}/{id:016x}"),
+        })
+    }
+
+    /// Returns an id that is the same on every node, and differs for each bootstrap and each restore.
+    pub fn history_id(&self) -> Option<String> {
+        let name = self.with_restore_id(ShardId(0), &self.config.cluster_name)?;
+        let key = self.derive_key(ShardId(0), &format!("history of {name}"))?;
+        Some(format!("{:016x}", u64::from_be_bytes(*key.first_chunk()?)))
+    }
+
     /// Returns this node's term and leadership in each shard that it has a replica of.
     pub fn raft_group_statuses(&self) -> impl Iterator<Item = (ShardId, RaftGroupStatus)> {
         let ack_age_max = self.config.timing.election_max * 2;

@@ -29,6 +29,7 @@ mod failover;
 pub mod fuzzing;
 mod inspect_replicas;
 mod lanes;
+mod log_compaction;
 pub mod log_entry;
 mod membership;
 mod memory_shortage;
@@ -39,6 +40,7 @@ pub mod payments;
 mod peer_request_handler;
 pub mod product_cache;
 pub mod provider_events;
+mod readiness;
 mod remote_cache;
 mod remote_reads;
 mod replica;
@@ -46,6 +48,7 @@ mod replicas;
 pub mod reservation_attempt_counts;
 pub mod restore;
 pub mod route;
+pub mod salvage;
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "tests may panic")]
 mod sample_messages;

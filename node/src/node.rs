@@ -1,7 +1,6 @@
 //! A running node: its accessors and its shutdown.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use engine::{CommandResult, ShardId, SubmitError, UnixMillis};
@@ -59,6 +58,7 @@ pub struct Node {
     pub(crate) peer_server: PeerServer,
     pub(crate) raft_log: Log,
     pub(crate) disk_shortage: DiskShortageReceiver,
+    pub(crate) stale_reads_reason: tokio::sync::watch::Sender<Option<String>>,
     pub(crate) snapshot_store: SnapshotStore,
     pub(crate) order_archive: Archive,
     pub(crate) delivery_progress: DeliveryProgressByConsumer,
@@ -66,7 +66,7 @@ pub struct Node {
     pub(crate) attempt_counts_reader: AttemptCountsReader,
     /// The state of the reads that this node sends to, or serves for, other nodes.
     pub(crate) remote_reads: RemoteReadState,
-    pub(crate) is_short_of_memory: Arc<AtomicBool>,
+    pub(crate) memory_room: crate::memory_shortage::MemoryRoom,
     /// The public randomness beacon whose signatures decide draws.
     pub(crate) randomness_beacon: RandomnessBeacon,
     pub(crate) beacon_fetch_stats: Arc<BeaconFetchStats>,

@@ -2,7 +2,6 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use engine::{ShardId, codec};
@@ -25,6 +24,7 @@ use crate::failover::disk_problem_handover::{DiskShortageReceiver, is_journal_fa
 use crate::lanes::LanesHandle;
 use crate::membership::coordinator::MembershipCoordinator;
 use crate::membership::{replace, status};
+use crate::memory_shortage::MemoryRoom;
 use crate::order_archive::Archive;
 use crate::remote_cache::RemoteShardCache;
 use crate::remote_reads::RemoteReadState;
@@ -61,7 +61,7 @@ pub(crate) struct NodePeerRequestHandler {
     /// Reads the HTTP layer's counters of reservation and purchase requests.
     pub(crate) attempt_counts_reader: AttemptCountsReader,
     pub(crate) remote_reads: RemoteReadState,
-    pub(crate) is_short_of_memory: Arc<AtomicBool>,
+    pub(crate) memory_room: MemoryRoom,
     pub(crate) disk_shortage: DiskShortageReceiver,
     /// Cancelled when a graceful shutdown starts.
     pub(crate) draining: CancellationToken,
@@ -119,7 +119,7 @@ impl NodePeerRequestHandler {
             call_kind::REPLICA_REPORT => replica_report::handle_report_request(replica, body).await,
             call_kind::REPLICA_REPORT_PAGE => replica_report::handle_audit_page_request(replica, body),
             call_kind::REPLACEMENT_STEP => {
-                replace::handle_replacement_step(replica, &self.peers, &self.order_archive, body).await
+                replace::handle_replacement_step(replica, &self.membership_coordinator, body).await
             }
             _ => Err(PeerRefusal::UnknownCallKind),
         }
@@ -145,6 +145,12 @@ impl PeerRequestHandler for NodePeerRequestHandler {
         let slot = self.replicas.slot(ShardId(shard));
         if let Some(slot) = slot.filter(|slot| is_from_leader || !slot.is_deleted()) {
             slot.open_signal.notify_one();
+        }
+    }
+
+    fn on_leader_message(&self, shard: u16) {
+        if let Some(slot) = self.replicas.slot(ShardId(shard)) {
+            slot.has_heard_leader.store(true, std::sync::atomic::Ordering::Relaxed);
         }
     }
 
@@ -209,9 +215,7 @@ impl PeerRequestHandler for NodePeerRequestHandler {
             call_kind::CAN_LEAD => return Ok(codec::encode(&self.can_accept_leadership()).into()),
             call_kind::REQUEST_LANE_STOCK => return self.stock_lanes.handle_call(&body).await,
             call_kind::RESERVATION_ATTEMPT_COUNTS => return self.attempt_counts_reader.handle_call(),
-            call_kind::MEMORY_SHORTAGE => {
-                return Ok(codec::encode(&self.is_short_of_memory.load(Ordering::Relaxed)).into());
-            }
+            call_kind::MEMORY_SHORTAGE => return Ok(self.memory_room.handle_call(&self.replicas, &body)),
             call_kind::REPLACEMENT_HISTORY => {
                 let update = codec::decode(&body).map_err(PeerRefusal::failed)?;
                 let conflict =

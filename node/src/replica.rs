@@ -1,6 +1,5 @@
 //! A shard's local replica: its actors, inbox and Raft group.
 
-use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
 use engine::ShardId;
@@ -65,9 +64,6 @@ pub(crate) struct Replica {
     pub(crate) local_read_state: LocalReadState,
     /// `Some` if this node has deleted an earlier replica of the shard.
     pub(crate) tombstone: Option<Tombstone>,
-    /// Whether any node that hosts the shard is short of memory. This is the value last sent to the actor
-    /// that runs the shard's state machine.
-    pub(crate) is_short_of_memory: AtomicBool,
     closed: CancellationToken,
     /// Tracks the futures that run in [`Replica::while_open`], so that stopping can wait for them.
     active_tasks: TaskTracker,
@@ -161,6 +157,7 @@ impl Replica {
         let event_journal =
             Journal::open(Arc::clone(&deps.disk), &deps.config, shard).await.map_err(Error::EventJournal)?;
         let (inbox, stats) = (Arc::clone(&slot.inbox), Arc::clone(&slot.stats));
+        stats.set_applied(snapshot_end);
         inbox.open();
         let raft_cell = Arc::new(OnceLock::new());
         let (leader_info, membership) = (slot.leader_info.clone(), slot.membership.clone());
@@ -236,7 +233,6 @@ impl Replica {
             access_views: AccessViews::default(),
             local_read_state: LocalReadState::default(),
             tombstone,
-            is_short_of_memory: AtomicBool::new(false),
             closed: CancellationToken::new(),
             active_tasks: TaskTracker::new(),
             state_machine_dropped,

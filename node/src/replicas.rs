@@ -7,6 +7,7 @@ pub(crate) mod store;
 mod tests;
 
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, PoisonError, RwLock, Weak};
 
 use engine::ShardId;
@@ -48,6 +49,8 @@ pub(crate) struct ReplicaSlot {
     /// Asks this node to open a replica of the shard. It is notified when a Raft message for the shard
     /// arrives while no replica is open.
     pub(crate) open_signal: Notify,
+    /// Set by each message from a leader, and cleared by [`crate::readiness`].
+    pub(crate) has_heard_leader: AtomicBool,
     serving: watch::Sender<bool>,
     replica: RwLock<Option<Arc<Replica>>>,
 }
@@ -68,6 +71,7 @@ impl ReplicaSlot {
             log,
             tombstone: watch::Sender::new(None),
             open_signal: Notify::new(),
+            has_heard_leader: AtomicBool::new(false),
             serving: watch::Sender::new(false),
             replica: RwLock::default(),
         }

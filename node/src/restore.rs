@@ -1,7 +1,7 @@
 //! Builds the data directory of a node in a new cluster from another cluster's backup.
 //!
 //! Each shard keeps its state and its last log index. Its Raft membership is replaced, and terms restart from
-//! zero.
+//! zero. Each node restores on its own, so the state must depend only on the backup and the arguments.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -10,13 +10,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use engine::archive::ArchiveFile;
-use engine::lane::LaneView;
-use engine::{INITIAL_STATE_MACHINE_VERSION, MAX_STATE_MACHINE_VERSION, ProductId, ShardId};
+use engine::lane::{LaneView, SharedProductState};
+use engine::lanes::{LaneReset, lane_shard};
+use engine::{INITIAL_STATE_MACHINE_VERSION, MAX_STATE_MACHINE_VERSION, ProductId, Shard, ShardId};
 use openraft::BasicNode;
 use raft::data_dir::{DataDir, DataDirOwner};
-use raft::disk::{Disk, RealDisk};
-use raft::snapshot::{self, SnapshotFile, SnapshotStore};
+use raft::disk::{Disk, ReadOnlyDisk, RealDisk};
+use raft::snapshot::{self, SnapshotFile, SnapshotStore, SnapshotWriter};
 use raft::types::{LeaderId, LogId, NodeId, SnapshotMeta, StoredMembership};
+use tokio_util::sync::CancellationToken;
 
 use crate::Config;
 pub use crate::backup::BackupReadError;
@@ -25,10 +27,13 @@ pub use crate::backup::journal_page::JournalPage;
 use crate::cluster_view::store::mark_all_shards_existing;
 use crate::shard::state_machine;
 
-/// Size of each read when a file is copied or checksummed.
+/// Size of each read when a file is checksummed.
 const READ_CHUNK_BYTES: usize = 1 << 20;
 
-/// Error restoring a data directory. A failed restore leaves no partial directory at the target path.
+/// The start of the names of a restore's temporary directories. They do not make a data directory non-empty.
+pub const STAGING_PREFIX: &str = ".restoring";
+
+/// Error restoring a data directory. A node never starts from a part of a backup.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The target directory is not empty.
@@ -65,6 +70,8 @@ pub struct VerifiedSnapshot {
     /// Whether the shard's events must be backed up from its journal. False under state machine version 1,
     /// whose snapshots contain the undelivered events.
     pub needs_journal: bool,
+    /// Sequence number of the latest erasure of a buyer, or 0.
+    pub last_erasure_sequence: u64,
     pub archive_files: Vec<Arc<ArchiveFile>>,
     /// The shard's lane of each product that has lanes. A lane is one shard's share of a product's stock.
     pub stock_lanes: Vec<(ProductId, LaneView)>,
@@ -102,16 +109,25 @@ pub fn file_size_and_crc32c(path: &Path) -> io::Result<(u64, u32)> {
 /// # Errors
 /// Fails if the file is corrupt or does not contain that shard's state.
 pub fn verify_snapshot(path: &Path, shard: ShardId) -> Result<VerifiedSnapshot, Error> {
-    let file = SnapshotFile::open(&RealDisk, path, shard)?;
-    let state = state_machine::load_snapshot(shard, &file, MAX_STATE_MACHINE_VERSION)
-        .map_err(|source| Error::InvalidShardState { path: path.to_owned(), source })?;
+    describe_snapshot(path, shard, false)
+}
+
+/// Like [`verify_snapshot`], but checks only checksums and encoding, so that a running node does not hold the
+/// state twice.
+pub fn summarize_snapshot(path: &Path, shard: ShardId) -> Result<VerifiedSnapshot, Error> {
+    describe_snapshot(path, shard, true)
+}
+
+fn describe_snapshot(path: &Path, shard: ShardId, is_outline: bool) -> Result<VerifiedSnapshot, Error> {
+    let (state, log_index) = read_snapshot(path, shard, is_outline)?;
     let (size_bytes, crc32c) = file_size_and_crc32c(path).map_err(io_error("read", path))?;
     Ok(VerifiedSnapshot {
-        log_index: file.meta().last_log_id.map_or(0, |last| last.index),
+        log_index,
         size_bytes,
         crc32c,
         event_sequence: state.event_sequence(),
         acknowledged_event_sequence: acknowledged_sequence(&state),
+        last_erasure_sequence: state.erased_buyers().last_sequence(),
         needs_journal: state.state_machine_version() > INITIAL_STATE_MACHINE_VERSION,
         archive_files: state.archive_manifest().files().cloned().collect(),
         stock_lanes: state
@@ -121,27 +137,26 @@ pub fn verify_snapshot(path: &Path, shard: ShardId) -> Result<VerifiedSnapshot, 
     })
 }
 
-/// Atomically creates the data directory of the node in `config`. It contains the shards that a new cluster
-/// would assign to that node. Blocks the thread.
+/// Creates the data directory of the node in `config`. It contains the shards that a new cluster
+/// would assign to that node. Returns the products whose lanes had to be [reset](LaneReset). Blocks the thread.
 ///
 /// # Errors
 /// Fails if the directory is not empty, a snapshot is invalid, `config` has too few storage nodes, or I/O
 /// fails.
-pub fn restore(config: &Config, backup: &BackupFiles) -> Result<(), Error> {
+pub fn restore(config: &Config, backup: &BackupFiles, is_paused: bool) -> Result<Vec<ProductId>, Error> {
     let target_dir = config.data_dir.as_path();
     if !config.can_bootstrap() {
         return Err(Error::TooFewNodes { replica_count: config.replica_count });
     }
-    if std::fs::read_dir(target_dir).is_ok_and(|mut entries| entries.next().is_some()) {
+    let entries = std::fs::read_dir(target_dir).into_iter().flatten().flatten();
+    let mut names = entries.map(|entry| entry.file_name().to_string_lossy().into_owned());
+    if names.any(|name| name != "lost+found" && !name.starts_with(STAGING_PREFIX)) {
         return Err(Error::NotEmpty { path: target_dir.to_owned() });
     }
+    let lane_resets = plan_lane_resets(backup)?;
     let disk: Arc<dyn Disk> = Arc::new(RealDisk);
-    // The parent of a bare name is the empty path, which cannot be opened, so use "." instead.
-    let parent = target_dir.parent().filter(|parent| !parent.as_os_str().is_empty());
-    let parent = parent.unwrap_or(Path::new(".")).to_owned();
-    let mut staging = target_dir.as_os_str().to_owned();
-    staging.push(".restoring");
-    let staging_dir = PathBuf::from(staging);
+    // The target may be a mount point or a link, so it cannot be replaced as a whole.
+    let staging_dir = target_dir.join(STAGING_PREFIX);
     if staging_dir.exists() {
         std::fs::remove_dir_all(&staging_dir).map_err(io_error("remove", &staging_dir))?;
     }
@@ -152,6 +167,7 @@ pub fn restore(config: &Config, backup: &BackupFiles) -> Result<(), Error> {
     };
     let data_dir = DataDir::open(&disk, &staging_dir, &owner)?;
     let store = SnapshotStore::open(Arc::clone(&disk), &data_dir.snapshot_dir())?;
+    let _throttle_bypass = store.throttle_bypass().engage();
     let placements = config.initial_placement();
     if placements.iter().any(|placement| !placement.voters.contains(&config.node)) {
         // Record that every shard already exists. Some shards are assigned only to other nodes. If the
@@ -164,7 +180,12 @@ pub fn restore(config: &Config, backup: &BackupFiles) -> Result<(), Error> {
     {
         let mut voter_addresses = config.peer_addresses.clone();
         voter_addresses.retain(|node, _| placement.voters.contains(node));
-        copy_snapshot(&store, path, shard, &voter_addresses)?;
+        let (mut state, log_index) = read_snapshot(path, shard, false)?;
+        state.mark_restored(is_paused);
+        reset_lanes(&mut state, &lane_resets, config.shard_count);
+        let (meta, chunks) = (initial_snapshot_meta(log_index, &voter_addresses), state.snapshot().chunks());
+        let writer = state_machine::write_chunks(&store, shard, meta, chunks, &CancellationToken::new())?;
+        writer.map(SnapshotWriter::finish).transpose()?;
         let shard_dir = shard.0.to_string();
         for file in backup
             .journal_and_archive_files
@@ -175,13 +196,10 @@ pub fn restore(config: &Config, backup: &BackupFiles) -> Result<(), Error> {
             copy_file(&source, &staging_dir.join(file)).map_err(io_error("copy", &source))?;
         }
     }
-    drop((store, data_dir));
-    if target_dir.exists() {
-        std::fs::remove_dir(target_dir).map_err(io_error("remove", target_dir))?;
-    }
-    disk.sync_dir(&staging_dir).map_err(io_error("sync", &staging_dir))?;
-    disk.rename(&staging_dir, target_dir).map_err(io_error("rename", &staging_dir))?;
-    disk.sync_dir(&parent).map_err(io_error("sync", &parent))
+    drop(store);
+    data_dir.move_into(target_dir)?;
+    std::fs::remove_dir(&staging_dir).map_err(io_error("remove", &staging_dir))?;
+    Ok(lane_resets.into_iter().map(|reset| reset.shared_state.product).collect())
 }
 
 fn io_error(operation: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Error {
@@ -200,28 +218,37 @@ fn copy_file(source: &Path, target: &Path) -> io::Result<()> {
     RealDisk.sync_dir(dir)
 }
 
-fn copy_snapshot(
-    store: &SnapshotStore,
-    path: &Path,
-    shard: ShardId,
-    voter_addresses: &BTreeMap<NodeId, String>,
-) -> Result<(), Error> {
-    let file = SnapshotFile::open(&RealDisk, path, shard)?;
-    state_machine::load_snapshot(shard, &file, MAX_STATE_MACHINE_VERSION)
+/// Returns the state in a snapshot file, and its last log index.
+fn read_snapshot(path: &Path, shard: ShardId, is_outline: bool) -> Result<(Shard, u64), Error> {
+    let file = SnapshotFile::open(&ReadOnlyDisk, path, shard)?;
+    let state = state_machine::decode_snapshot(shard, &file, MAX_STATE_MACHINE_VERSION, is_outline)
         .map_err(|source| Error::InvalidShardState { path: path.to_owned(), source })?;
-    let index = file.meta().last_log_id.map_or(0, |last| last.index);
-    let mut writer = store.create(shard, initial_snapshot_meta(index, voter_addresses))?;
-    let mut offset = 0;
-    loop {
-        let bytes = file.read_at(offset, READ_CHUNK_BYTES)?;
-        if bytes.is_empty() {
-            break;
+    Ok((state, file.meta().last_log_id.map_or(0, |last| last.index)))
+}
+
+/// Plans the repair of each product whose lanes are not a consistent cut. It reads every shard, so that all
+/// nodes make the same plan.
+fn plan_lane_resets(backup: &BackupFiles) -> Result<Vec<LaneReset>, Error> {
+    let mut lanes_by_product = BTreeMap::<_, Vec<_>>::new();
+    for (shard, path) in (0..).map(ShardId).zip(&backup.snapshot_paths) {
+        let (state, _) = read_snapshot(path, shard, true)?;
+        for (product, view) in state.lane_views() {
+            let lane = state.lane_terms(&product).map(|terms| (view, terms));
+            lanes_by_product.entry(product).or_default().extend(lane);
         }
-        writer.write(&bytes)?;
-        offset += bytes.len() as u64;
     }
-    writer.finish()?;
-    Ok(())
+    Ok(lanes_by_product.into_values().filter_map(LaneReset::plan).collect())
+}
+
+fn reset_lanes(state: &mut Shard, resets: &[LaneReset], shard_count: u16) {
+    for reset in resets {
+        let SharedProductState { product, terms, .. } = &reset.shared_state;
+        if let Some(lane) =
+            (0..terms.lane_count).find(|&lane| lane_shard(product, lane, shard_count) == state.id())
+        {
+            state.reset_lane(lane, reset);
+        }
+    }
 }
 
 /// Returns the metadata of a new cluster's initial snapshot, which has term 0 and no leader.

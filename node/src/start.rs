@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 
 use futures_util::future::{LocalBoxFuture, join_all, try_join};
 use raft::data_dir::{DataDir, DataDirOwner};
@@ -26,7 +25,7 @@ use crate::failover::disk_problem_handover::DiskSpaceMonitor;
 use crate::failover::{fast_failover, leadership};
 use crate::lanes::{LaneDispatcher, LanesHandle};
 use crate::membership::coordinator::MembershipCoordinator;
-use crate::membership::{bootstrap, state_machine_upgrade};
+use crate::membership::{bootstrap, eviction, state_machine_upgrade};
 use crate::order_archive::Archive;
 use crate::payment_tasks::PaymentTaskQueue;
 use crate::peer_request_handler::NodePeerRequestHandler;
@@ -40,7 +39,7 @@ use crate::replicas::store::ReplicaStore;
 use crate::reservation_attempt_counts::AttemptCountsReader;
 use crate::route::ShardRouter;
 use crate::shard::payment_admission::SharedPaymentAdmission;
-use crate::{Config, Error, Node, NodeEnvironment, event_journal, memory_shortage};
+use crate::{Config, Error, Node, NodeEnvironment, event_journal, memory_shortage, readiness};
 
 impl Node {
     /// Opens the data directory, starts the replicas and serves peers on `listener`.
@@ -129,7 +128,7 @@ impl Node {
         let delivery_progress = DeliveryProgressByConsumer::default();
         let attempt_counts_reader = AttemptCountsReader::default();
         let remote_reads = RemoteReadState::new(config.shard_count);
-        let is_short_of_memory = Arc::new(AtomicBool::new(false));
+        let memory_room = memory_shortage::MemoryRoom::unlimited();
         let product_cache = Arc::new(ProductCache::default());
         let (stock_lanes, lane_requests) = LanesHandle::new();
         let payment_tasks = Arc::new(PaymentTaskQueue::default());
@@ -195,7 +194,8 @@ impl Node {
             peer_pool.clone(),
             Arc::clone(&product_cache),
         );
-        let router = ShardRouter::start(&replicas, &peer_pool, &background_tasks, &stop_token);
+        let router =
+            ShardRouter::start(&replicas, &peer_pool, &product_cache, &background_tasks, &stop_token);
         let membership_coordinator = MembershipCoordinator {
             config: Arc::new(config.clone()),
             replicas: replicas.clone(),
@@ -222,7 +222,7 @@ impl Node {
             delivery_progress: delivery_progress.clone(),
             attempt_counts_reader: attempt_counts_reader.clone(),
             remote_reads: remote_reads.clone(),
-            is_short_of_memory: Arc::clone(&is_short_of_memory),
+            memory_room: memory_room.clone(),
             disk_shortage: disk_monitor.shortage_sender.subscribe(),
             draining: draining_token.clone(),
         };
@@ -249,9 +249,10 @@ impl Node {
             delivery_progress,
             attempt_counts_reader,
             remote_reads,
-            is_short_of_memory,
+            memory_room,
             randomness_beacon,
             beacon_fetch_stats: Arc::default(),
+            stale_reads_reason: watch::Sender::new(Some(readiness::NO_LEADER.to_owned())),
             replica_lifecycle_task: spawn_local(abort_on_panic(
                 replica_lifecycle.run(replica_lifecycle_stop.clone()),
             )),
@@ -292,16 +293,12 @@ impl Node {
             stop(),
         ));
         self.spawn(event_journal::run(replicas(), peers(), disk, config.clone(), stop()));
-        self.spawn(memory_shortage::run(
-            config.node,
-            Arc::clone(&self.is_short_of_memory),
-            replicas(),
-            peers(),
-            stop(),
-        ));
+        self.spawn(memory_shortage::run(config.node, self.memory_room.clone(), replicas(), peers(), stop()));
         self.spawn(AccessTaskRunner::new(self, draw_entries_per_command).run(stop()));
         self.spawn(self.membership_coordinator.clone().run(stop()));
         self.spawn(self.remote_cache.clone().run(stop()));
+        self.spawn(eviction::run(self.membership_coordinator.clone(), stop()));
+        self.spawn(readiness::ReadMonitor::new(self).run(stop()));
         self.spawn(views::run_view_updates(
             replicas(),
             Arc::clone(&self.product_cache),

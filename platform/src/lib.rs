@@ -80,6 +80,13 @@ pub trait Platform: Sync {
 
     /// Returns a command that runs this program again with the same arguments.
     fn reexec_command(&self) -> io::Result<Command>;
+
+    /// Returns a command that runs this program without arguments. Where supported, it runs the same build,
+    /// even if an upgrade has replaced the file.
+    fn own_program_command(&self) -> io::Result<Command>;
+
+    /// Where supported, makes the kernel kill this process first if memory runs out.
+    fn prefer_for_oom_kill(&self) -> io::Result<()>;
 }
 
 /// A process's resource usage. A field is `None` if the implementation cannot measure it.

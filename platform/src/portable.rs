@@ -80,6 +80,14 @@ impl Platform for Portable {
         })
     }
 
+    fn own_program_command(&self) -> io::Result<Command> {
+        env::current_exe().map(Command::new)
+    }
+
+    fn prefer_for_oom_kill(&self) -> io::Result<()> {
+        Ok(())
+    }
+
     fn reexec_command(&self) -> io::Result<Command> {
         let mut args = env::args_os();
         let mut command = Command::new(env::current_exe()?);

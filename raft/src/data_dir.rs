@@ -8,7 +8,7 @@ use bincode::{Decode, Encode};
 use uuid::Uuid;
 
 use crate::disk::atomic_file::{self, AtomicFile};
-use crate::disk::{Disk, FileLockGuard};
+use crate::disk::{Disk, FileLockGuard, ReadOnlyDisk};
 use crate::operator_advice;
 use crate::types::NodeId;
 
@@ -152,6 +152,25 @@ impl DataDir {
         }
     }
 
+    /// Moves the content to the empty directory `target`. The snapshots move first and the identity last, so a
+    /// node refuses to start from an interrupted move.
+    ///
+    /// # Errors
+    /// Fails on I/O errors.
+    pub fn move_into(self, target: &Path) -> Result<(), Error> {
+        // `Disk::list` omits directories.
+        let names = std::fs::read_dir(&self.path)
+            .and_then(|entries| entries.map(|entry| Ok(entry?.file_name())).collect());
+        let mut names: Vec<_> = names.map_err(Error::io("list", &self.path))?;
+        names.sort_by_key(|name| (self.path.join(name) != self.snapshot_dir(), name == IDENTITY_FILE));
+        for name in names {
+            let source = self.path.join(&name);
+            self.disk.rename(&source, &target.join(name)).map_err(Error::io("move", source))?;
+            self.disk.sync_dir(target).map_err(Error::io("sync", target))?;
+        }
+        Ok(())
+    }
+
     /// Returns the random id generated when this directory was created. Peers use it to detect that a node
     /// restarted with a different or wiped directory.
     pub fn instance_id(&self) -> Uuid {
@@ -172,6 +191,41 @@ impl DataDir {
 
     pub fn divergence_marker(&self) -> DivergenceMarker {
         DivergenceMarker { disk: Arc::clone(&self.disk), dir: self.path.clone() }
+    }
+}
+
+/// A data directory that is only read. Its node cannot start until this is dropped.
+pub struct StoppedDataDir {
+    pub owner: DataDirOwner,
+    pub instance_id: Uuid,
+    pub is_diverged: bool,
+    pub log_dir: PathBuf,
+    pub snapshot_dir: PathBuf,
+    _lock: Option<Box<dyn FileLockGuard>>,
+}
+
+impl StoppedDataDir {
+    /// Returns `None` if `path` has no identity file.
+    pub fn open(path: &Path) -> Result<Option<StoppedDataDir>, Error> {
+        let Some(identity) = identity_file(path).read::<DataDirIdentity>(&ReadOnlyDisk)? else {
+            return Ok(None);
+        };
+        let lock = match ReadOnlyDisk.lock(&path.join(LOCK_FILE)) {
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                return Err(Error::InUse { path: path.to_owned() });
+            }
+            // A copy may lack the file.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+            lock => Some(lock.map_err(Error::io("lock", path))?),
+        };
+        Ok(Some(StoppedDataDir {
+            owner: identity.owner,
+            instance_id: Uuid::from_u128(identity.instance_id),
+            is_diverged: read_divergence_reason(&ReadOnlyDisk, path)?.is_some(),
+            log_dir: log_path(path),
+            snapshot_dir: snapshots_path(path),
+            _lock: lock,
+        }))
     }
 }
 

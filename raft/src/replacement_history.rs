@@ -3,6 +3,8 @@
 //! Every node stores its copy durably, and copies are merged by set union. A node and its successive
 //! replacements form a *lineage*. In each shard, a new node takes the place of the member that belongs to its
 //! own lineage, so the shard keeps one voter from that lineage.
+//!
+//! An abort needs no record of its own: it retires the new node instead of the old one.
 
 use std::collections::BTreeSet;
 
@@ -33,6 +35,10 @@ pub struct ReplacementUpdate {
 pub enum ReplacementConflict {
     #[error("node {new} was already replaced, and its id cannot be reused: give the new node an unused id")]
     NewIsRetired { new: NodeId },
+    #[error(
+        "the replacement by node {new} was aborted, and its id cannot be reused: give the new node an unused id"
+    )]
+    Aborted { new: NodeId },
     #[error("node {new} is itself being replaced by node {by}: continue with `--old {new} --new {by}`")]
     NewIsBeingReplaced { new: NodeId, by: NodeId },
     #[error(
@@ -95,21 +101,60 @@ impl ReplacementHistory {
     /// Returns `(old, new)` of a replacement that has started and is not complete. If the new node is itself
     /// being replaced, returns the last replacement of that chain.
     pub fn unfinished_replacement(&self) -> Option<(NodeId, NodeId)> {
-        let is_last = |new: NodeId| self.successor(new).is_none();
-        self.replacements
+        let history = self.without_aborted();
+        history
+            .replacements
             .iter()
             .copied()
-            .find(|&(old, new)| !self.retired_nodes.contains(&old) && is_last(new))
+            .find(|&(_, new)| history.successor(new).is_none() && history.unretired_lineage(new).len() > 1)
+    }
+
+    /// Returns the nodes of the lineage of `node` that are not retired, oldest first. There are several only
+    /// during a replacement.
+    pub fn unretired_lineage(&self, node: NodeId) -> Vec<NodeId> {
+        let predecessor =
+            |node: &NodeId| self.replacements.iter().find(|(_, new)| new == node).map(|&(old, _)| old);
+        let mut nodes = Vec::from_iter(&self.lineage(node) - &self.retired_nodes);
+        // The walk is bounded, because concurrent requests can record a cycle.
+        nodes
+            .sort_by_key(|&node| std::iter::successors(Some(node), predecessor).take(self.len() + 1).count());
+        nodes
+    }
+
+    /// Returns the history without the replacements that lead only to retired nodes.
+    fn without_aborted(&self) -> ReplacementHistory {
+        let mut history = self.clone();
+        loop {
+            let count = history.replacements.len();
+            let replaced = BTreeSet::from_iter(history.replacements.iter().map(|&(old, _)| old));
+            history
+                .replacements
+                .retain(|(_, new)| replaced.contains(new) || !self.retired_nodes.contains(new));
+            if history.replacements.len() == count {
+                return history;
+            }
+        }
     }
 
     /// Returns the nodes to remove when `new` replaces `old`: every other node in their lineage.
     ///
     /// # Errors
-    /// Fails if the request conflicts with an ongoing or completed replacement.
+    /// Fails if the request conflicts with an ongoing, aborted or completed replacement.
     pub fn nodes_to_remove(&self, old: NodeId, new: NodeId) -> Result<BTreeSet<NodeId>, ReplacementConflict> {
-        if self.retired_nodes.contains(&new) {
-            return Err(ReplacementConflict::NewIsRetired { new });
+        if !self.retired_nodes.contains(&new) {
+            self.without_aborted().other_nodes_of_lineage(old, new)
+        } else if self.replacements.contains(&(old, new)) && !self.retired_nodes.contains(&old) {
+            Err(ReplacementConflict::Aborted { new })
+        } else {
+            Err(ReplacementConflict::NewIsRetired { new })
         }
+    }
+
+    fn other_nodes_of_lineage(
+        &self,
+        old: NodeId,
+        new: NodeId,
+    ) -> Result<BTreeSet<NodeId>, ReplacementConflict> {
         if let Some(by) = self.successor(new) {
             return Err(ReplacementConflict::NewIsBeingReplaced { new, by });
         }
@@ -248,6 +293,19 @@ mod tests {
         let resolved = conflicting.merge(&ReplacementHistory::from_pair(4, 5));
         assert_eq!(resolved.nodes_to_remove(3, 5), Ok([3, 4].into()));
         assert_eq!(resolved.nodes_to_remove(4, 5), Ok([3, 4].into()));
+    }
+
+    #[test]
+    fn aborted_replacements_block_nothing() {
+        let chain = [(9, 5), (5, 4)];
+        assert_eq!(history(&chain, &[]).unretired_lineage(5), [9, 5, 4]);
+        let aborted = history(&chain, &[4, 5]);
+        assert_eq!(aborted.unfinished_replacement(), None);
+        assert_eq!(aborted.nodes_to_remove(9, 5), Err(Aborted { new: 5 }));
+        assert_eq!(aborted.nodes_to_remove(9, 6), Ok([9].into()));
+        let retried = aborted.merge(&ReplacementHistory::from_pair(9, 6));
+        assert_eq!(retried.unfinished_replacement(), Some((9, 6)));
+        assert_eq!(retried.nodes_to_remove(9, 6), Ok([9].into()));
     }
 
     #[test]

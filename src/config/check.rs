@@ -18,8 +18,8 @@ use super::{file_and_env, warnings};
 use crate::tls_files::inspect::{self, CertificateSummary};
 
 /// Key prefixes of the settings that must be the same on all nodes.
-const CLUSTER_WIDE_KEY_PREFIXES: [&str; 8] =
-    ["cluster.", "history.", "auth.", "shop.", "draw.chain_file", "payment.", "webhook.", "sink."];
+const CLUSTER_WIDE_KEY_PREFIXES: [&str; 9] =
+    ["cluster.", "history.", "backup.", "auth.", "shop.", "draw.chain_file", "payment.", "webhook.", "sink."];
 
 /// Output of `flashsale config check`.
 #[derive(Debug, Serialize)]
@@ -128,6 +128,7 @@ fn derived_default(setting: &SettingSpec, section_name: &str, config: &Config) -
             matches!(&sink.kind, SinkKind::Kafka(options) if options.tls.is_some()).into()
         }
         "limits.idle_timeout" => format!("{}s", config.limits.idle_timeout.as_secs_f64()).into(),
+        "limits.verifier.min_score" => config.limits.captcha.as_ref()?.min_score?.into(),
         "payment.account.*.requests_per_second" => {
             // Convert the rate through text, so that a whole number is printed as `100`, not `100.0`.
             setting.kind.parse(

@@ -34,6 +34,7 @@ struct KafkaSection {
     brokers: Vec<String>,
     topics: Vec<String>,
     tls: Option<bool>,
+    compression: String,
 }
 
 /// Reads all sinks in file order.
@@ -104,10 +105,12 @@ fn read_postgres(settings: &RawSettings, section: &str) -> Result<SinkKind, Erro
 }
 
 fn read_kafka(settings: &RawSettings, section: &str) -> Result<SinkKind, Error> {
-    let KafkaSection { brokers, topics, tls } = settings.parse_section(section)?;
+    let KafkaSection { brokers, topics, tls, compression } = settings.parse_section(section)?;
     let options = kafka::Options {
         brokers,
         topics: parse_topics(settings, &format!("{section}.topics"), &topics)?,
+        compression: kafka::Compression::from_name(&compression)
+            .ok_or_else(|| settings.invalid_value_error(&format!("{section}.compression")))?,
         tls: read_tls(settings, section, tls)?,
         sasl: read_sasl(settings, section)?,
     };

@@ -229,6 +229,7 @@ fn to_json(value: &DeValue<'_>) -> Option<Json> {
         DeValue::String(text) => Some(text.to_string().into()),
         DeValue::Boolean(flag) => Some((*flag).into()),
         DeValue::Integer(number) => i64::from_str_radix(number.as_str(), number.radix()).ok().map(Json::from),
+        DeValue::Float(number) => serde_json::Number::from_f64(number.as_str().parse().ok()?).map(Json::from),
         DeValue::Array(items) => items.iter().map(|item| item.get_ref().as_str()).collect(),
         _ => None,
     }

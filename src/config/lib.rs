@@ -10,6 +10,7 @@
 //! To add a setting, add a field to its section's struct and a row to the schema.
 
 mod auth;
+pub mod backup;
 pub mod check;
 mod deserializers;
 mod draw;

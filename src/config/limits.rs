@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use gateway::CaptchaService;
 use gateway::{BotChallengeConfig, ConnectionConfig, ForwardedHeader, LimiterConfig, Rate, TrustedProxies};
 use http::Uri;
 use ipnet::IpNet;
@@ -72,6 +73,34 @@ pub struct CaptchaConfig {
     /// The sites on which a token may have been issued. An empty list accepts any site.
     #[serde(deserialize_with = "deserialize_host_names")]
     pub hostnames: Vec<String>,
+    /// The lowest score to accept. `None` if the service's scores are not reCAPTCHA's.
+    #[serde(deserialize_with = "deserialize_score")]
+    pub min_score: Option<f64>,
+}
+
+/// The threshold that Google recommends to start with.
+const RECAPTCHA_SCORE_MIN: f64 = 0.5;
+
+fn read_captcha(settings: &RawSettings) -> Result<CaptchaConfig, Error> {
+    const KEY: &str = "limits.verifier.min_score";
+    let config: CaptchaConfig = settings.parse_section("limits.verifier")?;
+    let named = settings.parse_value("shop.captcha", Option::<CaptchaService>::deserialize)?;
+    match named.or_else(|| super::sale_page::captcha_service(config.url.host()?)) {
+        // hCaptcha's score is a risk, so a high one means a bot.
+        Some(CaptchaService::Hcaptcha | CaptchaService::Turnstile) if config.min_score.is_some() => {
+            Err(settings.error_at(KEY, format!("`{KEY}` applies only to reCAPTCHA; remove it")))
+        }
+        Some(CaptchaService::Hcaptcha | CaptchaService::Turnstile) => Ok(config),
+        Some(CaptchaService::Recaptcha) | None => {
+            Ok(CaptchaConfig { min_score: config.min_score.or(Some(RECAPTCHA_SCORE_MIN)), ..config })
+        }
+    }
+}
+
+fn deserialize_score<'de, D: Deserializer<'de>>(input: D) -> Result<Option<f64>, D::Error> {
+    deserialize_and_convert(input, |score: Option<f64>| {
+        score.is_none_or(|score| (0.0..=1.0).contains(&score)).then_some(score)
+    })
 }
 
 /// The `[limits]` settings that go into the gateway's `LimiterConfig` and `BotChallengeConfig`.
@@ -135,10 +164,7 @@ pub(super) fn read(settings: &RawSettings) -> Result<LimitsConfig, Error> {
             always_required_products: gateway_limits.challenge_always,
             captcha_verifier: None,
         },
-        captcha: settings
-            .is_set("limits.verifier")
-            .then(|| settings.parse_section("limits.verifier"))
-            .transpose()?,
+        captcha: settings.is_set("limits.verifier").then(|| read_captcha(settings)).transpose()?,
         ..node_limits
     })
 }

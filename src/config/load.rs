@@ -6,8 +6,8 @@ use super::error::Error;
 use super::untyped_settings::RawSettings;
 use super::validated_config::{ClusterSection, Config, StorageConfig, Topology};
 use super::{
-    auth, draw, event_sink, file_and_env, limits, nodes, outbound_connections, payment_provider, retention,
-    sale_page, tls, validate, webhook,
+    auth, backup, draw, event_sink, file_and_env, limits, nodes, outbound_connections, payment_provider,
+    retention, sale_page, tls, validate, webhook,
 };
 use crate::tls_files::load_peer_credentials;
 
@@ -28,6 +28,7 @@ impl Config {
             auth: auth::read_auth(settings)?,
             cors: auth::read_cors(settings)?,
             sale_page: None,
+            backup: None,
             limits: limits::read(settings)?,
             traces: outbound_connections::read_traces(settings)?,
             outbound_http: outbound_connections::read_outbound(settings)?,
@@ -39,6 +40,7 @@ impl Config {
             archive_orders_after: retention::read_archive_after(settings)?,
             cluster,
         };
+        config.backup = backup::read_section(settings, &config.nodes)?;
         config.sale_page = sale_page::read(settings, &config)?;
         validate::check_config(&config, settings)?;
         if let [node] = config.nodes.as_slice()

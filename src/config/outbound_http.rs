@@ -44,7 +44,7 @@ pub fn base_client_builder(tls: ClientConfig) -> ClientBuilder {
 
 /// Returns a builder for calls to a service outside the cluster. The system's root certificates are required
 /// only if `uses_tls` is set, so that a host without them can still use plain HTTP.
-fn external_client_builder(uses_tls: bool, proxy: Option<&Proxy>) -> Result<ClientBuilder, Error> {
+pub fn external_client_builder(uses_tls: bool, proxy: Option<&Proxy>) -> Result<ClientBuilder, Error> {
     let roots = match (uses_tls, proxy) {
         (true, _) => load_system_roots().ok_or(Error::NoRootCertificates)?,
         // The proxy itself may use TLS.

@@ -22,6 +22,8 @@ struct PaymentSection {
     /// Time that a buyer has to authorize a payment.
     #[serde(deserialize_with = "duration::<_, 5_000, { 14 * 60_000 }>")]
     window: Duration,
+    #[serde(deserialize_with = "duration::<_, 5_000, { 14 * 60_000 }>")]
+    redirect_window: Duration,
     /// Interval between polls of the provider's event list.
     #[serde(deserialize_with = "duration::<_, 100, 86_400_000>")]
     event_poll: Duration,
@@ -94,6 +96,7 @@ pub(super) fn read_payment_config(
         timeouts: Timeouts::default(),
         refund_recheck_interval: section.refund_recheck,
         payment_window: section.window,
+        redirect_window: section.redirect_window,
         event_poll_interval: section.event_poll,
     }))
 }

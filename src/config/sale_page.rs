@@ -37,6 +37,7 @@ struct SalePageSection {
     #[serde(deserialize_with = "deserialize_web_url")]
     checkout_url: Option<String>,
     contact: ContactDetails,
+    stripe_receipts: bool,
     captcha: Option<CaptchaService>,
 }
 
@@ -52,6 +53,7 @@ pub(super) fn read(settings: &RawSettings, config: &Config) -> Result<Option<Sal
         login_url,
         checkout_url,
         contact,
+        stripe_receipts,
         captcha,
     } = settings.parse_section("shop")?;
     if !enabled {
@@ -61,6 +63,10 @@ pub(super) fn read(settings: &RawSettings, config: &Config) -> Result<Option<Sal
         let message = "`shop.enabled` is true, but with `auth.buyers` = \"service\" a browser cannot buy; set \
                        `auth.buyers` = \"jwt\" and configure [auth.jwt]";
         return Err(settings.error_at("shop.enabled", message));
+    }
+    if stripe_receipts && contact == ContactDetails::None {
+        let message = "`shop.stripe_receipts` needs the buyer's address; set `shop.contact` to \"email\" or \"shipping\"";
+        return Err(settings.error_at("shop.stripe_receipts", message));
     }
     let build_captcha_widget = |captcha_config: &CaptchaConfig| {
         let service = captcha.or_else(|| captcha_service(captcha_config.url.host()?));
@@ -73,7 +79,7 @@ pub(super) fn read(settings: &RawSettings, config: &Config) -> Result<Option<Sal
     }
     Ok(Some(SalePageConfig {
         product_groups,
-        profile: ShopProfile { name, logo_url, color, login_url, checkout_url, contact },
+        profile: ShopProfile { name, logo_url, color, login_url, checkout_url, contact, stripe_receipts },
         payment_form: config.payment.as_ref().map(|payment| payment_form(&payment.accounts)),
         captcha: config.limits.captcha.as_ref().map(build_captcha_widget).transpose()?,
     }))
@@ -86,7 +92,7 @@ fn payment_form(accounts: &Accounts) -> PaymentFormKind {
 }
 
 /// Recognizes a CAPTCHA service by the host of its verification URL.
-fn captcha_service(host: &str) -> Option<CaptchaService> {
+pub(super) fn captcha_service(host: &str) -> Option<CaptchaService> {
     match host.to_ascii_lowercase().rsplit('.').collect::<Vec<_>>()[..] {
         ["com", "cloudflare", ..] => Some(CaptchaService::Turnstile),
         ["com", "hcaptcha", ..] => Some(CaptchaService::Hcaptcha),

@@ -5,8 +5,8 @@ use serde_json::Value as Json;
 
 use self::DefaultValue::{Derived, Fixed, Required};
 use self::SettingType::{
-    AddressList, Boolean, ByteSize, Integer, KeyValueList, PublicKey, Secret, SecretList, SecretText, Text,
-    TextList, Url,
+    AddressList, Boolean, ByteSize, Decimal, Integer, KeyValueList, PublicKey, Secret, SecretList,
+    SecretText, Text, TextList, Url,
 };
 use super::deserializers::parse_size;
 
@@ -36,6 +36,7 @@ pub(super) enum SettingType {
     /// Text that is not printed if it is invalid, because it may be a secret pasted by mistake.
     PublicKey,
     Integer,
+    Decimal,
     /// A number of bytes, or text with a unit.
     ByteSize,
     Boolean,
@@ -56,6 +57,7 @@ impl SettingType {
         match self {
             Text | Url | PublicKey | Secret | SecretText => value.is_string(),
             Integer => value.is_i64(),
+            Decimal => value.is_number(),
             ByteSize => value.is_i64() || value.is_string(),
             Boolean => value.is_boolean(),
             AddressList => value.is_array() || value.is_string(),
@@ -70,6 +72,7 @@ impl SettingType {
             Secret | SecretText => text.trim().into(),
             ByteSize => text.trim().parse::<i64>().map_or_else(|_| text.into(), Json::from),
             Integer => text.trim().parse::<i64>().ok()?.into(),
+            Decimal => text.trim().parse::<f64>().ok().filter(|number| number.is_finite())?.into(),
             Boolean => text.trim().parse::<bool>().ok()?.into(),
             TextList | AddressList | KeyValueList | SecretList => {
                 text.split(',').map(str::trim).filter(|item| !item.is_empty()).collect()
@@ -189,6 +192,7 @@ pub(super) const SETTINGS: &[SettingSpec] = &[
     setting("cluster.election_timeout_max", Text, Fixed("600ms"), "a duration from \"20ms\" to \"60s\""),
     setting("cluster.insecure", Boolean, Fixed("false"), "true or false"),
     setting("cluster.keep_events", Boolean, Fixed("true"), "true or false"),
+    setting("cluster.bootstrap", Boolean, Fixed("true"), "true or false"),
     setting("node.*.id", Integer, Required, "a number from 1 to 4294967295"),
     setting("node.*.role", Text, Fixed("storage"), "\"storage\" or \"gateway\""),
     setting("node.*.zone", Text, Derived("none"), "a name of 1 to 64 bytes on one line, like \"eu-west-1a\""),
@@ -236,6 +240,7 @@ pub(super) const SETTINGS: &[SettingSpec] = &[
     setting("shop.login_url", Url, Derived("none"), EXPECTED_WEB_URL),
     setting("shop.checkout_url", Url, Derived("none"), EXPECTED_WEB_URL),
     setting("shop.contact", Text, Fixed("shipping"), "\"shipping\", \"email\" or \"none\""),
+    setting("shop.stripe_receipts", Boolean, Fixed("false"), "true or false"),
     setting("shop.captcha", Text, Derived("the service at `limits.verifier.url`"), "\"turnstile\", \"hcaptcha\" or \"recaptcha\""),
     setting("limits.body_bytes", ByteSize, Fixed("16384"), "a number of bytes from 1024 to 1048576"),
     setting("limits.in_flight", Integer, Fixed("20000"), "a number from 1 to 1000000"),
@@ -259,6 +264,7 @@ pub(super) const SETTINGS: &[SettingSpec] = &[
     setting("limits.verifier.secret", Secret, Required, EXPECTED_SECRET),
     setting("limits.verifier.action", Text, Derived("none: not checked"), "the widget's action, of 1 to 256 visible ASCII characters"),
     setting("limits.verifier.hostnames", TextList, EMPTY_LIST, "a list of host names like \"shop.example\", without scheme, port or wildcard"),
+    setting("limits.verifier.min_score", Decimal, Derived("0.5 for reCAPTCHA; not checked for Turnstile and hCaptcha"), "a number from 0.0 to 1.0"),
     setting("limits.unlimited", TextList, EMPTY_LIST, EXPECTED_NETWORKS),
     setting("limits.trusted_proxies", TextList, EMPTY_LIST, EXPECTED_NETWORKS),
     setting("limits.forwarded_by", Text, Fixed("x-forwarded-for"), "\"x-forwarded-for\" or \"forwarded\""),
@@ -266,12 +272,21 @@ pub(super) const SETTINGS: &[SettingSpec] = &[
     setting("traces.one_in", Integer, Fixed("1000"), "a number from 1 to 1000000000"),
     setting("outbound.proxy", Secret, Derived("none: calls are direct"), "the http:// or https:// URL of a proxy, with a valid port, no path, and special characters in the password percent-encoded; plain, \"file:PATH\" or \"env:NAME\""),
     setting("outbound.no_proxy", TextList, EMPTY_LIST, "a list of hosts, domains or networks like \"10.0.0.0/8\", without ports or wildcards"),
+    setting("backup.url", Url, Derived("none: no scheduled backups"), "a directory, relative to the configuration file, or s3://BUCKET/PREFIX"),
+    setting("backup.interval", Text, Fixed("1m"), "a duration from 100ms to 7d"),
+    setting("backup.keep", Text, Fixed("7d"), "a duration from 1s to 10 years"),
+    setting("backup.keep_all", Text, Fixed("1h"), "a duration from 0s to 7d"),
+    setting("backup.endpoint", Url, Derived("AWS_ENDPOINT_URL, or Amazon S3"), "the https:// or http:// URL of an S3 server"),
+    setting("backup.region", Text, Derived("AWS_REGION, or us-east-1"), "the bucket's region"),
+    setting("backup.access_key_id", SecretText, Derived("AWS_ACCESS_KEY_ID"), EXPECTED_SECRET),
+    setting("backup.secret_access_key", SecretText, Derived("AWS_SECRET_ACCESS_KEY"), EXPECTED_SECRET),
     setting("draw.chain_file", Text, Derived("none: drand quicknet"), "a drand chain's /info document, relative to the configuration file"),
     setting("draw.beacon_urls", TextList, Derived("the public relays of quicknet"), "a list of up to 16 http:// or https:// URLs of drand relays, without credentials or a query; empty if an operator submits the signatures"),
     setting("payment.base_url", Url, Fixed("https://api.stripe.com"), "https://HOST, or http:// on loopback, with an optional port"),
     setting("payment.webhook_secrets", SecretList, EMPTY_LIST, EXPECTED_PROVIDER_SECRETS),
     setting("payment.refund_recheck", Text, Fixed("24h"), "a duration from \"1s\" to \"7d\""),
     setting("payment.window", Text, Fixed("2m"), "a duration from \"5s\" to \"14m\""),
+    setting("payment.redirect_window", Text, Fixed("10m"), "a duration from \"5s\" to \"14m\""),
     setting("payment.event_poll", Text, Fixed("5m"), "a duration from \"100ms\" to \"24h\""),
     setting("payment.account.*.name", Text, Required, "1 to 64 characters of a-z 0-9 _ -"),
     setting("payment.account.*.secret_key", Secret, Required, EXPECTED_SECRET),
@@ -290,6 +305,7 @@ pub(super) const SETTINGS: &[SettingSpec] = &[
     setting("sink.*.url", SecretText, Required, "a URL like \"postgres://USER:PASSWORD@HOST/DATABASE\"; plain, \"file:PATH\" or \"env:NAME\""),
     setting("sink.*.brokers", AddressList, Required, "a list of addresses like \"kafka-1:9092\""),
     setting("sink.*.topics", KeyValueList, EMPTY_LIST, "a table of topics by event type like { order = \"orders\" }, or a list like [\"order=orders\"]; empty means every type that has a default topic"),
+    setting("sink.*.compression", Text, Fixed("lz4"), "\"lz4\", \"snappy\" or \"none\""),
     setting("sink.*.tls", Boolean, Derived("true if a PEM file is set"), "true or false"),
     setting("sink.*.ca", Text, Derived("none: the system's certificates"), EXPECTED_SINK_PEM_FILE),
     setting("sink.*.certificate", Text, Derived("none"), EXPECTED_SINK_PEM_FILE),

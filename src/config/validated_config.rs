@@ -7,6 +7,7 @@ use node::Role;
 use serde::{Deserialize, Deserializer};
 
 use super::auth::AuthConfig;
+use super::backup::BackupConfig;
 use super::deserializers::{deserialize_and_convert, duration, number};
 use super::draw::DrawConfig;
 use super::error::Error;
@@ -33,6 +34,8 @@ pub struct Config {
     pub cors: gateway::CorsPolicy,
     /// The sale page that flashsale hosts for buyers, if enabled.
     pub sale_page: Option<gateway::SalePageConfig>,
+    /// Scheduled backups, if configured.
+    pub backup: Option<BackupConfig>,
     pub limits: LimitsConfig,
     /// Trace export, if enabled.
     pub traces: Option<TracesConfig>,
@@ -85,6 +88,8 @@ pub struct ClusterSection {
     pub insecure: bool,
     /// Whether recent events are retained for `GET /v1/events`.
     pub keep_events: bool,
+    /// Whether nodes without data may create a new cluster.
+    pub bootstrap: bool,
 }
 
 /// Cluster names have the same syntax as product ids.

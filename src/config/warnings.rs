@@ -13,12 +13,23 @@ use super::validated_config::Config;
 
 /// The warning that the CLI shows when it configures, starts or inspects a cluster of one node.
 pub const NO_FAILOVER_WARNING: &str = "a single node has no failover: sales stop while it is down, and its disk holds the \
-                                      only copy of the data; run `flashsale backup` regularly";
+                                      only copy of the data; keep scheduled backups ([backup]) elsewhere";
+
+const OPEN_BUYERS_WARNING: &str = "INSECURE: `auth.buyers` is \"open\", and a proxy (`limits.trusted_proxies`) or a \
+    listener lets other machines in, so anyone can read any buyer's name and address and can order or cancel as that \
+    buyer; set `auth.buyers` to \"jwt\" or \"service\"";
 
 impl Config {
     pub fn warnings(&self, node_id: u64) -> Vec<String> {
         let nodes: Vec<&NodeSection> = self.nodes.iter().filter(|node| node.id == node_id).collect();
         collect_warnings(self, &nodes)
+    }
+
+    /// Returns whether buyers are not authenticated, although other machines can reach a node.
+    pub fn exposes_open_buyers(&self) -> bool {
+        let is_reachable = !self.limits.rate_limits.proxies.networks.is_empty()
+            || self.nodes.iter().any(|node| !node.http.is_loopback());
+        matches!(self.auth.buyers, BuyerAuthConfig::Open) && is_reachable
     }
 }
 
@@ -37,6 +48,8 @@ pub(super) fn collect_warnings(config: &Config, nodes: &[&NodeSection]) -> Vec<S
         .chain(config.event_sinks.iter().filter_map(plain_password_warning))
         .chain(replica_warning(config))
         .chain(single_node_warnings(config))
+        // Last, where the reader's eye is.
+        .chain(config.exposes_open_buyers().then(|| OPEN_BUYERS_WARNING.to_owned()))
         .collect()
 }
 
@@ -50,7 +63,7 @@ fn replica_warning(config: &Config) -> Option<String> {
     }
     (replica_count == 1 && config.nodes.len() > 1).then(|| {
         "with one replica, a shard has no failover and one disk holds its only copy; use three storage nodes and \
-         `cluster.replicas = 3`, or run `flashsale backup` regularly"
+         `cluster.replicas = 3`, or keep scheduled backups ([backup]) elsewhere"
             .to_owned()
     })
 }

@@ -50,6 +50,7 @@ struct SiteVerifyResponse {
     error_codes: Option<Vec<String>>,
     action: Option<String>,
     hostname: Option<String>,
+    score: Option<f64>,
 }
 
 /// Allows at most one log line per [`LOG_INTERVAL`]. Stores the time of the last line.
@@ -102,7 +103,8 @@ impl CaptchaClient {
             serde_json::from_slice(&body).map_err(|_| format!("unexpected response with status {status}"))?;
         let codes = response.error_codes.as_deref().unwrap_or_default();
         if status.is_success() && response.success {
-            return Ok(self.matches_action_and_hostname(&response));
+            let is_bot = self.config.min_score.zip(response.score).is_some_and(|(min, score)| score < min);
+            return Ok(!is_bot && self.matches_action_and_hostname(&response));
         }
         let is_token_error = codes.iter().all(|code| INVALID_TOKEN_ERROR_CODES.contains(&code.as_str()))
             && (status.is_success() || (status == StatusCode::BAD_REQUEST && !codes.is_empty()));
@@ -170,11 +172,12 @@ mod tests {
         let (Some(secret), Some(token), Some(key)) = (secret, token, key) else { return json!("incomplete") };
         let mut redeemed = first_key_by_token.lock().expect("lock is not poisoned");
         let first_key = redeemed.entry(token.clone()).or_insert_with(|| key.clone());
-        json!({ "success": secret == "s3cret" && token.starts_with("good") && *first_key == key, "error-codes": [] })
+        let score = token.strip_prefix("good ").and_then(|score| score.parse::<f64>().ok());
+        json!({ "score": score, "success": secret == "s3cret" && token.starts_with("good") && *first_key == key, "error-codes": [] })
     }
 
     #[tokio::test]
-    async fn token_is_valid_only_for_retries_of_one_request() {
+    async fn token_is_valid_only_for_retries_of_one_request_and_with_enough_score() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let url = format!("http://{}/siteverify", listener.local_addr().expect("an address"));
         let first_key_by_token = Arc::<Mutex<StringMap>>::default();
@@ -193,6 +196,7 @@ mod tests {
                 secret: Secret::new("s3cret").expect("a secret"),
                 action: None,
                 hostnames: Vec::new(),
+                min_score: Some(0.5),
             },
             None,
         );
@@ -202,6 +206,9 @@ mod tests {
         assert_eq!(verifier.verify("good & well", key).await, Some(true), "retry");
         assert_eq!(verifier.verify("good & well", other_key).await, Some(false), "different idempotency key");
         assert_eq!(verifier.verify("bad", key).await, Some(false));
+        for (token, is_valid) in [("good 0.0", false), ("good 0.4", false), ("good 0.5", true)] {
+            assert_eq!(verifier.verify(token, key).await, Some(is_valid), "{token}");
+        }
         server.abort();
         drop(server.await);
         assert_eq!(verifier.verify("good & well", key).await, None, "server is down");

@@ -27,6 +27,9 @@ pub(super) struct NodeClusterAdmin {
     pub(super) node: Arc<Node>,
     /// The advertised HTTP address of each configured node.
     pub(super) http_addresses: BTreeMap<u64, String>,
+    pub(super) has_scheduled_backups: bool,
+    pub(super) has_payment_provider: bool,
+    pub(super) exposes_open_buyers: bool,
     /// Limits this node to one audit at a time, because an audit recounts the stock, reservations, orders and
     /// payments on every replica.
     pub(super) audit_permit: Semaphore,
@@ -39,7 +42,17 @@ pub(super) struct NodeClusterAdmin {
 #[async_trait]
 impl ClusterAdmin for NodeClusterAdmin {
     async fn cluster_status(&self) -> ClusterStatus {
-        cluster_status::collect(&self.node, &self.http_addresses).await
+        let status = cluster_status::collect(&self.node, &self.http_addresses).await;
+        ClusterStatus {
+            scheduled_backups: self.has_scheduled_backups,
+            payment_provider: self.has_payment_provider,
+            open_buyers_exposed: self.exposes_open_buyers,
+            ..status
+        }
+    }
+
+    async fn compact_logs(&self, deadline: Instant) -> Vec<(u64, Result<(), String>)> {
+        self.node.compact_logs(deadline.into()).await
     }
 
     async fn audit(&self, product: Option<ProductId>) -> AuditReport {
@@ -58,6 +71,10 @@ impl ClusterAdmin for NodeClusterAdmin {
                 node::ClusterChange::Add { nodes, replica_count: replicas_per_shard }
             }
             ClusterChange::RemoveNode { node } => node::ClusterChange::Remove { node },
+            ClusterChange::Abort => node::ClusterChange::Abort,
+            ClusterChange::SetAddress { node } => {
+                node::ClusterChange::SetAddress { node: node.id, address: node.peer }
+            }
             ClusterChange::Rebalance { replicas_per_shard } => {
                 node::ClusterChange::Rebalance { replica_count: replicas_per_shard }
             }
@@ -92,6 +109,7 @@ impl ClusterAdmin for NodeClusterAdmin {
             done: progress.is_done,
             shards,
             waiting: progress.wait_reason,
+            warnings: progress.warnings,
         })
     }
 
@@ -160,6 +178,9 @@ impl ClusterAdmin for NodeClusterAdmin {
         }
         if let Some(reason) = self.node.disk_shortage() {
             return Err(format!("cannot allocate the next log segment; check the free disk space: {reason}"));
+        }
+        if let Some(reason) = self.node.stale_reads_reason() {
+            return Err(reason);
         }
         if self.node.leaders().all(|(_, leader)| leader.is_none()) {
             return Err("this node does not know the leader of any shard yet".into());

@@ -4,18 +4,20 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use engine::ShardId;
+use engine::{CommandResult, Query, ShardId, ShardResponse};
 use futures_util::future::join_all;
 use gateway::backend_api::{
     ClusterChange, ClusterChangeStatus, ClusterStatus, MemberRole, MemberStatus, MoveStage, NewNode,
     NodeRole, NodeStatus, ReplicaStatus, ShardMove, ShardStatus,
 };
+use node::shard::request::ShardOp;
 use node::{ChangeProgress, Node, ReplicaChangeStage, ReplicaReport, Role};
 use raft::members::Members;
 
 /// Maximum wait for the cluster layout, after which the status is built without it. Operators need the status
 /// most during an outage, when the layout may be unreadable.
 const LAYOUT_TIMEOUT: Duration = Duration::from_secs(3);
+const PAUSE_QUERY_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Returns the cluster status as seen by `node`.
 pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u64, String>) -> ClusterStatus {
@@ -24,7 +26,8 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
         .map(ShardId)
         .map(|shard| async move { (shard, node.replica_reports(shard, false, None).await) });
     let layout = tokio::time::timeout(LAYOUT_TIMEOUT, node.cluster_layout());
-    let (reports, topology, layout) = tokio::join!(join_all(report_fetches), node.topology(), layout);
+    let (reports, topology, layout, paused_shards) =
+        tokio::join!(join_all(report_fetches), node.topology(), layout, paused_shards(node));
     let (layout, progress) = layout.ok().and_then(Result::ok).unzip();
     let pids: BTreeMap<u64, u32> = reports
         .iter()
@@ -51,7 +54,10 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
         let http_address = reported_http
             .or_else(|| configured_http_addresses.get(&id))
             .or(layout_node.map(|listed| &listed.http_address));
-        let configured_peer = config.peer_addresses.get(&id);
+        let configured_peer = config
+            .peer_addresses
+            .get(&id)
+            .filter(|address| layout.as_ref().is_none_or(|layout| !layout.is_former_address(id, address)));
         let is_peer_address_overridden =
             !peer.is_empty() && configured_peer.is_some_and(|configured| *configured != peer);
         NodeStatus {
@@ -78,6 +84,12 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
     ClusterStatus {
         name: config.cluster_name.clone(),
         answered_by: config.node,
+        scheduled_backups: false,
+        payment_provider: false,
+        open_buyers_exposed: false,
+        paused: !paused_shards.is_empty(),
+        paused_shards,
+        unfinished_replacement: node.unfinished_replacement().map(|(old, new)| vec![old, new]),
         nodes: nodes.collect(),
         shards: shards.collect(),
         replicas: layout
@@ -91,19 +103,48 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
     }
 }
 
+/// A shard never pauses again, so its leader is asked only if this node has no replica that has resumed.
+async fn paused_shards(node: &Node) -> Vec<u16> {
+    let deadline = tokio::time::Instant::now() + PAUSE_QUERY_TIMEOUT;
+    let mut queries = Vec::new();
+    for (shard, stats) in node.shard_stats() {
+        let (op, was_paused) = (ShardOp::Query(Query::Recovery), stats.is_paused());
+        let may_be_paused = was_paused || !node.members(shard).is_voter(node.config().node);
+        if may_be_paused && op.required_state_machine_version() <= stats.active_state_machine_version() {
+            queries.push(async move {
+                let is_paused = match node.router().request(shard, op, deadline).await {
+                    Ok(CommandResult::Done { response: ShardResponse::Recovery(state), .. }) => {
+                        state.is_paused
+                    }
+                    _ => was_paused,
+                };
+                is_paused.then_some(shard.0)
+            });
+        }
+    }
+    join_all(queries).await.into_iter().flatten().collect()
+}
+
 pub(super) fn change_status(change: node::ClusterChange, progress: ChangeProgress) -> ClusterChangeStatus {
     let change = match change {
         node::ClusterChange::Add { nodes, replica_count: replicas_per_shard } => {
             let nodes = nodes.into_iter().map(|(id, peer)| NewNode { id, peer }).collect();
             ClusterChange::AddNodes { nodes, replicas_per_shard }
         }
-        node::ClusterChange::Remove { node } => ClusterChange::RemoveNode { node },
+        node::ClusterChange::Remove { node } | node::ClusterChange::Substitute { old: node, .. } => {
+            ClusterChange::RemoveNode { node }
+        }
+        node::ClusterChange::Abort => ClusterChange::Abort,
+        node::ClusterChange::SetAddress { node: id, address: peer } => {
+            ClusterChange::SetAddress { node: NewNode { id, peer } }
+        }
         node::ClusterChange::Rebalance { replica_count: replicas_per_shard } => {
             ClusterChange::Rebalance { replicas_per_shard }
         }
     };
     let moves = progress.moves.into_iter().map(shard_move_status).collect();
-    ClusterChangeStatus::new(change, progress.is_done, moves, progress.wait_reason)
+    let status = ClusterChangeStatus::new(change, progress.is_done, moves, progress.wait_reason);
+    ClusterChangeStatus { started: progress.is_started, warnings: progress.warnings, ..status }
 }
 
 fn shard_move_status(shard_move: node::ShardMove) -> ShardMove {

@@ -22,6 +22,8 @@ pub(super) fn build(
     tls: Option<HttpsAcceptor>,
     worker_runtimes: Vec<Handle>,
     captcha_verifier: Option<Arc<dyn CaptchaVerifier>>,
+    listening_since_us: u64,
+    memory_limit_bytes: Option<u64>,
 ) -> GatewayConfig {
     let buyer_auth = match &config.auth.buyers {
         config::BuyerAuthConfig::Open => BuyerAuth::Open,
@@ -40,6 +42,7 @@ pub(super) fn build(
         in_flight_max: config.limits.in_flight,
         streams_max: config.limits.streams,
         body_bytes_max: config.limits.body_bytes,
+        memory_limit_bytes,
         limiter_config: config.limits.rate_limits.clone(),
         challenges: BotChallengeConfig { captcha_verifier, ..config.limits.challenges.clone() },
         operator_listener: if has_admin_listener {
@@ -53,6 +56,7 @@ pub(super) fn build(
         connection_config: ConnectionConfig {
             tls,
             worker_runtimes,
+            listening_since_us,
             connections_max: open_file_limit::connection_limit(config.limits.connections),
             shutdown_accept_period: config.limits.drain_notice,
             header_read_timeout: config.limits.client_timeout,

@@ -9,6 +9,7 @@ mod cluster_status;
 mod error;
 mod events;
 mod gateway_config;
+pub mod import_process;
 mod jwt_fetcher;
 mod jwt_keys;
 mod list_endpoints;
@@ -20,6 +21,7 @@ mod open_file_limit;
 mod payments;
 mod product_imports;
 mod randomness_beacon_relay;
+mod scheduled_backups;
 mod shard_client;
 mod stats;
 #[cfg(test)]
@@ -45,6 +47,7 @@ use node::payments::{PaymentWorker, ProviderHandle};
 use node::shard::payment_admission::{AdmitAllPayments, SharedPaymentAdmission};
 use node::{Node, NodeEnvironment};
 use prometheus_client::registry::Registry;
+use scheduled_backups::ScheduledBackups;
 use threads::HttpWorkerThreads;
 use tokio::net::TcpListener;
 use tokio::runtime::{self, Handle, LocalOptions};
@@ -96,6 +99,7 @@ async fn serve(config: &Config, id: u64, http_runtimes: Vec<Handle>) -> Result<(
     let node_settings = config.node(id)?;
     let mut shutdown_signal = pin!(signals::shutdown_signal().map_err(Error::Signals)?);
     let certificates = NodeCertificates::open(config, id).map_err(config::Error::from)?;
+    let listening_since_us = platform::micros_since_boot();
     let listeners = Listeners::bind(node_settings, config.nodes.len() == 1).await?;
     let memory_limit = memory::effective_memory_limit(config.limits.memory_bytes);
     // Prefaulting touches memory in advance, to avoid page faults later. It runs after the ports are bound:
@@ -142,13 +146,21 @@ async fn serve(config: &Config, id: u64, http_runtimes: Vec<Handle>) -> Result<(
     let mut registry = build_registry(&node, payment_worker.as_ref(), certificates.as_ref());
     jwt_key_watcher.register_metrics(&mut registry);
     let memory_monitor = MemoryMonitor::new(memory_limit, &mut registry);
+    let backups = ScheduledBackups::new(config.backup.clone(), &mut registry);
     let webhook_runtime = http_runtimes.first().cloned().unwrap_or_else(Handle::current);
     let delivery_tasks =
         EventDeliveryTasks::start(config, &node, &mut registry, webhook_runtime, webhook_client);
     let (tls, has_admin_listener) =
         (certificates.as_ref().and_then(NodeCertificates::https_acceptor), node_settings.admin.is_some());
-    let gateway_settings =
-        gateway_config::build(config, has_admin_listener, tls, http_runtimes, captcha_client);
+    let gateway_settings = gateway_config::build(
+        config,
+        has_admin_listener,
+        tls,
+        http_runtimes,
+        captcha_client,
+        listening_since_us,
+        memory_limit,
+    );
     let backend = build_backend(
         config,
         &node,
@@ -189,13 +201,15 @@ async fn serve(config: &Config, id: u64, http_runtimes: Vec<Handle>) -> Result<(
     let jwt_key_watcher = jwt_key_watcher.run(gateway.buyer_auth(), shutdown.clone());
     let memory_monitor = shutdown.run_until_cancelled(memory_monitor.run(&node));
     let remote_read_server = shutdown.run_until_cancelled(Box::pin(node.serve_remote_reads(&list_cache)));
-    let (_drained, (), (), (), _, _, eviction_reason) = tokio::join!(
+    let backups = shutdown.run_until_cancelled(Box::pin(backups.run(&node, &shutdown)));
+    let (_drained, (), (), (), _, _, _, eviction_reason) = tokio::join!(
         public_server,
         admin_server,
         jwt_key_watcher,
         certificate_task,
         memory_monitor,
         remote_read_server,
+        backups,
         drain
     );
     drop((gateway, list_cache));
@@ -255,6 +269,9 @@ fn build_backend(
     let cluster_admin = cluster_admin::NodeClusterAdmin {
         node: Arc::clone(node),
         http_addresses,
+        has_scheduled_backups: config.backup.is_some(),
+        has_payment_provider: config.payment.is_some(),
+        exposes_open_buyers: config.exposes_open_buyers(),
         audit_permit: Semaphore::new(1),
         is_draining: Arc::clone(is_draining),
         was_ready: AtomicBool::new(false),
@@ -271,7 +288,7 @@ fn build_backend(
             provider_handle: payment_worker.map(|worker| worker.provider_handle.clone()),
         }),
         sink_admin: delivery_tasks.sink_admin(),
-        import_planner: Arc::new(product_imports::CatalogImportPlanner),
+        import_planner: Arc::new(import_process::ChildImportPlanner::new(config.limits.memory_bytes)),
         access: Arc::new(access_backend::NodeAccessBackend::new(node)),
         stats_source: Arc::new(stats::SaleStatsReader::new(node)),
     }

@@ -1,6 +1,7 @@
 //! Keeps a sale from stalling on page faults. This module prefaults memory (touches it in advance) at
 //! startup, and disables huge pages. See `docs/adr/0007-pages.md`.
 
+use std::collections::TryReserveError;
 use std::hint::black_box;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
@@ -15,12 +16,16 @@ use config::StorageConfig;
 /// Setting this environment variable to [`NEVER_PURGE`] stops mimalloc from returning memory to the OS.
 /// mimalloc reads it before `main`. Changing the option later needs unsafe code, so the process re-executes
 /// itself with the variable set.
-const PURGE_DELAY_VAR: &str = "MIMALLOC_PURGE_DELAY";
+pub(super) const PURGE_DELAY_VAR: &str = "MIMALLOC_PURGE_DELAY";
 const NEVER_PURGE: &str = "-1";
-/// One block size per mimalloc size class (small, medium, large, huge). Every class must be prefaulted,
-/// because each class allocates from its own memory regions. Otherwise a sale's first reservations would
-/// still allocate from untouched regions, as a class fills its current region first.
-const PREFAULT_BLOCK_SIZES: [usize; 4] = [4 << 10, 32 << 10, 256 << 10, 2 << 20];
+/// mimalloc divides its memory into chunks of this size, and each thread starts to allocate in a different one.
+/// A thread that starts in a partly touched chunk has page faults while the others are still unused.
+const CHUNK_BYTES: usize = 32 << 20;
+/// The largest size that mimalloc does not round up to two chunks.
+const CHUNK_BLOCK_BYTES: usize = 31 << 20;
+/// One block size per mimalloc size class. Each class fills its current chunk before it takes a free one.
+const CLASS_BLOCK_BYTES: [usize; 4] = [2 << 20, 256 << 10, 32 << 10, PAGE_BYTES];
+const PAGE_BYTES: usize = 4 << 10;
 /// Margin to subtract from `RLIMIT_AS` and `RLIMIT_DATA`. These limits count reserved address space, and
 /// mimalloc reserves this much at a time.
 const ADDRESS_SPACE_HEADROOM_BYTES: u64 = 1 << 30;
@@ -62,20 +67,31 @@ pub(super) async fn prefault(requested: u64, limit: Option<u64>) {
     }
     let (bytes, started_at) = (cap_to_limit(requested, limit.min(address_space_limit())), Instant::now());
     info!(bytes, "prefaulting memory");
-    let bytes_per_class = usize::try_from(bytes).unwrap_or(usize::MAX) / PREFAULT_BLOCK_SIZES.len();
-    let mut blocks = Vec::new();
-    for size in PREFAULT_BLOCK_SIZES.into_iter().flat_map(|size| iter::repeat_n(size, bytes_per_class / size))
-    {
-        let mut block = Vec::new();
-        if block.try_reserve_exact(size).is_err() {
-            drop(blocks);
+    let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
+    // One chunk is in use at startup. The classes fill it, and then continue in the touched ones.
+    let chunks = (CHUNK_BLOCK_BYTES, (bytes / CHUNK_BYTES).saturating_sub(1));
+    let classes = CLASS_BLOCK_BYTES.map(|size| (size, CHUNK_BYTES.min(bytes / 2) / size));
+    for (size, count) in iter::once(chunks).chain(classes) {
+        if touch_blocks(size, count).await.is_err() {
             return warn!("not enough memory for `storage.prefault_bytes`; lower it");
         }
-        block.resize(size, 1_u8);
-        blocks.push(black_box(block));
-        tokio::task::consume_budget().await;
     }
     info!(millis = started_at.elapsed().as_millis(), "prefaulted memory");
+}
+
+/// Writes to `count` blocks of `size` bytes that exist at the same time, and frees them.
+async fn touch_blocks(size: usize, count: usize) -> Result<(), TryReserveError> {
+    let mut blocks = Vec::new();
+    for _ in 0..count {
+        let mut block = Vec::new();
+        block.try_reserve_exact(size)?;
+        while block.len() < size {
+            block.extend_from_slice(&[1_u8; PAGE_BYTES]);
+            tokio::task::consume_budget().await;
+        }
+        blocks.push(black_box(block));
+    }
+    Ok(())
 }
 
 /// Caps `requested` at three quarters of `limit`. The rest is for sockets, stacks and code, which cannot use

@@ -8,12 +8,15 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use tracing::{error, info, warn};
 
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Usage at which a shortage starts, as a percentage of the limit. The remaining memory is for existing
 /// reservations, their payments, and the memory pages that are copied during a snapshot.
 const SHORTAGE_PERCENT: u64 = 90;
 /// Usage below which a shortage ends. It is lower than [`SHORTAGE_PERCENT`], so that the state does not flap.
 const RECOVERY_PERCENT: u64 = 85;
+/// Usage up to which leaders may admit commands before the next measurement. It is higher than
+/// [`SHORTAGE_PERCENT`], so that a node that fills up does reach a shortage and reports it.
+const ADMISSION_PERCENT: u64 = 92;
 
 pub(super) struct MemoryMonitor {
     /// `None` if unknown, in which case there is never a shortage.
@@ -46,7 +49,8 @@ impl MemoryMonitor {
             match platform::current().memory_used() {
                 Ok(used_bytes) => {
                     had_shortage = self.update(used_bytes, had_shortage);
-                    node.set_memory_shortage(had_shortage);
+                    let bytes_max = self.limit_bytes.unwrap_or(u64::MAX) / 100 * ADMISSION_PERCENT;
+                    node.set_memory_room(if had_shortage { 0 } else { bytes_max.saturating_sub(used_bytes) });
                 }
                 // Warn only once, and keep polling. The failure can be temporary, such as a lack of file
                 // descriptors.

@@ -32,34 +32,25 @@ impl ShardClient for NodeShardClient {
     }
 
     fn submit(&self, submission: CommandSubmission) -> BoxFuture<'_, Result<CommandResult, SubmitError>> {
-        let CommandSubmission { shard, command, scoped_key, arrived_at, deadline } = submission;
+        let CommandSubmission { shard, command, scoped_key, date_us, arrived_at, deadline } = submission;
         self.node.record_gateway_latency(shard, arrived_at.elapsed(), 1);
-        Box::pin(self.node.router().request_without_timeout(
-            shard,
-            ShardOp::Command(command, scoped_key),
-            deadline.into(),
-        ))
-    }
-
-    async fn submit_delayed(&self, submission: CommandSubmission) -> Result<CommandResult, SubmitError> {
-        let CommandSubmission { shard, command, scoped_key, arrived_at, deadline } = submission;
-        let (op, age) = (ShardOp::Command(command, scoped_key), arrived_at.elapsed());
-        self.node.record_gateway_latency(shard, age, 1);
-        self.node.router().request_delayed(shard, op, age, deadline.into()).await
+        let op = ShardOp::Command(command, scoped_key);
+        Box::pin(self.node.router().request_without_timeout(shard, op, Some(date_us), deadline.into()))
     }
 
     async fn submit_batch(&self, submission: BatchSubmission) -> Vec<Result<CommandResult, SubmitError>> {
-        let BatchSubmission { shard, commands, arrived_at, deadline } = submission;
+        let BatchSubmission { shard, commands, date_us, arrived_at, deadline } = submission;
         self.node.record_gateway_latency(shard, arrived_at.elapsed(), commands.len());
         let ops =
             commands.into_iter().map(|(command, scoped_key)| ShardOp::Command(command, Some(scoped_key)));
-        self.node.router().request_all(shard, ops.collect(), deadline.into()).await
+        self.node.router().request_all(shard, ops.collect(), date_us, deadline.into()).await
     }
 
     async fn submit_for_order(&self, submission: CommandSubmission) -> Result<CommandResult, SubmitError> {
-        let CommandSubmission { shard, command, scoped_key, arrived_at, deadline } = submission;
+        let CommandSubmission { shard, command, scoped_key, date_us, arrived_at, deadline } = submission;
         self.node.record_gateway_latency(shard, arrived_at.elapsed(), 1);
-        self.node.request_with_archive(shard, ShardOp::Command(command, scoped_key), deadline.into()).await
+        let op = ShardOp::Command(command, scoped_key);
+        self.node.request_with_archive(shard, op, Some(date_us), deadline.into()).await
     }
 
     async fn erase_buyer(
@@ -80,7 +71,7 @@ impl ShardClient for NodeShardClient {
     ) -> Result<Result<ShardResponse, Refusal>, SubmitError> {
         let result = if matches!(query, Query::Order(..) | Query::Refund(_) | Query::Refunds { .. }) {
             // Boxed to keep this function's future small.
-            Box::pin(self.node.request_with_archive(shard, ShardOp::Query(query), deadline.into())).await?
+            self.node.request_with_archive(shard, ShardOp::Query(query), None, deadline.into()).await?
         } else {
             self.node.request(shard, ShardOp::Query(query), deadline.into()).await?
         };
@@ -180,6 +171,7 @@ impl ShardClient for NodeShardClient {
     }
 
     async fn stream_url_key(&self, shard: ShardId) -> Option<[u8; 32]> {
-        self.node.derive_key(shard, "tickets to streams")
+        // Event cursors derive from this key too, and must not outlive a restore.
+        self.node.derive_key(shard, &self.node.with_restore_id(shard, "tickets to streams")?)
     }
 }

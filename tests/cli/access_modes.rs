@@ -32,7 +32,7 @@ async fn call_as_buyer(
     buyer: &str,
     body: Option<Value>,
 ) -> Value {
-    let request = ApiRequest::new(method, path).with_admin_token().buyer(buyer);
+    let request = ApiRequest::new(method, path).with_admin_token().buyer(buyer).idempotency_key(path);
     let request = if let Some(body) = body { request.body(body) } else { request };
     fixture.cluster.api.call(1, &request).await.body
 }
@@ -145,4 +145,47 @@ async fn operator_completes_a_draw_while_the_beacon_is_unreachable() {
     assert_eq!(fixture.run_json("access show shoe")["waitlisted"], 1);
     assert_eq!(fixture.run_json("waitlist clear shoe"), json!({ "product_id": "shoe", "cleared": true }));
     assert_eq!(fixture.run_json("access show shoe")["waitlisted"], 0);
+}
+
+#[tokio::test]
+async fn commands_warn_about_effects_that_the_operator_may_not_expect() {
+    let fixture = start_with_product(None).await;
+    call_as_buyer(
+        &fixture,
+        Method::POST,
+        "/v1/products/shoe/reservations",
+        "ann",
+        Some(json!({ "quantity": 1 })),
+    )
+    .await;
+    fixture.run_json("product put cap --name Cap --price 100 --currency EUR --stock 1 --payment external");
+    for (command_line, warning) in [
+        ("product schedule cap --opens-at '2090-07-01 10:00' --timezone EST", "America/New_York"),
+        ("product schedule cap --opens-at '2090-01-01 10:00' --timezone EST", ""),
+        ("product schedule cap --closes-at 2090-07-31 --timezone UTC", "that whole last day is lost"),
+        ("product schedule cap --closes-at '2090-07-31 00:00' --timezone UTC", ""),
+        ("access queue cap --max-active 5", "again with --opens-at 2090-01-01T15:00:00Z"),
+        ("access queue cap --max-active 5 --opens-at 2090-01-01T15:00:00Z", ""),
+        ("access queue shoe --max-active 5", ""),
+        ("queue admit cap 1042.0 7", "1042.0 does not admit the buyer 1042"),
+        ("queue admit cap 1042 1.5", ""),
+        ("product archive shoe", "open holds for 1 of its units"),
+        ("product archive cap", ""),
+    ] {
+        let stderr = fixture.run_expecting(command_line, 0, warning).stderr;
+        assert_eq!(stderr.contains("warning"), !warning.is_empty(), "`{command_line}`: {stderr}");
+    }
+}
+
+#[tokio::test]
+async fn a_draw_that_closes_later_keeps_its_entries() {
+    let fixture = start_with_product(None).await;
+    let first = fixture.run_json("access draw shoe --closes-at 2090-01-01T00:00Z")["draw"].take();
+    let body = Some(json!({ "product_id": "shoe" }));
+    call_as_buyer(&fixture, Method::POST, "/v1/groups/shoe/draw/entries", "ann", body).await;
+    fixture.run_expecting("access draw shoe --closes-at 2089-01-01T00:00Z", 1, "--force");
+    let moved = fixture.run_json("access draw shoe --closes-at 2090-01-02T00:00Z")["draw"].take();
+    assert_eq!(field_values(&moved, &["entries", "earlier_closing_times"]), json!([1, [first["closes_at"]]]));
+    assert!(moved["round"].as_u64() > first["round"].as_u64(), "{moved}");
+    fixture.run_expecting("access show shoe", 0, "moved from");
 }

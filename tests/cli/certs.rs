@@ -80,6 +80,17 @@ fn is_private(path: &Path) -> bool {
 }
 
 #[test]
+fn certificates_of_another_cluster_name_need_renewal() {
+    let fixture = CertsFixture::new();
+    fixture.issue_certs(&[]);
+    let restored = CLUSTER_CONFIG_TOML.replace("name = \"shop\"", "name = \"shop-2\"");
+    std::fs::write(&fixture.config_path, restored).expect("write file");
+    assert_usage_error(&fixture.run_certs(&[]), &["flashsale://shop-2/node/1", "--renew"]);
+    fixture.issue_certs(&["--renew"]);
+    assert_eq!(fixture.run_config_check(&["--node", "1"]).status, 0);
+}
+
+#[test]
 fn issues_ca_and_node_certificates() {
     let fixture = CertsFixture::new();
     let stdout = fixture.issue_certs(&["--name", "shop.example.net"]);

@@ -61,6 +61,19 @@ async fn sink_replay_changes_the_lag_that_sink_status_shows() {
 }
 
 #[tokio::test]
+async fn sink_status_check_fails_while_delivery_fails() {
+    let (cluster, listener) = start_with_sinks().await;
+    drop(listener);
+    let check = async || cluster.run_cli(&[1], "sink status --check --json").await;
+    // The webhook has nothing to deliver.
+    wait_until("only the sink fails", TIMEOUT, || async { check().await.stderr.contains("to reports is") })
+        .await;
+    let output = check().await;
+    assert!(output.status == 1 && output.stdout.starts_with(r#"{"sinks":"#), "{}", output.stdout);
+    cluster.run_cli(&[1], "sink status").await.assert_success();
+}
+
+#[tokio::test]
 async fn rehearsal_does_not_write_to_sinks_unless_allowed() {
     let (cluster, _listener) = start_with_sinks().await;
     cluster.api.put_product(&Product::new("shoe", 10)).await;
@@ -77,6 +90,7 @@ async fn buyer_erase_accepts_unusual_ids_once_the_sale_has_ended() {
         Cluster::start(ClusterSettings { storage_node_count: 1, ..ClusterSettings::light_load() }).await;
     let run_cli = async |line: &str| cluster.run_cli(&[1], line).await;
     cluster.api.put_product(&Product { payment_mode: "none", ..Product::new("shoe", 10) }).await;
+    run_cli("sink status --check").await.assert_success();
     let buyers = ["..", "a/b?c#100%", "-x"];
     for buyer in buyers {
         let request =

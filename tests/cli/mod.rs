@@ -11,6 +11,7 @@ mod event_sinks;
 mod man_and_completions;
 mod orders;
 mod payment_simulator;
+mod production_layout;
 mod rehearse;
 mod up_command;
 mod usage;

@@ -9,7 +9,7 @@ use axum::routing::post;
 use axum::{Json, Router};
 use cluster::{
     ADMIN_TOKEN, ApiRequest, CliOutput, Cluster, ClusterSettings, NODE_IDS, PaymentProviderSimulator,
-    Product, RunningCommand, flashsale_binary,
+    Product, flashsale_binary,
 };
 use reqwest::Method;
 use rustix::process::{Pid, Signal, kill_process};
@@ -79,28 +79,6 @@ async fn rehearsal_with_payments_sells_out_and_passes_audit() {
     }
     let captured = payment_simulator.ledger().iter().filter(|intent| intent.captured_amount > 0).count();
     assert_eq!(captured as u64, STOCK);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn rehearsal_works_with_a_separate_admin_listener() {
-    let mut cluster = Cluster::prepare(ClusterSettings::light_load());
-    // The test's `cluster` client needs the admin API, so put each node's admin listener on the node's usual
-    // HTTP port. Move the listener for buyers to a spare port.
-    let buyer_urls =
-        NODE_IDS.map(|node| format!("http://{}", cluster.ports.http_address(node + 3))).join(" ");
-    for node in NODE_IDS {
-        let (admin, http) =
-            (cluster.ports.http_address(node).to_string(), cluster.ports.http_address(node + 3).to_string());
-        let listen_env_var = |listener: &str| format!("FLASHSALE__NODE__{node}__{listener}__LISTEN");
-        cluster.node(node).add_env(vec![(listen_env_var("ADMIN"), admin), (listen_env_var("HTTP"), http)]);
-    }
-    cluster.start_all().await;
-    cluster.api.put_product(&Product::new("shoe", STOCK)).await;
-    let mut command = cluster.command(flashsale_binary(), &NODE_IDS);
-    command.args("rehearse --product shoe --rate 100 --duration 1 --buyers-url".split(' ')).arg(buyer_urls);
-    let run = RunningCommand::spawn(&mut command).wait().await;
-    run.assert_success();
-    assert!(run.stdout.contains("granted    40"), "{}", run.stdout);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -46,6 +46,32 @@ async fn backup_of_0_2_restores_without_loss() {
     verify_backup(V0_2).await;
 }
 
+/// Node 2 has snapshots and a log. Node 3 must replay its log.
+#[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
+async fn backup_from_data_of_each_release_restores_without_loss() {
+    for (release, node) in [(V0_1, 2), (V0_2, 3)] {
+        let receiver = WebhookReceiver::start().await;
+        let mut cluster = release.prepare_cluster(cluster_settings("restored", &receiver));
+        let _provider = PaymentProviderSimulator::start(&cluster, "").await;
+        release.unpack_directory(&cluster.file_path(""), "nodes");
+        cli_runner::run_cli(&cluster, "backup --from-data nodes --out all").await;
+        cli_runner::run_cli(&cluster, &format!("backup --from-data nodes/node-{node} --out one")).await;
+        cluster.write_other_cluster_config("restored", &NODE_IDS, false);
+        cli_runner::run_cli(&cluster, "restore --from one --config restored.toml --no-paused").await;
+        std::fs::remove_dir_all(cluster.file_path("nodes")).expect("old data");
+        std::fs::rename(cluster.file_path("restored"), cluster.file_path("nodes")).expect("restored data");
+        start_at_recorded_time(release, &mut cluster, Duration::ZERO).await;
+        check_cluster_state(&cluster, &[]).await;
+        // A restored cluster rejects the original cluster's event cursors.
+        let calls = release.read_jsonl::<RecordedCall>("nodes-responses.jsonl");
+        for call in calls.iter().filter(|call| !call.path.starts_with("/v1/events")) {
+            assert_eq!(call.replay_and_compare(&cluster.api, 1).await, [""; 0]);
+        }
+        receiver.await_events(&index_by_id(&release.read_jsonl::<Value>("undelivered-events.jsonl"))).await;
+    }
+}
+
 async fn verify_data_directories(release: Release) {
     let receiver = WebhookReceiver::start().await;
     let mut cluster = release.prepare_cluster(cluster_settings("released", &receiver));

@@ -81,6 +81,7 @@ async fn rolling_upgrade_loses_no_reservations_or_events() {
         );
     }
     verify_idempotent_replays(&api, &writes).await;
+    assert!(honours_key_of_join(&api, "upgraded").await);
 
     cluster.stop(3).await;
     select_build(&mut cluster, 3, Build::Released);
@@ -192,6 +193,9 @@ async fn verify_mixed_versions(
     let api = &cluster.api;
     if release.rules < 2 {
         verify_rules_2_is_refused(cluster).await;
+    } else {
+        // Rules 2 would count the key against the operators' limit, so it must not reach the log.
+        assert!(!honours_key_of_join(api, phase_name).await);
     }
     writes.extend(sample_sale::run(release, api, 1, &format!("{phase_name}-current")).await);
     let released_node_writes = sample_sale::run(release, api, 3, &format!("{phase_name}-released")).await;
@@ -215,6 +219,18 @@ async fn verify_mixed_versions(
         assert_eq!(send_as_admin(api, 1, ApiRequest::get("/v1/products/with-sku")).await.status, 404);
         assert_eq!(record_get(api, 1, "/v1/products/plain").await.response["current_stock"]["held"], 0);
     }
+}
+
+/// Returns whether a buyer who has left a waitlist stays off it when the join is retried.
+async fn honours_key_of_join(api: &Api, buyer: &str) -> bool {
+    let mut product = Product::new("awaited", 0).to_json();
+    product["waitlist"] = json!(true);
+    send_as_admin(api, 1, ApiRequest::new(Method::PUT, "/v1/products/awaited").body(product)).await;
+    let request = |method| ApiRequest::new(method, "/v1/products/awaited/waitlist").buyer(buyer);
+    for (method, status) in [(Method::POST, 200), (Method::DELETE, 204), (Method::POST, 200)] {
+        assert_eq!(send_as_admin(api, 1, request(method).idempotency_key("key")).await.status, status);
+    }
+    send_as_admin(api, 1, request(Method::DELETE)).await.status == 404
 }
 
 async fn verify_idempotent_replays(api: &Api, writes: &[RecordedCall]) {

@@ -200,6 +200,7 @@ test("a killed node and a failing webhook are shown, and the audit runs", async 
 
         await cluster.start(3);
         await expect(page.getByText("Healthy")).toBeVisible();
+        await expect(page.getByText("No scheduled backups are configured")).toBeVisible();
         await open(page, "Live");
         await purchase(cluster, "free", "carol", 3);
         await expect(figure(page, "Attempts")).toContainText(/3 granted.*Shaded: node 3 did not respond/);

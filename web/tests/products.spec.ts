@@ -154,6 +154,31 @@ test("imports a shop's export and schedules a group in local time", async ({ pag
     );
 });
 
+test("an import stops at a column that can change what is sold, until it is mapped", async ({
+    page,
+    cluster,
+}) => {
+    await signIn(page, cluster, "#/products/import");
+    const buffer = Buffer.from("Artikel,name,price,stock,Discount\nbell,Bell,50,3,30\n");
+    await page
+        .getByLabel("File", { exact: true })
+        .setInputFiles({ name: "a.csv", mimeType: "text/csv", buffer });
+    await page.getByLabel("Currency").fill("eur");
+    await button(page, "Preview").click();
+    await page.getByLabel("Artikel").selectOption("sku");
+    await button(page, "Preview").click();
+    await expect(page.getByText("This column can change what is sold.")).toBeVisible();
+    await inspect(page, "import-columns");
+    await page.getByLabel("Discount").selectOption("sale_price");
+    await button(page, "Preview").click();
+    await button(page, "Import 1 product").click();
+    await expect(page.getByText("Imported 1 product.")).toBeVisible();
+    expect(await cluster.call("GET", "/v1/products/bell")).toMatchObject({
+        sku: "bell",
+        price: { amount: 3000 },
+    });
+});
+
 test("creates, edits, pauses, restocks and archives a product", async ({ page, cluster }) => {
     const stored = () => cluster.call("GET", "/v1/products/kettle.red");
     const dialog = page.getByRole("dialog");
@@ -238,6 +263,7 @@ test("creates, edits, pauses, restocks and archives a product", async ({ page, c
     await inspect(page, "product-stock");
     await submit(page, "Remove 8 units");
     await open(page, "Archive");
+    await expect(dialog).not.toContainText("can still pay");
     await inspect(page, "product-archive");
     await submit(page, "Archive");
     await expect(page.getByRole("main").getByRole("button")).toHaveCount(0);
@@ -266,6 +292,20 @@ test("without a provider, the payment field shows the error and keeps the choice
             await page.reload();
             await expect(payment).toHaveValue("external");
         }
+    } finally {
+        await cluster.stop();
+    }
+});
+
+test("warns about open buyers behind a proxy, and about archiving a held product", async ({ page }) => {
+    const cluster = await Cluster.single(`[auth]\nbuyers = "open"\n[limits]\ntrusted_proxies = ["10.0.0.9"]`);
+    try {
+        await cluster.product("cap", { payment: "external" });
+        await cluster.call("POST", "/v1/products/cap/reservations", { quantity: 1 }, { buyer: "ann" });
+        await signIn(page, cluster, "#/products/items/cap");
+        await expect(page.getByText("Anyone can read any buyer's name and address.")).toBeVisible();
+        await inspect(page, "open-buyers");
+        await expect(await open(page, "Archive")).toContainText("Buyers hold 1 unit, and can still pay");
     } finally {
         await cluster.stop();
     }

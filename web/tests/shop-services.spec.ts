@@ -8,7 +8,7 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { text } from "node:stream/consumers";
 import { Cluster, expect, inspect, MARKUP, test } from "./fixtures";
-import { button, callSimulator, listAll, reach, simulatorUrl, step } from "./shop";
+import { button, callSimulator, fillAddress, listAll, reach, simulatorUrl, step } from "./shop";
 
 const SECRET = "a-secret-of-at-least-32-characters";
 const LOGO = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 32 32"><path d="M16 3 31 29H1z"/></svg>`;
@@ -136,7 +136,7 @@ const STRIPE = `
             submit: async () => ({}),
             options,
         }),
-        createConfirmationToken: ({ elements }) => createToken(key, elements.options, document.querySelector("[aria-label=Card]").value),
+        createConfirmationToken: ({ elements, params }) => createToken(key, { ...elements.options, ...params }, document.querySelector("[aria-label=Card]").value),
         handleNextAction: ({ clientSecret }) => authenticate(clientSecret),
     });`;
 
@@ -165,7 +165,7 @@ test("a buyer passes a CAPTCHA and pays through Stripe.js", async ({ page, clust
         [shop]
         enabled = true
         captcha = "turnstile"
-        contact = "none"`));
+        stripe_receipts = true`));
     await shop.product("mug", { name: "Stoneware mug" });
 
     const script = (body: string) => ({ contentType: "text/javascript", body });
@@ -202,6 +202,8 @@ test("a buyer passes a CAPTCHA and pays through Stripe.js", async ({ page, clust
     await inspect(page, "captcha");
     expect(stripeLoads).toBe(0);
     await button(page, "I am human").click();
+    await fillAddress(page);
+    await button(page, "Continue to payment").click();
     await reach(page, "Payment");
     await expect(page.getByRole("alert")).toContainText("The payment form did not load");
     await expect(button(page, "Pay €129.00")).toBeDisabled();
@@ -219,8 +221,17 @@ test("a buyer passes a CAPTCHA and pays through Stripe.js", async ({ page, clust
         amount: 12900,
         currency: "eur",
         captureMethod: "manual",
+        shipping: {
+            name: MARKUP,
+            address: { line1: "Lindenstraße 12", postal_code: "10969", country: "DE" },
+        },
     };
     expect(tokenRequests).toMatchObject([options, options]);
     expect(await listAll(shop, "orders", "mug")).toHaveLength(1);
+    const { data: intents } = await callSimulator(cluster, 1, "/v1/payment_intents");
+    expect(intents[0]).toMatchObject({
+        description: "1 × Stoneware mug",
+        receipt_email: "buyer@example.com",
+    });
     verifier.close();
 });

@@ -1,24 +1,31 @@
 //! Reads CSV separated by commas, semicolons, tabs or pipes.
 
-use super::{HEADER_SEARCH_ROWS_MAX, SheetBuilder};
-use crate::row::{CellKind, Sheet};
-use crate::{Error, SizeLimits};
+use super::{HEADER_SEARCH_ROWS_MAX, SheetBuilder, widest};
+use crate::row::{CellKind, Row, Sheet};
+use crate::{Error, ParseOptions};
 
 /// Parses `text` with each separator in turn. Returns the first result that has the header row of a supported
 /// product import file.
-pub(super) fn read_sheet(text: &str, limits: SizeLimits) -> Result<Sheet, Error> {
+pub(super) fn read_sheet(text: &str, options: &ParseOptions) -> Result<Sheet, Error> {
+    let mut likely_headers = Vec::new();
     let text = unify_line_breaks(text);
     for separator in *b",;\t|" {
         let (bytes, unclosed_quote_row) = normalize_csv(&text, separator);
-        let Some(sheet) = parse_with_separator(&bytes, separator, limits)? else { continue };
+        let sheet = match parse_with_separator(&bytes, separator, options)? {
+            Ok(sheet) => sheet,
+            Err(likely_header) => {
+                likely_headers.push(likely_header);
+                continue;
+            }
+        };
         return match unclosed_quote_row {
             None => Ok(sheet),
             Some(row) => Err(Error::Unreadable(format!(
                 "row {row} has a quote that is not closed; close it, or export the file again if it was cut off"
-            ))),
+            ).into())),
         };
     }
-    Err(Error::NoHeader)
+    Err(Error::no_header(&widest(likely_headers)))
 }
 
 pub(crate) fn unify_line_breaks(text: &str) -> String {
@@ -30,24 +37,31 @@ pub(crate) fn csv_reader(bytes: &[u8], separator: u8) -> csv::Reader<&[u8]> {
     csv::ReaderBuilder::new().delimiter(separator).has_headers(false).flexible(true).from_reader(bytes)
 }
 
-fn parse_with_separator(bytes: &[u8], separator: u8, limits: SizeLimits) -> Result<Option<Sheet>, Error> {
-    let mut builder = SheetBuilder::new(limits);
+fn parse_with_separator(
+    bytes: &[u8],
+    separator: u8,
+    options: &ParseOptions,
+) -> Result<Result<Sheet, Row>, Error> {
+    let mut builder = SheetBuilder::new(options.limits);
     let mut cell_counts_by_row = std::collections::HashMap::new();
     for (row_number, record) in (1..).zip(csv_reader(bytes, separator).into_records()) {
-        let record = record.map_err(|error| Error::Unreadable(error.to_string()))?;
+        let record = record.map_err(|error| Error::Unreadable(error.to_string().into()))?;
         for (column, text) in record.iter().enumerate() {
             builder.push_cell(row_number, column, CellKind::Text, text)?;
         }
         if builder.rows.len() > cell_counts_by_row.len() {
             cell_counts_by_row.insert(row_number, record.len());
             if cell_counts_by_row.len() == HEADER_SEARCH_ROWS_MAX
-                && builder.rows.iter().all(|row| crate::column_layout::detect_layout(row).is_none())
+                && builder.rows.iter().all(|row| crate::column_layout::detect_layout(row, options).is_none())
             {
-                return Ok(None);
+                break;
             }
         }
     }
-    let Some(mut sheet) = builder.take_sheet() else { return Ok(None) };
+    let mut sheet = match builder.take_sheet(options) {
+        Ok(sheet) => sheet,
+        no_header => return Ok(no_header),
+    };
     let header_width = cell_counts_by_row[&sheet.header.number];
     // Some programs add a trailing separator to every row except the header. Others omit trailing empty
     // cells. Neither is an error.
@@ -70,7 +84,7 @@ fn parse_with_separator(bytes: &[u8], separator: u8, limits: SizeLimits) -> Resu
         row.parse_error =
             Some(format!("the row has {width} cells but the header has {header_width}; {remedy}"));
     }
-    Ok(Some(sheet))
+    Ok(Ok(sheet))
 }
 
 /// Works around three limitations of the `csv` crate:

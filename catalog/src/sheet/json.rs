@@ -18,7 +18,7 @@ pub(super) fn read_sheet(text: &str, limits: SizeLimits) -> Result<Sheet, Error>
     if text.trim_start().starts_with('[') {
         check_value_count(text, limits)?;
         let objects: Vec<JsonObject> = serde_json::from_str(text)
-            .map_err(|error| Error::Unreadable(format!("invalid JSON: {error}")))?;
+            .map_err(|error| Error::Unreadable(format!("invalid JSON: {error}").into()))?;
         (1..)
             .zip(objects)
             .try_for_each(|(number, object)| add_row(&mut builder, &mut column_by_key, number, object))?;
@@ -39,16 +39,14 @@ pub(super) fn read_sheet(text: &str, limits: SizeLimits) -> Result<Sheet, Error>
         }
     }
     if column_by_key.is_empty() {
-        return Err(Error::Unreadable(
-            "no line is a valid JSON object; write one object per line".to_owned(),
-        ));
+        return Err(Error::Unreadable("no line is a valid JSON object; write one object per line".into()));
     }
     let mut cells: Vec<_> = column_by_key
         .into_iter()
         .map(|(key, column)| Cell { column, kind: CellKind::Text, text: key.into() })
         .collect();
     cells.sort_by_key(|cell| cell.column);
-    Ok(Sheet { header: Row { cells, ..Row::default() }, rows: builder.rows })
+    Ok(Sheet { header: Row { cells, ..Row::default() }, rows: builder.rows, is_json: true })
 }
 
 /// Rejects a JSON document that has too many values. The count is estimated without parsing, because a parsed
@@ -92,9 +90,9 @@ fn add_row(
         };
         let next_column = column_by_key.len();
         if next_column > COLUMNS_MAX {
-            return Err(Error::Unreadable(format!(
-                "the file has more than {COLUMNS_MAX} different keys; remove unused ones"
-            )));
+            return Err(Error::Unreadable(
+                format!("the file has more than {COLUMNS_MAX} different keys; remove unused ones").into(),
+            ));
         }
         builder.push_cell(row_number, *column_by_key.entry(key).or_insert(next_column), kind, &text)?;
     }

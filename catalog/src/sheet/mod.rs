@@ -10,10 +10,12 @@ use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 
 use crate::row::{Cell, CellKind, Row, Sheet};
-use crate::{Error, ImportReport, ParseOptions, SizeLimits, column_layout, text};
+use crate::{Error, ImportReport, ParseOptions, SizeLimits, column_layout, message, text};
 
 /// Excel's column limit.
 const COLUMNS_MAX: usize = 16_384;
+/// A header is read again for every row, so its length multiplies the cost of a file.
+pub(crate) const HEADER_CHARS_MAX: usize = 1_000;
 /// How many non-blank rows are searched for the header.
 pub(crate) const HEADER_SEARCH_ROWS_MAX: usize = 100;
 
@@ -29,10 +31,10 @@ pub(crate) fn read_sheet(
         return Err(Error::TooLarge(limits));
     }
     let sheet = if bytes.starts_with(b"PK\x03\x04") {
-        xlsx::read(bytes, options.sheet.as_deref(), limits)?
+        xlsx::read(bytes, options)?
     } else if bytes.starts_with(b"\xD0\xCF\x11\xE0") {
         return Err(Error::Unreadable(
-            "this is an XLS or password-protected workbook; save it as XLSX without a password".to_owned(),
+            "this is an XLS or password-protected workbook; save it as XLSX without a password".into(),
         ));
     } else {
         let (text, encoding) = decode_text(bytes, options.encoding.as_deref())?;
@@ -40,8 +42,17 @@ pub(crate) fn read_sheet(
         let mut lines = text.lines().map(|line| line.trim_start_matches(|c| is_padding(c) || c == '['));
         let first_line = lines.find(|line| !line.is_empty() && !line.starts_with(['#', '/', '`']));
         let is_json = first_line.is_some_and(|line| line.starts_with('{'));
-        if is_json { json::read_sheet(&text, limits)? } else { delimited::read_sheet(&text, limits)? }
+        if is_json { json::read_sheet(&text, limits)? } else { delimited::read_sheet(&text, options)? }
     };
+    if let Some(cell) = sheet.header.cells.iter().find(|cell| cell.text.chars().count() > HEADER_CHARS_MAX) {
+        return Err(Error::Unreadable(
+            format!(
+                "the header {:?} has more than {HEADER_CHARS_MAX} characters; shorten it",
+                text::abbreviate(&cell.text)
+            )
+            .into(),
+        ));
+    }
     match sheet.rows.len() {
         0 => Err(Error::Empty),
         count if count <= limits.row_count_max => Ok(sheet),
@@ -89,18 +100,26 @@ impl SheetBuilder {
     }
 
     /// Takes the collected rows as a sheet. It drops the rows above the header and any repetitions of the
-    /// header. Returns `None` if there is no header.
-    fn take_sheet(&mut self) -> Option<Sheet> {
+    /// header. If there is no header, returns the first of the widest rows, which is likely to be one.
+    fn take_sheet(&mut self, options: &ParseOptions) -> Result<Sheet, Row> {
         let mut rows = std::mem::take(&mut self.rows);
-        let is_header =
-            |row: &Row| row.cells.len() <= COLUMNS_MAX && column_layout::detect_layout(row).is_some();
-        let position = rows.iter().take(HEADER_SEARCH_ROWS_MAX).position(is_header)?;
-        let header = rows.drain(..=position).next_back()?;
+        let is_header = |row: &Row| {
+            row.cells.len() <= COLUMNS_MAX && column_layout::detect_layout(row, options).is_some()
+        };
+        let Some(position) = rows.iter().take(HEADER_SEARCH_ROWS_MAX).position(is_header) else {
+            rows.truncate(HEADER_SEARCH_ROWS_MAX);
+            return Err(widest(rows));
+        };
+        let header = rows.drain(..=position).next_back().unwrap_or_default();
         rows.retain(|row| {
             !row.cells.iter().map(|cell| &cell.text).eq(header.cells.iter().map(|cell| &cell.text))
         });
-        Some(Sheet { header, rows })
+        Ok(Sheet { header, rows, is_json: false })
     }
+}
+
+fn widest(rows: Vec<Row>) -> Row {
+    rows.into_iter().rev().max_by_key(|row| row.cells.len()).unwrap_or_default()
 }
 
 /// Decodes `bytes` as text, and also returns the name of the encoding. A byte order mark decides the encoding
@@ -111,7 +130,9 @@ pub(crate) fn decode_text<'a>(
 ) -> Result<(Cow<'a, str>, &'static str), Error> {
     let encoding = match encoding_label {
         Some(label) => Encoding::for_label(label.as_bytes()).ok_or_else(|| {
-            Error::InvalidOption(format!("unknown encoding {label:?}; use a name such as windows-1252"))
+            Error::InvalidOption(
+                format!("unknown encoding {label:?}; use a name such as windows-1252").into(),
+            )
         })?,
         None => detect_encoding(bytes),
     };
@@ -119,14 +140,12 @@ pub(crate) fn decode_text<'a>(
     if is_malformed {
         let line =
             1 + text.chars().take_while(|&c| c != char::REPLACEMENT_CHARACTER).filter(|&c| c == '\n').count();
-        return Err(Error::Unreadable(format!(
-            "line {line} is not valid {}; save the file as UTF-8 or pass --encoding",
-            encoding.name()
-        )));
+        let cause = format!("line {line} is not valid {}", encoding.name());
+        return Err(Error::Unreadable(message::ENCODING.after(cause)));
     }
     if text.contains('\0') {
         return Err(Error::Unreadable(
-            "the file is neither text nor XLSX; save it as CSV (UTF-8) or XLSX".to_owned(),
+            "the file is neither text nor XLSX; save it as CSV (UTF-8) or XLSX".into(),
         ));
     }
     Ok((text, encoding.name()))

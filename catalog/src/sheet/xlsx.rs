@@ -6,11 +6,16 @@ use std::io::{self, Cursor, Read};
 use calamine::{DataRef, Reader, SheetType, SheetVisible, Xlsx};
 
 use super::SheetBuilder;
-use crate::row::{CellKind, Sheet};
-use crate::{Error, SizeLimits};
+use crate::row::{CellKind, Row, Sheet};
+use crate::{Error, ParseOptions, SizeLimits, message, text};
 
-/// Reads the worksheet named `sheet_name`, or else the only visible worksheet that has products.
-pub(super) fn read(bytes: &[u8], sheet_name: Option<&str>, limits: SizeLimits) -> Result<Sheet, Error> {
+/// How many worksheets are searched for products. The size limit does not bound this work, because many
+/// worksheets can refer to the same entry of the archive.
+const SEARCHED_SHEETS_MAX: usize = 256;
+
+/// Reads the worksheet that `options` names, or else the only visible worksheet that has products.
+pub(super) fn read(bytes: &[u8], options: &ParseOptions) -> Result<Sheet, Error> {
+    let (sheet_name, limits) = (options.sheet.as_deref(), options.limits);
     check_size(bytes, limits)?;
     let mut workbook = Xlsx::new(Cursor::new(bytes)).map_err(unreadable_error)?;
     let mut candidates = workbook.sheets_metadata().to_vec();
@@ -18,14 +23,16 @@ pub(super) fn read(bytes: &[u8], sheet_name: Option<&str>, limits: SizeLimits) -
         Some(name) => sheet.name.eq_ignore_ascii_case(name),
         None => sheet.visible == SheetVisible::Visible && sheet.typ == SheetType::WorkSheet,
     });
+    let choose = |cause: String| Error::InvalidOption(message::SHEET.after(cause));
     if candidates.is_empty() {
-        return Err(Error::InvalidOption(format!(
-            "no such worksheet; pass --sheet with one of {:?}",
-            workbook.sheet_names()
-        )));
+        let names = text::list(workbook.sheets_metadata().iter().map(|sheet| sheet.name.as_str()));
+        return Err(choose(format!("no such worksheet; the workbook has {names}")));
+    }
+    if candidates.len() > SEARCHED_SHEETS_MAX {
+        return Err(choose(format!("the workbook has more than {SEARCHED_SHEETS_MAX} worksheets")));
     }
     let mut builder = SheetBuilder::new(limits);
-    let mut selected = None;
+    let (mut selected, mut likely_header) = (None, Row::default());
     for name in candidates.iter().map(|sheet| &sheet.name) {
         // Read cell by cell. Calamine's `worksheet_range` would allocate the whole used range, which one
         // stray cell can make huge.
@@ -40,15 +47,15 @@ pub(super) fn read(bytes: &[u8], sheet_name: Option<&str>, limits: SizeLimits) -
             };
             builder.push_cell(cell.pos.0 as usize + 1, cell.pos.1 as usize, kind, &text)?;
         }
-        if let Some(sheet) = builder.take_sheet()
-            && let Some((previous, _)) = selected.replace((name, sheet))
-        {
-            return Err(Error::InvalidOption(format!(
-                "the worksheets {previous:?} and {name:?} both have products; choose one with --sheet"
-            )));
+        match builder.take_sheet(options).map(|sheet| selected.replace((name, sheet))) {
+            Ok(None) => {}
+            Ok(Some((previous, _))) => {
+                return Err(choose(format!("the worksheets {previous:?} and {name:?} both have products")));
+            }
+            Err(row) => likely_header = super::widest(vec![likely_header, row]),
         }
     }
-    selected.map(|(_, sheet)| sheet).ok_or(Error::NoHeader)
+    selected.map(|(_, sheet)| sheet).ok_or_else(|| Error::no_header(&likely_header))
 }
 
 /// Fails if the decompressed entries exceed the limit. Decompresses each ZIP entry, because the sizes that an
@@ -89,7 +96,7 @@ fn kind_and_text(value: DataRef<'_>) -> (CellKind, String) {
             let (year, month, day, hour, minute, second, milli) = time.to_ymd_hms_milli();
             let fraction = if milli == 0 { String::new() } else { format!(".{milli:03}") };
             (
-                CellKind::Text,
+                if time.as_f64().fract() == 0.0 { CellKind::Date } else { CellKind::Text },
                 format!("{year:04}-{month:02}-{day:02} {hour:02}:{minute:02}:{second:02}{fraction}"),
             )
         }
@@ -100,7 +107,7 @@ fn kind_and_text(value: DataRef<'_>) -> (CellKind, String) {
 fn unreadable_error(error: impl Display) -> Error {
     Error::Unreadable(format!(
         "not a readable XLSX workbook ({error}); save it as XLSX or CSV, or unpack it if it is a ZIP archive"
-    ))
+    ).into())
 }
 
 #[cfg(test)]

@@ -241,6 +241,26 @@ fn damaged_rows_and_files_are_rejected() {
 }
 
 #[test]
+fn lengths_are_checked_before_parsing() {
+    let long = "x".repeat(100_000);
+    for (bytes, expected_message) in [
+        (format!("sku,price ({long})\na,b").into_bytes(), "1000 characters"),
+        (format!(r#"{{"sku": "a", "price ({long})": "b"}}"#).into_bytes(), "1000 characters"),
+        (build_workbook(&[""; 257]), "256 worksheets"),
+    ] {
+        let error =
+            try_plan_import(bytes, euro_parse_options(), &[]).expect_err(expected_message).to_string();
+        assert!(error.contains(expected_message) && error.len() < 200, "{error}");
+    }
+    for column in ["metadata", "payment"] {
+        let plan = plan_import(format!("sku,{column}\na,{}", long.repeat(3)));
+        assert_first_invalid_row(&plan, 2, column, "too long");
+    }
+    let plan = plan_import(format!("Handle,Title,Price,Stock,Body (HTML)\na,A,1,1,<img src=data:{long}>Red"));
+    assert_eq!(planned_values(&plan, "/product/description")[0], "Red");
+}
+
+#[test]
 fn html_to_text_drops_scripts_and_styles() {
     assert_eq!(
         crate::html::to_plain_text("<style>p{}</style>1 < 2<script>if(a<b){}</script><br>caf&eacute;"),

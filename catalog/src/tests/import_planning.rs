@@ -4,7 +4,7 @@ use super::*;
 use crate::StockMeaning;
 
 /// A product with the SKU `a`, 2 units held and 3 sold.
-fn existing_product(id: &str, status: &str) -> Product {
+pub(super) fn existing_product(id: &str, status: &str) -> Product {
     let product = json!({
         "id": id, "sku": "a", "name": "A", "price": {"amount": 500, "currency": "jpy"}, "status": status,
         "payment": "provider", "max_per_buyer": 1, "hold_seconds": 600, "revision": 7, "metadata": {"k": "v"},

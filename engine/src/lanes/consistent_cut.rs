@@ -2,7 +2,7 @@
 //! together. Such views form a consistent cut. A lane is one shard's share of the product's stock, and lanes
 //! transfer units to each other.
 
-use crate::types::lane::{LaneTransferState, LaneView};
+use crate::types::lane::{LaneTransferState, LaneUsage, LaneView, SharedProductState};
 
 /// The reason why a set of lanes is not a consistent cut.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -58,6 +58,34 @@ pub fn check_lane_consistency(lanes: &[LaneView]) -> Result<(), InconsistentLane
         Ok(())
     } else {
         Err(InconsistentLanesError::TotalMismatch { counted: counted_units, total })
+    }
+}
+
+/// Makes the lanes of a backup consistent; see [`Shard::reset_lane`](crate::Shard::reset_lane). They keep
+/// their orders and holds, and lose their available units and transfers. The product is also paused, because a
+/// hold that expires would otherwise put a unit on sale that another lane may have sold.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LaneReset {
+    /// The newest terms that any lane has.
+    pub shared_state: SharedProductState,
+    /// The counts of the lanes other than lane 0.
+    pub(crate) other_lanes: Vec<LaneUsage>,
+}
+
+impl LaneReset {
+    /// Returns `None` if the lanes of this product are a consistent cut.
+    pub fn plan(lanes: Vec<(LaneView, SharedProductState)>) -> Option<LaneReset> {
+        let (views, terms): (Vec<_>, Vec<_>) = lanes.into_iter().unzip();
+        check_lane_consistency(&views).err()?;
+        let newest = terms.into_iter().max_by_key(|terms| terms.sync_version)?;
+        Some(LaneReset {
+            shared_state: SharedProductState {
+                sync_version: newest.sync_version + 1,
+                paused: true,
+                ..newest
+            },
+            other_lanes: views.iter().filter(|view| view.lane > 0).map(LaneUsage::from).collect(),
+        })
     }
 }
 

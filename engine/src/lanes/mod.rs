@@ -13,7 +13,7 @@ mod rebalancer;
 mod totals;
 
 pub use assignment::{home_lane, lane_shard};
-pub use consistent_cut::{InconsistentLanesError, check_lane_consistency};
+pub use consistent_cut::{InconsistentLanesError, LaneReset, check_lane_consistency};
 pub use merge::merge_lane_views;
 pub(crate) use merge::whole_product_view;
 pub use rebalancer::{LaneDemand, RebalancePlan, Rebalancer, needs_refill};

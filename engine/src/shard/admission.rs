@@ -69,13 +69,16 @@ impl Shard {
     /// deletion of old records does not count: it can wait for the next batch of commands, so an idle shard
     /// need not wake up.
     pub fn next_deadline(&self) -> Option<UnixMillis> {
+        if self.recovery.is_resuming {
+            return Some(self.now);
+        }
         self.next_timer_deadline().into_iter().chain(self.access.next_step_time()).min()
     }
 
     /// Returns the next time at which a reservation or payment times out, or a sale opens or closes.
     pub(super) fn next_timer_deadline(&self) -> Option<UnixMillis> {
         let (timeout, sale_change) = (self.timers.next_deadline(), self.products.next_sale_timer_at());
-        timeout.into_iter().chain(sale_change).min()
+        timeout.filter(|_| !self.is_paused()).into_iter().chain(sale_change).min()
     }
 
     /// Returns a timestamp for the next batch of commands that limits how many timers fire at once. Applying
@@ -85,6 +88,10 @@ impl Shard {
     /// earlier. Timers with the same deadline always fire together, which can exceed the limit. The cost is
     /// O(max_timers), or O(1) if nothing is due.
     pub fn capped_batch_time(&self, now: UnixMillis, max_timers: usize) -> UnixMillis {
+        // The grace period of restored payments starts at the time of a batch, which therefore must not lag.
+        if self.is_paused() || self.recovery.awaits_init {
+            return now;
+        }
         let is_due = |&(time, _): &(UnixMillis, usize)| time <= now;
         let timeout_cutoff =
             time_when_count_reaches(self.timers.deadline_counts().take_while(is_due), max_timers);

@@ -3,9 +3,9 @@
 
 use smallvec::SmallVec;
 
-use super::Shard;
 use super::context::ApplyContext;
 use super::prefetch::PREFETCH_LOOKUP_COUNT;
+use super::{Shard, recovery};
 use crate::state::{InvariantViolation, StorageSlot};
 use crate::types::limits::RECORD_RETENTION;
 use crate::types::{Event, UnixMillis};
@@ -21,9 +21,9 @@ impl Shard {
         self.expire_refund_rechecks();
         self.purge_expired_records();
         let mut ctx = ApplyContext::new(self, events);
-        while let Some(deadline) = ctx.shard.next_timer_deadline().filter(|&deadline| deadline <= ctx.now()) {
-            ctx.fire_reservation_timers(deadline);
-            ctx.open_and_close_sales(deadline);
+        ctx.fire_due_timers();
+        if ctx.shard.recovery.is_resuming {
+            recovery::continue_resume(&mut ctx);
         }
         ctx.begin_access_steps(elapsed);
     }
@@ -80,9 +80,19 @@ impl Shard {
 }
 
 impl ApplyContext<'_> {
+    fn fire_due_timers(&mut self) {
+        while let Some(deadline) = self.shard.next_timer_deadline().filter(|&deadline| deadline <= self.now())
+        {
+            if !self.shard.is_paused() {
+                self.fire_reservation_timers(deadline);
+            }
+            self.open_and_close_sales(deadline);
+        }
+    }
+
     /// Times out the reservations that are due at `due_at`. All replicas must use the same order, so this
     /// sorts by reservation id. Storage slots would not work, because they differ between replicas.
-    fn fire_reservation_timers(&mut self, due_at: UnixMillis) {
+    pub(super) fn fire_reservation_timers(&mut self, due_at: UnixMillis) {
         let id = |slot: StorageSlot| self.shard.reservations.at(slot).id;
         let mut due = self.shard.timers.slots_due_at(due_at).map(|slot| (id(slot), slot)).collect::<Vec<_>>();
         due.sort_unstable();

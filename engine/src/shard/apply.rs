@@ -2,7 +2,7 @@
 
 use super::context::ApplyContext;
 use super::prefetch::PREFETCH_LOOKUP_COUNT;
-use super::{Shard, commands};
+use super::{Shard, commands, recovery};
 use crate::types::command::Command;
 use crate::types::{ApplyOutcome, Batch, Event, Proposal, Refusal};
 
@@ -31,6 +31,9 @@ impl Shard {
         outcomes: &mut Vec<ApplyOutcome>,
         mut events: Option<&mut Vec<Event>>,
     ) {
+        if self.recovery.awaits_init && !self.init_after_restore(batch) {
+            return outcomes.extend(batch.proposals.iter().map(|_| ApplyOutcome::Refused(Refusal::NotReady)));
+        }
         self.advance_time(batch.now, events.as_deref_mut());
         outcomes.reserve(batch.proposals.len());
         for proposals in batch.proposals.chunks(PREFETCH_LOOKUP_COUNT) {
@@ -63,6 +66,9 @@ impl Shard {
         }
         if proposal.not_after < self.now {
             return ApplyOutcome::Refused(Refusal::TooLate);
+        }
+        if self.is_paused() && recovery::waits_for_resume(&proposal.command) {
+            return ApplyOutcome::Refused(Refusal::SalePaused);
         }
         let is_key_reused = recorded_result.is_some();
         let mut ctx = ApplyContext {

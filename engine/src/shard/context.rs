@@ -29,6 +29,9 @@ pub(crate) enum IdempotencyTarget {
     Reservation(StorageSlot),
     /// A refund. The record counts against the key limit of the order's buyer.
     Refund(StorageSlot),
+    /// A buyer's entry in an access list. The record stores the whole result, and counts against the key
+    /// limit of the buyer in this slot.
+    Buyer(StorageSlot),
     /// An operator's command or an internal command. The record stores the whole result.
     Admin,
 }
@@ -61,6 +64,10 @@ impl<'a> ApplyContext<'a> {
         self.shard.state_machine_version >= 2
     }
 
+    pub(crate) fn is_state_machine_v3(&self) -> bool {
+        self.shard.state_machine_version >= 3
+    }
+
     /// Emits an event. The payload is built only if the caller or an event consumer needs it.
     pub(crate) fn emit(&mut self, payload: impl FnOnce(&Shard) -> EventPayload) {
         self.shard.event_sequence += 1;
@@ -75,6 +82,7 @@ impl<'a> ApplyContext<'a> {
         let event = Event {
             sequence: self.shard.event_sequence,
             occurred_at: self.shard.now,
+            restore_id: crate::OmittedIfDefault(self.shard.restore_id()),
             payload: payload(self.shard),
         };
         if should_store {
@@ -156,8 +164,8 @@ impl<'a> ApplyContext<'a> {
     }
 
     /// Stores the result under the command's idempotency key, unless the buyer has too many keys. At that
-    /// limit, only `Cancel`, `Confirm`, `AbandonCheckout` and `AbandonPayment` can succeed. These commands
-    /// are safe without a record, because a retry finds the reservation already changed.
+    /// limit, only `Cancel`, `Confirm`, `AbandonCheckout`, `AbandonPayment` and `Leave` can succeed. These
+    /// are safe without a record, because a retry finds its object already changed.
     pub(crate) fn record_result(&mut self, success: &CommandSuccess, target: IdempotencyTarget) {
         let Some(key_fingerprint) = self.idempotency_key else { return };
         let (buyer_slot, subject) = match target {
@@ -166,6 +174,7 @@ impl<'a> ApplyContext<'a> {
                 let order = self.shard.refunds.at(slot).order;
                 (self.shard.orders.at(order).buyer, slot)
             }
+            IdempotencyTarget::Buyer(slot) => (slot, NO_SLOT),
             IdempotencyTarget::Admin => (NO_SLOT, NO_SLOT),
         };
         if buyer_slot != NO_SLOT && self.check_buyer_idempotency_key_limit(Some(buyer_slot)).is_err() {

@@ -102,7 +102,13 @@ impl Shard {
     /// Like [`Shard::reservation_deadline`], for a reservation that may not be stored yet.
     pub(crate) fn deadline_of_reservation(&self, reservation: &Reservation) -> Option<UnixMillis> {
         let release_by = reservation.release_by();
-        reservation.deadline(|| self.sagas.find(reservation.id).map(|saga| saga.deadline(release_by)))
+        reservation.deadline(|| {
+            let saga = self.sagas.find(reservation.id)?;
+            let deadline = saga.deadline(release_by);
+            Some(
+                saga.attempts.last().map_or(deadline, |payment| self.postpone_if_restored(payment, deadline)),
+            )
+        })
     }
 
     pub(crate) fn remove_reservation_and_saga(&mut self, slot: StorageSlot) {

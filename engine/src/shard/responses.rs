@@ -118,6 +118,7 @@ impl Shard {
             Query::Access(group) => Some(ShardResponse::Access(Box::new(self.group_access(group)?))),
             Query::Entry(name, buyer) => Some(ShardResponse::Entry(Box::new(self.buyer_entry(name, buyer)?))),
             Query::CasRegister => Some(ShardResponse::CasRegister(Box::new(self.cas_register.clone()))),
+            Query::Recovery => Some(ShardResponse::Recovery(Box::new(self.recovery.clone()))),
             Query::Lane(product) => self.lane_view(product).map(Box::new).map(ShardResponse::Lane),
             Query::LaneTerms(product) => self.lane_terms(product).map(Box::new).map(ShardResponse::LaneTerms),
             Query::CanErase(buyer) => {

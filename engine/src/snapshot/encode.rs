@@ -14,8 +14,8 @@ use crate::state::StorageSlot;
 use crate::state::outbox::{JournalState, OutboxPage};
 use crate::state::page::RECORDS_PER_PAGE;
 use crate::state::paged_slab::SlabSnapshot;
-use crate::types::CommandSuccess;
 use crate::types::archive::ArchiveFile;
+use crate::types::{CommandSuccess, Recovery};
 
 /// Initial capacity of a chunk's buffer. It fits nearly all chunks, which avoids repeated reallocation.
 const CHUNK_CAPACITY_BYTES: usize = 96 << 10;
@@ -74,6 +74,7 @@ impl StateSnapshot {
             RankMaps::idempotency_row,
         );
         iter::once(header)
+            .chain((self.recovery != Recovery::default()).then_some(SnapshotSection::Recovery(self.recovery)))
             .chain(record_sections(self.products, 8, &ranks, SnapshotSection::Products, |_, product| {
                 records_to_rows::product_row(product)
             }))

@@ -5,6 +5,10 @@
 //! `product`, `buyer`, `order`, `refund`, `subject` and `owner` are such indexes.
 //!
 //! Each section is encoded separately by [`crate::codec`]. See that module before changing a layout.
+//!
+//! To add state, wrap a new field of a row in [`OmittedIfDefault`], or add a section as `Recovery` does: a
+//! variant and its write order here, a `chain` in `encode.rs`, an arm in `load.rs`, and a digest in
+//! `state_snapshot.rs`. State at its default value must write no section and have the digest 0.
 
 use bincode::{Decode, Encode};
 
@@ -24,8 +28,8 @@ use crate::types::command::CasRegister;
 use crate::types::view::{OrderStatus, ReservationStatus};
 use crate::types::{
     AccountName, BuyerId, CommandSuccess, ConsumerName, IdempotencyFingerprint, MerchantReference, Metadata,
-    Money, OrderId, PaymentReference, ProductDetails, ProductId, RefundId, ReservationId, SaleTerms, ShardId,
-    Sku, Stock, UnixMillis,
+    Money, OrderId, PaymentReference, ProductDetails, ProductId, Recovery, RefundId, ReservationId,
+    SaleTerms, ShardId, Sku, Stock, UnixMillis,
 };
 
 /// One section of a snapshot. [`SnapshotSection::write_order`] puts each record before the records that refer
@@ -68,6 +72,8 @@ pub(super) enum SnapshotSection {
     /// An opaque compare-and-set value, which the nodes use to coordinate changes to the cluster's
     /// membership.
     CasValue(CasRegister),
+    /// Precedes the reservations, whose timers depend on it.
+    Recovery(Recovery),
 }
 
 /// The shard's scalar fields.
@@ -202,34 +208,36 @@ pub(super) struct RecordCounts {
 }
 
 impl SnapshotSection {
-    /// Returns the position of this kind of section in a snapshot.
-    pub(super) fn write_order(&self) -> u8 {
+    /// Returns the position of this kind of section in a snapshot. The numbers are not stored, and the gaps
+    /// leave room for new kinds.
+    pub(super) fn write_order(&self) -> u16 {
         match self {
             SnapshotSection::Header(_) => 0,
-            SnapshotSection::Products(_) => 1,
-            SnapshotSection::Lanes(_) => 2,
-            SnapshotSection::Buyers(_) => 3,
-            SnapshotSection::Sagas(_) => 4,
-            SnapshotSection::Reservations(_) => 5,
-            SnapshotSection::Orders(_) => 6,
-            SnapshotSection::ProviderPayments(_) => 7,
-            SnapshotSection::Refunds(_) => 8,
-            SnapshotSection::ProviderRefunds(_) => 9,
-            SnapshotSection::StoredResults(_) => 10,
-            SnapshotSection::IdempotencyRecords(_) => 11,
-            SnapshotSection::Consumers(_) => 12,
-            SnapshotSection::Outbox(_) => 13,
-            SnapshotSection::ProviderCursors(_) => 14,
-            SnapshotSection::Journal(_) => 15,
-            SnapshotSection::ArchiveGeneration(_) => 16,
-            SnapshotSection::ArchiveFiles(_) => 17,
-            SnapshotSection::ArchivedUnits(_) => 18,
-            SnapshotSection::Tombstones(_) => 19,
-            SnapshotSection::NextAccessList(_) => 20,
-            SnapshotSection::Access(_) => 21,
-            SnapshotSection::AccessEntries(_) => 22,
-            SnapshotSection::CasValue(_) => 23,
-            SnapshotSection::Footer(_) => 24,
+            SnapshotSection::Recovery(_) => 50,
+            SnapshotSection::Products(_) => 100,
+            SnapshotSection::Lanes(_) => 200,
+            SnapshotSection::Buyers(_) => 300,
+            SnapshotSection::Sagas(_) => 400,
+            SnapshotSection::Reservations(_) => 500,
+            SnapshotSection::Orders(_) => 600,
+            SnapshotSection::ProviderPayments(_) => 700,
+            SnapshotSection::Refunds(_) => 800,
+            SnapshotSection::ProviderRefunds(_) => 900,
+            SnapshotSection::StoredResults(_) => 1000,
+            SnapshotSection::IdempotencyRecords(_) => 1100,
+            SnapshotSection::Consumers(_) => 1200,
+            SnapshotSection::Outbox(_) => 1300,
+            SnapshotSection::ProviderCursors(_) => 1400,
+            SnapshotSection::Journal(_) => 1500,
+            SnapshotSection::ArchiveGeneration(_) => 1600,
+            SnapshotSection::ArchiveFiles(_) => 1700,
+            SnapshotSection::ArchivedUnits(_) => 1800,
+            SnapshotSection::Tombstones(_) => 1900,
+            SnapshotSection::NextAccessList(_) => 2000,
+            SnapshotSection::Access(_) => 2100,
+            SnapshotSection::AccessEntries(_) => 2200,
+            SnapshotSection::CasValue(_) => 2300,
+            SnapshotSection::Footer(_) => u16::MAX,
         }
     }
 }

@@ -13,7 +13,7 @@ use crate::types::view::ReservationStatus;
 pub struct SnapshotLoader {
     pub(super) shard: Shard,
     /// The [`SnapshotSection::write_order`] of the last section loaded.
-    last_section_write_order: Option<u8>,
+    last_section_write_order: Option<u16>,
     /// Live reservations (held or being paid), each with the sequence number of its creation event.
     pub(super) live_reservations: Vec<(u64, StorageSlot)>,
     /// Paid, expired and cancelled reservations, each with the time at which it will be purged.
@@ -121,11 +121,31 @@ impl SnapshotLoader {
                 self.shard.set_cas_value(cas_value);
                 Ok(())
             }
+            SnapshotSection::Recovery(recovery) => {
+                self.shard.set_recovery(recovery);
+                Ok(())
+            }
             SnapshotSection::Footer(footer) => {
                 self.footer = Some(footer);
                 Ok(())
             }
         }
+    }
+
+    /// Like [`SnapshotLoader::feed`], but keeps only what a backup must know about a snapshot, so that memory
+    /// does not grow with the reservations and orders.
+    pub fn feed_outline(&mut self, chunk: &[u8]) -> Result<(), Error> {
+        use SnapshotSection::{ArchiveFiles, Consumers, Header, Lanes, Products, Recovery, Tombstones};
+        match codec::decode(chunk)? {
+            Header(_) | Recovery(_) | Products(_) | Lanes(_) | Consumers(_) | ArchiveFiles(_)
+            | Tombstones(_) => self.feed(chunk),
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns the partial, unverified shard that [`SnapshotLoader::feed_outline`] built. It is only for reading.
+    pub fn into_outline(self) -> Shard {
+        self.shard
     }
 
     /// Verifies the loaded state and returns the shard. This sorts all reservations, so it costs O(n log n).
@@ -153,7 +173,7 @@ impl SnapshotLoader {
 
     /// Enforces the section order: one header, then the other kinds of section in write order, then one
     /// footer.
-    fn check_section_order(&mut self, write_order: u8) -> Result<(), Error> {
+    fn check_section_order(&mut self, write_order: u16) -> Result<(), Error> {
         let is_in_order = match self.last_section_write_order {
             None => write_order == 0,
             Some(previous) => write_order > 0 && write_order >= previous && self.footer.is_none(),

@@ -20,7 +20,7 @@ use crate::state::state_hash::{self, DigestSum};
 use crate::state::{NO_SLOT, StorageSlot, hashing};
 use crate::types::command::CasRegister;
 use crate::types::view::{OrderView, ReservationStatus, ReservationView};
-use crate::types::{AccountName, BuyerId, CommandSuccess, ReservationId, ShardId, UnixMillis};
+use crate::types::{AccountName, BuyerId, CommandSuccess, Recovery, ReservationId, ShardId, UnixMillis};
 
 /// A point-in-time copy of a shard's state that can be sent to another thread. While it exists, the shard
 /// copies each storage page before its first write to that page. Cloning costs the same as taking a snapshot.
@@ -50,6 +50,7 @@ pub struct StateSnapshot {
     /// Opaque bytes that the server stores in the shard and updates by compare-and-set. The server uses them
     /// for its list of cluster nodes.
     pub(super) cas_value: CasRegister,
+    pub(super) recovery: Recovery,
 }
 
 impl Shard {
@@ -78,6 +79,7 @@ impl Shard {
             access: self.access.snapshot(),
             provider_event_cursors: self.payment_event_cursors.clone(),
             cas_value: self.cas_register.clone(),
+            recovery: self.recovery.clone(),
         }
     }
 }
@@ -129,6 +131,7 @@ impl StateSnapshot {
         digest.add(self.archive.digest());
         digest.add(self.access.digest());
         digest.add(state_hash::cas_value_digest(&self.cas_value));
+        digest.add(state_hash::recovery_digest(&self.recovery));
         for units in self.archived_units.iter() {
             digest.add(units.digest(self.product_id_hash(units.product), self.buyer_id_hash(units.buyer)));
         }

@@ -10,6 +10,7 @@ use bincode::{Decode, Encode};
 
 use super::StorageSlot;
 use super::state_hash::{self, DigestKind, DigestMixer};
+use crate::codec::OmittedIfDefault;
 use crate::types::access::{
     AccessListId, DrawProgress, DrawSettings, DrawTicket, EntryStatus, QueueSettings,
 };
@@ -122,6 +123,8 @@ pub(crate) struct DrawRecord {
     pub(crate) group: GroupId,
     pub(crate) settings: DrawSettings,
     pub(crate) progress: DrawProgress,
+    /// The closing times that were moved later, oldest first.
+    pub(crate) earlier_closing_times: OmittedIfDefault<Vec<UnixMillis>>,
     /// Whether the product group is still sold through this draw. Otherwise the draw is over and is kept so
     /// that its result can be verified.
     pub(crate) is_current_access_mode: bool,
@@ -167,26 +170,27 @@ pub(crate) struct AccessEntry {
     pub(crate) deadline: UnixMillis,
     pub(crate) product: StorageSlot,
     pub(crate) quantity: u32,
-    /// The entry's draw ticket and reservation id. They are boxed to save memory, because an entry that waits
-    /// in a queue or waitlist has neither.
-    pub(crate) ticket_and_reservation: Option<Box<TicketAndReservation>>,
+    /// Boxed to save memory, because an entry that waits in a queue or waitlist has none.
+    pub(crate) details: Option<Box<EntryDetails>>,
 }
 
 const _: () = assert!(size_of::<Option<AccessEntry>>() <= 64);
 
 #[derive(Clone, Copy, Default, Encode, Decode)]
-pub(crate) struct TicketAndReservation {
+pub(crate) struct EntryDetails {
+    /// The sort key at which the buyer was waiting when an operator admitted them.
+    pub(crate) kept_place: OmittedIfDefault<Option<u64>>,
     pub(crate) ticket: Option<DrawTicket>,
     pub(crate) reservation: Option<ReservationId>,
 }
 
 impl AccessEntry {
-    pub(crate) fn ticket_and_reservation(&self) -> TicketAndReservation {
-        self.ticket_and_reservation.as_deref().copied().unwrap_or_default()
+    pub(crate) fn details(&self) -> EntryDetails {
+        self.details.as_deref().copied().unwrap_or_default()
     }
 
     pub(crate) fn set_reservation(&mut self, reservation: ReservationId) {
-        self.ticket_and_reservation.get_or_insert_default().reservation = Some(reservation);
+        self.details.get_or_insert_default().reservation = Some(reservation);
     }
 
     #[expect(clippy::cast_possible_truncation, reason = "the number is the low half of the key")]
@@ -206,7 +210,8 @@ impl AccessEntry {
             .mix_u64(self.sort_key)
             .mix_u64(self.deadline.0)
             .mix_u32_pair(self.product, self.quantity);
-        let TicketAndReservation { ticket, reservation } = self.ticket_and_reservation();
+        let EntryDetails { kept_place, ticket, reservation } = self.details();
+        let mixer = kept_place.map_or(mixer, |sort_key| mixer.mix_u64(sort_key));
         let mixer = ticket.map_or(mixer, |ticket| mixer.mix_bytes(&ticket));
         reservation.map_or(mixer, |id| mixer.mix_u64(state_hash::id_digest(id.0))).finish()
     }

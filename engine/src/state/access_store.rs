@@ -297,6 +297,10 @@ impl Access {
         }
     }
 
+    pub(crate) fn reschedule_all(&mut self) {
+        self.lists_to_reschedule.extend(self.indexes.keys());
+    }
+
     pub(crate) fn set_schedule(&mut self, id: AccessListId, new: ListSchedule) {
         let Some(index) = self.indexes.get_mut(&id).filter(|index| index.schedule != new) else { return };
         let old = std::mem::replace(&mut index.schedule, new);

@@ -71,6 +71,11 @@ impl ErasedBuyers {
         self.tombstones.0.is_empty()
     }
 
+    /// Returns the sequence number of the latest erasure's event, or 0.
+    pub fn last_sequence(&self) -> u64 {
+        self.tombstones.iter().map(|tombstone| tombstone.event_sequence).max().unwrap_or(0)
+    }
+
     /// Returns the sequence number of the event that records the buyer's latest erasure.
     pub fn erasure_sequence(&self, buyer: &BuyerId) -> Option<u64> {
         self.find(buyer).map(|tombstone| tombstone.event_sequence)

@@ -93,6 +93,10 @@ impl PendingTaskIndex {
         })
     }
 
+    pub(crate) fn mark_changed(&mut self, reservations: Vec<ReservationId>) {
+        self.changed_reservations.extend(reservations);
+    }
+
     /// Returns the reservations that changed since the last call.
     pub(crate) fn take_changed(&mut self) -> BTreeSet<ReservationId> {
         std::mem::take(&mut self.changed_reservations)

@@ -4,6 +4,7 @@
 use bincode::Encode;
 
 use crate::codec;
+use crate::types::Recovery;
 use crate::types::command::CasRegister;
 
 /// 2^64 divided by the golden ratio: an odd constant that mixes bits well.
@@ -40,6 +41,7 @@ pub(crate) enum DigestKind {
     AccessList,
     AccessEntry,
     CasValue,
+    Recovery,
 }
 
 /// Returns the digest of the shard's compare-and-set value (opaque bytes that the server stores in the
@@ -50,6 +52,16 @@ pub(crate) fn cas_value_digest(cas_value: &CasRegister) -> u64 {
         return 0;
     }
     DigestMixer::new(DigestKind::CasValue).mix_u64(cas_value.version).mix_bytes(&cas_value.value).finish()
+}
+
+/// Returns 0 for the default value, which keeps the state hashes of earlier state machine versions valid.
+pub(crate) fn recovery_digest(recovery: &Recovery) -> u64 {
+    if *recovery == Recovery::default() {
+        return 0;
+    }
+    // Until the first leader decides it, the pause is each node's own option.
+    let agreed = Recovery { is_paused: recovery.is_paused || recovery.awaits_init, ..recovery.clone() };
+    DigestMixer::new(DigestKind::Recovery).mix_encoded(&agreed).finish()
 }
 
 /// Computes the digest of one object.

@@ -15,6 +15,7 @@ use bincode::{Decode, Encode};
 use super::id::ReservationId;
 use super::text::{BuyerId, GroupId, MessageToBuyers, ProductId};
 use super::time::{DurationMillis, UnixMillis};
+use crate::codec::OmittedIfDefault;
 
 /// Identifies a list within its shard. Ids are never reused.
 pub type AccessListId = u32;
@@ -257,6 +258,15 @@ impl QueueView {
             .map_or(0, |rate| (u64::from(buyers_ahead) + 1) * 60_000 / u64::from(rate.max(1)));
         (self.state == QueueState::Admitting).then_some(DurationMillis(slot_wait_ms.max(rate_wait_ms)))
     }
+
+    /// Returns whether `buyers_ahead` buyers will probably take all of `units`, if each takes one and as many
+    /// of them stay away as so far.
+    pub fn is_stock_unlikely_to_last(&self, buyers_ahead: u32, units: u64) -> bool {
+        // Start from a few imagined buyers who reserved, so that the first no-show does not decide.
+        let admitted = u128::from(self.admitted_total) + 10;
+        u128::from(buyers_ahead) * admitted.saturating_sub(self.no_show_total.into())
+            >= u128::from(units) * admitted
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -265,6 +275,8 @@ pub struct DrawView {
     pub group: GroupId,
     pub settings: DrawSettings,
     pub progress: DrawProgress,
+    /// The closing times that were moved later while entries were open, oldest first.
+    pub earlier_closing_times: OmittedIfDefault<Vec<UnixMillis>>,
     pub entry_count: u32,
 }
 

@@ -12,7 +12,7 @@ use super::time::UnixMillis;
 /// The newest state machine version that this build supports. A version fixes which commands exist and how
 /// they are applied. Each batch is applied under the version in [`Batch::state_machine_version`], so the
 /// behaviour of a released version must never change.
-pub const MAX_STATE_MACHINE_VERSION: u16 = 2;
+pub const MAX_STATE_MACHINE_VERSION: u16 = 3;
 
 /// The state machine version of a new shard, until [`Command::UpgradeStateMachine`] raises it.
 pub const INITIAL_STATE_MACHINE_VERSION: u16 = 1;
@@ -29,8 +29,8 @@ pub struct Batch {
     pub proposals: Vec<Proposal>,
 }
 
-/// The size of the smallest encoded proposal: the command's tag, one byte of content, no key, and a deadline.
-const PROPOSAL_BYTES_MIN: usize = 4;
+/// The size of the smallest encoded proposal: the tag of a command without content, no key, and a deadline.
+const PROPOSAL_BYTES_MIN: usize = 3;
 
 /// Written by hand, because a derived decoder would reject a valid batch of many tiny commands: the decoded
 /// batch would exceed the codec's allocation limit, which is proportional to the input size. This decoder

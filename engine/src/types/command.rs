@@ -93,6 +93,8 @@ pub enum Command {
     /// Records the other lanes' stock counts in lane 0, so that lane 0's events and results show the stock of
     /// the whole product.
     ReportLanes(ProductId, Vec<LaneUsage>),
+    /// Ends the pause that a restore began. Has no effect on a shard that is not paused.
+    ResumeShard,
 }
 
 /// A request to reserve units, either on its own or as the first half of a [`Purchase`].
@@ -120,10 +122,11 @@ impl<'a> From<&'a Purchase> for ReservationAttempt<'a> {
     }
 }
 
-/// Initializes an empty shard.
+/// Initializes an empty shard, or gives a restored one its identity.
 #[derive(Clone, PartialEq, Eq, Encode, Decode)]
 pub struct InitShard {
     /// The key used to hash client input. Generated at random by the first leader, and replicated.
+    /// A restored shard keeps its key, and derives its new identity from this value.
     pub secret: [u8; 16],
 }
 

@@ -13,7 +13,7 @@ use super::command::{
 use super::id::{AdjustmentId, OrderId, RefundId, ReservationId, ReturnId};
 use super::limits::{HOLD_DURATION_MAX, LANES_MAX};
 use super::product::SaleTerms;
-use super::text::{AccountName, state_machine_version_for_id};
+use super::text::{AccountName, BuyerId, state_machine_version_for_id};
 
 /// How a command is treated by the shard's leader and by the router that forwards and retries requests.
 #[derive(Clone, Copy, Debug, Default)]
@@ -100,6 +100,7 @@ impl Command {
             | Command::SetCasRegister(_)
             | Command::EraseBuyer(_)
             | Command::Access(_) => 2,
+            Command::ResumeShard => 3,
             Command::AcknowledgeEvents(acknowledge) => {
                 if *acknowledge.replay_count == 0 {
                     1
@@ -178,6 +179,7 @@ impl Command {
             | Command::RestoreOrder(_)
             | Command::RewriteArchiveFile(_)
             | Command::SetCasRegister(_)
+            | Command::ResumeShard
             | Command::EraseBuyer(_) => CommandPolicy { is_idempotent: true, ..default_policy },
             Command::InitShard(_)
             | Command::UpgradeStateMachine(_)
@@ -195,6 +197,13 @@ impl Command {
             | Command::ChangeStock(_)
             | Command::ReplayEvents(_) => default_policy,
         }
+    }
+
+    /// Returns whether the command may be sent with an idempotency key under `state_machine_version`. Version
+    /// 2 would count a buyer's joins against the operators' limit on keys, which buyers could then exhaust.
+    #[inline]
+    pub fn accepts_idempotency_key(&self, state_machine_version: u16) -> bool {
+        state_machine_version >= 3 || !matches!(self, Command::Access(command) if command.buyer().is_some())
     }
 
     /// Returns the reservation request in this command, if any.
@@ -266,6 +275,7 @@ impl Command {
             | Command::RestoreOrder(_)
             | Command::RewriteArchiveFile(_)
             | Command::SetCasRegister(_)
+            | Command::ResumeShard
             | Command::EraseBuyer(_) => {}
         }
         command
@@ -273,6 +283,15 @@ impl Command {
 }
 
 impl AccessCommand {
+    /// Returns the buyer who joins or leaves a list.
+    pub(crate) fn buyer(&self) -> Option<&BuyerId> {
+        if let AccessCommand::Join(buyer, _) | AccessCommand::Leave(buyer, _) = self {
+            Some(buyer)
+        } else {
+            None
+        }
+    }
+
     /// Returns whether this queue, waitlist or draw command is safe to retry without an idempotency key. A
     /// command is unsafe if a delayed retry could undo a later command: a retried `Leave`, for example, could
     /// undo the buyer's next `Join`.

@@ -2,6 +2,7 @@
 //! and to external consumers.
 
 use bincode::{Decode, Encode};
+use primitives::codec::OmittedIfDefault;
 
 use super::access::AccessEvent;
 use super::id::{EventId, ShardId};
@@ -16,14 +17,16 @@ pub struct Event {
     pub sequence: u64,
     /// The time of the change, according to the shard's replicated clock.
     pub occurred_at: UnixMillis,
+    /// The shard's [restore id](crate::Shard::restore_id) at that time.
+    pub restore_id: OmittedIfDefault<u64>,
     pub payload: EventPayload,
 }
 
 impl Event {
-    /// Returns the event's unique id, which is the same on every node. The id includes the time because a
-    /// shard restored from a backup reuses sequence numbers.
+    /// Returns the event's unique id, which is the same on every node. A shard restored from a backup reuses
+    /// sequence numbers, and also times if its clock is behind, so the id includes the restore.
     pub fn id(&self, shard: ShardId) -> EventId {
-        EventId::new(shard, self.occurred_at.0, self.sequence)
+        EventId::new(shard, self.occurred_at.0, self.sequence.wrapping_add(*self.restore_id))
     }
 }
 

@@ -40,6 +40,9 @@ pub const PAYMENT_ATTEMPTS_HARD_MAX: u8 = 10;
 /// whether the payment was authorized.
 pub const FINAL_PAYMENT_CHECK_GRACE: DurationMillis = DurationMillis::from_secs(30);
 
+/// Time after a restored shard resumes in which the provider can report the result of a payment that was in
+/// progress in the backup.
+pub const RESTORED_PAYMENT_GRACE: DurationMillis = DurationMillis::from_secs(24 * 3600);
 /// Maximum disputes stored per order. A payment rarely has more than one.
 pub const DISPUTES_PER_ORDER_MAX: usize = 10;
 
@@ -120,3 +123,5 @@ pub const ACCESS_RETENTION: DurationMillis = DurationMillis::from_secs(30 * 24 *
 /// Period during which a draw cannot be cancelled, so that an operator cannot repeat it for another result.
 /// It starts when the public random value that decides the draw is due.
 pub const DRAW_CANCEL_DELAY: DurationMillis = DurationMillis::from_secs(24 * 3600);
+/// How often a draw's closing time can be moved later without starting a new draw.
+pub const DRAW_POSTPONEMENTS_MAX: usize = 100;

@@ -6,6 +6,7 @@ use super::access::{AccessListName, AccessView, EntryView};
 use super::command::CasRegister;
 use super::id::{OrderId, RefundId, ReservationId};
 use super::lane::{LaneView, SharedProductState};
+use super::recovery::Recovery;
 use super::text::{BuyerId, GroupId, ProductId, state_machine_version_for_id};
 use super::view::{
     Adjustment, GroupSummary, OrderView, ProductView, RefundView, ReservationView, ReturnView,
@@ -45,6 +46,8 @@ pub enum Query {
     Lane(ProductId),
     /// The product settings that this shard's lane holds. Every lane copies these settings from lane 0.
     LaneTerms(ProductId),
+    /// Whether the shard is paused after a restore.
+    Recovery,
 }
 
 impl Query {
@@ -65,6 +68,7 @@ impl Query {
             | Query::Lane(_)
             | Query::LaneTerms(_)
             | Query::Entry(..) => 2,
+            Query::Recovery => 3,
         }
     }
 }
@@ -91,4 +95,5 @@ pub enum ShardResponse {
     CasRegister(Box<CasRegister>),
     Lane(Box<LaneView>),
     LaneTerms(Box<SharedProductState>),
+    Recovery(Box<Recovery>),
 }

@@ -37,7 +37,8 @@ pub enum Refusal {
     /// The sale has not opened yet.
     SaleNotStarted { opens_at: UnixMillis },
     /// An operator paused the sale, or the product is [frozen](ProductStatus::Frozen) because an invariant
-    /// was violated.
+    /// was violated. A shard that is paused after a restore also refuses payments and admissions with this,
+    /// right after `TooLate`.
     SalePaused,
     /// The sale has closed, or the product is archived.
     SaleEnded,

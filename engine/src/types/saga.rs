@@ -10,7 +10,7 @@ use super::id::{OrderId, RefundId, ReservationId};
 use super::money::Money;
 use super::text::{
     AccountName, BuyerId, CustomerId, EmailAddress, IntentId, MerchantReference, NextAction, PaymentMethod,
-    ProductId, ProviderErrorCode, ProviderRefundId, ReturnUrl,
+    ProductId, ProductName, ProviderErrorCode, ProviderRefundId, ReturnUrl,
 };
 use super::time::{DurationMillis, UnixMillis};
 use super::view::{Dispute, RefundStatus};
@@ -53,6 +53,9 @@ pub struct IntentOptions {
     pub payment: PaymentOptions,
     /// The id that the merchant's application gave the reservation.
     pub reference: Option<MerchantReference>,
+    /// The quantity and the product's name. `None` for a payment that started before state machine version 3,
+    /// whose request bodies must not change.
+    pub item: OmittedIfDefault<Option<(u32, ProductName)>>,
     pub has_return_url: bool,
 }
 

@@ -4,7 +4,7 @@
 
 use engine::command::{ChangeStock, Confirm, Reserve, StockChange};
 use engine::lane::{LaneTransfer, LaneUsage, LaneView, SharedProductState, SyncLane};
-use engine::lanes::{home_lane, merge_lane_views, total_units};
+use engine::lanes::{LaneReset, check_lane_consistency, home_lane, merge_lane_views, total_units};
 use engine::view::ProductView;
 use engine::{
     ApplyOutcome, Command, CommandSuccess, EventPayload, ProductId, Proposal, Refusal, SaleTerms, Shard,
@@ -274,6 +274,46 @@ impl LanesAndModel {
 }
 
 proptest! {
+    /// One lane is lost after `before`, or even before the product was created.
+    #[test]
+    fn reset_of_inconsistent_lanes_keeps_orders_and_frees_no_units(
+        before in prop::option::of(prop::collection::vec(any_action(), 0..20)),
+        after in prop::collection::vec(any_action(), 10..30),
+        stale_lane in 0..LANE_COUNT,
+    ) {
+        let (mut system, mut stale) = (LanesAndModel::new(), Shard::new(ShardId(stale_lane)));
+        apply(&mut stale, START_TIME, [Proposal::new(INIT_SHARD)]);
+        if let Some(actions) = before {
+            actions.into_iter().for_each(|action| system.perform(action));
+            stale = reload_from_snapshot(&system.lanes[usize::from(stale_lane)]);
+        }
+        after.into_iter().for_each(|action| system.perform(action));
+        system.lanes[usize::from(stale_lane)] = stale;
+        let (id, views) = (system.product_id.clone(), system.lane_views());
+        let lanes = system.lanes.iter().filter_map(|shard| shard.lane_view(&id).zip(shard.lane_terms(&id)));
+        let Some(reset) = LaneReset::plan(lanes.collect()) else { return Ok(()) };
+        for (lane, shard) in (0..).zip(&mut system.lanes) {
+            shard.mark_restored(false);
+            shard.reset_lane(lane, &reset);
+            *shard = reload_from_snapshot(shard);
+            apply_and_check_invariants(shard, INIT_SHARD);
+            prop_assert!(shard.lane_terms(&id).is_some_and(|terms| terms.paused));
+        }
+        let (held, sold) = views.iter().fold((0, 0), |sum, lane| (sum.0 + lane.stock.held, sum.1 + lane.stock.sold));
+        let stock = system.merged_product().stock;
+        prop_assert_eq!((stock.available, stock.held, stock.sold), (0, held, sold));
+        system.apply_to_lane(0, Command::ChangeStock(Box::new(ChangeStock {
+            id: adjustment_id(1),
+            product: id,
+            change: StockChange::OnHand(held + 5),
+            reason: parse_valid("recount"),
+            expected_sold: Some(sold),
+            if_revision: None,
+        })));
+        prop_assert_eq!(system.merged_product().stock.available, 5);
+        prop_assert_eq!(check_lane_consistency(&system.lane_views()), Ok(()));
+    }
+
     #[test]
     fn lanes_behave_like_one_product(actions in prop::collection::vec(any_action(), 1..60)) {
         let mut system = LanesAndModel::new();

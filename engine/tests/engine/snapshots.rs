@@ -272,3 +272,34 @@ fn shard_snapshot_and_loader_are_send() {
     assert_send::<engine::StateSnapshot>();
     assert_send::<SnapshotLoader>();
 }
+
+#[test]
+fn replicas_restored_with_different_options_follow_their_leader_and_resume_in_steps() {
+    use crate::fixtures::{self, START_TIME, apply};
+    let (mut backup, step) = (Shard::new(SHARD), engine::limits::DUE_TIMERS_MAX as u64);
+    let setup = [fixtures::INIT_SHARD, fixtures::put_product("x", fixtures::sale_terms(2 * step, 1))];
+    apply(&mut backup, START_TIME, setup.map(Proposal::new));
+    let reserve = |number: u64| {
+        Proposal::new(Command::Reserve(fixtures::reserve_one_unit(number, "x", &number.to_string())))
+    };
+    apply(&mut backup, START_TIME, (0..step).map(reserve));
+    apply(&mut backup, engine::UnixMillis(START_TIME.0 + 1), [reserve(step)]);
+    let later = engine::UnixMillis(START_TIME.0 + 3_600_000);
+    for leader_pauses in [false, true] {
+        let mut replicas = [leader_pauses, !leader_pauses].map(|is_paused| {
+            let mut shard = fixtures::reload_from_snapshot(&backup);
+            shard.mark_restored(is_paused);
+            shard
+        });
+        assert_eq!(replicas[0].state_hash(), replicas[1].state_hash());
+        let init = replicas[0].init_commands([7; 16]);
+        for shard in &mut replicas {
+            let expired = apply(shard, later, init.iter().cloned().map(Proposal::new)).events.len() as u64;
+            assert_eq!((expired, shard.is_paused()), (if leader_pauses { 0 } else { step }, true));
+            assert_eq!(shard.next_deadline(), (!leader_pauses).then_some(later));
+            apply(shard, later, []);
+            assert_eq!(shard.is_paused(), leader_pauses);
+        }
+        assert_eq!(replicas[0].state_hash(), replicas[1].state_hash());
+    }
+}

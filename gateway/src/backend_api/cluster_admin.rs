@@ -91,6 +91,10 @@ pub trait ClusterAdmin: Send + Sync + 'static {
         log_index: u64,
     ) -> Result<Bytes, SnapshotExportError>;
 
+    /// Removes the entries acknowledged so far from every node's log files. Returns each node's id and result
+    /// by `deadline`.
+    async fn compact_logs(&self, deadline: Instant) -> Vec<(u64, Result<(), String>)>;
+
     /// Recounts the stock, reservations, orders and payments of one product, or of all products, on every
     /// replica.
     async fn audit(&self, product: Option<ProductId>) -> AuditReport;
@@ -107,6 +111,18 @@ pub struct ClusterStatus {
     pub name: String,
     /// The ID of the responding node.
     pub answered_by: u64,
+    /// Whether the responding node's configuration has a `[backup]` section.
+    pub scheduled_backups: bool,
+    /// Whether it has a `[payment]` section.
+    pub payment_provider: bool,
+    /// Whether anyone on another machine can act as any buyer, because `auth.buyers` is `open`.
+    pub open_buyers_exposed: bool,
+    /// Whether any shard that responded is paused after a restore.
+    pub paused: bool,
+    /// The IDs of those shards.
+    pub paused_shards: Vec<u16>,
+    /// The IDs of the old and the new node of a replacement that has started and not finished, if any.
+    pub unfinished_replacement: Option<Vec<u64>>,
     /// The nodes of the cluster.
     pub nodes: Vec<NodeStatus>,
     /// The shards of the cluster.

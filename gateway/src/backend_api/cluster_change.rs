@@ -1,4 +1,4 @@
-//! Requests and progress reports for adding nodes, removing a node and rebalancing.
+//! Requests and progress reports for changes to the cluster's nodes and replicas.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -9,9 +9,11 @@ pub enum ClusterChange {
     AddNodes { nodes: Vec<NewNode>, replicas_per_shard: Option<u16> },
     RemoveNode { node: u64 },
     Rebalance { replicas_per_shard: Option<u16> },
+    Abort,
+    SetAddress { node: NewNode },
 }
 
-/// A node that a change adds.
+/// A node that a change adds, or whose address it sets.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct NewNode {
     /// The ID of the node.
@@ -27,6 +29,8 @@ pub enum ClusterChangeType {
     AddNodes,
     RemoveNode,
     Rebalance,
+    Abort,
+    SetAddress,
 }
 
 /// A cluster change and its progress.
@@ -35,7 +39,7 @@ pub struct ClusterChangeStatus {
     /// The kind of change.
     #[serde(rename = "type")]
     pub kind: ClusterChangeType,
-    /// The nodes being added. Empty unless `type` is `add_nodes`.
+    /// The nodes of `add_nodes` or `set_address`. Empty otherwise.
     pub nodes: Vec<NewNode>,
     /// The ID of the node being removed. Null unless `type` is `remove_node`.
     pub node: Option<u64>,
@@ -47,6 +51,10 @@ pub struct ClusterChangeStatus {
     pub moves: Vec<ShardMove>,
     /// The condition that the change as a whole is waiting for, if any.
     pub waiting: Option<String>,
+    /// False if this is only the plan of a dry run.
+    pub started: bool,
+    /// How the change lowers fault tolerance, or makes a quorum depend on new nodes.
+    pub warnings: Vec<String>,
 }
 
 impl ClusterChangeStatus {
@@ -60,6 +68,8 @@ impl ClusterChangeStatus {
             ClusterChange::AddNodes { nodes, replicas_per_shard } => {
                 (ClusterChangeType::AddNodes, nodes, None, replicas_per_shard)
             }
+            ClusterChange::Abort => (ClusterChangeType::Abort, Vec::new(), None, None),
+            ClusterChange::SetAddress { node } => (ClusterChangeType::SetAddress, vec![node], None, None),
             ClusterChange::RemoveNode { node } => {
                 (ClusterChangeType::RemoveNode, Vec::new(), Some(node), None)
             }
@@ -67,7 +77,17 @@ impl ClusterChangeStatus {
                 (ClusterChangeType::Rebalance, Vec::new(), None, replicas_per_shard)
             }
         };
-        ClusterChangeStatus { kind, nodes, node, replicas, done, moves, waiting: waiting_reason }
+        ClusterChangeStatus {
+            kind,
+            nodes,
+            node,
+            replicas,
+            done,
+            moves,
+            waiting: waiting_reason,
+            started: true,
+            warnings: Vec::new(),
+        }
     }
 }
 

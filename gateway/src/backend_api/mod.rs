@@ -36,7 +36,8 @@ pub use payment_audit::{
 };
 pub use payments::{PaymentAccount, PaymentProvider, ProviderWebhookError, ProviderWebhookOutcome};
 pub use product_imports::{
-    ImportOptions, ImportPlanner, ImportPreview, ImportRow, ImportTarget, ImportWarning, InvalidImportRow,
+    ImportColumn, ImportError, ImportOptions, ImportPlanner, ImportPreview, ImportRefusal, ImportRow,
+    ImportTarget, ImportWarning, InvalidImportRow, ProductPages,
 };
 pub use reservation_and_order_lists::{
     ListFilter, ListPage, ListQueryUnavailable, ReservationAndOrderLister,

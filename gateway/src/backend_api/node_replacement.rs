@@ -25,6 +25,9 @@ pub struct ReplacementStatus {
     pub shards: Vec<ShardReplacementStatus>,
     /// The condition that the replacement is still waiting for after all shards are done, if any.
     pub waiting: Option<String>,
+    /// The warnings of the cluster change that this replacement continues. Omitted if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// The progress of a node replacement on one shard.

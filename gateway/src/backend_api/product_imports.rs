@@ -3,7 +3,9 @@
 
 use std::num::NonZeroU16;
 
-use serde::Serialize;
+use async_trait::async_trait;
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 use utoipa::openapi::schema::{OneOfBuilder, Schema};
@@ -12,22 +14,57 @@ use utoipa::openapi::{Object, ObjectBuilder, Ref, Type};
 use crate::body::{ProductBody, ProductPatch, StockAdjustmentBody};
 
 /// Reads product files and compares them with the cluster's products.
+#[async_trait]
 pub trait ImportPlanner: Send + Sync + 'static {
-    /// Plans the import of `file`. It can take seconds, so the gateway calls it on a blocking thread.
-    ///
-    /// # Errors
-    /// Fails if an option is invalid or the whole file is unreadable. The message gives the cause and the
-    /// fix.
-    fn plan(
+    /// Plans the import of `file`, and returns an [`ImportPreview`] as JSON. Dropping the future stops the work.
+    async fn plan(
         &self,
-        file: &[u8],
+        file: Bytes,
         options: ImportOptions,
-        target: ImportTarget<'_>,
-    ) -> Result<ImportPreview, String>;
+        target: ImportTarget,
+        products: ProductPages<'_>,
+    ) -> Result<Bytes, ImportError>;
+}
+
+/// Every existing product as the API returns it, in JSON arrays.
+pub type ProductPages<'a> = Box<dyn Iterator<Item = Vec<u8>> + Send + 'a>;
+
+#[derive(Debug, thiserror::Error)]
+pub enum ImportError {
+    #[error("{}", .0.message)]
+    Refused(ImportRefusal),
+    #[error("this node cannot run the preview's process ({0}); use `flashsale product import`")]
+    Process(#[from] std::io::Error),
+}
+
+/// An option is invalid, or the whole file is unreadable or too large.
+#[derive(Debug, Default, Deserialize, Serialize)]
+pub struct ImportRefusal {
+    /// The cause and the remedy.
+    pub message: String,
+    pub code: Option<String>,
+    pub columns: Vec<ImportColumn>,
+}
+
+impl From<String> for ImportRefusal {
+    fn from(message: String) -> ImportRefusal {
+        ImportRefusal { message, ..ImportRefusal::default() }
+    }
+}
+
+/// How a column of a file is read.
+#[derive(Clone, Debug, Deserialize, Serialize, ToSchema)]
+pub struct ImportColumn {
+    pub header: String,
+    /// The product's field, or null if the column is not imported.
+    #[schema(required)]
+    pub field: Option<String>,
+    /// Whether the file is refused until this column is mapped or ignored.
+    pub undecided: bool,
 }
 
 /// The query parameters of an import preview. The planner parses and validates the string values.
-#[derive(Debug)]
+#[derive(Debug, Deserialize, Serialize)]
 pub struct ImportOptions {
     pub currency: Option<String>,
     pub payment_mode: Option<String>,
@@ -39,12 +76,15 @@ pub struct ImportOptions {
     pub decimal_separator: Option<String>,
     pub encoding: Option<String>,
     pub sheet: Option<String>,
+    /// Each is `HEADER=field`.
+    pub mapped_columns: Vec<String>,
+    pub ignored_columns: Vec<String>,
+    pub locations: Vec<String>,
 }
 
 /// The cluster that an import is planned against.
-pub struct ImportTarget<'a> {
-    /// Every product, as the API returns it.
-    pub existing_products: &'a mut dyn Iterator<Item = Value>,
+#[derive(Clone, Copy, Debug, Deserialize, Serialize)]
+pub struct ImportTarget {
     pub shard_count: NonZeroU16,
     pub has_payment_provider: bool,
 }
@@ -52,10 +92,12 @@ pub struct ImportTarget<'a> {
 /// The changes that importing a file would make.
 #[derive(Debug, Default, Serialize, ToSchema)]
 pub struct ImportPreview {
-    /// The detected set of columns: `plain`, `shopify`, `woocommerce` or `vendure`.
+    /// The detected set of columns: `plain`, `shopify`, `woocommerce`, `vendure` or `magento`.
     pub layout: String,
     /// The detected text encoding. Null for a workbook.
     pub encoding: Option<String>,
+    /// The first 500 columns.
+    pub columns: Vec<ImportColumn>,
     /// The columns that have values but are not imported.
     pub ignored_columns: Vec<String>,
     /// The warnings about rows that can be imported.
@@ -70,6 +112,8 @@ pub struct ImportPreview {
 #[derive(Debug, Serialize, ToSchema)]
 pub struct ImportWarning {
     pub message: String,
+    /// A stable name for the problem, if an option or a change to a product solves it.
+    pub code: Option<&'static str>,
     pub rows: Vec<usize>,
 }
 
@@ -82,6 +126,8 @@ pub struct InvalidImportRow {
     pub column: Option<String>,
     /// What is wrong with the row, and how to fix it.
     pub message: String,
+    /// A stable name for the problem, if an option or a change to a product solves it.
+    pub code: Option<&'static str>,
 }
 
 /// The API requests that would import a valid row.

@@ -3,15 +3,17 @@
 use async_trait::async_trait;
 pub use engine::record_lists::{ListFilter, ListPage};
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
-use engine::{OrderId, ReservationId};
+use engine::{OrderId, ReservationId, ShardId};
 
-/// Reads from any replica of each shard, so results can be about a second out of date.
+/// Reads from any replica of each shard, so results can be about a second out of date. The
+/// `skipped_shards` are not read, and need not be available.
 #[async_trait]
 pub trait ReservationAndOrderLister: Send + Sync + 'static {
     /// Returns a page of reservations, newest first, starting after `after`.
     async fn list_reservations(
         &self,
         filter: ListFilter<ReservationStatus>,
+        skipped_shards: Vec<ShardId>,
         after: Option<ReservationId>,
         limit: usize,
     ) -> Result<ListPage<ReservationView>, ListQueryUnavailable>;
@@ -20,6 +22,7 @@ pub trait ReservationAndOrderLister: Send + Sync + 'static {
     async fn list_orders(
         &self,
         filter: ListFilter<OrderStatus>,
+        skipped_shards: Vec<ShardId>,
         after: Option<OrderId>,
         limit: usize,
     ) -> Result<ListPage<OrderView>, ListQueryUnavailable>;

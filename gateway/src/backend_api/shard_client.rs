@@ -22,6 +22,11 @@ pub struct CommandSubmission {
     pub command: Command,
     /// The request's idempotency key, if it has one, together with its caller and route.
     pub scoped_key: Option<ScopedIdempotencyKey>,
+    /// When the request may have reached this machine, as [`platform::micros_since_boot`]. If the leader has
+    /// refused the same idempotency key since, the client has seen its retry refused, so the command must
+    /// not take effect.
+    pub date_us: u64,
+    /// When the request's handler started.
     pub arrived_at: Instant,
     /// Time at which the caller stops waiting.
     pub deadline: Instant,
@@ -32,6 +37,8 @@ pub struct CommandSubmission {
 pub struct BatchSubmission {
     pub shard: ShardId,
     pub commands: Vec<(Command, ScopedIdempotencyKey)>,
+    /// See [`CommandSubmission::date_us`].
+    pub date_us: u64,
     pub arrived_at: Instant,
     /// Time at which the caller stops waiting.
     pub deadline: Instant,
@@ -49,12 +56,6 @@ pub trait ShardClient: Send + Sync + 'static {
     ///
     /// Not an `async fn`: the generated future would hold two copies of the command.
     fn submit(&self, submission: CommandSubmission) -> BoxFuture<'_, Result<CommandResult, SubmitError>>;
-
-    /// Like [`ShardClient::submit`], for a command that the gateway held back after its request arrived.
-    /// Fails with `Unavailable` if the leader refused the same idempotency key after
-    /// [`CommandSubmission::arrived_at`]. In that case the client's retry was already refused, so the
-    /// original command must not take effect.
-    async fn submit_delayed(&self, submission: CommandSubmission) -> Result<CommandResult, SubmitError>;
 
     /// Like [`ShardClient::submit`], for several commands of one shard. Starts them in order, and returns one
     /// result for each. A command that is unfinished at the deadline does not affect the others' results.

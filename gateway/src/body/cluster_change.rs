@@ -20,7 +20,7 @@ pub(crate) struct ClusterChangeBody {
     /// The kind of change.
     #[serde(rename = "type")]
     kind: ClusterChangeType,
-    /// The nodes to add. Required for `add_nodes`.
+    /// The nodes to add for `add_nodes`, or the one node and its new address for `set_address`.
     #[schema(value_type = Option<Vec<NewNodeInput>>, min_items = 1)]
     nodes: Option<Vec<JsonObject<NewNodeInput>>>,
     /// The ID of the node to remove. Required for `remove_node`.
@@ -35,12 +35,12 @@ pub(crate) struct ClusterChangeBody {
     dry_run: Option<bool>,
 }
 
-/// A node to add. It must be running with an empty data directory.
+/// A running node. For `add_nodes`, its data directory must be empty.
 #[derive(Deserialize, ToSchema)]
 #[schema(as = NewNodeRequest)]
 #[serde(deny_unknown_fields)]
 struct NewNodeInput {
-    /// An ID that the cluster has never used.
+    /// The ID of the node. For `add_nodes`, one that the cluster has never used.
     #[schema(minimum = 1, maximum = 4_294_967_295_u64)]
     #[serde(deserialize_with = "deserialize_integer")]
     id: u32,
@@ -50,15 +50,16 @@ struct NewNodeInput {
 
 impl JsonBody for ClusterChangeBody {
     const FIELDS: &'static [FieldSpec] = &[
-        ("type", "`add_nodes`, `remove_node` or `rebalance`"),
+        ("type", "`add_nodes`, `remove_node`, `rebalance`, `abort` or `set_address`"),
         (
             "nodes",
-            "a non-empty list of objects with `id` and `peer` if `type` is `add_nodes`, and omitted otherwise",
+            "a non-empty list of objects with `id` and `peer` if `type` is `add_nodes`, a list of one if it is \
+             `set_address`, and omitted otherwise",
         ),
-        ("nodes.id", "the ID of a new node, from 1 to 4294967295, listed once"),
+        ("nodes.id", "a node ID from 1 to 4294967295, listed once"),
         ("nodes.peer", "the node's own peer address as host:port, with a port from 1 to 65535"),
         ("node", "a node ID from 1 to 4294967295 if `type` is `remove_node`, and omitted otherwise"),
-        ("replicas", "1, 3, 5 or 7, and omitted if `type` is `remove_node`"),
+        ("replicas", "1, 3, 5 or 7, and omitted unless `type` is `add_nodes` or `rebalance`"),
         ("dry_run", "true or false"),
     ];
 }
@@ -68,16 +69,28 @@ impl ClusterChangeBody {
     pub(crate) fn validate(self) -> Result<(ClusterChange, bool), Problem> {
         let ClusterChangeBody { kind, nodes, node, replicas: replicas_per_shard, dry_run } = self;
         let nodes = nodes.unwrap_or_default();
-        Self::check_field("nodes", nodes.is_empty() != (kind == ClusterChangeType::AddNodes))?;
-        Self::check_field("replicas", replicas_per_shard.is_none_or(|count| matches!(count, 1 | 3 | 5 | 7)))?;
+        let (are_nodes_valid, takes_replicas) = match kind {
+            ClusterChangeType::AddNodes => (!nodes.is_empty(), true),
+            ClusterChangeType::Rebalance => (nodes.is_empty(), true),
+            ClusterChangeType::SetAddress => (nodes.len() == 1, false),
+            ClusterChangeType::RemoveNode | ClusterChangeType::Abort => (nodes.is_empty(), false),
+        };
+        Self::check_field("nodes", are_nodes_valid)?;
+        Self::check_field(
+            "replicas",
+            replicas_per_shard.is_none_or(|count| takes_replicas && matches!(count, 1 | 3 | 5 | 7)),
+        )?;
         let change = match (kind, node) {
             (ClusterChangeType::AddNodes, None) => {
                 ClusterChange::AddNodes { nodes: Self::validate_nodes(nodes)?, replicas_per_shard }
             }
             (ClusterChangeType::Rebalance, None) => ClusterChange::Rebalance { replicas_per_shard },
             (ClusterChangeType::RemoveNode, Some(node @ 1..)) => {
-                Self::check_field("replicas", replicas_per_shard.is_none())?;
                 ClusterChange::RemoveNode { node: node.into() }
+            }
+            (ClusterChangeType::Abort, None) => ClusterChange::Abort,
+            (ClusterChangeType::SetAddress, None) => {
+                ClusterChange::SetAddress { node: Self::validate_nodes(nodes)?.remove(0) }
             }
             _ => return Err(Self::invalid_field("node")),
         };

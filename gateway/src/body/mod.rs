@@ -40,4 +40,4 @@ pub(crate) use reservation_patch::ReservationPatch;
 pub(crate) use sign_in::SignInBody;
 pub(crate) use stock_adjustment::StockAdjustmentBody;
 
-pub(crate) use self::reader::{BodyLimits, check_json_content_type, read};
+pub(crate) use self::reader::{BodyLimits, check_json_content_type, exceeds, read};

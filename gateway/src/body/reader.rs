@@ -8,6 +8,7 @@ use std::time::Instant;
 use axum::body::Body;
 use axum::http::{HeaderMap, StatusCode, header};
 use bytes::{Bytes, BytesMut};
+use futures_util::{StreamExt, stream};
 use http_body_util::BodyExt;
 use hyper::body::Body as _;
 
@@ -32,19 +33,36 @@ pub(crate) async fn read(body: Body, limits: BodyLimits) -> Result<Bytes, Proble
     if let Poll::Ready(bytes) = poll_fn(|context| Poll::Ready(collecting.as_mut().poll(context))).await {
         return bytes;
     }
-    tokio::time::timeout_at(limits.deadline.into(), collecting).await.map_err(|_| {
-        Problem::invalid_request("timed out while reading the request body")
-            .with_status(StatusCode::REQUEST_TIMEOUT)
-    })?
+    tokio::time::timeout_at(limits.deadline.into(), collecting).await.map_err(|_| read_timeout())?
+}
+
+/// Returns whether `body` is longer than the limit. What it has to read for that is put back.
+pub(crate) async fn exceeds(body: &mut Body, limits: BodyLimits) -> Result<bool, Problem> {
+    let (mut rest, mut start) = (StreamExt::fuse(std::mem::take(body).into_data_stream()), BytesMut::new());
+    while start.len() <= limits.bytes_max {
+        let next = tokio::time::timeout_at(limits.deadline.into(), rest.next()).await;
+        let Some(data) = next.map_err(|_| read_timeout())? else { break };
+        start.extend_from_slice(&data.map_err(read_failure)?);
+    }
+    let is_longer = start.len() > limits.bytes_max;
+    *body = Body::from_stream(stream::iter([Ok(start.freeze())]).chain(rest));
+    Ok(is_longer)
+}
+
+fn read_timeout() -> Problem {
+    Problem::invalid_request("timed out while reading the request body")
+        .with_status(StatusCode::REQUEST_TIMEOUT)
+}
+
+fn read_failure(error: axum::Error) -> Problem {
+    Problem::invalid_request(format!("failed to read the request body: {error}"))
 }
 
 /// Concatenates the body's frames. The usual single-frame body is not copied.
 async fn collect_frames(mut body: Body, bytes_max: usize) -> Result<Bytes, Problem> {
     let mut bytes = Bytes::new();
     while let Some(frame) = body.frame().await {
-        let frame = frame
-            .map_err(|error| Problem::invalid_request(format!("failed to read the request body: {error}")))?;
-        let Ok(data) = frame.into_data() else { continue };
+        let Ok(data) = frame.map_err(read_failure)?.into_data() else { continue };
         if bytes.len() + data.len() > bytes_max {
             return Err(payload_too_large(BODY_ERROR_SUBJECT, bytes_max));
         }

@@ -129,16 +129,20 @@ impl ShardConcurrencyLimit {
         // Adjust at intervals of twice the target delay, so that an interval spans several Raft proposals and
         // the last adjustment has time to take effect.
         if self.adjustment_timer.try_fire(now, delay_target * 2).is_some() {
-            self.adjust_limit(queue_delay() > delay_target);
+            self.adjust_limit(queue_delay(), delay_target);
         }
         self.in_flight_count.load(Relaxed) >= self.in_flight_max.load(Relaxed)
     }
 
-    fn adjust_limit(&self, is_over_target: bool) {
+    fn adjust_limit(&self, queue_delay: Duration, delay_target: Duration) {
         let served_in_target_time = self.served_count.swap(0, Relaxed) / 2;
         let limit = self.in_flight_max.load(Relaxed);
         let is_busy = limit != NO_CONCURRENCY_LIMIT && self.in_flight_count.load(Relaxed) >= limit / 2;
-        let new_limit = if is_over_target || is_busy {
+        let new_limit = if is_busy && queue_delay < delay_target / 4 {
+            // The requests in flight do not wait in the shard's queue. They may be parked until another
+            // shard responds, and must not keep the attempts for other products out.
+            served_in_target_time.max(self.in_flight_count.load(Relaxed) + CONCURRENCY_LIMIT_MIN)
+        } else if queue_delay > delay_target || is_busy {
             served_in_target_time.max(CONCURRENCY_LIMIT_MIN)
         } else {
             NO_CONCURRENCY_LIMIT
@@ -207,6 +211,16 @@ mod tests {
         assert!(shedder.try_acquire(ShardId(1), || Duration::ZERO).is_ok(), "shards are independent");
         simulate(&shedder, 30, 3, 10);
         assert_eq!(simulate(&shedder, 33, 3, 10).shed_count, 0, "shedding stops after the overload");
+    }
+
+    #[test]
+    fn parked_requests_do_not_keep_the_limit_exhausted() {
+        let limit = ShardConcurrencyLimit::new();
+        let acquire =
+            |secs, delay: Duration| limit.try_acquire_at(Duration::from_secs(secs), DELAY_TARGET, || delay);
+        let parked: Vec<_> = (0..100).filter_map(|_| acquire(10, DELAY_TARGET * 2)).collect();
+        assert_eq!(parked.len(), CONCURRENCY_LIMIT_MIN);
+        assert!(acquire(20, Duration::ZERO).is_some());
     }
 
     #[test]

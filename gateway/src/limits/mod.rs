@@ -34,7 +34,7 @@ mod token_buckets;
 mod trusted_proxies;
 
 pub(crate) use backoff::AdaptiveBackoff;
-pub(crate) use batch_capacity::BatchCapacity;
+pub(crate) use batch_capacity::{BatchCapacity, SMALL_BODY_BYTES_MAX};
 pub(crate) use client_concurrency::ClientPermit;
 pub use forwarded_header::ForwardedHeader;
 pub use limiter::LimiterConfig;

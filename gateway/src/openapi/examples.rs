@@ -154,11 +154,11 @@ fn access_examples() -> [(&'static str, Value); 5] {
     let queue_entry = json!({
         "group": "sneaker", "status": "waiting", "state": "admitting", "position": 412, "ahead": 411,
         "estimated_wait_seconds": 180, "poll_after_seconds": 30, "expires_at": null, "opens_at": null,
-        "message": null,
+        "stock_unlikely_to_last": false, "message": null,
     });
     let queue_status = json!({
         "group": "sneaker", "mode": "queue", "state": "admitting", "waiting": 1840, "admitted_total": 360,
-        "estimated_wait_seconds": 810, "opens_at": null, "message": null,
+        "estimated_wait_seconds": 810, "stock_unlikely_to_last": true, "opens_at": null, "message": null,
     });
     let waitlist_entry = json!({
         "product_id": PRODUCT_ID, "quantity": 1, "status": "waiting", "position": 3, "ahead": 2,

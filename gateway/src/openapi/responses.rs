@@ -51,6 +51,12 @@ pub(super) fn problem_schema() -> Object {
                 ))
                 .build(),
         ),
+        (
+            "reason",
+            string_schema(
+                "A name for the cause of some `invalid_request` errors, such as `no_payment_provider`.",
+            ),
+        ),
         ("opens_at", schemas::time()),
         (
             "limit",
@@ -76,6 +82,10 @@ pub(super) fn problem_schema() -> Object {
     let problem = required
         .into_iter()
         .fold(problem, |problem, (name, member)| problem.property(name, member).required(name));
+    let columns = ArrayBuilder::new()
+        .items(<crate::backend_api::ImportColumn as utoipa::PartialSchema>::schema())
+        .description(Some("The columns of a file that needs the `map` or `ignore` option."));
+    let problem = problem.property("columns", columns);
     let reservations = ArrayBuilder::new()
         .items(schemas::uuid())
         .description(Some("IDs of the buyer's active reservations."));

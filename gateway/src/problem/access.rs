@@ -37,8 +37,9 @@ pub(super) fn conflict_problem(conflict: AccessConflict) -> Problem {
         AccessConflict::BuyersWaiting(count) => {
             let detail = format!(
                 "this change would discard the places and entries of waiting or admitted buyers ({count}); to edit \
-                 the current queue or draw, repeat its `opens_at`, `closes_at` and `draw_delay_seconds`; to \
-                 replace it, wait until the buyers are served, or send `\"force\": true`"
+                 the current queue or draw, repeat its `opens_at`, `closes_at` and `draw_delay_seconds`, or \
+                 move a draw's `closes_at` later before its entries close; to replace it, \
+                 wait until the buyers are served, or send `\"force\": true`"
             );
             return Problem::new(ErrorCode::BuyersWaiting, detail)
                 .with_extension(ProblemExtension::WaitingBuyers(count));
@@ -52,8 +53,8 @@ pub(super) fn conflict_problem(conflict: AccessConflict) -> Problem {
              /v1/products/{id}/reservations, after admission if the group has a queue"
         }
         AccessConflict::EntryExists => {
-            "the buyer already has an entry for another product or quantity; remove it with DELETE on this \
-             path, then retry"
+            "the buyer already has an entry for another product or quantity, and only a waiting waitlist entry's \
+             quantity can be lowered; remove it with DELETE on this path, then retry"
         }
         AccessConflict::Stale => {
             "the group's queue or draw was replaced during the request; retrieve it and retry"

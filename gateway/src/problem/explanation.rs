@@ -106,8 +106,9 @@ impl ErrorCode {
             ErrorCode::SalePaused => explain(
                 "Sale paused",
                 "An operator paused the product, or the server froze it after detecting inconsistent stock \
-                 counts.",
-                "Retry later. Existing reservations are not affected.",
+                 counts. A cluster that was restored from a backup can also be paused as a whole.",
+                "Retry later. Existing reservations are kept. After a restore, their payments also wait until \
+                 the operator runs `flashsale cluster resume`.",
             ),
             ErrorCode::SaleEnded => explain(
                 "Sale ended",

@@ -61,7 +61,8 @@ impl From<Refusal> for Problem {
             Refusal::SaleNotStarted { opens_at } => sale_not_started_problem(opens_at, time::now()),
             Refusal::SalePaused => Problem::new(
                 ErrorCode::SalePaused,
-                "the product was paused by an operator, or frozen because its stock counts are inconsistent",
+                "the sale was paused by an operator or by a restore, or the product is frozen because its \
+                 stock counts are inconsistent",
             ),
             Refusal::SaleEnded => Problem::new(ErrorCode::SaleEnded, "the sale of this product has ended"),
             Refusal::LimitReached { limit, is_group_limit, live_reservations: reservations } => {

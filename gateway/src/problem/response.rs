@@ -12,7 +12,7 @@ use engine::{ReservationId, UnixMillis};
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
 use super::code::ErrorCode;
-use crate::backend_api::CaptchaVerifier;
+use crate::backend_api::{CaptchaVerifier, ImportColumn};
 use crate::json::{SerializeAsString, Timestamp, to_json_bytes};
 use crate::limits::RateLimitPolicy;
 
@@ -91,6 +91,8 @@ pub(crate) enum ProblemExtension {
     /// The name of an exceeded limit that has no `RateLimit` headers, such as the connection limit.
     NamedLimit(&'static str),
     Challenge(BotChallenge),
+    /// A name for the cause of an `invalid_request`, and the columns of a file that must be mapped.
+    Reason(Box<(String, Vec<ImportColumn>)>),
 }
 
 impl Problem {
@@ -280,6 +282,12 @@ impl ProblemExtension {
             ProblemExtension::RateLimit(policy) => map.serialize_entry("policy", policy.name())?,
             ProblemExtension::NamedLimit(policy) => map.serialize_entry("policy", policy)?,
             ProblemExtension::Challenge(challenge) => map.serialize_entry("challenge", challenge)?,
+            ProblemExtension::Reason(reason) => {
+                map.serialize_entry("reason", &reason.0)?;
+                if !reason.1.is_empty() {
+                    map.serialize_entry("columns", &reason.1)?;
+                }
+            }
         }
         Ok(())
     }

@@ -1,5 +1,6 @@
 //! Shared steps of the routes that join or leave an access list (a queue, waitlist or draw). Joining and
-//! leaving need no idempotency key, because a buyer has at most one entry in each list.
+//! leaving take an optional idempotency key. A buyer has at most one entry in each list, but without a key, a
+//! retry joins again once that entry has ended.
 
 use std::time::Instant;
 
@@ -29,6 +30,7 @@ pub(super) fn join_operation(
         [ErrorCode::ChallengeRequired, ErrorCode::SaleEnded, ErrorCode::Conflict, ErrorCode::QueueFull];
     post(path, operation_id, summary)
         .requires_auth(AuthRequirement::Buyer)
+        .accepts_idempotency_key()
         .parameters([reservation_steps::challenge_solution_header()])
         .error_codes(&errors)
 }
@@ -78,10 +80,13 @@ impl<'c> AcceptedJoinRequest<'c> {
             }
             (Err(problem), _) | (_, Err(problem)) => Err(problem),
         };
-        admission.respond_with_quota_headers(entry.and_then(|entry| render(&entry)))
+        admission.respond_with_quota_headers(entry.and_then(|(entry, is_replayed)| {
+            Ok(responses::with_replayed_header(render(&entry)?, is_replayed))
+        }))
     }
 }
 
+/// Returns the entry, and whether the response is a replay.
 async fn submit_join(
     context: &HandlerContext,
     admission: &AdmittedBuyerRequest<'_>,
@@ -89,13 +94,20 @@ async fn submit_join(
     request: JoinRequest,
     headers: &HeaderMap,
     deadline: Instant,
-) -> Result<Box<EntryView>, Problem> {
+) -> Result<(Box<EntryView>, bool), Problem> {
     let (shard, shard_client) = (admission.shard, &*context.backend.shard_client);
     let (route, challenged_product_or_group) = match &request {
         JoinRequest::Queue(group) => ("queue", ProductId::from(group)),
         JoinRequest::Waitlist { product, .. } => ("waitlist", product.clone()),
         JoinRequest::Draw { product, .. } => ("draw", product.clone()),
     };
+    // The path of a draw names the group, and its body the product.
+    let target = match &request {
+        JoinRequest::Draw { product, .. } => product.group(),
+        _ => &*challenged_product_or_group,
+    };
+    let key =
+        IdempotencyKey::scoped_from_optional_header(headers, &buyer, format_args!("join {route} {target}"))?;
     if context.challenge_enforcer.is_required(&challenged_product_or_group, admission.suspicion_level) {
         // A buyer who is already in the queue and reloads the page need not solve another anti-bot challenge.
         if let JoinRequest::Queue(group) = &request
@@ -107,7 +119,7 @@ async fn submit_join(
             if let Some(Ok(ShardResponse::Entry(entry))) = local_lookup.await.flatten()
                 && entry.status != EntryStatus::Expired
             {
-                return Ok(entry);
+                return Ok((entry, false));
             }
         }
         let idempotency_key = IdempotencyKey::derive_for_request("join", None);
@@ -129,9 +141,9 @@ async fn submit_join(
     let is_queue = matches!(request, JoinRequest::Queue(_));
     let _permit = context.limiter.acquire_shard_permit(shard, || shard_client.queue_delay(shard))?;
     let command = Command::Access(Box::new(AccessCommand::Join(buyer, request)));
-    let result = context.submit(shard, command, None, deadline).await;
+    let result = context.submit(shard, command, key, deadline).await;
     let output = if is_queue { result.map_err(explain_group_not_found) } else { result }?;
-    responses::expect_access_entry(output.response)
+    Ok((responses::expect_access_entry(output.response)?, output.replayed))
 }
 
 /// Removes the calling buyer's entry from `list`.
@@ -141,19 +153,32 @@ pub(super) async fn remove_own_entry(
     api_request: ApiRequest,
 ) -> Result<Response, Problem> {
     let buyer = context.authenticator.authorize_buyer(&api_request.headers)?;
-    remove_entry(context, list, buyer, api_request.deadline).await
+    remove_entry(context, list, buyer.clone(), &buyer, api_request).await
 }
 
+/// Removes the entry of `buyer` at the request of `principal`, who owns the idempotency key.
 pub(super) async fn remove_entry(
     context: &HandlerContext,
     list: AccessListName,
     buyer: BuyerId,
-    deadline: Instant,
+    principal: &str,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
+    let (route, target): (_, &str) = match &list {
+        AccessListName::Queue(group) => ("queue", group),
+        AccessListName::Waitlist(product) => ("waitlist", product),
+        AccessListName::Draw(group) => ("draw", group),
+    };
+    let key = IdempotencyKey::scoped_from_optional_header(
+        &request.headers,
+        principal,
+        format_args!("leave {route} {target} {}", &*buyer),
+    )?;
     let shard = shard_of_list(context, &list);
     let command = Command::Access(Box::new(AccessCommand::Leave(buyer, list)));
-    context.submit(shard, command, None, deadline).await.map_err(explain_entry_not_found)?;
-    Ok(responses::no_content_response())
+    let output =
+        context.submit(shard, command, key, request.deadline).await.map_err(explain_entry_not_found)?;
+    Ok(responses::with_replayed_header(responses::no_content_response(), output.replayed))
 }
 
 /// Returns 200 with the JSON of `entry`. The caller passes `None` if the entry belongs to the wrong kind of

@@ -14,6 +14,7 @@ use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
 use crate::body::{AccessModeBody, AdmissionBody, QueuePatchBody};
 use crate::context::HandlerContext;
+use crate::idempotency::IdempotencyKey;
 use crate::identity::Role;
 use crate::openapi::{AuthRequirement, delete, get, patch, post, put};
 use crate::path_id::{PathId, PathIds};
@@ -32,23 +33,27 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
         .json_response::<AccessModeJson<'_>>(200, "Returns the mode, and the state of the queue or draw.")
         .register(table, RouteCategory::Operator, get_access_mode);
     put(ACCESS_MODE_PATH, "put_access", "Set a group's access mode")
+        .accepts_idempotency_key()
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .description(
             "Repeating the request changes nothing. Buyers keep their places and entries if only the settings \
-             change. A change that would discard waiting buyers requires `force`: another mode, a future \
-             `opens_at` for a queue or draw that has opened, or another `closes_at` or round for a draw.",
+             change, or if an open draw gets a later `closes_at`. A change that would discard waiting buyers \
+             requires `force`: another mode, a future `opens_at` for a queue or draw that has opened, or any \
+             other change to a draw's `closes_at` or round.",
         )
         .request_body::<AccessModeBody>()
         .json_response::<AccessModeJson<'_>>(200, "Returns the new mode and settings.")
         .error_codes(&[ErrorCode::Conflict, ErrorCode::BuyersWaiting])
         .register(table, RouteCategory::Operator, set_access_mode);
     patch(ACCESS_MODE_PATH, "update_queue", "Change a queue's settings")
+        .accepts_idempotency_key()
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .request_body::<QueuePatchBody>()
         .json_response::<AccessModeJson<'_>>(200, "Returns the new settings.")
         .error_codes(&[ErrorCode::Conflict])
         .register(table, RouteCategory::Operator, update_queue);
     post("/v1/groups/{group}/queue/admissions", "admit_buyers", "Admit buyers without waiting")
+        .accepts_idempotency_key()
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .description(
             "Admits the buyers now, also before the queue opens and whether or not they have joined. These \
@@ -56,9 +61,10 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
         )
         .request_body::<AdmissionBody>()
         .json_response::<AccessModeJson<'_>>(200, "The buyers are admitted.")
-        .error_codes(&[ErrorCode::Conflict, ErrorCode::QueueFull])
+        .error_codes(&[ErrorCode::Conflict, ErrorCode::QueueFull, ErrorCode::SalePaused])
         .register(table, RouteCategory::Operator, admit_buyers);
     delete("/v1/groups/{group}/queue/buyers/{buyer_id}", "remove_from_queue", "Remove a buyer from a queue")
+        .accepts_idempotency_key()
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .description("Ends the buyer's place or admission. The buyer can join again, at the back.")
         .response(204, OpenApiResponse::new("The buyer is removed."))
@@ -87,6 +93,7 @@ async fn set_access_mode(
         &context,
         &group,
         request,
+        "set mode",
         AccessCommand::SetMode { group: group.clone(), mode, force },
     )
     .await
@@ -98,7 +105,14 @@ async fn update_queue(
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     let patch = request.parse_body::<QueuePatchBody>().await?.validate()?;
-    submit_access_command(&context, &group, request, AccessCommand::ChangeQueue(group.clone(), patch)).await
+    submit_access_command(
+        &context,
+        &group,
+        request,
+        "change queue",
+        AccessCommand::ChangeQueue(group.clone(), patch),
+    )
+    .await
 }
 
 async fn admit_buyers(
@@ -114,6 +128,7 @@ async fn admit_buyers(
         &context,
         &group,
         request,
+        "admit",
         AccessCommand::Admit { group: group.clone(), buyers, expires_at },
     )
     .await
@@ -125,20 +140,37 @@ async fn remove_buyer(
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     context.authenticator.authorize_role(&request.headers, Role::Admin)?;
-    access_entries::remove_entry(&context, AccessListName::Queue(group), buyer, request.deadline).await
+    access_entries::remove_entry(
+        &context,
+        AccessListName::Queue(group),
+        buyer,
+        Role::Admin.idempotency_namespace(),
+        request,
+    )
+    .await
 }
 
 async fn submit_access_command(
     context: &HandlerContext,
     group: &GroupId,
     request: ApiRequest,
+    action: &str,
     command: AccessCommand,
 ) -> Result<Response, Problem> {
     reject_preconditions(&request.headers)?;
     context.authenticator.authorize_role(&request.headers, Role::Admin)?;
     let shard = context.shard_of(&ProductId::from(group));
-    let result = context.submit(shard, Command::Access(Box::new(command)), None, request.deadline).await;
-    access_mode_response(result.map(|output| output.response))
+    let key = IdempotencyKey::scoped_from_optional_header(
+        &request.headers,
+        Role::Admin.idempotency_namespace(),
+        format_args!("{action} {group}"),
+    )?;
+    let result = context.submit(shard, Command::Access(Box::new(command)), key, request.deadline).await;
+    let is_replayed = result.as_ref().is_ok_and(|output| output.replayed);
+    Ok(responses::with_replayed_header(
+        access_mode_response(result.map(|output| output.response))?,
+        is_replayed,
+    ))
 }
 
 fn access_mode_response(result: Result<ShardResponse, Problem>) -> Result<Response, Problem> {

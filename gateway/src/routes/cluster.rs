@@ -8,7 +8,7 @@ use axum::extract::State;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use engine::ProductId;
+use engine::{Command, ProductId, ShardId};
 use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
 
@@ -16,8 +16,8 @@ use super::products;
 use super::route_table::{RouteCategory, RouteSet, RouteTable};
 use crate::api_request::ApiRequest;
 use crate::backend_api::{
-    AuditReport, ClusterChangeError, ClusterChangeStatus, ClusterStatus, ConsistentCut, NodeReplacement,
-    ReplacementError, ReplacementStatus, ShardSnapshot, SnapshotExportError, SubmitError,
+    AuditReport, ClusterChange, ClusterChangeError, ClusterChangeStatus, ClusterStatus, ConsistentCut,
+    NodeReplacement, ReplacementError, ReplacementStatus, ShardSnapshot, SnapshotExportError, SubmitError,
 };
 use crate::body::{ClusterChangeBody, NodeReplacementBody};
 use crate::context::{HandlerContext, with_deadline};
@@ -61,7 +61,15 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
         .requires_auth(AuthRequirement::Role(Role::Viewer))
         .json_response::<ClusterStatus>(200, "Returns the nodes, shards and leaders as seen by this node.")
         .register(table, RouteCategory::Operator, get_cluster_status);
-    put("/v1/cluster/change", "change_cluster", "Add nodes, remove a node or rebalance")
+    post("/v1/cluster/resume", "resume_cluster", "Resume a restored cluster")
+        .requires_auth(AuthRequirement::Role(Role::Admin))
+        .description(
+            "Ends the pause that `flashsale restore --paused` began. After an error, some shards may have \
+             resumed; repeat the request.",
+        )
+        .json_response::<ClusterStatus>(200, "Every shard has resumed. Returns the cluster status.")
+        .register(table, RouteCategory::Operator, resume_cluster);
+    put("/v1/cluster/change", "change_cluster", "Start or abort a cluster change")
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .description(
             "Starts the change, which the cluster then finishes on its own. Repeating the request returns \
@@ -185,7 +193,10 @@ async fn change_cluster(
     let unavailable = |reason: String| Problem::new(ErrorCode::Unavailable, reason).with_retry_after(1);
     let cluster_admin = &*context.backend.cluster_admin;
     // Refuse if this node has not joined yet, because its view of the cluster is then incomplete.
-    cluster_admin.check_ready().map_err(unavailable)?;
+    // A node may be unready only because of the address that the request corrects.
+    if !matches!(change, ClusterChange::SetAddress { .. }) {
+        cluster_admin.check_ready().map_err(unavailable)?;
+    }
     let result = with_deadline(request.deadline, cluster_admin.change_cluster(change, is_dry_run)).await;
     let status = result.ok_or(SubmitError::OutcomeUnknown)?.map_err(|error| match error {
         ClusterChangeError::Refused(reason) => Problem::new(ErrorCode::Conflict, reason),
@@ -351,4 +362,22 @@ fn render_metrics(registry: &Mutex<Registry>) -> Result<Response, Problem> {
         Problem::internal()
     })?;
     Ok(([(header::CONTENT_TYPE, OPENMETRICS_MEDIA_TYPE)], text).into_response())
+}
+
+async fn resume_cluster(
+    State(context): State<HandlerContext>,
+    request: ApiRequest,
+) -> Result<Response, Problem> {
+    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
+    let resumes: Vec<_> = (0..context.backend.shard_client.shard_count())
+        .map(|shard| context.submit(ShardId(shard), Command::ResumeShard, None, request.deadline))
+        .collect();
+    let results = futures_util::future::join_all(resumes).await;
+    let has_effect = results.iter().any(Result::is_ok);
+    match results.into_iter().find_map(Result::err) {
+        Some(_) if has_effect => Err(Problem::from(SubmitError::OutcomeUnknown)
+            .with_detail("only some shards have resumed; check that every shard has a leader, and retry")),
+        Some(problem) => Err(problem),
+        None => get_cluster_status(State(context), request).await,
+    }
 }

@@ -56,7 +56,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
         )
         .request_body::<BeaconSignatureBody>()
         .json_response::<AccessModeJson<'_>>(200, "The signature is recorded, and the draw continues.")
-        .error_codes(&[ErrorCode::Conflict])
+        .error_codes(&[ErrorCode::SalePaused, ErrorCode::Conflict])
         .register(table, RouteCategory::Operator, submit_beacon_signature);
 }
 

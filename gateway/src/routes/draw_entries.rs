@@ -34,6 +34,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
         .error_codes(&[ErrorCode::Conflict])
         .register(table, RouteCategory::Shop, get_draw_entry);
     delete(DRAW_ENTRIES_PATH, "withdraw_from_draw", "Withdraw from a draw")
+        .accepts_idempotency_key()
         .requires_auth(AuthRequirement::Buyer)
         .description("A buyer can withdraw until the draw's `closes_at`.")
         .response(204, OpenApiResponse::new("The entry is removed."))

@@ -29,6 +29,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
             .error_codes(&[ErrorCode::Conflict, ErrorCode::ReservationExpired])
     };
     step_operation("/v1/reservations/{id}/checkout", "checkout_reservation", "Start an external payment")
+        .error_codes(&[ErrorCode::SalePaused])
         .requires_empty_body()
         .json_response::<ReservationJson<'_>>(
             200,

@@ -7,6 +7,7 @@ mod access_polls;
 mod assets;
 mod buyers;
 mod cluster;
+mod compaction;
 mod docs;
 mod draw;
 mod draw_entries;
@@ -42,6 +43,7 @@ mod webhooks;
 pub(crate) use access_polls::{is_poll, is_polled_path, is_public_download};
 use axum::Router;
 pub(crate) use fast_path::{BoxResponseFuture, FastPathHandler, build_fast_path_handler, match_fast_path};
+pub(crate) use product_imports::IMPORT_PREVIEW_PATH;
 pub(crate) use route_table::RouteSet;
 use route_table::RouteTable;
 pub(crate) use webhooks::{CONCURRENT_WEBHOOKS_MAX, PROVIDER_WEBHOOK_PATH};
@@ -128,6 +130,7 @@ pub(crate) fn router(context: &HandlerContext, route_set: RouteSet) -> Router {
         "A buyer is identified by an ID of your choice. You can erase a buyer's data.",
     );
     buyers::declare_routes(&mut table);
+    compaction::declare_routes(&mut table);
 
     table.start_section("Operation", "Monitor and administer the cluster.");
     cluster::declare_routes(&mut table);

@@ -30,6 +30,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
             parameters::external_reference_filter(),
             parameters::product_group_filter(),
             parameters::consistent_read_flag(),
+            reservation_and_order_lists::skip_shards_parameter(),
         ])
         .list_response::<OrderJson<'_>>(schemas::uuid())
         .register(table, RouteCategory::SharedRead, reservation_and_order_lists::list_for_buyer::<OrderView>);

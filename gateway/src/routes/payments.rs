@@ -46,7 +46,12 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
         .request_body::<PaymentDetailsBody>()
         .json_response::<ReservationJson<'_>>(202, "Returns the reservation. The payment is in progress.")
         .response_headers(&[REPLAYED_HEADER_DOC])
-        .error_codes(&[ErrorCode::PreconditionFailed, ErrorCode::Conflict, ErrorCode::ReservationExpired])
+        .error_codes(&[
+            ErrorCode::PreconditionFailed,
+            ErrorCode::SalePaused,
+            ErrorCode::Conflict,
+            ErrorCode::ReservationExpired,
+        ])
         .register(table, RouteCategory::Shop, pay_reservation);
     delete("/v1/reservations/{id}/payment", "abandon_payment", "Abandon a payment")
         .requires_auth(AuthRequirement::BuyerOrService)
@@ -61,7 +66,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
             "Returns the reservation. It is `held` again once the provider has cancelled the payment.",
         )
         .response_headers(&[REPLAYED_HEADER_DOC])
-        .error_codes(&[ErrorCode::Conflict, ErrorCode::ReservationExpired])
+        .error_codes(&[ErrorCode::SalePaused, ErrorCode::Conflict, ErrorCode::ReservationExpired])
         .register(table, RouteCategory::Shop, abandon_payment);
 }
 

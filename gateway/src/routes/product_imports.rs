@@ -4,34 +4,37 @@ use std::num::NonZeroU16;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use axum::body::Body;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::{ProductFilter, limits};
-use serde_json::json;
 use utoipa::openapi::path::Parameter;
 use utoipa::openapi::{Object, ObjectBuilder, Type};
 
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
-use crate::backend_api::{ImportOptions, ImportPreview, ImportTarget, SubmitError};
+use crate::backend_api::{
+    ImportError, ImportOptions, ImportPreview, ImportRefusal, ImportTarget, ProductPages, SubmitError,
+};
 use crate::context::{HandlerContext, with_deadline};
 use crate::identity::Role;
 use crate::openapi::{AuthRequirement, ResponseObject, parameters, post};
-use crate::problem::Problem;
+use crate::problem::{Problem, ProblemExtension};
 use crate::view::ProductJson;
 use crate::{responses, schemas};
 
+pub(crate) const IMPORT_PREVIEW_PATH: &str = "/v1/product-imports/preview";
 const FILE_BYTES_MAX: usize = 16 << 20;
 /// Timeout for receiving the file, instead of the usual request timeout. It is long enough to upload the
 /// largest file at about 1 Mbit/s.
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(120);
-/// Number of products per read of the product cache. A read locks the cache, so reading in pages keeps each
-/// lock short.
-const PRODUCT_CACHE_PAGE_SIZE: usize = 1_000;
+/// Number of products per read of the product cache. A read locks the cache and occupies an HTTP thread, so
+/// it must be short.
+const PRODUCT_CACHE_PAGE_SIZE: usize = 100;
 
 pub(super) fn declare_routes(table: &mut RouteTable) {
-    post("/v1/product-imports/preview", "preview_product_import", "Preview the import of a product file")
+    post(IMPORT_PREVIEW_PATH, "preview_product_import", "Preview the import of a product file")
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .description(
             "Compares a CSV, XLSX or JSON Lines file of up to 16 MiB and 20,000 rows with the existing \
@@ -45,7 +48,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
 
 impl ResponseObject for ImportPreview {}
 
-fn query_parameters() -> [Parameter; 9] {
+fn query_parameters() -> [Parameter; 12] {
     let text = || Object::with_type(Type::String);
     let one_of = |values: &[&str]| ObjectBuilder::from(text()).enum_values(Some(values.to_vec())).build();
     [
@@ -70,6 +73,9 @@ fn query_parameters() -> [Parameter; 9] {
         ),
         ("encoding", text(), "The text encoding, such as `windows-1250`, if the detected one is wrong."),
         ("sheet", text(), "The worksheet to read, if several have products."),
+        ("map", text(), "Columns to read as fields, such as `Unit cost=price`, one per line."),
+        ("ignore", text(), "The headers of columns not to read, one per line."),
+        ("location", text(), "The locations whose stock is sold, one per line, if the file has several."),
     ]
     .map(|(name, schema, description)| parameters::optional_query_parameter(name, schema, description))
 }
@@ -85,9 +91,16 @@ fn parse_options(request: &ApiRequest) -> Result<ImportOptions, Problem> {
         "decimal_separator",
         "encoding",
         "sheet",
+        "map",
+        "ignore",
+        "location",
     ])?;
     // An HTML form also sends the fields that were left blank. Treat them as omitted.
     let text = |name| query.get(name).filter(|value| !value.trim().is_empty()).map(str::to_owned);
+    let lines = |name| {
+        let lines = query.get(name).into_iter().flat_map(str::lines);
+        lines.filter(|line| !line.trim().is_empty()).map(str::to_owned).collect()
+    };
     let stock = text("stock").map(|stock| stock.trim().parse()).transpose();
     Ok(ImportOptions {
         currency: text("currency"),
@@ -99,6 +112,9 @@ fn parse_options(request: &ApiRequest) -> Result<ImportOptions, Problem> {
         decimal_separator: text("decimal_separator"),
         encoding: text("encoding"),
         sheet: text("sheet"),
+        mapped_columns: lines("map"),
+        ignored_columns: lines("ignore"),
+        locations: lines("location"),
     })
 }
 
@@ -111,7 +127,7 @@ async fn preview_import(
     // make the node buffer a large file.
     context.authenticator.authorize_role(&request.headers, Role::Admin)?;
     let permit = with_deadline(request.deadline, Arc::clone(&context.import_permit).acquire_owned()).await;
-    let permit = permit.and_then(Result::ok).ok_or_else(|| {
+    let _permit = permit.and_then(Result::ok).ok_or_else(|| {
         Problem::from(SubmitError::Overloaded)
             .with_detail("this node is previewing another file; try again shortly")
     })?;
@@ -125,36 +141,33 @@ async fn preview_import(
     // Bring the product cache up to date. A stale cache could miss a SKU, and the import would then create a
     // duplicate product.
     context.catch_up_product_group(&request.headers, None, Instant::now() + context.request_timeout).await?;
-    let planning = tokio::task::spawn_blocking(move || {
-        // Planning continues even if the client disconnects, so this thread must hold the permit that limits
-        // the node to one preview at a time.
-        let _permit = permit;
-        plan_import(&context, &file_bytes, options)
-            .map(|preview| responses::json_response(StatusCode::OK, &preview))
-    });
-    planning.await.map_err(|error| {
-        tracing::error!(%error, "failed to plan a product import");
-        Problem::internal()
-    })?
-}
-
-fn plan_import(
-    context: &HandlerContext,
-    file_bytes: &[u8],
-    options: ImportOptions,
-) -> Result<ImportPreview, Problem> {
-    let (shard_client, signer, no_filter) =
-        (&*context.backend.shard_client, context.stream_url_signer(), ProductFilter::default());
-    let pages = std::iter::successors(
-        Some(shard_client.cached_products(&no_filter, None, PRODUCT_CACHE_PAGE_SIZE)),
-        |page| {
-            Some(shard_client.cached_products(&no_filter, Some(&page.last()?.id), PRODUCT_CACHE_PAGE_SIZE))
-        },
-    );
     let target = ImportTarget {
-        existing_products: &mut pages.flatten().map(|product| json!(ProductJson::new(&product, &signer))),
-        shard_count: NonZeroU16::new(shard_client.shard_count()).unwrap_or(NonZeroU16::MIN),
+        shard_count: NonZeroU16::new(context.backend.shard_client.shard_count()).unwrap_or(NonZeroU16::MIN),
         has_payment_provider: context.backend.payment_provider.is_configured(),
     };
-    context.backend.import_planner.plan(file_bytes, options, target).map_err(Problem::invalid_request)
+    let plan =
+        context.backend.import_planner.plan(file_bytes, options, target, product_pages(&context)).await;
+    match plan {
+        Ok(json) => Ok(responses::json_response(StatusCode::OK, &()).map(|_| Body::from(json))),
+        Err(ImportError::Refused(ImportRefusal { message, code, columns })) => {
+            let reason = code.map(|code| ProblemExtension::Reason(Box::new((code, columns))));
+            Err(Problem::invalid_request(message).with_extension(reason.unwrap_or(ProblemExtension::None)))
+        }
+        Err(error @ ImportError::Process(_)) => {
+            tracing::error!(%error, "failed to plan a product import");
+            Err(Problem::internal().with_detail(error.to_string()))
+        }
+    }
+}
+
+fn product_pages(context: &HandlerContext) -> ProductPages<'_> {
+    let (shard_client, no_filter, mut after) =
+        (&context.backend.shard_client, ProductFilter::default(), None);
+    Box::new(std::iter::from_fn(move || {
+        let page = shard_client.cached_products(&no_filter, after.as_ref(), PRODUCT_CACHE_PAGE_SIZE);
+        after = Some(page.last()?.id.clone());
+        let signer = context.stream_url_signer();
+        let products: Vec<_> = page.iter().map(|product| ProductJson::new(product, &signer)).collect();
+        Some(serde_json::to_vec(&products).expect("products are valid JSON"))
+    }))
 }

@@ -2,7 +2,7 @@
 
 use axum::extract::State;
 use axum::response::Response;
-use engine::access::{AccessListName, JoinRequest};
+use engine::access::{AccessListName, EntryView, JoinRequest};
 use engine::{GroupId, ProductId};
 use utoipa::openapi::Response as OpenApiResponse;
 
@@ -34,6 +34,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
         .error_codes(&[ErrorCode::Conflict])
         .register(table, RouteCategory::Shop, get_place);
     delete(QUEUE_PATH, "leave_queue", "Leave a queue")
+        .accepts_idempotency_key()
         .requires_auth(AuthRequirement::Buyer)
         .response(204, OpenApiResponse::new("The place is removed, and its slot is free."))
         .error_codes(&[ErrorCode::Conflict])
@@ -50,9 +51,7 @@ pub(super) async fn join_queue(
         AcceptedJoinRequest::admit(&context, context.shard_of(&ProductId::from(&group)), &request)?;
     let join_request = request.expect_empty_body().await.map(|()| JoinRequest::Queue(group.clone()));
     Ok(admitted_join
-        .submit_and_respond(join_request, &mut request, |entry| {
-            entry_response(QueuePlaceJson::new(&group, entry))
-        })
+        .submit_and_respond(join_request, &mut request, |entry| place_response(&context, &group, entry))
         .await)
 }
 
@@ -64,7 +63,12 @@ pub(super) async fn get_place(
 ) -> Result<Response, Problem> {
     let entry =
         access_polls::read_access_entry(&context, AccessListName::Queue(group.clone()), request).await?;
-    entry_response(QueuePlaceJson::new(&group, &entry))
+    place_response(&context, &group, &entry)
+}
+
+fn place_response(context: &HandlerContext, group: &GroupId, entry: &EntryView) -> Result<Response, Problem> {
+    let unsold_units = entry.entries_ahead.map_or(u64::MAX, |_| context.unsold_units(group));
+    entry_response(QueuePlaceJson::new(group, entry, unsold_units))
 }
 
 async fn leave_queue(

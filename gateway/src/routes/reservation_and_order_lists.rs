@@ -5,11 +5,13 @@ use std::str::FromStr;
 use std::time::Instant;
 
 use axum::extract::State;
-use axum::http::StatusCode;
+use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
 use engine::{OrderId, ProductId, ReservationId, ShardId};
 use serde::Serialize;
+use utoipa::openapi::path::Parameter;
+use utoipa::openapi::{ObjectBuilder, Type};
 
 use super::products;
 use super::route_table::{RouteCategory, RouteTable};
@@ -20,7 +22,7 @@ use crate::backend_api::{
 };
 use crate::context::{HandlerContext, with_deadline};
 use crate::identity::{ReadPermission, Role};
-use crate::list_query::ListPageJson;
+use crate::list_query::{ListPageJson, QueryParams};
 use crate::openapi::{AuthRequirement, get, parameters};
 use crate::path_id::PathId;
 use crate::problem::Problem;
@@ -48,6 +50,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
         buyer_parameter(),
         parameters::external_reference_filter(),
         parameters::consistent_read_flag(),
+        skip_shards_parameter(),
     ])
     .list_response::<ReservationJson<'_>>(schemas::uuid())
     .register(table, RouteCategory::Operator, list_for_product::<ReservationView>);
@@ -58,9 +61,43 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
             buyer_parameter(),
             parameters::external_reference_filter(),
             parameters::consistent_read_flag(),
+            skip_shards_parameter(),
         ])
         .list_response::<OrderJson<'_>>(schemas::uuid())
         .register(table, RouteCategory::Operator, list_for_product::<OrderView>);
+}
+
+pub(super) fn skip_shards_parameter() -> Parameter {
+    parameters::optional_query_parameter(
+        "skip_shards",
+        ObjectBuilder::new().schema_type(Type::String).pattern(Some("^[0-9]{1,4}(,[0-9]{1,4})*$")).build(),
+        "Leave out these shards, such as `0,2`, so that the list works while they have no quorum.",
+    )
+}
+
+fn parse_skipped_shards(query: &QueryParams<'_>) -> Result<Vec<ShardId>, Problem> {
+    let is_id = |id: &&str| id.len() <= 4 && !id.starts_with('+');
+    let ids = query.get("skip_shards").into_iter().flat_map(|list| list.split(','));
+    ids.map(|id| Some(id).filter(is_id)?.parse().ok().map(ShardId))
+        .collect::<Option<_>>()
+        .ok_or_else(|| Problem::invalid_field("skip_shards", "shard IDs separated by commas, such as 0,2"))
+}
+
+/// Waits until the list includes every acknowledged change, except those of `skipped_shards`.
+async fn catch_up(
+    context: &HandlerContext,
+    headers: &HeaderMap,
+    product: Option<ProductId>,
+    skipped_shards: &[ShardId],
+    deadline: Instant,
+) -> Result<(), Problem> {
+    if skipped_shards.is_empty() {
+        return context.catch_up_product_group(headers, product, deadline).await;
+    }
+    context.authenticator.authorize_role(headers, Role::Viewer)?;
+    // Waits for all other shards, because the one that knows the product's lanes may be skipped.
+    let shards = (0..context.backend.shard_client.shard_count()).map(ShardId);
+    context.catch_up_shards(shards.filter(|shard| !skipped_shards.contains(shard)).collect(), deadline).await
 }
 
 /// An object type that has list endpoints.
@@ -78,6 +115,7 @@ pub(super) trait ListItem: Sized + Send + Sync + 'static {
     fn read_page(
         list_reader: &dyn ReservationAndOrderLister,
         filter: ListFilter<Self::Status>,
+        skipped_shards: Vec<ShardId>,
         after: Option<Self::Id>,
         limit: usize,
     ) -> impl Future<Output = Result<ListPage<Self>, ListQueryUnavailable>> + Send;
@@ -107,10 +145,11 @@ impl ListItem for ReservationView {
     fn read_page(
         list_reader: &dyn ReservationAndOrderLister,
         filter: ListFilter<ReservationStatus>,
+        skipped_shards: Vec<ShardId>,
         after: Option<ReservationId>,
         limit: usize,
     ) -> impl Future<Output = Result<ListPage<Self>, ListQueryUnavailable>> + Send {
-        list_reader.list_reservations(filter, after, limit)
+        list_reader.list_reservations(filter, skipped_shards, after, limit)
     }
 }
 
@@ -134,10 +173,11 @@ impl ListItem for OrderView {
     fn read_page(
         list_reader: &dyn ReservationAndOrderLister,
         filter: ListFilter<OrderStatus>,
+        skipped_shards: Vec<ShardId>,
         after: Option<OrderId>,
         limit: usize,
     ) -> impl Future<Output = Result<ListPage<Self>, ListQueryUnavailable>> + Send {
-        list_reader.list_orders(filter, after, limit)
+        list_reader.list_orders(filter, skipped_shards, after, limit)
     }
 }
 
@@ -147,22 +187,26 @@ pub(super) async fn list_for_buyer<T: ListItem>(
     State(context): State<HandlerContext>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let query = request.parse_query(&["limit", "after", "status", "reference", "group", "consistent"])?;
+    let query = request.parse_query(&[
+        "limit",
+        "after",
+        "status",
+        "reference",
+        "group",
+        "consistent",
+        "skip_shards",
+    ])?;
+    let skipped_shards = parse_skipped_shards(&query)?;
     let (limit, after, status) = (query.limit()?, query.after_cursor()?, query.status()?);
     let (reference, consistent) = (query.merchant_reference()?, query.wants_consistent_read()?);
     let product_group = query.group()?;
     let ReadPermission { buyer, audience } = context.authenticator.authorize_read(&request.headers)?;
     if consistent {
-        context
-            .catch_up_product_group(
-                &request.headers,
-                product_group.as_ref().map(ProductId::from),
-                request.deadline,
-            )
-            .await?;
+        let product = product_group.as_ref().map(ProductId::from);
+        catch_up(&context, &request.headers, product, &skipped_shards, request.deadline).await?;
     }
     let filter = ListFilter { product: None, group: product_group, reference, buyer, status };
-    page_response::<T>(&context, request.deadline, filter, after, limit, audience).await
+    page_response::<T>(&context, request.deadline, filter, skipped_shards, after, limit, audience).await
 }
 
 /// Lists a product's reservations or orders.
@@ -171,30 +215,52 @@ async fn list_for_product<T: ListItem>(
     PathId(product): PathId<ProductId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let query = request.parse_query(&["limit", "after", "status", "buyer_id", "reference", "consistent"])?;
+    let query = request.parse_query(&[
+        "limit",
+        "after",
+        "status",
+        "buyer_id",
+        "reference",
+        "consistent",
+        "skip_shards",
+    ])?;
+    let skipped_shards = parse_skipped_shards(&query)?;
     let (limit, after, status, buyer) =
         (query.limit()?, query.after_cursor()?, query.status()?, query.buyer()?);
     let (reference, consistent) = (query.merchant_reference()?, query.wants_consistent_read()?);
     context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
-    products::check_product_exists(&context, &product, request.deadline).await?;
+    if !skipped_shards.contains(&context.shard_of(&product)) {
+        products::check_product_exists(&context, &product, request.deadline).await?;
+    }
     if consistent {
-        context.catch_up_product_group(&request.headers, Some(product.clone()), request.deadline).await?;
+        catch_up(&context, &request.headers, Some(product.clone()), &skipped_shards, request.deadline)
+            .await?;
     }
     let filter = ListFilter { product: Some(product), group: None, reference, buyer, status };
-    page_response::<T>(&context, request.deadline, filter, after, limit, ResponseAudience::Observer).await
+    page_response::<T>(
+        &context,
+        request.deadline,
+        filter,
+        skipped_shards,
+        after,
+        limit,
+        ResponseAudience::Observer,
+    )
+    .await
 }
 
 async fn page_response<T: ListItem>(
     context: &HandlerContext,
     deadline: Instant,
     filter: ListFilter<T::Status>,
+    skipped_shards: Vec<ShardId>,
     after: Option<T::Id>,
     limit: usize,
     audience: ResponseAudience,
 ) -> Result<Response, Problem> {
     let page = with_deadline(
         deadline,
-        T::read_page(&*context.backend.reservation_and_order_lister, filter, after, limit),
+        T::read_page(&*context.backend.reservation_and_order_lister, filter, skipped_shards, after, limit),
     )
     .await;
     let page = page.ok_or(SubmitError::Unavailable)??;

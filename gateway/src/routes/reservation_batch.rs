@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Instant;
 
+use axum::body::{Body, Bytes, to_bytes};
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -16,6 +17,7 @@ use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use serde_json::value::RawValue;
 use telemetry::traces::Span;
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::coop::unconstrained;
 
 use super::reservation_steps::{
@@ -30,7 +32,7 @@ use crate::bot_challenge::ChallengeScope;
 use crate::context::{CommandOutput, HandlerContext, with_deadline};
 use crate::idempotency::IdempotencyKey;
 use crate::identity::Role;
-use crate::limits::ShardPermit;
+use crate::limits::{SMALL_BODY_BYTES_MAX, ShardPermit};
 use crate::openapi::{AuthRequirement, parameters, post};
 use crate::problem::{Problem, ProblemVerbosity};
 use crate::view::{AttemptResultJson, BatchResultsJson, GrantedReservation};
@@ -81,10 +83,7 @@ async fn reserve_batch(
     // could time out with unknown outcomes.
     let (deadline, start_by) = (request.deadline, request.deadline - context.request_timeout / 2);
     request.deadline = start_by;
-    let declared_bytes = request.body_length().map_or(BODY_BYTES_MAX, |bytes| bytes.min(BODY_BYTES_MAX));
-    let mut body_permit = context.batch_capacity.acquire_body_bytes(declared_bytes, start_by).await?;
-    let bytes = request.read_raw_body(BODY_BYTES_MAX).await?;
-    drop(body_permit.split(declared_bytes.saturating_sub(bytes.len())));
+    let (bytes, body_permit) = read_body(&context, &mut request).await?;
     let BatchBody { attempts } = body::parse(&bytes)?;
     if let Some(span) = Span::current() {
         span.set_attribute("attempts", i64::try_from(attempts.len()).unwrap_or(i64::MAX));
@@ -95,12 +94,49 @@ async fn reserve_batch(
     let mut results: Vec<_> = attempts.iter().map(|_| None).collect();
     // Without `unconstrained`, tokio's cooperative budget would allow only 128 shard replies per poll.
     with_deadline(deadline, unconstrained(batch.run(&attempts, &mut results))).await;
+    drop(bytes);
     let results = results.into_iter().map(|result| AttemptResultJson {
         result: result.unwrap_or_else(|| batch.finish_attempt(Err(SubmitError::OutcomeUnknown.into()))),
         problem_style,
         stream_ticket_keys: &context.stream_ticket_keys,
     });
-    Ok(responses::json_response(StatusCode::OK, &BatchResultsJson { results: results.collect() }))
+    let (head, json) =
+        responses::json_response(StatusCode::OK, &BatchResultsJson { results: results.collect() })
+            .into_parts();
+    let json = to_bytes(json, usize::MAX).await.map_err(|_| Problem::internal())?;
+    Ok(Response::from_parts(
+        head,
+        Body::from(Bytes::from_owner(CountedResponse { json, _permit: body_permit })),
+    ))
+}
+
+/// Waits for room for the body, and reads it. A body of unknown length counts as small until it outgrows that.
+async fn read_body(
+    context: &HandlerContext,
+    request: &mut ApiRequest,
+) -> Result<(Bytes, OwnedSemaphorePermit), Problem> {
+    let (declared_bytes, deadline) = (request.body_length(), request.deadline);
+    let acquire =
+        |bytes: usize| context.batch_capacity.acquire_body_bytes(bytes.min(BODY_BYTES_MAX), deadline);
+    let mut permit = acquire(declared_bytes.unwrap_or(SMALL_BODY_BYTES_MAX)).await?;
+    if declared_bytes.is_none() && request.is_body_longer_than(SMALL_BODY_BYTES_MAX).await? {
+        permit = acquire(BODY_BYTES_MAX).await?;
+    }
+    let bytes = request.read_raw_body(BODY_BYTES_MAX).await?;
+    drop(permit.split(permit.num_permits().saturating_sub(bytes.len())));
+    Ok((bytes, permit))
+}
+
+/// A response repeats the request's metadata, so it keeps the request's share of memory until it is sent.
+struct CountedResponse {
+    json: Bytes,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl AsRef<[u8]> for CountedResponse {
+    fn as_ref(&self) -> &[u8] {
+        &self.json
+    }
 }
 
 /// What the attempts of one request have in common.

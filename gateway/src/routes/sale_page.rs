@@ -39,6 +39,13 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
         )
         .error_codes(&[ErrorCode::Unavailable])
         .register(table, RouteCategory::Shop, get_settings_and_products);
+    get("/v1/shop/{group}/settings", "get_sale_page_settings", "Retrieve a sale page's settings")
+        .description(
+            "Responds for any group, so that a buyer can still see an order and pay a hold after the products are \
+             archived.",
+        )
+        .json_response::<SalePageJson<'_>>(200, "Returns the settings, with an empty list of products.")
+        .register(table, RouteCategory::Shop, get_settings);
     get("/v1/shop/{group}/stock", "get_sale_page_stock", "Retrieve a sale page's stock")
         .description(
             "The response is the same for every client, and a CDN can cache it for a second. Retrieve the \
@@ -93,6 +100,15 @@ async fn get_settings_and_products(
         context.sale_page_data(&group, request.deadline).await?.catalog_json.clone(),
         CACHE_FOR_A_SECOND,
     ))
+}
+
+async fn get_settings(
+    State(context): State<HandlerContext>,
+    PathId(group): PathId<GroupId>,
+) -> Result<Response, Problem> {
+    let page =
+        SalePageJson::new(&group, context.sale_page.config()?, context.authenticator.buyer_auth(), &[]);
+    Ok(responses::json_response(StatusCode::OK, &page))
 }
 
 async fn get_stock(

@@ -12,6 +12,7 @@ use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
 use crate::body::WaitlistBody;
 use crate::context::HandlerContext;
+use crate::idempotency::IdempotencyKey;
 use crate::identity::Role;
 use crate::openapi::{AuthRequirement, delete, get};
 use crate::path_id::PathId;
@@ -25,7 +26,8 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
     join_operation(PATH, "join_waitlist", "Join a waitlist")
         .description(
             "Registers the buyer before the sale opens or while too few units are available. Free units become \
-             a hold for the earliest entry that fits. Repeating the request returns the same entry.",
+             a hold for the earliest entry that fits. Without an `Idempotency-Key`, a retry joins again once \
+             the entry has ended.",
         )
         .optional_request_body::<WaitlistBody>()
         .json_response::<WaitlistEntryJson<'_>>(200, "Returns the buyer's entry.")
@@ -37,11 +39,13 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
         .json_response::<WaitlistEntryJson<'_>>(200, "Returns the buyer's entry.")
         .register(table, RouteCategory::Shop, get_waitlist_entry);
     delete(PATH, "leave_waitlist", "Leave a waitlist")
+        .accepts_idempotency_key()
         .requires_auth(AuthRequirement::Buyer)
         .response(204, OpenApiResponse::new("The entry is removed, and an offered hold is cancelled."))
         .error_codes(&[ErrorCode::Conflict])
         .register(table, RouteCategory::Shop, leave_waitlist);
     delete("/v1/products/{id}/waitlist/entries", "clear_waitlist", "Clear a waitlist")
+        .accepts_idempotency_key()
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .response(204, OpenApiResponse::new("All entries are removed. Holds that were offered stay."))
         .error_codes(&[ErrorCode::Conflict])
@@ -86,8 +90,13 @@ async fn clear_waitlist(
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     context.authenticator.authorize_role(&request.headers, Role::Admin)?;
+    let key = IdempotencyKey::scoped_from_optional_header(
+        &request.headers,
+        Role::Admin.idempotency_namespace(),
+        format_args!("clear waitlist {product}"),
+    )?;
     let shard = context.shard_of(&product);
     let command = Command::Access(Box::new(AccessCommand::ClearWaitlist(product)));
-    context.submit(shard, command, None, request.deadline).await?;
-    Ok(responses::no_content_response())
+    let output = context.submit(shard, command, key, request.deadline).await?;
+    Ok(responses::with_replayed_header(responses::no_content_response(), output.replayed))
 }

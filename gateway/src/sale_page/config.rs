@@ -39,6 +39,8 @@ pub struct ShopProfile {
     pub checkout_url: Option<String>,
     #[schema(inline)]
     pub contact: ContactDetails,
+    /// Whether the page asks Stripe to send the buyer a receipt.
+    pub stripe_receipts: bool,
 }
 
 /// The contact details that a buyer enters.

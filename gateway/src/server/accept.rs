@@ -13,6 +13,7 @@ use tokio::task::JoinSet;
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
+use super::arrival::{UnreadInput, Watermark};
 use super::connection_slots::{AcceptedClient, ConnectionSlots, WAITING_CLIENT_CHECK_INTERVAL};
 use super::eviction::ConnectionActivity;
 use super::{connection, socket};
@@ -68,15 +69,42 @@ async fn serve_until_drained(
         app.connection_config().worker_runtimes.first(),
         supervise_publisher(app.clone()),
     );
+    let mut watermark_tasks = JoinSet::new();
+    let workers = start_workers(&app.connection_config().worker_runtimes, &mut watermark_tasks);
+    // A runtime polls its main future out of turn, so the accept loop has a watermark of its own, which is
+    // polled right after the loop.
+    let watermark = Watermark::default();
+    let backlog = UnreadInput::new(watermark.clone(), app.connection_config().listening_since_us);
+    let mut accepting = Box::pin(accept_loop(&listener, &backlog, &workers, &app, &stop, &mut connections));
     tokio::select! {
-        () = accept_loop(&listener, &app, &stop, &mut connections) => {}
+        biased;
         () = wait_for_shutdown(&app, shutdown) => {}
+        () = backlog.track(accepting.as_mut()) => {}
+        () = tokio::task::coop::unconstrained(watermark.run()) => {}
     }
+    drop(accepting);
     drop(listener);
     stop.cancel();
     app.context().close_streams();
     publisher_task.shutdown().await;
     drain(&app, connections).await
+}
+
+/// A runtime that serves connections.
+struct Worker<'r> {
+    /// `None` for the current runtime.
+    runtime: Option<&'r Handle>,
+    watermark: Watermark,
+}
+
+/// Returns a worker for each of `runtimes`, or for the current runtime if there are none.
+fn start_workers<'r>(runtimes: &'r [Handle], watermark_tasks: &mut JoinSet<()>) -> Vec<Worker<'r>> {
+    let start = |index: usize| {
+        let worker = Worker { runtime: runtimes.get(index), watermark: Watermark::default() };
+        spawn_on_worker(watermark_tasks, worker.runtime, worker.watermark.clone().run());
+        worker
+    };
+    (0..runtimes.len().max(1)).map(start).collect()
 }
 
 /// Waits for the shutdown signal, then gives load balancers time to see that this node is draining.
@@ -96,13 +124,15 @@ async fn supervise_publisher(app: App) {
 
 async fn accept_loop(
     listener: &TcpListener,
+    backlog: &UnreadInput,
+    workers: &[Worker<'_>],
     app: &App,
     stop: &CancellationToken,
     connections: &mut JoinSet<()>,
 ) {
     let config = app.connection_config();
     let mut listener = socket::ConfiguredListener::new(listener, config.stalled_response_timeout);
-    let mut workers = config.worker_runtimes.iter().cycle();
+    let mut workers = workers.iter().cycle();
     let (mut slots, retry_after_backoff) =
         (ConnectionSlots::new(config.connections_max), AdaptiveBackoff::new());
     // At the connection limit, a new client waits for a free slot. On each tick, waiting clients may evict
@@ -123,9 +153,12 @@ async fn accept_loop(
                     refuse_connection(app, &client.stream, &problem.with_retry_after(retry_after_backoff.record_rejection()));
                 }
             }
-            accepted = listener.accept(), if slots.has_room_in_queue() => match accepted {
+            accepted = listener.accept(backlog), if slots.has_room_in_queue() => match accepted {
                 Ok((stream, peer_ip)) => match app.admit_connection(peer_ip) {
-                    Ok(permit) => slots.push(AcceptedClient { stream, peer_ip, permit }, connections.len()),
+                    Ok(permit) => {
+                        let client = AcceptedClient { stream, peer_ip, permit, connected_at_us: backlog.since_us() };
+                        slots.push(client, connections.len());
+                    }
                     Err(problem) => refuse_connection(app, &stream, &problem),
                 },
                 Err(error) => handle_accept_error(error).await,
@@ -133,29 +166,30 @@ async fn accept_loop(
         }
         while let Some((client, activity)) = slots.admit_next(connections.len()) {
             retry_after_backoff.record_served();
-            spawn_connection(connections, workers.next(), client, activity, app.clone(), stop.clone());
+            let worker = workers.next().expect("there is at least one worker");
+            spawn_connection(connections, worker, client, activity, app.clone(), stop.clone());
         }
     }
 }
 
-/// Spawns the connection task on `worker`, or on the current runtime if there is none.
 fn spawn_connection(
     connections: &mut JoinSet<()>,
-    worker: Option<&Handle>,
+    worker: &Worker<'_>,
     mut client: AcceptedClient,
     activity: Arc<ConnectionActivity>,
     app: App,
     stop: CancellationToken,
 ) {
-    if let Some(worker) = worker {
+    if let Some(runtime) = worker.runtime {
         // `from_std` registers the socket with the reactor of the current runtime context.
-        let _context = worker.enter();
+        let _context = runtime.enter();
         client.stream = match client.stream.into_std().and_then(TcpStream::from_std) {
             Ok(stream) => stream,
             Err(error) => return tracing::warn!(%error, "failed to move a connection to a worker thread"),
         };
     }
-    spawn_on_worker(connections, worker, connection::run(client, activity, app, stop));
+    let task = connection::run(client, worker.watermark.clone(), activity, app, stop);
+    spawn_on_worker(connections, worker.runtime, task);
 }
 
 /// Spawns a task on `worker`, or on the current runtime if there is none.

@@ -13,6 +13,9 @@ pub struct ConnectionConfig {
     pub tls: Option<HttpsAcceptor>,
     /// Runtimes to distribute connections across. If empty, connections run on the accepting runtime.
     pub worker_runtimes: Vec<Handle>,
+    /// A [`platform::micros_since_boot`] value from before the listener was bound. Requests may have waited
+    /// in its backlog since then.
+    pub listening_since_us: u64,
     /// Maximum number of open connections. At the limit, the server closes an existing connection to admit a
     /// new client. If no connection can be closed, the new client gets a 503.
     pub connections_max: usize,
@@ -41,6 +44,7 @@ impl Default for ConnectionConfig {
         ConnectionConfig {
             tls: None,
             worker_runtimes: Vec::new(),
+            listening_since_us: platform::micros_since_boot(),
             connections_max: 20_000,
             header_bytes_max: 16 * 1024,
             header_read_timeout: Duration::from_secs(30),

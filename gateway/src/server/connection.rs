@@ -23,10 +23,10 @@ use hyper_util::rt::TokioIo;
 use hyper_util::server::graceful::GracefulConnection;
 use prometheus_client::metrics::gauge::Gauge;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
 use tokio_rustls::server::TlsStream;
 use tokio_util::sync::CancellationToken;
 
+use super::arrival::{DatedStream, REQUEST_DATE_US, RequestDates, Watermark};
 use super::connection_slots::AcceptedClient;
 use super::disconnect::{DisconnectDetector, StreamingFlag};
 use super::eviction::ConnectionActivity;
@@ -38,7 +38,7 @@ use super::tls::{HttpsAcceptor, is_http2};
 use crate::app::App;
 use crate::identity::unverified_bearer_token;
 use crate::limits::ClientPermit;
-use crate::routes::is_polled_path;
+use crate::routes::{IMPORT_PREVIEW_PATH, is_polled_path};
 use crate::self_wake_filter;
 use crate::streams::is_sse_response;
 
@@ -52,15 +52,19 @@ const CONNECTION_CLOSE: HeaderValue = HeaderValue::from_static("close");
 /// complete. The connection counts against its client's connection limit for that whole time.
 pub(super) async fn run(
     client: AcceptedClient,
+    watermark: Watermark,
     activity: Arc<ConnectionActivity>,
     app: App,
     stop: CancellationToken,
 ) {
     let _open_connection_guard = OpenConnectionGuard::new(&app.metrics().open_connections);
     activity.register_task().await;
-    let AcceptedClient { stream, peer_ip, permit: connection_limit_permit } = client;
+    let AcceptedClient { stream, peer_ip, permit: connection_limit_permit, connected_at_us } = client;
+    let dates = Arc::new(RequestDates::new(watermark, connected_at_us));
+    let stream = DatedStream { tcp: stream, dates: Arc::clone(&dates) };
     let connection = Connection {
         peer: peer_ip,
+        dates,
         connection_limit_permit,
         activity,
         app,
@@ -71,10 +75,11 @@ pub(super) async fn run(
         None => {
             let streaming = StreamingFlag::default();
             let io = DisconnectDetector::new(stream, streaming.clone());
-            connection.serve_http1(io, AsFd::as_fd, &streaming).await;
+            let serving = pin!(connection.serve_http1(io, AsFd::as_fd, &streaming));
+            connection.dates.input.track(serving).await;
         }
         // Boxed, so that the future of a plaintext connection does not include the TLS state.
-        Some(tls) => Box::pin(connection.serve_tls(stream, tls)).await,
+        Some(tls) => connection.dates.input.track(Box::pin(connection.serve_tls(stream, tls)).as_mut()).await,
     }
     if connection.activity.was_evicted() {
         connection.app.metrics().connections_evicted.inc();
@@ -86,6 +91,7 @@ pub(super) async fn run(
 
 struct Connection {
     peer: IpAddr,
+    dates: Arc<RequestDates>,
     connection_limit_permit: ClientPermit,
     activity: Arc<ConnectionActivity>,
     app: App,
@@ -94,18 +100,18 @@ struct Connection {
 }
 
 impl Connection {
-    async fn serve_tls(&self, stream: TcpStream, tls: &HttpsAcceptor) {
+    async fn serve_tls(&self, stream: DatedStream, tls: &HttpsAcceptor) {
         let handshake = tokio::select! {
             handshake = tls.accept(stream, self.app.connection_config().header_read_timeout) => handshake,
             () = wait_for_stop_and_grace_period(&self.stop) => return,
         };
+        self.dates.record_handshake();
         match handshake {
             Ok(stream) if is_http2(&stream) => self.serve_http2(stream).await,
-            // `DisconnectDetector` does not work with TLS, so it is left out here. If a client leaves a
-            // server-sent event (SSE) stream, the server notices only after it has written two more
-            // keep-alive messages to the stream.
             Ok(stream) => {
-                self.serve_http1(stream, |stream| stream.get_ref().0.as_fd(), &StreamingFlag::default()).await
+                let streaming = StreamingFlag::default();
+                let io = DisconnectDetector::new(stream, streaming.clone());
+                self.serve_http1(io, |io| io.get_ref().get_ref().0.as_fd(), &streaming).await
             }
             Err(error) => {
                 self.app.metrics().record_handshake_failure(error.reason());
@@ -124,7 +130,7 @@ impl Connection {
         let service = service_fn(|request: Request<Incoming>| {
             self.has_received_request.store(true, Ordering::Relaxed);
             self.activity.set_busy();
-            streaming.set(false);
+            streaming.set(request.uri().path() == IMPORT_PREVIEW_PATH);
             let head_check = http1::check_head(&request);
             let is_last_request = head_check.is_err() || self.should_close_after(&request);
             let (app, peer) = (self.app.clone(), Some(self.peer));
@@ -135,11 +141,13 @@ impl Connection {
                     fetch.then(move |()| app.respond_unless_head_invalid(head_check, peer, request)),
                 )),
             };
+            let response_future = REQUEST_DATE_US.scope(self.dates.date_request(), response_future);
             // Boxed, because hyper reserves space for this future for the lifetime of the connection, and
             // most connections are idle or streaming.
             Box::pin(response_future.map(move |mut response| {
                 streaming.set(is_sse_response(&response));
                 self.activity.record_response(&response);
+                self.dates.record_response();
                 if is_last_request || self.activity.try_claim_close_request(&response) {
                     response.headers_mut().insert(CONNECTION, CONNECTION_CLOSE);
                 }
@@ -147,7 +155,7 @@ impl Connection {
             }))
         });
         let config = self.app.connection_config();
-        let timer = RequestHeadTimer::start(config, Arc::clone(&self.activity));
+        let timer = RequestHeadTimer::start(config, Arc::clone(&self.activity), Arc::clone(&self.dates));
         let io = TokioIo::new(timer.wrap_stream(io, socket_of));
         let connection = http1::connection_builder(config, timer).serve_connection(io, service);
         self_wake_filter::wrap_connection(self.drive(connection, pending())).await;
@@ -158,7 +166,7 @@ impl Connection {
     /// The connection shuts down gracefully in three cases: its first request does not arrive within the
     /// header read timeout, no request arrives during a whole idle timeout period, or it is evicted to make
     /// room for a new client. It closes immediately if the client stops reading responses.
-    async fn serve_http2(&self, stream: TlsStream<TcpStream>) {
+    async fn serve_http2(&self, stream: TlsStream<DatedStream>) {
         let has_recent_request = AtomicBool::new(false);
         let connection_state = Http2ConnectionState::new(Arc::clone(&self.activity));
         let service = service_fn(|request: Request<Incoming>| {
@@ -169,11 +177,13 @@ impl Connection {
             }
             let (app, peer, request_connection_state) =
                 (self.app.clone(), self.peer, connection_state.start_request());
+            let (date_us, dates) = (self.dates.date_request(), Arc::clone(&self.dates));
             async move {
                 if let Some(fetch) = fetch_missing_jwt_key(&app, request.headers()) {
                     fetch.await;
                 }
-                let response = app.clone().respond(Some(peer), request).await;
+                let response = REQUEST_DATE_US.scope(date_us, app.clone().respond(Some(peer), request)).await;
+                dates.record_response();
                 Ok::<_, Infallible>(request_connection_state.finish_request(response))
             }
         });

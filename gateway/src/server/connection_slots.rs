@@ -46,6 +46,8 @@ pub(super) struct AcceptedClient {
     pub(super) stream: TcpStream,
     pub(super) peer_ip: IpAddr,
     pub(super) permit: ClientPermit,
+    /// A lower bound on when the client connected, as [`platform::micros_since_boot`].
+    pub(super) connected_at_us: u64,
 }
 
 /// The stage of a client's wait, which determines the connections that may be evicted for it.

@@ -1,4 +1,5 @@
-//! Socket wrapper that detects when the client of a server-sent event (SSE) stream disconnects.
+//! Socket wrapper that detects when the client of a server-sent event (SSE) stream or an import preview
+//! disconnects.
 
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
@@ -8,9 +9,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::TcpStream;
 
-/// Shared flag that is set while a connection sends an SSE stream.
+/// Shared flag that is set while a connection sends an SSE stream or previews an import.
 #[derive(Clone, Default)]
 pub(super) struct StreamingFlag(Arc<AtomicBool>);
 
@@ -20,52 +20,67 @@ impl StreamingFlag {
     }
 }
 
-/// Socket that treats EOF as a disconnect while an SSE stream is being sent.
+/// Socket that treats EOF as a disconnect while its [`StreamingFlag`] is set.
 ///
 /// A client may half-close after its request and still read the response, so EOF is normally ignored. But a
 /// browser also sends EOF to close an SSE stream, and hyper alone would notice only on its second write after
 /// that. An idle stream writes only a heartbeat every 15 seconds. Without this wrapper, a closed stream would
 /// count toward the server's limit of open streams for up to 30 more seconds.
-pub(super) struct DisconnectDetector {
-    socket: TcpStream,
+pub(super) struct DisconnectDetector<S> {
+    socket: S,
     streaming: StreamingFlag,
+    /// A byte that was read to check for EOF. A TLS stream cannot peek.
+    read_ahead: Option<u8>,
 }
 
-impl DisconnectDetector {
-    pub(super) fn new(socket: TcpStream, streaming: StreamingFlag) -> DisconnectDetector {
-        DisconnectDetector { socket, streaming }
+impl<S: AsyncRead + Unpin> DisconnectDetector<S> {
+    pub(super) fn new(socket: S, streaming: StreamingFlag) -> DisconnectDetector<S> {
+        DisconnectDetector { socket, streaming, read_ahead: None }
     }
 
-    fn check_connected(&self, cx: &mut Context<'_>) -> io::Result<()> {
-        if !self.streaming.0.load(Ordering::Relaxed) {
+    pub(super) fn get_ref(&self) -> &S {
+        &self.socket
+    }
+
+    fn check_connected(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
+        if !self.streaming.0.load(Ordering::Relaxed) || self.read_ahead.is_some() {
             return Ok(());
         }
-        // A pending peek registers the waker, so EOF from the client wakes the task.
-        match self.socket.poll_peek(cx, &mut ReadBuf::new(&mut [0])) {
-            Poll::Ready(Ok(0)) => Err(io::ErrorKind::BrokenPipe.into()),
-            Poll::Ready(Err(error)) => Err(error),
-            Poll::Ready(Ok(_)) | Poll::Pending => Ok(()),
+        let mut byte = [0];
+        let mut buffer = ReadBuf::new(&mut byte);
+        // A pending read registers the waker, so EOF from the client wakes the task.
+        if Pin::new(&mut self.socket).poll_read(cx, &mut buffer)?.is_ready() {
+            self.read_ahead = Some(*buffer.filled().first().ok_or(io::ErrorKind::BrokenPipe)?);
+            // hyper may be waiting for this byte.
+            cx.waker().wake_by_ref();
         }
+        Ok(())
     }
 }
 
-impl AsFd for DisconnectDetector {
+impl<S: AsFd> AsFd for DisconnectDetector<S> {
     fn as_fd(&self) -> BorrowedFd<'_> {
         self.socket.as_fd()
     }
 }
 
-impl AsyncRead for DisconnectDetector {
+impl<S: AsyncRead + Unpin> AsyncRead for DisconnectDetector<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.socket).poll_read(cx, buffer)
+        let Some(byte) = self.read_ahead.take_if(|_| buffer.remaining() > 0) else {
+            return Pin::new(&mut self.socket).poll_read(cx, buffer);
+        };
+        buffer.put_slice(&[byte]);
+        // Read on, or an upload would arrive one byte at a time.
+        let _has_more = Pin::new(&mut self.socket).poll_read(cx, buffer)?;
+        Poll::Ready(Ok(()))
     }
 }
 
-impl AsyncWrite for DisconnectDetector {
+impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for DisconnectDetector<S> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.socket).poll_write(cx, bytes)
     }

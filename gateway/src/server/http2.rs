@@ -22,9 +22,11 @@ use crate::streams::is_sse_response;
 
 /// Maximum concurrent requests per connection. Browsers use at most 100.
 const CONCURRENT_STREAMS_MAX: u32 = 128;
-/// Flow-control windows for request bodies, per stream and per connection.
+/// Flow-control window for a request's body.
 const STREAM_WINDOW_BYTES: u32 = 64 * 1024;
-const CONNECTION_WINDOW_BYTES: u32 = 256 * 1024;
+/// A batch that waits its turn leaves its body unread. With a smaller window, such batches would stall the
+/// connection's other requests, including the batch that they wait for.
+const CONNECTION_WINDOW_BYTES: u32 = CONCURRENT_STREAMS_MAX * STREAM_WINDOW_BYTES;
 /// Maximum buffered bytes per response.
 const SEND_BUFFER_BYTES: usize = 64 * 1024;
 

@@ -1,6 +1,7 @@
 //! HTTP server: accepts, serves and drains connections.
 
 mod accept;
+mod arrival;
 mod config;
 mod connection;
 mod connection_slots;
@@ -15,5 +16,6 @@ mod tls;
 mod unread_responses;
 
 pub use accept::{DrainReport, serve};
+pub(crate) use arrival::request_date_us;
 pub use config::ConnectionConfig;
 pub use tls::HttpsAcceptor;

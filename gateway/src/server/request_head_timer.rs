@@ -17,6 +17,7 @@ use std::time::{Duration, Instant};
 use hyper::rt::{Sleep, Timer};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
+use super::arrival::RequestDates;
 use super::eviction::ConnectionActivity;
 use super::socket;
 use crate::server::ConnectionConfig;
@@ -30,6 +31,7 @@ struct TimerState {
     header_read_timeout: Duration,
     idle_timeout: Duration,
     activity: Arc<ConnectionActivity>,
+    dates: Arc<RequestDates>,
     /// Whether bytes have arrived since the connection became idle.
     has_received_bytes: AtomicBool,
     deadline: Mutex<PhaseDeadline>,
@@ -51,7 +53,11 @@ enum ConnectionPhase {
 impl RequestHeadTimer {
     /// Starts the timeout for the first request. The idle timeout applies only after the connection has
     /// completed a request.
-    pub(super) fn start(config: &ConnectionConfig, activity: Arc<ConnectionActivity>) -> RequestHeadTimer {
+    pub(super) fn start(
+        config: &ConnectionConfig,
+        activity: Arc<ConnectionActivity>,
+        dates: Arc<RequestDates>,
+    ) -> RequestHeadTimer {
         let ConnectionConfig { header_read_timeout, idle_timeout, .. } = *config;
         let sleep = Box::pin(tokio::time::sleep(header_read_timeout));
         let deadline = Mutex::new(PhaseDeadline { phase: ConnectionPhase::New, sleep });
@@ -60,6 +66,7 @@ impl RequestHeadTimer {
             header_read_timeout,
             idle_timeout,
             activity,
+            dates,
             has_received_bytes,
             deadline,
         }))
@@ -87,6 +94,7 @@ impl RequestHeadTimer {
             deadline.phase = ConnectionPhase::Idle;
             deadline.sleep.as_mut().reset(idle_deadline);
             self.0.has_received_bytes.store(false, Ordering::Relaxed);
+            self.0.dates.record_http1_idle();
         }
     }
 
@@ -150,6 +158,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for ObservedStream<S> {
         // A read that completes without bytes (EOF or an error) ends the connection, so it does no harm to
         // set `has_received_bytes` for it too.
         if result.is_ready() {
+            self.timer.0.dates.record_http1_bytes();
             self.timer.0.has_received_bytes.store(true, Ordering::Relaxed);
         } else if self.timer.0.activity.is_marked_for_eviction()
             && !socket::has_unread_data(&(self.get_socket)(&self.stream))

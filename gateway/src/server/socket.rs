@@ -1,5 +1,6 @@
 //! Socket options for client connections.
 
+use std::future::poll_fn;
 use std::io;
 use std::mem::MaybeUninit;
 use std::net::IpAddr;
@@ -9,10 +10,14 @@ use std::time::Duration;
 use socket2::SockRef;
 use tokio::net::{TcpListener, TcpStream};
 
+use super::arrival::UnreadInput;
+
 /// Number of connections that the kernel queues until they are accepted, if `net.core.somaxconn` allows it. A
 /// burst of clients would overflow tokio's default of 128. The dropped clients would retransmit their SYN a
 /// second or more later, and so lose their place in the order of arrival.
 const LISTEN_BACKLOG: u16 = 4_096;
+/// Upper bound on the queued connections. BSD kernels queue half as many again as the backlog.
+const QUEUED_CONNECTIONS_MAX: u64 = LISTEN_BACKLOG as u64 * 3 / 2 + 1;
 
 /// A listener whose connections are configured by [`set_socket_options`]. They inherit the options from the
 /// listening socket, which saves three system calls per connection.
@@ -39,9 +44,17 @@ impl ConfiguredListener<'_> {
     }
 
     /// Accepts a connection. Cancel safe.
-    pub(super) async fn accept(&mut self) -> io::Result<(TcpStream, IpAddr)> {
+    pub(super) async fn accept(&mut self, backlog: &UnreadInput) -> io::Result<(TcpStream, IpAddr)> {
         loop {
-            let (stream, peer) = self.listener.accept().await?;
+            let accepted = poll_fn(|context| {
+                let result = self.listener.poll_accept(context);
+                if result.is_pending() {
+                    backlog.record_pending();
+                }
+                result
+            });
+            let (stream, peer) = accepted.await?;
+            backlog.record_read(1, || QUEUED_CONNECTIONS_MAX);
             if self.unconfigured_count > 0 {
                 self.unconfigured_count -= 1;
                 if let Err(error) = set_socket_options(&stream, self.send_timeout) {
@@ -81,7 +94,7 @@ mod tests {
         };
         let client = TcpStream::connect(listener.local_addr().expect("an address")).await.expect("connected");
         SockRef::from(&client).set_recv_buffer_size(1).expect("minimum receive buffer");
-        let (stream, _) = configured_listener.accept().await.expect("accepted");
+        let (stream, _) = configured_listener.accept(&UnreadInput::default()).await.expect("accepted");
         assert!(stream.nodelay().expect("a socket"));
         assert_eq!(
             SockRef::from(&stream).tcp_user_timeout().expect("a socket"),

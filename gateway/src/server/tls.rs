@@ -15,6 +15,8 @@ use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
+use super::arrival::DatedStream;
+
 const HANDSHAKE_TIMEOUT_MAX: Duration = Duration::from_secs(5);
 /// ALPN protocol ids, in order of preference.
 const ALPN_HTTP2: &[u8] = b"h2";
@@ -51,18 +53,18 @@ impl HttpsAcceptor {
     /// Performs the server handshake within `max_wait`, capped at five seconds.
     pub(super) async fn accept(
         &self,
-        stream: TcpStream,
+        stream: DatedStream,
         max_wait: Duration,
-    ) -> Result<TlsStream<TcpStream>, TlsAcceptError> {
+    ) -> Result<TlsStream<DatedStream>, TlsAcceptError> {
         let time_limit = max_wait.min(HANDSHAKE_TIMEOUT_MAX);
         timeout(time_limit, self.handshake(stream)).await.unwrap_or(Err(TlsAcceptError::Timeout(time_limit)))
     }
 
-    async fn handshake(&self, stream: TcpStream) -> Result<TlsStream<TcpStream>, TlsAcceptError> {
+    async fn handshake(&self, stream: DatedStream) -> Result<TlsStream<DatedStream>, TlsAcceptError> {
         let mut first_byte = [0];
         // A TLS handshake starts with byte 22; an HTTP request starts with an uppercase letter.
-        if stream.peek(&mut first_byte).await? > 0 && first_byte[0].is_ascii_uppercase() {
-            reject_plain_http(stream).await?;
+        if stream.tcp.peek(&mut first_byte).await? > 0 && first_byte[0].is_ascii_uppercase() {
+            reject_plain_http(stream.tcp).await?;
             return Err(TlsAcceptError::PlainHttp);
         }
         Ok(self.0.accept(stream).await?)
@@ -75,7 +77,7 @@ impl fmt::Debug for HttpsAcceptor {
     }
 }
 
-pub(super) fn is_http2(stream: &TlsStream<TcpStream>) -> bool {
+pub(super) fn is_http2(stream: &TlsStream<DatedStream>) -> bool {
     stream.get_ref().1.alpn_protocol() == Some(ALPN_HTTP2)
 }
 

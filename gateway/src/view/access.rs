@@ -109,6 +109,8 @@ pub(crate) struct QueuePlaceJson<'a> {
     /// Null unless `ahead` is known and `state` is `admitting`.
     #[schema(required)]
     estimated_wait_seconds: Option<u64>,
+    /// Whether the buyers ahead will probably take every unit. False unless `ahead` is known.
+    stock_unlikely_to_last: bool,
     /// The time to wait before retrieving the place again. Null if the place will not change.
     #[schema(required)]
     poll_after_seconds: Option<u64>,
@@ -125,7 +127,7 @@ pub(crate) struct QueuePlaceJson<'a> {
 
 impl<'a> QueuePlaceJson<'a> {
     /// Returns `None` if `entry` is not a place in a queue.
-    pub(crate) fn new(group: &'a str, entry: &'a EntryView) -> Option<QueuePlaceJson<'a>> {
+    pub(crate) fn new(group: &'a str, entry: &'a EntryView, unsold_units: u64) -> Option<QueuePlaceJson<'a>> {
         let queue = entry.queue.as_ref()?;
         let status = match entry.status {
             EntryStatus::Waiting => "waiting",
@@ -144,6 +146,9 @@ impl<'a> QueuePlaceJson<'a> {
             position: entry.entries_ahead.map(|ahead| ahead + 1),
             ahead: entry.entries_ahead,
             estimated_wait_seconds: wait.map(|wait| wait.0.div_ceil(1_000)),
+            stock_unlikely_to_last: entry
+                .entries_ahead
+                .is_some_and(|ahead| queue.is_stock_unlikely_to_last(ahead, unsold_units)),
             poll_after_seconds: can_change.then(|| poll_after_secs(queue, entry)),
             expires_at: entry.expires_at.map(Timestamp),
             state: queue.state.api_name(),

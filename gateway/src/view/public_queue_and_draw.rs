@@ -28,6 +28,9 @@ pub(crate) struct QueueStatusJson<'a> {
     /// The estimated wait of a buyer who joins now. Null unless `state` is `admitting`.
     #[schema(required)]
     estimated_wait_seconds: Option<u64>,
+    /// Whether the buyers who wait will probably take every unit before a buyer who joins now is admitted.
+    #[schema(required)]
+    stock_unlikely_to_last: Option<bool>,
     #[schema(schema_with = schemas::time_or_null, required)]
     opens_at: Option<Timestamp>,
     /// The operator's message to buyers.
@@ -35,8 +38,8 @@ pub(crate) struct QueueStatusJson<'a> {
     message: Option<&'a str>,
 }
 
-impl<'a> From<&'a AccessView> for QueueStatusJson<'a> {
-    fn from(access: &'a AccessView) -> QueueStatusJson<'a> {
+impl<'a> QueueStatusJson<'a> {
+    pub(crate) fn new(access: &'a AccessView, unsold_units: u64) -> QueueStatusJson<'a> {
         let queue = access.queue.as_ref();
         let estimated_wait = queue.and_then(|queue| queue.estimated_wait(queue.waiting_count));
         QueueStatusJson {
@@ -46,6 +49,11 @@ impl<'a> From<&'a AccessView> for QueueStatusJson<'a> {
             waiting: queue.map(|queue| queue.waiting_count),
             admitted_total: queue.map(|queue| queue.admitted_total),
             estimated_wait_seconds: estimated_wait.map(|wait| wait.0.div_ceil(1_000)),
+            // Before the shuffle, every buyer has the same chance.
+            stock_unlikely_to_last: queue.map(|queue| {
+                queue.state != QueueState::Scheduled
+                    && queue.is_stock_unlikely_to_last(queue.waiting_count, unsold_units)
+            }),
             opens_at: queue.and_then(|queue| queue.settings.opens_at).map(Timestamp),
             message: queue.and_then(|queue| queue.settings.message.as_deref()),
         }
@@ -64,6 +72,9 @@ pub(crate) struct DrawJson<'a> {
     opens_at: Option<Timestamp>,
     #[schema(schema_with = schemas::time)]
     closes_at: Timestamp,
+    /// The closing times that the operator moved later before they passed, oldest first.
+    #[schema(value_type = Vec<String>)]
+    earlier_closing_times: Vec<Timestamp>,
     /// The hash that identifies the drand beacon, in hexadecimal.
     chain: String,
     /// The beacon round that decides the draw.
@@ -105,6 +116,7 @@ impl<'a> From<&'a DrawView> for DrawJson<'a> {
             status: progress.phase.api_name(),
             opens_at: settings.opens_at.map(Timestamp),
             closes_at: Timestamp(settings.closes_at),
+            earlier_closing_times: draw.earlier_closing_times.iter().copied().map(Timestamp).collect(),
             chain: hex::encode(settings.beacon_round.chain_hash),
             round: settings.beacon_round.round,
             round_due_at: Timestamp(settings.beacon_round.due_at),

@@ -61,7 +61,7 @@ async fn access_mode_defaults_to_open() {
     );
 
     let mode_response = set_access_mode(&gateway, &one_slot_queue_settings())
-        .idempotency_key("ignored")
+        .idempotency_key("queue")
         .await
         .assert_status(200);
     let defaults = json!({
@@ -76,9 +76,17 @@ async fn access_mode_defaults_to_open() {
     );
     assert_eq!(
         set_access_mode(&gateway, &json!({ "mode": "open" }))
-            .idempotency_key("ignored")
+            .idempotency_key("open")
             .await
             .assert_status(200),
+        open_mode_response
+    );
+
+    // A late retry does not undo the newer change.
+    let retry = set_access_mode(&gateway, &one_slot_queue_settings()).idempotency_key("queue");
+    assert_eq!(retry.await.assert_status(200), mode_response);
+    assert_eq!(
+        gateway.get(ACCESS_MODE_PATH).bearer_token(VIEWER_TOKEN).await.assert_status(200),
         open_mode_response
     );
 }

@@ -117,6 +117,7 @@ async fn cluster_change_is_validated_and_reports_replica_moves() {
         json!([{ "shard": 0, "from": [1], "to": [4], "stage": "adding", "behind": null, "reason": null }]);
     let expected = json!({
         "type": "add_nodes", "nodes": [node], "node": null, "replicas": 3, "done": false, "moves": moves, "waiting": null,
+        "started": true, "warnings": [],
     });
     assert_eq!(put_cluster_change(&add).await.assert_status(200), expected);
     let plan = put_cluster_change(&json!({ "type": "rebalance", "dry_run": true })).await.assert_status(200);
@@ -147,6 +148,9 @@ async fn cluster_change_is_validated_and_reports_replica_moves() {
             json!({ "type": "add_nodes", "nodes": [node, { "id": 5, "peer": "node-4:9080" }] }),
         ),
         ("nodes[0].peer", json!({ "type": "add_nodes", "nodes": [{ "id": 4, "peer": "node-4" }] })),
+        ("nodes", json!({ "type": "set_address" })),
+        ("node", json!({ "type": "abort", "node": 3 })),
+        ("replicas", json!({ "type": "abort", "replicas": 1 })),
         ("node", json!({ "type": "remove_node" })),
         ("node", json!({ "type": "rebalance", "node": 3 })),
         ("replicas", json!({ "type": "rebalance", "replicas": 2 })),

@@ -1,14 +1,19 @@
 //! Tests `POST /v1/reservations/batch`, which runs many reservation attempts in one request. Covers its
 //! format, its limits, and its agreement with the non-batch endpoint.
 
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::body::Body;
+use futures_util::future::OptionFuture;
+use futures_util::{FutureExt, StreamExt, stream};
 use gateway::{BotChallengeConfig, BuyerAuth, Config, LimiterConfig};
 use proptest::prelude::*;
 use proptest::strategy::ValueTree;
 use proptest::test_runner::TestRunner;
 use serde_json::{Map, Value, json};
+use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::timeout;
 
@@ -293,11 +298,38 @@ async fn batches_wait_for_capacity_and_keep_finished_results_at_the_deadline() {
     fixture.assert_metric("flashsale_attempts_total{outcome=\"outcome_unknown\"} 1").await;
 }
 
+fn gateway_with_512_mib() -> GatewayFixture {
+    GatewayFixture::new(Config { memory_limit_bytes: Some(512 << 20), ..test_config(BuyerAuth::Service) })
+}
+
+#[tokio::test(start_paused = true)]
+async fn slow_large_upload_delays_only_other_large_batches() {
+    let fixture = gateway_with_512_mib().with_phone_product().await;
+    // Each body arrives in two chunks, the second once `gate` is released.
+    let upload = |buyer: &str, padding_bytes: usize, gate: Option<oneshot::Receiver<()>>| {
+        let start = format!(r#"{{"attempts":[{}{}"#, attempt_json("phone", buyer), " ".repeat(padding_bytes));
+        let end = OptionFuture::from(gate).map(|_| "]}".to_owned());
+        let chunks = stream::iter([start]).chain(stream::once(end)).map(Ok::<_, Infallible>);
+        let request = fixture.post(BATCH_PATH).bearer_token(SERVICE_TOKEN);
+        tokio::spawn(
+            request.header("Content-Type", "application/json").body(Body::from_stream(chunks)).send(),
+        )
+    };
+    let (release, gate) = oneshot::channel();
+    let (slow, mut large) = (upload("ann", 300_000, Some(gate)), upload("bob", 300_000, None));
+    assert!(timeout(Duration::from_secs(1), &mut large).await.is_err(), "a second large batch waits");
+    assert_eq!(statuses(&batch_results(&upload("cy", 100_000, None).await.expect("no panic"))), [201]);
+    assert_eq!(statuses(&run_batch(&fixture, &[attempt_json("phone", "dee")]).await), [201]);
+    release.send(()).expect("the upload waits");
+    for upload in [slow, large] {
+        assert_eq!(statuses(&batch_results(&upload.await.expect("no panic"))), [201]);
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn concurrent_batch_uploads_are_limited() {
-    let (fixture, mut uploads) = (service_auth_gateway(), JoinSet::new());
-    // The server limits the total size of the batch bodies that it is reading. A body of unknown length
-    // counts as the maximum size, so 16 stalled uploads reach that limit.
+    let (fixture, mut uploads) = (gateway_with_512_mib(), JoinSet::new());
+    // A body of unknown length counts as 256 KiB at first, so 16 stalled uploads fill a pool of 4 MiB.
     for _ in 0..16 {
         fixture
             .post(BATCH_PATH)

@@ -45,6 +45,7 @@ mod queue_status;
 mod rate_and_load_limits;
 mod raw_http;
 mod refunds;
+mod request_dates;
 mod request_ids;
 mod reservation_edits;
 mod reservations_and_purchases;

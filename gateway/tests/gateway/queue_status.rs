@@ -60,7 +60,7 @@ async fn status_needs_no_credentials_and_is_cacheable() {
     assert!(wait.as_u64() >= Some(120), "two admissions at one a minute: {wait}");
     let expected = json!({
         "group": "phone", "mode": "queue", "state": "admitting", "waiting": 1, "admitted_total": 1,
-        "estimated_wait_seconds": null, "opens_at": null, "message": "One each",
+        "estimated_wait_seconds": null, "stock_unlikely_to_last": true, "opens_at": null, "message": "One each",
     });
     assert_eq!(status, expected);
     assert_eq!(response.header("cache-control"), Some("public, max-age=1"));
@@ -68,6 +68,25 @@ async fn status_needs_no_credentials_and_is_cacheable() {
         fixture.get(STATUS_PATH).bearer_token(SERVICE_TOKEN).buyer("bob").await.text(),
         response.text()
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn stock_is_unlikely_to_last_once_as_many_buyers_are_ahead_as_there_are_units() {
+    let fixture = queue_for_one_phone(gateway_without_buyer_auth()).await;
+    let forecasts = async || {
+        expire_cache().await;
+        let place = |buyer| fixture.post("/v1/groups/phone/queue").buyer(buyer);
+        let mut forecasts = Vec::new();
+        for request in [place("bob"), place("cyd"), fixture.get(STATUS_PATH)] {
+            forecasts.push(request.await.assert_status(200)["stock_unlikely_to_last"].take());
+        }
+        forecasts
+    };
+    assert_eq!(forecasts().await, [false, true, true]);
+    fixture.create_product("phone.blue", json!({ "stock": 5 })).await;
+    assert_eq!(forecasts().await, [false, false, false]);
+    fixture.admin_post("/v1/products/phone.blue/archive", "archive").await.assert_status(200);
+    assert_eq!(forecasts().await, [false, true, true]);
 }
 
 #[tokio::test]

@@ -97,6 +97,7 @@ fn access_rules() -> Vec<AccessRule> {
         access_rule("GET", "/v1/refunds/{id}", None, "11++++++", "11++++++"),
         access_rule("GET", "/v1/audit", None, "11++++++", "11++++++"),
         access_rule("GET", "/v1/cluster", None, "11++++++", "11++++++"),
+        access_rule("POST", "/v1/cluster/resume", None, "113333++", "113333++"),
         access_rule("GET", "/metrics", None, "11++++++", "11++++++"),
         access_rule("GET", "/healthz", None, "++++++++", "++++++++"),
         access_rule("GET", "/readyz", None, "++++++++", "++++++++"),

@@ -67,7 +67,7 @@ async fn sale_page_data_has_only_public_fields_and_reflects_changes() {
         "group": "phone", "identity": "jwt", "payment_form": "test_cards", "captcha": null,
         "shop": {
             "name": "<A & B>", "logo_url": null, "color": null, "login_url": null, "checkout_url": null,
-            "contact": "shipping",
+            "contact": "shipping", "stripe_receipts": false,
         },
         "products": [{
             "id": "phone.red", "name": "Phone", "description": null, "image_url": null,
@@ -93,6 +93,8 @@ async fn sale_page_data_has_only_public_fields_and_reflects_changes() {
     fixture.admin_post("/v1/products/phone.red/archive", "archive").await.assert_status(200);
     tokio::time::advance(Duration::from_secs(1)).await;
     fixture.get("/v1/shop/phone/stock").await.assert_problem(404, "not_found");
+    let settings = fixture.get("/v1/shop/phone/settings").await.assert_status(200);
+    assert_eq!((&settings["shop"], &settings["products"]), (&expected["shop"], &json!([])));
 }
 
 #[tokio::test]

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::{Request, Version};
-use gateway::{ConnectionConfig, HttpsAcceptor};
-use http_body_util::{BodyExt, Empty};
+use bytes::Bytes;
+use gateway::{BuyerAuth, Config, ConnectionConfig, HttpsAcceptor};
+use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use rustls::crypto::ring;
@@ -21,10 +22,11 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 use crate::draw_proof::{PROOF_PATH, close_and_commit_draw, open_draw};
-use crate::fixture::GatewayFixture;
-use crate::raw_http::{HEALTHZ_REQUEST, TestServer, raw_reservation_request, start_server};
+use crate::fixture::{GatewayFixture, SERVICE_TOKEN, test_config};
+use crate::raw_http::{HEALTHZ_REQUEST, TestServer, raw_reservation_request};
+use crate::request_dates::{DELAY, assert_dated_by};
 
-type Http2Client = http2::SendRequest<Empty<&'static [u8]>>;
+type Http2Client = http2::SendRequest<Full<Bytes>>;
 
 fn self_signed_certificate() -> (Arc<CertifiedKey>, CertificateDer<'static>) {
     let key = rcgen::KeyPair::generate().expect("valid key");
@@ -48,7 +50,12 @@ impl HttpsGateway {
         let (certified, trusted_cert) = self_signed_certificate();
         let served_key = watch::Sender::new(certified);
         let tls = Some(HttpsAcceptor::new(served_key.subscribe()));
-        let (fixture, server) = start_server(ConnectionConfig { tls, ..connection_config }).await;
+        let connection_config = ConnectionConfig { tls, ..connection_config };
+        // The memory limit is so low that large batches take turns.
+        let config =
+            Config { connection_config, memory_limit_bytes: Some(64 << 20), ..test_config(BuyerAuth::Open) };
+        let fixture = GatewayFixture::new(config).with_phone_product().await;
+        let server = TestServer::start(&fixture).await;
         HttpsGateway { fixture, server, served_key, trusted_cert }
     }
 
@@ -71,6 +78,14 @@ async fn connect(
     trusted_cert: &CertificateDer<'static>,
     protocols: &[&str],
 ) -> std::io::Result<TlsStream<TcpStream>> {
+    handshake(TcpStream::connect(address).await?, trusted_cert, protocols).await
+}
+
+async fn handshake(
+    stream: TcpStream,
+    trusted_cert: &CertificateDer<'static>,
+    protocols: &[&str],
+) -> std::io::Result<TlsStream<TcpStream>> {
     let mut roots = RootCertStore::empty();
     roots.add(trusted_cert.clone()).expect("valid certificate");
     let mut config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
@@ -79,7 +94,6 @@ async fn connect(
         .with_root_certificates(roots)
         .with_no_client_auth();
     config.alpn_protocols = protocols.iter().map(|protocol| protocol.as_bytes().to_vec()).collect();
-    let stream = TcpStream::connect(address).await?;
     let name = ServerName::try_from("shop").expect("valid DNS name");
     TlsConnector::from(Arc::new(config)).connect(name, stream).await
 }
@@ -105,7 +119,7 @@ async fn http2_multiplexes_requests() {
     let requests = (0..50).map(|_| {
         let mut client = client.clone();
         async move {
-            let request = Request::get("https://shop/v1/products/phone/stock").body(Empty::<&[u8]>::new());
+            let request = Request::get("https://shop/v1/products/phone/stock").body(Full::default());
             let response =
                 client.send_request(request.expect("valid request")).await.expect("the server responds");
             assert_eq!((response.status().as_u16(), response.version()), (200, Version::HTTP_2));
@@ -118,6 +132,23 @@ async fn http2_multiplexes_requests() {
     // Shutdown closes the connection even though the client keeps it open.
     assert_eq!(gateway.server.stop().await.aborted_connections, 0);
     connection.await.expect("task does not panic").expect("connection closes cleanly");
+}
+
+#[tokio::test]
+async fn waiting_batches_do_not_stall_their_http2_connection() {
+    let gateway = HttpsGateway::start(ConnectionConfig::default()).await;
+    let (mut client, _connection) = gateway.connect_http2(&["h2"]).await;
+    let body = Bytes::from(format!(r#"{{"attempts":[]{}}}"#, " ".repeat(400_000)));
+    let requests = (0..20).map(|_| {
+        let request = Request::post("https://shop/v1/reservations/batch")
+            .header("Authorization", format!("Bearer {SERVICE_TOKEN}"))
+            .header("Content-Type", "application/json");
+        client.send_request(request.body(Full::new(body.clone())).expect("valid request"))
+    });
+    for response in futures_util::future::join_all(requests).await {
+        assert_eq!(response.expect("the server responds").status(), 200);
+    }
+    gateway.server.stop().await;
 }
 
 #[tokio::test]
@@ -144,7 +175,7 @@ async fn http2_connection_stays_open_for_idle_timeout_after_a_request() {
     .await;
     let (mut client, connection) = gateway.connect_http2(&["h2"]).await;
     let sent_at = std::time::Instant::now();
-    let request = Request::get("https://shop/healthz").body(Empty::<&[u8]>::new());
+    let request = Request::get("https://shop/healthz").body(Full::default());
     assert_eq!(client.send_request(request.expect("valid request")).await.expect("a response").status(), 200);
     let closed = tokio::time::timeout(Duration::from_secs(20), connection).await.expect("the server closes");
     closed.expect("task does not panic").expect("the connection closes cleanly");
@@ -165,7 +196,7 @@ async fn http2_client_that_never_reads_is_disconnected() {
     let handshake = builder.initial_stream_window_size(0).handshake(TokioIo::new(stream)).await;
     let (mut client, connection) = handshake.expect("HTTP/2 handshake succeeds");
     let connection = tokio::spawn(connection);
-    let request = Request::get("https://shop/v1/products/phone/stock").body(Empty::<&[u8]>::new());
+    let request = Request::get("https://shop/v1/products/phone/stock").body(Full::<Bytes>::default());
     let response =
         client.send_request(request.expect("valid request")).await.expect("response headers arrive");
     assert_eq!(response.status(), 200);
@@ -190,7 +221,7 @@ async fn large_http2_download_may_be_slow_but_must_not_stall() {
     let (mut client, connection): (Http2Client, _) = handshake.expect("HTTP/2 handshake succeeds");
     let connection = tokio::spawn(connection);
     let request =
-        || Request::get(format!("https://shop{PROOF_PATH}")).body(Empty::new()).expect("valid request");
+        || Request::get(format!("https://shop{PROOF_PATH}")).body(Full::default()).expect("valid request");
 
     let mut body = client.send_request(request()).await.expect("response headers arrive").into_body();
     let (started_at, mut received) = (tokio::time::Instant::now(), 0);
@@ -218,7 +249,7 @@ async fn idle_and_busy_connections_are_evicted_at_connection_limit() {
     let (mut busy_client, busy_connection) = gateway.connect_http2(&["h2"]).await;
     idle_connection.await.expect("task does not panic").expect("the server closes the connection cleanly");
 
-    let request = || Request::get("https://shop/missing").body(Empty::new()).expect("valid request");
+    let request = || Request::get("https://shop/missing").body(Full::default()).expect("valid request");
     let keep_busy = async { while busy_client.send_request(request()).await.is_ok() {} };
     let ((mut last_client, last_connection), ()) = tokio::join!(gateway.connect_http2(&["h2"]), keep_busy);
     busy_connection.await.expect("task does not panic").expect("the server closes the connection cleanly");
@@ -238,8 +269,9 @@ async fn http2_connection_with_open_event_stream_is_not_evicted() {
     let gateway =
         HttpsGateway::start(ConnectionConfig { connections_max: 1, ..ConnectionConfig::default() }).await;
     let (mut client, _connection) = gateway.connect_http2(&["h2"]).await;
-    let get =
-        |path: &str| Request::get(format!("https://shop{path}")).body(Empty::new()).expect("valid request");
+    let get = |path: &str| {
+        Request::get(format!("https://shop{path}")).body(Full::default()).expect("valid request")
+    };
     let stream = client.send_request(get("/v1/products/phone/stock/stream")).await.expect("a response");
     assert_eq!(stream.status(), 200);
     let keep_busy = async { while client.send_request(get("/missing")).await.is_ok() {} };
@@ -307,4 +339,34 @@ async fn pending_handshake_does_not_delay_shutdown() {
     drop(other);
     assert_eq!(gateway.server.stop().await.aborted_connections, 0);
     assert!(stalled_client.is_closed().await);
+}
+
+#[tokio::test]
+async fn date_of_http2_request_includes_the_handshake_but_not_idle_time() {
+    let gateway = HttpsGateway::start(ConnectionConfig::default()).await;
+    let stream = TcpStream::connect(gateway.server.address).await.expect("connection succeeds");
+    stream.set_nodelay(true).expect("a socket");
+    let connected_at_us = platform::micros_since_boot();
+    tokio::time::sleep(DELAY).await;
+    let stream = handshake(stream, &gateway.trusted_cert, &["h2"]).await.expect("TLS handshake succeeds");
+    let (mut client, connection) = http2::handshake(TokioExecutor::new(), TokioIo::new(stream))
+        .await
+        .expect("HTTP/2 handshake succeeds");
+    tokio::spawn(connection);
+    let request = Request::post("https://shop/v1/products/phone/reservations")
+        .header("buyer-id", "ann")
+        .header("idempotency-key", "k")
+        .header("content-type", "application/json")
+        .body(r#"{"quantity":1}"#.to_owned())
+        .expect("valid request");
+    assert_eq!(client.send_request(request.clone()).await.expect("a response").status(), 201);
+    assert_dated_by(&gateway.fixture, connected_at_us);
+
+    let idle_since_us = platform::micros_since_boot();
+    for _ in 0..10 {
+        tokio::time::sleep(DELAY / 10).await;
+    }
+    assert_eq!(client.send_request(request).await.expect("a response").status(), 201);
+    assert!(gateway.fixture.backend.last_date_us() > idle_since_us + 200_000);
+    gateway.server.stop().await;
 }

@@ -100,7 +100,10 @@ async fn refused_waitlist_join_reports_the_cause() {
     join("ann", 0).await.assert_invalid_request(&["`quantity`"]);
     join("ann", 3).await.assert_problem(403, "limit_reached");
     join("ann", 2).await.assert_status(200);
-    join("ann", 1).await.assert_problem_detail(409, "conflict", &["another product or quantity", "DELETE"]);
+    join("cy", 2).await.assert_status(200);
+    assert_eq!(join("cy", 1).await.assert_status(200)["quantity"], 1);
+    join("cy", 2).await.assert_problem_detail(409, "conflict", &["another product or quantity", "DELETE"]);
+    assert_eq!(fixture.delete(WAITLIST_PATH).buyer("cy").await.status, 204);
     fixture.post("/v1/products/hat/waitlist").buyer("ann").await.assert_problem(404, "not_found");
     fixture.post("/v1/products/phone/waitlist").buyer("ann").await.assert_problem_detail(
         409,
@@ -118,4 +121,31 @@ async fn refused_waitlist_join_reports_the_cause() {
     fixture.get(WAITLIST_PATH).buyer("ann").await.assert_problem(404, "not_found");
     set_access_mode(&fixture, &one_slot_queue_settings()).await.assert_status(200);
     join("ann", 2).await.assert_problem(403, "not_admitted");
+}
+
+#[tokio::test]
+async fn retried_join_of_a_served_entry_creates_no_second_order() {
+    let fixture = gateway_without_buyer_auth();
+    let fields = json!({ "stock": 0, "max_per_buyer": 2, "waitlist": true, "payment": "none" });
+    fixture.create_product("shoe.42", fields).await;
+    let join = || fixture.post(WAITLIST_PATH).buyer("ann").idempotency_key("join");
+    let first = join().await.assert_status(200);
+    add_one_unit(&fixture).await;
+    assert_eq!(join().await.assert_status(200), first);
+    assert_eq!(get_waitlist_entry(&fixture, "ann").await["status"], "purchased");
+    join().json(&json!({ "quantity": 2 })).await.assert_problem(422, "idempotency_key_reused");
+}
+
+#[tokio::test]
+async fn retried_leave_or_clear_keeps_a_later_entry() {
+    let fixture = gateway_with_sold_out_product().await;
+    for path in [WAITLIST_PATH, "/v1/products/shoe.42/waitlist/entries"] {
+        for status in [404, 200] {
+            fixture.post(WAITLIST_PATH).buyer("ann").await.assert_status(200);
+            let remove =
+                fixture.delete(path).bearer_token(ADMIN_TOKEN).buyer("ann").idempotency_key("remove");
+            assert_eq!(remove.await.status, 204);
+            assert_eq!(fixture.get(WAITLIST_PATH).buyer("ann").await.status, status, "{path}");
+        }
+    }
 }

@@ -30,6 +30,8 @@ pub(crate) type QueryResult = Result<ShardResponse, Refusal>;
 /// One replica's limit on queued queries, and the cached result of [`check_replica_current`].
 pub(crate) struct LocalReadState {
     queue_permits: Arc<Semaphore>,
+    /// Whether [`crate::readiness`] has found that the replica no longer follows its shard.
+    pub(crate) is_frozen: AtomicBool,
     is_current: AtomicBool,
     /// When `is_current` expires, as [`ClockReading::since_boot_ms`].
     next_check_ms: AtomicU64,
@@ -37,9 +39,10 @@ pub(crate) struct LocalReadState {
 
 impl Default for LocalReadState {
     fn default() -> LocalReadState {
-        let (is_current, next_check_ms) = Default::default();
+        let (is_frozen, is_current, next_check_ms) = Default::default();
         LocalReadState {
             queue_permits: Arc::new(Semaphore::new(QUEUED_QUERIES_MAX)),
+            is_frozen,
             is_current,
             next_check_ms,
         }
@@ -96,7 +99,7 @@ pub(crate) fn is_replica_current(
             .store(check_replica_current(replica, node, peers, election_timeout_max), Ordering::Relaxed);
         read_state.next_check_ms.store(now_ms + FRESHNESS_CHECK_INTERVAL_MS, Ordering::Release);
     }
-    read_state.is_current.load(Ordering::Relaxed)
+    read_state.is_current.load(Ordering::Relaxed) && !read_state.is_frozen.load(Ordering::Relaxed)
 }
 
 fn check_replica_current(

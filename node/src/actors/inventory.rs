@@ -180,6 +180,7 @@ impl InventoryActor {
                     self.core.engine().state_hash(),
                 );
                 self.deps.snapshot_trigger.reset();
+                self.deps.stats.set_applied(Some(last_applied));
                 self.update_product_cache(true);
                 signal_done(done_sender);
             }
@@ -230,6 +231,7 @@ impl InventoryActor {
         self.deps.stats.set_active_state_machine_version(self.core.engine().state_machine_version());
         self.deps.stats.set_unproposed_command_count(self.core.backlog_len());
         self.deps.stats.set_payment_alarm_counts(self.core.engine().alarms());
+        self.deps.stats.set_paused(self.core.engine().is_paused());
         self.deps.stats.set_clock_spread(self.core.clock_spread());
     }
 
@@ -318,7 +320,8 @@ impl InventoryActor {
             applied_index,
             event_sequence: engine.event_sequence(),
             alarms: engine.alarms(),
-            hash_key: engine.hash_key().copied(),
+            restore_id: engine::OmittedIfDefault(engine.restore_id()),
+            hash_key: engine.hash_key().copied().filter(|_| engine.is_initialized()),
         };
         let (product_views, sales_stats) = (engine.take_changed_products(), engine.take_changed_stats());
         let update = ReplicaUpdate {

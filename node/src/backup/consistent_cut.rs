@@ -91,4 +91,11 @@ impl Node {
         join_all(leaders.into_iter().map(end)).await;
         result.map(|()| snapshot_ids).map_err(BackupSnapshotError::Unreadable)
     }
+
+    /// Frees the disk space of a node's snapshots for a cut. If that fails, they expire later.
+    pub async fn release_cut(&self, CutSnapshotId { node, cut_id }: CutSnapshotId) {
+        let (request, deadline) =
+            (BackupRequest::EndCut { id: cut_id, is_complete: false }, Instant::now() + END_CUT_TIMEOUT);
+        drop(self.backup_peer_client(node).call::<()>(ShardId(0), request, deadline).await);
+    }
 }

@@ -186,7 +186,7 @@ impl ClusterView {
     fn warn_about_address_overrides(&self, recorded: &BTreeMap<NodeId, String>) {
         let Inner { config, peers, warned_address_overrides, .. } = &*self.0;
         for (&node, recorded) in recorded.iter().filter(|(node, _)| **node != config.node) {
-            if let Some(configured) = config.peer_addresses.get(&node)
+            if let Some(configured) = self.configured_address(node)
                 && !recorded.is_empty()
                 && configured != recorded
                 && !peers.connected_nodes().contains(&node)
@@ -197,20 +197,29 @@ impl ClusterView {
                     %configured,
                     %recorded,
                     "the configuration and the cluster have different peer addresses for a node; the configured \
-                     one is used, so correct it and restart unless that node has moved"
+                     one is used, so correct it and restart or, if that node has moved, run `flashsale cluster \
+                     set-address`"
                 );
             }
         }
     }
 
+    /// Returns the address of `node` in the configuration, unless the node is known to have left it.
+    fn configured_address(&self, node: NodeId) -> Option<&String> {
+        let address = self.0.config.peer_addresses.get(&node)?;
+        self.layout().is_none_or(|layout| !layout.is_former_address(node, address)).then_some(address)
+    }
+
     /// Connects to the nodes in `addresses`. An address in the configuration takes precedence, so that an
-    /// operator can move a node to a new address.
+    /// operator can move nodes while the cluster has no quorum.
     fn connect(&self, addresses: &BTreeMap<NodeId, String>) {
         let Inner { config, peers, peer_registry, .. } = &*self.0;
         let retired = peer_registry.retired_nodes();
         for (node, address) in addresses {
-            if !address.is_empty() && !config.peer_addresses.contains_key(node) && !retired.contains(node) {
-                peers.set_address(*node, address);
+            let has_moved = self.layout().is_some_and(|layout| layout.former_addresses.contains_key(node));
+            let is_fixed = *node == config.node || (config.peer_addresses.contains_key(node) && !has_moved);
+            if !address.is_empty() && !is_fixed && !retired.contains(node) {
+                peers.set_address(*node, self.configured_address(*node).unwrap_or(address));
             }
         }
         // The error is ignored, because this call fails only during shutdown.

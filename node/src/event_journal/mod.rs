@@ -4,11 +4,13 @@
 //! files. Until then, only the Raft log can reproduce them. A snapshot lets that log be purged, so it first
 //! waits for the journal to sync. A replica that skipped or lost events fetches them from its peers.
 
+pub mod backup_files;
 mod handle;
 mod index;
 mod read;
 pub(crate) mod repair;
 mod retention;
+pub(crate) mod salvage;
 mod segment;
 mod sequence_ranges;
 mod store;
@@ -22,7 +24,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
-use engine::{EventBlock, ShardId};
+use engine::ShardId;
 use futures_util::future::join;
 use raft::disk::Disk;
 use raft::peer::PeerPool;
@@ -31,8 +33,6 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::handle::Journal;
-use self::handle::{FLUSH_THRESHOLD_BYTES, SEGMENT_BYTES_MAX};
-use self::store::JournalStore;
 use crate::Config;
 use crate::replicas::Replicas;
 
@@ -84,34 +84,6 @@ pub struct JournalStats {
     pub damaged_segments: u64,
     /// Whether the latest write failed.
     pub is_write_failing: bool,
-}
-
-/// Writes the journal of `shard` into a new data directory, from `blocks` in ascending order. Events up to
-/// the sequence number `retention_floor` are treated as no longer retained. Does blocking I/O.
-///
-/// # Errors
-/// Fails if `blocks` yields an error or a malformed block, and on I/O errors.
-pub fn restore(
-    disk: Arc<dyn Disk>,
-    data_dir: &Path,
-    shard: ShardId,
-    retention_floor: u64,
-    blocks: impl IntoIterator<Item = io::Result<EventBlock>>,
-) -> io::Result<()> {
-    let store = JournalStore::open(disk, data_dir, shard, SEGMENT_BYTES_MAX)?;
-    store.set_initial_floor(retention_floor)?;
-    for block in blocks {
-        let block = block?;
-        if !block.is_well_formed() {
-            let reason = format!("the block at event {} of shard {shard} is malformed", block.first_sequence);
-            return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
-        }
-        store.index().enqueue(block);
-        if store.index().queued_bytes() >= 8 * FLUSH_THRESHOLD_BYTES {
-            store.flush()?;
-        }
-    }
-    store.flush()
 }
 
 /// Durably removes the files of a journal that is not open. Does blocking I/O.

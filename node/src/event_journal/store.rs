@@ -25,10 +25,10 @@ use super::segment::{self, FILE_HEADER, FrameIndex, Segment, SegmentReader, Segm
 use super::sequence_ranges::SequenceRange;
 
 const DAMAGED_SUFFIX: &str = ".damaged";
-const FLOOR_SUFFIX: &str = ".floor";
+pub(super) const FLOOR_SUFFIX: &str = ".floor";
 /// Maximum time span of a segment's events. Retention drops whole segments, so an event can outlive its
 /// maximum age by this much.
-const SEGMENT_SPAN_MAX: DurationMillis = DurationMillis::from_secs(3_600);
+pub(super) const SEGMENT_SPAN_MAX: DurationMillis = DurationMillis::from_secs(3_600);
 /// Maximum number of segments whose frame index is cached. Each event consumer reads one segment at a time,
 /// so one per consumer is enough.
 const CACHED_FRAME_INDEXES_MAX: usize = engine::limits::EVENT_CONSUMERS_MAX;
@@ -353,7 +353,7 @@ impl JournalStore {
     }
 
     fn save_floor(&self, files: &mut FileState, floor: u64) -> io::Result<()> {
-        let path = self.dir.join(format!("{floor:020}{FLOOR_SUFFIX}"));
+        let path = self.dir.join(super::backup_files::floor_name(floor));
         match files.floor_marker_path.take() {
             Some(previous) => self.disk.rename(&previous, &path)?,
             None => drop(self.disk.create(&path)?),

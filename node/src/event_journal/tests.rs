@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use engine::{Event, EventPayload, UnixMillis, codec};
+use engine::{Event, EventBlock, EventPayload, UnixMillis, codec};
 use futures_util::FutureExt;
 use raft::disk::SimDisk;
 
@@ -11,6 +11,7 @@ use super::handle::QUEUED_BYTES_MAX;
 use super::index::EventWatermarks;
 use super::repair::{FetchFailure, FetchResponse, JournalRequest, last_lost_sequence};
 use super::sequence_ranges::{RangeSet, SequenceRange};
+use super::store::JournalStore;
 use super::*;
 use crate::fuzzing::random::SeededRng;
 
@@ -21,7 +22,12 @@ const SEGMENT_BYTES: u64 = 950;
 /// Returns an event whose time is its sequence number in seconds.
 fn event(sequence: u64) -> Event {
     let payload = EventPayload::Erasure(format!("b-{sequence}").parse().unwrap());
-    Event { sequence, occurred_at: UnixMillis(sequence * 1_000), payload }
+    Event {
+        sequence,
+        restore_id: engine::OmittedIfDefault(0),
+        occurred_at: UnixMillis(sequence * 1_000),
+        payload,
+    }
 }
 
 fn block_of(events: impl IntoIterator<Item = Event>) -> EventBlock {
@@ -109,9 +115,17 @@ fn range_set_matches_a_set_of_numbers() {
 #[test]
 fn journal_file_and_rpc_encodings_are_stable() {
     let payload = EventPayload::Erasure("ann".parse().unwrap());
-    let block = block_of([Event { sequence: 5, occurred_at: UnixMillis(9), payload }]);
+    let block = block_of([Event {
+        sequence: 5,
+        restore_id: engine::OmittedIfDefault(0),
+        occurred_at: UnixMillis(9),
+        payload,
+    }]);
     let disk = SimDisk::new();
-    restore(disk.process_handle(), Path::new("/data"), SHARD, 4, [Ok(block.clone())]).unwrap();
+    let store = open_store(&disk);
+    store.set_initial_floor(4).unwrap();
+    store.index().enqueue(block.clone());
+    store.flush().unwrap();
     disk.crash(0);
     assert_eq!(open_store(&disk).index().retention_floor, 4);
     let path = Path::new("/data/journal/3/00000000000000000005-00000000000000000005-9.events");

@@ -21,7 +21,7 @@ use crate::Config;
 use crate::cluster_view::ClusterView;
 use crate::config::Role;
 use crate::membership::placement::ShardPlacement;
-use crate::membership::status::{self, PeerStatus, StatusRequest};
+use crate::membership::status::{self, PeerStatus};
 use crate::replica::Replica;
 use crate::replicas::Replicas;
 
@@ -30,6 +30,10 @@ const FALLBACK_DELAY: Duration = Duration::from_secs(3);
 /// Retry interval while any group is new or its state is unknown.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
+
+pub(crate) const FORBIDDEN: &str = "this node has no data and has found no running cluster, and `cluster.bootstrap` \
+    is false; mount its volume, list the cluster's current nodes in its configuration, or empty its \
+    directory and restore a backup; to create a new, empty cluster, set `cluster.bootstrap = true`";
 
 /// Cluster-wide state of a group that is not initialized on this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,7 +56,8 @@ pub(crate) async fn run(
 ) {
     let bootstrap = async {
         let fallback_at = Instant::now() + FALLBACK_DELAY;
-        let has_found_cluster = config.can_bootstrap()
+        let has_found_cluster = config.is_bootstrap_allowed
+            && config.can_bootstrap()
             && bootstrap_groups(&config, &replicas, &cluster_view, &peers, fallback_at).await;
         // Log only after a delay: in a new cluster, this node soon joins groups bootstrapped by peers.
         sleep_until(fallback_at).await;
@@ -93,7 +98,7 @@ async fn bootstrap_groups(
         if uninitialized_groups.is_empty() {
             return false;
         }
-        let statuses = fetch_statuses(config, peers).await;
+        let statuses = status::fetch_statuses(peers, config.peer_ids(), STATUS_TIMEOUT).await;
         let (is_fallback_due, mut all_exist) = (Instant::now() >= fallback_at, true);
         for (replica, placement) in uninitialized_groups {
             let state = group_state(&statuses, usize::from(replica.shard.0), &storage_peers);
@@ -128,6 +133,8 @@ fn log_wait_reason(config: &Config, cluster_exists: bool) {
             "the cluster already exists; add this node with `flashsale cluster add-node {node}={peer}`, or in \
              place of another with `flashsale cluster replace --old ID --new {node} --peer {peer}`"
         );
+    } else if !config.is_bootstrap_allowed {
+        warn!(node, "{FORBIDDEN}");
     } else if !config.can_bootstrap() {
         warn!(
             node,
@@ -136,14 +143,6 @@ fn log_wait_reason(config: &Config, cluster_exists: bool) {
             config.replica_count
         );
     }
-}
-
-async fn fetch_statuses(config: &Config, peers: &PeerPool) -> Vec<PeerStatus> {
-    let deadline = Instant::now() + STATUS_TIMEOUT;
-    let request = StatusRequest { include_hash_secrets: false };
-    let requests =
-        config.peer_ids().into_iter().map(|peer| status::fetch_status(peers, peer, request, deadline));
-    futures_util::future::join_all(requests).await.into_iter().flatten().collect()
 }
 
 /// Derives the state of `shard`'s Raft group from the peers' `statuses`. This node does not have the group.

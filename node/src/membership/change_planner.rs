@@ -6,10 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use raft::members::Members;
 use raft::types::NodeId;
 
-use crate::Config;
 use crate::membership::layout::{ActiveChange, ClusterChange, ClusterLayout, LayoutNode, PlannedMove};
 use crate::membership::node_reports::{ClusterReport, NodeReport};
-use crate::membership::placement;
+use crate::membership::{abort, placement};
+use crate::{Config, Role};
 
 /// Returns a layout in which `request` is the change in progress. `cluster_report` must include the reports
 /// of the nodes to add.
@@ -21,6 +21,9 @@ pub(crate) fn plan_change(
     request: &ClusterChange,
     cluster_report: &ClusterReport,
 ) -> Result<ClusterLayout, String> {
+    if *request == ClusterChange::Abort {
+        return abort::plan_abort(current_layout, cluster_report);
+    }
     let mut layout = current_layout.clone();
     let superseded = take_superseded_change(&mut layout, request, cluster_report)?;
     for (id, node) in &mut layout.nodes {
@@ -33,8 +36,21 @@ pub(crate) fn plan_change(
         }
     }
     let is_superseding = superseded.is_some();
+    let mut stored_request = request.clone();
     let (mut joining_nodes, mut leaving_nodes, previous_replica_count) = match superseded {
-        Some(change) => (change.joining_nodes, change.leaving_nodes, change.previous_replica_count),
+        Some(change) => {
+            if let ClusterChange::Substitute { old, new, address } = request {
+                // A further abort must end the continued one, instead of waiting for its spare.
+                let is_abort = change.requested_change() == ClusterChange::Abort;
+                stored_request = if is_abort { ClusterChange::Remove { node: *old } } else { change.request };
+                if let ClusterChange::Add { nodes, .. } = &mut stored_request
+                    && nodes.remove(old).is_some()
+                {
+                    nodes.insert(*new, address.clone());
+                }
+            }
+            (change.joining_nodes, change.leaving_nodes, change.previous_replica_count)
+        }
         None => (BTreeSet::new(), BTreeSet::new(), layout.replica_count),
     };
     match request {
@@ -43,7 +59,9 @@ pub(crate) fn plan_change(
             joining_nodes.extend(nodes.keys());
             layout.replica_count = replica_count.unwrap_or(layout.replica_count);
         }
-        ClusterChange::Remove { node } if !layout.nodes.contains_key(node) => {
+        ClusterChange::Remove { node } | ClusterChange::Substitute { old: node, .. }
+            if !layout.nodes.contains_key(node) =>
+        {
             return Err(format!("node {node} is not a member; `flashsale cluster status` lists the members"));
         }
         ClusterChange::Remove { node } => {
@@ -60,12 +78,26 @@ pub(crate) fn plan_change(
                 );
             }
         }
+        ClusterChange::Substitute { .. } if !is_superseding => {
+            return Err("the change in progress has just ended: run the command again".to_owned());
+        }
+        ClusterChange::Substitute { old, new, address } => {
+            add_nodes(&mut layout, &[(*new, address.clone())].into(), cluster_report)?;
+            if layout.nodes[new].role == Role::Gateway {
+                return Err(format!(
+                    "node {new} is a gateway and holds no shards; give it the role \"storage\""
+                ));
+            }
+            joining_nodes.insert(*new);
+            leaving_nodes.insert(*old);
+        }
+        ClusterChange::Abort | ClusterChange::SetAddress { .. } => unreachable!("planned elsewhere"),
         ClusterChange::Rebalance { replica_count } => {
             layout.replica_count = replica_count.unwrap_or(layout.replica_count)
         }
     }
     let storage_nodes = layout.storage_nodes(&leaving_nodes);
-    check_node_and_replica_counts(&layout, storage_nodes.len(), request, cluster_report)?;
+    check_node_and_replica_counts(&layout, storage_nodes.len(), request)?;
     let voters_by_shard = Vec::from_iter(cluster_report.shard_memberships.iter().map(Members::target_voters));
     let placement = placement::plan(&voters_by_shard, &storage_nodes, layout.replica_count);
     layout.preferred_leaders = placement.iter().map(|shard| shard.leader).collect();
@@ -99,7 +131,7 @@ pub(crate) fn plan_change(
         }
     }
     layout.active_change = Some(ActiveChange {
-        request: request.clone(),
+        request: stored_request,
         moves,
         joining_nodes,
         leaving_nodes,
@@ -109,23 +141,23 @@ pub(crate) fn plan_change(
 }
 
 /// Takes the change in progress out of `layout` if `request` may supersede it. A request may do so only if it
-/// removes a joining or unreachable node, so that a failed node never blocks the cluster. Any other request
-/// is refused while a change or a node replacement is in progress.
+/// removes or replaces a joining or unreachable node, so that a failed node never blocks the cluster. Any
+/// other request is refused while a change or a node replacement is in progress.
 fn take_superseded_change(
     layout: &mut ClusterLayout,
     request: &ClusterChange,
     cluster_report: &ClusterReport,
 ) -> Result<Option<ActiveChange>, String> {
     match (layout.active_change.take(), request, cluster_report.replacements.unfinished_replacement()) {
-        (Some(change), ClusterChange::Remove { node }, _)
+        (Some(change), ClusterChange::Remove { node } | ClusterChange::Substitute { old: node, .. }, _)
             if change.joining_nodes.contains(node) || !cluster_report.is_reachable(*node) =>
         {
             Ok(Some(change))
         }
         (Some(change), ..) => Err(change.conflict_reason()),
         (None, _, Some((old, new))) => Err(format!(
-            "node {new} is still replacing node {old}: rerun `flashsale cluster replace --old {old} --new {new} \
-             --peer HOST:PORT` until it completes"
+            "node {new} is still replacing node {old}: end that with `flashsale cluster abort`, or {}",
+            continue_replacement_remedy(old, new)
         )),
         (None, _, None) => Ok(None),
     }
@@ -142,7 +174,11 @@ fn fit_change_to_remaining_nodes(
     cluster_report: &ClusterReport,
 ) {
     if layout.storage_nodes(leaving).len() < usize::from(layout.replica_count) {
-        leaving.retain(|&node| node == removed_node || !cluster_report.is_reachable(node));
+        // A replacement ends only when one of its two nodes is retired, so its abort cannot be cancelled.
+        let is_in_replacement = |node| cluster_report.replacements.unretired_lineage(node).len() > 1;
+        leaving.retain(|&node| {
+            node == removed_node || !cluster_report.is_reachable(node) || is_in_replacement(node)
+        });
     }
     let storage_node_count = layout.storage_nodes(leaving).len();
     let fits = |count: &u16| {
@@ -232,7 +268,6 @@ fn check_node_and_replica_counts(
     layout: &ClusterLayout,
     storage_node_count: usize,
     request: &ClusterChange,
-    cluster_report: &ClusterReport,
 ) -> Result<(), String> {
     let replica_count = layout.replica_count;
     if !Config::REPLICA_COUNTS.contains(&replica_count) {
@@ -249,28 +284,34 @@ fn check_node_and_replica_counts(
         ClusterChange::Remove { node } if storage_node_count == 0 => {
             Err(format!("node {node} is the only storage node: add another one first"))
         }
-        // Lowering the replica count may need the unreachable node, so it is not suggested here.
-        ClusterChange::Remove { node } if !cluster_report.is_reachable(*node) => Err(format!(
+        ClusterChange::Remove { node } => Err(format!(
             "removing node {node} would leave {storage_node_count} storage nodes for {replica_count} replicas: {}",
             replacement_remedy(*node)
         )),
-        ClusterChange::Remove { node } => Err(format!(
-            "removing node {node} would leave {storage_node_count} storage nodes for {replica_count} replicas: add a node \
-             first, use `flashsale cluster replace`, or lower the count with `flashsale cluster rebalance \
-             --replicas`"
-        )),
         _ => Err(format!(
             "{replica_count} replicas need {replica_count} storage nodes, but the cluster would have {storage_node_count}: add \
-             more nodes, or choose fewer replicas"
+             more nodes"
         )),
     }
 }
 
-/// Returns advice for dealing with an unreachable node when too few storage nodes would remain without it.
+/// Returns advice for taking out a node when too few storage nodes would remain without it.
 fn replacement_remedy(node: NodeId) -> String {
     format!(
-        "replace it with `flashsale cluster replace --old {node} --new ID --peer HOST:PORT`, or add a storage \
-         node with `flashsale cluster add-node` and then remove node {node}"
+        "{}, or add a storage node with `flashsale cluster add-node` and then remove node {node}",
+        spare_remedy(node)
+    )
+}
+
+pub(super) fn spare_remedy(node: NodeId) -> String {
+    format!("replace it with `flashsale cluster replace --old {node} --new ID --peer HOST:PORT`")
+}
+
+pub(super) fn continue_replacement_remedy(old: NodeId, new: NodeId) -> String {
+    format!(
+        "finish with `flashsale cluster replace --old {old} --new {new} --peer HOST:PORT`; if node {new} is \
+         permanently lost, {}",
+        spare_remedy(new)
     )
 }
 

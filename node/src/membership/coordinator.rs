@@ -262,7 +262,7 @@ impl MembershipCoordinator {
     }
 
     async fn drive_change(&self, layout: &ClusterLayout, change: &ActiveChange) {
-        info!(change = %change.request, "driving a cluster change");
+        info!(change = %change.requested_change(), "driving a cluster change");
         *self.lock_move_stages() = (layout.version, MoveStages::new());
         let moves = (0..).zip(&change.moves).map(|(shard, planned)| self.move_shard(ShardId(shard), planned));
         let moves = Vec::from_iter(moves);
@@ -271,7 +271,7 @@ impl MembershipCoordinator {
         completed.complete_change();
         // If the write fails, the loop in `drive_changes` finds a newer layout or drives this change again.
         if self.write_layout(layout.version, &mut completed).await == Ok(true) {
-            info!(change = %change.request, "cluster change complete");
+            info!(change = %change.requested_change(), "cluster change complete");
         }
     }
 

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use bincode::{Decode, Encode};
+use engine::codec::OmittedIfDefault;
 use raft::members::Members;
 use raft::replacement_history::ReplacementHistory;
 use raft::types::NodeId;
@@ -17,7 +18,7 @@ use crate::membership::placement::{self, ZonesByNode};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct ClusterLayout {
-    /// The cluster's name. A restored cluster has a new name, so it ignores the layout in its backup.
+    /// The cluster's name. Release 0.2.0 keeps the layout in a restore, and the new cluster ignores it by its name.
     pub cluster_name: String,
     /// The version of the stored layout, or 0 if none is stored and this value comes from
     /// `ClusterLayout::derive`.
@@ -26,6 +27,8 @@ pub struct ClusterLayout {
     pub replica_count: u16,
     /// All nodes, including those that are being added or removed.
     pub nodes: BTreeMap<NodeId, LayoutNode>,
+    /// The peer addresses that each node has moved away from, oldest first. Needs rules version 3.
+    pub former_addresses: OmittedIfDefault<BTreeMap<NodeId, Vec<String>>>,
     /// The node that should lead each shard, in shard order. Empty until the first change.
     pub preferred_leaders: Vec<NodeId>,
     pub active_change: Option<ActiveChange>,
@@ -48,6 +51,8 @@ pub struct LayoutNode {
 
 /// A change to the cluster that an operator requests. If `replicas` is `None`, the replica count stays the
 /// same.
+///
+/// Only the first three variants are stored, so that release 0.2.0 can read and drive every change.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum ClusterChange {
     /// Adds the nodes at these peer addresses, and moves their share of the replicas to them.
@@ -56,11 +61,18 @@ pub enum ClusterChange {
     Remove { node: NodeId },
     /// Evens out replicas and leaders over the present nodes and zones.
     Rebalance { replica_count: Option<u16> },
+    /// Ends the change or the replacements in progress, and retires their new nodes.
+    Abort,
+    /// Records the peer address at which a member now runs.
+    SetAddress { node: NodeId, address: String },
+    /// Continues the change in progress with node `new` in place of `old`.
+    Substitute { old: NodeId, new: NodeId, address: String },
 }
 
 /// A change that is recorded and not complete.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ActiveChange {
+    /// The stored form of [`ActiveChange::requested_change`].
     pub request: ClusterChange,
     /// One move for each shard, in shard order.
     pub moves: Vec<PlannedMove>,
@@ -133,6 +145,17 @@ impl ClusterLayout {
         nodes.map(|(&id, node)| (id, node.zone.clone())).collect()
     }
 
+    /// Returns whether `node` has moved away from `address`. A configuration that still has it is outdated.
+    pub fn is_former_address(&self, node: NodeId, address: &str) -> bool {
+        self.former_addresses.get(&node).is_some_and(|former| former.iter().any(|former| former == address))
+    }
+
+    /// Returns whether `node` is retired, or will be when the change in progress completes.
+    pub(crate) fn is_leaving_or_removed(&self, node: NodeId) -> bool {
+        self.removed_nodes.contains(&node)
+            || self.active_change.as_ref().is_some_and(|change| change.leaving_nodes.contains(&node))
+    }
+
     /// Records that the change in progress is complete.
     pub(crate) fn complete_change(&mut self) {
         let Some(ActiveChange { joining_nodes, leaving_nodes, .. }) = self.active_change.take() else {
@@ -141,6 +164,7 @@ impl ClusterLayout {
         self.nodes.retain(|node, _| !leaving_nodes.contains(node));
         self.added_nodes.extend(joining_nodes);
         self.added_nodes.retain(|node| self.nodes.contains_key(node));
+        self.former_addresses.0.retain(|node, _| self.nodes.contains_key(node));
         self.removed_nodes.extend(leaving_nodes);
     }
 
@@ -155,6 +179,7 @@ impl ClusterLayout {
         self.nodes.retain(|id, _| !outgoing.contains(id));
         self.nodes.insert(new_node_id, node);
         self.added_nodes.retain(|id| !outgoing.contains(id));
+        self.former_addresses.0.retain(|id, _| !outgoing.contains(id));
         self.removed_nodes.extend(outgoing);
         self.preferred_leaders
             .iter_mut()
@@ -162,8 +187,8 @@ impl ClusterLayout {
             .for_each(|leader| *leader = new_node_id);
     }
 
-    /// Returns whether `request` has been carried out. Always `false` for a rebalance, which is planned again
-    /// on every request.
+    /// Returns whether `request` has been carried out. Always `false` for the changes that are planned
+    /// again on every request.
     pub(crate) fn has_completed(&self, request: &ClusterChange) -> bool {
         match request {
             ClusterChange::Add { nodes, replica_count } => {
@@ -176,7 +201,12 @@ impl ClusterLayout {
                     && replica_count.is_none_or(|replicas| replicas == self.replica_count)
             }
             ClusterChange::Remove { node } => self.removed_nodes.contains(node),
-            ClusterChange::Rebalance { .. } => false,
+            ClusterChange::Substitute { old, new, .. } => {
+                self.removed_nodes.contains(old) && self.added_nodes.contains(new)
+            }
+            ClusterChange::Rebalance { .. } | ClusterChange::Abort | ClusterChange::SetAddress { .. } => {
+                false
+            }
         }
     }
 
@@ -184,7 +214,12 @@ impl ClusterLayout {
     pub(crate) fn is_in_progress(&self, request: &ClusterChange) -> bool {
         self.active_change.as_ref().is_some_and(|change| match request {
             ClusterChange::Remove { node } => change.leaving_nodes.contains(node),
-            _ => change.request == *request,
+            ClusterChange::Substitute { old, new, .. } => {
+                change.leaving_nodes.contains(old)
+                    && change.joining_nodes.contains(new)
+                    && !change.leaving_nodes.contains(new)
+            }
+            _ => change.requested_change() == *request,
         })
     }
 }
@@ -216,13 +251,23 @@ fn initially_empty_nodes(
 }
 
 impl ActiveChange {
+    /// The stored form of [`ClusterChange::Abort`]. No operator can request an addition of no nodes.
+    pub(super) const STORED_ABORT: ClusterChange =
+        ClusterChange::Add { nodes: BTreeMap::new(), replica_count: None };
+
+    pub fn requested_change(&self) -> ClusterChange {
+        if self.request == Self::STORED_ABORT { ClusterChange::Abort } else { self.request.clone() }
+    }
+
     /// Returns the error message for an operator who requests another change or a node replacement while this
     /// change is in progress.
     pub(crate) fn conflict_reason(&self) -> String {
+        let request = self.requested_change();
+        let abort =
+            if request == ClusterChange::Abort { "" } else { ", or `flashsale cluster abort` to end it" };
         format!(
-            "another change is in progress: run `{}` to wait for it; if it waits for a node that is permanently \
-             lost, remove that node with `flashsale cluster remove-node`",
-            self.request
+            "another change is in progress: run `{request}` to wait for it{abort}; if it waits for a node that is \
+             permanently lost, continue with a spare: `flashsale cluster replace --old LOST --new ID --peer HOST:PORT`"
         )
     }
 }
@@ -237,6 +282,13 @@ impl fmt::Display for ClusterChange {
                 replica_count
             }
             ClusterChange::Remove { node } => return write!(f, "flashsale cluster remove-node {node}"),
+            ClusterChange::Abort => return f.write_str("flashsale cluster abort"),
+            ClusterChange::SetAddress { node, address } => {
+                return write!(f, "flashsale cluster set-address {node}={address}");
+            }
+            ClusterChange::Substitute { old, new, address } => {
+                return write!(f, "flashsale cluster replace --old {old} --new {new} --peer {address}");
+            }
             ClusterChange::Rebalance { replica_count } => {
                 f.write_str("flashsale cluster rebalance")?;
                 replica_count

@@ -1,12 +1,16 @@
 //! Cluster membership: bootstrapping a cluster, placing replicas on nodes, and adding, removing or replacing
 //! nodes. Also upgrades the shards' state machine version.
 
+mod abort;
+mod address_change;
 pub(crate) mod bootstrap;
 pub(crate) mod change_lock;
 mod change_planner;
 pub(crate) mod change_requests;
 mod change_step;
+mod change_warnings;
 pub(crate) mod coordinator;
+pub(crate) mod eviction;
 pub(crate) mod layout;
 pub(crate) mod members_publisher;
 pub(crate) mod node_reports;

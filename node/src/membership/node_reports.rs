@@ -14,6 +14,7 @@ use tokio::time::Instant;
 
 use crate::call_kind;
 use crate::config::NodeAttributes;
+use crate::membership::change_requests::ChangeError;
 use crate::membership::coordinator::MembershipCoordinator;
 use crate::membership::layout::LayoutNode;
 use crate::membership::status::STATUS_TIMEOUT;
@@ -48,6 +49,24 @@ impl ClusterReport {
 
     pub(crate) fn is_reachable(&self, node: NodeId) -> bool {
         self.report(node).is_ok()
+    }
+
+    pub(super) fn responding_nodes(&self) -> BTreeSet<NodeId> {
+        self.reports.keys().copied().filter(|&node| self.is_reachable(node)).collect()
+    }
+
+    pub(super) fn unreachable_nodes(&self) -> BTreeSet<NodeId> {
+        self.reports.keys().copied().filter(|&node| !self.is_reachable(node)).collect()
+    }
+
+    /// Checks that every shard's membership comes from its log.
+    pub(super) fn check_shards_known(&self) -> Result<(), ChangeError> {
+        match self.shard_memberships.iter().position(|members| members.log_index.is_none()) {
+            Some(shard) => {
+                Err(ChangeError::Unavailable(format!("no replica of shard {shard} has responded yet")))
+            }
+            None => Ok(()),
+        }
     }
 }
 

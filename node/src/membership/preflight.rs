@@ -111,7 +111,9 @@ impl ReplacementPreflight {
             return Ok(outgoing);
         }
         let voters = self.voters();
-        if !voters.contains(&old) && !self.replacements.is_replacement(old) {
+        let is_joining =
+            self.replacements.is_replacement(old) && !self.replacements.retired_nodes().contains(&old);
+        if !voters.contains(&old) && !is_joining {
             return Err(format!(
                 "node {old} is not a member, and no replacement by node {new} is recorded: `--old` names \
                  the node to remove and `--new` the node to add; `flashsale cluster status` lists the \

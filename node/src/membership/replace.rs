@@ -21,11 +21,12 @@ use tokio::time::Instant;
 use tracing::info;
 
 use crate::membership::change_lock::NodeReplacementLock;
-use crate::membership::layout::ClusterLayout;
+use crate::membership::change_requests::ChangeError;
+use crate::membership::coordinator::MembershipCoordinator;
+use crate::membership::layout::{ClusterChange, ClusterLayout};
 use crate::membership::preflight::{self, ReplacementPreflight};
 use crate::membership::replica_change::{self, MembershipChangeRequest, NewNodeState, ReplicaChangeStage};
 use crate::membership::status::{self, PeerShardStatus, PeerStatus, STATUS_TIMEOUT, StatusRequest};
-use crate::order_archive::Archive;
 use crate::replica::Replica;
 use crate::{Node, Role, call_kind};
 
@@ -51,6 +52,8 @@ pub struct ReplaceProgress {
     /// Why the replacement is waiting, if it waits before the first shard starts or after the last one
     /// finishes.
     pub wait_reason: Option<String>,
+    /// The warnings of the cluster change that this replacement continues, if any.
+    pub warnings: Vec<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -82,10 +85,22 @@ impl Node {
                 "node {new_node_id} cannot replace itself: the new node needs an unused id"
             )));
         }
-        let (preflight, layout) = tokio::join!(
+        let (mut preflight, layout) = tokio::join!(
             self.run_replacement_preflight(old, new_node_id),
             self.membership_coordinator.layout_for_replacement()
         );
+        if let Some(layout) = &layout {
+            // The nodes copy the layout's retired ids to their histories only after a delay.
+            preflight.replacements =
+                ReplacementHistory::from_retired(layout.removed_nodes.clone()).merge(&preflight.replacements);
+            let request =
+                ClusterChange::Substitute { old, new: new_node_id, address: replacement.address.clone() };
+            if !preflight.replacements.is_same_lineage(old, new_node_id)
+                && (layout.active_change.is_some() || layout.has_completed(&request))
+            {
+                return self.continue_change(old, &request).await;
+            }
+        }
         let outgoing_nodes = preflight.outgoing_nodes(old, new_node_id).map_err(ReplaceError::Refused)?;
         let is_complete = preflight.is_complete(&outgoing_nodes, new_node_id);
         let own_id = self.config.node;
@@ -158,7 +173,33 @@ impl Node {
                     Err(error) => Some(error.to_string()),
                 };
         }
-        Ok(ReplaceProgress { is_done: all_done && wait_reason.is_none(), shard_stages, wait_reason })
+        Ok(ReplaceProgress {
+            is_done: all_done && wait_reason.is_none(),
+            shard_stages,
+            wait_reason,
+            warnings: Vec::new(),
+        })
+    }
+
+    /// Replaces node `old` within the cluster change in progress, which then moves the replicas.
+    async fn continue_change(
+        &self,
+        old: NodeId,
+        request: &ClusterChange,
+    ) -> Result<ReplaceProgress, ReplaceError> {
+        if old == self.config.node {
+            return Err(ReplaceError::WrongNode);
+        }
+        match self.change_cluster(request, false).await {
+            Ok(progress) => Ok(ReplaceProgress {
+                is_done: progress.is_done,
+                shard_stages: progress.moves.into_iter().map(|moved| (moved.shard, moved.stage)).collect(),
+                wait_reason: progress.wait_reason,
+                warnings: progress.warnings,
+            }),
+            Err(ChangeError::Refused(reason)) => Err(ReplaceError::Refused(reason)),
+            Err(ChangeError::Unavailable(reason)) => Ok(waiting_progress(&[], &reason)),
+        }
     }
 
     /// Checks that the new node is reachable and has no other cluster's data. Returns what the new node
@@ -171,7 +212,10 @@ impl Node {
         let NodeReplacement { old, new, address } = replacement;
         let is_started = preflight.replacements.is_same_lineage(*old, *new);
         let refuse = |reason: String| {
-            let hint = format!("; if it is permanently lost, replace it with another node: `--old {new}`");
+            let hint = format!(
+                "; if it is permanently lost, replace it with another node: `--old {new}`; without a spare, \
+                 run `flashsale cluster abort`"
+            );
             let hint = if is_started { hint.as_str() } else { "" };
             ReplaceError::Refused(format!("node {new} cannot join: {reason}{hint}"))
         };
@@ -340,8 +384,7 @@ impl Node {
             (Some(leader), Some(replica)) if leader == self.config.node => {
                 let step = replica.while_open(replica_change::take_replacement_step(
                     &replica,
-                    &self.peer_pool,
-                    &self.order_archive,
+                    &self.membership_coordinator,
                     &request,
                 ));
                 tokio::time::timeout_at(deadline, step).await.ok().flatten().unwrap_or_else(timed_out)
@@ -406,7 +449,12 @@ impl Node {
 
 fn waiting_progress(shards: &[ShardId], reason: &str) -> ReplaceProgress {
     let shards = shards.iter().map(|&shard| (shard, ReplicaChangeStage::Waiting(reason.to_owned())));
-    ReplaceProgress { is_done: false, shard_stages: shards.collect(), wait_reason: Some(reason.to_owned()) }
+    ReplaceProgress {
+        is_done: false,
+        shard_stages: shards.collect(),
+        wait_reason: Some(reason.to_owned()),
+        warnings: Vec::new(),
+    }
 }
 
 /// Returns the start of a sentence about `nodes`, such as "node 1 is" or "node 1 and node 2 are".
@@ -418,12 +466,11 @@ fn subject_phrase(nodes: &BTreeSet<NodeId>) -> String {
 /// Handles a peer's request to take the next membership change step in a shard.
 pub(crate) async fn handle_replacement_step(
     replica: &Replica,
-    peers: &PeerPool,
-    archive: &Archive,
+    coordinator: &MembershipCoordinator,
     body: &[u8],
 ) -> Result<Bytes, PeerRefusal> {
     let request: MembershipChangeRequest = codec::decode(body).map_err(PeerRefusal::failed)?;
-    Ok(codec::encode(&replica_change::take_replacement_step(replica, peers, archive, &request).await).into())
+    Ok(codec::encode(&replica_change::take_replacement_step(replica, coordinator, &request).await).into())
 }
 
 /// Persists a replacement update and disconnects from the nodes that it retires. If it retires this node,

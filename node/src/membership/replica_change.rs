@@ -9,13 +9,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use bincode::{Decode, Encode};
 use openraft::{BasicNode, ChangeMembers};
 use raft::members::Members;
-use raft::peer::PeerPool;
 use raft::types::NodeId;
 
 use crate::failover::leadership;
 use crate::membership::change_step::{ChangeStep, LeaderView, PROMOTION_LAG_MAX, check_node_has_files};
+use crate::membership::coordinator::MembershipCoordinator;
 use crate::membership::status;
-use crate::order_archive::Archive;
 use crate::replica::Replica;
 
 /// The state that the new node already has for a shard before it joins the shard's Raft group.
@@ -66,10 +65,10 @@ pub enum ReplicaChangeStage {
 /// Takes the next step of `request` if possible and returns the resulting stage.
 pub(crate) async fn take_replacement_step(
     replica: &Replica,
-    peers: &PeerPool,
-    archive: &Archive,
+    coordinator: &MembershipCoordinator,
     request: &MembershipChangeRequest,
 ) -> ReplicaChangeStage {
+    let MembershipCoordinator { peers, archive, .. } = coordinator;
     let view = match LeaderView::from_replica(replica, peers) {
         Ok(view) => view,
         Err(stage) => return stage,
@@ -83,10 +82,21 @@ pub(crate) async fn take_replacement_step(
     }
     let next_step =
         next_step(members, request, *leader, leadership::follower_lag(&replica.raft, new), connected);
+    // The new node may connect to a leader that it replaces only after it has been added.
+    if matches!(next_step, ChangeStep::Change(ChangeMembers::AddNodes(_), ..))
+        && (connected.contains(&new) || !request.outgoing_nodes.contains(leader))
+        && let Err(stage) = coordinator.check_version(new).await
+    {
+        return stage;
+    }
     if next_step.needs_files_copied(members)
         && let Err(stage) = check_node_has_files(replica, peers, archive, new).await
     {
         return stage;
+    }
+    // A delayed request must not bring the new node back into a shard that an abort has finished with.
+    if matches!(next_step, ChangeStep::Change(..)) && coordinator.is_replacement_aborted(new).await {
+        return ReplicaChangeStage::Refused("the replacement was aborted".to_owned());
     }
     let leader_candidates = Vec::from_iter(&(&members.all_voters() - &request.outgoing_nodes) & connected);
     view.take_step(replica, next_step, leader_candidates).await

@@ -12,6 +12,7 @@ use futures_util::future::join_all;
 use openraft::{BasicNode, ChangeMembers};
 use raft::members::{Members, is_quorum};
 use raft::types::NodeId;
+use tokio::time::Instant;
 
 use crate::failover::leadership;
 use crate::membership::change_step::{
@@ -19,6 +20,8 @@ use crate::membership::change_step::{
 };
 use crate::membership::coordinator::MembershipCoordinator;
 use crate::membership::replica_change::ReplicaChangeStage;
+use crate::membership::state_machine_upgrade::fetch_supported_version;
+use crate::membership::status::STATUS_TIMEOUT;
 use crate::replica::Replica;
 
 impl MembershipCoordinator {
@@ -55,6 +58,11 @@ impl MembershipCoordinator {
             });
         let lags: BTreeMap<NodeId, Option<u64>> = lags.collect();
         let next_step = next_step(&view.members, &target_addresses, view.leader, &lags);
+        if matches!(next_step, ChangeStep::Change(ChangeMembers::SetNodes(_), ..)) {
+            for &node in planned_move.target_voters.iter().filter(|&&node| !view.members.contains(node)) {
+                self.check_version(node).await?;
+            }
+        }
         if next_step.needs_files_copied(&view.members) {
             self.check_connections(
                 &planned_move.target_voters,
@@ -76,6 +84,17 @@ impl MembershipCoordinator {
         }
         let successors = Vec::from_iter(lags.into_keys().filter(|&node| view.members.is_voter(node)));
         Ok(view.take_step(replica, next_step, successors).await)
+    }
+
+    /// Checks that `node` supports every rules version that this leader could activate. Shards upgrade one by
+    /// one, and an older node exits if it joins one that is ahead of it.
+    pub(crate) async fn check_version(&self, node: NodeId) -> Result<(), ReplicaChangeStage> {
+        let reason = match fetch_supported_version(&self.peers, node, Instant::now() + STATUS_TIMEOUT).await {
+            Some(version) if version >= self.config.max_state_machine_version => return Ok(()),
+            Some(_) => format!("node {node} runs an older release: upgrade it"),
+            None => format!("node {node} is not connected to node {}", self.config.node),
+        };
+        Err(ReplicaChangeStage::Waiting(reason))
     }
 
     /// Checks that each of `incoming_nodes` is connected, in both directions, to every other node in

@@ -84,7 +84,11 @@ async fn try_upgrade(replica: &Replica, peers: &PeerPool, max_state_machine_vers
 }
 
 /// Returns the newest state machine version that `node` supports, or `None` if it does not respond.
-async fn fetch_supported_version(peers: &PeerPool, node: NodeId, deadline: Instant) -> Option<u16> {
+pub(super) async fn fetch_supported_version(
+    peers: &PeerPool,
+    node: NodeId,
+    deadline: Instant,
+) -> Option<u16> {
     match peers.call(node, 0, call_kind::STATE_MACHINE_VERSION, Vec::new().into(), deadline).await {
         Ok(response) => codec::decode(&response).ok(),
         // Releases that support only version 1 do not have this call.

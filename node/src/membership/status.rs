@@ -142,6 +142,17 @@ pub(crate) async fn read_hash_secret(replica: &Replica) -> Option<[u8; 16]> {
     replica.inbox.inspect(|core| core.engine().hash_key().copied()).await?
 }
 
+/// Returns the statuses of those `nodes` that respond within `timeout`.
+pub(crate) async fn fetch_statuses(
+    peers: &PeerPool,
+    nodes: Vec<NodeId>,
+    timeout: Duration,
+) -> Vec<PeerStatus> {
+    let (request, deadline) = (StatusRequest { include_hash_secrets: false }, Instant::now() + timeout);
+    let requests = nodes.into_iter().map(|node| fetch_status(peers, node, request, deadline));
+    futures_util::future::join_all(requests).await.into_iter().flatten().collect()
+}
+
 /// Fetches the status of `node`.
 ///
 /// # Errors

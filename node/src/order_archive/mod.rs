@@ -14,6 +14,7 @@ mod maintenance;
 mod peer_calls;
 mod read;
 mod requests;
+pub(crate) mod salvage;
 mod store;
 #[cfg(test)]
 mod tests;
@@ -273,20 +274,10 @@ impl Node {
     }
 }
 
-/// Verifies `bytes` against the checksum and totals in `file`, and stores them durably in the data directory
-/// of a node that is not running. This does blocking I/O.
-///
-/// # Errors
-/// Returns `InvalidData` if the bytes are not that file.
-pub fn restore_file(
-    disk: Arc<dyn Disk>,
-    data_dir: &Path,
-    shard: ShardId,
-    file: &ArchiveFile,
-    bytes: &[u8],
-) -> io::Result<()> {
+/// Verifies `bytes` against the checksum and totals in `file`.
+pub fn verify_file(file: &ArchiveFile, bytes: &[u8]) -> io::Result<()> {
     format::decode(file, bytes)?;
-    ArchiveFileStore::new(disk, data_dir, shard).write(file.id, bytes)
+    Ok(())
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

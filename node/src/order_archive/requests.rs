@@ -10,7 +10,7 @@ use engine::{
     BuyerId, Command, CommandResult, IntentId, OrderId, Query, RefundId, Refusal, ReservationId, Shard,
     ShardId, ShardResponse, SubmitError,
 };
-use futures_util::future::join_all;
+use futures_util::future::{BoxFuture, join_all};
 use tokio::time::{Instant, sleep, timeout_at};
 use tracing::debug;
 
@@ -19,12 +19,14 @@ use super::{ArchiveView, peer_calls};
 use crate::Node;
 use crate::remote_reads::RemoteRead;
 use crate::route::ShardRouter;
+use crate::shard::clock::ClockReading;
 use crate::shard::request::ShardOp;
 
 /// Pause before the local replica or archive is read again, or a command is retried. After refusing a
 /// command, the leader accepts the same idempotency key only in a command that arrived after the refusal. The
 /// pause makes a retry arrive late enough.
-const RETRY_INTERVAL: Duration = Duration::from_millis(20);
+const RETRY_INTERVAL: Duration = Duration::from_millis(RETRY_INTERVAL_MS);
+const RETRY_INTERVAL_MS: u64 = 20;
 /// How long before the deadline a lookup gives up. The client then learns that the request had no effect. At
 /// the deadline itself, the outcome would be reported as unknown.
 const DEADLINE_MARGIN: Duration = Duration::from_millis(50);
@@ -86,18 +88,21 @@ pub(crate) enum OrderLocation {
 
 impl Node {
     /// Like [`Node::request`], but also finds archived orders. A query reads the order from disk, and a
-    /// command restores the order before changing it.
-    pub async fn request_with_archive(
+    /// command restores the order before changing it. For `date_us`, see
+    /// [`ShardRouter::request_without_timeout`].
+    pub fn request_with_archive(
         &self,
         shard: ShardId,
         op: ShardOp,
+        date_us: Option<u64>,
         deadline: Instant,
-    ) -> Result<CommandResult, SubmitError> {
-        match OrderRef::from_op(&op) {
-            // Boxed so that this path does not enlarge the futures of other requests.
-            Some(target) => Box::pin(self.request_for_order(shard, op, &target, deadline)).await,
-            None => self.request(shard, op, deadline).await,
-        }
+    ) -> BoxFuture<'_, Result<CommandResult, SubmitError>> {
+        Box::pin(async move {
+            match OrderRef::from_op(&op) {
+                Some(target) => self.request_for_order(shard, op, &target, date_us, deadline).await,
+                None => self.router().dated_request(shard, op, date_us, deadline).await,
+            }
+        })
     }
 
     async fn request_for_order(
@@ -105,24 +110,27 @@ impl Node {
         shard: ShardId,
         op: ShardOp,
         target: &OrderRef,
+        date_us: Option<u64>,
         deadline: Instant,
     ) -> Result<CommandResult, SubmitError> {
         // Create the request before restoring the order, because creating it records its arrival time. During
         // the restore, the leader may refuse a client's retry with the same idempotency key. This request
         // must then not run either, and the leader ensures that by rejecting requests that predate the
         // refusal.
-        let request = self.router().request_without_timeout(shard, op.clone(), deadline);
+        let request = self.router().dated_request(shard, op.clone(), date_us, deadline);
         if matches!(op, ShardOp::Command(..))
             && let Ok(Some((_, OrderLocation::Archive(order)))) =
                 timeout_at(deadline, self.locate_order(shard, target, 0)).await
         {
             restore_order(self.router(), shard, *order, deadline).await.or(Err(SubmitError::Unavailable))?;
         }
-        let mut result =
-            timeout_at(deadline + DEADLINE_MARGIN, request).await.or(Err(SubmitError::OutcomeUnknown))??;
+        let mut result = request.await?;
 
         let mut previous_generation = None;
         while result == NOT_FOUND {
+            // The repeat must be younger than its own refusal, but older than any refusal of a client's retry
+            // during the restore.
+            let date_us = (ClockReading::now().since_boot_ms + RETRY_INTERVAL_MS) * 1_000;
             let lookup = self.locate_order_linearizably(shard, target, deadline);
             let located = timeout_at(deadline - DEADLINE_MARGIN, lookup).await;
             match (located.or(Err(SubmitError::Unavailable))??, &op) {
@@ -145,7 +153,7 @@ impl Node {
                 }
             }
             sleep(RETRY_INTERVAL).await;
-            result = self.request(shard, op.clone(), deadline).await?;
+            result = self.router().dated_request(shard, op.clone(), Some(date_us), deadline).await?;
         }
         Ok(result)
     }

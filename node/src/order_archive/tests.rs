@@ -125,18 +125,16 @@ fn decoding_corrupt_tables_and_records_does_not_panic() {
 }
 
 #[test]
-fn restore_accepts_only_a_file_that_matches_the_manifest() {
-    let (fixture, dir) = (Fixture::new(), tempfile::tempdir().expect("a directory"));
-    let restore =
-        |file: &ArchiveFile, bytes: &[u8]| restore_file(Arc::new(RealDisk), dir.path(), SHARD, file, bytes);
+fn backup_accepts_only_a_file_that_matches_the_manifest() {
+    let fixture = Fixture::new();
     let (file, other_totals) =
         (fixture.manifest_entry(), ArchiveFile { totals: Default::default(), ..fixture.manifest_entry() });
-    for refused in [restore(&file, &fixture.file_bytes[1..]), restore(&other_totals, &fixture.file_bytes)] {
+    for refused in
+        [verify_file(&file, &fixture.file_bytes[1..]), verify_file(&other_totals, &fixture.file_bytes)]
+    {
         assert_eq!(refused.map_err(|error| error.kind()), Err(io::ErrorKind::InvalidData));
     }
-    restore(&file, &fixture.file_bytes).expect("the file is intact");
-    let archive = Archive::open(Arc::new(RealDisk), dir.path(), 1, IndexStorage::Memory).expect("opens");
-    assert_eq!(archive.shard(SHARD).files.read_bytes(file.id).expect("stored"), fixture.file_bytes);
+    verify_file(&file, &fixture.file_bytes).expect("the file is intact");
 }
 
 #[test]

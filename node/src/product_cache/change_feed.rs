@@ -35,6 +35,8 @@ pub(crate) struct ShardSummary {
     pub(crate) applied_index: u64,
     pub(crate) event_sequence: u64,
     pub(crate) alarms: AlarmCounts,
+    /// See [`engine::Shard::restore_id`]. Valid once `hash_key` is set.
+    pub(crate) restore_id: engine::OmittedIfDefault<u64>,
     /// The shard's secret key for hashing, for example of idempotency keys. `None` until the shard is
     /// initialized.
     pub(crate) hash_key: Option<[u8; 16]>,

@@ -66,7 +66,7 @@ pub async fn record_event(
         return Ok(EventOutcome::UnknownPayment);
     };
     let submit_command = async |command| match node
-        .request_with_archive(reservation.shard(), ShardOp::Command(command, None), deadline)
+        .request_with_archive(reservation.shard(), ShardOp::Command(command, None), None, deadline)
         .await
     {
         Ok(result) => Ok(matches!(result, CommandResult::Done { .. })),

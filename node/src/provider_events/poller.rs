@@ -197,7 +197,7 @@ impl AccountPollState {
         {
             CallOutcome::Success(ProviderObject::Events(page)) => Ok(page),
             CallOutcome::Retry(retry) if retry.reason.needs_operator() => {
-                Err(format!("{}; check that the account's key may read events", retry.reason.name()))
+                Err(format!("{retry}; check that the account's key may read events"))
             }
             CallOutcome::Retry(retry) => Err(retry.reason.name().to_owned()),
             CallOutcome::Refused(refused) => Err(refused.to_string()),

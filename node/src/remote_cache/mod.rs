@@ -62,6 +62,13 @@ pub(crate) struct RemoteShardState {
     pub(crate) access_views: RemoteAccessViews,
 }
 
+impl RemoteShardState {
+    /// Returns whether the cache is loaded and its last poll was answered.
+    pub(crate) fn is_following(&self) -> bool {
+        self.is_loaded.load(Ordering::Relaxed) && !self.is_unavailable.load(Ordering::Relaxed)
+    }
+}
+
 impl RemoteShardCache {
     pub(crate) fn new(
         config: &Config,

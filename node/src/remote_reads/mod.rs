@@ -64,6 +64,8 @@ pub(crate) enum RemoteRead {
     OpenBackupSnapshot,
     /// A backup request. It goes to a specific node, which need not store the shard.
     Backup(BackupRequest),
+    /// Compacts the log of a specific node, which need not store the shard.
+    CompactLog,
 }
 
 /// A request about the snapshots that one node keeps for a backup. `id` identifies a download or a cut.
@@ -165,7 +167,17 @@ impl BackupPeerClient {
         request: BackupRequest,
         deadline: Instant,
     ) -> Result<T, String> {
-        let body = RemoteReadRequest::to_bytes(RemoteRead::Backup(request), 0, deadline);
+        self.send(shard, RemoteRead::Backup(request), deadline).await
+    }
+
+    /// Like [`BackupPeerClient::call`], for any request that goes to a specific node.
+    pub(crate) async fn send<T: Decode<()>>(
+        &self,
+        shard: ShardId,
+        read: RemoteRead,
+        deadline: Instant,
+    ) -> Result<T, String> {
+        let body = RemoteReadRequest::to_bytes(read, 0, deadline);
         let response = if self.is_local {
             let response = timeout_at(deadline, self.remote_reads.handle_call(shard, &body)).await;
             response.unwrap_or(Err(PeerRefusal::Expired)).map_err(|refusal| refusal.to_string())?

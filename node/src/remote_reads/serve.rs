@@ -52,7 +52,7 @@ impl Node {
         RemoteReadRequest { sequence_min, timeout_ms, read }: RemoteReadRequest,
     ) -> Result<Bytes, PeerRefusal> {
         let deadline = Instant::now() + Duration::from_millis(timeout_ms.into());
-        if !matches!(read, RemoteRead::Backup(_)) {
+        if !matches!(read, RemoteRead::Backup(_) | RemoteRead::CompactLog) {
             self.wait_until_event_applied(shard, sequence_min).await?;
         }
         match read {
@@ -93,6 +93,7 @@ impl Node {
                 let file = self.take_backup_snapshot(shard, deadline).await.ok();
                 encode_response(file.map(|file| snapshot_exports.export_file(self.config.node, shard, file)))
             }
+            RemoteRead::CompactLog => encode_response(Some(Box::pin(self.compact_local_log(deadline)).await)),
             RemoteRead::Backup(request) => {
                 snapshot_exports.handle_request(self, shard, request, deadline).await
             }

@@ -38,6 +38,7 @@ fn node_config(
         retained_entry_count: Config::DEFAULT_RETAINED_ENTRY_COUNT,
         journal_retention: crate::event_journal::JournalRetention::default(),
         archive_after: None,
+        is_bootstrap_allowed: true,
         max_state_machine_version: engine::MAX_STATE_MACHINE_VERSION,
     }
 }

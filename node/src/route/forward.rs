@@ -7,6 +7,7 @@ use bincode::{Decode, Encode};
 use bytes::Bytes;
 use engine::access::AccessCommand;
 use engine::{Command, ShardId, codec};
+use raft::fatal_exit::abort_on_panic;
 use raft::log::ShardLog;
 use raft::peer::PeerPool;
 use raft::types::NodeId;
@@ -16,17 +17,18 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::leader_cache::LeaderCache;
+use super::parkable::{ParkableCalls, QueueKey};
 use crate::shard::leader_info::LeaderInfoResponse;
-use crate::shard::request::{LeaderReply, LeaderRequest, LeaderTerm, ShardOp};
+use crate::shard::request::{LeaderReply, LeaderRequest, LeaderTerm, NotExecutedReason, ShardOp};
 use crate::shard::stats::ShardStats;
 use crate::{call_kind, log_entry};
 
 /// Capacity of each shard's forwarding queue. By default, a node handles up to 40,000 reservation or purchase
 /// requests at a time: 20,000 sent individually and 20,000 sent in HTTP batch requests. The remaining
 /// capacity is for payment requests.
-const QUEUE_CAPACITY: usize = 65_536;
+pub(super) const QUEUE_CAPACITY: usize = 65_536;
 /// Maximum number of requests in one RPC. It is large enough for all items of one HTTP batch request.
-const REQUESTS_PER_CALL_MAX: usize = 1_024;
+pub(super) const REQUESTS_PER_CALL_MAX: usize = 1_024;
 /// Size limit of an RPC and of its reply. It is below the peer transport's frame limit of 8 MiB.
 const CALL_BYTES_MAX: usize = 7 << 20;
 /// Upper bound on the size of one reply. The largest reply is a product with the longest allowed text fields
@@ -39,7 +41,7 @@ const ACCESS_JOIN_BYTES_MAX: usize = 5 << 10;
 const TYPICAL_REQUEST_BYTES: usize = 128;
 /// Maximum number of concurrent RPCs. If only one ran at a time, a request that the leader can refuse at once
 /// would wait for the fsync of an unrelated request in the previous RPC.
-const CONCURRENT_CALLS_MAX: usize = 8;
+pub(super) const CONCURRENT_CALLS_MAX: usize = 8;
 /// Time allowed for the leader's response after the latest deadline in a call.
 const RESPONSE_GRACE: Duration = Duration::from_millis(200);
 
@@ -85,7 +87,7 @@ pub enum ForwardOutcome {
 }
 
 #[derive(Debug)]
-struct QueuedRequest {
+pub(super) struct QueuedRequest {
     request: LeaderRequest,
     trace_parent: Option<TraceParent>,
     deadline: Instant,
@@ -93,30 +95,42 @@ struct QueuedRequest {
 }
 
 /// Handle for forwarding requests to one shard's remote leader.
-#[derive(Clone, Debug)]
-pub struct Forwarder(mpsc::Sender<QueuedRequest>);
-
-pub struct ForwarderTask {
-    client: LeaderClient,
-    queue: mpsc::Receiver<QueuedRequest>,
+#[derive(Clone)]
+pub struct Forwarder {
+    queue: mpsc::Sender<QueuedRequest>,
+    parkable_queue: mpsc::Sender<(QueueKey, QueuedRequest)>,
+    parkable_calls: ParkableCalls,
 }
 
 impl Forwarder {
-    /// Creates a forwarder and its task, which the caller must run.
+    /// Creates a forwarder and its task, which the caller must run. The task ends when every clone of the
+    /// forwarder is dropped.
     ///
     /// `leader_rx` tracks the shard's known leader. When it changes, calls to the previous leader end with an
     /// unknown outcome.
-    pub fn new(
+    pub(super) fn new(
         shard: ShardId,
         peers: PeerPool,
         leader_cache: Arc<LeaderCache>,
         raft_log: ShardLog,
         leader_rx: watch::Receiver<Option<NodeId>>,
         stats: Arc<ShardStats>,
-    ) -> (Forwarder, ForwarderTask) {
-        let (sender, queue) = mpsc::channel(QUEUE_CAPACITY);
+        parkable_calls: ParkableCalls,
+    ) -> (Forwarder, impl Future<Output = ()>) {
+        let (queue, requests) = mpsc::channel(QUEUE_CAPACITY);
+        let (parkable_queue, parkable_requests) = mpsc::channel(QUEUE_CAPACITY);
         let client = LeaderClient { shard, peers, leader_cache, raft_log, leader_rx, stats };
-        (Forwarder(sender), ForwarderTask { client, queue })
+        let forwarder = Forwarder { queue, parkable_queue, parkable_calls: parkable_calls.clone() };
+        let task = async move {
+            let mut parkable_task = JoinSet::new();
+            let parkable_client = client.clone();
+            parkable_task.spawn(abort_on_panic(async move {
+                parkable_calls.run(&parkable_client, parkable_requests).await
+            }));
+            forward_queued(client, requests).await;
+            parkable_task.join_all().await;
+        };
+        (forwarder, task)
     }
 
     /// Queues `request` for the leader that it is addressed to. Returns `None` if the queue is full.
@@ -127,33 +141,36 @@ impl Forwarder {
     ) -> Option<oneshot::Receiver<ForwardOutcome>> {
         let (reply_tx, receiver) = oneshot::channel();
         let trace_parent = TraceParent::current();
-        self.0.try_send(QueuedRequest { request, trace_parent, deadline, reply_tx }).ok()?;
+        let queued = QueuedRequest { request, trace_parent, deadline, reply_tx };
+        match self.parkable_calls.queue_key(&queued.request) {
+            None => self.queue.try_send(queued).ok()?,
+            Some(key) => self.parkable_queue.try_send((key, queued)).ok()?,
+        }
         Some(receiver)
     }
 }
 
-impl ForwarderTask {
-    /// Forwards requests until every [`Forwarder`] is dropped.
-    pub async fn run(mut self) {
-        let permits = Arc::new(Semaphore::new(CONCURRENT_CALLS_MAX));
-        let mut calls = JoinSet::new();
-        let mut received = Vec::new();
-        loop {
-            // Acquire the permit first, so that requests arriving in the meantime are batched.
-            let permit = Arc::clone(&permits).acquire_owned().await.expect("the semaphore is never closed");
-            while calls.try_join_next().is_some() {}
-            if self.queue.recv_many(&mut received, REQUESTS_PER_CALL_MAX).await == 0 {
-                break;
-            }
-            let permit = Arc::new(permit);
-            for batch in
-                group_by_leader_term(std::mem::take(&mut received)).into_iter().flat_map(split_by_size)
-            {
-                calls.spawn(self.client.clone().send(batch, Arc::clone(&permit)));
-            }
+async fn forward_queued(client: LeaderClient, mut queue: mpsc::Receiver<QueuedRequest>) {
+    let permits = Arc::new(Semaphore::new(CONCURRENT_CALLS_MAX));
+    let mut calls = JoinSet::new();
+    let mut received = Vec::new();
+    loop {
+        // Acquire the permit first, so that requests arriving in the meantime are batched.
+        let permit = Arc::clone(&permits).acquire_owned().await.expect("the semaphore is never closed");
+        while calls.try_join_next().is_some() {}
+        if queue.recv_many(&mut received, REQUESTS_PER_CALL_MAX).await == 0 {
+            break;
         }
-        calls.join_all().await;
+        let permit = Arc::new(permit);
+        for batch in split_into_calls(std::mem::take(&mut received)) {
+            calls.spawn(client.clone().send(batch, Arc::clone(&permit)));
+        }
     }
+    calls.join_all().await;
+}
+
+pub(super) fn split_into_calls(requests: Vec<QueuedRequest>) -> impl Iterator<Item = Vec<QueuedRequest>> {
+    group_by_leader_term(requests).into_iter().flat_map(split_by_size)
 }
 
 /// Groups requests by leader term, since a call is addressed to only one term.
@@ -202,7 +219,7 @@ fn encoded_bytes_max(request: &LeaderRequest) -> usize {
 
 /// Sends batches to a shard's leader. Each call uses its own clone.
 #[derive(Clone)]
-struct LeaderClient {
+pub(super) struct LeaderClient {
     shard: ShardId,
     peers: PeerPool,
     leader_cache: Arc<LeaderCache>,
@@ -213,7 +230,7 @@ struct LeaderClient {
 }
 
 impl LeaderClient {
-    async fn send(mut self, batch: Vec<QueuedRequest>, _permit: Arc<OwnedSemaphorePermit>) {
+    pub(super) async fn send(mut self, batch: Vec<QueuedRequest>, _permit: Arc<OwnedSemaphorePermit>) {
         let mut traces: Vec<[u8; 24]> =
             batch.iter().filter_map(|queued| Some(queued.trace_parent?.0)).collect();
         // The items of one HTTP batch request share a trace. Send it once, so that the leader creates only
@@ -242,6 +259,11 @@ impl LeaderClient {
         };
         let replies = response.and_then(|response| self.decode_response(&response, request_count));
         match &replies {
+            // The leader may have waited in vain for another shard. If that counted as queue delay, this node
+            // would shed the attempts for all products of the shard.
+            Ok(replies) if replies.contains(&LeaderReply::NotExecuted(NotExecutedReason::KeyFenced)) => {
+                self.stats.forward_us.record_durations(started_at.elapsed(), request_count);
+            }
             Ok(_) => self.stats.record_forward(started_at.elapsed(), request_count),
             Err(_) => self.leader_cache.invalidate(leader_term),
         }

@@ -2,6 +2,7 @@
 
 mod forward;
 mod leader_cache;
+mod parkable;
 mod pause_detector;
 mod router;
 mod send;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::{CommandResult, Refusal, ShardId, SubmitError};
-use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
 use raft::fatal_exit::abort_on_panic;
 use raft::peer::PeerPool;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -14,9 +14,11 @@ use tokio_util::task::TaskTracker;
 
 use super::forward::Forwarder;
 use super::leader_cache::LeaderCache;
+use super::parkable::ParkableCalls;
 use super::pause_detector::PauseDetector;
 use super::send::{PendingSend, SendOutcome, ShardRoute, time_left};
 use super::stock_lane_redirect::{self, NextStep};
+use crate::product_cache::ProductCache;
 use crate::replicas::{ReplicaSlot, Replicas};
 use crate::shard::clock::ClockReading;
 use crate::shard::request::ShardOp;
@@ -45,12 +47,14 @@ impl ShardRouter {
     pub(crate) fn start(
         replicas: &Replicas,
         peers: &PeerPool,
+        product_cache: &Arc<ProductCache>,
         tasks: &TaskTracker,
         stop: &CancellationToken,
     ) -> ShardRouter {
         let pause_detector = Arc::new(PauseDetector::new(ClockReading::now()));
         let (detector, stop) = (Arc::clone(&pause_detector), stop.clone());
         tasks.spawn(abort_on_panic(async move { detector.run(stop).await }));
+        let parkable_calls = ParkableCalls::new(Arc::clone(product_cache));
         let build_route = |slot: &ReplicaSlot, leader_cache: Arc<LeaderCache>| {
             let (leader, stats) = (slot.leader.subscribe(), Arc::clone(&slot.stats));
             let (forwarder, forward_task) = Forwarder::new(
@@ -60,8 +64,9 @@ impl ShardRouter {
                 slot.log.clone(),
                 leader.clone(),
                 Arc::clone(&stats),
+                parkable_calls.clone(),
             );
-            tasks.spawn(abort_on_panic(forward_task.run()));
+            tasks.spawn(abort_on_panic(forward_task));
             ShardRoute { inbox: Arc::clone(&slot.inbox), leader, leader_cache, forwarder, stats }
         };
         let build_both_routes = |slot: &ReplicaSlot| {
@@ -101,37 +106,44 @@ impl ShardRouter {
         op: ShardOp,
         deadline: Instant,
     ) -> Result<CommandResult, SubmitError> {
-        let result =
-            timeout_at(deadline + RESPONSE_GRACE, self.request_without_timeout(shard, op, deadline)).await;
-        result.unwrap_or(Err(SubmitError::OutcomeUnknown))
+        self.dated_request(shard, op, None, deadline).await
+    }
+
+    /// Like [`ShardRouter::request`], with the `date_us` of [`ShardRouter::request_without_timeout`].
+    pub(crate) fn dated_request(
+        &self,
+        shard: ShardId,
+        op: ShardOp,
+        date_us: Option<u64>,
+        deadline: Instant,
+    ) -> impl Future<Output = Result<CommandResult, SubmitError>> {
+        timeout_at(deadline + RESPONSE_GRACE, self.request_without_timeout(shard, op, date_us, deadline))
+            .map(|result| result.unwrap_or(Err(SubmitError::OutcomeUnknown)))
     }
 
     /// Like [`ShardRouter::request`], for callers that enforce the deadline with their own timer, as the gateway
     /// does for reservation requests. The result may arrive as late as that of the slowest request in the
     /// same forwarded batch.
+    ///
+    /// `date_us` is the [`ClockReading::since_boot_us`] at which the request may have arrived, if it has waited.
+    /// The leader rejects the request if it has refused the same idempotency key since.
     pub fn request_without_timeout(
         &self,
         shard: ShardId,
         op: ShardOp,
+        date_us: Option<u64>,
         deadline: Instant,
     ) -> impl Future<Output = Result<CommandResult, SubmitError>> {
         let now = ClockReading::now();
-        self.send_with_retries(shard, op, (self.pause_detector.earliest_arrival(now), now), false, deadline)
+        self.send_with_retries(shard, op, (self.earliest_arrival(now, date_us), now), false, deadline)
     }
 
-    /// Like [`ShardRouter::request_without_timeout`], for a request that arrived `age` ago. The leader rejects the
-    /// request if it has refused the same idempotency key after that arrival.
-    pub fn request_delayed(
-        &self,
-        shard: ShardId,
-        op: ShardOp,
-        age: Duration,
-        deadline: Instant,
-    ) -> impl Future<Output = Result<CommandResult, SubmitError>> {
-        let now = ClockReading::now();
-        let arrived_us = now.since_boot_us.saturating_sub(u64::try_from(age.as_micros()).unwrap_or(u64::MAX));
-        let since_boot_ms = self.pause_detector.earliest_arrival(now).since_boot_ms.min(arrived_us / 1_000);
-        self.send_with_retries(shard, op, (ClockReading { since_boot_ms, ..now }, now), false, deadline)
+    fn earliest_arrival(&self, now: ClockReading, date_us: Option<u64>) -> ClockReading {
+        let date_ms = date_us.unwrap_or(u64::MAX) / 1_000;
+        ClockReading {
+            since_boot_ms: self.pause_detector.earliest_arrival(now).since_boot_ms.min(date_ms),
+            ..now
+        }
     }
 
     /// Like [`ShardRouter::request`] for many operations, whose results are returned in order.
@@ -142,10 +154,11 @@ impl ShardRouter {
         &self,
         shard: ShardId,
         ops: Vec<ShardOp>,
+        date_us: u64,
         deadline: Instant,
     ) -> Vec<Result<CommandResult, SubmitError>> {
         let send_time = ClockReading::now();
-        let arrived_at = self.pause_detector.earliest_arrival(send_time);
+        let arrived_at = self.earliest_arrival(send_time, Some(date_us));
         let route = self.routes.get(usize::from(shard.0));
         let target =
             route.and_then(|route| Some((route, route.cached_target(send_time)?, time_left(deadline)?)));
@@ -231,6 +244,11 @@ impl ShardRouter {
                 }
                 sleep(BACKOFF_MAX).await;
                 send_time = ClockReading::now();
+            }
+            if let ShardOp::Command(command, key) = &mut op
+                && !command.accepts_idempotency_key(route.stats.active_state_machine_version())
+            {
+                *key = None;
             }
             let mut backoff = BACKOFF_MIN;
             while let Some(timeout) = time_left(deadline) {

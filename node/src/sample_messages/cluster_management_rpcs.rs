@@ -70,6 +70,7 @@ fn cluster_view_update(request: ClusterChange) -> FeedUpdate {
         version: 301,
         replica_count: 3,
         nodes: [(1, layout_node(Some("west"), Role::Storage)), (2, layout_node(None, Role::Gateway))].into(),
+        former_addresses: Default::default(),
         preferred_leaders: vec![1, 300],
         active_change: Some(ActiveChange {
             request,

@@ -92,7 +92,7 @@ impl<R> LeaderState<R> {
             ShardOp::Query(query) => {
                 self.reply_when_confirmed(ctx, waiter, query_reply(engine.query(&query)))
             }
-            ShardOp::Command(..) if engine.hash_key().is_none() => {
+            ShardOp::Command(..) if !engine.is_initialized() => {
                 ctx.reply(waiter.reply_to, LeaderReply::NotExecuted(NotExecutedReason::NotLeader));
             }
             ShardOp::Command(command, key)
@@ -151,7 +151,7 @@ impl<R> LeaderState<R> {
         let would_succeed = |attempt| engine.check_reservation_attempt(attempt, key.is_some()).is_ok();
         let is_overloaded = self.queued_commands.len() >= QUEUED_COMMANDS_MAX
             || (self.parked_requests.is_full() && command.reservation_attempt().is_some())
-            || (self.is_short_of_memory
+            || (self.memory_allowance.is_used_up()
                 && (command.reservation_attempt().is_some_and(would_succeed) || is_access_join(command)));
         let payment_time_left = engine.payment_time_left(command, key.is_some(), now);
         if is_overloaded
@@ -185,6 +185,17 @@ impl<R> LeaderState<R> {
                     smallvec![waiter],
                     &Refusal::NotFound,
                 );
+            }
+            if let (Command::Access(command), Some(key)) = (&proposal.command, &proposal.key_fingerprint)
+                && let Some(Err(refusal)) = engine.answer_without_log_entry(command)
+            {
+                return self.refuse(ctx, Some(key), smallvec![waiter], &refusal);
+            }
+            if let Command::Access(command) = &proposal.command
+                && let Err(refusal) =
+                    engine.check_postponement(command, UnixMillis(ctx.clock_reading.wall_ms))
+            {
+                return self.refuse(ctx, proposal.key_fingerprint.as_ref(), smallvec![waiter], &refusal);
             }
             let claim = outgoing_claim(engine, &proposal.command);
             let pending = self.register_waiter(proposal, waiter, has_payment_slot);

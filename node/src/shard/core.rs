@@ -4,9 +4,8 @@
 
 use std::sync::Arc;
 
-use engine::command::InitShard;
 use engine::limits::COMMANDS_PER_BATCH;
-use engine::{Command, DurationMillis, Proposal, Shard, UnixMillis};
+use engine::{DurationMillis, Proposal, Shard, UnixMillis};
 use raft::types::LogId;
 use tracing::warn;
 
@@ -21,6 +20,7 @@ use super::request::{LeaderReply, LeaderTerm, NotExecutedReason, ShardSecret};
 use super::state_hash_history::StateHashHistory;
 use super::stats::RequestStage;
 use crate::log_entry;
+use crate::memory_shortage::MemoryAllowance;
 
 /// Interval between clock polls. A leader polls the nodes' clocks, and a follower polls the leader's clock.
 const CLOCK_POLL_INTERVAL_MS: u64 = 5_000;
@@ -56,7 +56,7 @@ pub struct ShardCore<R> {
     timeouts_checked_at_ms: u64,
     /// Whether applying entries collects their events for live update streams.
     should_collect_events: bool,
-    is_short_of_memory: bool,
+    memory_allowance: MemoryAllowance,
     /// The next sequence number for parked requests (those that wait for stock) and for the requests that
     /// fetch stock from other shards. Numbering continues across Raft terms, so that a late answer from an
     /// earlier term cannot match a newer request.
@@ -83,7 +83,7 @@ impl<R> ShardCore<R> {
             clock_polled_at_ms: 0,
             timeouts_checked_at_ms: 0,
             should_collect_events: true,
-            is_short_of_memory: false,
+            memory_allowance: MemoryAllowance::new(u64::MAX),
             next_parked_sequence: 0,
         }
     }
@@ -115,7 +115,7 @@ impl<R> ShardCore<R> {
             ShardMessage::Requests { arrived_at_us, is_leadership_confirmed, requests } => {
                 match &mut self.leader_state {
                     Some(leader) => {
-                        leader.is_short_of_memory = self.is_short_of_memory;
+                        leader.memory_allowance.clone_from(&self.memory_allowance);
                         leader.admit_all(
                             &self.engine,
                             &mut ctx,
@@ -146,7 +146,7 @@ impl<R> ShardCore<R> {
                     leader.should_advance_time = true;
                 }
             }
-            ShardMessage::MemoryShortage(is_short_of_memory) => self.is_short_of_memory = is_short_of_memory,
+            ShardMessage::MemoryAllowance(allowance) => self.memory_allowance = allowance,
             ShardMessage::UnitRequestAnswered { product, request_number, stock_bound } => {
                 if let Some(leader) = &mut self.leader_state {
                     leader.parked_requests.record_unit_request_answer(&product, request_number, stock_bound);
@@ -208,12 +208,14 @@ impl<R> ShardCore<R> {
     /// Queues the initialization command if this node leads an uninitialized shard and is ready to serve.
     fn maybe_init_shard(&mut self, reading: ClockReading) {
         let Some(leader) =
-            self.leader_state.as_mut().filter(|leader| leader.is_ready && self.engine.hash_key().is_none())
+            self.leader_state.as_mut().filter(|leader| leader.is_ready && !self.engine.is_initialized())
         else {
             return;
         };
-        if leader.inflight_batches.is_empty() && leader.queued_commands.is_empty() {
-            let init = Command::InitShard(InitShard { secret: self.seeds.shard_secret.0 });
+        if !leader.inflight_batches.is_empty() || !leader.queued_commands.is_empty() {
+            return;
+        }
+        for init in self.engine.init_commands(self.seeds.shard_secret.0) {
             leader.enqueue(
                 PendingProposal {
                     proposal: Proposal::new(init),
@@ -401,7 +403,8 @@ impl<R> ShardCore<R> {
 
     /// Returns the leader info if this node leads and is ready to serve requests.
     pub fn leader_info(&self) -> Option<LeaderInfo> {
-        let leader = self.leader_state.as_ref().filter(|leader| leader.is_ready)?;
+        let leader =
+            self.leader_state.as_ref().filter(|leader| leader.is_ready && self.engine.is_initialized())?;
         let idempotency_hash_secret = ShardSecret(*self.engine.hash_key()?);
         Some(LeaderInfo {
             leader_term: leader.leader_term,

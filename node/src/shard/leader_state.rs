@@ -21,6 +21,7 @@ use super::payment_admission::SharedPaymentAdmission;
 use super::request::{LeaderReply, LeaderTerm, NotExecutedReason};
 use super::stock_claims::PendingClaims;
 use crate::log_entry::{self, BatchWithNonce};
+use crate::memory_shortage::MemoryAllowance;
 
 /// State of one leader term.
 pub(super) struct LeaderState<R> {
@@ -54,9 +55,7 @@ pub(super) struct LeaderState<R> {
     /// Whether the next [`LeaderState::flush`] proposes a batch even without commands. The batch's timestamp
     /// advances the shard's replicated time.
     pub(super) should_advance_time: bool,
-    /// Whether a member node of this shard is short of memory. If so, new reservations and requests to join a
-    /// access list are rejected.
-    pub(super) is_short_of_memory: bool,
+    pub(super) memory_allowance: MemoryAllowance,
     /// Set when Raft fails to commit a batch, which suggests that this node is no longer the leader. Suspends
     /// proposing until the next timer tick, to avoid a tight loop of failures.
     pub(super) is_backing_off: bool,
@@ -91,7 +90,7 @@ impl<R> LeaderState<R> {
             current_arrived_at_us: 0,
             is_leadership_confirmed: false,
             should_advance_time: false,
-            is_short_of_memory: false,
+            memory_allowance: MemoryAllowance::new(u64::MAX),
             is_backing_off: false,
             batch_weight_max,
         }
@@ -214,6 +213,7 @@ impl<R> LeaderState<R> {
     pub(super) fn enqueue(&mut self, mut pending: PendingProposal<R>, claim: Option<UncommittedStockClaim>) {
         claim.iter().for_each(|claim| self.stock_claims.acquire(claim));
         pending.meta.claim = claim;
+        self.memory_allowance.charge(&pending.proposal.command);
         self.queued_commands.push_back(pending);
     }
 

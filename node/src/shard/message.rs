@@ -10,6 +10,7 @@ use super::clock::{ClockReading, NodeClockReport};
 use super::request::{LeaderReply, LeaderRequest, LeaderTerm};
 use super::stats::RequestStage;
 use crate::log_entry::BatchWithNonce;
+pub use crate::memory_shortage::MemoryAllowance;
 
 /// Input to the core. `R` is the type of the handle through which a request is answered.
 #[derive(Debug)]
@@ -54,9 +55,9 @@ pub enum ShardMessage<R> {
     /// Asks the leader to propose a batch, even an empty one, because timers fire only when a batch is
     /// applied. Ignored while a batch is in flight.
     AdvanceTime,
-    /// Whether a node is short of memory. During a shortage, the leader rejects new reservations and requests
-    /// to join an access list.
-    MemoryShortage(bool),
+    /// How much more the shard's members can store. Beyond that, the leader rejects new reservations and
+    /// requests to join an access list.
+    MemoryAllowance(MemoryAllowance),
     /// The result of the [`ShardAction::RequestUnits`] with this `request_number`.
     UnitRequestAnswered {
         product: ProductId,

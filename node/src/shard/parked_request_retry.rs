@@ -46,7 +46,11 @@ impl<R> LeaderState<R> {
                     UnparkDecision::Reply(reply) => {
                         let PendingProposal { proposal, meta } = pending;
                         self.release_payment_slot(&proposal, &meta);
-                        decided_arrival_times.push(meta.arrived_at_us);
+                        // A futile wait for another shard is no sign of overload, so it must not make the
+                        // node shed attempts for other products.
+                        if matches!(reply, LeaderReply::Refused(_)) {
+                            decided_arrival_times.push(meta.arrived_at_us);
+                        }
                         let waiters = self.take_waiters(&proposal, meta);
                         self.fence_and_reply(ctx, proposal.key_fingerprint.as_ref(), waiters, &reply);
                     }
@@ -105,7 +109,7 @@ impl<R> LeaderState<R> {
     /// request then stops waiting for units from other lanes.
     ///
     /// It must not wait until its deadline, because other nodes forward requests in batches, and each batch
-    /// is answered as a whole. The rest of its batch would time out too, even requests for other products.
+    /// is answered as a whole. The rest of its batch would time out too.
     fn is_halfway_to_deadline(&self, clock_reading: ClockReading, pending: &PendingProposal<R>) -> bool {
         let waited_ms = clock_reading.since_boot_us.saturating_sub(pending.meta.arrived_at_us) / 1_000;
         self.now(clock_reading).is_some_and(|now| waited_ms >= pending.proposal.not_after.since(now).0)
@@ -121,7 +125,7 @@ impl<R> LeaderState<R> {
         pending: &mut PendingProposal<R>,
     ) -> bool {
         let PendingProposal { proposal, meta } = pending;
-        if self.is_short_of_memory && proposal.command.reservation_attempt().is_some() {
+        if self.memory_allowance.is_used_up() && proposal.command.reservation_attempt().is_some() {
             return false;
         }
         if !meta.has_payment_slot

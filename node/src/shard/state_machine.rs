@@ -388,6 +388,17 @@ pub fn load_snapshot(
     snapshot: &SnapshotFile,
     max_state_machine_version: u16,
 ) -> io::Result<engine::Shard> {
+    decode_snapshot(shard, snapshot, max_state_machine_version, false)
+}
+
+/// Like [`load_snapshot`], but with `is_outline` keeps only the part of [`SnapshotLoader::feed_outline`].
+pub(crate) fn decode_snapshot(
+    shard: ShardId,
+    snapshot: &SnapshotFile,
+    max_state_machine_version: u16,
+    is_outline: bool,
+) -> io::Result<engine::Shard> {
+    let feed = if is_outline { SnapshotLoader::feed_outline } else { SnapshotLoader::feed };
     let invalid_data = |error: &dyn std::fmt::Display| {
         io::Error::new(
             io::ErrorKind::InvalidData,
@@ -402,7 +413,7 @@ pub fn load_snapshot(
         buffer.extend_from_slice(&bytes);
         let mut rest = buffer.as_slice();
         while let Some((chunk, tail)) = split_length_prefixed_chunk(rest) {
-            loader.feed(chunk).map_err(|error| invalid_data(&error))?;
+            feed(&mut loader, chunk).map_err(|error| invalid_data(&error))?;
             rest = tail;
         }
         let consumed = buffer.len() - rest.len();
@@ -414,7 +425,7 @@ pub fn load_snapshot(
     if !buffer.is_empty() {
         return Err(invalid_data(&format_args!("{} trailing bytes", buffer.len())));
     }
-    loader.finish().map_err(|error| invalid_data(&error))
+    if is_outline { Ok(loader.into_outline()) } else { loader.finish().map_err(|error| invalid_data(&error)) }
 }
 
 fn split_length_prefixed_chunk(bytes: &[u8]) -> Option<(&[u8], &[u8])> {

@@ -1,6 +1,6 @@
 //! Per-shard metrics, stored in atomics so that readers do not block the actor that runs the shard.
 
-use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering};
 use std::time::Duration;
 
 use engine::view::AlarmCounts;
@@ -53,6 +53,7 @@ pub struct ShardStats {
     clock_spread_ms: AtomicU64,
     active_state_machine_version: AtomicU16,
     agreed_state_machine_version: AtomicU16,
+    is_paused: AtomicBool,
     payment_alarm_counts: [AtomicU64; 5],
 }
 
@@ -76,6 +77,7 @@ impl Default for ShardStats {
             clock_spread_ms: AtomicU64::default(),
             active_state_machine_version: AtomicU16::default(),
             agreed_state_machine_version: AtomicU16::default(),
+            is_paused: AtomicBool::default(),
             payment_alarm_counts: Default::default(),
         }
     }
@@ -110,6 +112,11 @@ impl ShardStats {
 
     pub(crate) fn record_apply(&self, elapsed: Duration, applied: Option<LogId>) {
         self.apply_us.record_duration(elapsed);
+        self.set_applied(applied);
+    }
+
+    /// Also needed after loading a snapshot, because no entry may follow it in an idle shard.
+    pub(crate) fn set_applied(&self, applied: Option<LogId>) {
         self.applied_index.store(applied.map_or(0, |log_id| log_id.index), Ordering::Relaxed);
     }
 
@@ -195,6 +202,15 @@ impl ShardStats {
     /// Returns the last measured difference between the nodes' wall clocks, or zero on a non-leader.
     pub fn clock_spread(&self) -> DurationMillis {
         DurationMillis(self.clock_spread_ms.load(Ordering::Relaxed))
+    }
+
+    pub(crate) fn set_paused(&self, is_paused: bool) {
+        self.is_paused.store(is_paused, Ordering::Relaxed);
+    }
+
+    /// Returns whether this node's replica is paused after a restore.
+    pub fn is_paused(&self) -> bool {
+        self.is_paused.load(Ordering::Relaxed)
     }
 
     pub fn applied_index(&self) -> u64 {

@@ -2,6 +2,7 @@
 
 use engine::command::AdjustStock;
 use engine::{AdjustmentId, Command, CommandResult, Refusal, ScopedIdempotencyKey, SubmitError};
+use node::shard::clock::ClockReading;
 use node::shard::request::ShardOp;
 use tokio::time::Instant;
 
@@ -20,8 +21,8 @@ fn adjust_stock_op(delta: i64) -> ShardOp {
 async fn delayed_request_is_rejected_if_its_key_was_refused_meanwhile() {
     let cluster = Cluster::start().await;
     put_products(&cluster.leader, 0..1).await;
-    let (arrived_at, router) = (Instant::now(), cluster.leader.router());
-    let deadline = arrived_at + TEST_TIMEOUT;
+    let (date_us, router) = (ClockReading::now().since_boot_us, cluster.leader.router());
+    let deadline = Instant::now() + TEST_TIMEOUT;
     wait_until("the key is refused", async || {
         let result = router.request(SHARD, adjust_stock_op(-8), deadline).await;
         matches!(result, Ok(CommandResult::Refused(Refusal::StockCommitted { .. })))
@@ -32,7 +33,7 @@ async fn delayed_request_is_rejected_if_its_key_was_refused_meanwhile() {
     put_products(&cluster.leader, 1..500).await;
     // The leader rejects any request that arrived before its idempotency key was refused, even one with a
     // different command. Otherwise a late duplicate could succeed after the client saw the refusal.
-    let result = router.request_delayed(SHARD, adjust_stock_op(-1), arrived_at.elapsed(), deadline).await;
+    let result = router.request_without_timeout(SHARD, adjust_stock_op(-1), Some(date_us), deadline).await;
     assert!(matches!(result, Err(SubmitError::Unavailable)), "{result:?}");
     cluster.stop().await;
 }

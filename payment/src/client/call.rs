@@ -74,6 +74,7 @@ impl ProviderCall {
                 .with_field(&["payment_method"], method)
                 .with_field(&["payment_method_types", "0"], "card"),
         };
+        let item = options.and_then(|options| options.item.as_ref());
         let form = form
             .with_field(&["metadata", "reservation"], task.reservation)
             .with_field(&["metadata", "product"], &task.product)
@@ -85,6 +86,11 @@ impl ProviderCall {
             .with_optional_field(
                 &["metadata", "reference"],
                 options.and_then(|options| options.reference.as_ref()),
+            )
+            .with_optional_field(&["metadata", "quantity"], item.map(|(quantity, _)| quantity))
+            .with_optional_field(
+                &["description"],
+                item.map(|(quantity, name)| format!("{quantity} × {name}")),
             )
             .with_optional_field(&["customer"], options.and_then(|options| options.payment.customer.as_ref()))
             .with_optional_field(

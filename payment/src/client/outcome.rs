@@ -97,6 +97,15 @@ pub struct Retry {
     /// Minimum delay, if the provider sent `Retry-After`.
     pub delay_min: Option<Duration>,
     pub reason: RetryReason,
+    /// The provider's explanation of [`RetryReason::Unauthorized`].
+    pub refused: Option<Box<RefusedRequest>>,
+}
+
+impl fmt::Display for Retry {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.reason.name())?;
+        self.refused.as_ref().map_or(Ok(()), |refused| write!(f, " ({refused})"))
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -119,7 +128,7 @@ pub enum RetryReason {
     TimedOut,
     /// The response is too long or not in the provider's format.
     InvalidResponse,
-    /// The provider rejected the API key. An operator must correct it.
+    /// The provider rejected the API key, or the key lacks a permission. An operator must correct it.
     Unauthorized(u16),
     /// The status suggests that the provider's API did not send the response. An operator should check any
     /// proxy on the path.
@@ -171,6 +180,6 @@ impl RetryReason {
 impl CallOutcome {
     /// Creates a retry outcome with no minimum delay.
     pub fn retry(reason: RetryReason) -> CallOutcome {
-        CallOutcome::Retry(Retry { delay_min: None, reason })
+        CallOutcome::Retry(Retry { delay_min: None, reason, refused: None })
     }
 }

@@ -93,31 +93,27 @@ impl ErrorResponse<'_> {
     }
 
     fn into_non_transient_outcome(self) -> CallOutcome {
-        if matches!(self.status, 401 | 403) {
-            return self.retry_outcome(RetryReason::Unauthorized(self.status));
-        }
         let (status, request_id) = (self.status, self.header("request-id").map(str::to_owned));
+        if matches!(status, 401 | 403) {
+            let refused = self.error.map(|error| Box::new(error.into_refused_request(status, request_id)));
+            return CallOutcome::Retry(Retry {
+                delay_min: None,
+                reason: RetryReason::Unauthorized(status),
+                refused,
+            });
+        }
         let Some(error) = self.error.filter(|_| (400..500).contains(&status)) else {
             return CallOutcome::retry(RetryReason::UnexpectedStatus(status));
         };
-        let kind = error.kind.unwrap_or_default();
-        if kind == "card_error" {
-            let code = error.decline_code.or(error.code).unwrap_or(kind);
-            return CallOutcome::Declined(Decline { code, intent: error.payment_intent.map(Box::new) });
+        match error.kind.as_deref() {
+            Some(kind @ "card_error") => {
+                let code = error.decline_code.or(error.code).unwrap_or_else(|| kind.to_owned());
+                CallOutcome::Declined(Decline { code, intent: error.payment_intent.map(Box::new) })
+            }
+            // The key was used with a different body, perhaps by another flashsale release, and is now unusable.
+            Some("idempotency_error") => CallOutcome::IdempotencyKeyUnusable { status },
+            _ => CallOutcome::Refused(error.into_refused_request(status, request_id)),
         }
-        // The key was used with a different body, perhaps by another flashsale release, and is now unusable.
-        if kind == "idempotency_error" {
-            return CallOutcome::IdempotencyKeyUnusable { status };
-        }
-        let error_code = ErrorTypeAndCode { kind, code: error.code };
-        let message = error.message.map(|message| message.chars().take(ERROR_MESSAGE_CHARS_MAX).collect());
-        CallOutcome::Refused(RefusedRequest {
-            status,
-            error: error_code,
-            param: error.param,
-            message,
-            request_id,
-        })
     }
 
     /// Returns the scope of the rate limit that was hit. A missing reason header is treated as an endpoint
@@ -132,7 +128,11 @@ impl ErrorResponse<'_> {
 
     fn retry_outcome(&self, reason: RetryReason) -> CallOutcome {
         let delay = self.header("retry-after").and_then(|text| text.parse().ok()).map(Duration::from_secs);
-        CallOutcome::Retry(Retry { delay_min: delay.filter(|after| *after <= RETRY_AFTER_MAX), reason })
+        CallOutcome::Retry(Retry {
+            delay_min: delay.filter(|after| *after <= RETRY_AFTER_MAX),
+            reason,
+            refused: None,
+        })
     }
 
     fn error_code(&self) -> Option<&str> {
@@ -172,6 +172,18 @@ impl ErrorBody {
     pub(super) fn parse(body: &[u8]) -> Option<ErrorBody> {
         let error = serde_json::from_slice::<ErrorEnvelope>(body).ok()?.error;
         error.kind.is_some().then_some(error)
+    }
+
+    fn into_refused_request(self, status: u16, request_id: Option<String>) -> RefusedRequest {
+        // An error about an API key quotes it.
+        let is_key = |word: &str| ["k_live_", "k_test_"].iter().any(|part| word.contains(part));
+        let hide_key = |word| if is_key(word) { "[key]" } else { word };
+        let message = self.message.as_ref().map(|message| {
+            let message = Vec::from_iter(message.split(' ').map(hide_key)).join(" ");
+            message.chars().take(ERROR_MESSAGE_CHARS_MAX).collect()
+        });
+        let error = ErrorTypeAndCode { kind: self.kind.unwrap_or_default(), code: self.code };
+        RefusedRequest { status, error, param: self.param, message, request_id }
     }
 }
 
@@ -262,8 +274,8 @@ mod tests {
             (500, Some(("stripe-should-retry", "true")), &api_error, RetryReason::ServerError(500)),
             (400, Some(("stripe-should-retry", "true")), &api_error, RetryReason::ShouldRetry(400)),
             (402, Some(("stripe-should-retry", "true")), &api_error, RetryReason::ShouldRetry(402)),
-            (401, None, &api_error, RetryReason::Unauthorized(401)),
-            (403, None, &api_error, RetryReason::Unauthorized(403)),
+            (401, None, "", RetryReason::Unauthorized(401)),
+            (403, None, "<html>a proxy</html>", RetryReason::Unauthorized(403)),
             (404, None, "<html>not the provider</html>", RetryReason::UnexpectedStatus(404)),
             (400, None, r#"{"error": "not the provider"}"#, RetryReason::UnexpectedStatus(400)),
             (302, None, "", RetryReason::UnexpectedStatus(302)),
@@ -333,6 +345,18 @@ mod tests {
         let no_retry = [("stripe-should-retry", "false")];
         let conflict = classify_response(409, &no_retry, &error_body("invalid_request_error", "conflict"));
         assert!(matches!(conflict, CallOutcome::Refused(RefusedRequest { status: 409, .. })), "{conflict:?}");
+    }
+
+    #[test]
+    fn missing_permission_is_explained_without_the_key() {
+        let body = r#"{"error": {"type": "invalid_request_error",
+            "message": "The provided key 'rk_live_abc' lacks the 'rak_charge_read' permission"}}"#;
+        let CallOutcome::Retry(retry) = classify_response(403, &[("request-id", "req_1")], body) else {
+            panic!("a retry")
+        };
+        let expected =
+            r#"message "The provided key [key] lacks the 'rak_charge_read' permission", Request-Id "req_1")"#;
+        assert!(retry.to_string().ends_with(expected), "{retry}");
     }
 
     #[test]

@@ -30,6 +30,8 @@ pub struct Config {
     pub refund_recheck_interval: Duration,
     /// Time that a buyer has to authorize a payment, including 3-D Secure.
     pub payment_window: Duration,
+    /// The same for a payment that can send the buyer to another site or app.
+    pub redirect_window: Duration,
     /// Interval between polls of each account's refund and dispute events, in case webhooks are lost.
     pub event_poll_interval: Duration,
 }

@@ -58,8 +58,8 @@ impl Comparison {
         }
     }
 
-    pub(super) fn record_differences(&mut self, confirmed_differences: Vec<Difference>) {
-        confirmed_differences.into_iter().for_each(|difference| self.report.push(difference));
+    pub(super) fn record_differences(&mut self, intent: &Intent, confirmed: Vec<Difference>) {
+        confirmed.into_iter().for_each(|difference| self.report.push_for_intent(difference, intent));
     }
 
     /// Reports a missing charge for each order whose intent was expected but not listed. These differences
@@ -184,7 +184,7 @@ mod tests {
                     .into_iter()
                     .collect(),
             };
-            comparison.record_differences(confirmed_differences);
+            comparison.record_differences(intent, confirmed_differences);
         }
         comparison.finish()
     }
@@ -218,6 +218,22 @@ mod tests {
         let report = compare(&paid_orders, &intents);
         assert!(report.is_clean(), "{report:?}");
         assert_eq!((report.order_count, report.intent_count, report.foreign_intent_count), (6, 7, 1));
+    }
+
+    #[test]
+    fn product_totals_include_unlisted_payments_and_count_unknown_quantities() {
+        let intents = Vec::from_iter((0..10_002).map(|n| {
+            let mut intent = test_intent(n, "succeeded", 500, 0);
+            let metadata = intent.metadata.get_or_insert_default();
+            metadata.insert("product".to_owned(), "shoe".to_owned());
+            metadata.extend((n > 0).then(|| ("quantity".to_owned(), "2".to_owned())));
+            intent
+        }));
+        let shoe = &compare(&[], &intents).without_order_by_product["shoe"];
+        assert_eq!(
+            (shoe.count, shoe.units, shoe.unknown_quantity_count, shoe.listed.len()),
+            (10_002, 20_002, 1, 10_000)
+        );
     }
 
     #[test]

@@ -1,7 +1,11 @@
 //! The results of comparing flashsale's orders with the payment provider's records.
 
+use std::collections::BTreeMap;
+
 use engine::OrderId;
 use engine::types::text::AccountName;
+
+use crate::client::Intent;
 
 /// Maximum number of differences listed. Further differences are only counted.
 const DIFFERENCES_MAX: usize = 10_000;
@@ -57,8 +61,21 @@ pub enum Difference {
     },
 }
 
+/// One product's captured or authorized payments without a valid order, such as those that a backup lacks.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct PaymentsWithoutOrder {
+    pub count: u64,
+    pub units: u64,
+    /// Number of payments that `units` omits, because their intents have no quantity.
+    pub unknown_quantity_count: u64,
+    /// The intent and quantity of each payment that is a listed difference.
+    pub listed: Vec<(String, Option<u32>)>,
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReconciliationReport {
+    /// The totals include unlisted differences.
+    pub without_order_by_product: BTreeMap<String, PaymentsWithoutOrder>,
     /// The first 10,000 differences.
     pub differences: Vec<Difference>,
     /// Number of differences beyond those in `differences`.
@@ -74,6 +91,24 @@ pub struct ReconciliationReport {
 impl ReconciliationReport {
     pub fn is_clean(&self) -> bool {
         self.differences.is_empty()
+    }
+
+    /// Like [`ReconciliationReport::push`], and counts a payment without an order for its product.
+    pub(super) fn push_for_intent(&mut self, difference: Difference, intent: &Intent) {
+        if let Difference::CaptureWithoutOrder { .. } | Difference::AuthorizationWithoutOrder { .. } =
+            difference
+            && let Some(product) = intent.metadata("product")
+        {
+            let quantity = intent.metadata("quantity").and_then(|text| text.parse::<u32>().ok());
+            let payments = self.without_order_by_product.entry(product.to_owned()).or_default();
+            payments.count += 1;
+            payments.units += u64::from(quantity.unwrap_or(0));
+            payments.unknown_quantity_count += u64::from(quantity.is_none());
+            if self.differences.len() < DIFFERENCES_MAX {
+                payments.listed.push((intent.id.clone(), quantity));
+            }
+        }
+        self.push(difference);
     }
 
     pub(super) fn push(&mut self, difference: Difference) {

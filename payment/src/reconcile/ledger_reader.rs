@@ -93,7 +93,7 @@ impl LedgerReader<'_> {
             match self.provider.call(call, None, &CancellationToken::new()).await {
                 CallOutcome::Success(object) => return Ok(object),
                 CallOutcome::Retry(retry) if retry.reason.needs_operator() => {
-                    break format!("{}; check the account's key and the base URL", retry.reason.name());
+                    break format!("{retry}; check the account's key and the base URL");
                 }
                 CallOutcome::Retry(retry) if attempt_count == ATTEMPTS_MAX => {
                     break format!("{}; try again later", retry.reason.name());

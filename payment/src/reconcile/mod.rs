@@ -7,7 +7,7 @@ mod ledger_reader;
 mod order_source;
 mod run;
 
-pub use difference::{Difference, ReconciliationReport};
+pub use difference::{Difference, PaymentsWithoutOrder, ReconciliationReport};
 pub use ledger_reader::{LedgerReadError, ReconcilePeriod};
 pub use order_source::{CaptureState, OrderSource, PaidOrder, ReservationProgress};
 pub use run::{ReconcileError, reconcile};

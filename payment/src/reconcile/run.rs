@@ -46,7 +46,7 @@ pub async fn reconcile<S: OrderSource + Sync>(
                 if let Some(suspected) = comparison.match_intent(&account.name, intent) {
                     let confirmed_differences =
                         DifferenceVerifier { ledger, order_source }.verify(suspected, intent).await?;
-                    comparison.record_differences(confirmed_differences);
+                    comparison.record_differences(intent, confirmed_differences);
                 }
             }
             match page.data.into_iter().next_back() {

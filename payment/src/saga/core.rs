@@ -118,7 +118,9 @@ impl SagaCore {
         if !is_granted {
             return self.retry_later(now, job, entry, DurationMillis(0));
         }
-        entry.pending_results.push_back(ProviderResult::StartedWithWindow(self.retry_policy.payment_window));
+        entry
+            .pending_results
+            .push_back(ProviderResult::StartedWithWindow(self.retry_policy.window_for(&entry.task)));
         self.advance(now, job, entry);
     }
 
@@ -132,7 +134,7 @@ impl SagaCore {
         let decision = dispatch::on_outcome(&mut handler, endpoint, outcome);
         for cause in handler.alarms {
             let (reservation, attempt_number) = (entry.task.reservation, entry.task.attempt);
-            let is_repeat = entry.last_alarm_cause.as_ref() == Some(&cause);
+            let is_repeat = entry.last_alarm_cause.as_ref().is_some_and(|previous| cause.repeats(previous));
             entry.last_alarm_cause = Some(cause.clone());
             self.actions.push(SagaAction::Alarm(Alarm { reservation, attempt_number, cause, is_repeat }));
         }

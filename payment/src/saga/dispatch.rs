@@ -4,7 +4,7 @@ use engine::types::saga::PaymentTaskStep;
 
 use super::outcome_handler::{OutcomeHandler, TaskDecision};
 use super::{intent, order_sync, refund};
-use crate::client::{CallOutcome, Endpoint, ProviderObject, RetryReason};
+use crate::client::{CallOutcome, Endpoint, ProviderObject, Retry, RetryReason};
 
 /// Decides what to do after a call to `endpoint`.
 pub(super) fn on_outcome(
@@ -23,6 +23,15 @@ pub(super) fn on_outcome(
             if endpoint == Endpoint::ListDisputes && retry.reason == RetryReason::Unauthorized(403) =>
         {
             order_sync::on_disputes_forbidden(handler)
+        }
+        // The buyer cannot wait for an operator to correct the key.
+        CallOutcome::Retry(Retry { refused: Some(refused), .. })
+            if matches!(
+                handler.task.step,
+                PaymentTaskStep::Create { .. } | PaymentTaskStep::Confirm { .. }
+            ) =>
+        {
+            intent::on_key_refused(handler, is_read, *refused)
         }
         CallOutcome::Retry(retry) => handler.on_retryable_error(&retry),
         CallOutcome::IdempotencyKeyUnusable { status } => handler.on_key_exhausted(is_read, status),

@@ -90,6 +90,23 @@ pub(super) fn on_request_failure(handler: &mut OutcomeHandler<'_>, refused: Refu
     TaskDecision::Continue
 }
 
+/// Fails the payment attempt because of the account's API key. If the key cannot read the intent either, an earlier
+/// confirmation stays unknown, and cancelling the intent releases any authorization.
+pub(super) fn on_key_refused(
+    handler: &mut OutcomeHandler<'_>,
+    is_fetch: bool,
+    refused: RefusedRequest,
+) -> TaskDecision {
+    if !is_fetch {
+        return on_request_failure(handler, refused);
+    }
+    let code = sanitize::sanitize_error_code(refused.error.code_or_kind());
+    if !handler.progress.refusal.as_ref().is_some_and(|refusal| refusal.is_merchant_side_error) {
+        handler.alarms.push(AlarmCause::RequestFailed(Box::new(refused)));
+    }
+    TaskDecision::Report(vec![ProviderResult::RequestFailed(code)])
+}
+
 pub(super) fn on_declined(
     handler: &mut OutcomeHandler<'_>,
     code: &str,

@@ -24,7 +24,9 @@ pub(super) struct OutcomeHandler<'a> {
 
 impl OutcomeHandler<'_> {
     pub(super) fn on_retryable_error(&mut self, retry: &Retry) -> TaskDecision {
-        if retry.reason.needs_operator() {
+        if let Some(refused) = &retry.refused {
+            self.alarms.push(AlarmCause::KeyRefused(refused.clone()));
+        } else if retry.reason.needs_operator() {
             self.alarms.push(AlarmCause::Misconfigured(retry.reason.name()));
         }
         self.progress.invalidate_fetch();
@@ -121,6 +123,8 @@ pub enum AlarmCause {
     /// misconfigured.
     #[error("the provider cannot be called: {0}; check the account's key and the base URL")]
     Misconfigured(&'static str),
+    #[error("the provider refused the account's key ({0}); correct the key or its permissions")]
+    KeyRefused(Box<RefusedRequest>),
     /// The provider refused a request that normally succeeds.
     #[error("the provider refused a request with {0:?}; retrying")]
     Refused(String),
@@ -138,4 +142,14 @@ pub enum AlarmCause {
         "the provider refused a payment request ({0}); check the request in the provider's logs, and the account's settings"
     )]
     RequestFailed(Box<RefusedRequest>),
+}
+
+impl AlarmCause {
+    /// Compares causes, except for the ids of requests.
+    pub(super) fn repeats(&self, previous: &AlarmCause) -> bool {
+        match (self, previous) {
+            (AlarmCause::KeyRefused(new), AlarmCause::KeyRefused(old)) => new.message == old.message,
+            _ => self == previous,
+        }
+    }
 }

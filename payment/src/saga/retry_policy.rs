@@ -27,6 +27,8 @@ pub struct RetryPolicy {
     pub refund_recheck_interval: DurationMillis,
     /// Time that a buyer has to authorize a payment. It has no jitter.
     pub payment_window: DurationMillis,
+    /// The same for a payment that can send the buyer to another site or app.
+    pub redirect_window: DurationMillis,
 }
 
 impl Default for RetryPolicy {
@@ -40,20 +42,30 @@ impl Default for RetryPolicy {
             refund_poll_interval_max: DurationMillis::from_secs(600),
             refund_recheck_interval: DurationMillis::from_secs(24 * 3_600),
             payment_window: engine::limits::DEFAULT_PAYMENT_WINDOW,
+            redirect_window: DurationMillis::from_secs(600),
         }
     }
 }
 
 impl RetryPolicy {
-    /// Returns the default policy with the configured `refund_recheck_interval` and payment window.
+    /// Returns the default policy with the configured `refund_recheck_interval` and payment windows.
     pub fn from_config(config: &Config) -> RetryPolicy {
         let convert =
             |duration: Duration| DurationMillis(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX));
         RetryPolicy {
             refund_recheck_interval: convert(config.refund_recheck_interval),
             payment_window: convert(config.payment_window),
+            redirect_window: convert(config.redirect_window),
             ..RetryPolicy::default()
         }
+    }
+
+    /// Returns the buyer's time to authorize. Methods such as Klarna and PayPal, which can include signing up, are
+    /// possible only with a confirmation token and a return URL.
+    pub(super) fn window_for(&self, task: &PaymentTask) -> DurationMillis {
+        let has_return_url = task.intent_options.as_ref().is_some_and(|options| options.has_return_url);
+        let can_redirect = has_return_url && task.has_confirmation_token();
+        if can_redirect { self.redirect_window.max(self.payment_window) } else { self.payment_window }
     }
 
     /// Returns the backoff after `failure_count` consecutive failures, counted from 1.

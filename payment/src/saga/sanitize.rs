@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 use crate::client::Intent;
 
 const ERROR_CODE_LENGTH_MAX: usize = 64;
-/// Action type that only the provider's SDK can perform, in the buyer's browser.
-const SDK_ACTION_TYPE: &str = "use_stripe_sdk";
+/// The only action that a page can perform without the provider's SDK.
+const REDIRECT_ACTION_TYPE: &str = "redirect_to_url";
 
 /// Converts a provider error code. Drops invalid characters and truncates the code.
 pub(super) fn sanitize_error_code(raw: &str) -> ProviderErrorCode {
@@ -18,22 +18,24 @@ pub(super) fn sanitize_error_code(raw: &str) -> ProviderErrorCode {
 
 /// Returns the payment intent's `next_action` for the buyer.
 ///
-/// For an SDK action, adds the client secret, which the SDK needs to retrieve the intent. An action that is
-/// too long to store is reduced to its type and, for an SDK action, the client secret. With the secret, the
-/// buyer's page can fetch the rest from the provider.
+/// Except for a redirect, adds the client secret, with which the provider's SDK retrieves the intent and performs
+/// the action. An action that is too long to store, even a redirect, is reduced to its type and the secret.
 pub(super) fn sanitize_next_action(intent: &Intent) -> Option<NextAction> {
     let action = intent.next_action.as_ref()?.expose();
     let type_only = json!({ "type": action.get("type") });
-    let secret = intent.client_secret.as_ref().filter(|_| type_only["type"] == SDK_ACTION_TYPE);
+    let storable = |action: &Value| NextAction::new(&action.to_string()).ok();
     let with_secret = |mut action: Value| {
-        if let (Some(secret), Some(fields)) = (secret, action.as_object_mut()) {
+        if let (Some(secret), Some(fields)) = (&intent.client_secret, action.as_object_mut()) {
             fields.insert("client_secret".to_owned(), json!(secret.expose()));
         }
-        NextAction::new(&action.to_string()).ok()
+        storable(&action)
     };
-    with_secret(action.clone())
-        .or_else(|| with_secret(type_only.clone()))
-        .or_else(|| NextAction::new(&type_only.to_string()).ok())
+    let whole = if type_only["type"] == REDIRECT_ACTION_TYPE {
+        storable(action)
+    } else {
+        with_secret(action.clone())
+    };
+    whole.or_else(|| with_secret(type_only.clone())).or_else(|| storable(&type_only))
 }
 
 #[cfg(test)]
@@ -63,11 +65,13 @@ mod tests {
         let action = json!({"type": "redirect_to_url", "redirect_to_url": {"url": "a\nb"}});
         assert_eq!(buyer_action(&action), action);
         let long = json!({"type": "redirect_to_url", "url": "u".repeat(9_000)});
-        assert_eq!(buyer_action(&long), json!({"type": "redirect_to_url"}));
+        assert_eq!(buyer_action(&long), json!({"type": "redirect_to_url", "client_secret": "pi_1_secret_2"}));
     }
 
     #[test]
-    fn sdk_action_includes_client_secret() {
+    fn other_actions_than_redirects_include_client_secret() {
+        let cash_app = json!({"type": "cashapp_handle_redirect_or_display_qr_code"});
+        assert_eq!(buyer_action(&cash_app)["client_secret"], "pi_1_secret_2");
         let sdk = json!({"stripe_js": "https://hooks.example/3ds"});
         let action = json!({"type": "use_stripe_sdk", "use_stripe_sdk": sdk});
         let expected =

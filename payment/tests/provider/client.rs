@@ -83,6 +83,7 @@ async fn errors_are_classified_using_headers() {
     assert_eq!(exhausted, CallOutcome::IdempotencyKeyUnusable { status: 500 });
     let rate_limit_headers = vec![("Stripe-Rate-Limited-Reason", "global-rate"), ("Retry-After", "3")];
     let retry = Retry {
+        refused: None,
         delay_min: Some(Duration::from_secs(3)),
         reason: RetryReason::RateLimited(RateLimitScope::Account),
     };

@@ -76,6 +76,7 @@ pub(crate) fn config_with_base_url(base_url: &str) -> Config {
         timeouts,
         refund_recheck_interval: Duration::from_secs(86_400),
         payment_window: Duration::from_secs(120),
+        redirect_window: Duration::from_secs(600),
         event_poll_interval: Duration::from_secs(300),
     }
 }

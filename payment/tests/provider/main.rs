@@ -6,3 +6,4 @@ mod fixtures;
 mod reconcile;
 mod reconcile_recheck;
 mod server;
+mod stripe_mock;

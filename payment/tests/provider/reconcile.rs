@@ -117,7 +117,10 @@ async fn failure_to_list_intents_is_reported_promptly_with_a_remedy() {
     let wrong_key_responses = vec![MockResponse::error(401, "invalid_request_error", "")];
     for (responses, message_suffix) in [
         (outage_responses, "cannot be read: server; try again later"),
-        (wrong_key_responses, "cannot be read: unauthorized; check the account's key and the base URL"),
+        (
+            wrong_key_responses,
+            "unauthorized (status 401, code \"\"); check the account's key and the base URL",
+        ),
     ] {
         let attempt_count = responses.len();
         let finished = timeout(

@@ -6,7 +6,7 @@
 mod cgroup;
 mod scheduling;
 
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::fs::{self, File};
 use std::io;
 use std::os::fd::BorrowedFd;
@@ -85,15 +85,32 @@ impl Platform for Linux {
     /// the process name. If the program was started as `ld.so PROGRAM`, the command runs that dynamic loader
     /// again.
     fn reexec_command(&self) -> io::Result<Command> {
-        let cmdline = fs::read("/proc/self/cmdline")?;
-        let mut args =
-            cmdline.strip_suffix(&[0]).unwrap_or(&cmdline).split(|&byte| byte == 0).map(OsStr::from_bytes);
+        let mut args = read_command_line()?.into_iter();
         // Prefix a relative path with "./", because a bare name would be resolved through `PATH`.
         let program = Path::new(".").join(OsStr::from_bytes(rustix::param::linux_execfn().to_bytes()));
         let mut command = Command::new(program);
         command.arg0(args.next().unwrap_or_default()).args(args);
         Ok(command)
     }
+
+    fn own_program_command(&self) -> io::Result<Command> {
+        let mut args = read_command_line()?;
+        // After `ld.so PROGRAM`, the executable is the dynamic loader, which needs its own arguments again.
+        args.truncate((args.len() + 1).saturating_sub(std::env::args_os().len()));
+        let (mut command, mut args) = (Command::new("/proc/self/exe"), args.into_iter());
+        command.arg0(args.next().unwrap_or_default()).args(args);
+        Ok(command)
+    }
+
+    fn prefer_for_oom_kill(&self) -> io::Result<()> {
+        fs::write("/proc/self/oom_score_adj", "1000")
+    }
+}
+
+fn read_command_line() -> io::Result<Vec<OsString>> {
+    let cmdline = fs::read("/proc/self/cmdline")?;
+    let args = cmdline.strip_suffix(&[0]).unwrap_or(&cmdline).split(|&byte| byte == 0);
+    Ok(args.map(|arg| OsStr::from_bytes(arg).to_owned()).collect())
 }
 
 fn read_usage() -> ProcResult<ProcessUsage> {

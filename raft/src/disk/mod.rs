@@ -5,6 +5,7 @@
 
 pub mod atomic_file;
 mod direct_io;
+mod read_only;
 mod real;
 mod sim;
 
@@ -12,6 +13,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+pub use read_only::ReadOnlyDisk;
 pub use real::RealDisk;
 pub use sim::SimDisk;
 

@@ -1,7 +1,7 @@
 //! Opens and closes a node's write-ahead log and provides per-shard handles.
 
 use std::collections::VecDeque;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use primitives::ShardId;
@@ -26,7 +26,9 @@ use crate::disk::Disk;
 /// A node's write-ahead log, shared by all of its shards. Dropping the log closes it like [`Log::close`], but
 /// blocks the thread.
 pub struct Log {
-    driver: Arc<WriterDriver>,
+    pub(super) driver: Arc<WriterDriver>,
+    pub(super) disk: Arc<dyn Disk>,
+    pub(super) dir: PathBuf,
 }
 
 impl Log {
@@ -94,7 +96,7 @@ impl Log {
         let driver = Arc::new(WriterDriver::start(shared, writer, dir)?);
         #[cfg(feature = "simulation")]
         driver.spawn_deferred_writer();
-        Ok(Log { driver })
+        Ok(Log { driver, disk, dir: dir.to_owned() })
     }
 
     /// Returns the log of shard `id`. A new shard's log is empty. Only one openraft instance at a time may

@@ -12,7 +12,7 @@ use super::error::Error;
 use super::frame;
 use super::replay::{ReplayState, verified_frame_at};
 use super::segment::{self, PAGE_BYTES, Segment};
-use super::shutdown_marker::LogEnd;
+use super::shutdown_marker::{CleanShutdownMarker, LogEnd};
 use crate::disk::Disk;
 
 /// The result of reading a log to its end.
@@ -40,15 +40,7 @@ pub(super) fn recover(disk: &dyn Disk, dir: &Path) -> Result<RecoveredLog, Error
     let segment_numbers = segment::list_numbers(disk, dir)?;
     let segments = segment_numbers.into_iter().map(|number| Segment::open(disk, dir, number).map(Arc::new));
     let segments = segments.collect::<Result<Vec<_>, Error>>()?;
-    let replay_state = ReplayState::default();
-    let mut scanner = SegmentScanner {
-        segments: &segments,
-        replay_state,
-        segment_index: 0,
-        next_frame_offset: PAGE_BYTES,
-        end: None,
-        torn_frame_position: None,
-    };
+    let mut scanner = SegmentScanner::new(&segments);
     scanner.read_all()?;
     disk.sync_dir(dir).map_err(Error::sync(dir))?;
     let SegmentScanner { replay_state, segment_index, next_frame_offset, end, torn_frame_position, .. } =
@@ -67,6 +59,18 @@ pub(super) fn recover(disk: &dyn Disk, dir: &Path) -> Result<RecoveredLog, Error
     })
 }
 
+/// Like [`recover`], but also returns what was replayed before an error.
+pub(super) fn replay_until_damage(
+    segments: &[Arc<Segment>],
+    marker: &CleanShutdownMarker,
+) -> (ReplayState, Result<(), Error>) {
+    let mut scanner = SegmentScanner::new(segments);
+    let result =
+        scanner.read_all().and_then(|()| marker.check_log_end(scanner.end, scanner.torn_frame_position));
+    (scanner.replay_state, result)
+}
+
+#[derive(Default)]
 struct SegmentScanner<'a> {
     segments: &'a [Arc<Segment>],
     replay_state: ReplayState,
@@ -79,6 +83,10 @@ struct SegmentScanner<'a> {
 }
 
 impl SegmentScanner<'_> {
+    fn new(segments: &[Arc<Segment>]) -> SegmentScanner<'_> {
+        SegmentScanner { segments, next_frame_offset: PAGE_BYTES, ..SegmentScanner::default() }
+    }
+
     fn read_all(&mut self) -> Result<(), Error> {
         let mut bytes = Bytes::new();
         for (index, segment) in self.segments.iter().enumerate() {

@@ -145,6 +145,11 @@ impl ReplayState {
         Ok(())
     }
 
+    pub(super) fn location(&self, shard: ShardId, index: u64) -> Option<&EntryLocation> {
+        let entries = self.entry_locations.get(&shard)?;
+        entries.locations.get(usize::try_from(index.checked_sub(entries.first_index)?).ok()?)?.as_ref()
+    }
+
     /// Builds each shard's log state after all frames have been applied.
     ///
     /// # Errors

@@ -33,6 +33,8 @@ pub(super) struct SegmentAllocator {
     /// A segment that was created but could not be recorded in `high_water_mark` yet.
     unrecorded_segment: Option<Segment>,
     spare_file: Option<Arc<dyn File>>,
+    /// The files of segments with a lower number are not reused.
+    first_recyclable_number: u64,
     throttle_bypass: ThrottleBypass,
 }
 
@@ -61,6 +63,7 @@ impl SegmentAllocator {
             high_water_mark,
             unrecorded_segment: None,
             spare_file: None,
+            first_recyclable_number: 0,
             throttle_bypass,
         })
     }
@@ -155,7 +158,7 @@ impl SegmentAllocator {
     pub(super) fn free(&mut self, segment: Arc<Segment>) -> Result<(), Error> {
         let path = segment.path.clone();
         // Reuse the file only if no reader still holds the segment.
-        match Arc::into_inner(segment) {
+        match Arc::into_inner(segment).filter(|segment| segment.number >= self.first_recyclable_number) {
             Some(segment) if self.spare_file.is_none() && segment.size_bytes == self.segment_bytes => {
                 self.disk
                     .rename(&path, &self.dir.join(SPARE_FILE_NAME))
@@ -163,6 +166,16 @@ impl SegmentAllocator {
                 self.spare_file = Some(segment.file);
             }
             _ => self.disk.remove(&path).map_err(Error::io("remove", &path))?,
+        }
+        self.sync_dir()
+    }
+
+    /// Removes the spare file, and stops reusing the files of the segments before `number`.
+    pub(super) fn retire_files_before(&mut self, number: u64) -> Result<(), Error> {
+        self.first_recyclable_number = number;
+        if self.spare_file.take().is_some() {
+            let path = self.dir.join(SPARE_FILE_NAME);
+            self.disk.remove(&path).map_err(Error::io("remove", path))?;
         }
         self.sync_dir()
     }

@@ -32,7 +32,7 @@ impl Writer {
 
     /// Adds live entries from the oldest segment to the frame, if cleaning is enabled and they fit.
     pub(super) fn clean_oldest_segment(&mut self) {
-        if !self.is_cleaning_oldest_segment {
+        if !self.is_cleaning_oldest_segment && !self.is_scrubbing_oldest_segment() {
             return;
         }
         let oldest = Arc::clone(&self.segments[0]);

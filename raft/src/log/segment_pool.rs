@@ -12,6 +12,8 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, TryRecvError, channel}
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
+use tokio::sync::oneshot;
+
 use super::error::Error;
 use super::options::WriteMode;
 use super::segment::Segment;
@@ -49,6 +51,8 @@ enum AllocatorRequest {
     /// The writer is blocked on the requested segment and needs either the segment or the error.
     AllocateNow,
     Free(Arc<Segment>),
+    RetireFilesBefore(u64),
+    Notify(oneshot::Sender<()>),
 }
 
 impl SegmentPool {
@@ -145,6 +149,42 @@ impl SegmentPool {
         }
     }
 
+    /// Returns whether [`SegmentPool::next_segment`] would return without waiting for the allocator thread.
+    pub(super) fn is_next_ready(&mut self) -> bool {
+        let SegmentSource::Thread { segment_receiver, .. } = &self.source else { return true };
+        // The thread sends an error only to a blocked writer.
+        if let Ok(Ok(segment)) = segment_receiver.try_recv() {
+            self.preallocated.push_back(segment);
+        }
+        !self.preallocated.is_empty()
+    }
+
+    /// Stops recycling the files that exist now. Returns the number of the first segment that is certain to
+    /// get a new file.
+    pub(super) fn retire_existing_files(&mut self, current_number: u64) -> Result<u64, Error> {
+        // If no segment is preallocated, the next one has already been requested.
+        let number = self.preallocated.back().map_or(current_number + 1, |segment| segment.number) + 1;
+        match &mut self.source {
+            SegmentSource::Inline(allocator) => allocator.retire_files_before(number)?,
+            SegmentSource::Thread { .. } => {
+                self.send_to_allocator(AllocatorRequest::RetireFilesBefore(number))
+            }
+        }
+        Ok(number)
+    }
+
+    /// Notifies `waiters` once the segments freed so far have left the directory.
+    pub(super) fn notify_when_freed(&self, waiters: Vec<oneshot::Sender<()>>) {
+        for waiter in waiters {
+            match self.source {
+                SegmentSource::Inline(_) => {
+                    let _caller_left = waiter.send(());
+                }
+                SegmentSource::Thread { .. } => self.send_to_allocator(AllocatorRequest::Notify(waiter)),
+            }
+        }
+    }
+
     fn send_to_allocator(&self, request: AllocatorRequest) {
         if let SegmentSource::Thread { requests: Some(requests), .. } = &self.source {
             // Ignore a failed send. It means that the thread has exited and has already reported the cause. A
@@ -192,6 +232,11 @@ impl AllocatorThread {
                 // Freeing a segment may provide the space that a pending allocation needs.
                 Ok(AllocatorRequest::Free(segment)) => {
                     self.allocator.free(segment).and_then(|()| self.try_allocate(false))
+                }
+                Ok(AllocatorRequest::RetireFilesBefore(number)) => self.allocator.retire_files_before(number),
+                Ok(AllocatorRequest::Notify(waiter)) => {
+                    let _caller_left = waiter.send(());
+                    Ok(())
                 }
                 Err(RecvTimeoutError::Timeout) if !self.allocator.may_have_space() => Ok(()),
                 Err(RecvTimeoutError::Timeout) => self.try_allocate(false),

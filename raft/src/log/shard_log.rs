@@ -57,6 +57,18 @@ impl ShardLog {
         if is_empty { Ok(()) } else { self.update_and_sync(WalRecord::Reset, ShardLogState::reset).await }
     }
 
+    /// Writes the commit index, even if it is unchanged, and waits until it is synced.
+    pub(super) async fn write_commit_index(&self) -> io::Result<()> {
+        let (sender, synced) = RaftTypes::oneshot();
+        let waiter = self.reserve_queue_capacity(NON_ENTRY_BYTES, Some(IOFlushed::signal(sender))).await?;
+        self.writer_driver.log_state.update_shard(&self.shard, |state| {
+            let request = self.write_request(WalRecord::Committed(state.committed), 0, Some(waiter));
+            self.writer_driver.log_state.queue.push([request]);
+        });
+        self.writer_driver.trigger_write();
+        synced.await.map_err(|_| closed_error())?
+    }
+
     /// Atomically applies `update` to the in-memory state and queues `record` for writing. If the commit
     /// index has changed, a record with the new index is queued before `record`.
     ///

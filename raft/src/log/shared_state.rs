@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::sync::{Arc, Mutex};
 
 use primitives::ShardId;
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 
 use super::error::Error;
 use super::options::Options;
@@ -21,6 +21,8 @@ pub(super) struct SharedLogState {
     pub(super) options: Options,
     pub(super) queue: WriteQueue,
     pub(super) counters: Counters,
+    /// The callers of [`super::Log::scrub`] whose scrub has not started.
+    pub(super) scrub_requests: Mutex<Vec<oneshot::Sender<()>>>,
     shards: Mutex<BTreeMap<ShardId, Arc<SharedShardLogState>>>,
     cached_bytes: AtomicUsize,
     has_failed: AtomicBool,
@@ -36,6 +38,7 @@ impl SharedLogState {
             queue: WriteQueue::new(options.queue_bytes),
             options,
             counters: Counters::default(),
+            scrub_requests: Mutex::default(),
             shards: Mutex::new(shards),
             cached_bytes: AtomicUsize::new(0),
             has_failed: AtomicBool::new(false),
@@ -47,6 +50,13 @@ impl SharedLogState {
     pub(super) fn shard(&self, id: ShardId) -> Arc<SharedShardLogState> {
         let mut shards = lock(&self.shards);
         Arc::clone(shards.entry(id).or_insert_with(|| SharedShardLogState::new(id, ShardLogState::default())))
+    }
+
+    /// Returns a shard that has written to the log, if there is one.
+    pub(super) fn any_used_shard(&self) -> Option<Arc<SharedShardLogState>> {
+        let is_used =
+            |state: &ShardLogState| state.vote.is_some() || state.entry_range.last_log_id().is_some();
+        lock(&self.shards).values().find(|shard| is_used(&shard.lock_state())).cloned()
     }
 
     /// Updates a shard's state and adjusts the total cache size.

@@ -14,6 +14,7 @@ use super::error::Error;
 use super::frame;
 use super::frame_builder::{FrameBuilder, PendingEntryLocation};
 use super::record::WalRecord;
+use super::scrub::Scrub;
 use super::segment::{PAGE_BYTES, Segment};
 use super::segment_pool::SegmentPool;
 use super::shard_state::EntryLocation;
@@ -25,7 +26,7 @@ use super::written_metadata::WrittenLogMetadata;
 /// The log's single writer. `WriterDriver` decides which thread it runs on.
 pub(super) struct Writer {
     pub(super) shared: Arc<SharedLogState>,
-    segment_pool: SegmentPool,
+    pub(super) segment_pool: SegmentPool,
     /// Segments in use, oldest first. New frames go to the last one.
     pub(super) segments: VecDeque<Arc<Segment>>,
     /// Offset of the next frame in the last segment.
@@ -40,6 +41,7 @@ pub(super) struct Writer {
     pub(super) frame_builder: FrameBuilder,
     /// Whether entries are being copied out of the oldest segment so that it can be freed (see `cleaner`).
     pub(super) is_cleaning_oldest_segment: bool,
+    pub(super) scrub: Option<Scrub>,
 }
 
 /// The state from which the writer resumes after recovery.
@@ -73,6 +75,7 @@ impl Writer {
             written_metadata_by_shard,
             frame_builder,
             is_cleaning_oldest_segment,
+            scrub: None,
         }
     }
 
@@ -113,6 +116,9 @@ impl Writer {
     /// Writes one frame, filled from the front of `batch`.
     fn write_frame(&mut self, batch: &mut VecDeque<WriteRequest>) -> Result<(), Error> {
         self.start_frame()?;
+        if self.advance_scrub()? && self.next_frame_offset != PAGE_BYTES {
+            self.rotate_segment()?;
+        }
         while let Some(request) = batch.front() {
             let is_full = self.frame_builder.len() >= self.shared.options.frame_bytes_max as usize;
             if is_full && self.frame_builder.has_caller_records {
@@ -132,7 +138,7 @@ impl Writer {
         self.finish_frame()
     }
 
-    fn current_segment(&self) -> &Arc<Segment> {
+    pub(super) fn current_segment(&self) -> &Arc<Segment> {
         self.segments.back().expect("the log always has a current segment")
     }
 

@@ -18,6 +18,7 @@ use bincode::{Decode, Encode};
 use tokio::sync::watch;
 use uuid::Uuid;
 
+use super::disputes::Disputes;
 use crate::blocking::{self, lock};
 use crate::disk::Disk;
 use crate::disk::atomic_file::{self, AtomicFile};
@@ -53,6 +54,7 @@ struct Inner {
     storage: Option<(Arc<dyn Disk>, AtomicFile)>,
     /// The reason why this node was evicted (permanently excluded from the cluster), if it was.
     eviction_reason: watch::Sender<Option<String>>,
+    disputes: Disputes,
 }
 
 /// Contents of the registry file.
@@ -144,6 +146,7 @@ impl PeerRegistry {
             write_lock,
             storage,
             eviction_reason,
+            disputes: Disputes::default(),
         }))
     }
 
@@ -171,6 +174,15 @@ impl PeerRegistry {
     /// Marks this node as evicted, because it was replaced or is registered with a different data directory.
     pub fn evict(&self, reason: &str) {
         self.0.eviction_reason.send_replace(Some(reason.to_owned()));
+    }
+
+    pub(super) fn dispute_state(&self) -> &Disputes {
+        &self.0.disputes
+    }
+
+    /// Returns whether `node` is registered with `instance`, or `None` if it is not registered.
+    pub fn recognizes(&self, node: NodeId, instance: Uuid) -> Option<bool> {
+        self.0.data.borrow().instances.get(&node).map(|&registered| registered == instance.as_u128())
     }
 
     pub(crate) fn is_evicted(&self) -> bool {

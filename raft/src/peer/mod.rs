@@ -14,6 +14,7 @@
 //! A [`Transport`] provides the byte streams. If mutual TLS is enabled, it wraps those streams. The hello
 //! exchange and all later traffic are generic over `AsyncRead` and `AsyncWrite`.
 
+mod disputes;
 mod error;
 mod incoming;
 mod instance_registry;
@@ -27,6 +28,7 @@ mod traffic_counters;
 mod transport;
 pub(crate) mod wire;
 
+pub use disputes::Dispute;
 pub use error::{Error, PeerRefusal};
 pub use incoming::{CallResponder, IncomingCall, PeerRequestHandler, PeerServer};
 pub(crate) use instance_registry::InstanceIds;

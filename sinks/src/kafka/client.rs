@@ -15,7 +15,7 @@ pub(super) type KafkaClient = ThreadedProducer<CallbackContext>;
 /// A message's index in its batch, and the error if the broker did not store it.
 pub(super) type DeliveryReport = (usize, Option<Code>);
 
-const PRODUCER_SETTINGS: [(&str, &str); 12] = [
+const PRODUCER_SETTINGS: [(&str, &str); 11] = [
     ("enable.idempotence", "true"),
     ("acks", "all"),
     // Stop after the broker refuses a message. By default, librdkafka would send the partition's later
@@ -26,8 +26,6 @@ const PRODUCER_SETTINGS: [(&str, &str); 12] = [
     ("message.timeout.ms", "0"),
     // Maps keys to the same partitions as the Java client does.
     ("partitioner", "murmur2_random"),
-    // LZ4 is built into librdkafka, so it needs no extra library.
-    ("compression.type", "lz4"),
     ("queue.buffering.max.kbytes", "32768"),
     // Keep record batches small, so that they stay under the broker's size limit. That limit applies to a
     // whole batch, and librdkafka does not split a refused batch.
@@ -47,7 +45,7 @@ pub(super) fn create_client(client_id: &str, options: &Options) -> Result<KafkaC
     for (key, value) in PRODUCER_SETTINGS {
         config.set(key, value);
     }
-    config.set("client.id", client_id);
+    config.set("client.id", client_id).set("compression.type", options.compression.as_str());
     let brokers = Vec::from_iter(options.broker_addresses()).join(",");
     config.set("bootstrap.servers", &brokers);
     let protocol = match (&options.sasl, &options.tls) {

@@ -8,8 +8,8 @@ mod options;
 mod producer;
 
 pub use options::{
-    EVENT_TYPES, INVENTORY_RESERVED, InvalidOptions, Options, SaslCredentials, SaslMechanism, TlsFiles,
-    UnknownSaslMechanism,
+    Compression, EVENT_TYPES, INVENTORY_RESERVED, InvalidOptions, Options, SaslCredentials, SaslMechanism,
+    TlsFiles, UnknownSaslMechanism,
 };
 #[cfg(feature = "kafka")]
 pub use producer::{Message, Producer, SendError};

@@ -41,6 +41,32 @@ pub struct Options {
     pub topics: BTreeMap<String, String>,
     pub tls: Option<TlsFiles>,
     pub sasl: Option<SaslCredentials>,
+    pub compression: Compression,
+}
+
+/// The codecs that librdkafka has without another library.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Compression {
+    #[default]
+    Lz4,
+    Snappy,
+    None,
+}
+
+impl Compression {
+    pub fn from_name(name: &str) -> Option<Compression> {
+        let codecs = [Compression::Lz4, Compression::Snappy, Compression::None];
+        codecs.into_iter().find(|codec| codec.as_str().eq_ignore_ascii_case(name.trim()))
+    }
+
+    /// Returns the codec's name in Kafka.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Compression::Lz4 => "lz4",
+            Compression::Snappy => "snappy",
+            Compression::None => "none",
+        }
+    }
 }
 
 /// Paths of PEM files.

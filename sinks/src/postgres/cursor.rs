@@ -13,7 +13,8 @@ use super::{Error, EventPosition, schema};
 pub struct WriterIdentity {
     /// A random id that is chosen for each new cluster. A cluster restored from a backup keeps it.
     pub cluster_creation_id: String,
-    /// The cluster's name. A cluster restored from a backup has a new name.
+    /// The value of each row's `cluster` column. It must differ for each restore from a backup, because
+    /// sequence numbers are compared only between rows with the same value.
     pub cluster_name: String,
     pub sink_name: String,
 }
@@ -134,8 +135,8 @@ impl ShardCursor {
             return Ok(());
         }
         Err(Error::Refused(
-            "PostgreSQL has newer events than this node, which is normal just after it lost leadership; if the \
-             cluster was restored under a name that it had before, restore it under a new name"
+            "PostgreSQL has newer events than this node, which is normal just after it lost leadership; if this \
+             persists, the cluster has gone back to older data: back it up and restore that backup"
                 .to_owned(),
         ))
     }

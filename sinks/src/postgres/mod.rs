@@ -92,7 +92,8 @@ impl Sink {
     /// Applies consecutive `events` and advances the cursor, in one transaction.
     ///
     /// If `events` is empty or does not directly follow `start_position`, some events were missed. Then
-    /// nothing is applied, and the next [`Sink::resume`] backfills the shard.
+    /// nothing is applied, and the next [`Sink::resume`] backfills the shard. The same happens if an event
+    /// replaces the SKU of a product that has orders.
     pub async fn write(
         &self,
         writer: &WriterIdentity,
@@ -139,7 +140,12 @@ impl Sink {
             transaction.commit().await?;
             return Err(Error::CursorMoved);
         }
-        let Some(last_event) = events.last().filter(|_| events[0].sequence == start_position.sequence + 1)
+        let replaces_sku = match rows::replaced_sku_query(&writer.cluster_name, events) {
+            Some(query) => !transaction.execute(&query).await?.is_empty(),
+            None => false,
+        };
+        let Some(last_event) =
+            events.last().filter(|_| events[0].sequence == start_position.sequence + 1 && !replaces_sku)
         else {
             ShardCursor { last_written_sequence: None, ..stored_cursor }
                 .store(&transaction, writer, start_position.shard)

@@ -42,6 +42,15 @@ pub(super) fn statements_for_events(cluster_name: &str, shard: ShardId, events: 
             EventPayload::Access(_) => {}
         }
     }
+    let products_with_sku =
+        products.values().filter(|(_, view)| view.details.sku.is_some()).map(|(_, view)| &view.id);
+    let orders_without_sku =
+        orders.values().filter(|(_, view)| view.sku.is_none()).map(|(_, view)| view.id.to_string());
+    let sku_statements = [
+        missing_sku_statement("product_id = ANY($1)", products_with_sku.map(ToString::to_string)),
+        // The product's event can come first if the order is in a lane on another shard.
+        missing_sku_statement("id = ANY($1::uuid[])", orders_without_sku),
+    ];
     let write_statements = [
         upsert_statement(cluster_name, shard, products.into_values()),
         total_stock_statement(&stock_totals),
@@ -51,7 +60,41 @@ pub(super) fn statements_for_events(cluster_name: &str, shard: ShardId, events: 
     ];
     let erasure_statements =
         TABLES_WITH_BUYER_DATA.map(|table| erasure_statement(table, cluster_name, shard, &erasures));
-    write_statements.into_iter().chain(erasure_statements).flatten().collect()
+    write_statements.into_iter().chain(sku_statements).chain(erasure_statements).flatten().collect()
+}
+
+/// Returns a statement that gives orders without a SKU that of their product, as the API does.
+fn missing_sku_statement(condition: &str, ids: impl Iterator<Item = String>) -> Option<Statement> {
+    let ids = Vec::from_iter(ids);
+    (!ids.is_empty()).then(|| {
+        Statement::new(format!(
+            "UPDATE flashsale.orders AS stored SET sku = product.sku FROM flashsale.products AS product
+            WHERE stored.{condition} AND stored.sku IS NULL AND product.id = stored.product_id AND product.sku IS NOT NULL"
+        ))
+        .bind(ids, Type::TEXT_ARRAY)
+    })
+}
+
+/// Returns a query that has a row if `events` replace a SKU that stored orders have. The orders that were placed
+/// under it keep it, and the older ones follow their product. Only the shard's state tells them apart.
+pub(super) fn replaced_sku_query(cluster_name: &str, events: &[Event]) -> Option<Statement> {
+    let products = events.iter().filter_map(|event| match &event.payload {
+        EventPayload::Product(view) => Some((to_bigint(event.sequence), view)),
+        _ => None,
+    });
+    let (sequences, (ids, skus)): (Vec<_>, (Vec<_>, Vec<_>)) = products
+        .map(|(sequence, view)| {
+            (sequence, (view.id.to_string(), view.details.sku.as_deref().map(str::to_owned)))
+        })
+        .unzip();
+    let query = "SELECT 1 FROM unnest($2, $3, $4) AS event (id, sequence, sku)
+        JOIN flashsale.products AS product ON product.id = event.id AND product.sku IS DISTINCT FROM event.sku
+        JOIN flashsale.orders AS stored ON stored.product_id = product.id AND stored.sku = product.sku
+        WHERE product.cluster = $1 AND product.sequence < event.sequence LIMIT 1";
+    (!ids.is_empty()).then(|| {
+        let statement = Statement::new(query).bind_text(cluster_name).bind(ids, Type::TEXT_ARRAY);
+        statement.bind(sequences, Type::INT8_ARRAY).bind(skus, Type::TEXT_ARRAY)
+    })
 }
 
 /// Returns a statement that writes `rows`, or `None` if there are no rows. Each item is an event's sequence

@@ -16,7 +16,8 @@ use serde_json::{Value, json};
 
 use super::product::fields::{now, object_without_empty_members, parse_time};
 use super::url_path::encode_segment;
-use super::{ApiRequest, ConnectionArgs, Error};
+use super::{ApiRequest, ConnectionArgs, Error, ListPage, Product, time_flags};
+use crate::output;
 
 /// Subcommands of `flashsale access`.
 #[derive(Debug, Subcommand)]
@@ -44,7 +45,8 @@ pub enum Command {
     /// Gives the units to the winners of a draw that anyone can verify.
     ///
     /// If the group already has a draw with the same --closes-at and --draw-delay-seconds, its entries are
-    /// kept and omitted settings are reset. Other values start a new draw.
+    /// kept and omitted settings are reset. So they are if --closes-at moves later while entries are open. Other
+    /// values start a new draw.
     Draw {
         /// When entries close, in the same forms as --opens-at.
         #[arg(long, value_name = "TIME")]
@@ -105,6 +107,9 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
             let mut body = limits.into_request_body();
             body["paused"] = paused.into();
             opening.add_to_body(&mut body, &change.group, "queue").await?;
+            if opening.opens_at.is_none() {
+                change.group.warn_if_products_open_later().await?;
+            }
             change.send("queue", body).await
         }
         Command::Draw { closes_at, draw_delay_seconds, offer_seconds, opening, change } => {
@@ -128,6 +133,23 @@ impl GroupArgs {
     /// response.
     async fn call_and_print(&self, request: ApiRequest) -> Result<(), Error> {
         self.connection.call_and_print(request, display::format_access_mode).await
+    }
+
+    async fn warn_if_products_open_later(&self) -> Result<(), Error> {
+        let request =
+            ApiRequest::get("/v1/products").query("group", Some(&self.name)).query("limit", Some("100"));
+        let request = request.query("consistent", Some("true"));
+        let products: ListPage<Product> = self.connection.api_client()?.call(request).await?.json()?;
+        let unended =
+            products.data.into_iter().filter(|product| !matches!(&*product.status, "closed" | "archived"));
+        let opening = unended.map(|product| parse_time(&product.opens_at?, None).ok()).min().flatten();
+        if let Some(time) = opening.filter(|time| *time > now()) {
+            output::print_note(format_args!(
+                "warning: the products open at {time}, but the queue opens now, so early buyers are served in order \
+                 of arrival and are not shuffled; to shuffle them, run this again with --opens-at {time}"
+            ));
+        }
+        Ok(())
     }
 }
 
@@ -175,6 +197,7 @@ impl QueueOrDrawArgs {
 /// Converts the value of `flag` to UTC. Accepts the same time formats as the product commands, and relative
 /// times such as `in 10m`.
 fn parse_time_flag(flag: &str, text: &str, zone: Option<&TimeZone>) -> Result<Value, Error> {
+    time_flags::warn_if_surprising(flag, text, zone);
     let time = match text.trim().to_lowercase().strip_prefix("in ") {
         Some(delay) => parse_seconds(delay).and_then(|seconds| {
             let time = now().checked_add(Duration::from_secs(seconds));

@@ -57,6 +57,7 @@ pub struct ApiRequest {
     query: Vec<(&'static str, String)>,
     body: Option<Value>,
     headers: Vec<(&'static str, String)>,
+    timeout: Duration,
 }
 
 impl ApiRequest {
@@ -67,7 +68,13 @@ impl ApiRequest {
             query: Vec::new(),
             body: None,
             headers: Vec::new(),
+            timeout: REQUEST_TIMEOUT,
         }
+    }
+
+    /// Sets how long [`ApiClient::call`] waits for each node.
+    pub(super) fn timeout(self, timeout: Duration) -> ApiRequest {
+        ApiRequest { timeout, ..self }
     }
 
     pub fn put(path: impl Into<String>, body: Value) -> ApiRequest {
@@ -267,11 +274,11 @@ impl ApiClient {
         api_request: &ApiRequest,
     ) -> Result<Result<ApiResponse, NodeFailure>, Error> {
         let request = self.build_request(node, api_request)?;
-        let reply = match timeout(REQUEST_TIMEOUT, self.send(node, request)).await {
+        let reply = match timeout(api_request.timeout, self.send(node, request)).await {
             Ok(Ok(reply)) => reply,
             Ok(Err(failure)) => return Ok(Err(failure)),
             Err(_) => {
-                let reason = timeout_message(REQUEST_TIMEOUT);
+                let reason = timeout_message(api_request.timeout);
                 return Ok(Err(NodeFailure { reason, kind: FailureKind::NotAnswered }));
             }
         };

@@ -1,19 +1,18 @@
 //! `flashsale backup`: downloads every shard and writes a manifest that lists the files.
 
-mod download;
-mod shard_download;
+mod api_source;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use serde_json::json;
 
-use self::download::BackupDownload;
+use self::api_source::ApiSource;
 use super::response_bodies::ClusterStatus;
 use super::{ApiRequest, ConnectionArgs, Error};
-use crate::backup::{self, Manifest, manifest};
+use crate::backup::{self, Manifest, from_data, manifest, stored};
 use crate::output;
 
-/// Backs up a running cluster, for use with `flashsale restore`.
+/// Backs up a cluster for `flashsale restore`, or lists and verifies backups.
 ///
 /// Each shard is snapshotted at one committed log index. Its backup includes every write acknowledged before
 /// the backup started, its retained events and its archived orders. Shards that share a product's stock
@@ -22,16 +21,28 @@ use crate::output;
 /// so a directory without one is incomplete. A backup contains buyer data, so protect it like the data
 /// directories.
 #[derive(Debug, clap::Args)]
+#[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 pub struct Args {
+    #[command(subcommand)]
+    command: Option<stored::Command>,
     /// The output directory, which must be new or empty.
-    #[arg(long, value_name = "DIR")]
-    out: PathBuf,
+    #[arg(long, value_name = "DIR", required = true)]
+    out: Option<PathBuf>,
+    #[command(flatten)]
+    sources: from_data::SourceArgs,
     #[command(flatten)]
     connection: ConnectionArgs,
 }
 
 pub(super) async fn run(args: Args) -> Result<(), Error> {
-    let Args { out, connection } = args;
+    let Args { command, out, sources, connection } = args;
+    if let Some(command) = command {
+        return run_blocking(move || stored::run(&command)).await;
+    }
+    let out = out.expect("--out is required without a subcommand");
+    if !sources.from_data.is_empty() {
+        return run_blocking(move || from_data::run(&sources, &out, connection.json)).await;
+    }
     let status_response = connection.api_client()?.call(ApiRequest::get("/v1/cluster")).await?;
     // Each download tries the nodes in order. Put the node that just responded first, because another may
     // hang.
@@ -39,9 +50,11 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
         connection.api_client_per_node()?.into_iter().map(|(url, _)| url).collect();
     node_urls.sort_by_key(|url| url.trim_end_matches('/') != status_response.url.trim_end_matches('/'));
     let (api, status) = (connection.api_client_for(&node_urls)?, status_response.json::<ClusterStatus>()?);
-    ensure_empty_dir(&out)?;
+    backup::private_files::ensure_empty_dir(&out)?;
     let shard_count = u16::try_from(status.shards.len()).unwrap_or(u16::MAX);
-    let manifest_shards = BackupDownload::new(&api, &out, shard_count).run().await?;
+    let dir = out.clone();
+    let download = move || backups::download::to_dir(&ApiSource { api, out_dir: &dir }, &dir, shard_count);
+    let manifest_shards = run_blocking(download).await?;
     let nodes =
         status.nodes.iter().map(|node| manifest::ManifestNode { id: node.id, http: node.http.clone() });
     let manifest = Manifest::new(status.name, nodes.collect(), manifest_shards);
@@ -49,22 +62,15 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     if connection.json {
         output::print_json(&json!({ "out": out.display().to_string(), "manifest": manifest }));
     } else {
-        let bytes: u64 = manifest.shards.iter().map(manifest::ManifestShard::total_bytes).sum();
+        let bytes = manifest.total_bytes();
         let (out, taken_at) = (out.display(), manifest.taken_at);
         output::print_line(format!("{out} has {shard_count} shards, {bytes} bytes, taken at {taken_at}"));
     }
     Ok(())
 }
 
-fn ensure_empty_dir(dir: &Path) -> Result<(), Error> {
-    backup::private_files::create_dir(dir).map_err(backup::Error::io("create", dir))?;
-    let mut entries = std::fs::read_dir(dir).map_err(backup::Error::io("list", dir))?;
-    let path = dir.to_owned();
-    match entries.next() {
-        None => Ok(()),
-        Some(_) if Manifest::is_incomplete_backup(dir) => {
-            Err(backup::Error::InterruptedBackup { path }.into())
-        }
-        Some(_) => Err(backup::Error::DirectoryNotEmpty { path }.into()),
-    }
+async fn run_blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, backup::Error> + Send + 'static,
+) -> Result<T, Error> {
+    Ok(tokio::task::spawn_blocking(work).await.expect("the work does not panic")?)
 }

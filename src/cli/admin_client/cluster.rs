@@ -19,6 +19,8 @@ const ELECTION_WAIT: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The total time that `--check` waits for one node's status, including any election.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(8);
+const PAUSED_WARNING: &str = "warning: sales and payments are paused after a restore; run `flashsale reconcile`, \
+     correct the stock, then run `flashsale cluster resume` (docs/operate/recovery.md#review-and-resume)";
 const SINGLE_REPLICA_WARNING: &str = "each shard has one replica, so there is no failover; with three storage nodes, \
      run `flashsale cluster rebalance --replicas 3`";
 
@@ -33,10 +35,18 @@ pub enum Command {
         #[command(flatten)]
         connection: ConnectionArgs,
     },
+    /// Resumes sales and payments after `restore --paused`. Run `reconcile` and correct the stock first.
+    Resume {
+        #[command(flatten)]
+        connection: ConnectionArgs,
+    },
     AddNode(cluster_change::AddNodeArgs),
     RemoveNode(cluster_change::RemoveNodeArgs),
     Rebalance(cluster_change::RebalanceArgs),
     Replace(replace_node::Args),
+    Compact(super::compact::Args),
+    Abort(cluster_change::AbortArgs),
+    SetAddress(cluster_change::SetAddressArgs),
 }
 
 pub(super) async fn run(command: Command) -> Result<(), Error> {
@@ -45,10 +55,17 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
         Command::Status { check: false, connection } => {
             connection.call_and_print(ApiRequest::get("/v1/cluster"), format_status).await
         }
+        Command::Resume { connection } => {
+            let describe = |cluster: ClusterStatus| format!("cluster {} has resumed", cluster.name);
+            connection.call_and_print(ApiRequest::post("/v1/cluster/resume", None), describe).await
+        }
         Command::AddNode(args) => cluster_change::add_nodes(args).await,
         Command::RemoveNode(args) => cluster_change::remove_node(args).await,
         Command::Rebalance(args) => cluster_change::rebalance(args).await,
+        Command::Compact(args) => super::compact::run(args).await,
         Command::Replace(args) => replace_node::run(args).await,
+        Command::Abort(args) => cluster_change::abort(args).await,
+        Command::SetAddress(args) => cluster_change::set_address(args).await,
     }
 }
 
@@ -68,9 +85,11 @@ async fn check_health(target: &ConnectionArgs) -> Result<(), Error> {
     result
 }
 
-/// Queries all nodes and prefers a status in which every shard has a leader, because an isolated node sees no
+/// Queries all nodes and prefers the status with the most leaders, because an isolated node sees no
 /// leaders. Returns the status as JSON text and in parsed form.
-async fn fetch_healthiest_status(target: &ConnectionArgs) -> Result<(String, ClusterStatus), Error> {
+pub(super) async fn fetch_healthiest_status(
+    target: &ConnectionArgs,
+) -> Result<(String, ClusterStatus), Error> {
     let node_clients = target.api_client_per_node()?;
     let mut status_requests: FuturesUnordered<_> = node_clients
         .iter()
@@ -80,7 +99,10 @@ async fn fetch_healthiest_status(target: &ConnectionArgs) -> Result<(String, Clu
     while let Some((url, view)) = status_requests.next().await {
         match view {
             Ok(Ok(view)) if leaderless_shards(&view.1).next().is_none() => return Ok(view),
-            Ok(Ok(view)) => degraded_status = Some(view),
+            Ok(Ok(view)) => {
+                let views = [view].into_iter().chain(degraded_status);
+                degraded_status = views.min_by_key(|(_, status)| leaderless_shards(status).count());
+            }
             Ok(Err(Error::NoResponse { reasons } | Error::Unavailable { reasons })) => failures.push(reasons),
             Ok(Err(error)) => last_error = Some(error),
             Err(_) => failures.push(format!("{url}: no response within {} s", CHECK_TIMEOUT.as_secs())),
@@ -149,6 +171,24 @@ fn format_status(cluster: ClusterStatus) -> String {
         let (description, progress) =
             (cluster_change::describe_change(change), cluster_change::format_progress(change));
         sections.push(format!("in progress: {description}\n{progress}"));
+        sections.extend(cluster_change::change_warnings(change));
+    } else if let Some((old, new)) = cluster.unfinished_replacement {
+        sections.push(format!(
+            "in progress: replace node {old} with node {new}; if `flashsale cluster replace` is not running, run it \
+             again, or end it with `flashsale cluster abort`"
+        ));
+    }
+    if cluster.paused {
+        sections.push(PAUSED_WARNING.to_owned());
+        let selling = cluster.shards.iter().filter(|shard| shard.leader.is_some());
+        let selling = selling.filter(|shard| !cluster.paused_shards.contains(&shard.id));
+        let ids = Vec::from_iter(selling.map(|shard| shard.id.to_string())).join(", ");
+        sections.extend((!ids.is_empty()).then(|| {
+            format!(
+                "warning: these shards are not paused, and sell: {ids}; a node was restored with other options, or \
+                 `cluster resume` was interrupted"
+            )
+        }));
     }
     sections.extend(cluster_warnings(&cluster));
     sections.join("\n\n")
@@ -158,7 +198,9 @@ fn format_status(cluster: ClusterStatus) -> String {
 /// nodes.
 pub(super) fn cluster_warnings(cluster: &ClusterStatus) -> Vec<String> {
     let unreachable = cluster.nodes.iter().filter(|node| !node.reachable);
-    let mut lines = Vec::from_iter(unreachable.map(|node| unreachable_warning(cluster.answered_by, node)));
+    let has_quorum = cluster.shards.iter().all(has_reachable_quorum);
+    let mut lines =
+        Vec::from_iter(unreachable.map(|node| unreachable_warning(cluster.answered_by, node, has_quorum)));
     if cluster.nodes.len() == 1 {
         lines.push(format!("warning: {NO_FAILOVER_WARNING}"));
     } else if cluster.shards.iter().any(|shard| shard.members.len() == 1) && cluster.change.is_none() {
@@ -209,14 +251,30 @@ fn zone_warning(cluster: &ClusterStatus) -> Option<String> {
     ))
 }
 
-fn unreachable_warning(observer: u64, NodeStatus { id, peer, recorded_peer, .. }: &NodeStatus) -> String {
+fn unreachable_warning(
+    observer: u64,
+    NodeStatus { id, peer, recorded_peer, role, .. }: &NodeStatus,
+    has_quorum: bool,
+) -> String {
     let remedy = match recorded_peer {
         Some(recorded) => format!(
-            "that address is from node {observer}'s configuration, but the cluster has recorded {recorded}; unless \
-             node {id} has moved, correct the configuration and restart node {observer}"
+            "that address is from node {observer}'s configuration, but the cluster has recorded {recorded}; correct \
+             the configuration and restart node {observer} or, if node {id} has moved, run `flashsale cluster set-address`"
         ),
+        None if role.as_deref() == Some("gateway") => {
+            "it is still a member, so start it; if it has moved, run `flashsale cluster set-address`; if it is \
+             permanently lost, remove it"
+                .to_owned()
+        }
+        None if !has_quorum => {
+            "a shard has no quorum, so start it; if a quorum is permanently lost, follow \
+             docs/operate/recovery.md#lost-quorum"
+                .to_owned()
+        }
         None => {
-            "it is still a member, so start it or, if it is permanently lost, replace or remove it".to_owned()
+            "it is still a member, so start it; if it has moved, run `flashsale cluster set-address`; if it is \
+             permanently lost, give its place to a spare with `flashsale cluster replace`"
+                .to_owned()
         }
     };
     format!("warning: node {observer} cannot reach node {id} at {peer}: {remedy}")
@@ -273,8 +331,26 @@ mod tests {
     #[test]
     fn unreachable_node_shows_an_overridden_address() {
         let node = serde_json::json!({ "id": 4, "http": "", "peer": "d:1", "recorded_peer": "d:2", "reachable": false });
-        let warning = unreachable_warning(5, &serde_json::from_value(node).expect("a valid node"));
+        let warning = unreachable_warning(5, &serde_json::from_value(node).expect("a valid node"), true);
         assert!(warning.contains("node 4 at d:1") && warning.contains("has recorded d:2"), "{warning}");
+    }
+
+    #[test]
+    fn status_names_selling_shards_a_stuck_replacement_and_the_way_out_of_a_lost_quorum() {
+        let status = serde_json::json!({
+            "name": "shop", "answered_by": 1, "paused": true, "paused_shards": [0], "unfinished_replacement": [3, 4],
+            "nodes": [{ "id": 3, "http": "", "peer": "c:1", "reachable": false }], "shards": [],
+        });
+        let shards = [shard(Some(1), &[0, 0]), shard(Some(1), &[0, 0]), shard(None, &[0])];
+        let shards = (0..).zip(shards).map(|(id, shard)| ShardStatus { id, ..shard }).collect();
+        let text = format_status(ClusterStatus {
+            shards,
+            ..serde_json::from_value(status).expect("a valid status")
+        });
+        for expected in ["not paused, and sell: 1;", "replace node 3 with node 4", "recovery.md#lost-quorum"]
+        {
+            assert!(text.contains(expected), "{text}");
+        }
     }
 
     #[test]
@@ -291,8 +367,12 @@ mod tests {
             };
             let (nodes, shards) = ((1..).zip(zones).map(node).collect(), vec![shard(Some(1), &[0, 0, 0])]);
             cluster_warnings(&ClusterStatus {
+                payment_provider: None,
                 name: String::new(),
                 answered_by: 1,
+                paused: false,
+                paused_shards: Vec::new(),
+                unfinished_replacement: None,
                 nodes,
                 shards,
                 change: None,

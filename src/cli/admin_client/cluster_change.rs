@@ -1,5 +1,5 @@
-//! The `flashsale cluster` subcommands `add-node`, `remove-node` and `rebalance`. Each starts a change of the
-//! cluster's nodes or replicas, and shows its progress.
+//! The `flashsale cluster` subcommands `add-node`, `remove-node`, `rebalance`, `abort` and `set-address`.
+//! Each starts a change of the cluster's nodes or replicas, and shows its progress.
 
 use std::time::{Duration, Instant};
 
@@ -15,6 +15,7 @@ use crate::output;
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// Timeout for fetching the cluster status after a completed change, in order to print its warnings.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
+const NOTHING_TO_ABORT: &str = "nothing to abort: no change or replacement is in progress";
 const SINGLE_REPLICA_WARNING: &str = "warning: each shard would have one replica, so the loss of a node would lose its \
      shards; with three or more storage nodes, use `--replicas 3` in `add-node` or `rebalance`";
 
@@ -25,7 +26,7 @@ const SINGLE_REPLICA_WARNING: &str = "warning: each shard would have one replica
 /// several nodes in one command, so that each replica moves only once. Sales continue throughout.
 ///
 /// The cluster finishes the change even if this command or a node is interrupted. Run the same command again
-/// to see the progress. If a new node is permanently lost meanwhile, remove it with `remove-node`.
+/// to see the progress. If a new node is permanently lost meanwhile, `replace` it with a spare, or `abort`.
 #[derive(Debug, clap::Args)]
 pub struct AddNodeArgs {
     /// The id and peer address (`peer.advertise`) of each new node, such as 4=10.0.0.4:9080.
@@ -68,9 +69,33 @@ pub struct RebalanceArgs {
     options: ChangeOptions,
 }
 
+/// Ends the change or replacement in progress; exits with status 1 if that does not complete.
+///
+/// The new nodes give their replicas back and exit, and their ids can never be reused. A node that was being
+/// removed or replaced stays, and the number of replicas returns to what it was. Every shard needs a quorum.
+/// To continue with a spare instead of a lost node, use `replace`.
+#[derive(Debug, clap::Args)]
+pub struct AbortArgs {
+    #[command(flatten)]
+    options: ChangeOptions,
+}
+
+/// Tells the cluster a node's new peer address; exits with status 1 unless the running nodes reach it there.
+///
+/// First restart the node at the new address, with its data directory and that address in its configuration.
+/// The other nodes need no restart.
+#[derive(Debug, clap::Args)]
+pub struct SetAddressArgs {
+    /// The node's id and its new peer address (`peer.advertise`), such as 3=10.0.1.3:9080.
+    #[arg(value_name = "ID=HOST:PORT", value_parser = parse_node_id_and_address)]
+    node: (u32, String),
+    #[command(flatten)]
+    options: ChangeOptions,
+}
+
 #[derive(Debug, clap::Args)]
 struct ChangeOptions {
-    /// Check the change and print which replicas would move, without starting it.
+    /// Check the change and print its moves and warnings, without starting it.
     #[arg(long)]
     dry_run: bool,
     /// How long to wait for the change: seconds, or a duration such as 10m.
@@ -106,19 +131,28 @@ pub(super) async fn rebalance(args: RebalanceArgs) -> Result<(), Error> {
     run_change(json!({ "type": "rebalance", "replicas": args.replicas }), args.options).await
 }
 
+pub(super) async fn abort(args: AbortArgs) -> Result<(), Error> {
+    run_change(json!({ "type": "abort" }), args.options).await
+}
+
+pub(super) async fn set_address(args: SetAddressArgs) -> Result<(), Error> {
+    let (id, peer) = args.node;
+    run_change(json!({ "type": "set_address", "nodes": [{ "id": id, "peer": peer }] }), args.options).await
+}
+
 /// Starts the change that `body` describes, and prints its progress to stderr until it is done. Repeating the
 /// same request returns the progress, so this function polls by resending it.
 async fn run_change(mut body: Value, options: ChangeOptions) -> Result<(), Error> {
     let ChangeOptions { dry_run, within, connection } = options;
     body["dry_run"] = dry_run.into();
-    let request = ApiRequest::put("/v1/cluster/change", body);
+    let request = |body: &Value| ApiRequest::put("/v1/cluster/change", body.clone());
     if dry_run {
-        return connection.call_and_print(request, |change: ClusterChange| format_plan(&change)).await;
+        return connection.call_and_print(request(&body), |change: ClusterChange| format_plan(&change)).await;
     }
     let api = connection.api_client()?;
     let (started_at, mut last_progress) = (Instant::now(), None);
     loop {
-        let reply = match api.call(request.clone()).await {
+        let reply = match api.call(request(&body)).await {
             Err(Error::NoResponse { reasons } | Error::Unavailable { reasons })
                 if last_progress.is_some() =>
             {
@@ -131,6 +165,8 @@ async fn run_change(mut body: Value, options: ChangeOptions) -> Result<(), Error
         if change.done {
             output::print_line(if connection.json {
                 raw_body
+            } else if change.kind == "abort" && last_progress.is_none() {
+                NOTHING_TO_ABORT.to_owned()
             } else {
                 format!("done: {}", describe_change(&change))
             });
@@ -140,6 +176,15 @@ async fn run_change(mut body: Value, options: ChangeOptions) -> Result<(), Error
                 print_warnings(&api).await;
             }
             return Ok(());
+        }
+        match change.started {
+            // A dry run also reports the progress, and cannot restart a change that was aborted meanwhile.
+            Some(true) => body["dry_run"] = true.into(),
+            Some(false) => return Err(Error::ChangeEnded),
+            None => {}
+        }
+        if last_progress.is_none() {
+            change_warnings(&change).into_iter().for_each(output::print_note);
         }
         let progress = format_progress(&change);
         if last_progress.as_ref() != Some(&progress) {
@@ -168,6 +213,8 @@ pub(super) async fn print_warnings(api: &ApiClient) {
 pub(super) fn describe_change(change: &ClusterChange) -> String {
     let added_node_ids: Vec<u64> = change.nodes.iter().map(|node| node.id).collect();
     let action = match (change.node, added_node_ids.as_slice()) {
+        _ if change.kind == "abort" => "abort".to_owned(),
+        (_, [node]) if change.kind == "set_address" => format!("set the address of node {node}"),
         (Some(node), _) => format!("remove node {node}"),
         (None, []) => "rebalance".to_owned(),
         (None, [node]) => format!("add node {node}"),
@@ -182,18 +229,30 @@ pub(super) fn describe_change(change: &ClusterChange) -> String {
 
 fn format_plan(change: &ClusterChange) -> String {
     let heading = format!("dry run: {}", describe_change(change));
-    if change.moves.is_empty() {
-        return format!("{heading}\nno replica moves");
+    if change.kind == "abort" && change.done {
+        return NOTHING_TO_ABORT.to_owned();
     }
     let mut table = Table::new(["shard", "from nodes", "to nodes"]);
     for ShardMove { shard, from, to, .. } in &change.moves {
         table.push_row([shard, &format_ids(from), &format_ids(to)]);
     }
-    let mut sections = vec![heading, table.render()];
-    if change.moves.iter().any(|shard_move| shard_move.to.len() == 1) {
-        sections.push(SINGLE_REPLICA_WARNING.to_owned());
-    }
+    let mut sections = if change.moves.is_empty() {
+        vec![format!("{heading}\nno replica moves")]
+    } else {
+        vec![heading, table.render()]
+    };
+    sections.extend(change_warnings(change));
     sections.join("\n\n")
+}
+
+pub(super) fn change_warnings(change: &ClusterChange) -> Vec<String> {
+    match &change.warnings {
+        Some(warnings) => warnings.iter().map(|warning| format!("warning: {warning}")).collect(),
+        None if change.moves.iter().any(|moved| moved.to.len() == 1) => {
+            vec![SINGLE_REPLICA_WARNING.to_owned()]
+        }
+        None => Vec::new(),
+    }
 }
 
 fn format_ids(ids: &[u64]) -> String {

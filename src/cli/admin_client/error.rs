@@ -32,6 +32,8 @@ pub enum Error {
         "the change is not complete yet ({status}); it continues, and the same command shows its progress"
     )]
     ChangeIncomplete { status: String },
+    #[error("the change was aborted, or another one followed it; see `flashsale cluster status`")]
+    ChangeEnded,
     #[error(
         "the change has started, but no node reports its progress ({reasons}); run the same command with the --url \
          of a running node"
@@ -56,6 +58,10 @@ pub enum Error {
          node at the peer address shown, or repeat the check after the election"
     )]
     NoLeader { node: u64, shards: String },
+    #[error("not every node has compacted its log; remove the cause, and run the command again")]
+    CompactionIncomplete,
+    #[error("delivery to {names} is failing; it resumes once the cause shown is removed")]
+    DeliveryFailing { names: String },
     #[error("the audit found {count} violations")]
     AuditViolations { count: usize },
     #[error(transparent)]

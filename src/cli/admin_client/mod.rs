@@ -8,6 +8,7 @@ mod backup;
 mod buyer;
 mod cluster;
 mod cluster_change;
+mod compact;
 mod connection_args;
 mod endpoint;
 mod error;
@@ -19,6 +20,7 @@ mod replace_node;
 mod response_bodies;
 mod sink;
 mod table;
+mod time_flags;
 mod tls_setup;
 mod url_path;
 

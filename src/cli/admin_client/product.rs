@@ -208,12 +208,20 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
             selection.send("/schedule", Some(body)).await
         }
         Command::Archive { id, precondition, connection } => {
-            connection
-                .call_and_print(
-                    precondition.add_if_match_header(ApiRequest::post(path(&id, "/archive"), None)),
-                    format_product,
-                )
-                .await
+            let request = precondition.add_if_match_header(ApiRequest::post(path(&id, "/archive"), None));
+            let response = connection.api_client()?.call(request).await?;
+            if let Some(held @ 1..) = response.body["current_stock"]["held"].as_u64() {
+                crate::output::print_note(format_args!(
+                    "warning: {id} has open holds for {held} of its units, which buyers can still pay until they expire; \
+                     to prevent that, cancel them with DELETE /v1/reservations/ID on an `http` listener"
+                ));
+            }
+            crate::output::print_line(if connection.json {
+                response.raw_body
+            } else {
+                format_product(response.json()?)
+            });
+            Ok(())
         }
     }
 }

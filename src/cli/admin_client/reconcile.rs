@@ -54,18 +54,23 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     let transport = outbound_http::payment_provider_transport(&payment_config, proxy.as_ref());
     let provider =
         Provider::new(transport.map_err(|source| Error::PaymentProviderClient { source })?, &payment_config);
+    args.since.iter().for_each(|text| {
+        crate::admin_client::time_flags::warn_if_surprising("--since", text, args.timezone.as_ref())
+    });
     let since = args.since.map(|text| catalog::time::parse(&text, args.timezone.as_ref())).transpose();
     let since = since.map_err(|error| Error::Usage(format!("--since: {error}")))?;
     let since = since.map_or(0, |since| u64::try_from(since.as_second()).unwrap_or(0));
     let fetch_since_secs = since.saturating_sub(LOOKBACK_SECS);
     let api = args.connection.api_client()?;
     let paid_orders = order_source::list_paid_orders(&api, fetch_since_secs, since).await?;
+    let is_paused = order_source::is_paused(&api).await?;
     let period = ReconcilePeriod { since: fetch_since_secs, until: unix_secs(SystemTime::now()) };
     let mut currency_by_intent = paid_orders
         .iter()
         .map(|order| (order.intent.to_string(), order.paid_amount.currency.to_string()))
         .collect();
-    let result = payment::reconcile::reconcile(&provider, paid_orders, &api, period).await;
+    let orders = order_source::ClusterOrders { api, is_paused };
+    let result = payment::reconcile::reconcile(&provider, paid_orders, &orders, period).await;
     if let Ok(result) = &result
         && !args.connection.json
     {
@@ -80,6 +85,12 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
         crate::output::print_json(&report::to_json(&result));
     } else {
         crate::output::print_line(report::to_text(&result, &currency_by_intent));
+    }
+    if is_paused || !result.without_order_by_product.is_empty() {
+        crate::output::print_note(
+            "external and free orders that a backup lacks cannot be found this way; compare them with the shop's \
+             records (docs/operate/recovery.md#review-and-resume)",
+        );
     }
     match result.is_clean() {
         true => Ok(()),

@@ -20,6 +20,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// It is safe to interrupt this command or any one node: run the same command again to resume. If the new
 /// node is permanently lost before the replacement completes, start another and pass the lost new node as
 /// `--old`; the node just started then replaces both the original and the lost one.
+/// `flashsale cluster abort` ends the replacement instead.
+///
+/// If `add-node`, `remove-node` or `rebalance` waits for a lost node, this command continues that change with
+/// the new node in its place.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// The id of the node to remove.
@@ -49,12 +53,17 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     let request =
         ApiRequest::put(format!("/v1/cluster/nodes/{old}/replacement"), json!({ "new": new, "peer": peer }));
     let (started_at, mut last_progress_line) = (Instant::now(), String::new());
+    let mut has_warned = false;
     loop {
         let reply = api.call(request.clone()).await?;
         let response_body = reply.raw_body.clone();
         let progress: ReplacementStatus = reply.json()?;
+        if !has_warned {
+            progress.warnings.iter().for_each(|warning| output::print_note(format!("warning: {warning}")));
+            has_warned = !progress.warnings.is_empty();
+        }
         let status = format_progress(&progress);
-        if status != last_progress_line {
+        if status != last_progress_line && !(progress.done && progress.shards.is_empty()) {
             output::print_note(format!("{:>6.1} s  {status}", started_at.elapsed().as_secs_f64()));
             last_progress_line.clone_from(&status);
         }
@@ -109,7 +118,7 @@ mod tests {
     #[test]
     fn progress_shows_first_unfinished_shard() {
         let shards = vec![shard_status(0, "done"), shard_status(1, "catching_up"), shard_status(2, "adding")];
-        let mut progress = ReplacementStatus { done: false, shards, waiting: None };
+        let mut progress = ReplacementStatus { done: false, shards, waiting: None, warnings: Vec::new() };
         assert_eq!(
             format_progress(&progress),
             "1 of 3 shards done; shard 1: the new node is 7 entries behind"

@@ -51,6 +51,14 @@ pub(crate) struct StockAdjustment {
 pub struct ClusterStatus {
     pub name: String,
     pub answered_by: u64,
+    /// Whether the cluster is paused after a restore. Older servers omit it.
+    #[serde(default)]
+    pub paused: bool,
+    #[serde(default)]
+    pub paused_shards: Vec<u16>,
+    /// Older servers omit it.
+    pub payment_provider: Option<bool>,
+    pub unfinished_replacement: Option<(u64, u64)>,
     pub nodes: Vec<NodeStatus>,
     pub shards: Vec<ShardStatus>,
     /// The change of nodes or replicas that is in progress, if any.
@@ -92,6 +100,11 @@ pub struct ShardMember {
 /// The progress of an operation that adds or removes nodes, or reassigns replicas to nodes.
 #[derive(Debug, Deserialize)]
 pub struct ClusterChange {
+    #[serde(rename = "type", default)]
+    pub kind: String,
+    /// False for the plan of a dry run. Release 0.2.0 omits this field and `warnings`.
+    pub started: Option<bool>,
+    pub warnings: Option<Vec<String>>,
     /// The nodes being added.
     pub nodes: Vec<NewNode>,
     /// The node being removed.
@@ -122,6 +135,8 @@ pub struct ShardMove {
 
 #[derive(Debug, Deserialize)]
 pub(crate) struct ReplacementStatus {
+    #[serde(default)]
+    pub(crate) warnings: Vec<String>,
     pub(crate) done: bool,
     pub(crate) shards: Vec<ShardReplacementStatus>,
     /// The condition that the replacement is waiting for.

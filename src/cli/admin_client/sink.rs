@@ -12,12 +12,16 @@ use serde_json::json;
 use super::response_bodies::{SinkList, SinkShardStatus, SinkStatus};
 use super::table::Table;
 use super::{ApiRequest, ConnectionArgs, Error, url_path};
+use crate::output;
 
 /// Subcommands of `flashsale sink`.
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Shows how far each webhook and sink is behind, and why delivery fails.
     Status {
+        /// Exit with status 1 if delivery to any webhook or sink is failing.
+        #[arg(long)]
+        check: bool,
         #[command(flatten)]
         connection: ConnectionArgs,
     },
@@ -47,8 +51,15 @@ struct ReplayResponse {
 
 pub(super) async fn run(command: Command) -> Result<(), Error> {
     match command {
-        Command::Status { connection } => {
-            connection.call_and_print(ApiRequest::get("/v1/sinks"), format_status).await
+        Command::Status { check, connection } => {
+            let response = connection.api_client()?.call(ApiRequest::get("/v1/sinks")).await?;
+            let (json, list) = (response.raw_body.clone(), response.json::<SinkList>()?);
+            let is_failing =
+                |sink: &&SinkStatus| sink.shards.iter().any(|shard| delivery_problem(shard).is_some());
+            let names =
+                Vec::from_iter(list.sinks.iter().filter(is_failing).map(|sink| &*sink.name)).join(", ");
+            output::print_line(if connection.json { json } else { format_status(list) });
+            if check && !names.is_empty() { Err(Error::DeliveryFailing { names }) } else { Ok(()) }
         }
         Command::Replay { name, from, timezone, connection } => {
             let from = parse_replay_position(&from, timezone.as_ref(), Timestamp::now())
@@ -68,6 +79,7 @@ fn parse_replay_position(text: &str, zone: Option<&TimeZone>, now: Timestamp) ->
     if text.eq_ignore_ascii_case("oldest") || text.eq_ignore_ascii_case("now") {
         return Ok(text.to_ascii_lowercase());
     }
+    super::time_flags::warn_if_surprising("--from", text, zone);
     let age = text.strip_suffix("ago").unwrap_or(text).trim_end_matches([' ', '-']);
     // `humantime` accepts a bare 0. Reject it, because a user could mean either the oldest event or now.
     let time = match humantime::parse_duration(age).ok().filter(|_| age != "0") {

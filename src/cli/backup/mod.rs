@@ -1,12 +1,8 @@
-//! Backup and restore. A backup is a directory with a manifest and the files of every shard: a snapshot, the
-//! event files and the archived orders of finished sales.
+//! The backup commands that need no running cluster.
 
-mod error;
-pub mod manifest;
-pub mod private_files;
+pub mod from_data;
 mod restore;
-pub mod stock_consistency;
+pub(crate) mod stored;
 
-pub use error::Error;
-pub use manifest::Manifest;
+pub use backups::{Error, Manifest, manifest, private_files, stock_consistency};
 pub use restore::{Args, run};

@@ -1,12 +1,14 @@
 //! `flashsale restore`: creates a new cluster's data directories from a backup.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use config::backup::Location;
 use config::node_config;
 use config::{Config, NodeSection};
 use serde_json::json;
 
+use super::stored::{self, VerifiedBackup};
 use super::{Error, Manifest};
 use crate::output;
 
@@ -17,14 +19,25 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 ///
 /// The new cluster needs a different name and the same number of shards. Restore the same backup on each
 /// machine with `--node`, then start the nodes as usual. Each node's directory gets only the shards assigned
-/// to that node. Writes acknowledged after the backup are lost, and overdue reservations expire immediately.
+/// to that node. Writes acknowledged after the backup are lost, and overdue holds expire when sales resume.
 /// In-flight payments resume with the same idempotency keys at the payment provider, so the old cluster must
 /// never run alongside the new one.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// The backup directory.
-    #[arg(long, value_name = "DIR")]
+    /// A backup's directory, or the directory or s3://BUCKET/PREFIX of scheduled backups.
+    #[arg(long, value_name = "DIR|URL")]
     from: PathBuf,
+    /// A scheduled backup's id from `flashsale backup list`, or a cluster for its newest backup [default: the
+    /// newest backup].
+    #[arg(long, value_name = "ID")]
+    backup: Option<String>,
+    /// Hold sales and writes to the payment provider until they are resumed. This is the default for scheduled
+    /// backups and those from `backup --from-data`.
+    #[arg(long, conflicts_with = "no_paused")]
+    paused: bool,
+    /// Sell as soon as the nodes start.
+    #[arg(long)]
+    no_paused: bool,
     /// The new cluster's configuration file. FLASHSALE__SECTION__KEY overrides a setting.
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
@@ -42,7 +55,12 @@ pub fn run(args: &Args) -> Result<(), Error> {
         Some(id) => vec![config.node(id).map_err(Box::new)?],
         None => config.nodes.iter().collect(),
     };
-    let (manifest, shard_files) = Manifest::read_and_verify(&args.from)?;
+    let location = Location::from_args(Some(&args.from), Some(&args.config)).map_err(Error::Usage)?;
+    // Download to the data directory's volume, because the system's temporary directory may be small or read-only.
+    let temp_dir = nodes[0].data_dir.ancestors().find(|dir| dir.is_dir()).unwrap_or(Path::new("."));
+    let VerifiedBackup { id, manifest, files: shard_files, _download } =
+        stored::open(&location, args.backup.as_deref(), temp_dir)?;
+    let is_paused = args.paused || (manifest.origin.is_some() && !args.no_paused);
     if config.cluster.name == manifest.cluster {
         return Err(Error::SameClusterName { path: args.config.clone(), name: manifest.cluster });
     }
@@ -53,8 +71,11 @@ pub fn run(args: &Args) -> Result<(), Error> {
     if config.payment.is_some() {
         ensure_old_cluster_stopped(&manifest)?;
     }
+    let mut reset_products = Vec::new();
     for node in &nodes {
-        node::restore::restore(&node_config::build_node_config(&config, node), &shard_files)?;
+        let node_config = node_config::build_node_config(&config, node);
+        let products = node::restore::restore(&node_config, &shard_files, is_paused)?;
+        reset_products = products.iter().map(ToString::to_string).collect();
         if !args.json {
             output::print_line(format!("node {}: {}", node.id, node.data_dir.display()));
         }
@@ -65,13 +86,28 @@ pub fn run(args: &Args) -> Result<(), Error> {
             .map(|node| json!({ "node": node.id, "data": node.data_dir.display().to_string() }))
             .collect();
         output::print_json(
-            &json!({ "cluster": config.cluster.name, "of": manifest.cluster, "nodes": restored }),
+            &json!({ "cluster": config.cluster.name, "of": manifest.cluster, "nodes": restored, "backup": id, "paused": is_paused, "reset_products": reset_products }),
         );
     } else {
         let (name, old_name, taken_at) = (&config.cluster.name, &manifest.cluster, &manifest.taken_at);
         output::print_line(format!(
             "restored cluster {name} from the backup of cluster {old_name} taken at {taken_at}"
         ));
+        for product in reset_products {
+            output::print_line(format!(
+                "warning: the lanes of {product} disagree, so it is paused with no units available; set its \
+                 stock, then run `flashsale product resume {product}`"
+            ));
+        }
+        if is_paused {
+            output::print_line(
+                "sales and payments are paused: restore every node with the same options, start them, run \
+                 `flashsale reconcile`, correct the stock, then run `flashsale cluster resume`",
+            );
+        }
+        if let Some(id) = id.filter(|_| nodes.len() < config.nodes.len()) {
+            output::print_line(format!("restore the other nodes with --backup {id}"));
+        }
     }
     Ok(())
 }

@@ -125,7 +125,10 @@ fn issue_for_node(
     }
     let info = read_certificate(&peer_paths.certificate)?;
     let (expires, names) = (info.expiry_date(), info.subject_alt_names);
-    if let Some(name) = request.extra_host_names.iter().find(|name| !is_new && !contains_name(name, &names)) {
+    // A restored cluster has a new name, for which its predecessor's certificates are not valid.
+    let node_uri = raft::peer::tls::node_uri(request.cluster_name, node.id);
+    let mut required_names = request.extra_host_names.iter().chain([&node_uri]);
+    if let Some(name) = required_names.find(|name| !is_new && !contains_name(name, &names)) {
         return Err(Error::MissingHostName { path: peer_paths.certificate, name: name.clone() });
     }
     Ok(NodeCertificateReport {

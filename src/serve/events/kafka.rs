@@ -95,7 +95,10 @@ impl KafkaDestination {
             ))
         };
         let node = self.node.upgrade().ok_or_else(|| lookup_error("the node is stopping"))?;
-        match node.request_with_archive(shard, ShardOp::Query(Query::Order(order, None)), deadline).await {
+        match node
+            .request_with_archive(shard, ShardOp::Query(Query::Order(order, None)), None, deadline)
+            .await
+        {
             Ok(CommandResult::Done { response: ShardResponse::Order(order), .. }) => Ok(order.product),
             Ok(_) => Err(lookup_error("it was not found")),
             Err(error) => Err(lookup_error(&error.to_string())),

@@ -69,8 +69,11 @@ impl EventDeliveryTasks {
         for webhook in &config.webhooks {
             let (name, host) =
                 (webhook.endpoint.name.clone(), Some(webhook.endpoint.host_and_port().to_owned()));
-            let destination =
-                WebhookDestination { config: webhook.clone(), client: webhook_http_client.clone() };
+            let destination = WebhookDestination {
+                config: webhook.clone(),
+                client: webhook_http_client.clone(),
+                node: Arc::downgrade(node),
+            };
             let consumer = Consumer { name, kind: ConsumerKind::Webhook, host };
             delivery_tasks.spawn_delivery(consumer, destination, DeliveryTiming::default());
         }

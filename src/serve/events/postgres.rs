@@ -30,7 +30,7 @@ impl PostgresDestination {
     ///
     /// The identity depends on the cluster's name and on a secret that is stored in shard 0. This lets the
     /// database tell clusters apart: a re-created cluster has a different secret, and a cluster that was
-    /// restored from a backup has a different name.
+    /// restored from a backup adds the id of that restore to its name.
     async fn writer_identity(&self) -> Result<&WriterIdentity, DeliveryError> {
         let derive_identity = async {
             let node = strong_node_ref(&self.node)?;
@@ -38,7 +38,9 @@ impl PostgresDestination {
             let cluster_creation_id = key[..16].iter().map(|byte| format!("{byte:02x}")).collect();
             Ok(WriterIdentity {
                 cluster_creation_id,
-                cluster_name: node.config().cluster_name.clone(),
+                cluster_name: node
+                    .with_restore_id(ShardId(0), &node.config().cluster_name)
+                    .ok_or_else(not_ready_error)?,
                 sink_name: self.sink_name.clone(),
             })
         };

@@ -1,9 +1,11 @@
 //! Delivers batches of events to a webhook.
 
+use std::sync::Weak;
 use std::time::Duration;
 
 use engine::{Event, ShardId, UnixMillis};
 use gateway::EventType;
+use node::Node;
 use node::delivery::{ConsumerPosition, DeliveryError, EventBatch, EventDestination};
 use reqwest::Client;
 
@@ -14,6 +16,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 pub(super) struct WebhookDestination {
     pub(super) config: WebhookConfig,
     pub(super) client: Client,
+    pub(super) node: Weak<Node>,
 }
 
 impl EventDestination for WebhookDestination {
@@ -51,7 +54,15 @@ impl EventDestination for WebhookDestination {
         start_position: ConsumerPosition,
         missed_count: u64,
     ) -> Result<bool, DeliveryError> {
-        let id = delivery_id(format!("gap_{shard}_{}", start_position.cursor), start_position, missed_count);
+        // A re-created or restored cluster reuses positions.
+        let history = self.node.upgrade().and_then(|node| node.history_id());
+        let history = history
+            .ok_or_else(|| DeliveryError::Unreachable("this node is waiting for shard 0".to_owned()))?;
+        let id = delivery_id(
+            format!("gap_{history}_{shard}_{}", start_position.cursor),
+            start_position,
+            missed_count,
+        );
         let now = UnixMillis(u64::try_from(telemetry::wall_clock::now().as_millis()).unwrap_or(u64::MAX));
         let body = gateway::webhook_body(shard, &[], missed_count, now);
         self.config.endpoint.post(&self.client, &id, body, RESPONSE_TIMEOUT).await.map(|()| true)

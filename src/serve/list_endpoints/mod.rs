@@ -72,18 +72,20 @@ impl ListCache {
     fn split_local_and_remote_shards<S>(
         &self,
         filter: &ListFilter<S>,
+        skipped_shards: &[ShardId],
     ) -> Result<(PageScope, Vec<ShardId>), ListQueryUnavailable> {
         let node = self.node()?;
         let shard_count = node.config().shard_count;
         // The cached product may be stale. That is harmless, because the number of shards that share its
         // stock (`lane_count`) never changes.
-        let shards: Vec<ShardId> =
+        let mut shards: Vec<ShardId> =
             match filter.product.as_ref().and_then(|id| node.product_cache().product(id)) {
                 Some(product) => (0..product.terms.lane_count)
                     .map(|lane| lane_shard(&product.id, lane, shard_count))
                     .collect(),
                 None => (0..shard_count).map(ShardId).collect(),
             };
+        shards.retain(|shard| !skipped_shards.contains(shard));
         let (shards, remote_shards) = shards.into_iter().partition(|&shard| node.serves_shard(shard));
         Ok((PageScope { shards, event_sequence_min: 0 }, remote_shards))
     }
@@ -196,6 +198,7 @@ impl ReservationAndOrderLister for ListCache {
     async fn list_reservations(
         &self,
         filter: ListFilter<ReservationStatus>,
+        skipped_shards: Vec<ShardId>,
         after: Option<ReservationId>,
         limit: usize,
     ) -> Result<ListPage<ReservationView>, ListQueryUnavailable> {
@@ -204,7 +207,7 @@ impl ReservationAndOrderLister for ListCache {
             Some(id) => Some(self.node()?.reservation_cursor(id).await.map_err(unavailable)?),
             None => None,
         };
-        let (local_scope, remote_shards) = self.split_local_and_remote_shards(&filter)?;
+        let (local_scope, remote_shards) = self.split_local_and_remote_shards(&filter, &skipped_shards)?;
         let query = &PageQuery { filter, after, limit };
         let fetch = |shard| async move {
             self.node()?.fetch_remote_reservations(shard, query.clone()).map_err(unavailable).await
@@ -219,6 +222,7 @@ impl ReservationAndOrderLister for ListCache {
     async fn list_orders(
         &self,
         filter: ListFilter<OrderStatus>,
+        skipped_shards: Vec<ShardId>,
         after: Option<OrderId>,
         limit: usize,
     ) -> Result<ListPage<OrderView>, ListQueryUnavailable> {
@@ -227,7 +231,7 @@ impl ReservationAndOrderLister for ListCache {
             Some(id) => Some(self.order_cursor(id).await?),
             None => None,
         };
-        let (local_scope, remote_shards) = self.split_local_and_remote_shards(&filter)?;
+        let (local_scope, remote_shards) = self.split_local_and_remote_shards(&filter, &skipped_shards)?;
         let query = &PageQuery { filter, after, limit };
         let fetch = |shard| async move {
             self.node()?.fetch_remote_orders(shard, query.clone()).map_err(unavailable).await
@@ -303,7 +307,7 @@ mod tests {
         after: Option<ReservationId>,
     ) -> Vec<ReservationId> {
         let page = list_cache
-            .list_reservations(ListFilter::default(), after, 10)
+            .list_reservations(ListFilter::default(), Vec::new(), after, 10)
             .await
             .expect("the node is running");
         page.items.iter().map(|reservation| reservation.id).collect()
@@ -349,7 +353,7 @@ mod tests {
         node.stop().await;
         list_cache.invalidate();
         assert!(
-            list_cache.list_orders(ListFilter::default(), None, 10).await.is_err(),
+            list_cache.list_orders(ListFilter::default(), Vec::new(), None, 10).await.is_err(),
             "the node has stopped"
         );
         drop(list_cache);

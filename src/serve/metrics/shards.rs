@@ -119,6 +119,12 @@ pub(super) fn write_replication_metrics(writer: &mut MetricWriter<'_, '_>, node:
         "Active rules (state machine) version",
         active_state_machine_version,
     )?;
+    let paused = series_by_shard(node, |stats| u64::from(stats.is_paused()));
+    writer.write_labeled_gauge(
+        "flashsale_restore_paused",
+        "Whether the shard is paused after a restore",
+        paused,
+    )?;
     let compared_indexes = series_by_shard(node, |stats| stats.last_compared_log_index());
     let help = "Log index of the last state hash comparison with other replicas";
     writer.write_labeled_gauge("flashsale_raft_compared_index", help, compared_indexes)?;

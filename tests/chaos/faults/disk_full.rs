@@ -24,11 +24,8 @@ const HOLDS_TO_FILL_TWO_SEGMENTS: u64 = 1_100;
 async fn full_disk_transfers_leadership_then_exits_without_data_loss() {
     // The log must run out of segments. Even without a snapshot, it can free a segment by copying the entries
     // that are still needed. Small segments quickly fill with such entries and cannot be freed.
-    let profile = LoadProfile {
-        buyer_count: 48,
-        delay_between_buyers: Duration::from_millis(150),
-        ..LoadProfile::default()
-    };
+    // Few buyers share each 4 KiB page of the log, so it fills with little work.
+    let profile = LoadProfile { buyer_count: 4, ..LoadProfile::default() };
     let (mut cluster, disk, product) = start_with_small_disk(1 << 20).await;
     let load = BuyerLoad::start(&cluster, product, profile).await;
     load.wait_for_reserved_units(20).await;
@@ -60,10 +57,9 @@ async fn full_disk_transfers_leadership_then_exits_without_data_loss() {
     assert!(cluster.api.is_ready(1).await);
 
     cluster.timeline.record("fill the disk of 1 until it exits");
-    load.disable_delay_between_buyers();
     disk.fill();
     let status = loop {
-        load.wait_for_reserved_units(50).await;
+        cluster.api.pad_log(2, &load.current_product()).await;
         if let Some(status) = cluster.node(1).try_wait() {
             break status;
         }

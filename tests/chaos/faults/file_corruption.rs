@@ -26,22 +26,23 @@ const TORN_FRAME_SHARD: u16 = 0;
 async fn node_with_corrupt_file_refuses_to_start() {
     let mut cluster = Cluster::start(ClusterSettings::with_small_log()).await;
     let mut probe = AvailabilityProbe::start(&cluster).await;
-    let profile = LoadProfile {
-        buyer_count: 64,
-        delay_between_buyers: Duration::ZERO,
-        cancel_percent: 90,
-        ..LoadProfile::default()
-    };
+    let profile = LoadProfile { buyer_count: 2, ..LoadProfile::default() };
     let load = BuyerLoad::start(&cluster, Product::new("shoe", 1_000_000), profile).await;
-    wait_until("every node has a snapshot", Duration::from_secs(90), || async {
+    // A node notices a missing snapshot only if it has purged entries.
+    wait_until("every node has purged its log", Duration::from_secs(90), || async {
+        cluster.api.pad_log(1, "shoe").await;
         let shard = cluster.api.shard(1, shard_of("shoe")).await;
         shard.is_some_and(|shard| {
-            shard.replicas.iter().filter(|replica| replica.snapshot_index > 0).count() == 3
+            let retained = node::Config::DEFAULT_RETAINED_ENTRY_COUNT;
+            shard.replicas.iter().filter(|replica| replica.snapshot_index > retained).count() == 3
         })
     })
     .await;
 
     let victim = cluster.leader_of("shoe").await;
+    cluster.node(victim).wait_for_log("purge log").await;
+    // The purge is on disk once a later entry is.
+    load.wait_for_reserved_units(5).await;
     cluster.kill(&[victim]);
     let killed_at = Instant::now();
     let oldest_segment = files_with_suffix(&cluster.data_dir(victim).join("log"), ".log").remove(0);

@@ -39,14 +39,7 @@ async fn killed_follower_catches_up_from_log() {
 async fn follower_behind_purge_point_catches_up_from_snapshot() {
     let mut cluster = Cluster::start(ClusterSettings::with_small_log()).await;
     let mut availability_probe = AvailabilityProbe::start(&cluster).await;
-    // Buyers never pause and cancel most reservations, so the log grows fast while few reservations stay
-    // open.
-    let profile = LoadProfile {
-        buyer_count: 64,
-        delay_between_buyers: Duration::ZERO,
-        cancel_percent: 90,
-        ..LoadProfile::default()
-    };
+    let profile = LoadProfile { buyer_count: 4, ..LoadProfile::default() };
     let load =
         BuyerLoad::start_with_stock_sampling(&cluster, Product::new("shoe", INITIAL_STOCK), profile).await;
     load.wait_for_total_reserved_units(50).await;
@@ -71,12 +64,7 @@ async fn follower_behind_purge_point_catches_up_from_snapshot() {
 #[ignore = "run by .ci/slow-tests"]
 async fn follower_killed_during_snapshot_transfer_recovers() {
     let mut cluster = Cluster::start_with_proxies(ClusterSettings::with_small_log()).await;
-    let profile = LoadProfile {
-        buyer_count: 64,
-        delay_between_buyers: Duration::ZERO,
-        cancel_percent: 60,
-        ..LoadProfile::default()
-    };
+    let profile = LoadProfile { buyer_count: 8, ..LoadProfile::default() };
     let load = BuyerLoad::start(&cluster, Product::new("shoe", INITIAL_STOCK), profile).await;
     load.wait_for_total_reserved_units(20).await;
     let leader = cluster.leader_of("shoe").await;
@@ -121,6 +109,9 @@ async fn sell_until_purged(
 ) -> Vec<ReservationAttempt> {
     let snapshot_index_min = stale_replica.last_log_index + node::Config::DEFAULT_RETAINED_ENTRY_COUNT;
     wait_until("the leader's snapshot is far ahead of the follower", WAIT_TIMEOUT, || async {
+        for _ in 0..10 {
+            cluster.api.pad_log(leader, "shoe").await;
+        }
         let shard = cluster.shard_state(leader, "shoe").await;
         shard.replica(leader).is_some_and(|leader| leader.snapshot_index > snapshot_index_min)
     })

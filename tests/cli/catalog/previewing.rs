@@ -1,11 +1,19 @@
 //! Tests `POST /v1/product-imports/preview`. The route reports what `flashsale product import` would do, but
 //! has lower size limits than the command.
 
-use cluster::{ADMIN_TOKEN, http_client_builder};
+use std::fs;
+use std::future::ready;
+use std::time::Duration;
+
+use cluster::{ADMIN_TOKEN, Cluster, ClusterSettings, http_client_builder, wait_until, wait_until_some};
+use procfs::process::{Process, all_processes};
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
 use crate::cli::catalog::{CliFixture, IMPORT_COMMAND};
 
+/// Shorter than the time limit of a preview.
+const TIMEOUT: Duration = Duration::from_secs(20);
 const SHOPIFY_CSV: &str = include_str!("../../../examples/shopify-products.csv");
 
 async fn preview(fixture: &CliFixture, query: &str, file: impl Into<reqwest::Body>) -> (u16, Value) {
@@ -53,7 +61,10 @@ async fn preview_matches_the_import_command_and_enforces_limits() {
     let (_, import_plan) = preview(&fixture, "currency=EUR", csv).await;
     let message =
         "existing stock is left unchanged; set the `stock_is` option to total or on_hand to change it";
-    assert_eq!(import_plan["warnings"], json!([{ "message": message, "rows": [2] }]));
+    assert_eq!(
+        import_plan["warnings"],
+        json!([{ "code": "stock_unchanged", "message": message, "rows": [2] }])
+    );
     assert!(
         import_plan["invalid"][0]["message"].to_string().ends_with("`payment` option to external or none\""),
         "{import_plan}"
@@ -69,6 +80,7 @@ async fn preview_matches_the_import_command_and_enforces_limits() {
             "20000 rows, 1000000 filled cells); split it, or use",
         ),
         ("", format!("[{}{{}}]", "{},".repeat(300_000)), "exceeds a limit"),
+        ("", format!("sku,price ({})\n{}", "x".repeat(100_000), "a,b\n".repeat(2_000)), "1000 characters"),
         // Each variant inherits the 1 MiB description. Together, the copies exceed the 32 MiB limit.
         (
             "",
@@ -82,4 +94,54 @@ async fn preview_matches_the_import_command_and_enforces_limits() {
             "{expected}: {problem:.500}"
         );
     }
+}
+
+/// Returns the node's child process once it runs a preview.
+async fn preview_process(fixture: &CliFixture) -> Process {
+    let is_preview = |process: &Process| {
+        process.stat().is_ok_and(|stat| stat.ppid.unsigned_abs() == fixture.cluster.nodes[0].pid())
+            && process.cmdline().is_ok_and(|args| args.concat().contains("--import-preview"))
+    };
+    let find = || ready(all_processes().expect("read /proc").flatten().find(is_preview));
+    wait_until_some("the preview starts", TIMEOUT, find).await
+}
+
+#[tokio::test]
+async fn preview_process_is_limited_and_ends_with_its_client() {
+    let mut cluster =
+        Cluster::prepare(ClusterSettings { storage_node_count: 1, ..ClusterSettings::light_load() });
+    let binary = cluster.file_path("flashsale");
+    // Copied by another process, because a file that a forked test has open for writing cannot be executed.
+    let copy = std::process::Command::new("cp").arg(&cluster.node(1).binary).arg(&binary).status();
+    assert!(copy.expect("run cp").success());
+    cluster.node(1).binary.clone_from(&binary);
+    cluster.set_env("FLASHSALE__LIMITS__MEMORY_BYTES", &(256 << 20).to_string());
+    cluster.set_env("FLASHSALE_PLATFORM", "linux");
+    cluster.start_all().await;
+    let fixture = CliFixture { cluster, node_urls: String::new() };
+    // As an upgrade does.
+    fs::remove_file(binary).expect("remove the binary");
+
+    // Within every size limit, but each object takes over 600 bytes when parsed.
+    let objects = format!(r#"{{"sku": "a", "name": [{}1]}}"#, r#"{"a":"b"},"#.repeat(220_000));
+    let (status, problem) = preview(&fixture, "", objects).await;
+    assert!(status == 400 && problem["detail"].to_string().contains("MiB of memory"), "{problem:.500}");
+
+    let rows: String = (0..20_000).map(|row| format!("{row},Shoe,1,1\n")).collect();
+    let slow_preview =
+        || preview(&fixture, "currency=EUR&payment=none", format!("sku,name,price,stock\n{rows}"));
+    let signal_child = async |signal| {
+        let child = preview_process(&fixture).await;
+        kill_process(Pid::from_raw(child.pid).expect("a pid"), signal).expect("send the signal");
+        child
+    };
+    let ((status, problem), _) = tokio::join!(slow_preview(), signal_child(Signal::KILL));
+    assert!(status == 400 && problem["detail"].to_string().contains("SIGKILL"), "{problem:.500}");
+    // A stopped child cannot end by itself.
+    let child = tokio::select! {
+        (status, _) = slow_preview() => panic!("the preview ended with status {status}"),
+        child = signal_child(Signal::STOP) => child,
+    };
+    wait_until("the child ends with its client", TIMEOUT, || ready(!child.is_alive())).await;
+    assert_eq!(preview(&fixture, "currency=EUR", SHOPIFY_CSV).await.0, 200);
 }

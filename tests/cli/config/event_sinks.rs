@@ -78,6 +78,7 @@ fn invalid_sinks_are_rejected_without_showing_secrets() {
             config_with_sink(KAFKA_SETTINGS, "tls = false\nca = \"ca.crt\""),
             &["cluster.toml:8", "`tls` is false"],
         ),
+        (config_with_sink(KAFKA_SETTINGS, "compression = \"zip\""), &["`sink.bus.compression`", "\"none\""]),
         (config_with_sink(KAFKA_SETTINGS, "certificate = \"a.crt\""), &["`sink.bus.key`", "private key"]),
         (
             config_with_sink(KAFKA_SETTINGS, "sasl_password = \"hidden\""),

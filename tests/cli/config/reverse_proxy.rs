@@ -1,5 +1,5 @@
-//! Defaults and validation of the settings for running behind a load balancer or CDN: the connection timeouts
-//! and the CAPTCHA verifier.
+//! Defaults and validation of the settings for running behind a load balancer or CDN: the connection timeouts,
+//! the CAPTCHA verifier and the trusted proxies.
 
 use super::*;
 
@@ -33,6 +33,38 @@ fn invalid_idle_timeout_and_captcha_settings_are_rejected() {
             &["`limits.verifier.hostnames`", "without scheme"],
         ),
         (config_with_captcha_verifier("action = \"\""), &["`limits.verifier.action`"]),
+        (config_with_captcha_verifier("min_score = 50"), &["`limits.verifier.min_score`", "0.0 to 1.0"]),
+        (
+            config_with_captcha_verifier("min_score = 0.5").replace("v.example", "api.hcaptcha.com"),
+            &["`limits.verifier.min_score` applies only to reCAPTCHA"],
+        ),
     ];
     assert_rejected(cases, &[]);
+}
+
+#[test]
+fn minimum_score_has_a_default_only_where_a_low_score_means_a_bot() {
+    for (host, setting, expected) in [
+        ("www.google.com", "", Some(0.5)),
+        ("www.recaptcha.net", ", min_score = 0.7", Some(0.7)),
+        ("www.google.com", ", min_score = 0", Some(0.0)),
+        ("api.hcaptcha.com", "", None),
+    ] {
+        let verifier =
+            format!("verifier = {{ url = \"https://{host}\", site_key = \"k\", secret = \"s\"{setting} }}");
+        let report = config_report(&config_with_limits(&verifier), &[]);
+        assert_eq!(
+            find_setting(&report, "limits.verifier.min_score")["value"].as_f64(),
+            expected,
+            "{verifier}"
+        );
+    }
+}
+
+#[test]
+fn open_buyers_behind_a_proxy_are_reported_as_insecure() {
+    let behind_proxy = config_with_limits("trusted_proxies = [\"127.0.0.1\"]");
+    let warns = |content: &str| run_config_check(content, &[]).stdout.contains("INSECURE");
+    assert!(warns(&behind_proxy));
+    assert!(!warns(VALID_CONFIG) && !warns(&behind_proxy.replace("\"open\"", "\"service\"")));
 }

@@ -20,6 +20,10 @@ fn invalid_shop_settings_are_rejected() {
         ),
         (shop_config("groups = [\"shoe.42\"]"), &["`shop.groups`", "before the first dot"]),
         (shop_config("groups = []"), &["`shop.groups`", "one or more"]),
+        (
+            shop_config("enabled = true\ncontact = \"none\"\nstripe_receipts = true"),
+            &["`shop.stripe_receipts`", "set `shop.contact`"],
+        ),
         (shop_config("contact = \"phone\""), &["`shop.contact`", "\"shipping\", \"email\" or \"none\""]),
         (
             shop_config("enabled = true").replace("\"open\"", "\"service\""),

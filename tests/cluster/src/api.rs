@@ -140,6 +140,17 @@ impl Api {
         self.call(1, &ApiRequest::new(Method::PUT, path).with_admin_token().body(body)).await
     }
 
+    /// Adds an entry of 10 KB to the log of `product`'s shard. Holds alone take most of a minute to fill a
+    /// segment in a dev build.
+    pub async fn pad_log(&self, node: u64, product: &str) {
+        // Unchanged metadata is not logged.
+        let text = format!("{:x<500}", format!("{:?}", std::time::Instant::now()));
+        let metadata: Value = (0..20).map(|key| (key.to_string(), text.as_str())).collect();
+        let request = ApiRequest::new(Method::PATCH, format!("/v1/products/{product}")).with_admin_token();
+        let response = self.call(node, &request.body(json!({ "metadata": metadata }))).await;
+        assert!(response.is_success(), "{response:?}");
+    }
+
     /// Retries a request across the nodes until the status is neither 503 nor 504, or time runs out.
     pub async fn send_with_retry(&self, first_node: u64, request: &ApiRequest) -> RetryResult {
         self.client.send_with_retry(first_node, request, RETRY_TIMEOUT).await

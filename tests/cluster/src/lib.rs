@@ -61,7 +61,9 @@ pub use reservation_attempt::{
     HoldState, ReservationAttempt, ReservationOutcome, count_granted, count_unknown_outcomes,
 };
 pub use rng::TestRng;
-pub use settings::{ADMIN_TOKEN, ClusterSettings, NODE_IDS, NodeRole, PROVIDER_WEBHOOK_PATH, SERVICE_TOKEN};
+pub use settings::{
+    ADMIN_TOKEN, ClusterPorts, ClusterSettings, NODE_IDS, NodeRole, PROVIDER_WEBHOOK_PATH, SERVICE_TOKEN,
+};
 pub use small_disk::SmallDisk;
 pub use stock_sampler::StockSampler;
 pub use tls::{run_certs_command, tls_connector};

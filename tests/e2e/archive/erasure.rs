@@ -1,4 +1,4 @@
-//! Tests that erasing a buyer removes the buyer's id from API responses, archive files and snapshots.
+//! Tests that erasing a buyer removes the buyer's id from API responses, archive files, snapshots and logs.
 
 use std::future::ready;
 use std::time::{Duration, SystemTime};
@@ -56,12 +56,49 @@ async fn erased_buyer_is_removed_from_reads_files_and_snapshots() {
         wait_until_empty(&format!("{dir} lacks the buyer"), TIMEOUT, || ready(files_with_buyer(&sale, dir)))
             .await;
     }
+    assert!(files_with_buyer(&sale, "log").len() >= NODE_IDS.len());
+    sale.cluster.run_cli(&NODE_IDS, "cluster compact").await.assert_success();
+    assert_only_journals_have_buyer(&sale);
     sale.assert_clean_audit().await;
 
     sale.cluster.kill(&NODE_IDS);
     sale.cluster.start_all().await;
     assert_eq!(sale.all_orders(2).await, orders);
     assert!(!event_feed_text(&sale, 2).await.contains(ERASED_BUYER));
+}
+
+#[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
+async fn compaction_names_a_stopped_node_and_finishes_when_it_returns() {
+    let settings = ClusterSettings { gateway_count: 1, ..ClusterSettings::light_load() };
+    let mut sale = BackdatedSale { cluster: cluster::Cluster::start(settings).await };
+    sale.put_product("hat", json!({})).await;
+    sale.buy("hat", ERASED_BUYER, "hat").await;
+    sale.all_orders(3).await;
+    sale.cluster.kill(&[3]);
+    for command in ["product archive hat", &format!("buyer erase {ERASED_BUYER}")] {
+        sale.cluster.run_cli(&[4], command).await.assert_success();
+    }
+    let output = sale.cluster.run_cli(&[4], "cluster compact").await;
+    output.assert_fails(1, "not every node");
+    let compacted = Vec::from_iter(output.stdout.lines().map(|line| line.ends_with(": compacted")));
+    assert_eq!(compacted, [true, true, false, true], "{}", output.stdout);
+
+    sale.cluster.start_and_wait(&[3]).await;
+    let compact = || async { sale.cluster.run_cli(&[4], "cluster compact").await.status == 0 };
+    wait_until("the gateway reaches node 3", TIMEOUT, compact).await;
+    assert_only_journals_have_buyer(&sale);
+    // Node 3 has installed snapshots that no entry follows. After a restart, it loads them.
+    sale.assert_clean_audit().await;
+    sale.cluster.kill(&[3]);
+    sale.cluster.start_and_wait(&[3]).await;
+    sale.assert_clean_audit().await;
+    assert_eq!(sale.all_orders(3).await.len(), 1);
+}
+
+fn assert_only_journals_have_buyer(sale: &BackdatedSale) {
+    let files = files_with_buyer(sale, "");
+    assert!(files.iter().all(|path| path.contains("/journal/")), "{files:?}");
 }
 
 /// Returns the text of the whole event feed.
@@ -73,8 +110,7 @@ async fn event_feed_text(sale: &BackdatedSale, node: u64) -> String {
 
 /// Returns the files that contain the buyer's id, under `dir` in the data directory of any node.
 fn files_with_buyer(sale: &BackdatedSale, dir: &str) -> Vec<String> {
-    let has_buyer =
-        |bytes: Vec<u8>| bytes.windows(ERASED_BUYER.len()).any(|window| window == ERASED_BUYER.as_bytes());
+    let has_buyer = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).contains(ERASED_BUYER);
     let files = NODE_IDS.into_iter().flat_map(|node| files_under(&sale.cluster.data_dir(node).join(dir)));
     files
         .filter(|path| std::fs::read(path).is_ok_and(has_buyer))

@@ -1,8 +1,8 @@
 //! Tests refunds and disputes of orders that are already archived.
 
 use cluster::{
-    ApiRequest, ClusterSettings, NODE_IDS, Order, PaymentProviderSimulator, ProviderApi, TestCard,
-    wait_until_some,
+    ApiRequest, ClusterSettings, NODE_IDS, Order, PaymentProviderSimulator, ProviderApi, ReservationRequest,
+    TestCard, shard_of, wait_until_some,
 };
 use serde_json::{Value, json};
 
@@ -22,10 +22,14 @@ async fn refunds_and_disputes_bring_orders_back_from_the_archive() {
     sale.archive_and_advance_clocks(&["shoe"], 4).await;
     sale.cluster.run_cli(&NODE_IDS, "reconcile --config cluster.toml").await.assert_success();
 
-    // Send without retries: refunding an archived order must succeed on the first request.
+    // Refunding an archived order must succeed on the first request, unless the leader changes meanwhile.
+    let term = wait_for_write_through_node_2(&sale).await;
     let request = cluster::refund_request(&refunded.id, "late", json!({ "amount": 300 }));
-    let refund = sale.cluster.api.client.send(2, &request).await.expect("a response");
-    assert!(refund.is_success(), "{refund:?}");
+    let mut refund = sale.cluster.api.client.send(2, &request).await.expect("a response");
+    if !refund.is_success() {
+        assert_ne!(wait_for_write_through_node_2(&sale).await, term, "{refund:?}");
+        refund = sale.send(&request).await;
+    }
     assert_eq!(
         id_of(&sale.send_expecting_success(&request).await),
         refund.str_field("id"),
@@ -46,6 +50,21 @@ async fn refunds_and_disputes_bring_orders_back_from_the_archive() {
     assert_eq!(sale.all_orders(3).await.len(), 4);
     sale.assert_clean_audit().await;
     sale.cluster.run_cli(&NODE_IDS, "reconcile --config cluster.toml").await.assert_success();
+}
+
+/// Returns a term of the shard of `shoe` that began before a successful keyed write through node 2. A new leader
+/// rejects keyed requests that are dated before its term.
+async fn wait_for_write_through_node_2(sale: &BackdatedSale) -> u64 {
+    let mut ids = std::iter::repeat_with(|| uuid::Uuid::new_v4().to_string());
+    let neighbor = ids.find(|id| shard_of(id) == shard_of("shoe")).expect("the ids are endless");
+    sale.put_product(&neighbor, json!({})).await;
+    wait_until_some("a keyed write succeeds", TIMEOUT, async || {
+        let term = sale.cluster.shard_state(2, "shoe").await.term;
+        let request =
+            ReservationRequest::new(&neighbor, uuid::Uuid::new_v4().to_string(), "key").to_api_request();
+        sale.cluster.api.client.send(2, &request).await.ok()?.is_success().then_some(term)
+    })
+    .await
 }
 
 async fn buy_with_card(sale: &BackdatedSale, buyer: &str) -> Order {

@@ -54,7 +54,7 @@ impl WebhookReceiver {
 }
 
 /// Returns the whole event feed, ordered by id.
-async fn read_event_feed(sale: &BackdatedSale) -> Vec<Value> {
+pub(super) async fn read_event_feed(sale: &BackdatedSale) -> Vec<Value> {
     let (mut events, mut cursor_param) = (Vec::new(), String::new());
     loop {
         let page = sale

@@ -2,14 +2,13 @@
 //! The new cluster must finish every payment that it knows about and never charge twice. `flashsale
 //! reconcile` must report the payments that are missing from the backup.
 
-use std::future::ready;
-
 use cluster::invariants::{charged_once, check_cluster_state, order_charges};
-use cluster::{LedgerIntent, ProviderApi, wait_until};
+use cluster::{ApiRequest, LedgerIntent, ProviderApi, list_orders, wait_until};
+use serde_json::json;
 
 use crate::e2e::membership::cluster_loss::{
     COMPLETED_PAYMENTS, ClusterLossScenario, IN_FLIGHT_PAYMENTS, LOST_AUTHORIZED_PAYMENTS,
-    LOST_CAPTURED_PAYMENTS, NEW_NODE_IDS, PAYMENT_AFTER_BACKUP, PAYMENT_TIMEOUT, pay,
+    LOST_CAPTURED_PAYMENTS, NEW_NODE_IDS, PAYMENT_AFTER_BACKUP, PAYMENT_TIMEOUT, PRODUCT, pay,
 };
 
 /// Delay before the restore. By then, every unpaid reservation and every payment deadline has expired.
@@ -17,16 +16,15 @@ const LATE_RESTORE_DELAY_MS: i64 = 3 * 3_600_000;
 /// The payment simulator numbers payments in order. These numbers belong to [`IN_FLIGHT_PAYMENTS`] that the
 /// old cluster completed, but whose payment intents are not in the backup.
 const UNRECORDED_COMPLETED_PAYMENTS: [u64; 2] = [8, 14];
-/// The numbers of the in-flight payments whose authorization or capture the backup does not record. They
-/// expire in a late restore.
-const EXPIRED_PAYMENTS: [u64; 4] = [6, 9, 12, 15];
-/// The number of in-flight payments that already have an order in the backup.
-const IN_FLIGHT_ORDER_COUNT: usize = 4;
+/// The in-flight payments that the provider authorized without the old cluster learning of it.
+const AUTHORIZED_PAYMENTS: [u64; 2] = [9, 15];
+/// The in-flight payments that the old cluster never confirmed. A late restore must not charge them.
+const UNCONFIRMED_PAYMENTS: [u64; 2] = [5, 11];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn immediate_restore_completes_inflight_payments() {
     let mut scenario = ClusterLossScenario::run().await;
-    scenario.restore(0).await;
+    scenario.restore(0, "--no-paused").await;
     let mut request_history = std::mem::take(&mut scenario.buyer_results);
     let in_flight_buyers =
         std::mem::replace(&mut scenario.in_flight_buyers, tokio::spawn(async { Vec::new() }));
@@ -57,28 +55,38 @@ async fn immediate_restore_completes_inflight_payments() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by .ci/slow-tests"]
-async fn late_restore_reverses_or_reports_inflight_payments() {
+async fn late_paused_restore_writes_nothing_and_refunds_no_completed_purchase() {
     let mut scenario = ClusterLossScenario::run().await;
     scenario.in_flight_buyers.abort();
-    scenario.restore(LATE_RESTORE_DELAY_MS).await;
-    scenario.wait_until_idle().await;
-    let has_order = |intent: &LedgerIntent| {
-        intent.sequence_number < PAYMENT_AFTER_BACKUP
-            && !UNRECORDED_COMPLETED_PAYMENTS.contains(&intent.sequence_number)
-    };
-    check_charges(&scenario, has_order, COMPLETED_PAYMENTS.count() + IN_FLIGHT_ORDER_COUNT).await;
-    wait_until("expired payments are reversed", PAYMENT_TIMEOUT, || {
-        let ledger = scenario.payment_simulator.ledger();
-        let is_reversed =
-            |intent: &&LedgerIntent| intent.net_captured_amount() == 0 && !intent.is_uncaptured();
-        let expired = ledger.iter().filter(|intent| EXPIRED_PAYMENTS.contains(&intent.sequence_number));
-        ready(expired.filter(is_reversed).count() == EXPIRED_PAYMENTS.len())
+    scenario.restore(LATE_RESTORE_DELAY_MS, "--paused").await;
+    let (cluster, provider, node) = (&scenario.cluster, &scenario.payment_simulator, NEW_NODE_IDS[0]);
+    let order_count = COMPLETED_PAYMENTS.count() + IN_FLIGHT_PAYMENTS.count() - UNCONFIRMED_PAYMENTS.len();
+    wait_until("the payments with a recorded intent have orders", PAYMENT_TIMEOUT, || async {
+        let orders = list_orders(&cluster.api, node, PRODUCT).await.unwrap_or_default();
+        orders.len() == order_count - UNRECORDED_COMPLETED_PAYMENTS.len()
     })
     .await;
-    let after_backup = PAYMENT_AFTER_BACKUP..=*LOST_AUTHORIZED_PAYMENTS.end();
-    let payments_missing_from_backup: Vec<u64> =
-        UNRECORDED_COMPLETED_PAYMENTS.into_iter().chain(after_backup).collect();
-    scenario.assert_reconcile_reports(&payments_missing_from_backup).await;
+    let reserve = ApiRequest::post(format!("/v1/products/{PRODUCT}/reservations"))
+        .buyer("new")
+        .body(json!({ "quantity": 1 }));
+    assert_eq!(
+        cluster.api.call(node, &reserve.clone().idempotency_key("early")).await.body["code"],
+        "sale_paused"
+    );
+    assert_eq!(cluster.run_cli(&NEW_NODE_IDS, "cluster status --json").await.json()["paused"], true);
+    assert_eq!(cluster.api.metric_sum(node, "flashsale_restore_paused", "shard=\"0\"").await, Some(1));
+    let is_waiting = |intent: &&LedgerIntent| {
+        AUTHORIZED_PAYMENTS.contains(&intent.sequence_number) && intent.is_uncaptured()
+    };
+    assert_eq!(provider.ledger().iter().filter(is_waiting).count(), AUTHORIZED_PAYMENTS.len());
+
+    assert_eq!(cluster.run_cli(&NEW_NODE_IDS, "cluster resume --json").await.json()["paused"], false);
+    assert_eq!(cluster.api.call(node, &reserve.idempotency_key("late")).await.status, 201);
+    scenario.wait_until_idle().await;
+    check_charges(&scenario, |intent| intent.sequence_number < PAYMENT_AFTER_BACKUP, order_count).await;
+    scenario
+        .assert_reconcile_reports(&Vec::from_iter(PAYMENT_AFTER_BACKUP..=*LOST_AUTHORIZED_PAYMENTS.end()))
+        .await;
 }
 
 /// Checks that no buyer was charged twice, and that each node lists `order_count` orders that match the
@@ -104,7 +112,7 @@ async fn check_charges(
     scenario.payment_simulator.assert_no_violations(&violations);
 }
 
-/// Resolves the payments that `flashsale reconcile` reported, as `docs/operate/backup.md` tells operators to. If
+/// Resolves the payments that `flashsale reconcile` reported, as `docs/operate/recovery.md` describes. If
 /// a payment's reservation still exists, it is paid again with the same card, which causes no second charge.
 /// Payments without a reservation are cancelled or refunded at the provider.
 async fn resolve_manually(scenario: &ClusterLossScenario) {

@@ -14,7 +14,7 @@ use cluster::{
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 
-const PRODUCT: &str = "shoe";
+pub(crate) const PRODUCT: &str = "shoe";
 const STOCK: u64 = 60;
 const OLD_NODE_IDS: [u64; 3] = [1, 2, 3];
 pub(crate) const NEW_NODE_IDS: [u64; 3] = [4, 5, 6];
@@ -125,11 +125,12 @@ impl ClusterLossScenario {
     }
 
     /// Restores the backup onto new nodes whose clocks are `ahead_ms` ahead.
-    pub(crate) async fn restore(&mut self, ahead_ms: i64) {
+    pub(crate) async fn restore(&mut self, ahead_ms: i64, flag: &str) {
         let cluster = &mut self.cluster;
         let config = cluster.write_other_cluster_config("restored", &NEW_NODE_IDS, true);
-        cluster.run_cli(&NEW_NODE_IDS, "restore --from backup --config restored.toml").await.assert_success();
         for (old, new) in OLD_NODE_IDS.into_iter().zip(NEW_NODE_IDS) {
+            let restore = format!("restore --from backup --config restored.toml --node {new} {flag}");
+            cluster.run_cli(&NEW_NODE_IDS, &restore).await.assert_success();
             cluster.api.client.replace_member(old, new);
             cluster.install_clock(new).set_offset_ms(ahead_ms);
             cluster.start_node_with_config(new, &config);

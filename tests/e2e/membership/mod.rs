@@ -3,13 +3,18 @@
 
 mod backup;
 mod backup_events_and_archive;
+mod backup_from_data;
 mod backup_payments;
 mod cluster_loss;
 mod cluster_sizes;
 mod concurrent_replacements;
+mod disaster_recovery;
 mod interrupted_replacements;
 mod new_node_lost;
 mod node_replacement;
 mod refused_replacements;
 mod replacement_helpers;
 mod rolling_restart;
+mod scheduled_backups;
+mod scheduled_backups_s3;
+mod stuck_changes;

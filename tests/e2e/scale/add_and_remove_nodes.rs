@@ -59,7 +59,7 @@ async fn one_node_grows_to_three_and_six_during_a_sale() {
     assert!(!cluster.api.is_ready(2).await, "node 2 must not be ready before it is added");
     let plan =
         cluster.run_cli(&[1], &format!("{} --replicas 3 --dry-run", cluster.add_node_args(&[2, 3]))).await;
-    assert_eq!(plan.stdout.matches("1, 2, 3").count(), 6, "{plan:?}");
+    assert_eq!(plan.stdout.matches("1, 2, 3\n").count(), 6, "{plan:?}");
     assert_eq!(cluster_status(&cluster, 1).await["change"], Value::Null, "a dry run must start nothing");
     let cli_output = cluster.add_nodes(&[2, 3], "--replicas 3").await;
     assert!(

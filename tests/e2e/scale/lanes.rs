@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cluster::{
-    Api, ApiRequest, ApiResponse, Cluster, ClusterSettings, NODE_IDS, Product, ReservationRequest,
-    cancel_reservation_request, confirm_payment_request, refund_request, return_units_request, wait_until,
+    Api, ApiRequest, ApiResponse, Cluster, ClusterSettings, LinkState, NODE_IDS, Product, ReservationRequest,
+    cancel_reservation_request, confirm_payment_request, let_time_pass, refund_request, return_units_request,
+    wait_until,
 };
 use futures_util::future::{join, join_all};
 use serde_json::{Value, json};
@@ -161,4 +162,44 @@ async fn any_buyer_can_take_all_units_and_edits_reach_every_lane() {
             .eq([[9, 9, 0].map(Some), [3, 0, 3].map(Some)])
     })
     .await;
+}
+
+#[tokio::test]
+async fn attempts_that_wait_for_an_unreachable_lane_do_not_delay_other_products() {
+    const GATEWAY: u64 = 4;
+    let limits_toml = "request_timeout = \"10s\"\n";
+    let settings = ClusterSettings { gateway_count: 1, limits_toml, ..ClusterSettings::default() };
+    let cluster = Cluster::start_with_proxies(settings).await;
+    let (api, shard) = (&cluster.api, cluster.shard_of("shoe"));
+    create_product_with_lanes(&cluster, 0, 1).await;
+    let others = ["plain", "split"].map(|name| Product::on_shard(shard, name, 3_000));
+    api.put_product(&others[0]).await;
+    assert!(api.put_product_with_fields(&others[1], json!({ "lanes": 3 })).await.is_success());
+    wait_until("each node leads a shard", TIMEOUT, || async {
+        api.leaders(GATEWAY).await.into_iter().flatten().collect::<BTreeSet<_>>().len() == 3
+    })
+    .await;
+    let attempt = |product: &str, number: u32| {
+        ReservationRequest::new(product, format!("buyer-{number}"), "key").to_api_request()
+    };
+    // These reach every lane, so that each has units before the link is cut.
+    for number in 100..120 {
+        assert_eq!(api.call(GATEWAY, &attempt(&others[1].id, number)).await.status, 201);
+    }
+    let leader = cluster.leader_of("shoe").await;
+    cluster.set_links_between(leader, leader % 3 + 1, LinkState::Blackhole);
+
+    let (client, mut parked) = (api.client.with_timeout(TIMEOUT), tokio::task::JoinSet::new());
+    for number in 0..60 {
+        let (client, request) = (client.clone(), attempt("shoe", number));
+        parked.spawn(async move { client.send(GATEWAY, &request).await });
+        // Spaced, so that they do not share a forwarding call.
+        let_time_pass(Duration::from_millis(10)).await;
+    }
+    for product in &others {
+        let response = client.send(GATEWAY, &attempt(&product.id, 0)).await;
+        assert!(response.as_ref().is_ok_and(ApiResponse::is_success), "{response:?}");
+    }
+    let answered = parked.try_join_next();
+    assert!(answered.is_none(), "the other products did not overtake {answered:?}");
 }

@@ -159,4 +159,21 @@ async fn node_serves_reads_of_shards_that_it_does_not_store() {
     let snapshot =
         api.client.send_for_text(GATEWAY_NODE_ID, &admin_get_request("/v1/cluster/shards/0/snapshot")).await;
     assert!(snapshot.is_some_and(|snapshot| !snapshot.is_empty()));
+
+    // Lose the shard that has the first lane of `shoe`.
+    let (lost_shard, lost_node) = (sale.cluster.shard_of("shoe"), sale.cluster.leader_of("shoe").await);
+    sale.cluster.kill(&[lost_node]);
+    let all_order_ids = [&shoe_order_ids[..], &hat_order_ids].concat();
+    for (filter, ids) in
+        [("", &all_order_ids), ("--group shoe", &shoe_order_ids), ("--product shoe", &shoe_order_ids)]
+    {
+        let command = format!("order export --partial {filter}");
+        let export = sale.cluster.run_cli(&[lost_node, GATEWAY_NODE_ID], &command).await;
+        export.assert_success();
+        assert!(export.stderr.contains(&format!("without a quorum: {lost_shard};")), "{}", export.stderr);
+        for id in ids {
+            let is_lost = id.parse::<engine::OrderId>().expect("an order id").shard().0 == lost_shard;
+            assert_eq!(export.stdout.contains(id), !is_lost, "{command}: {id} in {}", export.stdout);
+        }
+    }
 }

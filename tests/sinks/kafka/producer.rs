@@ -7,7 +7,9 @@ use std::time::{Duration, Instant};
 
 use cluster::TestRng;
 use futures_util::future::join_all;
-use sinks::kafka::{Message, Options, Producer, SaslCredentials, SaslMechanism, SendError, TlsFiles};
+use sinks::kafka::{
+    Compression, Message, Options, Producer, SaslCredentials, SaslMechanism, SendError, TlsFiles,
+};
 
 use super::broker::{PARTITION_COUNT, PASSWORD, SHARED_BROKER, USER, free_address, run_command};
 use super::consumer::Consumer;
@@ -62,6 +64,25 @@ async fn keys_go_to_the_partitions_that_the_java_producer_chooses() {
     };
     assert_eq!(partitions("sink"), partitions("java"));
     assert_eq!(BTreeSet::from_iter(partitions("sink").into_values()).len(), PARTITION_COUNT);
+}
+
+#[tokio::test]
+#[ignore = "needs Java and Maven"]
+async fn batches_are_compressed_with_the_chosen_codec() {
+    // The codec is in the low bits of a record batch's attributes, which end at this offset.
+    const ATTRIBUTES_END: usize = 22;
+    for (compression, codec) in [(Compression::None, 0), (Compression::Snappy, 2), (Compression::Lz4, 3)] {
+        let topic = compression.as_str();
+        SHARED_BROKER.create_topic(topic, "--partitions 1");
+        let producer =
+            producer(Options { compression, ..options_for_broker(&SHARED_BROKER.plaintext_address) });
+        producer
+            .send(&[message(topic, "key", &"x".repeat(1_000))], &mut BTreeSet::new())
+            .await
+            .expect("sent");
+        let segment = SHARED_BROKER.file_path(&format!("data/{topic}-0/{:020}.log", 0));
+        assert_eq!(fs::read(segment).expect("a log segment")[ATTRIBUTES_END] & 7, codec, "{topic}");
+    }
 }
 
 #[tokio::test]

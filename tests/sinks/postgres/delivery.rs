@@ -115,3 +115,46 @@ async fn sink_added_later_stays_in_sync_through_failover_erasure_and_replay() {
     assert_eq!(query_as_text(&db, buyer_traces_sql).await, "0");
     assert!(cluster.nodes.iter().all(|node| node.count_in_log(PASSWORD) == 0));
 }
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn each_restore_under_one_name_delivers_all_its_orders() {
+    let server = PostgresServer::start().await;
+    let mut cluster =
+        Cluster::start(ClusterSettings { storage_node_count: 1, ..ClusterSettings::light_load() }).await;
+    let (db, products) = (server.connect_as_admin().await, [Product::new("shoe", 100)]);
+    cluster.api.put_product(&products[0]).await;
+    sell(&cluster, &products, 0..1).await;
+    cluster.run_cli(&[1], "backup --out backup").await.assert_success();
+    let config = std::fs::read_to_string(cluster.config_path()).expect("the configuration is readable");
+    let config = config.replace("name = \"test\"", "name = \"second\"");
+    let sink = format!("[[sink]]\nname = \"reports\"\ntype = \"postgres\"\nurl = \"{}\"\n", server.url());
+    std::fs::write(cluster.config_path(), format!("{config}\n{sink}")).expect("the configuration is written");
+
+    let current_and_discarded = "SELECT count(*) FILTER (WHERE orders.cluster = writer.cluster) || '|' ||
+        count(*) FILTER (WHERE orders.cluster <> writer.cluster) FROM flashsale.orders, flashsale.writer";
+    for (buyers, expected) in [(10..12, "3|0"), (20..25, "6|2")] {
+        cluster.kill(&[1]);
+        std::fs::remove_dir_all(cluster.data_dir(1)).expect("directory is removed");
+        cluster.run_cli(&[1], "restore --from backup --config cluster.toml").await.assert_success();
+        cluster.start_and_wait(&[1]).await;
+        sell(&cluster, &products, buyers).await;
+        wait_until_empty(&format!("the order counts are {expected}"), WAIT_TIMEOUT, async || {
+            let row = db.query_one(current_and_discarded, &[]).await;
+            let counts = row.map_or_else(|error| error.to_string(), |row| row.get(0));
+            if counts == expected { Vec::new() } else { vec![counts] }
+        })
+        .await;
+    }
+    wait_for_stock(&db, "shoe", "100|94|6").await;
+
+    let manual = include_str!("../../../docs/integrate/postgres.md");
+    let blocks = manual.split("\n```sql\n").skip(1).filter_map(|rest| rest.split("```").next());
+    let mut results = Vec::new();
+    for query in blocks {
+        results.push(query_as_text(&db, query).await);
+    }
+    let [revenue, discarded, stock] = &results[..] else { panic!("unexpected queries: {results:?}") };
+    assert!(revenue.starts_with("shoe|usd|6|"), "{revenue}");
+    assert_eq!((discarded.lines().count(), stock.as_str()), (2, "shoe|100|94|0|6"));
+}

@@ -5,11 +5,11 @@ use std::fmt::Debug;
 use std::str::FromStr;
 
 use engine::archive::{ArchiveFile, ArchiveFileId, ArchiveOrders, ArchivedOrder};
-use engine::command::{Confirm, InitShard, PutProduct, Reserve, UpgradeStateMachine};
+use engine::command::{Confirm, InitShard, PutProduct, Reserve, SaveProduct, UpgradeStateMachine};
 use engine::{
     ApplyOutcome, Batch, Command, DurationMillis, ErasedBuyers, Event, MAX_STATE_MACHINE_VERSION, Metadata,
-    Money, OmittedIfDefault, OrderId, PaymentMode, Proposal, ReservationId, SaleTerms, Shard, ShardId,
-    StateSnapshot, UnixMillis,
+    Money, OmittedIfDefault, OrderId, PaymentMode, ProductDetails, Proposal, ReservationId, SaleTerms, Shard,
+    ShardId, StateSnapshot, UnixMillis,
 };
 use sinks::postgres::{BATCH_EVENTS_MAX, Error, EventPosition, ReplicaReader, Sink, WriterIdentity};
 
@@ -81,6 +81,10 @@ impl TestShard {
     }
 
     pub(crate) fn put_product(&mut self, id: &str) {
+        self.put_product_with_sku(id, None);
+    }
+
+    pub(crate) fn put_product_with_sku(&mut self, id: &str, sku: Option<&str>) {
         let terms = SaleTerms {
             name: parse("Shoe"),
             price: price(),
@@ -93,10 +97,10 @@ impl TestShard {
             payment_mode: PaymentMode::External,
             lane_count: 1,
         };
-        self.apply(Command::PutProduct(Box::new(PutProduct {
-            product: parse(id),
-            terms,
-            if_revision: None,
+        self.apply(Command::SaveProduct(Box::new(SaveProduct {
+            put: PutProduct { product: parse(id), terms, if_revision: None },
+            details: ProductDetails { sku: sku.map(parse), ..ProductDetails::default() },
+            paused: None,
         })));
     }
 

@@ -77,12 +77,32 @@ async fn events_of_every_type_update_their_rows() {
     shard.events.push(Event {
         sequence: shard.delivery_position.sequence + 1,
         occurred_at: UnixMillis(0),
+        restore_id: engine::OmittedIfDefault(0),
         payload,
     });
     shard.deliver(&sink).await.expect("the dispute is written");
     let disputes_sql =
         "SELECT dispute_status, dispute_amount, dispute_evidence_due_by > '9999-01-01' FROM flashsale.orders";
     assert_eq!(query_as_text(&admin, disputes_sql).await, "needs_response|700|t");
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn order_placed_without_a_sku_follows_its_product_as_in_the_api() {
+    let server = PostgresServer::start().await;
+    let ((mut shard, sink), admin) = (start_shard_and_sink(&server).await, server.connect_as_admin().await);
+    let skus = async || query_as_text(&admin, "SELECT buyer_id, sku FROM flashsale.orders ORDER BY 1").await;
+    shard.buy("shoe", "ann");
+    shard.deliver(&sink).await.expect("written");
+    assert_eq!(skus().await, "ann|NULL");
+    shard.put_product_with_sku("shoe", Some("A"));
+    shard.buy("shoe", "bob");
+    shard.deliver(&sink).await.expect("written");
+    assert_eq!(skus().await, "ann|A\nbob|A");
+    shard.put_product_with_sku("shoe", Some("B"));
+    shard.deliver(&sink).await.expect_err("a backfill is needed");
+    shard.resume_delivery(&sink).await.expect("the sink backfills");
+    assert_eq!(skus().await, "ann|B\nbob|A");
 }
 
 #[tokio::test]

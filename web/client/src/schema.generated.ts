@@ -646,6 +646,14 @@ export interface components {
                 | "payment_cancelled"
                 | "capture_failed"
                 | "payment_request_failed";
+            /** @description The columns of a file that needs the `map` or `ignore` option. */
+            columns?: {
+                /** @description The product's field, or null if the column is not imported. */
+                field: string | null;
+                header: string;
+                /** @description Whether the file is refused until this column is mapped or ignored. */
+                undecided: boolean;
+            }[];
             /** @description The object's current status, which does not allow this operation. */
             current_status?: string;
             /** @description A human-readable explanation of the error and how to resolve it. */
@@ -662,6 +670,8 @@ export interface components {
             opens_at?: string;
             /** @description The name of the limit that rejected the request. */
             policy?: string;
+            /** @description A name for the cause of some `invalid_request` errors, such as `no_payment_provider`. */
+            reason?: string;
             /** @description `true` if an earlier attempt with the same idempotency key created the reservation. */
             replayed?: boolean;
             reservation?: components["schemas"]["Reservation"];
@@ -855,7 +865,7 @@ export interface components {
              * @description The ID of the node to remove. Required for `remove_node`.
              */
             node?: number | null;
-            /** @description The nodes to add. Required for `add_nodes`. */
+            /** @description The nodes to add for `add_nodes`, or the one node and its new address for `set_address`. */
             nodes?: components["schemas"]["NewNodeRequest"][] | null;
             /**
              * Format: int32
@@ -876,23 +886,27 @@ export interface components {
              * @description The ID of the node being removed. Null unless `type` is `remove_node`.
              */
             node?: number | null;
-            /** @description The nodes being added. Empty unless `type` is `add_nodes`. */
+            /** @description The nodes of `add_nodes` or `set_address`. Empty otherwise. */
             nodes: components["schemas"]["NewNode"][];
             /**
              * Format: int32
              * @description The requested number of replicas per shard. Null if the change keeps the number.
              */
             replicas?: number | null;
+            /** @description False if this is only the plan of a dry run. */
+            started: boolean;
             /** @description The kind of change. */
             type: components["schemas"]["ClusterChangeType"];
             /** @description The condition that the change as a whole is waiting for, if any. */
             waiting?: string | null;
+            /** @description How the change lowers fault tolerance, or makes a quorum depend on new nodes. */
+            warnings: string[];
         };
         /**
          * @description The kind of a cluster change.
          * @enum {string}
          */
-        ClusterChangeType: "add_nodes" | "remove_node" | "rebalance";
+        ClusterChangeType: "add_nodes" | "remove_node" | "rebalance" | "abort" | "set_address";
         /** @description The status of the cluster as seen by the responding node. */
         ClusterStatus: {
             /**
@@ -905,13 +919,32 @@ export interface components {
             name: string;
             /** @description The nodes of the cluster. */
             nodes: components["schemas"]["NodeStatus"][];
+            /** @description Whether anyone on another machine can act as any buyer, because `auth.buyers` is `open`. */
+            open_buyers_exposed: boolean;
+            /** @description Whether any shard that responded is paused after a restore. */
+            paused: boolean;
+            /** @description The IDs of those shards. */
+            paused_shards: number[];
+            /** @description Whether it has a `[payment]` section. */
+            payment_provider: boolean;
             /**
              * Format: int32
              * @description The number of replicas per shard.
              */
             replicas: number;
+            /** @description Whether the responding node's configuration has a `[backup]` section. */
+            scheduled_backups: boolean;
             /** @description The shards of the cluster. */
             shards: components["schemas"]["ShardStatus"][];
+            /** @description The IDs of the old and the new node of a replacement that has started and not finished, if any. */
+            unfinished_replacement?: number[] | null;
+        };
+        /** @description The result of compacting the logs. */
+        Compaction: {
+            /** @description Whether every node has compacted its log. If not, remove the cause and repeat the request. */
+            done: boolean;
+            /** @description The result of each node. */
+            nodes: components["schemas"]["NodeCompaction"][];
         };
         /**
          * @description Parameters for confirming a payment that the shop collected itself.
@@ -1053,6 +1086,8 @@ export interface components {
              *     settings, send this value again.
              */
             draw_delay_seconds: number;
+            /** @description The closing times that the operator moved later before they passed, oldest first. */
+            earlier_closing_times: string[];
             /**
              * Format: int32
              * @description The number of buyers who have entered the draw.
@@ -1350,15 +1385,25 @@ export interface components {
              */
             stage: "handing_over";
         };
+        /** @description How a column of a file is read. */
+        ImportColumn: {
+            /** @description The product's field, or null if the column is not imported. */
+            field: string | null;
+            header: string;
+            /** @description Whether the file is refused until this column is mapped or ignored. */
+            undecided: boolean;
+        };
         /** @description The changes that importing a file would make. */
         ImportPreview: {
+            /** @description The first 500 columns. */
+            columns: components["schemas"]["ImportColumn"][];
             /** @description The detected text encoding. Null for a workbook. */
             encoding?: string | null;
             /** @description The columns that have values but are not imported. */
             ignored_columns: string[];
             /** @description The rows that cannot be imported, in order. */
             invalid: components["schemas"]["InvalidImportRow"][];
-            /** @description The detected set of columns: `plain`, `shopify`, `woocommerce` or `vendure`. */
+            /** @description The detected set of columns: `plain`, `shopify`, `woocommerce`, `vendure` or `magento`. */
             layout: string;
             /** @description One item for each valid row. The API requests of different rows can be sent in any order. */
             products: components["schemas"]["ImportRow"][];
@@ -1390,11 +1435,15 @@ export interface components {
         };
         /** @description A warning and the rows that it applies to. */
         ImportWarning: {
+            /** @description A stable name for the problem, if an option or a change to a product solves it. */
+            code?: string | null;
             message: string;
             rows: number[];
         };
         /** @description A row that cannot be imported. */
         InvalidImportRow: {
+            /** @description A stable name for the problem, if an option or a change to a product solves it. */
+            code?: string | null;
             /** @description The column's header, or the field's name if the file has no such column. */
             column?: string | null;
             /** @description What is wrong with the row, and how to fix it. */
@@ -1422,7 +1471,7 @@ export interface components {
          * @enum {string}
          */
         MoveStage: "waiting" | "adding" | "catching_up" | "handing_over" | "swapping" | "done";
-        /** @description A node that a change adds. */
+        /** @description A node that a change adds, or whose address it sets. */
         NewNode: {
             /**
              * Format: int64
@@ -1432,15 +1481,25 @@ export interface components {
             /** @description The address that other nodes connect to. */
             peer: string;
         };
-        /** @description A node to add. It must be running with an empty data directory. */
+        /** @description A running node. For `add_nodes`, its data directory must be empty. */
         NewNodeRequest: {
             /**
              * Format: int32
-             * @description An ID that the cluster has never used.
+             * @description The ID of the node. For `add_nodes`, one that the cluster has never used.
              */
             id: number;
             /** @example 10.0.0.4:9080 */
             peer: string;
+        };
+        /** @description The result of compacting one node's log. */
+        NodeCompaction: {
+            /** @description Why the node did not finish. Null if it did. */
+            error?: string | null;
+            /**
+             * Format: int64
+             * @description The ID of the node.
+             */
+            id: number;
         };
         /**
          * @description The role of a node in the cluster.
@@ -1680,7 +1739,7 @@ export interface components {
             /** @description The action that the buyer must take to continue, in the payment provider's format. Callers that are not acting for the buyer see only its `type`. */
             next_action?:
                 | ({
-                      /** @description For `use_stripe_sdk`, the argument of `stripe.handleNextAction`. */
+                      /** @description Unless the action has a URL to redirect to, the argument of `stripe.handleNextAction`. */
                       client_secret?: string;
                       redirect_to_url?: {
                           /** @description The page to send the buyer to. */
@@ -1688,7 +1747,7 @@ export interface components {
                       } & {
                           [key: string]: unknown;
                       };
-                      /** @description `redirect_to_url` or `use_stripe_sdk`. */
+                      /** @description Such as `redirect_to_url` or `use_stripe_sdk`. */
                       type?: string;
                   } & {
                       [key: string]: unknown;
@@ -1754,7 +1813,8 @@ export interface components {
          *       "poll_after_seconds": 30,
          *       "position": 412,
          *       "state": "admitting",
-         *       "status": "waiting"
+         *       "status": "waiting",
+         *       "stock_unlikely_to_last": false
          *     }
          */
         Place: {
@@ -1797,6 +1857,8 @@ export interface components {
                 | "ended";
             /** @enum {string} */
             status: "waiting" | "admitted" | "expired" | "done";
+            /** @description Whether the buyers ahead will probably take every unit. False unless `ahead` is known. */
+            stock_unlikely_to_last: boolean;
         };
         /** @description The gross price of one unit. */
         Price: {
@@ -1856,6 +1918,14 @@ export interface components {
                 | "payment_cancelled"
                 | "capture_failed"
                 | "payment_request_failed";
+            /** @description The columns of a file that needs the `map` or `ignore` option. */
+            columns?: {
+                /** @description The product's field, or null if the column is not imported. */
+                field: string | null;
+                header: string;
+                /** @description Whether the file is refused until this column is mapped or ignored. */
+                undecided: boolean;
+            }[];
             /** @description The object's current status, which does not allow this operation. */
             current_status?: string;
             /** @description A human-readable explanation of the error and how to resolve it. */
@@ -1872,6 +1942,8 @@ export interface components {
             opens_at?: string;
             /** @description The name of the limit that rejected the request. */
             policy?: string;
+            /** @description A name for the cause of some `invalid_request` errors, such as `no_payment_provider`. */
+            reason?: string;
             /** @description IDs of the buyer's active reservations. */
             reservations?: string[];
             /** @description The product's current revision. */
@@ -2385,6 +2457,7 @@ export interface components {
          *       "mode": "queue",
          *       "opens_at": null,
          *       "state": "admitting",
+         *       "stock_unlikely_to_last": true,
          *       "waiting": 1840
          *     }
          */
@@ -2418,6 +2491,8 @@ export interface components {
                       | "ended"
                   )
                 | null;
+            /** @description Whether the buyers who wait will probably take every unit before a buyer who joins now is admitted. */
+            stock_unlikely_to_last: boolean | null;
             /**
              * Format: int32
              * @description The number of buyers who wait for admission.
@@ -2585,6 +2660,8 @@ export interface components {
             shards: components["schemas"]["ReplacementShard"][];
             /** @description The condition that the replacement is still waiting for after all shards are done, if any. */
             waiting?: string | null;
+            /** @description The warnings of the cluster change that this replacement continues. Omitted if there are none. */
+            warnings?: string[];
         };
         /** @description A replay that has started. */
         Replay: {
@@ -3047,6 +3124,8 @@ export interface components {
             login_url: string | null;
             logo_url: string | null;
             name: string | null;
+            /** @description Whether the page asks Stripe to send the buyer a receipt. */
+            stripe_receipts: boolean;
         };
         /** @description The configured webhooks and sinks. */
         SinkList: {
@@ -3418,6 +3497,8 @@ export interface operations {
                 group?: string;
                 /** @description Include every change acknowledged before this request. Requires the `viewer` role. */
                 consistent?: boolean;
+                /** @description Leave out these shards, such as `0,2`, so that the list works while they have no quorum. */
+                skip_shards?: string;
                 /** @description The maximum number of objects to return. */
                 limit?: number;
                 /** @description A pagination cursor. Pass the `next_cursor` value from the previous page. */
@@ -3466,6 +3547,12 @@ export interface operations {
                 encoding?: string;
                 /** @description The worksheet to read, if several have products. */
                 sheet?: string;
+                /** @description Columns to read as fields, such as `Unit cost=price`, one per line. */
+                map?: string;
+                /** @description The headers of columns not to read, one per line. */
+                ignore?: string;
+                /** @description The locations whose stock is sold, one per line, if the file has several. */
+                location?: string;
             };
             header?: never;
             path?: never;
@@ -3506,6 +3593,8 @@ export interface operations {
                 reference?: string;
                 /** @description Include every change acknowledged before this request. Requires the `viewer` role. */
                 consistent?: boolean;
+                /** @description Leave out these shards, such as `0,2`, so that the list works while they have no quorum. */
+                skip_shards?: string;
                 /** @description The maximum number of objects to return. */
                 limit?: number;
                 /** @description A pagination cursor. Pass the `next_cursor` value from the previous page. */
@@ -3529,6 +3618,8 @@ export interface operations {
                 reference?: string;
                 /** @description Include every change acknowledged before this request. Requires the `viewer` role. */
                 consistent?: boolean;
+                /** @description Leave out these shards, such as `0,2`, so that the list works while they have no quorum. */
+                skip_shards?: string;
                 /** @description The maximum number of objects to return. */
                 limit?: number;
                 /** @description A pagination cursor. Pass the `next_cursor` value from the previous page. */
@@ -3565,6 +3656,8 @@ export interface operations {
                 group?: string;
                 /** @description Include every change acknowledged before this request. Requires the `viewer` role. */
                 consistent?: boolean;
+                /** @description Leave out these shards, such as `0,2`, so that the list works while they have no quorum. */
+                skip_shards?: string;
                 /** @description The maximum number of objects to return. */
                 limit?: number;
                 /** @description A pagination cursor. Pass the `next_cursor` value from the previous page. */

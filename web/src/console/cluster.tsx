@@ -34,6 +34,12 @@ export function ClusterPage(): JSX.Element {
                 description={status && `As seen by node ${status.answered_by}`}
             />
             {health?.advice && <Notice tone={health.tone}>{health.advice}</Notice>}
+            {status?.scheduled_backups === false && (
+                <Notice tone="warning">
+                    No scheduled backups are configured. If the disks are lost, so is every order since the
+                    last manual backup. Add a [backup] section to each node's configuration.
+                </Notice>
+            )}
             <Loaded load={cluster} rows={8}>
                 {(status) => (
                     <>
@@ -64,7 +70,7 @@ function assess({ nodes, shards, change }: ClusterStatus): { tone: Tone; name: s
         return { tone: "danger", name: "Unavailable", advice };
     }
     if (down.length) {
-        const advice = `${unreachable}Sales continue, but the cluster tolerates fewer failures. Start a stopped node, and it catches up. If its machine is lost, replace or remove the node.`;
+        const advice = `${unreachable}Sales continue, but the cluster tolerates fewer failures. Start a stopped node, and it catches up. If its machine is lost, replace the node with a spare.`;
         return { tone: "warning", name: "Degraded", advice };
     }
     // New replicas are behind during a change, which needs no attention.
@@ -87,7 +93,8 @@ const STAGES: Record<ShardMove["stage"], string> = {
     done: "Done",
 };
 
-function describeChange({ nodes, node, replicas }: ClusterChangeStatus): string {
+function describeChange({ type, nodes, node, replicas }: ClusterChangeStatus): string {
+    if (type === "abort") return "Aborting a change";
     const suffix = replicas ? `, with ${replicas} ${replicas === 1 ? "replica" : "replicas"} per shard` : "";
     if (nodes.length) return `Adding ${nodeNames(nodes.map(({ id }) => id))}${suffix}`;
     return node ? `Removing node ${node}` : `Rebalancing${suffix}`;
@@ -99,7 +106,7 @@ function describeStage({ stage, behind, reason }: ShardMove): string {
 }
 
 function Change({ change }: { change: ClusterChangeStatus }): JSX.Element {
-    const { moves, waiting } = change;
+    const { moves, waiting, warnings } = change;
     const remaining = moves.filter(({ stage }) => stage !== "done");
     return (
         <Section
@@ -107,6 +114,11 @@ function Change({ change }: { change: ClusterChangeStatus }): JSX.Element {
             description={`${moves.length - remaining.length} of ${moves.length} shards have moved. Sales continue meanwhile.`}
         >
             {waiting && <Notice tone="info">Waiting: {waiting}</Notice>}
+            {warnings.map((warning) => (
+                <Notice key={warning} tone="warning">
+                    Warning: {warning}
+                </Notice>
+            ))}
             {remaining.length > 0 && (
                 <Table
                     label="Remaining moves"

@@ -3,7 +3,7 @@
 import type { JSX } from "preact";
 import { useEffect, useErrorBoundary, useRef } from "preact/hooks";
 import icon from "../icon.svg";
-import { Badge, Button } from "../shared/controls";
+import { Badge, Button, Notice } from "../shared/controls";
 import { count, label } from "../shared/format";
 import { AlarmsSection, alarmTotal } from "./alarms";
 import { lastAudit } from "./audit";
@@ -18,6 +18,7 @@ import {
     sessionStore,
     toast,
     Toasts,
+    useLoad,
     useRoute,
     useSession,
 } from "./kit";
@@ -52,10 +53,35 @@ export function Shell(): JSX.Element {
         <div class="shell">
             <Sidebar section={section} feed={feed} />
             <main ref={main} class="stack" tabIndex={-1}>
+                <ClusterNotices />
                 <Page key={section} section={section} route={{ path: rest, query }} feed={feed} />
             </main>
             <Toasts />
         </div>
+    );
+}
+
+/** Shown on every page. Products keep their own status while the cluster is paused. */
+function ClusterNotices(): JSX.Element {
+    const { data } = useLoad("notices", (signal) => client.cluster.retrieve({ signal, maxRetries: 0 }), {
+        pollMs: 10_000,
+    });
+    return (
+        <>
+            {data?.open_buyers_exposed && (
+                <Notice tone="danger">
+                    <strong>Anyone can read any buyer's name and address.</strong> Buyers are not
+                    authenticated, and other machines can reach this cluster. Set <code>auth.buyers</code> to{" "}
+                    <code>"jwt"</code> or <code>"service"</code>.
+                </Notice>
+            )}
+            {data?.paused && (
+                <Notice tone="warning">
+                    Sales and payments are paused after a restore. Run <code>flashsale reconcile</code>,
+                    correct the stock, then run <code>flashsale cluster resume</code>.
+                </Notice>
+            )}
+        </>
     );
 }
 

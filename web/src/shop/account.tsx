@@ -59,7 +59,7 @@ export function Account({ buyer }: { buyer: Buyer }): JSX.Element {
 
 /** Lists the buyer's orders, and the waitlists of other products than `shownId`. */
 export function History({ buyer, shownId }: { buyer: Buyer; shownId?: string }): JSX.Element | null {
-    const name = (id: string) => sale.item(id)?.name ?? id;
+    const name = (id: string) => sale.reserved(id)?.name ?? id;
     const waiting = [...buyer.waitlists.values()].filter(
         ({ status, product_id }) => status === "waiting" && product_id !== shownId,
     );

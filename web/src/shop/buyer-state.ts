@@ -256,6 +256,14 @@ export class BuyerState {
         }
     }
 
+    /** Reads the products that have left the sale. Their payment mode decides how a hold is paid. */
+    private async readArchived(productIds: string[]): Promise<void> {
+        for (const id of new Set(productIds)) {
+            if (!sale.item(id) && !sale.archived.has(id))
+                sale.archived.set(id, await optional(this.client.products.retrieve(id, POLL)));
+        }
+    }
+
     private async read(): Promise<void> {
         const { client, version, saved, uncheckedWaitlist, uncapturedId } = this;
         const { group } = sale;
@@ -291,6 +299,8 @@ export class BuyerState {
         const current = await Promise.all(
             unread.map((id) => optional(client.reservations.retrieve(id, POLL))),
         );
+        const shown = [this.reservation, ...ended, ...current, ...(orders?.data ?? [])];
+        await this.readArchived(shown.flatMap((it) => it?.product_id ?? []));
         if (version !== this.version) return;
 
         Object.assign(this, { place, entry, isLoaded: true, orders: orders?.data ?? this.orders });
@@ -333,7 +343,7 @@ export class BuyerState {
         }
         if (reservation && isActive(reservation)) {
             const { status, payment, charges, expires_at } = reservation;
-            const item = sale.item(reservation.product_id);
+            const item = sale.reserved(reservation.product_id);
             // The shop's backend is expected to change such a reservation soon.
             if (item?.payment === "external" || (item?.require_charges && !charges)) {
                 intervals.push(pollMsNear(activeAt, 2000));

@@ -5,6 +5,7 @@ import { BuyerState, isActive, REPLICA_LAG_MS, SAVED_IDS_MAX } from "./buyer-sta
 import { now } from "./clock";
 import { explain, hasCode, optional } from "./errors";
 import { sale } from "./sale";
+import { loadDraft, storeDraft } from "./storage";
 import { notify } from "./updates";
 
 export class Buyer extends BuyerState {
@@ -12,8 +13,8 @@ export class Buyer extends BuyerState {
     busy: "continue" | "give-up" | "resend" | null = null;
     /** Why the last action failed. */
     error: string | null = null;
-    /** The contact details as typed. They stay in this tab until they are submitted. */
-    contact: Contact = {};
+    /** The contact details as typed. They stay in this tab, also after a reload. */
+    readonly contact: Contact = loadDraft(this.identity.id);
     private progressAtError?: string;
 
     private async act(kind: NonNullable<Buyer["busy"]>, action: () => Promise<unknown>): Promise<boolean> {
@@ -84,6 +85,12 @@ export class Buyer extends BuyerState {
         this.learn(await this.client.reservations.retrieve(id));
     }
 
+    type(name: keyof Contact, value: string): void {
+        this.contact[name] = value;
+        storeDraft({ buyerId: this.identity.id, contact: this.contact });
+        notify();
+    }
+
     setContact({ id }: Reservation, contact: Contact): Promise<boolean> {
         return this.act("continue", async () =>
             this.learn(await this.client.reservations.setContact(id, contact)),
@@ -107,13 +114,17 @@ export class Buyer extends BuyerState {
     }
 
     /** Pays the total that the buyer sees. `collect` returns the payment method. */
-    pay({ id, amount, payment }: Reservation, collect: () => Promise<Card | null>): Promise<boolean> {
+    pay(
+        { id, amount, payment, metadata }: Reservation,
+        collect: () => Promise<Card | null>,
+    ): Promise<boolean> {
         return this.act("continue", async () => {
             const card = await collect();
             if (!card) return;
             // Tabs that show the same attempt use the same key, so only one of them starts the next.
             const idempotencyKey = `shop-pay-${(payment?.try ?? 0) + 1}`;
-            const body = { ...card, expected_amount: amount };
+            const receipt = sale.page?.shop.stripe_receipts && { receipt_email: metadata.email };
+            const body = { ...card, ...receipt, expected_amount: amount };
             this.learn(await this.client.reservations.pay(id, body, { idempotencyKey }));
         });
     }

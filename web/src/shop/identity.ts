@@ -2,7 +2,7 @@
 
 import type { Contact } from "@flashsale/client";
 import { now } from "./clock";
-import { load, store, watch } from "./storage";
+import { load, store, storeDraft, watch } from "./storage";
 import { notify } from "./updates";
 
 export type Identity = {
@@ -80,6 +80,8 @@ export function tokenIdentity(): Identity | null {
 export function signOut(problem?: typeof signInProblem): void {
     signInProblem = problem;
     store("token", null);
+    // After an expired session, the same buyer comes back to the form.
+    if (!problem) storeDraft(null);
     notify();
 }
 

@@ -89,7 +89,7 @@ function Browse({ buyer, item }: { buyer: Buyer | null; item: Item | undefined }
     return <Choose buyer={buyer} item={item} />;
 }
 
-function Unavailable(): JSX.Element {
+function Unavailable({ canSignIn }: { canSignIn: boolean }): JSX.Element {
     return (
         <main class="unavailable">
             <h1 class="visually-hidden">Sale</h1>
@@ -98,7 +98,9 @@ function Unavailable(): JSX.Element {
                     icon="bag"
                     title="We can’t find this sale"
                     lead="It may have ended, or the link may be incomplete. Check the link, or return to the shop."
-                />
+                >
+                    {canSignIn && <SignInLink>Sign in to see your order</SignInLink>}
+                </Step>
             ) : sale.poller.backoff.isBusy ? (
                 <Step
                     icon="people"
@@ -126,7 +128,9 @@ function App(): JSX.Element {
     );
     const reservation = buyer?.current;
     const cannotLoad = !sale.page && (failing || sale.poller.backoff.isBusy);
-    if (sale.isMissing ? !reservation : cannotLoad) return <Unavailable />;
+    const mayHaveOrder = buyer && (!buyer.isLoaded || !!reservation || buyer.orders.length > 0);
+    if (sale.isMissing ? !mayHaveOrder : cannotLoad)
+        return <Unavailable canSignIn={!buyer && !!sale.page?.shop.login_url} />;
 
     const isLoaded = sale.page && (!buyer || buyer.isLoaded);
     const item = isLoaded ? selection.item(buyer) : undefined;

@@ -3,6 +3,7 @@
 import {
     type Draw,
     Flashsale,
+    type Product,
     type QueueStatus,
     type Shop,
     type ShopProduct,
@@ -39,6 +40,8 @@ class Sale {
     private readonly client = new Flashsale(POLL);
     /** The products are rate limited, unlike the other reads. */
     private readonly refetch = new Backoff();
+    /** Archived products that the buyer has reserved. They are no longer public. */
+    readonly archived = new Map<string, Product | null>();
     private products: ReturnType<typeof variants<ShopProduct>> = [];
     private stock = new Map<string, ShopStock["products"][number]>();
 
@@ -65,12 +68,31 @@ class Sale {
         return this.items.find((item) => item.id === id);
     }
 
+    /** Returns the product of a reservation. */
+    reserved(id: string): Item | Product | undefined {
+        return this.item(id) ?? this.archived.get(id) ?? undefined;
+    }
+
+    /** The earliest opening, if nothing is on sale before it. */
+    get opensAt(): string | undefined {
+        const items = this.items.filter(({ status }) => status !== "closed");
+        const times = items.map(({ opens_at }) => (opens_at && until(opens_at) > 0 ? opens_at : ""));
+        return times.sort()[0] || undefined;
+    }
+
     private async poll(): Promise<number> {
         try {
             await this.read();
             this.isMissing = false;
         } catch (error) {
             if (!hasCode(error, "not_found", "invalid_request")) throw error;
+            // The buyer may still have a hold or an order.
+            this.page ??= await this.client.shop.settings(this.group).catch((error: unknown) => {
+                if (!hasCode(error, "not_found", "invalid_request")) throw error;
+                return null;
+            });
+            if (this.page?.shop.color) applyColor(this.page.shop.color);
+            this.stock.clear();
             this.isMissing = true;
         }
         if (this.isMissing || this.isWaiting || document.hidden) return jitter(SLOW_POLL_MS);

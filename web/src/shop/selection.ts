@@ -8,6 +8,13 @@ import { notify } from "./updates";
 const storageKey = `${sale.group}:`;
 let productId = new URLSearchParams(location.search).get("product") ?? load<string>(storageKey);
 
+/** Returns what can be bought now, or else soonest. */
+function bestOf(items: Item[]): Item | undefined {
+    const rank = ({ status }: Item) => ["open", "scheduled", "paused", "sold_out", "closed"].indexOf(status);
+    const opening = ({ status, opens_at }: Item) => (status === "scheduled" && opens_at) || "";
+    return [...items].sort((a, b) => rank(a) - rank(b) || opening(a).localeCompare(opening(b)))[0];
+}
+
 export const selection = {
     quantity: 1,
 
@@ -36,8 +43,7 @@ export const selection = {
             entry?.status === "entered" ||
             buyer?.waitlists.get(entry?.product_id ?? "")?.status === "waiting";
         // The default is kept, so that the selection does not move under the buyer's finger when it sells out.
-        if (!sale.item(productId))
-            productId = (items.find(({ available }) => available) ?? items[0])?.id ?? null;
+        if ((sale.item(productId)?.status ?? "closed") === "closed") productId = bestOf(items)?.id ?? null;
         return (isFixed ? sale.item(entry?.product_id) : undefined) ?? sale.item(productId);
     },
 };

@@ -3,7 +3,12 @@
 // If the browser blocks localStorage or it is full, a value goes to the tab's history entry, which still
 // survives a reload.
 
+import type { Contact } from "@flashsale/client";
+
 const PREFIX = "flashsale:";
+const DRAFT_KEY = `${PREFIX}contact`;
+
+type Draft = { buyerId: string; contact: Contact };
 
 function fallback(): Record<string, unknown> {
     return (history.state as Record<string, unknown> | null) ?? {};
@@ -33,6 +38,26 @@ function storeShared(name: string, value: unknown): boolean {
         return true;
     } catch {
         return false;
+    }
+}
+
+/** Returns what the buyer with this id has typed in this tab. */
+export function loadDraft(buyerId: string): Contact {
+    try {
+        const draft = JSON.parse(sessionStorage.getItem(DRAFT_KEY) ?? "null") as Draft | null;
+        return draft?.buyerId === buyerId ? draft.contact : {};
+    } catch {
+        return {};
+    }
+}
+
+/** Keeps the contact details until the tab closes, or removes them if `draft` is null. */
+export function storeDraft(draft: Draft | null): void {
+    try {
+        if (draft) sessionStorage.setItem(DRAFT_KEY, JSON.stringify(draft));
+        else sessionStorage.removeItem(DRAFT_KEY);
+    } catch {
+        // The form still works without storage.
     }
 }
 

@@ -85,8 +85,7 @@ export function Product({ item }: { item: Item }): JSX.Element {
 
 export function Order({ buyer, reservation }: { buyer: Buyer; reservation: Reservation }): JSX.Element {
     const { amount, currency, quantity, status, product_id } = reservation;
-    // An archived product is no longer public, but its reservations stay.
-    const item = sale.item(product_id);
+    const item = sale.reserved(product_id);
     const charges = reservation.charges ?? [];
     const subtotal = charges.reduce((rest, charge) => rest - charge.amount, amount);
     const isCollected = !buyer.uncapturedId && buyer.order?.status !== "cancelled";

@@ -50,6 +50,8 @@ pub(crate) enum Scenario {
     Stall(fair_access::stall::Options),
     /// Measures how past orders affect a node's memory, restart time and order lists.
     History(history::Options),
+    /// Measures how scheduled backups affect holds per second, and their memory by the size of the archive.
+    Backups(history::backups::Options),
     #[command(flatten)]
     ScaleOut(scale_out::Scenario),
     /// Runs the scenarios from `attempts` to `restart` and prints their ratios as one Markdown table.
@@ -80,6 +82,9 @@ pub(crate) fn run(scenario: &Scenario, binary: &Path) -> ExitCode {
             current_thread_runtime().block_on(fair_access::stall::run(options, binary))
         }
         Scenario::History(options) => current_thread_runtime().block_on(history::run(options, binary)),
+        Scenario::Backups(options) => {
+            current_thread_runtime().block_on(history::backups::run(options, binary))
+        }
         Scenario::ScaleOut(scenario) => scale_out::run(scenario, binary),
         Scenario::Table(options) => return summary_table::run(options),
         Scenario::Train(options) => pgo_training::run(options, binary),

@@ -9,11 +9,12 @@ use crate::state::StorageSlot;
 use crate::state::access_list::{AccessKind, AdmissionSlotUsage, DrawRecord, QueueRecord};
 use crate::state::product::Product;
 use crate::types::access::{
-    AccessConflict, AccessField, AccessListId, AccessMode, DrawPhase, DrawProgress, DrawSettings, QueuePatch,
-    QueueSettings,
+    AccessCommand, AccessConflict, AccessField, AccessListId, AccessMode, DrawPhase, DrawProgress,
+    DrawSettings, QueuePatch, QueueSettings,
 };
 use crate::types::limits::{
-    ACCESS_ENTRIES_MAX, DRAW_CANCEL_DELAY, EXTERNAL_HOLD_DURATION_MAX, HOLD_DURATION_MAX, HOLD_DURATION_MIN,
+    ACCESS_ENTRIES_MAX, DRAW_CANCEL_DELAY, DRAW_POSTPONEMENTS_MAX, EXTERNAL_HOLD_DURATION_MAX,
+    HOLD_DURATION_MAX, HOLD_DURATION_MIN,
 };
 use crate::types::{GroupId, InvalidField, Refusal, UnixMillis};
 
@@ -39,11 +40,55 @@ pub(super) fn set_access_mode(
     {
         shard.check_no_draw_in_progress(product)?;
     }
-    if !update_in_place(shard, product, mode) {
+    if let (AccessMode::Draw(new), Some((id, old_closing))) = (mode, shard.draw_postponed_by(product, mode)) {
+        shard.access.change_draw(id, |draw| {
+            draw.earlier_closing_times.0.push(old_closing);
+            draw.settings = new.clone();
+        });
+    } else if !update_in_place(shard, product, mode) {
         check_access_mode_replaceable(shard, product, mode, force)?;
         replace_access_mode(shard, group, product, mode);
     }
     Ok(product)
+}
+
+impl Shard {
+    /// Refuses to move a draw's closing time later if it has passed by `wall_clock`. Log time can lag far behind
+    /// the beacon, and an operator who had seen the result could otherwise get another. Only the leader calls this,
+    /// before it proposes `command`.
+    ///
+    /// # Errors
+    /// Returns a conflict that says that the draw is closed.
+    pub fn check_postponement(&self, command: &AccessCommand, wall_clock: UnixMillis) -> Result<(), Refusal> {
+        let AccessCommand::SetMode { group, mode: AccessMode::Draw(new), .. } = command else {
+            return Ok(());
+        };
+        let draw = self.products.oldest_in_group(group).and_then(|product| self.draw_of(product));
+        // Not `draw_postponed_by`: its other conditions can become true before the command is applied.
+        match draw.map(|(_, draw)| draw.settings.closes_at) {
+            Some(closes_at)
+                if self.now < closes_at && closes_at <= wall_clock && closes_at < new.closes_at =>
+            {
+                Err(conflict_refusal(AccessConflict::DrawPhase(DrawPhase::Closed)))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns the group's draw and its closing time, if the draw is open and `mode` moves that time later.
+    fn draw_postponed_by(
+        &self,
+        product: StorageSlot,
+        mode: &AccessMode,
+    ) -> Option<(AccessListId, UnixMillis)> {
+        let (AccessMode::Draw(new), (id, draw)) = (mode, self.draw_of(product)?) else { return None };
+        let is_postponed = self.state_machine_version >= 3
+            && super::draw::check_open(self, draw).is_ok()
+            && new.opens_at <= Some(self.now)
+            && new.closes_at > draw.settings.closes_at
+            && draw.earlier_closing_times.len() < DRAW_POSTPONEMENTS_MAX;
+        is_postponed.then_some((id, draw.settings.closes_at))
+    }
 }
 
 /// Changes the settings of the current queue or draw, unless `mode` describes a different queue or draw.
@@ -145,6 +190,7 @@ fn replace_access_mode(shard: &mut Shard, group: &GroupId, product: StorageSlot,
             group,
             settings,
             progress: DrawProgress::default(),
+            earlier_closing_times: Default::default(),
             is_current_access_mode: true,
             stock: Default::default(),
             done_at: None,

@@ -5,14 +5,28 @@ use super::{access_mode, conflict_refusal, draw, queue, waitlist};
 use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget, OK_NO_RESPONSE};
 use crate::state::StorageSlot;
-use crate::state::access_list::{AccessEntry, AccessKind, PriorityTier, TicketAndReservation};
+use crate::state::access_list::{AccessEntry, AccessKind, EntryDetails, PriorityTier};
 use crate::types::access::{
     AccessCommand, AccessConflict, AccessListId, AccessListName, EntryStatus, JoinRequest,
 };
 use crate::types::{BuyerId, CommandSuccess, InvalidField, Refusal, ShardResponse, UnixMillis};
 
 pub(in crate::shard) fn run_command(ctx: &mut ApplyContext<'_>, command: &AccessCommand) -> HandlerResult {
-    ctx.check_operator_idempotency_key_limit()?;
+    let Some(buyer) = command.buyer().filter(|_| ctx.idempotency_key.is_some() && ctx.is_state_machine_v3())
+    else {
+        ctx.check_operator_idempotency_key_limit()?;
+        return dispatch(ctx, command);
+    };
+    let hash_key = ctx.shard.hash_key.ok_or(Refusal::NotReady)?;
+    // A buyer at the limit can still leave, or be removed, without a record.
+    if matches!(command, AccessCommand::Join(..)) {
+        ctx.check_buyer_idempotency_key_limit(ctx.shard.find_buyer(buyer))?;
+    }
+    let (success, _) = dispatch(ctx, command)?;
+    Ok((success, IdempotencyTarget::Buyer(ctx.shard.buyers.find_or_add(&hash_key, buyer))))
+}
+
+fn dispatch(ctx: &mut ApplyContext<'_>, command: &AccessCommand) -> HandlerResult {
     ctx.check_idempotency_key_unused()?;
     let product = match command {
         AccessCommand::SetMode { group, mode, force } => {
@@ -49,6 +63,8 @@ pub(in crate::shard) fn run_command(ctx: &mut ApplyContext<'_>, command: &Access
 pub(super) enum JoinPlan {
     /// Return the buyer's existing entry.
     ExistingEntry(StorageSlot),
+    /// Give the buyer's waitlist entry this smaller quantity.
+    LowerQuantity(StorageSlot, u32),
     New {
         /// `None` for a waitlist that does not exist yet.
         list: Option<AccessListId>,
@@ -77,7 +93,7 @@ impl Shard {
                 Ok(JoinPlan::ExistingEntry(slot)) => {
                     Some(Ok(ShardResponse::Entry(Box::new(self.entry_view(self.access.entry(slot))))))
                 }
-                Ok(JoinPlan::New { .. }) => None,
+                Ok(JoinPlan::New { .. } | JoinPlan::LowerQuantity(..)) => None,
                 Err(refusal) => Some(Err(refusal)),
             },
             AccessCommand::Leave(buyer, name) => self.plan_leave(buyer, name).err().map(Err),
@@ -120,7 +136,7 @@ impl Shard {
         buyer: &BuyerId,
         position: EntryPosition,
         (product, quantity): (StorageSlot, u32),
-        entry_ids: Option<Box<TicketAndReservation>>,
+        details: Option<Box<EntryDetails>>,
     ) -> StorageSlot {
         if let Some(ended) = self.find_entry(list, buyer) {
             self.remove_entry(ended);
@@ -138,7 +154,7 @@ impl Shard {
             deadline,
             product,
             quantity,
-            ticket_and_reservation: entry_ids,
+            details,
         })
     }
 
@@ -164,6 +180,10 @@ fn join(ctx: &mut ApplyContext<'_>, buyer: &BuyerId, request: &JoinRequest) -> H
     let shard = &mut *ctx.shard;
     let slot = match shard.plan_join(buyer, request)? {
         JoinPlan::ExistingEntry(slot) => slot,
+        JoinPlan::LowerQuantity(slot, quantity) => {
+            shard.change_entry(slot, |entry| entry.quantity = quantity);
+            slot
+        }
         JoinPlan::New { list, product, position } => {
             let list = list.unwrap_or_else(|| shard.create_list(product, AccessKind::Waitlist));
             let (quantity, ticket) = match *request {
@@ -179,7 +199,7 @@ fn join(ctx: &mut ApplyContext<'_>, buyer: &BuyerId, request: &JoinRequest) -> H
                 JoinRequest::Waitlist { quantity, .. } => (quantity, None),
                 JoinRequest::Draw { quantity, ticket, .. } => (quantity, Some(ticket)),
             };
-            let ids = ticket.map(|_| Box::new(TicketAndReservation { ticket, reservation: None }));
+            let ids = ticket.map(|_| Box::new(EntryDetails { ticket, ..EntryDetails::default() }));
             shard.add_waiting_entry(list, buyer, position, (product, quantity), ids)
         }
     };

@@ -136,12 +136,21 @@ impl Shard {
         }
     }
 
+    /// Recomputes every supply and schedule, after a change that affects the whole shard.
+    pub(super) fn reschedule_all_access_lists(&mut self) {
+        for product in self.products.snapshot().slots_where(|product| product.tracking.has_access_lists) {
+            self.update_supply(product);
+        }
+        self.access.reschedule_all();
+        self.update_access_schedules();
+    }
+
     fn update_supply(&mut self, slot: StorageSlot) {
         let product = self.products.at(slot);
         let is_on_sale = self.now >= product.terms.opens_at && !product.paused && !product.frozen;
         let supply = if self.sale_ended_at(slot).is_some() {
             StockSupply::SaleEnded
-        } else if is_on_sale && self.unclaimed_units(slot) > 0 {
+        } else if is_on_sale && !self.is_paused() && self.unclaimed_units(slot) > 0 {
             StockSupply::Available
         } else if self.now < product.terms.opens_at || product.stock.available > 0 || product.stock.held > 0 {
             StockSupply::AvailableLater
@@ -161,6 +170,7 @@ impl Shard {
         let mut schedule = match &list.kind {
             AccessKind::Queue(queue) => queue::compute_schedule(self, list, queue),
             AccessKind::Waitlist => waitlist::compute_schedule(self, list),
+            AccessKind::Draw(_) if self.is_paused() => ListSchedule::default(),
             AccessKind::Draw(draw) => draw::compute_schedule(draw, index),
             AccessKind::Dropped => ListSchedule { step_at: Some(IMMEDIATELY), ..ListSchedule::default() },
         };
@@ -350,7 +360,7 @@ impl ApplyContext<'_> {
         let has_stepped = match list.kind {
             AccessKind::Queue(_) => queue::run_due_step(self, id),
             AccessKind::Waitlist => waitlist::run_due_step(self, id),
-            AccessKind::Draw(_) => draw::run_due_step(self.shard, id),
+            AccessKind::Draw(_) => !self.shard.is_paused() && draw::run_due_step(self.shard, id),
             AccessKind::Dropped => {
                 if !self.shard.remove_any_entry(id) {
                     self.shard.access.remove_list(id, &mut self.shard.digest);

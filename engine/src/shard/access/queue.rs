@@ -3,9 +3,10 @@
 
 use super::commands::{EntryPosition, JoinPlan};
 use super::{IMMEDIATELY, conflict_refusal};
+use crate::codec::OmittedIfDefault;
 use crate::shard::Shard;
 use crate::shard::context::ApplyContext;
-use crate::state::access_list::{AccessList, PriorityTier, QueueRecord};
+use crate::state::access_list::{AccessList, EntryDetails, PriorityTier, QueueRecord};
 use crate::state::access_store::{ListSchedule, StockSupply};
 use crate::state::{StorageSlot, hashing};
 use crate::types::access::{
@@ -113,14 +114,22 @@ pub(super) fn admit_by_operator(
     let deadline = expires_at.unwrap_or(starts_at.after(settings.admission_duration));
     for buyer in buyers {
         let shard = &mut *ctx.shard;
-        let admitted_entry = shard.entry_of(id, buyer).filter(|entry| entry.status == EntryStatus::Admitted);
-        let old_deadline = admitted_entry.map(|entry| entry.deadline);
+        let (old_deadline, kept_place) = match shard.entry_of(id, buyer) {
+            Some(entry) if entry.status == EntryStatus::Admitted => {
+                (Some(entry.deadline), entry.details().kept_place.0)
+            }
+            Some(entry) if entry.status == EntryStatus::Waiting && shard.state_machine_version >= 3 => {
+                (None, Some(entry.sort_key))
+            }
+            _ => (None, None),
+        };
+        let details = EntryDetails { kept_place: OmittedIfDefault(kept_place), ..EntryDetails::default() };
         let slot = shard.add_waiting_entry(
             id,
             buyer,
             EntryPosition::EndOfTier(PriorityTier::Early),
             (product, 1),
-            None,
+            kept_place.map(|_| Box::new(details)),
         );
         shard.change_entry(slot, |entry| {
             (entry.status, entry.deadline) =
@@ -247,7 +256,8 @@ fn admit(shard: &mut Shard, id: AccessListId, entry_slot: StorageSlot, deadline:
 
 /// Ends an admission whose time is up. A buyer who has an unpaid reservation has used the admission, and can
 /// still pay. A buyer who found no units to reserve waits again at the same position. This happens when a
-/// single unit goes back on sale and the queue admits many buyers for it.
+/// single unit goes back on sale and the queue admits many buyers for it. A buyer whom an operator admitted while
+/// they waited also waits again, because they have not had their turn.
 fn end_admission(shard: &mut Shard, entry_slot: StorageSlot) {
     let entry = shard.access.entry(entry_slot);
     let buyer_hash = hashing::hash_text(&shard.hash_key.unwrap_or_default(), &entry.buyer);
@@ -256,6 +266,11 @@ fn end_admission(shard: &mut Shard, entry_slot: StorageSlot) {
     let supply = shard.supply_of_group(entry.product);
     if buyer.is_some_and(|buyer| shard.buyers.live_reservations_of_group(buyer, group).next().is_some()) {
         shard.end_entry(entry_slot, EntryStatus::Done);
+    } else if let Some(sort_key) = entry.details().kept_place.filter(|_| supply != StockSupply::SaleEnded) {
+        shard.change_entry(entry_slot, |entry| {
+            (entry.status, entry.deadline) = (EntryStatus::Waiting, UnixMillis::NEVER);
+            (entry.sort_key, entry.details) = (sort_key, None);
+        });
     } else if !entry.has_admission_slot() || supply == StockSupply::SaleEnded {
         shard.end_entry(entry_slot, EntryStatus::Expired);
     } else if supply != StockSupply::Available {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::conflict_refusal;
 use crate::shard::Shard;
 use crate::state::StorageSlot;
-use crate::state::access_list::{AccessEntry, AccessKind, AccessList, TicketAndReservation};
+use crate::state::access_list::{AccessEntry, AccessKind, AccessList, EntryDetails};
 use crate::state::paged_slab::SlabSnapshot;
 use crate::state::product::Product;
 use crate::types::access::{
@@ -120,6 +120,7 @@ impl Shard {
             group: draw.group.clone(),
             settings: draw.settings.clone(),
             progress: draw.progress,
+            earlier_closing_times: draw.earlier_closing_times.clone(),
             entry_count: self.access.index(list.id).waiting.len().saturating_add(draw.progress.decided_count),
         })
     }
@@ -143,7 +144,7 @@ impl Shard {
             AccessKind::Waitlist => (is_waiting && self.sale_ended_at(entry.product).is_some(), true),
             AccessKind::Draw(_) | AccessKind::Dropped => (false, false),
         };
-        let TicketAndReservation { ticket, reservation } = entry.ticket_and_reservation();
+        let EntryDetails { ticket, reservation, .. } = entry.details();
         let hold =
             reservation.and_then(|id| self.reservations.find(id)).map(|slot| self.reservations.at(slot));
         let hold_end = hold.filter(|hold| hold.status.is_live()).map(|hold| hold.expires_at());
@@ -180,7 +181,7 @@ impl DrawSnapshot {
         let mut entries: Vec<DrawEntry> = entries
             .map(|entry| DrawEntry {
                 number: entry.number(),
-                ticket: entry.ticket_and_reservation().ticket.unwrap_or_default(),
+                ticket: entry.details().ticket.unwrap_or_default(),
                 product: self.products.at(entry.product).id.clone(),
                 quantity: entry.quantity,
                 has_won: entry.status == EntryStatus::Won,

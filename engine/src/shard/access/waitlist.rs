@@ -73,7 +73,7 @@ impl Shard {
         reservation_checks::check_limits(self, product, self.find_buyer(buyer), quantity).map(|_| ())
     }
 
-    fn find_buyer(&self, buyer: &BuyerId) -> Option<StorageSlot> {
+    pub(super) fn find_buyer(&self, buyer: &BuyerId) -> Option<StorageSlot> {
         self.buyers.find(hashing::hash_text(self.hash_key.as_ref()?, buyer), buyer)
     }
 
@@ -96,6 +96,13 @@ pub(super) fn plan_join(
         matches!(shard.access.entry(slot).status, EntryStatus::Waiting | EntryStatus::Offered)
     };
     if let Some(slot) = list.and_then(|list| shard.find_entry(list, buyer)).filter(is_active) {
+        let entry = shard.access.entry(slot);
+        if shard.state_machine_version >= 3
+            && entry.status == EntryStatus::Waiting
+            && quantity < entry.quantity
+        {
+            return Ok(JoinPlan::LowerQuantity(slot, quantity));
+        }
         return shard.plan_repeated_join(slot, product, quantity);
     }
     if !shard.products.at(product).details.has_waitlist {
@@ -168,7 +175,7 @@ pub(super) fn clear_waitlist(shard: &mut Shard, product: &ProductId) -> Result<(
 /// buyer is paying for that hold.
 pub(super) fn offer_to_cancel(shard: &Shard, entry: StorageSlot) -> Result<Option<StorageSlot>, Refusal> {
     let entry = shard.access.entry(entry);
-    let offer = entry.ticket_and_reservation().reservation.filter(|_| entry.status == EntryStatus::Offered);
+    let offer = entry.details().reservation.filter(|_| entry.status == EntryStatus::Offered);
     let Some(hold) = offer.and_then(|id| shard.reservations.find(id)) else { return Ok(None) };
     match shard.reservations.at(hold).status {
         ReservationStatus::Held => Ok(Some(hold)),
@@ -254,8 +261,7 @@ pub(super) fn on_hold_ended(shard: &mut Shard, reservation_slot: StorageSlot) {
     let entry = shard
         .waitlist_of(hold.product_slot)
         .and_then(|id| shard.find_entry(id, shard.buyers.id(hold.buyer_slot)));
-    if let Some(slot) =
-        entry.filter(|&slot| shard.access.entry(slot).ticket_and_reservation().reservation == Some(hold.id))
+    if let Some(slot) = entry.filter(|&slot| shard.access.entry(slot).details().reservation == Some(hold.id))
     {
         shard.end_entry(slot, entry_status);
     }

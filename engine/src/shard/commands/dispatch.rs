@@ -6,8 +6,8 @@ use super::{
     lane_transfer, pay, provider_event, purchase, put_product, refund, report_payment_task, reserve,
     return_units, set_cas_value, stock_lanes, sync_order_payment, upgrade_state_machine,
 };
-use crate::shard::access;
 use crate::shard::context::{ApplyContext, HandlerResult};
+use crate::shard::{access, recovery};
 use crate::types::command::{Command, StatusChange};
 
 /// Executes or refuses a command. A refusal changes nothing, with one exception: a product whose stock
@@ -60,5 +60,6 @@ pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &Command) -> Ha
         Command::EraseBuyer(buyer) => erase_buyer::run(ctx, buyer),
         Command::Access(command) => access::run_command(ctx, command),
         Command::SetCasRegister(cas_value) => set_cas_value::run(ctx, cas_value),
+        Command::ResumeShard => recovery::resume(ctx),
     }
 }

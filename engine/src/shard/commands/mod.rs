@@ -28,8 +28,8 @@ pub(super) mod reservation_checks;
 pub(super) mod reserve;
 mod return_units;
 mod set_cas_value;
-mod stock_lanes;
+pub(super) mod stock_lanes;
 mod sync_order_payment;
-mod upgrade_state_machine;
+pub(super) mod upgrade_state_machine;
 
 pub(super) use dispatch::run;

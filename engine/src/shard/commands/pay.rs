@@ -2,6 +2,7 @@
 //! reserved for longer, because their release deadline is fixed when the reservation is created.
 
 use super::{order, reservation_checks};
+use crate::codec::OmittedIfDefault;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
 use crate::state::StorageSlot;
 use crate::state::saga::{AttemptSettings, PaymentAttempt};
@@ -42,11 +43,12 @@ pub(super) fn start_payment_attempt(
     params: &PaymentParams,
 ) -> (CommandSuccess, IdempotencyTarget) {
     let hold = ctx.shard.reservations.at(slot);
-    let reservation_id = hold.id;
+    let (reservation_id, name) = (hold.id, &ctx.shard.products.at(hold.product_slot).terms.name);
     let terms = ctx.is_state_machine_v2().then(|| {
         let intent_options = IntentOptions {
             payment: params.options.0.clone(),
             reference: hold.annotations.reference().cloned(),
+            item: OmittedIfDefault(ctx.is_state_machine_v3().then(|| (hold.quantity, name.clone()))),
             has_return_url: params.return_url.is_some(),
         };
         AttemptSettings {

@@ -140,7 +140,7 @@ pub(in crate::shard) fn check_sale_open(shard: &Shard, product: StorageSlot) -> 
     if shard.now < terms.opens_at {
         return Err(Refusal::SaleNotStarted { opens_at: terms.opens_at });
     }
-    if product.paused || product.frozen {
+    if product.paused || product.frozen || shard.is_paused() {
         return Err(Refusal::SalePaused);
     }
     if product.archived || terms.closes_at.is_some_and(|closes_at| shard.now >= closes_at) {

@@ -4,6 +4,7 @@
 //! report their counts of held and sold units to lane 0.
 
 use super::{product_edit, put_product};
+use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
 use crate::state::StorageSlot;
 use crate::state::product::Product;
@@ -35,19 +36,26 @@ pub(super) fn sync_terms(
     {
         return OK_NO_RESPONSE;
     }
-    let slot = slot.unwrap_or_else(|| {
-        let product =
-            Product::new(shared_state.product.clone(), shared_state.terms.clone(), shared_state.created_at);
-        let slot = ctx.shard.products.add(&hash_key, Product { stock: Stock::default(), ..product });
-        ctx.shard.products.set_lane(slot, Lane::new(*lane, shared_state.terms.lane_count));
-        slot
-    });
-    copy_terms(ctx, slot, shared_state);
+    let slot = slot.unwrap_or_else(|| add_lane(ctx.shard, &hash_key, *lane, shared_state));
+    copy_terms(ctx.shard, slot, shared_state);
     OK_NO_RESPONSE
 }
 
-fn copy_terms(ctx: &mut ApplyContext<'_>, slot: StorageSlot, source: &SharedProductState) {
-    let (now, products) = (ctx.now(), &mut ctx.shard.products);
+/// Adds a lane without stock.
+pub(in crate::shard) fn add_lane(
+    shard: &mut Shard,
+    hash_key: &[u8; 16],
+    index: u16,
+    source: &SharedProductState,
+) -> StorageSlot {
+    let product = Product::new(source.product.clone(), source.terms.clone(), source.created_at);
+    let slot = shard.products.add(hash_key, Product { stock: Stock::default(), ..product });
+    shard.products.set_lane(slot, Lane::new(index, source.terms.lane_count));
+    slot
+}
+
+pub(in crate::shard) fn copy_terms(shard: &mut Shard, slot: StorageSlot, source: &SharedProductState) {
+    let (now, products) = (shard.now, &mut shard.products);
     products.clear_sale_timers(slot);
     let product = products.mark_changed_mut(slot);
     product.revise(source.terms.clone(), source.details.clone());

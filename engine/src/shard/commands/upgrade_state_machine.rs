@@ -13,11 +13,16 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &UpgradeStateMachine) -> 
         return Err(Refusal::Invalid(InvalidField::StateMachineVersion));
     }
     ctx.check_idempotency_key_unused()?;
-    if !ctx.is_state_machine_v2() && command.version >= 2 {
-        migrate_to_state_machine_v2(ctx.shard);
-    }
-    ctx.shard.state_machine_version = command.version;
+    activate(ctx.shard, command.version);
     OK_NO_RESPONSE
+}
+
+/// Raises the version to at least `version`, and migrates the state.
+pub(in crate::shard) fn activate(shard: &mut Shard, version: u16) {
+    if shard.state_machine_version < 2 && version >= 2 {
+        migrate_to_state_machine_v2(shard);
+    }
+    shard.state_machine_version = shard.state_machine_version.max(version);
 }
 
 /// Removes the stored events from the replicated state, because version 2 keeps events in files. Also records

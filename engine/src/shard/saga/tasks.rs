@@ -41,7 +41,8 @@ impl Shard {
         orders.sort_unstable_by_key(|order| order.id);
         let refund_tasks = refund_slots.into_iter().filter_map(|slot| self.refund_task(slot));
         let sync_tasks = orders.into_iter().filter_map(|order| self.sync_task(order));
-        SagaTasks { reservation, tasks: payment_tasks.chain(refund_tasks).chain(sync_tasks).collect() }
+        let tasks = payment_tasks.chain(refund_tasks).chain(sync_tasks);
+        SagaTasks { reservation, tasks: tasks.filter_map(|task| self.runnable_task(task)).collect() }
     }
 
     /// Returns the complete task set of each saga that changed since the last call, in reservation id order.
@@ -71,10 +72,12 @@ impl Shard {
     ) -> Option<PaymentTask> {
         let release_by = reservation.release_by();
         let (step, deadline) = match &payment.stage {
-            PaymentStage::Queued => (PaymentTaskStep::Start, release_by),
+            // After a restore, repeating the creation finds the intent that the old cluster may have
+            // completed. The confirmation keeps its deadline, so that no card is charged late.
+            PaymentStage::Queued => (PaymentTaskStep::Start, self.postpone_if_restored(payment, release_by)),
             PaymentStage::Started => (
                 PaymentTaskStep::Create { method: payment.payment_method.clone()? },
-                payment.pay_by(release_by),
+                self.postpone_if_restored(payment, payment.pay_by(release_by)),
             ),
             PaymentStage::Created => {
                 let (intent, method) = (payment.intent.clone()?, payment.payment_method.clone()?);

@@ -30,6 +30,7 @@ impl PreviousViews {
     /// Compares all views and checks that changed reservations, orders and refunds produced events.
     pub(crate) fn compare(&mut self, model: &ModelShard, shard: &Shard, events: &[Event]) -> CheckResult {
         check_eq("log time", &model.now, &shard.now())?;
+        check_eq("pause", &model.is_paused, &shard.is_paused())?;
         let timeout = model.next_timeout().map(|(at, _)| at);
         let deadline =
             timeout.into_iter().chain(model.sale_window_times()).chain(model.list_deadlines()).min();
@@ -145,13 +146,17 @@ impl PreviousViews {
 
 /// Compares the following between the model and the engine:
 /// - the orders whose payment is due to be read again from the payment provider;
-/// - the amounts of the pending payment tasks;
+/// - the amounts of the pending payment tasks, which may only read while the shard is paused;
 /// - the numbers of orders that need an operator's attention;
 /// - the shard's compare-and-set value;
 /// - each provider account's position in the provider's event list.
 fn compare_payment_state_and_cas_value(model: &ModelShard, shard: &Shard) -> CheckResult {
     let mut pending_payment_syncs = Vec::new();
     for task in shard.payment_tasks(None).flat_map(|saga| saga.tasks) {
+        use PaymentTaskStep::{Poll, Recheck, Sync};
+        if model.is_paused && !matches!(task.step, Poll { .. } | Recheck { .. } | Sync { .. }) {
+            return Err(format!("a paused shard writes to the provider: {task:?}"));
+        }
         match task.step {
             PaymentTaskStep::Sync { order, .. } => {
                 pending_payment_syncs.push((order, task.pending_event.unwrap_or(0)))

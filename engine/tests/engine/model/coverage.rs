@@ -18,12 +18,15 @@ pub(crate) struct Coverage {
     /// Set if the current command reports a result from the payment provider. The label names the payment's
     /// stage and that result.
     transition_label: Option<String>,
+    /// Whether the current command finds the shard paused.
+    is_paused: bool,
 }
 
 impl Coverage {
     /// Records the situation before `request` is applied. If the request reports a payment provider's result,
     /// this includes the payment's current stage.
     pub(crate) fn record_state_before_request(&mut self, model: &ModelShard, request: &Request) {
+        self.is_paused = model.is_paused;
         if model.next_timeout().is_some_and(|(at, _)| at.0 == model.now.0 + 1) {
             self.record_hit("one millisecond before a timeout".into());
         }
@@ -42,7 +45,7 @@ impl Coverage {
     }
 
     pub(crate) fn record_outcome(&mut self, command: &Command, outcome: &ApplyOutcome) {
-        let command = command_label(command);
+        let command = format!("{}{}", if self.is_paused { "paused: " } else { "" }, command_label(command));
         if matches!(outcome, ApplyOutcome::Done(_) | ApplyOutcome::Refused(Refusal::Conflict(_)))
             && let Some(label) = self.transition_label.take()
         {

@@ -14,6 +14,9 @@
 //! A third test adds queues, waitlists and draws over scarce stock. It also compares every buyer's entries in
 //! those lists, the events about the entries, and the lists' pending tasks for the leader.
 //!
+//! A fourth test restores the shard from a backup at random points of all these sequences, mostly with a pause
+//! that the operator ends some steps later.
+//!
 //! Runs are deterministic. `MODEL_SEED=7` runs one seed, `MODEL_CASES=10000` sets the number of seeds, and
 //! both together run that many from the given seed. A failure prints its seed and a trace of the shrunk
 //! sequence. `FLASHSALE_FULL=1` selects a full run, which uses many more seeds and must reach the situations
@@ -64,6 +67,11 @@ const DEFAULT_ARCHIVE_CASE_COUNT: u64 = 25;
 /// The number of sequences with queues, waitlists and draws, in a full run and in a default run.
 const FULL_RUN_ACCESS_CASE_COUNT: u64 = 280;
 const DEFAULT_ACCESS_CASE_COUNT: u64 = 30;
+/// The number of sequences with restores, in a full run and in a default run.
+const FULL_RUN_RESTORE_CASE_COUNT: u64 = 500;
+const DEFAULT_RESTORE_CASE_COUNT: u64 = 30;
+/// Without optimization, the nested strategies overflow a thread's default stack.
+const WORKER_STACK_BYTES: usize = 16 << 20;
 
 #[test]
 fn engine_matches_reference_model() {
@@ -104,6 +112,19 @@ fn queues_waitlists_and_draws_match_reference_model() {
     }
 }
 
+#[test]
+fn restores_match_reference_model() {
+    if let Some(coverage) = run_selected_seeds(
+        "restore model",
+        restore_cases,
+        DEFAULT_RESTORE_CASE_COUNT,
+        FULL_RUN_RESTORE_CASE_COUNT,
+    ) {
+        let missed = coverage.missed_in_restore_run();
+        assert!(missed.is_empty(), "these situations were reached too rarely: {missed:#?}");
+    }
+}
+
 /// Runs the seeds that the environment selects. Returns their coverage if there are enough seeds for a full
 /// run.
 fn run_selected_seeds<S: Strategy<Value = TestCase>>(
@@ -133,7 +154,9 @@ fn run_seeds<S: Strategy<Value = TestCase>>(seeds: Range<u64>, case_strategy: fn
     };
     let cores = thread::available_parallelism().map_or(1, usize::from);
     thread::scope(|scope| {
-        let workers: Vec<_> = (0..cores).map(|_| scope.spawn(worker)).collect();
+        let spawn = |_| thread::Builder::new().stack_size(WORKER_STACK_BYTES).spawn_scoped(scope, worker);
+        let workers: Vec<_> =
+            (0..cores).map(spawn).collect::<Result<_, _>>().expect("failed to spawn a thread");
         workers.into_iter().map(|worker| worker.join().unwrap_or_else(|panic| resume_unwind(panic))).sum()
     })
 }
@@ -180,6 +203,17 @@ fn archive_cases() -> impl Strategy<Value = TestCase> {
 fn access_cases() -> impl Strategy<Value = TestCase> {
     access_steps::access_steps()
         .prop_map(|steps| TestCase { initial_state: InitialState::ScarceStock, steps })
+}
+
+fn restore_cases() -> impl Strategy<Value = TestCase> {
+    let case =
+        prop_oneof![5 => sale_cases().boxed(), 4 => access_cases().boxed(), 1 => archive_cases().boxed()];
+    (case, prop::collection::vec(step_generators::restore().boxed(), 1..5)).prop_map(
+        |(mut case, restores)| {
+            restores.into_iter().for_each(|restore| restore.insert_into(&mut case.steps));
+            case
+        },
+    )
 }
 
 /// Returns a step-by-step trace of a case, up to its failure.

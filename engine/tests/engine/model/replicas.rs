@@ -2,7 +2,7 @@
 //! arrive and is sometimes reloaded from its snapshot. The second, `batched`, applies the same commands in
 //! larger batches and never restarts.
 
-use engine::{Batch, IdempotencyFingerprint, Proposal, Shard, UnixMillis};
+use engine::{ApplyOutcome, Batch, Command, IdempotencyFingerprint, Proposal, Refusal, Shard, UnixMillis};
 
 use super::fixtures::SHARD;
 use super::reference::Request;
@@ -57,8 +57,12 @@ impl Replicas {
             Batch { now, state_machine_version, proposals: proposals.clone() },
         );
         // A leader proposes a batch whenever a timer deadline is due. If a deadline were still due after the
-        // batch, the leader would propose batches forever.
-        if let Some(deadline) = self.unbatched.next_deadline().filter(|&deadline| deadline <= time) {
+        // batch, the leader would propose batches forever. After a restore, a command can leave one due: it can
+        // end the grace period of a payment whose own deadline has passed.
+        let may_be_due = self.unbatched.restore_id() != 0 && !requests.is_empty();
+        if let Some(deadline) =
+            self.unbatched.next_deadline().filter(|&deadline| deadline <= time && !may_be_due)
+        {
             return Err(format!("the next deadline, {deadline:?}, is not after the batch at {time:?}"));
         }
         let pending = self.pending_batch.get_or_insert(Batch {
@@ -70,6 +74,38 @@ impl Replicas {
         self.pending_results.outcomes.extend(applied.outcomes.iter().cloned());
         self.pending_results.events.extend(applied.events.iter().cloned());
         Ok(applied)
+    }
+
+    /// Restores both replicas from the first one's snapshot, and applies the new leader's first batch at `now`.
+    pub(crate) fn restore_backup(&mut self, now: UnixMillis, is_paused: bool) -> Result<ApplyOutput, String> {
+        self.flush_pending_batch()?;
+        let backup: Vec<_> = self.unbatched.snapshot().chunks().collect();
+        // The follower is restored with the opposite option, because only the leader's may count.
+        for (replica, is_paused) in [(&mut self.unbatched, is_paused), (&mut self.batched, !is_paused)] {
+            *replica =
+                load_snapshot(SHARD, &backup).map_err(|error| format!("failed to load a backup: {error}"))?;
+            replica.mark_restored(is_paused);
+        }
+        self.check_snapshot_round_trip(true)?;
+        let (state_machine_version, hash) =
+            (self.unbatched.state_machine_version(), self.unbatched.state_hash());
+        let early =
+            Batch { now, state_machine_version, proposals: vec![Proposal::new(Command::ResumeShard)] };
+        let outcomes = apply_and_drain_changes(&mut self.unbatched, early).outcomes;
+        check_eq(
+            "outcome and hash before the new identity",
+            &(vec![ApplyOutcome::Refused(Refusal::NotReady)], hash),
+            &(outcomes, self.unbatched.state_hash()),
+        )?;
+        let init = self.unbatched.init_commands([9; 16]).into_iter().map(|command| Request {
+            now,
+            state_machine_version,
+            command,
+            scoped_key: None,
+            not_after: UnixMillis::NEVER,
+        });
+        let applied = self.apply(&init.collect::<Vec<_>>())?;
+        self.flush_pending_batch().map(|()| applied)
     }
 
     /// Applies the queued batch to the second replica and checks that both replicas agree.

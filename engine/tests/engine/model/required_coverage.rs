@@ -153,6 +153,8 @@ const COMMAND_OUTCOMES: &[(&str, &str)] = &[
     ("PaymentChanged refused", "NotReady, NotFound, KeyReused, Conflict NoProviderPayment"),
     ("AdvanceProviderCursor done", "NoResponse"),
     ("AdvanceProviderCursor refused", "NotReady, KeyReused"),
+    ("ResumeShard done", "NoResponse"),
+    ("ResumeShard refused", "NotReady"),
     ("SetCasRegister done", "NoResponse"),
     ("SetCasRegister refused", "NotReady, RevisionMismatch"),
     ("ProviderEvent done", "NoResponse"),
@@ -254,11 +256,11 @@ const ACCESS_SITUATIONS: &[(&str, &str)] = &[
         "done Access, refused BuyersWaiting, refused draw Committed, refused draw Allocating, \
         refused Invalid DrawClosesAt, refused Invalid OfferSeconds",
     ),
-    ("mode change", "keeps the queue, keeps the draw, discards entries"),
+    ("mode change", "keeps the queue, keeps the draw, postpones the draw, discards entries"),
     ("ChangeQueue", "done Access, refused Mode"),
     ("ChangeQueue refused Invalid", "MaxActive, AdmitPerMinute, AdmissionSeconds, MaxWaiting"),
     ("Admit", "done Access, refused Mode, refused Invalid Buyers, refused Invalid AdmissionExpiresAt"),
-    ("presale", "includes an admitted buyer, ends as Done, ends as Expired"),
+    ("presale", "includes an admitted buyer, ends as Done, ends as Expired, ends as Waiting"),
     ("Join Queue done", "Waiting, Admitted, Done"),
     ("Join Queue refused", "NotReady, TooLate, NotFound, Invalid Buyer, Mode, SaleEnded, ListFull"),
     ("buyer joins again while", "Waiting, Admitted, Done, Expired"),
@@ -282,7 +284,7 @@ const ACCESS_SITUATIONS: &[(&str, &str)] = &[
         "Invalid Quantity, NotFound, NotAdmitted Queue, NotAdmitted Draw, SalePaused, SaleEnded, LimitReached, \
         LimitReached in group, WaitlistDisabled, UnitsAvailable, EntryExists",
     ),
-    ("waitlist", "keeps the order of the queue"),
+    ("waitlist", "keeps the order of the queue, lowers a quantity"),
     ("waitlist is joined in mode", "Open, Queue, Draw"),
     ("Leave Waitlist", "done NoResponse, refused NotFound, refused Conflict Paying"),
     ("leaving", "cancels an offer"),
@@ -313,6 +315,35 @@ const ACCESS_SITUATIONS: &[(&str, &str)] = &[
     ("erasure changes", "an entry, a draw"),
 ];
 
+/// The situations that the test of restores must reach. A command to a paused shard has the prefix `paused:`.
+const RESTORE_SITUATIONS: &[(&str, &str)] = &[
+    ("paused restore of", "rules 1, rules 2, rules 3, a paused shard"),
+    ("running restore of", "rules 1, rules 2, rules 3, a paused shard"),
+    ("paused: Reserve", "refused SalePaused, replayed Reserved"),
+    ("paused: Purchase", "refused SalePaused"),
+    ("paused: EditReservation", "done Reservation, refused SalePaused"),
+    ("paused: Checkout", "refused SalePaused, refused TooLate"),
+    ("paused: Pay", "refused SalePaused"),
+    ("paused: AbandonPayment", "refused SalePaused"),
+    ("paused: Admit", "refused SalePaused"),
+    ("paused: CommitDraw", "refused SalePaused"),
+    ("paused: RevealDraw", "refused SalePaused"),
+    ("paused: AllocateDraw", "refused SalePaused"),
+    ("paused: Cancel", "done Cancelled"),
+    ("paused: Confirm", "done Confirmed"),
+    ("paused: Refund", "done RefundStarted"),
+    ("paused: ReportTask", "done NoResponse"),
+    ("paused: AdjustStock", "done Adjusted"),
+    ("paused: SaveProduct", "done Product"),
+    ("paused: Join Queue", "done Waiting"),
+    ("paused: Join Waitlist", "done Waiting, refused SalePaused"),
+    ("paused: Join Draw", "done Waiting, refused draw Closed"),
+    ("paused: ResumeShard", "done NoResponse, refused NotReady, refused TooLate, refused KeyReused"),
+    ("offer waits while", "the shard is paused"),
+    ("resume finds", "a timeout while Held, a timeout while Paying, an overdue payment from the backup"),
+    ("payment from the backup", "times out, loses its grace period"),
+];
+
 impl Coverage {
     /// Returns the required situations that occurred too rarely.
     pub(crate) fn missed_situations(&self) -> Vec<String> {
@@ -330,6 +361,10 @@ impl Coverage {
 
     pub(crate) fn missed_in_access_run(&self) -> Vec<String> {
         expand_labels(ACCESS_SITUATIONS).filter(|label| self.is_missed(label)).collect()
+    }
+
+    pub(crate) fn missed_in_restore_run(&self) -> Vec<String> {
+        expand_labels(RESTORE_SITUATIONS).filter(|label| self.is_missed(label)).collect()
     }
 
     fn is_missed(&self, label: &str) -> bool {

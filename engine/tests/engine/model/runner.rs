@@ -38,7 +38,7 @@ pub(crate) enum InitialState {
     /// Like `Sale`, with state machine version 2 active. Two products allow buyers to edit their
     /// reservations.
     StateMachineV2,
-    /// Like `StateMachineV2`, but each product has a waitlist and only two units of stock.
+    /// Like `StateMachineV2`, but under version 3, and each product has a waitlist and only two units of stock.
     ScarceStock,
 }
 
@@ -119,7 +119,8 @@ impl<'a> LockstepRunner<'a> {
     }
 
     fn set_up_scarce_stock(&mut self) -> CheckResult {
-        self.send(setup_request(UPGRADE_STATE_MACHINE_TO_V2, 1), false)?;
+        let upgrade = self.action_resolver.build_command(&Action::UpgradeStateMachine(3), &self.model);
+        self.send(setup_request(upgrade, 1), false)?;
         for product in fixtures::INITIAL_PRODUCTS {
             let save = Action::SaveProduct(product, TermsChange::Nothing, None, 3 + product % 2, None);
             for action in [save, Action::ChangeStock(product, StockChange::Total(2), None, None)] {
@@ -164,11 +165,31 @@ impl<'a> LockstepRunner<'a> {
 
     fn run_step(&mut self, step: &TestStep) -> CheckResult {
         let now = self.time_after(step.time_change);
+        if let Action::RestoreBackup { is_paused } = step.action {
+            return self.restore_backup(now, is_paused);
+        }
         self.advance_time(now)?;
         let request = self.build_request(step, now);
         self.send(request, step.reloads_replica)?;
+        // The command has ended the grace period of an overdue payment from a backup. The leader's next batch
+        // times it out.
+        if self.model.next_timeout().is_some_and(|(deadline, _)| deadline <= self.model.now) {
+            self.model.edge_cases.push("payment from the backup loses its grace period".into());
+            self.replicas.flush_pending_batch()?;
+            self.apply_empty_batch(now)?;
+        }
         self.coverage.borrow_mut().command_count += 1;
         if step.ends_batch { self.replicas.flush_pending_batch() } else { Ok(()) }
+    }
+
+    fn restore_backup(&mut self, now: UnixMillis, is_paused: bool) -> CheckResult {
+        if let Some(trace) = &mut self.trace {
+            trace.push(trace::format_restore(now, is_paused));
+        }
+        let applied = self.replicas.restore_backup(now, is_paused)?;
+        self.model.engine_events = applied.events.iter().map(|event| event.payload.clone()).collect();
+        self.model.restore_backup(now, is_paused);
+        self.compare_state(&applied)
     }
 
     /// Advances the model's time to `now`.
@@ -182,6 +203,10 @@ impl<'a> LockstepRunner<'a> {
             self.model.advance_time(now);
             return Ok(());
         }
+        self.apply_empty_batch(now)
+    }
+
+    fn apply_empty_batch(&mut self, now: UnixMillis) -> CheckResult {
         if let Some(trace) = &mut self.trace {
             trace.push(trace::format_empty_batch(now));
         }

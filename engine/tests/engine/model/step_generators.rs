@@ -3,7 +3,7 @@
 use engine::command::{StatusChange, StockChange};
 use proptest::option;
 use proptest::prelude::*;
-use proptest::sample::select;
+use proptest::sample::{Index, select};
 
 use super::archiving::archiving_action_strategy;
 use super::fixtures;
@@ -54,6 +54,39 @@ pub(crate) fn archiving_steps() -> impl Strategy<Value = Vec<TestStep>> {
         prop::collection::vec(step_strategy(long_wait.boxed(), post_sale_action.boxed()), 1..250),
     );
     phases.prop_map(|(sale, afterwards)| [sale, afterwards].concat())
+}
+
+/// A restore from a backup, and the operator's later attempt to resume the shard.
+#[derive(Clone, Debug)]
+pub(crate) struct Restore {
+    position: Index,
+    restore: TestStep,
+    steps_until_resume: usize,
+    resume: TestStep,
+}
+
+impl Restore {
+    pub(crate) fn insert_into(self, steps: &mut Vec<TestStep>) {
+        let position = self.position.index(steps.len() + 1);
+        steps.insert(steps.len().min(position + self.steps_until_resume), self.resume);
+        steps.insert(position, self.restore);
+    }
+}
+
+pub(crate) fn restore() -> impl Strategy<Value = Restore> {
+    let downtime =
+        || select(vec![1, 1_000, 30_000, 900_000, 3_600_000, 86_400_000]).prop_map(TimeChange::Millis);
+    let action = prop::bool::weighted(0.8).prop_map(|is_paused| Action::RestoreBackup { is_paused });
+    let wait = prop_oneof![3 => Just(TimeChange::None), 1 => downtime()];
+    let resume = step_strategy(wait, Just(Action::ResumeShard));
+    (any::<Index>(), step_strategy(downtime(), action), 0..50_usize, resume).prop_map(
+        |(position, restore, steps_until_resume, resume)| Restore {
+            position,
+            restore,
+            steps_until_resume,
+            resume,
+        },
+    )
 }
 
 pub(crate) fn step_strategy(
@@ -147,7 +180,7 @@ pub(crate) fn action(pace: TimePace) -> impl Strategy<Value = Action> {
         53 => hold_actions,
         provider_action_weight => provider_actions,
         36 => state_machine_v2_action(),
-        1 => Just(Action::UpgradeStateMachine(2)),
+        2 => select(vec![Action::UpgradeStateMachine(2), Action::UpgradeStateMachine(3), Action::ResumeShard]),
         9 => admin_action(),
         5 => catalog_edit(),
         16 => (past_request, any::<bool>()).prop_map(|(past, keeps_ids)| Action::Resend(past, keeps_ids)),
@@ -187,7 +220,7 @@ fn admin_action() -> impl Strategy<Value = Action> {
         1 => product_number().prop_map(Action::Archive),
         9 => (product_number(), delta).prop_map(|(product, delta)| Action::AdjustStock(product, delta)),
         1 => Just(Action::InitShard),
-        1 => (0..4_u16).prop_map(Action::UpgradeStateMachine),
+        1 => (0..5_u16).prop_map(Action::UpgradeStateMachine),
     ]
 }
 

@@ -41,6 +41,7 @@ impl ActionResolver {
     pub(crate) fn build_command(&mut self, action: &Action, model: &ModelShard) -> Command {
         match action {
             Action::InitShard => Command::InitShard(InitShard { secret: [7; 16] }),
+            Action::ResumeShard => Command::ResumeShard,
             Action::UpgradeStateMachine(version) => {
                 Command::UpgradeStateMachine(UpgradeStateMachine { version: *version })
             }
@@ -177,7 +178,9 @@ impl ActionResolver {
                 Command::SetCasRegister(Box::new(CasRegister { version, value: vec![*byte] }))
             }
             Action::Access(action) => action.to_command(model),
-            Action::Archiving(_) | Action::Resend(..) => cancel_reservation_command(0),
+            Action::Archiving(_) | Action::Resend(..) | Action::RestoreBackup { .. } => {
+                cancel_reservation_command(0)
+            }
         }
     }
 

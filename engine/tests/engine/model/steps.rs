@@ -90,6 +90,12 @@ pub(crate) enum Caller {
 pub(crate) enum Action {
     InitShard,
     UpgradeStateMachine(u16),
+    /// Replaces the shard with its restored backup, instead of sending a command. The step's time change is the
+    /// downtime.
+    RestoreBackup {
+        is_paused: bool,
+    },
+    ResumeShard,
     /// Changes a product. With `Some(true)` the command requires the current revision, and with `Some(false)`
     /// a wrong revision.
     PutProduct(u8, TermsChange, Option<bool>),

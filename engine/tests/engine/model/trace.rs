@@ -42,6 +42,10 @@ pub(crate) fn format_empty_batch(now: UnixMillis) -> String {
     format!("{} empty batch", format_time(now))
 }
 
+pub(crate) fn format_restore(now: UnixMillis, is_paused: bool) -> String {
+    format!("{} restored from a backup{}", format_time(now), if is_paused { ", paused" } else { "" })
+}
+
 fn format_success(success: &CommandSuccess) -> String {
     match success {
         CommandSuccess::NoResponse => "no response".into(),

@@ -163,6 +163,11 @@ fn format_draw(view: &DrawView) -> String {
     format!("draw {} {}, {} entries", view.id, variant_to_words(progress.phase), view.entry_count)
         + &format_optional(", ", progress.signature.map(|_| results))
         + &format_optional(", message: ", view.settings.message.as_ref())
+        + &String::from_iter(
+            view.earlier_closing_times
+                .iter()
+                .map(|&time| format!(", moved from {}", clock::format_time(time))),
+        )
         + if view.is_committed_late() { ", late" } else { "" }
 }
 

@@ -80,6 +80,7 @@ fn parse_command(verb: &str, words: &mut Tokenizer<'_>, shard: &Shard, now: Unix
             });
             Command::ReportLanes(product, vec![LaneUsage { lane, held, sold, stock_version }])
         }
+        "resume-shard" => Command::ResumeShard,
         "pause" => Command::PauseProduct(words.parse("a product")),
         "resume" => Command::ResumeProduct(words.parse("a product")),
         "archive" => Command::ArchiveProduct(words.parse("a product")),

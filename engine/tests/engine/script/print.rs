@@ -44,6 +44,13 @@ pub(crate) fn format_response(response: &ShardResponse) -> String {
         }
         ShardResponse::Lane(view) => format_stock_lane(view).join("; "),
         ShardResponse::LaneTerms(terms) => format!("version {} of {}", terms.sync_version, terms.product),
+        ShardResponse::Recovery(recovery) => {
+            format!(
+                "{}, restore {:x}",
+                if recovery.is_paused { "paused" } else { "running" },
+                recovery.restore_id
+            )
+        }
         ShardResponse::Access(view) => access::format_access(view),
         ShardResponse::Entry(view) => access::format_entry(view),
     }
@@ -199,6 +206,10 @@ fn format_intent_options(price: Money, options: &IntentOptions) -> String {
         + &format_optional(", customer ", options.payment.customer.as_ref())
         + &format_optional(", receipt to ", options.payment.receipt_email.as_deref())
         + &format_optional(", reference ", options.reference.as_ref())
+        + &format_optional(
+            ", for ",
+            options.item.as_ref().map(|(quantity, name)| format!("{quantity} x {name}")),
+        )
 }
 
 pub(crate) fn format_alarm_counts(alarms: &AlarmCounts) -> String {

@@ -68,6 +68,10 @@ impl ScriptSession {
             "after" => self.now = self.now.after(words.parse_duration()),
             "uninitialized" => self.shard = Shard::new(SHARD),
             "together" => {}
+            "restore-backup" => {
+                self.shard.mark_restored(words.next_word() == Some("paused"));
+                self.reload();
+            }
             "plan" => {
                 let archived_by = words.next_word().map_or(self.now, |_| words.parse_time());
                 return self.archiver.plan_files(&self.shard, archived_by);
@@ -144,6 +148,7 @@ impl ScriptSession {
             "files" => self.archiver.describe_archive(shard),
             "stats" => print::format_sales_stats(&self.sales_stats[&words.parse::<ProductId>("a product")]),
             "purge-time" => vec![shard.next_purge_time().map_or("none".into(), clock::format_time)],
+            "recovery" => vec![self.format_query_result(&Query::Recovery)],
             "register" => vec![self.format_query_result(&Query::CasRegister)],
             "can-erase" => vec![self.format_query_result(&Query::CanErase(words.parse("a buyer")))],
             "find" => {

@@ -28,7 +28,8 @@ impl ClaimsPolicy {
     pub(super) fn build_validation(&self, algorithm: Algorithm) -> Validation {
         let mut validation = Validation::new(algorithm);
         (validation.validate_exp, validation.validate_nbf) = (false, false);
-        let mut required = vec!["exp", "sub"];
+        // `sub` is required too, but the library would refuse an integer.
+        let mut required = vec!["exp"];
         if !self.issuers.is_empty() {
             validation.set_issuer(&self.issuers);
             required.push("iss");
@@ -56,13 +57,18 @@ impl ClaimsPolicy {
         if let Some(rule) = self.rules.iter().find(|rule| !rule.is_met_by(claims)) {
             return Err(JwtError::UnmetClaimRequirement(rule.name().to_owned()));
         }
-        let buyer = claim("sub").as_str().ok_or_else(|| invalid_claim("sub"))?;
+        let buyer = match claim("sub") {
+            Value::String(text) => BuyerId::new(text),
+            // A float could have lost digits, and so name another buyer.
+            Value::Number(number) if !number.is_f64() => BuyerId::new(&number.to_string()),
+            _ => return Err(invalid_claim("sub")),
+        };
         let not_before = match claim("nbf") {
             Value::Null => UnixMillis(0),
             nbf => parse_numeric_date(nbf).ok_or_else(|| invalid_claim("nbf"))?,
         };
         Ok(VerifiedClaims {
-            buyer: BuyerId::new(buyer).map_err(|_| JwtError::InvalidSubject)?,
+            buyer: buyer.map_err(|_| JwtError::InvalidSubject)?,
             not_before,
             expires_at: parse_numeric_date(claim("exp")).ok_or_else(|| invalid_claim("exp"))?,
         })

@@ -34,6 +34,12 @@ impl ClusterAdmin for FakeBackend {
         ClusterStatus {
             name: "test".to_owned(),
             answered_by: 1,
+            scheduled_backups: false,
+            payment_provider: false,
+            open_buyers_exposed: false,
+            paused: false,
+            paused_shards: Vec::new(),
+            unfinished_replacement: None,
             nodes: vec![NodeStatus {
                 id: 1,
                 http: "http://127.0.0.1:8080".to_owned(),
@@ -90,7 +96,14 @@ impl ClusterAdmin for FakeBackend {
         }
         let stages = [ReplacementStage::Done, ReplacementStage::CatchingUp { behind: Some(7) }];
         let shards = (0..).zip(stages).map(|(id, stage)| ShardReplacementStatus { id, stage }).collect();
-        Ok(ReplacementStatus { old: old_node, new: new_node, done: false, shards, waiting: None })
+        Ok(ReplacementStatus {
+            old: old_node,
+            new: new_node,
+            done: false,
+            shards,
+            waiting: None,
+            warnings: Vec::new(),
+        })
     }
 
     async fn export_snapshot(&self, shard: u16, _: Instant) -> Result<ShardSnapshot, SnapshotExportError> {
@@ -153,6 +166,10 @@ impl ClusterAdmin for FakeBackend {
             1 => Err(SnapshotExportError::FileOutdated),
             _ => Err(SnapshotExportError::ShardNotFound),
         }
+    }
+
+    async fn compact_logs(&self, _: Instant) -> Vec<(u64, Result<(), String>)> {
+        vec![(1, Ok(()))]
     }
 
     async fn audit(&self, product: Option<ProductId>) -> AuditReport {

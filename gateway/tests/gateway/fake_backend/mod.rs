@@ -58,9 +58,10 @@ struct BackendState {
     should_fail_list_queries: bool,
     /// Whether copying a product's sale terms to the other shards that share its stock fails.
     should_fail_lane_syncs: bool,
-    /// For each idempotency key, the last time that a command sent through `submit_delayed` was refused. A
+    /// For each idempotency key, the last time that a stock adjustment was refused. A
     /// command with the same key that arrived before that time fails as unavailable.
-    refused_at: BTreeMap<String, std::time::Instant>,
+    refused_at: BTreeMap<String, u64>,
+    last_date_us: u64,
     command_queue_delay: Duration,
     payment_provider: FakePaymentProvider,
     /// State for the tests of queues, waitlists and draws.
@@ -90,6 +91,11 @@ impl FakeBackend {
             backend.apply(ShardId(shard), init.into_iter().map(Proposal::new).collect());
         }
         Arc::new(backend)
+    }
+
+    /// Returns the date of the last submitted command.
+    pub(crate) fn last_date_us(&self) -> u64 {
+        self.state().last_date_us
     }
 
     /// Returns a gateway in front of this backend.

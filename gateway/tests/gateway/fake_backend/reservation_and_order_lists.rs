@@ -4,7 +4,7 @@ use std::sync::MutexGuard;
 
 use async_trait::async_trait;
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
-use engine::{BuyerId, MerchantReference, OrderId, ProductId, ReservationId};
+use engine::{BuyerId, MerchantReference, OrderId, ProductId, ReservationId, ShardId};
 use gateway::backend_api::{ListFilter, ListPage, ListQueryUnavailable, ReservationAndOrderLister};
 
 use super::{BackendState, FakeBackend};
@@ -14,12 +14,14 @@ impl ReservationAndOrderLister for FakeBackend {
     async fn list_reservations(
         &self,
         filter: ListFilter<ReservationStatus>,
+        skipped_shards: Vec<ShardId>,
         after: Option<ReservationId>,
         limit: usize,
     ) -> Result<ListPage<ReservationView>, ListQueryUnavailable> {
         let state = self.state_or_injected_error()?;
         let matching = state.reservations.values().rev().filter(|view| {
             after.is_none_or(|after| view.id < after)
+                && !skipped_shards.contains(&view.id.shard())
                 && matches_filter(&filter, &view.product, &view.buyer, view.reference.as_ref(), view.status)
         });
         Ok(first_page(matching.cloned().collect(), limit))
@@ -28,12 +30,14 @@ impl ReservationAndOrderLister for FakeBackend {
     async fn list_orders(
         &self,
         filter: ListFilter<OrderStatus>,
+        skipped_shards: Vec<ShardId>,
         after: Option<OrderId>,
         limit: usize,
     ) -> Result<ListPage<OrderView>, ListQueryUnavailable> {
         let state = self.state_or_injected_error()?;
         let matching = state.orders.values().rev().filter(|view| {
             after.is_none_or(|after| view.id < after)
+                && !skipped_shards.contains(&view.id.shard())
                 && matches_filter(&filter, &view.product, &view.buyer, view.reference.as_ref(), view.status)
         });
         Ok(first_page(matching.cloned().collect(), limit))

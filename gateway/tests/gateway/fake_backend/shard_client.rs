@@ -33,28 +33,31 @@ impl ShardClient for FakeBackend {
             Command::Refund(_) | Command::ReturnUnits(_) | Command::SyncOrder(_)
         );
         assert!(!is_for_order, "`submit` does not find archived orders");
-        self.submit_for_order(submission)
-    }
-
-    async fn submit_delayed(&self, submission: CommandSubmission) -> Result<CommandResult, SubmitError> {
-        let key = submission.scoped_key.as_ref().expect("a delayed command has a key").key.clone();
-        if self.state().refused_at.get(&key).is_some_and(|&refused_at| submission.arrived_at <= refused_at) {
-            return Err(SubmitError::Unavailable);
+        self.state().last_date_us = submission.date_us;
+        if !matches!(submission.command, Command::AdjustStock(_) | Command::ChangeStock(_)) {
+            return self.submit_for_order(submission);
         }
-        let result = self.submit(submission).await?;
-        if matches!(result, CommandResult::Refused(_)) {
-            self.state().refused_at.insert(key, Instant::now());
-        }
-        Ok(result)
+        Box::pin(async move {
+            let key = submission.scoped_key.as_ref().expect("an adjustment has a key").key.clone();
+            if self.state().refused_at.get(&key).is_some_and(|&refused_at| submission.date_us < refused_at) {
+                return Err(SubmitError::Unavailable);
+            }
+            let result = self.submit_for_order(submission).await?;
+            if matches!(result, CommandResult::Refused(_)) {
+                self.state().refused_at.insert(key, platform::micros_since_boot());
+            }
+            Ok(result)
+        })
     }
 
     async fn submit_batch(&self, submission: BatchSubmission) -> Vec<Result<CommandResult, SubmitError>> {
-        let BatchSubmission { shard, commands, arrived_at, deadline } = submission;
+        let BatchSubmission { shard, commands, date_us, arrived_at, deadline } = submission;
         let results = commands.into_iter().map(|(command, scoped_key)| async move {
             let result = self.submit(CommandSubmission {
                 shard,
                 command,
                 scoped_key: Some(scoped_key),
+                date_us,
                 arrived_at,
                 deadline,
             });

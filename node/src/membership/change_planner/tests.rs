@@ -1,7 +1,7 @@
 use raft::replacement_history::ReplacementHistory;
 
 use super::*;
-use crate::config::Role;
+use crate::membership::change_warnings;
 use crate::membership::replica_change::tests::members;
 
 const SHARD_COUNT: u16 = 6;
@@ -78,6 +78,17 @@ impl Cluster {
         self.cluster_report.shard_memberships =
             moves.map(|planned| members_with_voters(&planned.target_voters)).collect();
         self.layout.complete_change();
+    }
+
+    /// Moves every shard to its target, and leaves the change in progress.
+    fn move_shards(&mut self) {
+        let layout = self.layout.clone();
+        self.complete_change();
+        self.layout = layout;
+    }
+
+    fn warnings(&self) -> String {
+        change_warnings::warnings(&self.layout, &self.cluster_report.unreachable_nodes()).join("\n")
     }
 
     #[track_caller]
@@ -221,4 +232,90 @@ fn removal_of_a_lost_node_supersedes_any_change() {
     cluster.stop_node(2);
     assert_eq!(cluster.start_change(&remove_node_request(2)), [1, 3, 4]);
     cluster.assert_refuses(&remove_node_request(4), "would leave 2 storage nodes");
+}
+
+#[test]
+fn abort_retires_new_nodes_and_keeps_leaving_ones() {
+    let mut cluster = Cluster::new(3, 3);
+    cluster.start_change(&add_nodes_request(&[4, 5], Some(5)));
+    cluster.move_shards();
+    cluster.stop_node(5);
+    assert_eq!(cluster.start_change(&ClusterChange::Abort), [1, 2, 3]);
+    assert!(cluster.warnings().contains("will drop to 3 replicas"), "{}", cluster.warnings());
+    cluster.complete_change();
+    assert_eq!((cluster.layout.replica_count, cluster.layout.removed_nodes), (3, [4, 5].into()));
+
+    let mut cluster = Cluster::new(4, 3);
+    cluster.start_change(&remove_node_request(4));
+    cluster.stop_node(2);
+    assert_eq!(cluster.start_change(&ClusterChange::Abort), [1, 2, 3, 4]);
+    assert!(cluster.warnings().contains("unreachable node 2"), "{}", cluster.warnings());
+    cluster.complete_change();
+    assert_eq!(cluster.layout.removed_nodes, [].into());
+}
+
+#[test]
+fn abort_that_cannot_complete_is_refused_with_a_way_out() {
+    let mut cluster = Cluster::new(1, 1);
+    cluster.start_change(&add_nodes_request(&[2, 3], Some(3)));
+    assert!(cluster.warnings().contains("will depend on new nodes 2, 3"), "{}", cluster.warnings());
+    cluster.move_shards();
+    cluster.stop_node(1);
+    cluster.assert_refuses(&ClusterChange::Abort, "replace --old 1 --new ID");
+    let substitute = ClusterChange::Substitute { old: 1, new: 4, address: layout_node(4).peer_address };
+    assert_eq!(cluster.start_change(&substitute), [2, 3, 4]);
+    cluster.stop_node(2);
+    cluster.assert_refuses(&ClusterChange::Abort, "recovery.md#lost-quorum");
+}
+
+#[test]
+fn abort_that_continued_with_a_lost_spare_can_be_aborted() {
+    let mut cluster = Cluster::new(3, 3);
+    cluster.start_change(&add_nodes_request(&[4, 5], Some(5)));
+    cluster.move_shards();
+    cluster.start_change(&ClusterChange::Abort);
+    cluster.stop_node(3);
+    let substitute = ClusterChange::Substitute { old: 3, new: 6, address: layout_node(6).peer_address };
+    assert_eq!(cluster.start_change(&substitute), [1, 2, 6]);
+    assert!(
+        cluster.layout.is_in_progress(&substitute) && !cluster.layout.is_in_progress(&ClusterChange::Abort)
+    );
+    cluster.stop_node(6);
+    assert_eq!(cluster.start_change(&ClusterChange::Abort), [1, 2, 4]);
+    cluster.complete_change();
+    assert_eq!(cluster.layout.removed_nodes, [6].into());
+}
+
+#[test]
+fn abort_of_a_replacement_keeps_the_oldest_node_that_still_votes() {
+    let replacing = |swapped_shard_count: usize| {
+        let mut cluster = Cluster::new(3, 3);
+        cluster.cluster_report.replacements =
+            ReplacementHistory::from_pair(3, 4).merge(&ReplacementHistory::from_pair(4, 5));
+        cluster.cluster_report.shard_memberships[..swapped_shard_count].fill(members(&[&[1, 2, 4]], &[5]));
+        cluster
+    };
+    for (swapped_shard_count, staying, retired) in [(0, 3, [4, 5]), (2, 3, [4, 5]), (6, 4, [3, 5])] {
+        let mut cluster = replacing(swapped_shard_count);
+        assert_eq!(cluster.start_change(&ClusterChange::Abort), [1, 2, staying]);
+        cluster.complete_change();
+        assert!(cluster.layout.nodes.keys().eq(&[1, 2, staying]));
+        assert_eq!(cluster.layout.removed_nodes, retired.into());
+    }
+    let mut cluster = replacing(2);
+    cluster.stop_node(3);
+    cluster.assert_refuses(&ClusterChange::Abort, "replace --old 4 --new 5");
+}
+
+#[test]
+fn only_a_removal_that_empties_a_zone_warns() {
+    for (removed, is_warned) in [(3, true), (4, false)] {
+        let mut cluster = Cluster::new(4, 3);
+        (1..=4).for_each(|id| cluster.node_report_mut(id).node.zone = Some(format!("zone-{}", id % 3)));
+        cluster.start_change(&ClusterChange::Rebalance { replica_count: None });
+        cluster.complete_change();
+        cluster.start_change(&remove_node_request(removed));
+        let warnings = cluster.warnings();
+        assert_eq!((warnings.contains("loss of a zone"), warnings.is_empty()), (is_warned, !is_warned));
+    }
 }

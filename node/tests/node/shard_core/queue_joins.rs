@@ -1,9 +1,11 @@
-//! Tests of how a shard's leader handles buyers' requests to join a queue.
+//! Tests of the requests about queues and draws that a shard's leader answers without a log entry.
 
-use engine::access::{AccessCommand, AccessListName, AccessMode, JoinRequest, QueueSettings};
+use engine::access::{
+    AccessCommand, AccessListName, AccessMode, BeaconRound, DrawSettings, JoinRequest, QueueSettings,
+};
 use engine::command::UpgradeStateMachine;
 use engine::{Command, DurationMillis, Refusal};
-use node::shard::message::ShardMessage;
+use node::shard::message::{MemoryAllowance, ShardMessage};
 use node::shard::request::{LeaderReply, NotExecutedReason, ShardOp};
 
 use crate::shard_core::harness::ShardHarness;
@@ -66,11 +68,52 @@ fn repeated_and_refused_joins_need_a_leadership_check_but_no_log_entry() {
 #[test]
 fn memory_shortage_refuses_only_new_joins() {
     let mut shard = leader_with_queue();
-    shard.handle_message(ShardMessage::MemoryShortage(true));
+    shard.handle_message(ShardMessage::MemoryAllowance(MemoryAllowance::new(0)));
     shard.submit_op("new", join_queue_op("bob", "shoe"));
     shard.submit_op("again", join_queue_op("ann", "shoe"));
     shard.flush();
     shard.finish_leadership_check(true);
     assert!(is_not_executed(shard.replies.get("new"), NotExecutedReason::Overloaded));
     assert!(is_done(shard.replies.get("again"), false));
+}
+
+#[test]
+fn admitted_command_uses_up_memory_before_it_is_stored() {
+    let mut shard = leader_with_queue();
+    shard.handle_message(ShardMessage::MemoryAllowance(MemoryAllowance::new(1)));
+    shard.submit_op("fits", join_queue_op("bob", "shoe"));
+    shard.submit_op("too many", join_queue_op("eve", "shoe"));
+    shard.flush();
+    assert!(!shard.replies.contains_key("fits"));
+    assert!(is_not_executed(shard.replies.get("too many"), NotExecutedReason::Overloaded));
+}
+
+#[test]
+fn draw_is_postponed_only_before_it_closes_by_the_wall_clock() {
+    let mut shard = ShardHarness::leader_with_stock(10);
+    let start = shard.now();
+    let close_after = |seconds| {
+        let closes_at = start.after(DurationMillis::from_secs(seconds));
+        let due_at = closes_at.after(DurationMillis::from_secs(60));
+        let beacon_round = BeaconRound { chain_hash: [1; 32], round: seconds, due_at };
+        // The last request's opening is in the future by log time, and past by the wall clock.
+        let opens_at = (seconds == 300).then(|| start.after(DurationMillis::from_secs(150)));
+        let settings =
+            DrawSettings { opens_at, closes_at, beacon_round, offer_duration: None, message: None };
+        let (group, mode) = ("shoe".parse().expect("valid id"), AccessMode::Draw(settings));
+        access_op(AccessCommand::SetMode { group, mode, force: true })
+    };
+    let upgrade = ShardOp::Command(Command::UpgradeStateMachine(UpgradeStateMachine { version: 3 }), None);
+    for op in [upgrade, close_after(100), close_after(200)] {
+        shard.submit_op("setup", op);
+        shard.flush();
+        shard.commit_all();
+        assert!(is_done(shard.replies.remove("setup").as_ref(), false));
+    }
+    shard.clock_reading.wall_ms += 200_000;
+    shard.submit_op("late", close_after(300));
+    shard.flush();
+    assert!(shard.proposed_batches.is_empty());
+    shard.finish_leadership_check(true);
+    assert!(matches!(shard.replies.get("late"), Some(LeaderReply::Refused(Refusal::Conflict(_)))));
 }

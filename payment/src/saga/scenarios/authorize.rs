@@ -304,6 +304,34 @@ fn invalid_api_key_raises_alarm_and_retries() {
 }
 
 #[test]
+fn missing_permission_fails_the_attempt_at_once_without_counting() {
+    let forbidden = |request_id: &str| {
+        let error = crate::client::ErrorTypeAndCode { kind: "invalid_request_error".to_owned(), code: None };
+        let (message, request_id) = (Some("lacks rak_charge_read".to_owned()), Some(request_id.to_owned()));
+        let refused = crate::client::RefusedRequest { status: 403, error, param: None, message, request_id };
+        let (reason, refused) = (RetryReason::Unauthorized(403), Some(Box::new(refused)));
+        CallOutcome::Retry(crate::client::Retry { delay_min: None, reason, refused })
+    };
+    for (step, calls) in [
+        (create_step(), &[Endpoint::CreateIntent][..]),
+        (confirm_step(), &[Endpoint::ConfirmIntent, Endpoint::GetIntent]),
+    ] {
+        let mut harness = SagaCoreHarness::with_step(step);
+        calls.iter().for_each(|&endpoint| _ = harness.respond_to_call(endpoint, forbidden("req_1")));
+        assert_eq!(
+            harness.take_results(),
+            [ProviderResult::RequestFailed(decline_code("invalid_request_error"))]
+        );
+        let [alarm] = &harness.alarms[..] else { panic!("{:?}", harness.alarms) };
+        assert!(alarm.to_string().contains(r#"rak_charge_read", Request-Id "req_1""#), "{alarm}");
+    }
+    // The buyer may already have paid, so later steps keep trying.
+    let mut harness = SagaCoreHarness::with_step(poll_step());
+    harness.respond_to_call(Endpoint::GetIntent, forbidden("req_2"));
+    assert!(harness.is_idle() && harness.alarms[0].to_string().contains("req_2"));
+}
+
+#[test]
 fn mismatched_intent_is_not_reported() {
     for mismatch in [json!({"id": "pi_2"}), json!({"amount": 1}), json!({"currency": "eur"})] {
         let mut harness = SagaCoreHarness::with_step(poll_step());

@@ -41,7 +41,7 @@ fn retry_after_is_honoured() {
     let delay_min = Some(Duration::from_secs(30));
     harness.respond_to_call(
         Endpoint::ConfirmIntent,
-        CallOutcome::Retry(Retry { delay_min, reason: RetryReason::ServerError(503) }),
+        CallOutcome::Retry(Retry { delay_min, reason: RetryReason::ServerError(503), refused: None }),
     );
     assert_eq!(harness.advance_to_timer(), DurationMillis(30_000));
 }

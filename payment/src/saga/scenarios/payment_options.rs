@@ -17,7 +17,7 @@ fn harness_with_options(step: PaymentTaskStep, options: IntentOptions) -> SagaCo
 
 fn confirmation_token_options(has_return_url: bool) -> IntentOptions {
     let payment = PaymentOptions { is_confirmation_token: true, ..PaymentOptions::default() };
-    IntentOptions { payment, has_return_url, reference: None }
+    IntentOptions { payment, has_return_url, ..IntentOptions::default() }
 }
 
 #[test]
@@ -27,7 +27,7 @@ fn intent_carries_reference_customer_and_email() {
         receipt_email: "a+b@shop.example".parse().ok(),
         ..PaymentOptions::default()
     };
-    let options = IntentOptions { payment, reference: "cart 7&x".parse().ok(), has_return_url: false };
+    let options = IntentOptions { payment, reference: "cart 7&x".parse().ok(), ..IntentOptions::default() };
     let call = harness_with_options(create_step(), options).expect_call();
     let expected = "&metadata%5Bbody%5D=3&metadata%5Breference%5D=cart+7%26x&customer=cus_1&receipt_email=a%2Bb%40shop.example";
     assert!(call.body().ends_with(expected), "{}", call.body());
@@ -62,4 +62,29 @@ fn confirmation_token_payment_is_declined_only_if_intent_has_payment_error() {
     harness
         .respond_to_call(Endpoint::GetIntent, intent_outcome_with_fields("requires_payment_method", error));
     assert_eq!(harness.take_results(), [ProviderResult::Declined(decline_code("lost_card"))]);
+}
+
+#[test]
+fn quantity_and_description_are_sent_only_if_the_attempt_recorded_them() {
+    let body = |item| {
+        let mut options = IntentOptions::default();
+        options.item.0 = item;
+        harness_with_options(create_step(), options).expect_call().body().to_owned()
+    };
+    let added = "&metadata%5Bquantity%5D=2&description=2+%C3%97+Cap+%26+scarf";
+    assert_eq!(body(Some((2, "Cap & scarf".parse().expect("a name")))), body(None) + added);
+}
+
+#[test]
+fn only_a_payment_that_can_redirect_gets_the_longer_window() {
+    let card_with_return_url = IntentOptions { has_return_url: true, ..IntentOptions::default() };
+    for (options, seconds) in [
+        (confirmation_token_options(true), 600),
+        (confirmation_token_options(false), 120),
+        (card_with_return_url, 120),
+    ] {
+        let task =
+            PaymentTask { intent_options: Some(Box::new(options)), ..task_at_step(PaymentTaskStep::Start) };
+        assert_eq!(crate::saga::RetryPolicy::default().window_for(&task).0, seconds * 1_000);
+    }
 }

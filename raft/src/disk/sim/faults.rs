@@ -87,6 +87,11 @@ impl SimDisk {
         self.shared.state().faults_and_counters.capacity_bytes = bytes;
     }
 
+    /// Sets the result of `available_space`, which is otherwise unknown. It does not limit writes.
+    pub fn report_available_space(&self, bytes: u64) {
+        self.shared.state().faults_and_counters.reported_available_bytes = Some(bytes);
+    }
+
     pub fn write_count(&self) -> u64 {
         self.shared.state().faults_and_counters.write_count
     }

@@ -73,6 +73,10 @@ impl Disk for SimDisk {
         self.state()?.create_dir(dir)
     }
 
+    fn available_space(&self, _: &Path) -> io::Result<Option<u64>> {
+        Ok(self.shared.state().faults_and_counters.reported_available_bytes)
+    }
+
     fn create(&self, path: &Path) -> io::Result<Arc<dyn File>> {
         let mut state = self.state()?;
         let inode = state.create(path)?;

@@ -224,6 +224,7 @@ pub(super) struct FaultsAndCounters {
     pub(super) failing_inode: Option<InodeId>,
     pub(super) is_sync_stalled: bool,
     pub(super) capacity_bytes: Option<usize>,
+    pub(super) reported_available_bytes: Option<u64>,
     pub(super) write_count: u64,
     /// Number of writes rejected for lack of space.
     pub(super) refused_write_count: u64,

@@ -40,6 +40,9 @@ pub trait PeerRequestHandler: Send + Sync + 'static {
     /// refused, and its sender retries. Must be cheap: it runs in the connection's read loop.
     fn on_unknown_shard(&self, _shard: u16, _is_from_leader: bool) {}
 
+    /// Reports a heartbeat or an append for `shard`. Must be cheap: it runs in the connection's read loop.
+    fn on_leader_message(&self, _shard: u16) {}
+
     /// Returns whether `node` is known to belong to this cluster. Must be cheap: it runs in the connection's
     /// read loop.
     ///

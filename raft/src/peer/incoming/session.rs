@@ -210,6 +210,9 @@ impl<H: PeerRequestHandler> Session<H> {
         let Frame { header, body } = frame;
         let kind = header.kind;
         let malformed = |error| CloseReason::Malformed { kind, error };
+        if matches!(kind, FrameKind::Append | FrameKind::Heartbeat) {
+            self.handler.on_leader_message(header.shard);
+        }
         match kind {
             FrameKind::Ping => {
                 let pong = OutgoingFrame::new(

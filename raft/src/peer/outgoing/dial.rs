@@ -61,7 +61,10 @@ pub(super) async fn dial(
             _ => DialError::Hello { address: address.clone(), error },
         })
     };
-    timeout(connect_timeout, dialling)
+    let result = timeout(connect_timeout, dialling)
         .await
-        .unwrap_or_else(|_| Err(DialError::Timeout { address: address.clone(), after: connect_timeout }))
+        .unwrap_or_else(|_| Err(DialError::Timeout { address: address.clone(), after: connect_timeout }));
+    let dispute = if let Err(DialError::Hello { error, .. }) = &result { error.dispute() } else { None };
+    options.peer_registry.set_dispute(node, dispute);
+    result
 }

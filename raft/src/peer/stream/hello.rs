@@ -6,6 +6,10 @@
 //! Both nodes also send their instance id, the random id of their data directory. Each node keeps a registry
 //! of its peers' instance ids. The dialler registers the acceptor immediately. The acceptor only checks the
 //! dialler against its registry, and registers the dialler later; see [`UnregisteredPeer`].
+//!
+//! A rejection evicts the dialler only if it comes from a voter whose data directory the dialler has
+//! registered. Any other peer may be left over from an earlier cluster of the same name, so its rejection is
+//! only recorded, as a [`Dispute`].
 
 use std::time::Duration;
 
@@ -18,7 +22,7 @@ use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 
 use super::{Frame, FrameHeader, FrameKind, FrameReader, OutgoingFrame, ReadError};
 use crate::peer::instance_registry::RegisterError;
-use crate::peer::{Options, tls};
+use crate::peer::{Dispute, Options, tls};
 use crate::types::NodeId;
 
 /// Identifies the peer protocol.
@@ -46,8 +50,8 @@ pub(crate) struct Hello {
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct HelloRejection {
     pub(crate) reason: String,
-    /// Whether the dialler must exit. It must if another node has replaced it, or if its node id is
-    /// registered with a different data directory.
+    /// Whether the acceptor demands that the dialler exits, because another node has replaced it or its node
+    /// id is registered with a different data directory.
     pub(crate) is_permanent: bool,
 }
 
@@ -65,6 +69,8 @@ pub(crate) enum HelloError {
     WrongProtocol(String),
     #[error("rejected by the peer: {0}")]
     Rejected(String),
+    #[error("rejected by a peer that may itself be stale: {reason}")]
+    Disputed { reason: String, demands_exit: bool },
     #[error("{0}")]
     Mismatch(String),
     #[error("the peer claims to be node {from} of cluster {cluster:?}, but its certificate does not match")]
@@ -75,6 +81,18 @@ pub(crate) enum HelloError {
     Tls(#[from] tls::HandshakeError),
     #[error(transparent)]
     Registry(#[from] RegisterError),
+}
+
+impl HelloError {
+    pub(crate) fn dispute(&self) -> Option<Dispute> {
+        match self {
+            HelloError::Disputed { reason, demands_exit } => {
+                Some(Dispute::Rejected { reason: reason.clone(), demands_exit: *demands_exit })
+            }
+            HelloError::Registry(RegisterError::InstanceMismatch { .. }) => Some(Dispute::PeerChanged),
+            _ => None,
+        }
+    }
 }
 
 /// A dialler that this node may not have registered yet. Registration is postponed because it permanently
@@ -129,7 +147,7 @@ where
     let response = reader.next().await?.ok_or(HelloError::Closed)?;
     let welcome = match response.header.kind {
         FrameKind::Welcome => decode_welcome(&response, &hello)?,
-        FrameKind::Reject => return Err(handle_rejection(&response, options)),
+        FrameKind::Reject => return Err(handle_rejection(&response, options, to)),
         kind => return Err(HelloError::WrongProtocol(format!("unexpected first frame {kind:?}"))),
     };
     options.peer_registry.register(welcome.from, welcome.instance_id).await?;
@@ -163,11 +181,14 @@ where
     }
     let is_probe = first_frame.header.request_id == PROBE_REQUEST_ID;
     if let Err(error) = validate_hello(&hello, options) {
-        let is_permanent = matches!(&error, HelloError::Registry(cause) if cause.is_permanent());
+        let registry = &options.peer_registry;
+        let is_excluded = matches!(&error, HelloError::Registry(cause) if cause.is_permanent());
+        let is_permanent = is_excluded && (is_probe || registry.is_voter());
+        let sender = if is_excluded { fingerprint(registry.own_instance_id()) } else { 0 };
         let rejection = HelloRejection { reason: error.to_string(), is_permanent };
         write_hello_frame(
             &mut writer,
-            FrameHeader::without_shard_or_deadline(FrameKind::Reject, 0),
+            FrameHeader::without_shard_or_deadline(FrameKind::Reject, sender),
             codec::encode(&rejection),
         )
         .await?;
@@ -246,13 +267,22 @@ fn decode_welcome(response: &Frame, hello: &Hello) -> Result<Hello, HelloError> 
     Err(HelloError::Mismatch(format!("sent {hello:?} but received {welcome:?}")))
 }
 
-/// Converts a rejection into an error. If the rejection is permanent, also marks this node as evicted from
-/// the cluster.
-fn handle_rejection(response: &Frame, options: &Options) -> HelloError {
+/// Returns the part of an instance id that a rejection by the registry has as its request id. Releases up to
+/// 0.2.0 send 0 there and ignore it, but cannot decode a longer [`HelloRejection`].
+fn fingerprint(instance_id: u128) -> u64 {
+    uuid::Uuid::from_u128(instance_id).as_u64_pair().1
+}
+
+/// Converts a rejection by `peer` into an error, and evicts this node if the peer has that authority.
+fn handle_rejection(response: &Frame, options: &Options, peer: NodeId) -> HelloError {
+    let (registry, sender) = (&options.peer_registry, response.header.request_id);
+    let is_registered = registry.instance_ids(&[peer]).into_values().any(|id| fingerprint(id) == sender);
     match codec::decode::<HelloRejection>(&response.body) {
         Ok(HelloRejection { reason, is_permanent }) => {
-            if is_permanent {
-                options.peer_registry.evict(&reason);
+            if is_permanent && (is_registered || registry.is_detached()) {
+                registry.evict(&reason);
+            } else if is_permanent || sender != 0 {
+                return HelloError::Disputed { reason, demands_exit: is_permanent };
             }
             HelloError::Rejected(reason)
         }

@@ -240,5 +240,18 @@ async fn handshake_succeeds_or_both_sides_learn_why_it_failed() {
         };
         assert!(near.contains(reason) && far.contains(reason), "{near}; {far}");
     }
-    assert!(dialler_registry.wait_for_eviction().await.contains("restore access to its original directory"));
+    assert!(!dialler_registry.is_evicted());
+}
+
+#[tokio::test]
+async fn only_a_registered_voter_evicts_the_dialler() {
+    for (is_voter, registered_instance, is_evicted) in [(true, 2, true), (false, 2, false), (true, 22, false)]
+    {
+        let (dialler, acceptor) = (options(1), options(2));
+        acceptor.peer_registry.register(1, 77).await.expect("first registration");
+        acceptor.peer_registry.set_is_voter(is_voter);
+        dialler.peer_registry.register(2, registered_instance).await.expect("first registration");
+        assert!(exchange_hello(dialler.clone(), 2, acceptor).await.0.is_err());
+        assert_eq!(dialler.peer_registry.is_evicted(), is_evicted, "{is_voter}, {registered_instance}");
+    }
 }

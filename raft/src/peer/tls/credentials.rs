@@ -26,7 +26,10 @@ pub struct Credentials {
 pub enum CredentialsError {
     #[error("invalid certificate or key: {0}")]
     InvalidKey(rustls::Error),
-    #[error("the certificate does not name this node: its subject alternative names must include {expected}")]
+    #[error(
+        "the certificate does not name this node: its subject alternative names must include {expected}; \
+         `flashsale certs --renew` issues one"
+    )]
     WrongName {
         /// The required subject alternative name.
         expected: String,

@@ -186,3 +186,62 @@ async fn open_removes_temp_files_and_keeps_unrelated_files() {
     let names = disk.list(&log_dir()).unwrap();
     assert_eq!(names, ["00000000000000000001.log", "made", "notes.txt"]);
 }
+
+const PURGED_TEXT: &[u8] = b"erika-mustermann";
+
+/// Returns a log whose current, recycled and spare files hold purged entries of shard 1. Shard 2 has live ones.
+async fn log_to_scrub(write_mode: WriteMode) -> (SimDisk, Log) {
+    let options = Options { on_fatal: FatalErrors::default().hook(), ..small_log_options(write_mode) };
+    let (disk, log, mut shard1) = new_log(options);
+    for index in 0..30 {
+        append_and_sync(&mut shard1, vec![entry(1, index, PURGED_TEXT.repeat(600))]).await.unwrap();
+        shard1.purge(log_id(1, index)).await.unwrap();
+    }
+    append_and_sync(&mut shard_log(&log, 2), entries(1, 0..3, 700)).await.unwrap();
+    (disk, log)
+}
+
+fn count_files_with_purged_text(disk: &SimDisk) -> usize {
+    let has_text = |bytes: &Vec<u8>| bytes.windows(PURGED_TEXT.len()).any(|window| window == PURGED_TEXT);
+    disk.file_paths().iter().map(|path| disk.contents(path)).filter(has_text).count()
+}
+
+#[tokio::test]
+async fn scrub_removes_purged_entries_from_recycled_files() {
+    let (disk, log) = log_to_scrub(WriteMode::BackgroundThreads).await;
+    tokio::try_join!(log.scrub(), log.scrub()).unwrap();
+    disk.crash(1);
+    drop(log);
+    assert_eq!(count_files_with_purged_text(&disk), 0);
+}
+
+#[tokio::test]
+async fn scrub_leaves_a_nearly_full_disk_alone() {
+    let (disk, log) = log_to_scrub(WriteMode::CallerThread).await;
+    let files = disk.file_paths();
+    disk.report_available_space(2 * u64::from(SEGMENT_BYTES));
+    assert!(log.scrub().await.unwrap_err().to_string().contains("free some space"));
+    assert_eq!(disk.file_paths(), files);
+}
+
+#[tokio::test(start_paused = true)]
+async fn power_cut_during_scrub_keeps_live_entries() {
+    for operation_count in 0..1_000 {
+        let (disk, log) = log_to_scrub(WriteMode::CallerThread).await;
+        assert!(count_files_with_purged_text(&disk) > 0);
+        disk.cut_power_after(operation_count);
+        let is_scrubbed = log.scrub().await.is_ok();
+        disk.crash(operation_count);
+        drop(log);
+        let log = open_log(&disk, WriteMode::CallerThread).unwrap();
+        assert_eq!(read_all_entries(&mut shard_log(&log, 2)).await, entries(1, 0..3, 700));
+        if !is_scrubbed {
+            log.scrub().await.unwrap();
+        }
+        assert_eq!(count_files_with_purged_text(&disk), 0, "power cut after {operation_count} operations");
+        if is_scrubbed {
+            return;
+        }
+    }
+    panic!("the scrub never finished");
+}

@@ -41,6 +41,7 @@ pub(super) struct QueuePublicStatus {
     waiting: Option<u64>,
     admitted_total: Option<u64>,
     estimated_wait_seconds: Option<u64>,
+    stock_unlikely_to_last: Option<bool>,
     opens_at: Option<String>,
     message: Option<String>,
 }
@@ -51,6 +52,8 @@ pub(super) struct DrawDetails {
     status: String,
     opens_at: Option<String>,
     closes_at: String,
+    #[serde(default)]
+    earlier_closing_times: Vec<String>,
     chain: String,
     round: u64,
     round_due_at: String,
@@ -91,6 +94,13 @@ pub(super) fn format_queue_status(status: QueuePublicStatus) -> String {
                 .estimated_wait_seconds
                 .map(|wait| format!("about {} for a new buyer", format_seconds(wait))),
         ),
+        (
+            "stock",
+            status
+                .stock_unlikely_to_last
+                .filter(|&is| is)
+                .map(|_| "unlikely to last for a new buyer".to_owned()),
+        ),
         ("opens", status.opens_at),
         ("message", status.message),
     ])
@@ -127,7 +137,7 @@ fn queue_lines(queue: QueueSettingsAndState) -> [LabeledLine; 9] {
     ]
 }
 
-fn draw_lines(draw: DrawDetails) -> [LabeledLine; 13] {
+fn draw_lines(draw: DrawDetails) -> [LabeledLine; 14] {
     let late_note = if draw.late { ", after the round was due: the draw is unproven" } else { "" };
     [
         ("draw", Some(draw.status)),
@@ -135,6 +145,7 @@ fn draw_lines(draw: DrawDetails) -> [LabeledLine; 13] {
         ("winners", draw.signature.as_ref().map(|_| draw.winners.to_string())),
         ("opens", draw.opens_at),
         ("closes", Some(draw.closes_at)),
+        ("moved from", Some(draw.earlier_closing_times.join(", ")).filter(|times| !times.is_empty())),
         // Show plain seconds, so that the value can be passed to the `--draw-delay-seconds` option.
         ("delay", Some(format!("{} seconds", draw.draw_delay_seconds))),
         ("chain", Some(draw.chain)),

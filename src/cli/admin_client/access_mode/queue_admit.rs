@@ -50,6 +50,9 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
         Some(path) => read_ids(path, args.column.as_deref())?,
         None => buyers::without_duplicates(args.buyers),
     };
+    if let Some(warning) = buyers::decimal_ids_warning(&buyer_ids) {
+        output::print_note(format_args!("warning: {warning}"));
+    }
     let buyer_count = buyer_ids.len();
     if args.dry_run {
         let json = || json!({ "group": group.name, "admitted": 0, "buyer_ids": buyer_ids }).to_string();

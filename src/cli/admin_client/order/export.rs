@@ -8,14 +8,14 @@ use serde_json::Value;
 
 use super::csv_writer::{self, MetadataKeyCounts, OrderCsvWriter};
 use super::query::{OrderDetails, OrderFilter, Paginator};
-use crate::admin_client::{ApiClient, ApiRequest, ConnectionArgs, Error};
+use crate::admin_client::{ApiClient, ApiRequest, ConnectionArgs, Error, cluster};
 use crate::output;
 
 /// Writes orders to stdout as CSV or JSON Lines, newest first.
 ///
 /// The export contains every matching order that was acknowledged before it started, including refunded and
 /// cancelled ones. If a node fails, the export continues on the next --url. The exit status is 0 only if the
-/// export is complete.
+/// export is complete, apart from the shards that --partial names.
 #[derive(Debug, clap::Args)]
 #[command(mut_arg("json", |json| json.help("Same as --format jsonl")))]
 pub struct Args {
@@ -27,6 +27,9 @@ pub struct Args {
     /// Time zone of the CSV's times and of a --since without an offset, such as Europe/Berlin.
     #[arg(long, value_name = "ZONE", value_parser = catalog::time::parse_zone)]
     timezone: Option<TimeZone>,
+    /// Export the shards that have a quorum, and name the others on stderr.
+    #[arg(long)]
+    partial: bool,
     /// Output format.
     #[arg(long, value_enum, default_value = "csv", ignore_case = true, conflicts_with = "json")]
     format: ExportFormat,
@@ -48,23 +51,53 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     if is_jsonl && args.csv != csv_writer::CsvOptions::default() {
         return Err(Error::Usage("--metadata-keys, --delimiter and --bom need --format csv".to_owned()));
     }
+    args.since.iter().for_each(|text| {
+        crate::admin_client::time_flags::warn_if_surprising("--since", text, args.timezone.as_ref())
+    });
     let since = args.since.map(|text| catalog::time::parse(&text, args.timezone.as_ref())).transpose();
     let since = since.map_err(|error| Error::Usage(format!("--since: {error}")))?;
-    let export =
-        OrderExport { api: args.connection.api_client()?, filter: args.filter, created_since: since };
-    export.check_group_has_products().await?;
+    let skipped_shards = if args.partial { unavailable_shards(&args.connection).await? } else { None };
+    let api = args.connection.api_client()?;
+    let export = OrderExport { api, filter: args.filter, created_since: since, skipped_shards };
+    // The group's products may be on a skipped shard.
+    if export.skipped_shards.is_none() {
+        export.check_group_has_products().await?;
+    }
     let result =
         if is_jsonl { export.write_jsonl().await } else { export.write_csv(args.csv, args.timezone).await };
-    let count =
-        result.inspect_err(|_| output::print_error(&"the export is incomplete; discard its output"))?;
+    let count = result.inspect_err(|error| {
+        output::print_error(&"the export is incomplete; discard its output");
+        if !args.partial && matches!(error, Error::Unavailable { .. }) {
+            output::print_note("--partial exports the shards that have a quorum");
+        }
+    })?;
     output::print_note(format_args!("exported {count} {}", if count == 1 { "order" } else { "orders" }));
+    if let Some(shards) = export.skipped_shards {
+        output::print_note(format_args!(
+            "warning: the export lacks the orders of the shards without a quorum: {shards}; restart their nodes, \
+             or see docs/operate/recovery.md"
+        ));
+    }
     Ok(())
+}
+
+/// Returns the shards without a leader, if any, separated by commas. Fails if no other shard is left.
+async fn unavailable_shards(connection: &ConnectionArgs) -> Result<Option<String>, Error> {
+    let (_, status) = cluster::fetch_healthiest_status(connection).await?;
+    let leaderless = status.shards.iter().filter(|shard| shard.leader.is_none());
+    let ids: Vec<_> = leaderless.map(|shard| shard.id.to_string()).collect();
+    if ids.len() == status.shards.len() {
+        return Err(Error::NoQuorum { shards: "any shard".to_owned() });
+    }
+    Ok((!ids.is_empty()).then(|| ids.join(",")))
 }
 
 struct OrderExport {
     api: ApiClient,
     filter: OrderFilter,
     created_since: Option<Timestamp>,
+    /// Fixed for the whole export, so that each shard is either complete or absent.
+    skipped_shards: Option<String>,
 }
 
 impl OrderExport {
@@ -121,8 +154,9 @@ impl OrderExport {
     ) -> Result<u64, Error> {
         // Request a consistent read for every page, because the export may switch to a lagging node if its
         // current node fails.
+        let request = self.filter.list_request().query("consistent", Some("true"));
         let mut paginator =
-            Paginator::new(&self.api, self.filter.list_request().query("consistent", Some("true")));
+            Paginator::new(&self.api, request.query("skip_shards", self.skipped_shards.as_ref()));
         let mut count = 0;
         while let Some(page) = paginator.next_page::<OrderDetails>().await? {
             for (details, json) in page {

@@ -5,7 +5,7 @@ use clap::builder::BoolishValueParser;
 use jiff::tz::TimeZone;
 use serde_json::{Value, json};
 
-use crate::admin_client::Error;
+use crate::admin_client::{Error, time_flags};
 pub(in crate::admin_client) use config::product_input::{now, parse_time};
 
 /// A product's editable fields.
@@ -145,6 +145,7 @@ impl SaleScheduleArgs {
             [("opens_at", &self.opens_at, "now"), ("closes_at", &self.closes_at, "never")]
         {
             let Some(text) = flag_value.as_deref().or(body[field].as_str()) else { continue };
+            time_flags::warn_if_surprising(field, text, self.timezone.as_ref());
             body[field] = match parse_time(text, self.timezone.as_ref()) {
                 _ if text.eq_ignore_ascii_case(unset_keyword) => Value::Null,
                 Ok(time) => time.to_string().into(),

@@ -16,6 +16,7 @@ const CANCEL_GRACE_PERIOD: Duration = Duration::from_secs(15 * 60);
 /// The payment-related fields of a reservation.
 #[derive(Debug, Deserialize)]
 struct ReservationResponse {
+    status: String,
     order_id: Option<String>,
     payment: Option<ReservationPayment>,
 }
@@ -29,25 +30,44 @@ struct ReservationPayment {
 }
 
 impl ReservationPayment {
+    fn is_open(&self) -> bool {
+        !matches!(self.status.as_str(), "authorized" | "declined")
+    }
+
     /// Returns whether the payment is still being processed or cancelled.
     fn is_in_progress(&self, now: SystemTime) -> bool {
-        let is_open = !matches!(self.status.as_str(), "authorized" | "declined");
         let pay_by = humantime::parse_rfc3339(&self.pay_by).unwrap_or(UNIX_EPOCH);
-        is_open && now < pay_by + CANCEL_GRACE_PERIOD
+        self.is_open() && now < pay_by + CANCEL_GRACE_PERIOD
     }
 }
 
-impl OrderSource for ApiClient {
+pub(super) struct ClusterOrders {
+    pub(super) api: ApiClient,
+    /// A paused cluster finishes its open payments when it resumes, however old they are. Reporting one would
+    /// make the operator refund a purchase that is about to get its order.
+    pub(super) is_paused: bool,
+}
+
+/// Returns whether the cluster is paused after a restore.
+pub(super) async fn is_paused(api: &ApiClient) -> Result<bool, Error> {
+    Ok(api.call(ApiRequest::get("/v1/cluster")).await?.json::<serde_json::Value>()?["paused"] == true)
+}
+
+impl OrderSource for ClusterOrders {
     type Error = Error;
 
     async fn reservation_progress(&self, reservation: &str) -> Result<ReservationProgress, Error> {
         let Ok(id) = reservation.parse::<ReservationId>() else { return Ok(ReservationProgress::Closed) };
         let Some(fetched) =
-            get_optional::<ReservationResponse>(self, format!("/v1/reservations/{id}")).await?
+            get_optional::<ReservationResponse>(&self.api, format!("/v1/reservations/{id}")).await?
         else {
             return Ok(ReservationProgress::Closed);
         };
-        if let Some(payment) = fetched.payment.filter(|payment| payment.is_in_progress(SystemTime::now())) {
+        // After a restore, a reservation stays `paying` past its deadline until the provider has answered.
+        let may_be_overdue = self.is_paused || fetched.status == "paying";
+        if let Some(payment) = fetched.payment
+            && (payment.is_in_progress(SystemTime::now()) || (may_be_overdue && payment.is_open()))
+        {
             return Ok(ReservationProgress::InProgress { attempt: payment.attempt });
         }
         let Some(order) = fetched.order_id.and_then(|order| order.parse().ok()) else {
@@ -57,13 +77,13 @@ impl OrderSource for ApiClient {
     }
 
     async fn paid_order(&self, order: OrderId) -> Result<Option<PaidOrder>, Error> {
-        let order = get_optional::<Order>(self, format!("/v1/orders/{order}")).await?;
+        let order = get_optional::<Order>(&self.api, format!("/v1/orders/{order}")).await?;
         Ok(order.and_then(|order| to_paid_order(&order, 0)))
     }
 
     async fn is_refund_pending(&self, refund: &str) -> Result<bool, Error> {
         let Ok(id) = refund.parse::<RefundId>() else { return Ok(false) };
-        let refund = get_optional::<Refund>(self, format!("/v1/refunds/{id}")).await?;
+        let refund = get_optional::<Refund>(&self.api, format!("/v1/refunds/{id}")).await?;
         Ok(refund.is_some_and(|refund| refund.status == "pending"))
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use catalog::money::format_with_currency;
-use payment::reconcile::{Difference, ReconciliationReport};
+use payment::reconcile::{Difference, PaymentsWithoutOrder, ReconciliationReport};
 use serde_json::{Value, json};
 
 use crate::output::escape_for_terminal;
@@ -20,6 +20,20 @@ pub(super) fn to_text(
         .collect();
     if report.unlisted_difference_count > 0 {
         lines.push(format!("and {} more", report.unlisted_difference_count));
+    }
+    for (product, payments) in &report.without_order_by_product {
+        let PaymentsWithoutOrder { count, units, unknown_quantity_count, listed } = payments;
+        let units = match unknown_quantity_count {
+            0 => format!("{units} units"),
+            unknown => format!("{units} units plus those of {unknown} payments without a quantity"),
+        };
+        lines.push(escape_for_terminal(&format!(
+            "product {product}: {count} payments have no order, for {units}"
+        )));
+        lines.extend(listed.iter().map(|(intent, quantity)| {
+            let quantity = quantity.map_or_else(|| "unknown".to_owned(), |quantity| quantity.to_string());
+            escape_for_terminal(&format!("  {intent}  quantity {quantity}"))
+        }));
     }
     let ReconciliationReport {
         order_count, intent_count, foreign_intent_count: unrelated_payment_count, ..
@@ -86,8 +100,17 @@ fn describe_difference(difference: &Difference, currency_by_payment: &HashMap<St
 
 pub(super) fn to_json(report: &ReconciliationReport) -> Value {
     let differences: Vec<Value> = report.differences.iter().map(difference_json).collect();
+    let by_product = report.without_order_by_product.iter().map(|(product, payments)| {
+        let listed =
+            payments.listed.iter().map(|(id, quantity)| json!({"payment_id": id, "quantity": quantity}));
+        json!({
+            "product_id": product, "count": payments.count, "units": payments.units,
+            "without_quantity": payments.unknown_quantity_count, "payments": Value::from_iter(listed),
+        })
+    });
     json!({
         "ok": report.is_clean(),
+        "by_product": Value::from_iter(by_product),
         "differences": differences,
         "unlisted": report.unlisted_difference_count,
         "orders": report.order_count,

@@ -19,7 +19,7 @@ const NODE_LOSS_PERCENT: u64 = 40;
 #[derive(Clone, Copy, Debug)]
 enum ChangeScenario {
     AddAndRemove,
-    /// Removes a node while it is being added.
+    /// Aborts an addition or a replacement, or removes a node while it is being added.
     CancelAddition,
     ChangeReplicaCount,
     ReplaceNode,
@@ -59,6 +59,7 @@ pub(super) async fn run(client: SimClient, may_reduce_redundancy: bool) {
         match scenario {
             AddAndRemove => operator.add_and_remove(false).await,
             AddAndRemoveGateway => operator.add_and_remove(true).await,
+            CancelAddition if client.rng.percent_chance(40) => operator.abort_replacement().await,
             CancelAddition => operator.cancel_addition().await,
             ChangeReplicaCount => operator.change_replica_count().await,
             ReplaceNode => operator.replace_random_node().await,
@@ -99,7 +100,19 @@ impl ClusterOperator {
             self.client.sleep_random_ms(50, 300).await;
         }
         self.client.sleep_random_ms(0, 600).await;
-        self.remove_node(new_nodes[0]).await;
+        if self.client.rng.percent_chance(50) {
+            self.begin_node_departure(new_nodes[0]);
+            self.send_until_done(MembershipRequest::Change(ClusterChange::Abort)).await;
+            // The addition may have completed before the abort.
+            let removal = MembershipRequest::Change(ClusterChange::Remove { node: new_nodes[0] });
+            if self.send(&removal).await == Some(true) {
+                self.client.env.timeline.increment("additions aborted");
+            }
+            self.send_until_done(removal).await;
+            self.finish_node_departure(new_nodes[0]).await;
+        } else {
+            self.remove_node(new_nodes[0]).await;
+        }
         self.client.env.timeline.increment("additions cancelled");
     }
 
@@ -151,25 +164,61 @@ impl ClusterOperator {
         self.client.env.timeline.increment("nodes removed");
     }
 
-    async fn replace_random_node(&self) {
+    /// Chooses a node to replace, and starts a new one.
+    fn prepare_replacement(&self) -> Option<NodeReplacement> {
         let (env, rng) = (&self.client.env, &self.client.rng);
         let shard = *rng.choose(&Vec::from_iter((0..env.shard_count).map(ShardId)));
         let voters = Vec::from_iter(env.checker.borrow().membership_check.voters(shard));
         // A replacement needs a quorum without the old node.
         if voters.len() < 3 {
-            return;
+            return None;
         }
-        let (old_node, new_node) = (*rng.choose(&voters), self.layout().request_new_nodes(1, false)[0]);
-        self.begin_node_departure(old_node);
-        self.send_until_done(MembershipRequest::Replace(NodeReplacement {
-            old: old_node,
-            new: new_node,
-            address: peer_address(new_node).to_string(),
-        }))
-        .await;
-        self.layout().nodes.push(new_node);
-        self.finish_node_departure(old_node).await;
-        env.timeline.increment("nodes replaced");
+        let (old, new) = (*rng.choose(&voters), self.layout().request_new_nodes(1, false)[0]);
+        Some(NodeReplacement { old, new, address: peer_address(new).to_string() })
+    }
+
+    async fn replace_random_node(&self) {
+        let Some(replacement) = self.prepare_replacement() else { return };
+        let NodeReplacement { old, new, .. } = replacement;
+        self.begin_node_departure(old);
+        self.send_until_done(MembershipRequest::Replace(replacement)).await;
+        self.layout().nodes.push(new);
+        self.finish_node_departure(old).await;
+        self.client.env.timeline.increment("nodes replaced");
+    }
+
+    /// Aborts a replacement whose requests keep arriving. Either may win, but exactly one node must stay.
+    async fn abort_replacement(&self) {
+        let Some(replacement) = self.prepare_replacement() else { return };
+        let NodeReplacement { old, new, .. } = replacement;
+        self.layout().leaving_nodes.extend([old, new]);
+        let request = MembershipRequest::Replace(replacement);
+        while self.send(&request).await.is_none() {
+            self.client.sleep_random_ms(50, 300).await;
+        }
+        let replace = async {
+            loop {
+                self.client.sleep_random_ms(50, 300).await;
+                match self.send_for_result(&request).await {
+                    Some(Ok(true)) => return (new, old),
+                    Some(Err(reason)) if reason.contains("cannot be reused") => return (old, new),
+                    _ => {}
+                }
+            }
+        };
+        let abort = async {
+            self.client.sleep_random_ms(0, 1_500).await;
+            self.send_until_done(MembershipRequest::Change(ClusterChange::Abort)).await;
+        };
+        let ((staying, retired), ()) = futures_util::future::join(replace, abort).await;
+        self.layout().leaving_nodes.remove(&staying);
+        self.layout().nodes.push(new);
+        self.finish_node_departure(retired).await;
+        self.client.env.timeline.increment(if retired == new {
+            "replacements aborted"
+        } else {
+            "nodes replaced"
+        });
     }
 
     /// Allows the cluster to evict `node`, and sometimes makes the node fail permanently.
@@ -221,6 +270,11 @@ impl ClusterOperator {
 
     /// Sends `request` once. Returns whether the change is done, or `None` if the request failed.
     async fn send(&self, request: &MembershipRequest) -> Option<bool> {
+        self.send_for_result(request).await?.ok()
+    }
+
+    /// Like [`ClusterOperator::send`], but tells a node's error from a lost response.
+    async fn send_for_result(&self, request: &MembershipRequest) -> Option<Result<bool, String>> {
         let (request, timeline) = (request.clone(), Rc::clone(&self.client.env.timeline));
         let call = self.client.call_random_node(move |node, _| async move {
             let (is_done, result_text) = match &request {
@@ -234,7 +288,7 @@ impl ClusterOperator {
                 }
             };
             timeline.log(format_args!("node {} reports {result_text}", node.config().node));
-            is_done
+            Some(is_done.ok_or(result_text))
         });
         call.await
     }

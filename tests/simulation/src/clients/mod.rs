@@ -76,6 +76,13 @@ impl ClientDriver {
         driver
     }
 
+    /// Spawns an operator for each shard, who resumes it.
+    pub(crate) fn resume_shards(&self) {
+        for shard in (0..self.env.shard_count).map(ShardId) {
+            self.spawn("resume", |client| shop_operator::resume_shard(client, shard));
+        }
+    }
+
     /// Spawns an operator that changes the cluster until the clients are stopped.
     pub(crate) fn start_cluster_changes(&self, may_reduce_redundancy: bool) {
         self.spawn("cluster operator", |client| cluster_operator::run(client, may_reduce_redundancy));

@@ -1,12 +1,12 @@
 //! A simulated shop operator. It creates the products, then periodically adjusts stock, edits the products
-//! and requests event replays.
+//! and requests event replays. After a restore, it resumes the shards.
 
 use engine::command::{
     AdjustStock, ChangeGroup, ChangeStatus, ChangeStock, GroupChange, SaveProduct, StatusChange, StockChange,
 };
 use engine::{
-    AdjustmentId, Command, CommandResult, ProductDetails, Query, ScopedIdempotencyKey, ShardResponse,
-    UnixMillis,
+    AdjustmentId, Command, CommandResult, ProductDetails, Query, ScopedIdempotencyKey, ShardId,
+    ShardResponse, UnixMillis,
 };
 use node::delivery::ReplayStart;
 use node::shard::request::ShardOp;
@@ -33,6 +33,16 @@ pub(super) async fn run(client: SimClient) {
             adjust_stock(&client, client.rng.choose(&env.catalog.products), round).await;
             edit_catalog(&client, round).await;
         }
+    }
+}
+
+/// Resumes `shard` after a review of a few seconds. The command needs state machine version 3, so in a rolling
+/// upgrade this finishes only once the shard has activated that version.
+pub(super) async fn resume_shard(client: SimClient, shard: ShardId) {
+    client.sleep_random_ms(0, 6_000).await;
+    while !matches!(client.submit(shard, Command::ResumeShard, None).await, Some(CommandResult::Done { .. }))
+    {
+        client.sleep_random_ms(200, 600).await;
     }
 }
 

@@ -8,7 +8,7 @@ use std::fmt;
 use std::rc::Rc;
 
 use draw::LocalRandomnessBeacon;
-use engine::{ApplyOutcome, CommandSuccess, ReservationId, ShardId};
+use engine::{ApplyOutcome, CommandSuccess, ReservationId, Shard, ShardId};
 use node::shard::message::CommittedEntry;
 use node::shard::request::LeaderRequest;
 use raft::members::Members;
@@ -141,6 +141,15 @@ impl InvariantChecker {
         is_new
     }
 
+    /// Records that `shard` starts paused, from a backup that consists of `entry`.
+    pub(crate) fn on_paused_restore(&mut self, shard: ShardId, entry: &CommittedEntry) {
+        let mut backup = Shard::new(shard);
+        entry.batch.iter().for_each(|numbered| backup.apply_without_events(&numbered.batch, &mut Vec::new()));
+        self.on_applied(entry.log_id.leader_id.node_id, shard, entry, backup.state_hash());
+        self.reference_shards.get_mut(&shard).expect("every shard has a reference copy").mark_restored();
+        self.expiry_check.paused_shards.insert(shard);
+    }
+
     /// Starts to record the expected state of each order, to check that archiving does not alter it. Must be
     /// called before any order is archived.
     pub(crate) fn start_order_history(&mut self) {
@@ -235,6 +244,7 @@ impl InvariantChecker {
                     inventory.process_and_find_violations(&effects.events, &effects.changed_products),
                 );
                 violations.extend(self.fairness_check.violations(shard, &effects));
+                violations.extend(self.expiry_check.check_pause(now, shard, &effects, &self.timeline));
                 violations.extend(self.expiry_check.check_events(now, &effects.events));
                 violations.extend(reservation_edits::violations(&effects));
                 coverage::counters_for_entry(&effects).for_each(|counter| self.timeline.increment(counter));

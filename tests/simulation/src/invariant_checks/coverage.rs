@@ -10,9 +10,9 @@ use engine::{ApplyOutcome, Command, Event, EventPayload};
 
 use super::reference_shard::LogEntryEffects;
 
-/// Counters that must be incremented at least once per 50 runs. They cover replica placement, cluster changes
-/// and stock lanes. A lane is one shard's share of a product's stock.
-const COMMON_COUNTERS: [&str; 17] = [
+/// Counters that must be incremented at least once per 50 runs. They cover replica placement, cluster changes,
+/// restores and stock lanes. A lane is one shard's share of a product's stock.
+const COMMON_COUNTERS: [&str; 20] = [
     "responses from nodes without a replica",
     "responses from gateways",
     "nodes added",
@@ -20,6 +20,9 @@ const COMMON_COUNTERS: [&str; 17] = [
     "nodes replaced",
     "replica counts changed",
     "replicas deleted",
+    "upgrades from rules 2",
+    "paused shards resumed",
+    "holds expired by a resume",
     "lanes: purchases",
     "lanes: holds expired",
     "lanes: restocks",
@@ -58,13 +61,17 @@ pub(crate) fn counters_below_minimum(counts: &BTreeMap<String, u64>, run_count: 
 pub(super) fn counters_for_entry(effects: &LogEntryEffects<'_>) -> impl Iterator<Item = &'static str> {
     let applied = effects.batch.proposals.iter().zip(&effects.outcomes);
     let successful_proposals = applied.filter(|(_, outcome)| matches!(outcome, ApplyOutcome::Done(_)));
+    let version = effects.batch.state_machine_version;
     let command_counters =
-        successful_proposals.filter_map(|(proposal, _)| counter_for_command(&proposal.command));
+        successful_proposals.filter_map(move |(proposal, _)| counter_for_command(&proposal.command, version));
     command_counters.chain(effects.events.iter().filter_map(counter_for_event))
 }
 
-fn counter_for_command(command: &Command) -> Option<&'static str> {
+fn counter_for_command(command: &Command, state_machine_version: u16) -> Option<&'static str> {
     Some(match command {
+        Command::UpgradeStateMachine(upgrade) if state_machine_version == 2 && upgrade.version > 2 => {
+            "upgrades from rules 2"
+        }
         Command::EditReservation(_) => "holds edited",
         Command::AbandonPayment(_) => "payments abandoned",
         Command::ReturnUnits(_) => "returns",

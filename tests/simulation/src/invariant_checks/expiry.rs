@@ -8,11 +8,16 @@
 //! Also checks that a payment times out between its deadline and the end of a grace period. At the deadline,
 //! the leader reads the payment from the payment provider once more. That read shows whether the buyer
 //! finished 3-D Secure in time. If the buyer did, the payment must not time out before the grace period ends.
+//!
+//! A restored shard must neither create nor expire a hold until the operator resumes it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use engine::view::{PaymentError, ReservationStatus, ReservationView};
-use engine::{Event, EventPayload, ReservationId, ShardId, UnixMillis};
+use engine::{ApplyOutcome, Command, Event, EventPayload, ReservationId, ShardId, UnixMillis};
+
+use super::reference_shard::LogEntryEffects;
+use crate::timeline::RunTimeline;
 
 /// Maximum lateness in a healthy cluster, in addition to 0.1% of the hold's duration.
 const LATENESS_MAX_MS: u64 = 1_000;
@@ -44,6 +49,8 @@ pub(crate) struct ExpiryCheck {
     authenticated_at: BTreeMap<(ReservationId, u8), u64>,
     /// The payment attempts whose timeout has been checked.
     checked_timeouts: BTreeSet<(ReservationId, u8)>,
+    /// The restored shards that the operator has yet to resume.
+    pub(super) paused_shards: BTreeSet<ShardId>,
     /// Largest message delay that a fault has allowed so far, in milliseconds.
     pub(crate) max_delay_ms: u64,
     /// Start of the current fault-free period, or `None` during a fault.
@@ -61,6 +68,40 @@ impl ExpiryCheck {
     /// Records that the provider has accepted the buyer's response to a 3-D Secure challenge.
     pub(crate) fn on_authenticated(&mut self, reservation: ReservationId, attempt: u8, now: u64) {
         self.authenticated_at.entry((reservation, attempt)).or_insert(now);
+    }
+
+    /// Returns a violation if an entry of a paused shard changes a reservation. No client knows those of the
+    /// backup, so only an expiry or a sale could do that.
+    pub(super) fn check_pause(
+        &mut self,
+        now: u64,
+        shard: ShardId,
+        effects: &LogEntryEffects<'_>,
+        timeline: &RunTimeline,
+    ) -> Option<String> {
+        if !self.paused_shards.contains(&shard) {
+            return None;
+        }
+        let mut changed = effects.events.iter().filter_map(|event| match &event.payload {
+            EventPayload::Reservation(view) => Some(view),
+            _ => None,
+        });
+        let is_resumed = effects.batch.proposals.iter().zip(&effects.outcomes).any(|(proposal, outcome)| {
+            matches!((&proposal.command, outcome), (Command::ResumeShard, ApplyOutcome::Done(_)))
+        });
+        if !is_resumed {
+            return changed
+                .next()
+                .map(|view| format!("pause: shard {shard} is not resumed, but changed {view:?}"));
+        }
+        self.paused_shards.remove(&shard);
+        timeline.increment("paused shards resumed");
+        let expired = changed.filter(|view| view.status == ReservationStatus::Expired);
+        timeline.increment_by("holds expired by a resume", expired.count() as u64);
+        // The lateness of an overdue hold counts from now.
+        let holds = self.held_at_and_deadline.iter_mut().filter(|(id, _)| id.shard() == shard);
+        holds.for_each(|(_, (held_at, _))| *held_at = now);
+        None
     }
 
     /// Processes events applied at `now` and returns any violations.
@@ -105,7 +146,8 @@ impl ExpiryCheck {
             // During a payment, the payment's deadline applies instead of the hold's.
             return None;
         }
-        let applied_at = *self.applied_at.get(&view.id)?;
+        // Only the first event counts. A late change to a payment attempt repeats the status.
+        let applied_at = self.applied_at.remove(&view.id)?;
         // A hold can be edited, or resume after a failed payment, when its deadline has already passed. Its
         // lateness then counts from that moment.
         let due = (applied_at + duration).max(held_at);
@@ -213,6 +255,15 @@ mod tests {
                 .is_empty()
         };
         assert!(is_valid(5_100) && !is_valid(4_000) && !is_valid(7_000));
+    }
+
+    #[test]
+    fn repeated_expired_status_is_not_a_late_expiry() {
+        let mut check = expiry_check_with_hold(&sample_reservation(1, ReservationStatus::Held));
+        for now in [5_000, 9_000] {
+            let event = reservation_event(now, sample_reservation(1, ReservationStatus::Expired));
+            assert!(check.check_events(now, &[event]).is_empty(), "at {now}");
+        }
     }
 
     #[test]

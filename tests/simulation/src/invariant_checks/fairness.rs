@@ -43,6 +43,10 @@ impl FairnessCheck {
 
     /// Returns a message for each reservation that a Raft log entry granted out of arrival order.
     pub(crate) fn violations(&mut self, shard: ShardId, effects: &LogEntryEffects<'_>) -> Vec<String> {
+        // Term 0 is a backup's, whose requests another cluster received.
+        if effects.leader.term == 0 {
+            return Vec::new();
+        }
         let leader_term = LeaderTerm::from(effects.leader);
         let mut violations = Vec::new();
         for (proposal, outcome) in effects.batch.proposals.iter().zip(&effects.outcomes) {

@@ -26,5 +26,10 @@ pub(super) fn sample_reservation(number: u64, status: ReservationStatus) -> Rese
 }
 
 pub(super) fn reservation_event(time: u64, view: ReservationView) -> Event {
-    Event { sequence: 1, occurred_at: UnixMillis(time), payload: EventPayload::Reservation(Box::new(view)) }
+    Event {
+        sequence: 1,
+        restore_id: engine::OmittedIfDefault(0),
+        occurred_at: UnixMillis(time),
+        payload: EventPayload::Reservation(Box::new(view)),
+    }
 }

@@ -213,7 +213,7 @@ fn creation_index(reference: &ReferenceShard, op: &ShardOp) -> Option<Option<u64
             _ => None,
         },
         ShardOp::Query(Query::EventSequence | Query::ArchiveGeneration | Query::CanErase(_)) => None,
-        ShardOp::Query(Query::Lane(_) | Query::LaneTerms(_)) => None,
+        ShardOp::Query(Query::Lane(_) | Query::LaneTerms(_) | Query::Recovery) => None,
         ShardOp::Query(Query::CasRegister | Query::Access(_) | Query::Entry(..)) => None,
     }
 }

@@ -92,6 +92,13 @@ impl ReferenceShard {
         &self.state
     }
 
+    /// Replaces the state after the last entry with its paused restore.
+    pub(super) fn mark_restored(&mut self) {
+        self.state.mark_restored(true);
+        self.entries.values_mut().next_back().expect("the backup has an entry").state_hash =
+            self.state.state_hash();
+    }
+
     /// Starts to track the state of each order. Call this before any order is archived.
     pub(super) fn start_order_history(&mut self) {
         self.order_history = Some(OrderHistory::new(&self.state.snapshot()));

@@ -116,7 +116,7 @@ impl ClientNetwork {
         process.spawn_job(move |node| async move {
             let deadline = Instant::now() + request_timeout;
             let response = match body {
-                ClientRequest::Op(shard, op) => node.request_with_archive(shard, op, deadline).await,
+                ClientRequest::Op(shard, op) => node.request_with_archive(shard, op, None, deadline).await,
                 ClientRequest::EraseBuyer(buyer) => {
                     let result = node.erase_buyer(&buyer, deadline).await;
                     result.map(|erased| erased.map_or_else(CommandResult::Refused, |()| EMPTY_SUCCESS))

@@ -36,6 +36,7 @@ pub(super) fn node_payment_config(base_url: &str, plan: &PaymentProviderPlan) ->
         timeouts,
         refund_recheck_interval: seconds(24 * 60 * 60),
         payment_window: seconds(plan.payment_window_secs),
+        redirect_window: seconds(plan.payment_window_secs),
         event_poll_interval: seconds(3),
     }
 }

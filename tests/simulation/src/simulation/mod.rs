@@ -5,6 +5,7 @@ mod final_checks;
 mod nemesis;
 mod plan;
 mod replica_placement_checks;
+mod restore;
 mod scaling_plan;
 #[expect(clippy::module_inception, reason = "the module is named after its main type")]
 mod simulation;

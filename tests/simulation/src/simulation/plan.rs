@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use engine::{INITIAL_STATE_MACHINE_VERSION, MAX_STATE_MACHINE_VERSION};
 use node::event_journal::JournalRetention;
 use node::{Config, NodeAttributes, RaftTiming, Role};
 
@@ -147,8 +148,12 @@ pub(crate) struct RunPlan {
     pub(crate) fault_duration_factor: u64,
     pub(crate) payment_provider: Option<PaymentProviderPlan>,
     /// The time of the rolling upgrade, if the run has one. It is within the fault phase. Until then,
-    /// [`LAST_UPGRADED_NODE`] supports only state machine version 1.
+    /// [`LAST_UPGRADED_NODE`] supports state machine versions only up to `old_version`.
     pub(crate) upgrade_at_ms: Option<u64>,
+    /// The state machine version before the rolling upgrade, or that of the backup.
+    pub(super) old_version: u16,
+    /// Whether the cluster starts from a backup, and is paused until the operator resumes it.
+    pub(super) is_restored: bool,
     pub(crate) event_receiver: EventReceiverSettings,
     /// Age at which a node deletes the stored events that consumers have acknowledged.
     pub(crate) event_retention: Duration,
@@ -177,6 +182,8 @@ const SHORT_RETENTION_PERCENT: u64 = 20;
 const ACCESS_SALES_PERCENT: u64 = 30;
 /// Percentage of runs that start as a rolling upgrade.
 const UPGRADE_PERCENT: u64 = 15;
+/// Among the runs without an upgrade or access sales, the percentage that start from a paused restore.
+const RESTORE_PERCENT: u64 = 20;
 /// The node that is upgraded last in a rolling upgrade.
 pub(super) const LAST_UPGRADED_NODE: u64 = 1;
 
@@ -227,6 +234,8 @@ impl RunPlan {
             fault_interval_ms: min_interval..=min_interval * 4,
             payment_provider,
             upgrade_at_ms,
+            old_version: INITIAL_STATE_MACHINE_VERSION,
+            is_restored: false,
             log_segment_bytes: *rng.choose(&[64 << 10, 128 << 10, 1 << 20]),
             log_cache_bytes: *rng.choose(&[4 << 10, 64 << 10, 4 << 20]),
             snapshot_log_bytes: *rng.choose(&[1 << 10, 4 << 10, 16 << 10, 64 << 10, 1 << 20]),
@@ -262,6 +271,16 @@ impl RunPlan {
                 rng.percent_chance(JOINT_CONSENSUS_KILL_PERCENT).then_some(FaultKind::KillInJointConsensus),
             );
         }
+        self
+    }
+
+    /// Chooses whether the run starts from a backup, and the version of that backup or of the old node.
+    pub(super) fn with_origin(mut self, rng: &SimRng) -> RunPlan {
+        // A restore needs every node to be upgraded, and the checks of access lists do not model the pause.
+        self.is_restored =
+            self.upgrade_at_ms.is_none() && !self.has_access_sales && rng.percent_chance(RESTORE_PERCENT);
+        let newest = MAX_STATE_MACHINE_VERSION - u16::from(!self.is_restored);
+        self.old_version = *rng.choose(&Vec::from_iter(INITIAL_STATE_MACHINE_VERSION..=newest));
         self
     }
 
@@ -313,11 +332,12 @@ impl RunPlan {
                 max_age: self.event_retention,
                 ..JournalRetention::default()
             },
+            is_bootstrap_allowed: true,
             archive_after: self.archive_phase.map(|_| Duration::ZERO),
             max_state_machine_version: if runs_old_version {
-                engine::INITIAL_STATE_MACHINE_VERSION
+                self.old_version
             } else {
-                engine::MAX_STATE_MACHINE_VERSION
+                MAX_STATE_MACHINE_VERSION
             },
         }
     }

@@ -8,6 +8,7 @@ use node::Config;
 use node::event_journal::JournalRetention;
 
 use super::plan::RunPlan;
+use super::restore;
 use super::scaling_plan::{RunFocus, ScalePlan};
 use crate::clients::{AccessSale, ClientDriver, ClientEnv, LaneSale, SimCatalog};
 use crate::clock::SimClock;
@@ -124,11 +125,13 @@ impl Simulation {
     /// Builds the simulation for `seed`. If `is_verbose`, the timeline is printed during the run.
     pub(crate) fn new(seed: u64, node_count: u64, focus: Option<RunFocus>, is_verbose: bool) -> Simulation {
         let (rng, clock) = (SimRng::new(seed), SimClock::default());
-        // Access lists and cluster scaling get their own random number generators, so that their choices do
-        // not change the rest of the run.
+        // Access lists, cluster scaling and the cluster's origin get their own random number generators, so
+        // that their choices do not change the rest of the run.
         let (access_rng, scale_rng) = (SimRng::new(seed).fork("access"), SimRng::new(seed).fork("scale"));
         let scale_plan = ScalePlan::random(&scale_rng, node_count, focus);
-        let plan = RunPlan::random(&rng.fork("plan"), node_count).with_scale(scale_plan, &scale_rng);
+        let plan = RunPlan::random(&rng.fork("plan"), node_count)
+            .with_scale(scale_plan, &scale_rng)
+            .with_origin(&SimRng::new(seed).fork("origin"));
         let timeline = Rc::new(RunTimeline::new(clock.clone(), is_verbose));
         let mut checker =
             InvariantChecker::new(clock.clone(), Rc::clone(&timeline), plan.shard_count, plan.event_receiver);
@@ -189,11 +192,17 @@ impl Simulation {
             known_orders: RefCell::default(),
             may_start_work: Cell::new(true),
         };
+        let backup = plan
+            .is_restored
+            .then(|| restore::backup_batches(&client_env.catalog, plan.shard_count, plan.old_version));
         let clients = ClientDriver::new(client_env, plan.buyer_count, rng.fork("crowd"));
+        if plan.is_restored || plan.upgrade_at_ms.is_some() {
+            clients.resume_shards();
+        }
         timeline.log(format_args!("seed {seed}: {plan:?}"));
         let watchdog = Watchdog::start();
         let (step_order_rng, restart_rng) = (rng.fork("order"), rng.fork("restarts"));
-        Simulation {
+        let sim = Simulation {
             plan,
             clock,
             timeline,
@@ -214,7 +223,9 @@ impl Simulation {
             step_order_rng,
             restart_rng,
             scale_rng,
-        }
+        };
+        backup.into_iter().for_each(|batches| restore::restore(&sim, batches));
+        sim
     }
 
     /// Returns whether no invariant has been violated so far. A run stops at its first violation, because

@@ -17,7 +17,7 @@ struct SimulationSummary {
 fn find_violations(node_count: u64, bug: &str, seeds_max: u64) -> Vec<String> {
     // Few seeds expose `late-twin`, a delayed duplicate of a refused request. To save time, start at a seed
     // that exposed it before. If that seed no longer does, the search continues.
-    let first_seed = if bug == "late-twin" { "167" } else { "1" };
+    let first_seed = if bug == "late-twin" { "224" } else { "1" };
     // Runs are slower if they change cluster membership or split a product's stock over shards (`lanes`). So
     // enable each of those features only for the bug that needs it.
     let focus = match bug {

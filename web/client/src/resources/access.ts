@@ -1,5 +1,5 @@
 import { FlashsaleError } from "../error.js";
-import type { RequestOptions, WaitOptions } from "../options.js";
+import type { IdempotentOptions, RequestOptions, WaitOptions } from "../options.js";
 import { persistent, poll } from "../poll.js";
 import { stream, type Stream } from "../stream.js";
 import { type Transport, v1 } from "../transport.js";
@@ -62,13 +62,12 @@ export const queue = (transport: Transport) => ({
 });
 
 export const waitlist = (transport: Transport) => ({
-    /** Joins the product's waitlist. Joining again returns the same entry. */
+    /** Joins the product's waitlist. Joining again returns the same entry, until that entry has ended. */
     join: (
         productId: string,
         body: api.WaitlistRequest = {},
-        options?: RequestOptions,
-    ): Promise<api.WaitlistEntry> =>
-        transport.send({ method: "POST", path: v1`/products/${productId}/waitlist`, body }, options),
+        options?: IdempotentOptions,
+    ): Promise<api.WaitlistEntry> => transport.post(v1`/products/${productId}/waitlist`, body, options),
 
     /** Returns the buyer's entry. */
     retrieve: (productId: string, options?: RequestOptions): Promise<api.WaitlistEntry> =>

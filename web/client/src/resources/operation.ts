@@ -31,6 +31,14 @@ export const cluster = (transport: Transport) => ({
     /** Returns the nodes, and the leader and replicas of each shard. */
     retrieve: (options?: RequestOptions): Promise<api.ClusterStatus> => transport.get(v1`/cluster`, options),
 
+    /** Removes erased buyers from every node's log, which can take five minutes. Check `done` in the result. */
+    compact: (options?: RequestOptions): Promise<api.Compaction> =>
+        transport.send({ method: "POST", path: v1`/cluster/compactions`, timeout: 310_000 }, options),
+
+    /** Resumes sales and payments after `flashsale restore --paused`. */
+    resume: (options?: RequestOptions): Promise<api.ClusterStatus> =>
+        transport.send({ method: "POST", path: v1`/cluster/resume` }, options),
+
     /** Recounts every replica, which can take a minute. */
     audit: (query?: api.AuditQuery, options?: RequestOptions): Promise<api.AuditReport> =>
         transport.send({ method: "GET", path: v1`/audit`, query, timeout: 120_000 }, options),

@@ -110,6 +110,10 @@ export const shop = (transport: Transport) => ({
     retrieve: (group: string, options?: RequestOptions): Promise<api.Shop> =>
         transport.send({ method: "GET", path: v1`/shop/${group}`, anonymous: true }, options),
 
+    /** Returns the page's settings without products. Unlike `retrieve`, it works for an archived group. */
+    settings: (group: string, options?: RequestOptions): Promise<api.Shop> =>
+        transport.send({ method: "GET", path: v1`/shop/${group}/settings`, anonymous: true }, options),
+
     /** Returns the stock of every product. `now` is the server's time, corrected by the time spent in a cache. */
     async stock(group: string, options: RequestOptions = {}): Promise<api.ShopStock> {
         let age = 0;

@@ -2,7 +2,13 @@
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import { type Access, type AccessDescription, FlashsaleError, type QueuePatch } from "@flashsale/client";
+import {
+    type Access,
+    type AccessDescription,
+    FlashsaleError,
+    type Product,
+    type QueuePatch,
+} from "@flashsale/client";
 import { Notice } from "../../shared/controls";
 import { count, plural } from "../../shared/format";
 import { client, FormDialog, toast } from "../kit";
@@ -52,10 +58,22 @@ function toValues({ mode, queue, draw: latestDraw }: Access) {
 
 type Values = ReturnType<typeof toValues>;
 
-function toBody(form: Form<Values>, base: Access, isPaused: boolean | undefined): AccessDescription {
+/** Returns the earliest opening, if nothing is on sale before it. */
+function firstOpening(products: Product[]): string | undefined {
+    const unended = products.filter(({ status }) => status !== "closed" && status !== "archived");
+    const first = unended.map(({ opens_at }) => opens_at ?? "").sort()[0];
+    return first && Date.parse(first) > Date.now() ? first : undefined;
+}
+
+function toBody(
+    form: Form<Values>,
+    base: Access,
+    isPaused: boolean | undefined,
+    opening?: string,
+): AccessDescription {
     const { mode } = form.values;
     if (mode === "open") return { mode };
-    const opens_at = timeParser((base.queue ?? base.draw)?.opens_at);
+    const opens_at = timeParser(opening ?? (base.queue ?? base.draw)?.opens_at);
     if (mode === "queue") return { mode, paused: isPaused, ...form.parse({ ...QUEUE_PARSERS, opens_at }) };
     const closing = closingParser(form.values.opens_at, base.draw?.closes_at);
     const settings = form.parse({
@@ -68,14 +86,37 @@ function toBody(form: Form<Values>, base: Access, isPaused: boolean | undefined)
     return { mode, ...settings };
 }
 
-type Props = { access: Access; title?: string; onChange: () => void; onClose: () => void };
+type Props = {
+    access: Access;
+    products?: Product[];
+    title?: string;
+    onChange: () => void;
+    onClose: () => void;
+};
 
-export function AccessDialog({ access, title = "Change mode", onChange, onClose }: Props): JSX.Element {
+export function AccessDialog({
+    access,
+    products = [],
+    title = "Change mode",
+    onChange,
+    onClose,
+}: Props): JSX.Element {
     const [base] = useState(access);
     const initial = toValues(base);
     const form = useForm(initial);
     const [refused, setRefused] = useState<{ body: AccessDescription; waiting: number }>();
     const { values, inputs } = form;
+
+    // A queue that opens before its products has no shuffle.
+    const opening = base.queue ? undefined : firstOpening(products);
+    function chooseMode(mode: Values["mode"]): void {
+        inputs.mode.onChange(mode);
+        const [from, to] =
+            mode === "queue"
+                ? [initial.opens_at, localTime(opening)]
+                : [localTime(opening), initial.opens_at];
+        if (opening && values.opens_at === from) inputs.opens_at.onChange(to);
+    }
 
     async function save(request: Promise<unknown>): Promise<void> {
         await request;
@@ -85,7 +126,7 @@ export function AccessDialog({ access, title = "Change mode", onChange, onClose 
     }
 
     async function submit(): Promise<void> {
-        const body = toBody(form, base, access.queue?.paused);
+        const body = toBody(form, base, access.queue?.paused, values.mode === "queue" ? opening : undefined);
         if (base.queue && values.mode === "queue" && values.opens_at === initial.opens_at) {
             // A patch keeps what another operator has changed meanwhile.
             const names = Object.keys(QUEUE_PARSERS) as (keyof typeof QUEUE_PARSERS)[];
@@ -112,6 +153,7 @@ export function AccessDialog({ access, title = "Change mode", onChange, onClose 
                     label="Mode"
                     options={{ open: "Open", queue: "Queue", draw: "Draw" }}
                     {...inputs.mode}
+                    onChange={chooseMode}
                 />
                 <p class="muted">{MODES[values.mode].summary}</p>
                 {values.mode === "queue" && <QueueFields form={form} />}
@@ -124,8 +166,10 @@ export function AccessDialog({ access, title = "Change mode", onChange, onClose 
                 )}
                 {values.mode === "draw" && base.draw && (
                     <Notice tone="warning">
-                        {base.mode === "draw" ? "Another closing time or delay starts a new draw. " : ""}A new
-                        draw deletes the previous draw and its proof.
+                        {base.mode === "draw"
+                            ? "A later closing time keeps the entries while they are open. Any other change to the closing time or the delay starts a new draw. "
+                            : ""}
+                        A new draw deletes the previous draw and its proof.
                     </Notice>
                 )}
             </FormDialog>

@@ -70,6 +70,12 @@ export function ArchiveDialog({ product, onChange, onClose }: ProductDialogProps
                 <strong>{product.name}</strong> goes off sale permanently. You cannot edit it or reuse its id
                 afterwards. Its orders stay.
             </p>
+            {product.current_stock.held > 0 && (
+                <Notice tone="warning">
+                    Buyers hold {plural(product.current_stock.held, "unit")}, and can still pay until their
+                    holds expire.
+                </Notice>
+            )}
             <Notice tone="warning">
                 This cannot be undone. To stop the sale for a while, pause the product.
             </Notice>

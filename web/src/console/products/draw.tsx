@@ -51,6 +51,10 @@ export function DrawPanel({ draw, isCurrent, onChange }: PanelProps): JSX.Elemen
                     ["State", <StatusBadge status={status} />],
                     ["Entries open", draw.opens_at ? time(draw.opens_at) : "Immediately"],
                     ["Entries close", time(draw.closes_at)],
+                    draw.earlier_closing_times.length > 0 && [
+                        "Moved from",
+                        draw.earlier_closing_times.map(time).join("; "),
+                    ],
                     ["Drawn", `${time(draw.round_due_at)}, by beacon round ${draw.round}`],
                     [
                         "Time for winners to pay",

@@ -141,7 +141,9 @@ function AccessPanel({ access, products, onChange }: PanelProps): JSX.Element {
                 </DialogButton>
             )}
             <DialogButton label="Change mode">
-                {(close) => <AccessDialog access={access} onChange={onChange} onClose={close} />}
+                {(close) => (
+                    <AccessDialog access={access} products={products} onChange={onChange} onClose={close} />
+                )}
             </DialogButton>
         </>
     );

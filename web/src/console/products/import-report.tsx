@@ -24,6 +24,9 @@ export const OPTION_LABELS = {
     decimal_separator: "Decimal separator",
     encoding: "Encoding",
     sheet: "Worksheet",
+    location: "Locations",
+    map: "Columns",
+    ignore: "Ignore",
 };
 
 /** Rewrites the result of `errorMessage` so that it names options as the form does. */
@@ -90,7 +93,8 @@ export function Preview({ preview, onBack }: { preview: ImportPreview; onBack: (
             <Rows title="Changes" rows={changes} columns={CHANGE_COLUMNS} />
             <p class="muted">
                 Layout: {label(preview.layout)} ({preview.encoding ?? "XLSX"}).{" "}
-                {ignored_columns.length > 0 && `Ignored columns: ${ignored_columns.join(", ")}.`}
+                {ignored_columns.length > 0 && `Ignored columns: ${ignored_columns.join(", ")}.`} Go back to
+                change how a column is read.
             </p>
         </>
     );

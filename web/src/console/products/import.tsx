@@ -2,7 +2,7 @@
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import type { ImportPreview } from "@flashsale/client";
+import { FlashsaleError, type ImportColumn, type ImportPreview } from "@flashsale/client";
 import { Button, Field, Notice } from "../../shared/controls";
 import { client, Empty, href, PageHeader, useSession, useStore, useSubmission } from "../kit";
 import { type Form, MoreOptions, SelectField, TextField, TimeField, useForm } from "../kit/form";
@@ -15,9 +15,10 @@ import {
     TIME_ZONE,
     timeParser,
 } from "../kit/parse";
+import { Columns, type Mapping, toQuery } from "./import-columns";
 import { OPTION_LABELS, Preview, Result, withLabels } from "./import-report";
 import { importRun } from "./import-run";
-import { defaultPayment, lacksProvider, NO_PROVIDER, PAYMENT_MODES, rememberPayment } from "./model";
+import { defaultPayment, NO_PROVIDER, NO_PROVIDER_CODE, PAYMENT_MODES, rememberPayment } from "./model";
 
 const FILE_BYTES_MAX = 16 * 2 ** 20;
 
@@ -40,6 +41,7 @@ const DEFAULTS = {
     decimal_separator: "" as keyof typeof DECIMAL_SEPARATORS,
     encoding: "",
     sheet: "",
+    location: "",
 };
 
 export function ImportPage(): JSX.Element {
@@ -59,7 +61,7 @@ export function ImportPage(): JSX.Element {
                 description={
                     (preview ?? run)
                         ? form.values.file?.name
-                        : "From a spreadsheet, or an export of Shopify, WooCommerce or Vendure."
+                        : "From a spreadsheet, or a shop's product export."
                 }
             />
             {!canEdit && (
@@ -98,6 +100,8 @@ type OptionsProps = {
 function Options({ form, hidden, onPreview }: OptionsProps): JSX.Element {
     const { busy, error, run } = useSubmission();
     const { inputs, values } = form;
+    const [columns, setColumns] = useState<ImportColumn[]>([]);
+    const [mapping, setMapping] = useState<Mapping>(new Map());
 
     async function submit(): Promise<void> {
         const { file, ...parsed } = form.parse({
@@ -108,15 +112,24 @@ function Options({ form, hidden, onPreview }: OptionsProps): JSX.Element {
             timezone: optional(parseText),
             encoding: optional(parseText),
             sheet: optional(parseText),
+            location: optional(parseText),
         });
         const query = {
             ...parsed,
+            ...toQuery(mapping),
             payment: values.payment,
             stock_is: values.stock_is || null,
             decimal_separator: values.decimal_separator || null,
         };
-        const preview = await client.products.previewImport(await read(file), query);
-        if (values.payment === "provider" && preview.invalid.some(lacksProvider))
+        const preview = await client.products
+            .previewImport(await read(file), query)
+            .catch((error: unknown) => {
+                if (error instanceof FlashsaleError && error.problem.columns)
+                    setColumns(error.problem.columns);
+                throw error;
+            });
+        setColumns(preview.columns);
+        if (values.payment === "provider" && preview.invalid.some(({ code }) => code === NO_PROVIDER_CODE))
             form.reject({ payment: NO_PROVIDER });
         rememberPayment(values.payment);
         onPreview(preview);
@@ -146,7 +159,11 @@ function Options({ form, hidden, onPreview }: OptionsProps): JSX.Element {
                             event.currentTarget.value = "";
                             file.onChange(null);
                         }}
-                        onChange={(event) => file.onChange(event.currentTarget.files?.[0] ?? null)}
+                        onChange={(event) => {
+                            file.onChange(event.currentTarget.files?.[0] ?? null);
+                            setColumns([]);
+                            setMapping(new Map());
+                        }}
                     />
                 )}
             </Field>
@@ -191,9 +208,16 @@ function Options({ form, hidden, onPreview }: OptionsProps): JSX.Element {
                         hint="If several have products."
                         {...inputs.sheet}
                     />
+                    <TextField
+                        label={OPTION_LABELS.location}
+                        hint="Whose stock to sell, if the file has several. One per line."
+                        rows={2}
+                        {...inputs.location}
+                    />
                 </div>
             </MoreOptions>
             {error && <Notice tone="danger">{withLabels(error)}</Notice>}
+            {columns.length > 0 && <Columns columns={columns} mapping={mapping} onChange={setMapping} />}
             <div class="row">
                 <Button type="submit" variant="primary" busy={busy}>
                     Preview

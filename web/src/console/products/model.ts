@@ -11,14 +11,15 @@ export const PAYMENT_MODES: Record<Product["payment"], string> = {
 
 export const NO_PROVIDER = `This cluster has no payment provider. Choose “${PAYMENT_MODES.external}” or “${PAYMENT_MODES.none}”.`;
 
-/** Recognizes the refusal of `payment: provider` in an error or an invalid row. It has no code of its own. */
-export function lacksProvider(problem: unknown): boolean {
-    return !!(problem as { message?: string }).message?.includes("has no payment provider");
+export const NO_PROVIDER_CODE = "no_payment_provider";
+
+export function lacksProvider(error: unknown): boolean {
+    return error instanceof FlashsaleError && error.problem.reason === NO_PROVIDER_CODE;
 }
 
 const PAYMENT_KEY = "flashsale.console.payment";
 
-/** Returns the last choice for new products. The admin API does not say whether there is a provider. */
+/** Returns the last choice for new products. */
 export function defaultPayment(): Product["payment"] {
     try {
         return localStorage.getItem(PAYMENT_KEY) === "external" ? "external" : "provider";

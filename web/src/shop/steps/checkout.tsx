@@ -30,7 +30,7 @@ function offerHeading({ buyer, reservation }: Props): Heading | null {
 
 export function Checkout({ buyer, reservation }: Props): JSX.Element {
     const [isEditing, setEditing] = useState(false);
-    const item = sale.item(reservation.product_id);
+    const item = sale.reserved(reservation.product_id);
     const waitlistId = item?.waitlist && item.id;
     useEffect(() => {
         if (waitlistId) buyer.checkWaitlist(waitlistId);
@@ -172,7 +172,7 @@ export function Outcome({ buyer, reservation }: Props): JSX.Element {
                 icon={isExpired ? "clock" : "info"}
                 title={isExpired ? "Your reservation has expired" : "Your reservation was cancelled"}
                 lead={
-                    sale.item(reservation.product_id)?.payment === "provider"
+                    sale.reserved(reservation.product_id)?.payment === "provider"
                         ? `${lead} You have not been charged.`
                         : lead
                 }

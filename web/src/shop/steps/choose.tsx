@@ -35,7 +35,7 @@ export function Variants({ item }: { item: Item }): JSX.Element | null {
                             onInput={(event) => selection.select(event.currentTarget.value)}
                         >
                             {items.map((other) => (
-                                <option key={other.id} value={other.id}>
+                                <option key={other.id} value={other.id} disabled={other.status === "closed"}>
                                     {[other.label, note(other)].filter(Boolean).join(" – ")}
                                 </option>
                             ))}
@@ -55,6 +55,7 @@ export function Variants({ item }: { item: Item }): JSX.Element | null {
                             type="radio"
                             name="variant"
                             checked={other.id === item.id}
+                            disabled={other.status === "closed"}
                             onChange={() => selection.select(other.id)}
                         />
                         <span>{other.label}</span> <small>{note(other)}</small>
@@ -139,6 +140,14 @@ export function WaitlistPlace({ buyer, entry }: { buyer: Buyer; entry: WaitlistE
                 value={entry.position ? count(entry.position) : "…"}
                 note={entry.quantity > 1 ? `For ${count(entry.quantity)} items` : undefined}
             />
+            {entry.quantity > 1 && (
+                <Button
+                    busy={buyer.busy === "continue"}
+                    onClick={() => buyer.joinWaitlist(entry.product_id, entry.quantity - 1)}
+                >
+                    Wait for {count(entry.quantity - 1)} instead
+                </Button>
+            )}
             <GiveUp
                 buyer={buyer}
                 label="Leave the waitlist"

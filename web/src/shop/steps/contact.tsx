@@ -5,7 +5,6 @@ import type { InputHTMLAttributes, JSX } from "preact";
 import { Field } from "../../shared/controls";
 import type { Buyer } from "../buyer";
 import { sale } from "../sale";
-import { notify } from "../updates";
 
 const EMAIL_FIELDS = ["email"] as const;
 const SHIPPING_FIELDS = [
@@ -81,10 +80,7 @@ export function ContactFields({ buyer }: { buyer: Buyer }): JSX.Element | null {
     const bind = (name: keyof Contact) => ({
         name,
         value: valueOf(buyer, name),
-        onInput: (event: { currentTarget: { value: string } }) => {
-            buyer.contact[name] = event.currentTarget.value;
-            notify();
-        },
+        onInput: (event: { currentTarget: { value: string } }) => buyer.type(name, event.currentTarget.value),
     });
     type Completion = InputHTMLAttributes["autocomplete"];
     const input = (name: keyof Contact, label: string, autocomplete: Completion, required = true) => (

@@ -2,7 +2,7 @@
 
 import type { Draw as DrawState, DrawEntry } from "@flashsale/client";
 import type { JSX } from "preact";
-import { count } from "../../shared/format";
+import { count, dateTime } from "../../shared/format";
 import type { Buyer } from "../buyer";
 import { until } from "../clock";
 import { Countdown, Facts, GiveUp, Message, SignInLink, Step } from "../parts";
@@ -17,6 +17,13 @@ export function ProofLink(): JSX.Element | null {
                 Download the proof
             </a>
         </p>
+    ) : null;
+}
+
+function Postponed({ draw }: { draw: DrawState }): JSX.Element | null {
+    const times = draw.earlier_closing_times.map((time) => dateTime(time));
+    return times.length ? (
+        <p class="footnote">Entries were extended. They were to close at {times.join(", then ")}.</p>
     ) : null;
 }
 
@@ -97,6 +104,7 @@ export function Draw({ buyer, item, draw }: ChoiceProps & { draw: DrawState }): 
         >
             <Message text={draw.message} />
             <Countdown label="Entries close" to={draw.closes_at} />
+            <Postponed draw={draw} />
             <Variants item={item} />
             <OrderForm
                 buyer={buyer}
@@ -120,6 +128,7 @@ function Entered({ buyer, entry, draw, isOpen }: EnteredProps): JSX.Element {
         >
             <Message text={draw.message} />
             {until(draw.round_due_at) > 0 && <Countdown label="Winners are drawn" to={draw.round_due_at} />}
+            <Postponed draw={draw} />
             <Ticket entry={entry} draw={draw} />
             {draw.commitment && (
                 <p class="footnote">

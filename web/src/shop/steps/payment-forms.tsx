@@ -1,7 +1,7 @@
 // The two ways to collect a payment method: Stripe's Payment Element, and the simulator's test cards.
 
 import type { Card, Reservation } from "@flashsale/client";
-import type { Stripe, StripeElements } from "@stripe/stripe-js";
+import type { ConfirmationTokenCreateParams, Stripe, StripeElements } from "@stripe/stripe-js";
 import type { JSX } from "preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { Button, Notice } from "../../shared/controls";
@@ -15,7 +15,7 @@ const STRIPE_JS = "https://js.stripe.com/endive/stripe.js";
 
 export type PaymentMethod = {
     /** Returns the fields for the payment request, or null if the form shows what is missing. */
-    collect(): Promise<Card | null>;
+    collect(reservation: Reservation): Promise<Card | null>;
     /** Shows the bank's dialog, and returns whether the buyer completed it. */
     authenticate?(clientSecret: string): Promise<boolean>;
 };
@@ -60,11 +60,30 @@ async function loadStripe(buyer: Buyer): Promise<Stripe> {
     return window.Stripe(config.publishable_key);
 }
 
-async function collect(stripe: Stripe, elements: StripeElements): Promise<Card | null> {
+/** Stripe copies the address to the payment, for fraud checks, disputes and methods such as Afterpay. */
+function tokenParams({ metadata }: Reservation): ConfirmationTokenCreateParams {
+    const { name, phone, line1, line2, city, state, postal_code, country } = metadata;
+    if (!name || !line1) return {};
+    const address = {
+        line1,
+        line2: line2 ?? null,
+        city: city ?? null,
+        state: state ?? null,
+        postal_code: postal_code ?? null,
+        country: country ?? null,
+    };
+    return { shipping: { name, phone, address } };
+}
+
+async function collect(
+    stripe: Stripe,
+    elements: StripeElements,
+    reservation: Reservation,
+): Promise<Card | null> {
     const submitted = await elements.submit();
     const { error, confirmationToken } = submitted.error
         ? { error: submitted.error }
-        : await stripe.createConfirmationToken({ elements });
+        : await stripe.createConfirmationToken({ elements, params: tokenParams(reservation) });
     // The Payment Element shows these beside its fields.
     if (error?.type === "validation_error") return null;
     if (!confirmationToken)
@@ -101,7 +120,7 @@ export function PaymentElement({ buyer, reservation, onReady }: FormProps): JSX.
             unmounted.signal.onabort = () => element.destroy();
             setElements(elements);
             onReady({
-                collect: () => collect(stripe, elements),
+                collect: (reservation) => collect(stripe, elements, reservation),
                 authenticate: async (clientSecret) =>
                     !(await stripe.handleNextAction({ clientSecret })).error,
             });

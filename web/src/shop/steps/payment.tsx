@@ -69,7 +69,7 @@ export function Payment({ buyer, reservation, heading, above, children }: Paymen
     const pay = () =>
         buyer.pay(reservation, async () => {
             ownAttempt.current = (payment?.try ?? 0) + 1;
-            return (await method?.collect()) ?? null;
+            return (await method?.collect(reservation)) ?? null;
         });
 
     const left = attemptsLeft(buyer, reservation);

@@ -1,6 +1,6 @@
 // The waiting room of a group in queue mode.
 
-import type { Place } from "@flashsale/client";
+import type { Place, QueueStatus } from "@flashsale/client";
 import type { JSX } from "preact";
 import { Button } from "../../shared/controls";
 import { count } from "../../shared/format";
@@ -9,7 +9,9 @@ import { Countdown, Figure, GiveUp, Message, SignInLink, Step, Timer } from "../
 import { sale } from "../sale";
 import { type ChoiceProps, Choose, WaitlistPlace } from "./choose";
 
-function estimate(seconds: number | null | undefined): string | undefined {
+function estimate(queue: Place | QueueStatus | null): string | undefined {
+    if (queue?.stock_unlikely_to_last) return "Stock is unlikely to last until your turn.";
+    const seconds = queue?.estimated_wait_seconds;
     if (seconds === null || seconds === undefined) return undefined;
     const minutes = Math.round(seconds / 60);
     if (seconds < 60) return "Estimated wait: less than a minute";
@@ -88,7 +90,8 @@ export function Queue({ buyer, item }: ChoiceProps): JSX.Element {
 }
 
 function Join({ buyer, item }: ChoiceProps): JSX.Element {
-    const { state, opens_at, waiting, estimated_wait_seconds, message } = sale.queue ?? {};
+    const { state, opens_at, waiting, message } = sale.queue ?? {};
+    const startsAt = state === "scheduled" ? opens_at : sale.opensAt;
     const status = buyer?.place?.status;
     if (buyer && sale.items.every((item) => buyer.allowance(item) < 1)) {
         return (
@@ -114,15 +117,11 @@ function Join({ buyer, item }: ChoiceProps): JSX.Element {
     return (
         <Step icon={status ? "clock" : "people"} title={title} lead={lead} buyer={buyer}>
             <Message text={message} />
-            {state === "scheduled" && opens_at ? (
-                <Countdown label="Starts" to={opens_at} />
+            {startsAt ? (
+                <Countdown label="Starts" to={startsAt} />
             ) : (
                 !!waiting && (
-                    <Figure
-                        label="People waiting"
-                        value={count(waiting)}
-                        note={estimate(estimated_wait_seconds)}
-                    />
+                    <Figure label="People waiting" value={count(waiting)} note={estimate(sale.queue)} />
                 )
             )}
             {buyer ? (
@@ -140,6 +139,7 @@ function Join({ buyer, item }: ChoiceProps): JSX.Element {
 function Waiting({ buyer, item, place }: ChoiceProps & { buyer: Buyer; place: Place }): JSX.Element {
     const { state, position, opens_at } = place;
     const isEarly = state === "scheduled";
+    const startsAt = isEarly ? opens_at : sale.opensAt;
     const notes: Partial<Record<Place["state"], string>> = {
         shuffling: "Places are being drawn.",
         paused: "The queue is paused. You keep your place.",
@@ -156,13 +156,16 @@ function Waiting({ buyer, item, place }: ChoiceProps & { buyer: Buyer; place: Pl
             }
             buyer={buyer}
         >
-            {isEarly && opens_at ? (
-                <Countdown label="Starts" to={opens_at} />
-            ) : (
+            {startsAt && <Countdown label="Starts" to={startsAt} />}
+            {!isEarly && (
                 <Figure
                     label="Your place"
                     value={position ? count(position) : "…"}
-                    note={notes[state] ?? estimate(place.estimated_wait_seconds)}
+                    note={
+                        place.stock_unlikely_to_last || startsAt
+                            ? estimate(place)
+                            : (notes[state] ?? estimate(place))
+                    }
                 />
             )}
             <Message text={place.message} />

@@ -9,8 +9,8 @@ use raft::data_dir::DataDirOwner;
 use super::past_sales::{self, buyer_id};
 use crate::nodes::{prepare_cluster, production_settings};
 
-const NODE_ID: u64 = 1;
-const TIMEOUT: Duration = Duration::from_secs(900);
+pub(super) const NODE_ID: u64 = 1;
+pub(super) const TIMEOUT: Duration = Duration::from_secs(900);
 /// Interval between retries. It is short, because the benchmark measures the time until a retry succeeds.
 const RETRY_INTERVAL: Duration = Duration::from_millis(1);
 /// Interval between polls during archiving. It is long, so that polling does not slow the archiving.
@@ -21,7 +21,7 @@ const BUYER_STRIDE: u64 = 1_000_003;
 
 pub(crate) struct NodeFixture {
     pub(crate) order_count: u64,
-    cluster: Cluster,
+    pub(super) cluster: Cluster,
     last_buyer_number: u64,
 }
 

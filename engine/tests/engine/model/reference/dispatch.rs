@@ -1,6 +1,7 @@
 //! Validates and executes commands in the reference model, the simple shard implementation that tests compare
 //! with the engine.
 
+use engine::access::AccessCommand;
 use engine::command::{AdjustStock, ChangeStock, StatusChange, StockChange};
 use engine::saga::{PaymentOptions, PaymentTaskReport, ProviderResult};
 use engine::view::{PaymentStatus, PaymentView, ReservationView};
@@ -57,7 +58,11 @@ impl ModelShard {
             }
             refusals.add(Refusal::KeyReused);
         }
-        refusals.add_if(request.not_after < self.now, Refusal::TooLate);
+        let is_too_late = request.not_after < self.now;
+        if self.must_wait_for_resume(&request.command) && !is_too_late {
+            return (ApplyOutcome::Refused(Refusal::SalePaused), None);
+        }
+        refusals.add_if(is_too_late, Refusal::TooLate);
         self.collect_refusals(&request.command, request.scoped_key.is_some(), &mut refusals);
         if let Some(refusal) = refusals.highest_precedence() {
             if matches!(refusal, Refusal::LimitReached { is_group_limit: true, .. })
@@ -82,10 +87,10 @@ impl ModelShard {
 
     fn collect_refusals(&self, command: &Command, has_idempotency_key: bool, refusals: &mut Refusals) {
         match command {
-            Command::InitShard(_) => {}
+            Command::InitShard(_) | Command::ResumeShard => {}
             Command::UpgradeStateMachine(upgrade) => {
                 refusals.add_if(
-                    !(self.active_state_machine_version()..=2).contains(&upgrade.version),
+                    !(self.active_state_machine_version()..=3).contains(&upgrade.version),
                     Refusal::Invalid(engine::InvalidField::StateMachineVersion),
                 );
             }
@@ -144,6 +149,10 @@ impl ModelShard {
             Command::RewriteArchiveFile(file) => self.check_rewrite_archive_file(file, refusals),
             Command::EraseBuyer(buyer) => self.check_erasure(buyer, refusals),
             Command::Access(command) => {
+                if let AccessCommand::Join(buyer, _) = &**command {
+                    let has_own_key = has_idempotency_key && self.is_state_machine_v3;
+                    refusals.add_if(has_own_key && !self.is_below_key_limit(buyer), Refusal::TooManyKeys);
+                }
                 self.check_access_command(command).unwrap_or_else(|refusal| refusals.add(refusal))
             }
             _ => unreachable!("lanes and the outbox have separate tests"),
@@ -153,6 +162,7 @@ impl ModelShard {
     fn execute(&mut self, command: &Command) -> CommandSuccess {
         match command {
             Command::InitShard(_) => self.is_initialized = true,
+            Command::ResumeShard => self.resume_shard(),
             Command::UpgradeStateMachine(upgrade) => self.upgrade_state_machine(upgrade.version),
             Command::PutProduct(put) => return self.put_product(put, None, None),
             Command::PauseProduct(id) => return self.change_status(id, |product| product.is_paused = true),
@@ -214,8 +224,9 @@ impl ModelShard {
         CommandSuccess::NoResponse
     }
 
-    fn upgrade_state_machine(&mut self, version: u16) {
-        if version == 2 && !self.is_state_machine_v2 {
+    pub(super) fn upgrade_state_machine(&mut self, version: u16) {
+        self.is_state_machine_v3 = version >= 3;
+        if version >= 2 && !self.is_state_machine_v2 {
             let attempts = self.reservations.values().flat_map(|record| &record.payment_attempts);
             self.edge_cases.extend(attempts.map(|payment| format!("activation: {:?}", payment.stage)));
             self.is_state_machine_v2 = true;
@@ -280,6 +291,7 @@ fn required_state_machine_version(command: &Command) -> u16 {
         | Command::RewriteArchiveFile(_)
         | Command::EraseBuyer(_)
         | Command::Access(_) => 2,
+        Command::ResumeShard => 3,
         Command::ReportTask(report) if needs_state_machine_v2(&report.result) => 2,
         Command::Pay(pay) if *pay.params.options != PaymentOptions::default() => 2,
         Command::Purchase(purchase) if *purchase.params.options != PaymentOptions::default() => 2,

@@ -1,6 +1,7 @@
 //! Idempotency records in the reference model, a simple shard implementation that tests compare with the real
 //! one. For one day, a retry with the same idempotency key gets the recorded result.
 
+use engine::access::AccessCommand;
 use engine::{AccountName, BuyerId, Command, CommandSuccess, ScopedIdempotencyKey, ShardResponse};
 
 use super::model_shard::ModelShard;
@@ -31,7 +32,13 @@ impl ModelShard {
         success: &CommandSuccess,
         response: &ShardResponse,
     ) {
-        let buyer = self.buyer_of(success);
+        let buyer = match command {
+            Command::Access(command) if self.is_state_machine_v3 => match &**command {
+                AccessCommand::Join(buyer, _) | AccessCommand::Leave(buyer, _) => Some(buyer.clone()),
+                _ => None,
+            },
+            _ => self.buyer_of(success),
+        };
         if buyer.as_ref().is_some_and(|buyer| !self.is_below_key_limit(buyer)) {
             return self.edge_cases.push("result not recorded at the key limit".into());
         }
@@ -86,7 +93,7 @@ pub(crate) fn reservation_id_of(success: &CommandSuccess) -> Option<engine::Rese
 
 /// Returns a form of the request for comparing retries. It omits the fields that the HTTP gateway adds:
 /// generated ids, the payment provider account and the provider's amount limits.
-pub(crate) fn canonical_request(command: &Command) -> String {
+pub(crate) fn canonical_request(command: &Command) -> Command {
     let placeholder_account = || AccountName::new("any").expect("well formed");
     let mut command = command.clone();
     match &mut command {
@@ -104,5 +111,5 @@ pub(crate) fn canonical_request(command: &Command) -> String {
         Command::EditReservation(edit) => edit.provider_limits = None,
         _ => {}
     }
-    format!("{command:?}")
+    command
 }

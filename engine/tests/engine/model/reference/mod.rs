@@ -17,6 +17,7 @@ mod payment_syncs;
 mod payment_transitions;
 mod products;
 mod records;
+mod recovery;
 mod refunds;
 mod refusals;
 mod reservation_edits;

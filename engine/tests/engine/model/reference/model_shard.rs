@@ -15,6 +15,9 @@ use super::records::{IdempotencyRecord, Order, Product, Refund, Reservation};
 pub(crate) struct ModelShard {
     pub(crate) is_initialized: bool,
     pub(crate) is_state_machine_v2: bool,
+    pub(crate) is_state_machine_v3: bool,
+    /// Whether the shard was restored, and waits for the operator to resume it.
+    pub(crate) is_paused: bool,
     pub(crate) now: UnixMillis,
     pub(crate) products: BTreeMap<ProductId, Product>,
     pub(crate) reservations: BTreeMap<ReservationId, Reservation>,
@@ -37,7 +40,7 @@ pub(crate) struct ModelShard {
 
 impl ModelShard {
     pub(crate) fn active_state_machine_version(&self) -> u16 {
-        if self.is_state_machine_v2 { 2 } else { 1 }
+        1 + u16::from(self.is_state_machine_v2) + u16::from(self.is_state_machine_v3)
     }
 
     pub(crate) fn held_units(&self, product: &ProductId) -> u64 {

@@ -2,8 +2,8 @@
 
 use engine::view::{CaptureStatus, Dispute, PaymentError, PaymentStatus, RefundStatus, ReservationStatus};
 use engine::{
-    BuyerId, CommandSuccess, ExtraChargeLine, IntentId, MerchantReference, Metadata, Money, NextAction,
-    OrderId, PaymentReference, ProductDetails, ProductId, ProviderErrorCode, ProviderEventId,
+    BuyerId, Command, CommandSuccess, ExtraChargeLine, IntentId, MerchantReference, Metadata, Money,
+    NextAction, OrderId, PaymentReference, ProductDetails, ProductId, ProviderErrorCode, ProviderEventId,
     ProviderRefundId, ReservationId, SaleTerms, ScopedIdempotencyKey, ShardResponse, Sku, UnixMillis,
 };
 
@@ -147,10 +147,10 @@ impl Reservation {
                 Some(last) if last.stage.can_be_authorized() => {
                     let has_grace = last.authorization_window_ms.is_some() && last.intent.is_some();
                     let grace = if has_grace { FINAL_CHECK_GRACE_MS } else { 0 };
-                    Some(
+                    let deadline =
                         add_millis(last.authorization_deadline(self.final_payment_deadline()), grace)
-                            .min(self.final_payment_deadline()),
-                    )
+                            .min(self.final_payment_deadline());
+                    Some(deadline).max(last.restored_grace_ends_at)
                 }
                 _ => Some(self.final_payment_deadline()),
             },
@@ -163,7 +163,7 @@ impl Reservation {
 pub(crate) struct IdempotencyRecord {
     pub(crate) scoped_key: ScopedIdempotencyKey,
     /// The request in canonical form.
-    pub(crate) request: String,
+    pub(crate) request: Command,
     pub(crate) recorded_at: UnixMillis,
     /// The buyer whose limit on idempotency keys this record counts against, or `None` for an operator's
     /// request.
@@ -211,6 +211,9 @@ pub(crate) struct PaymentAttempt {
     /// The time that the buyer has to authorize the payment. `None` means [`PAYMENT_WINDOW_MS`].
     pub(crate) authorization_window_ms: Option<u64>,
     pub(crate) started_at: Option<UnixMillis>,
+    /// Set if the attempt comes from a backup. The old cluster may have completed it, so it does not time out
+    /// before this time.
+    pub(crate) restored_grace_ends_at: Option<UnixMillis>,
     pub(crate) intent: Option<IntentId>,
     pub(crate) next_action: Option<NextAction>,
     pub(crate) error: Option<PaymentError>,
@@ -233,6 +236,7 @@ impl PaymentAttempt {
             amount: None,
             authorization_window_ms: None,
             started_at: None,
+            restored_grace_ends_at: None,
             intent: None,
             next_action: None,
             error: None,

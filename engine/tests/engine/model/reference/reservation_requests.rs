@@ -64,7 +64,7 @@ impl ModelShard {
         let opens_at = product.terms.opens_at;
         let is_closed = product.terms.closes_at.is_some_and(|closes_at| self.now >= closes_at);
         refusals.add_if(self.now < opens_at, Refusal::SaleNotStarted { opens_at });
-        refusals.add_if(product.is_paused, Refusal::SalePaused);
+        refusals.add_if(product.is_paused || self.is_paused, Refusal::SalePaused);
         refusals.add_if(product.is_archived || is_closed, Refusal::SaleEnded);
     }
 

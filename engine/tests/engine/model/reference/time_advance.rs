@@ -9,20 +9,24 @@ use super::records::{DAY_MS, PaymentAttempt, PaymentStage, REFUND_RECHECK_PERIOD
 impl ModelShard {
     /// Advances time to `now`, never backwards. Everything due by then takes effect at the new time.
     pub(crate) fn advance_time(&mut self, now: UnixMillis) {
-        let is_later = now > self.now;
+        let has_changed =
+            now > self.now || self.next_timeout().is_some_and(|(deadline, _)| deadline <= self.now);
         self.now = self.now.max(now);
         self.purge_expired();
         while let Some((deadline, id)) = self.next_timeout().filter(|&(deadline, _)| deadline <= self.now) {
             self.fire_timeout(deadline, id);
         }
-        if is_later {
+        if has_changed {
             self.advance_access();
         }
     }
 
     /// Returns the earliest deadline of any reservation or its payment, and the id of that reservation.
+    /// Nothing times out while the shard is paused.
     pub(crate) fn next_timeout(&self) -> Option<(UnixMillis, ReservationId)> {
-        self.reservations.iter().filter_map(|(&id, reservation)| Some((reservation.deadline()?, id))).min()
+        let timeouts =
+            self.reservations.iter().filter_map(|(&id, reservation)| Some((reservation.deadline()?, id)));
+        timeouts.min().filter(|_| !self.is_paused)
     }
 
     /// Returns the future opening and closing times of all sales.
@@ -72,6 +76,9 @@ impl ModelShard {
         if reservation.status == ReservationStatus::Paying
             && let Some(last) = reservation.payment_attempts.last_mut()
         {
+            if last.restored_grace_ends_at == Some(deadline) {
+                self.edge_cases.push("payment from the backup times out".into());
+            }
             time_out_attempt(last, is_final);
         }
         if is_final {

@@ -124,8 +124,11 @@ fn subject_must_be_valid_buyer_id() {
             "{invalid_subject}"
         );
     }
-    assert_eq!(verify_subject(json!(null)), Err(JwtError::InvalidClaim("sub".to_owned())));
-    for non_string_subject in [json!(7), json!(["alice"]), json!({})] {
+    assert_eq!(verify_subject(json!(u64::MAX)), verify_subject(json!("18446744073709551615")));
+    for sub in [json!(null), json!(1042.5), json!(1e30), json!(true)] {
+        assert_eq!(verify_subject(sub), Err(JwtError::InvalidClaim("sub".to_owned())));
+    }
+    for non_string_subject in [json!(["alice"]), json!({})] {
         let result = verify_subject(non_string_subject.clone());
         assert!(
             matches!(result, Err(JwtError::InvalidClaim(_) | JwtError::MalformedClaims)),

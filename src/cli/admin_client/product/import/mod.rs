@@ -57,22 +57,37 @@ pub struct Args {
     /// The worksheet to read, if several have products.
     #[arg(long, value_name = "NAME")]
     sheet: Option<String>,
+    /// Read a column as a field, such as "Unit cost=price"; repeatable.
+    #[arg(long, value_name = "HEADER=FIELD", value_parser = catalog::parse_mapping)]
+    map: Vec<(String, String)>,
+    /// Do not read this column; repeatable.
+    #[arg(long, value_name = "HEADER")]
+    ignore: Vec<String>,
+    /// Sell the stock of this location, if the file has several. Repeat it to add up several.
+    #[arg(long, value_name = "NAME")]
+    location: Vec<String>,
     #[command(flatten)]
     connection: ConnectionArgs,
 }
 
 pub(super) async fn run(args: Args) -> Result<(), Error> {
-    let opens_at = args.opens_at.map(|text| parse_time(&text, args.timezone.as_ref())).transpose();
+    let opens_at = args.opens_at.as_ref().map(|text| parse_time(text, args.timezone.as_ref())).transpose();
     let options = ParseOptions {
         default_currency: args.currency,
         default_payment_mode: args.payment,
         default_stock: args.stock,
         default_opens_at: opens_at.map_err(|error| Error::Usage(format!("--opens-at: {error}")))?,
+        opens_at_warning: args
+            .opens_at
+            .and_then(|text| catalog::time::zone_warning(&text, args.timezone.as_ref())),
         timezone: args.timezone,
         stock_meaning: args.stock_is,
         decimal_separator: args.decimal_separator,
         encoding: args.encoding,
         sheet: args.sheet,
+        mapped_columns: args.map,
+        ignored_columns: args.ignore,
+        locations: args.location,
         limits: SizeLimits::default(),
     };
     let file = args.file;
@@ -85,9 +100,12 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     };
 
     let api = args.connection.api_client()?;
-    let provider_limits =
-        has_payment_provider(&api).await?.then_some(provider_charge_limits as fn(&str) -> _);
     let status: ClusterStatus = api.call_with_backoff(ApiRequest::get("/v1/cluster")).await?.json()?;
+    let has_provider = match status.payment_provider {
+        Some(has_provider) => has_provider,
+        None => older_server_has_provider(&api).await?,
+    };
+    let provider_limits = has_provider.then_some(provider_charge_limits as fn(&str) -> _);
     let shard_count =
         u16::try_from(status.shards.len()).ok().and_then(NonZeroU16::new).unwrap_or(NonZeroU16::MIN);
     let plan = catalog.plan(ClusterState {
@@ -121,7 +139,8 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     result
 }
 
-async fn has_payment_provider(api: &ApiClient) -> Result<bool, Error> {
+/// Asks a server whose status does not say. Its `admin` listener lacks the route, and seems to have no provider.
+async fn older_server_has_provider(api: &ApiClient) -> Result<bool, Error> {
     match api.call_with_backoff(ApiRequest::get("/v1/payment-config").header("Buyer-Id", "import")).await {
         Err(Error::Refused { status: 404, .. }) => Ok(false),
         other => other.map(|_| true),

@@ -64,7 +64,11 @@ pub(super) fn print_parse_report(report: &ImportReport) {
         ));
     }
     for (message, rows) in &report.warnings {
-        output::print_note(format_args!("warning: {}: {message}", format_rows(rows, 5)));
+        output::print_note(format_args!(
+            "warning: {}: {}",
+            format_rows(rows, 5),
+            escape_for_terminal(&message.to_string())
+        ));
     }
     let issues = report.invalid.iter().map(|issue| {
         let column = issue.column.as_ref().map(|column| format!(", column {column:?}")).unwrap_or_default();

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use engine::access::{AccessCommand, AccessListName, EntryStatus, EntryView, JoinRequest, QueueState};
 use engine::view::ReservationStatus;
-use engine::{Command, Query, ShardResponse};
+use engine::{Command, Query, ScopedIdempotencyKey, ShardResponse};
 use node::shard::request::ShardOp;
 
 use super::{AccessSale, SaleKind, buyer_id, into_response};
@@ -74,6 +74,9 @@ impl PurchaseAttempt<'_> {
     async fn use_waitlist(&self) {
         let (product, quantity) = (&self.product.id, self.random_quantity());
         let joined = self.join(|| JoinRequest::Waitlist { product: product.clone(), quantity }).await;
+        if joined.is_some() && quantity > 1 && self.client.rng.percent_chance(30) {
+            self.join(|| JoinRequest::Waitlist { product: product.clone(), quantity: quantity - 1 }).await;
+        }
         self.wait_for_waitlist_offer(AccessListName::Waitlist(product.clone()), joined).await;
     }
 
@@ -161,7 +164,13 @@ impl PurchaseAttempt<'_> {
     async fn join(&self, make_request: impl Fn() -> JoinRequest) -> Option<EntryView> {
         let make_op = || {
             let join = AccessCommand::Join(self.buyer.id.clone(), make_request());
-            ShardOp::Command(Command::Access(Box::new(join)), None)
+            // Each try has its own key, because the history expects an entry as it was during that try.
+            let key = self.client.rng.percent_chance(50).then(|| ScopedIdempotencyKey {
+                principal: self.buyer.id.to_string(),
+                route: "join".to_owned(),
+                key: self.client.rng.next_u64().to_string(),
+            });
+            ShardOp::Command(Command::Access(Box::new(join)), key)
         };
         into_entry(into_response(self.client.send_with_retry(self.sale.shard, make_op).await?)?)
     }

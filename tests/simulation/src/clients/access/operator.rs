@@ -118,6 +118,11 @@ impl AccessOperator {
             (AccessModeKind::Draw, 16..30) if draw.is_some_and(|draw| self.is_beacon_round_due(draw)) => {
                 self.start_sale(true).await;
             }
+            (AccessModeKind::Draw, 30..60)
+                if draw.is_some_and(|draw| draw.progress.phase == DrawPhase::Open) =>
+            {
+                _ = self.start_sale(false).await;
+            }
             // Submit the signature unless the shard's leader can fetch it from a beacon relay without delay.
             // If the relay is slow, the operator and the leader may both submit it.
             (AccessModeKind::Draw, _) if self.sale.randomness_beacon.relay_delay_ms != Some(0) => {

@@ -32,6 +32,8 @@ pub(super) struct ExpectedEntry {
     pub(super) reservation: Option<ReservationId>,
     /// When the buyer's admission expires.
     pub(super) admission_expires_at: Option<UnixMillis>,
+    /// The rank with which the buyer was waiting when an operator admitted them.
+    pub(super) kept_rank: Option<EntryRank>,
 }
 
 impl ExpectedEntry {
@@ -49,6 +51,7 @@ impl ExpectedEntry {
             draw_ticket: None,
             reservation: None,
             admission_expires_at: None,
+            kept_rank: None,
         }
     }
 

@@ -86,12 +86,12 @@ impl ProductGroupModel {
     ) -> Result<(), String> {
         let now = shard.now();
         match command {
-            AccessCommand::SetMode { mode, force, .. } => self.set_mode(mode, *force, now)?,
+            AccessCommand::SetMode { mode, force, .. } => self.set_mode(mode, *force, shard)?,
             AccessCommand::ChangeQueue(_, patch) => self.require_queue()?.apply_patch(patch),
             AccessCommand::Admit { buyers, expires_at, .. } => {
                 for buyer in buyers {
                     let rank_number = self.next_rank_number();
-                    self.require_queue()?.admit_by_operator(buyer, *expires_at, now, rank_number);
+                    self.require_queue()?.admit_by_operator(buyer, *expires_at, shard, rank_number);
                 }
             }
             AccessCommand::ClearWaitlist(product) => self.waitlist(product).entries.clear(),
@@ -116,7 +116,8 @@ impl ProductGroupModel {
         Ok(())
     }
 
-    fn set_mode(&mut self, mode: &AccessMode, force: bool, now: UnixMillis) -> Result<(), String> {
+    fn set_mode(&mut self, mode: &AccessMode, force: bool, shard: &Shard) -> Result<(), String> {
+        let now = shard.now();
         match (mode, &mut self.queue, &mut self.draw) {
             (AccessMode::Queue(new), Some(queue), _)
                 if queue.is_before_opening(now) || new.opens_at <= Some(now) =>
@@ -125,6 +126,15 @@ impl ProductGroupModel {
                 return Ok(());
             }
             (AccessMode::Draw(new), _, Some(draw)) if self.is_in_draw_mode && draw.settings == *new => {
+                return Ok(());
+            }
+            (AccessMode::Draw(new), _, Some(draw))
+                if shard.state_machine_version() >= 3
+                    && draw.check_open(now).is_ok()
+                    && new.opens_at <= Some(now)
+                    && new.closes_at > draw.settings.closes_at =>
+            {
+                draw.settings = new.clone();
                 return Ok(());
             }
             (_, _, Some(draw))
@@ -167,6 +177,11 @@ impl ProductGroupModel {
                         .unwrap_or(EntryRank::WithoutQueueEntry(rank_number));
                     let entry = ExpectedEntry::waiting(rank, now, Some((product.clone(), *quantity)));
                     self.waitlist(product).entries.insert(buyer.clone(), entry);
+                } else if let Some(entry) = self.waitlist(product).entries.get_mut(buyer) {
+                    if entry.quantity() < u64::from(*quantity) {
+                        return Err(format!("{buyer} raised the quantity of a waitlist entry"));
+                    }
+                    entry.product_and_quantity = Some((product.clone(), *quantity));
                 }
             }
             JoinRequest::Draw { product, quantity, ticket } => {
@@ -301,11 +316,11 @@ impl ProductGroupModel {
             entry_status_in_shard(shard, &AccessListName::Queue(self.id.clone()), buyer)
                 == Some(EntryStatus::Done)
         };
-        let awaits_stock = || {
-            products().all(|view| view.status != ProductStatus::Open)
-                && products().any(|view| view.status != ProductStatus::Archived)
-        };
-        self.queue.as_mut().map_or_else(Vec::new, |queue| queue.expire_admissions(now, is_done, awaits_stock))
+        let has_ended = || products().all(|view| view.status == ProductStatus::Archived);
+        let awaits_stock = || products().all(|view| view.status != ProductStatus::Open) && !has_ended();
+        self.queue
+            .as_mut()
+            .map_or_else(Vec::new, |queue| queue.expire_admissions(now, is_done, awaits_stock, has_ended))
     }
 
     /// Checks that the shard has exactly the expected entries, and that no waitlist entry still waits

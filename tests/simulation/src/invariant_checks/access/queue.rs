@@ -2,7 +2,7 @@
 //! buyer may reserve for a limited time.
 
 use engine::access::{EntryStatus, QueuePatch, QueueSettings};
-use engine::{BuyerId, UnixMillis};
+use engine::{BuyerId, Shard, UnixMillis};
 
 use super::list::{EntryRank, ExpectedAccessList, ExpectedEntry};
 
@@ -66,9 +66,15 @@ impl QueueModel {
         &mut self,
         buyer: &BuyerId,
         until: Option<UnixMillis>,
-        now: UnixMillis,
+        shard: &Shard,
         arrival_number: u64,
     ) {
+        let now = shard.now();
+        let kept_rank = self.places.entries.get(buyer).and_then(|place| match place.status {
+            EntryStatus::Waiting if shard.state_machine_version() >= 3 => Some(place.rank),
+            EntryStatus::Admitted => place.kept_rank,
+            _ => None,
+        });
         let starts_at = self.settings.opens_at.unwrap_or(now).max(now);
         let mut admission_expires_at = until.or(Some(starts_at.after(self.settings.admission_duration)));
         if self.is_admitted(buyer) {
@@ -79,7 +85,7 @@ impl QueueModel {
         let place = ExpectedEntry::waiting(EntryRank::AdmittedByOperator(arrival_number), now, None);
         self.places.entries.insert(
             buyer.clone(),
-            ExpectedEntry { status: EntryStatus::Admitted, admission_expires_at, ..place },
+            ExpectedEntry { status: EntryStatus::Admitted, admission_expires_at, kept_rank, ..place },
         );
     }
 
@@ -109,12 +115,14 @@ impl QueueModel {
     /// Ends the expired admissions. Returns a label for each outcome, for the simulation's statistics.
     ///
     /// A buyer who has reserved becomes `Done`. If the sale has not ended but no product is on sale now, the
-    /// other buyers return to `Waiting`, unless an operator admitted them. The rest become `Expired`.
+    /// other buyers return to `Waiting`, unless an operator admitted them. So do those who were waiting when an
+    /// operator admitted them, until the sale ends. The rest become `Expired`.
     pub(super) fn expire_admissions(
         &mut self,
         now: UnixMillis,
         has_reserved: impl Fn(&BuyerId) -> bool,
         is_waiting_for_stock: impl Fn() -> bool,
+        has_ended: impl Fn() -> bool,
     ) -> Vec<&'static str> {
         let places = self.places.entries.iter_mut();
         let expired_places = places.filter(|(_, place)| {
@@ -124,6 +132,9 @@ impl QueueModel {
             let outcome_label;
             (place.status, outcome_label) = if has_reserved(buyer) {
                 (EntryStatus::Done, "admissions ended with a hold")
+            } else if let Some(rank) = place.kept_rank.take().filter(|_| !has_ended()) {
+                place.rank = rank;
+                (EntryStatus::Waiting, "presale admissions ended with the place kept")
             } else if !matches!(place.rank, EntryRank::AdmittedByOperator(_)) && is_waiting_for_stock() {
                 (EntryStatus::Waiting, "admissions ended without stock")
             } else {

@@ -22,6 +22,7 @@ pub(crate) struct Draw {
     pub(super) group: GroupId,
     pub(crate) settings: DrawSettings,
     pub(crate) phase: DrawPhase,
+    pub(super) earlier_closing_times: Vec<UnixMillis>,
     /// False once the product group has switched to another way of selling, such as a queue.
     pub(super) is_current_mode: bool,
     /// The model keeps the entries even after the draw is purged, because [`Draw::view`] still counts them.
@@ -53,6 +54,7 @@ impl Draw {
             group,
             settings,
             phase: DrawPhase::Scheduled,
+            earlier_closing_times: Vec::new(),
             is_current_mode: true,
             entries: Vec::new(),
             join_count: 0,
@@ -73,7 +75,15 @@ impl Draw {
             winner_count: count_u32(self.entries.iter().filter(|entry| entry.status == Won)),
         };
         let (group, settings) = (self.group.clone(), self.settings.clone());
-        DrawView { id: self.id, group, settings, progress, entry_count: count_u32(self.entries.iter()) }
+        let earlier_closing_times = engine::codec::OmittedIfDefault(self.earlier_closing_times.clone());
+        DrawView {
+            id: self.id,
+            group,
+            settings,
+            progress,
+            earlier_closing_times,
+            entry_count: count_u32(self.entries.iter()),
+        }
     }
 
     pub(crate) fn contents(&self) -> DrawContents {
@@ -171,9 +181,15 @@ impl ModelShard {
 
     pub(super) fn check_entries_open(&self, group: &str) -> RefusalOr {
         let draw = self.draw(group).expect("existence was checked earlier");
+        // The phase stands still while the shard is paused, but entries open and close on time.
         match (draw.phase, draw.settings.opens_at) {
-            (DrawPhase::Open, _) => Ok(()),
-            (DrawPhase::Scheduled, Some(opens_at)) => Err(Refusal::SaleNotStarted { opens_at }),
+            (DrawPhase::Scheduled, Some(opens_at)) if self.now < opens_at => {
+                Err(Refusal::SaleNotStarted { opens_at })
+            }
+            (DrawPhase::Scheduled | DrawPhase::Open, _) => require(
+                self.now < draw.settings.closes_at,
+                list_conflict(AccessConflict::DrawPhase(DrawPhase::Closed)),
+            ),
             (phase, _) => Err(list_conflict(AccessConflict::DrawPhase(phase))),
         }
     }

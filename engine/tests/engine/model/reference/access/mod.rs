@@ -205,13 +205,19 @@ impl ModelShard {
     pub(crate) fn advance_access(&mut self) {
         self.advance_waitlists();
         self.advance_queues();
-        self.advance_draws();
+        if !self.is_paused {
+            self.advance_draws();
+        }
+    }
+
+    fn running_draws(&self) -> impl Iterator<Item = &Draw> {
+        self.access.draws.iter().filter(|_| !self.is_paused)
     }
 
     /// Returns the times at which a list changes without a command.
     pub(crate) fn list_deadlines(&self) -> impl Iterator<Item = UnixMillis> {
         let queues = self.access.queues.iter().flat_map(|queue| self.queue_deadlines(queue));
-        queues.chain(self.access.draws.iter().flat_map(Draw::deadlines)).filter(|&at| at > self.now)
+        queues.chain(self.running_draws().flat_map(Draw::deadlines)).filter(|&at| at > self.now)
     }
 
     /// Returns the queue shuffles and draws that the shard's leader must advance, oldest list first.
@@ -219,7 +225,7 @@ impl ModelShard {
         let shuffles = self.access.queues.iter().filter(|queue| self.check_shuffle(queue.id).is_ok());
         let shuffles = shuffles
             .map(|queue| (queue.id, AccessTask::Shuffle { queue: queue.id, group: queue.group.clone() }));
-        let draws = self.access.draws.iter().filter(|draw| draw.freezes_products());
+        let draws = self.running_draws().filter(|draw| draw.freezes_products());
         let draws = draws.map(|draw| (draw.id, AccessTask::Draw(Box::new(draw.view()))));
         let mut tasks: Vec<_> = shuffles.chain(draws).collect();
         tasks.sort_by_key(|&(id, _)| id);

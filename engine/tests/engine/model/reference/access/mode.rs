@@ -26,7 +26,7 @@ impl ModelShard {
                 list_conflict(AccessConflict::DrawPhase(*phase)),
             )?;
         }
-        if self.keeps_queue_or_draw(group, mode) {
+        if self.keeps_queue_or_draw(group, mode) || self.postpones_draw(group, mode) {
             return Ok(());
         }
         if let AccessMode::Draw(settings) = mode {
@@ -71,8 +71,22 @@ impl ModelShard {
         }
     }
 
+    fn postpones_draw(&self, group: &GroupId, mode: &AccessMode) -> bool {
+        let (AccessMode::Draw(new), Some(Draw { settings: old, .. })) = (mode, self.draw(group)) else {
+            return false;
+        };
+        let have_opened = old.opens_at.max(new.opens_at) <= Some(self.now);
+        self.is_state_machine_v3 && have_opened && self.now < old.closes_at && old.closes_at < new.closes_at
+    }
+
     pub(super) fn set_mode(&mut self, group: &GroupId, mode: &AccessMode) {
         match mode {
+            AccessMode::Draw(settings) if self.postpones_draw(group, mode) => {
+                self.edge_cases.push("mode change postpones the draw".into());
+                let draw = self.draw_mut(group);
+                let old = std::mem::replace(&mut draw.settings, settings.clone());
+                draw.earlier_closing_times.push(old.closes_at);
+            }
             AccessMode::Queue(settings) if self.keeps_queue_or_draw(group, mode) => {
                 self.edge_cases.push("mode change keeps the queue".into());
                 self.set_queue_settings(group, settings.clone());

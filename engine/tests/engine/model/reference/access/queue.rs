@@ -48,6 +48,8 @@ struct QueueEntry {
     /// When the admission ends or, after it has ended, when the entry is deleted. Unused while the buyer
     /// waits.
     expires_at: UnixMillis,
+    /// Where the buyer was waiting when an operator admitted them.
+    kept_place: Option<ServeOrder>,
 }
 
 impl Queue {
@@ -116,14 +118,31 @@ impl Queue {
             serve_order: serve_order_for(self.join_count),
             status,
             expires_at,
+            kept_place: None,
         });
         self.entries.sort_by_key(|entry| entry.serve_order);
         self.join_count += 1;
     }
 
+    fn entry_mut(&mut self, buyer: &BuyerId) -> &mut QueueEntry {
+        self.entries.iter_mut().find(|entry| entry.buyer == *buyer).expect("the buyer has a place")
+    }
+
+    /// Puts the buyer back where they waited, or where the shuffle would have put them since.
+    fn return_to_place(&mut self, buyer: &BuyerId, place: ServeOrder) {
+        let place = match (place, self.shuffle_seed) {
+            (ServeOrder::Unshuffled(number), Some(seed)) => {
+                ServeOrder::Shuffled(random_position(&seed, number), number)
+            }
+            _ => place,
+        };
+        let entry = self.entry_mut(buyer);
+        (entry.serve_order, entry.kept_place) = (place, None);
+        self.entries.sort_by_key(|entry| entry.serve_order);
+    }
+
     fn set_status(&mut self, buyer: &BuyerId, status: EntryStatus, until: UnixMillis) {
-        let entry =
-            self.entries.iter_mut().find(|entry| entry.buyer == *buyer).expect("the buyer has a place");
+        let entry = self.entry_mut(buyer);
         (entry.status, entry.expires_at) = (status, until);
     }
 
@@ -275,7 +294,12 @@ impl ModelShard {
         buyer: &BuyerId,
         expires_at: Option<UnixMillis>,
     ) {
-        let (now, queue) = (self.now, self.queue_mut(group));
+        let (now, keeps_places, queue) = (self.now, self.is_state_machine_v3, self.queue_mut(group));
+        let kept_place = queue.entry_of(buyer).and_then(|entry| match entry.status {
+            Waiting if keeps_places => Some(entry.serve_order),
+            Admitted => entry.kept_place,
+            _ => None,
+        });
         let starts_at = queue.settings.opens_at.map_or(now, |at| at.max(now));
         let until = expires_at.unwrap_or(add_millis(starts_at, queue.settings.admission_duration.0));
         let admitted_until =
@@ -287,6 +311,7 @@ impl ModelShard {
             Admitted,
             admitted_until.map_or(until, |old| old.max(until)),
         );
+        queue.entry_mut(buyer).kept_place = kept_place;
         match admitted_until {
             Some(_) => self.edge_cases.push("presale includes an admitted buyer".into()),
             None => self.publish_entry_event(AccessListName::Queue(group.clone()), buyer),
@@ -373,18 +398,26 @@ impl ModelShard {
         let has_ended = self.queue_state(queue) == QueueState::Ended;
         let lacks_units = !self.has_free_unit(&queue.group) && !has_ended;
         let due = queue.entries.iter().filter(|entry| entry.status == Admitted && entry.expires_at <= now);
-        let ended = due.map(|QueueEntry { buyer, serve_order, .. }| {
+        let ended = due.map(|QueueEntry { buyer, serve_order, kept_place, .. }| {
             let has_hold = !self.live_reservations(buyer, |id| id.group() == &*queue.group).is_empty();
-            (buyer.clone(), has_hold, !matches!(serve_order, ServeOrder::Presale(_)))
+            (
+                buyer.clone(),
+                has_hold,
+                !matches!(serve_order, ServeOrder::Presale(_)),
+                kept_place.filter(|_| !has_ended && !has_hold),
+            )
         });
-        for (buyer, has_hold, has_slot) in ended.collect::<Vec<_>>() {
+        for (buyer, has_hold, has_slot, kept_place) in ended.collect::<Vec<_>>() {
             let status = match has_hold {
                 true => Done,
-                false if has_slot && lacks_units => Waiting,
+                false if kept_place.is_some() || (has_slot && lacks_units) => Waiting,
                 false => Expired,
             };
             let queue = &mut self.access.queues[queue_index];
             queue.end_entry(&buyer, status, now);
+            if let Some(place) = kept_place {
+                queue.return_to_place(&buyer, place);
+            }
             queue.no_show_count += u64::from(has_slot && status == Expired && !has_ended);
             self.edge_cases
                 .push(format!("{} ends as {status:?}", if has_slot { "admission" } else { "presale" }));

@@ -85,7 +85,8 @@ impl ModelShard {
     pub(super) fn check_join_waitlist(&self, id: &ProductId, buyer: &BuyerId, quantity: u32) -> RefusalOr {
         self.check_product_and_quantity(id, quantity)?;
         if let Some(entry) = self.active_waitlist_entry(id, buyer) {
-            return require(entry.quantity == quantity, list_conflict(AccessConflict::EntryExists));
+            let lowers = self.is_state_machine_v3 && entry.status == Waiting && quantity < entry.quantity;
+            return require(entry.quantity == quantity || lowers, list_conflict(AccessConflict::EntryExists));
         }
         let product = &self.products[id];
         require(product.details.has_waitlist, list_conflict(AccessConflict::WaitlistDisabled))?;
@@ -105,7 +106,7 @@ impl ModelShard {
             || available < promised_units + u64::from(quantity);
         require(
             must_wait,
-            if product.is_paused {
+            if product.is_paused || self.is_paused {
                 Refusal::SalePaused
             } else {
                 list_conflict(AccessConflict::UnitsAvailable)
@@ -144,6 +145,13 @@ impl ModelShard {
     }
 
     pub(super) fn join_waitlist(&mut self, product: &ProductId, buyer: &BuyerId, quantity: u32) {
+        let lists = self.access.waitlists.iter_mut().filter(|list| list.product == *product);
+        for entry in lists.flat_map(|list| &mut list.entries) {
+            if entry.buyer == *buyer && entry.status == Waiting && quantity < entry.quantity {
+                entry.quantity = quantity;
+                self.edge_cases.push("waitlist lowers a quantity".into());
+            }
+        }
         if self.active_waitlist_entry(product, buyer).is_none() {
             let queue_order = self.inherited_serve_order(product, buyer).expect("it was validated");
             self.edge_cases
@@ -227,7 +235,10 @@ impl ModelShard {
                 self.access.waitlists[list_index].first_that_fits(self.available_units(&product))
             {
                 if is_drawing || !self.is_on_sale(&product) {
-                    self.edge_cases.push(format!("offer waits while {:?}", self.product_status(&product)));
+                    self.edge_cases.push(match self.is_paused {
+                        true => "offer waits while the shard is paused".into(),
+                        false => format!("offer waits while {:?}", self.product_status(&product)),
+                    });
                     break;
                 }
                 self.make_offer(list_index, entry_index);

@@ -47,6 +47,26 @@ pub enum Error {
     )]
     /// A snapshot that a node took for this backup is no longer available. The message calls it a "capture".
     NamedSnapshotLost { shard: u16, reason: String },
+    /// The cluster refused a request, or cannot answer it.
+    #[error("{0}")]
+    Cluster(String),
+    /// Stopped nodes' data directories cannot be made into a backup.
+    #[error("{0}")]
+    Salvage(String),
+    #[error("{0}")]
+    Usage(String),
+    #[error("cannot {action} {url}: {reason}")]
+    S3 { action: &'static str, url: String, reason: String },
+    #[error("{0} is not a directory; check the path, mount its volume, or create it for new backups")]
+    NoDirectory(PathBuf),
+    #[error("{0} has no backup; check the location, and the log of the node that leads shard 0")]
+    NoBackups(String),
+    #[error(
+        "backup {id} is damaged: {reason}; choose another from `flashsale backup list`, and pass it as --backup"
+    )]
+    Damaged { id: String, reason: String },
+    #[error("after its upload, {0}; check the storage's free space and health")]
+    UploadLost(String),
     #[error(transparent)]
     RestoreFiles(#[from] node::restore::Error),
     #[error(transparent)]
@@ -81,6 +101,7 @@ impl Error {
             Error::DirectoryNotEmpty { .. }
                 | Error::InterruptedBackup { .. }
                 | Error::Config(_)
+                | Error::Usage(_)
                 | Error::SameClusterName { .. }
                 | Error::ShardCountMismatch { .. }
         )

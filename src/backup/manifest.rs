@@ -3,8 +3,8 @@
 //! For each shard, the manifest lists a snapshot, the journal files and the archive files.
 
 use std::collections::BTreeSet;
-use std::fs::{File, OpenOptions};
-use std::io::{self, Write};
+use std::fs::OpenOptions;
+use std::io;
 use std::path::{Component, Path, PathBuf};
 
 use engine::ShardId;
@@ -14,11 +14,22 @@ use serde::{Deserialize, Serialize};
 
 use super::{Error, private_files, stock_consistency};
 
-const MANIFEST_FILE_NAME: &str = "manifest.json";
+pub const MANIFEST_FILE_NAME: &str = "manifest.json";
 /// The format of a backup that has only snapshots. Releases that predate journal files can restore it.
 const SNAPSHOTS_ONLY_FORMAT: u32 = 1;
 /// The format that adds journal and archive files.
 const JOURNAL_AND_ARCHIVE_FORMAT: u32 = 2;
+/// The format that adds [`Origin`]. Releases that cannot pause a restored cluster refuse it.
+const ORIGIN_FORMAT: u32 = 3;
+
+/// How a backup was made, unless an operator took it from a running cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Origin {
+    Schedule,
+    /// From the data directories of stopped nodes. Its lanes may be inconsistent.
+    Data,
+}
 
 /// The source cluster and files of a backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,6 +44,8 @@ pub struct Manifest {
     pub nodes: Vec<ManifestNode>,
     /// The shards, in order.
     pub shards: Vec<ManifestShard>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<Origin>,
 }
 
 /// A node of the source cluster.
@@ -43,7 +56,7 @@ pub struct ManifestNode {
 }
 
 /// A shard's snapshot file, journal files and archive files.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ManifestShard {
     pub file: String,
     pub bytes: u64,
@@ -54,30 +67,36 @@ pub struct ManifestShard {
     /// The journal files up to the snapshot's last event. An empty list is not serialized, so that a manifest
     /// in `SNAPSHOTS_ONLY_FORMAT` keeps the checksum that older releases compute.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    journal: Vec<JournalOrArchiveFile>,
+    pub(crate) journal: Vec<ManifestEntry>,
     /// The archive files that the snapshot lists.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    archive: Vec<JournalOrArchiveFile>,
+    pub(crate) archive: Vec<ManifestEntry>,
+    /// The snapshot's [`ManifestEntry::stored_by`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) stored_by: Option<String>,
 }
 
-/// A journal or archive file.
+/// A file of a backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct JournalOrArchiveFile {
-    /// The file's relative path, which is the same in the backup and in a node's data directory.
-    file: PathBuf,
-    bytes: u64,
-    crc32c: u32,
+pub(crate) struct ManifestEntry {
+    /// The file's relative path. A journal or archive file has the same one in a node's data directory.
+    pub(crate) file: PathBuf,
+    pub(crate) bytes: u64,
+    pub(crate) crc32c: u32,
+    /// In a scheduled backup, the id of the backup that uploaded the file.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) stored_by: Option<String>,
 }
 
 impl ManifestShard {
-    /// Lists the downloaded files of `shard` in `dir`, and makes its journal and archive files accessible
+    /// Lists the files of `shard` in `dir`, and makes its journal and archive files accessible
     /// only to their owner. Performs blocking I/O.
     pub fn from_dir(dir: &Path, shard: u16, snapshot: &VerifiedSnapshot) -> Result<ManifestShard, Error> {
         let describe = |file: PathBuf| {
             let path = dir.join(&file);
             private_files::restrict_file(&path).map_err(Error::io("restrict access to", &path))?;
             let (bytes, crc32c) = restore::file_size_and_crc32c(&path).map_err(Error::io("read", &path))?;
-            Ok(JournalOrArchiveFile { file, bytes, crc32c })
+            Ok(ManifestEntry { file, bytes, crc32c, stored_by: None })
         };
         let archive = snapshot.archive_files.iter().map(|file| archive_path(shard, file.id));
         Ok(ManifestShard {
@@ -85,6 +104,7 @@ impl ManifestShard {
             bytes: snapshot.size_bytes,
             crc32c: snapshot.crc32c,
             log_index: snapshot.log_index,
+            stored_by: None,
             journal: list_files(dir, &journal_dir(shard))?
                 .into_iter()
                 .map(describe)
@@ -97,7 +117,29 @@ impl ManifestShard {
         self.bytes + self.journal_and_archive_files().map(|file| file.bytes).sum::<u64>()
     }
 
-    fn journal_and_archive_files(&self) -> impl Iterator<Item = &JournalOrArchiveFile> {
+    /// Returns all files, starting with the snapshot.
+    pub(crate) fn entries(&self) -> impl Iterator<Item = ManifestEntry> {
+        let (file, stored_by) = (PathBuf::from(&self.file), self.stored_by.clone());
+        let snapshot = ManifestEntry { file, bytes: self.bytes, crc32c: self.crc32c, stored_by };
+        [snapshot].into_iter().chain(self.journal_and_archive_files().cloned())
+    }
+
+    /// A restore writes to the listed paths, so they must stay inside the shard's directories.
+    fn check_paths(&self, shard: u16) -> Result<(), String> {
+        if self.file != snapshot_file_name(shard) {
+            return Err(format!("{:?} is not the snapshot of shard {shard}", self.file));
+        }
+        let dirs = [journal_dir(shard), archive_dir(shard)];
+        for ManifestEntry { file, .. } in self.journal_and_archive_files() {
+            let has_name = matches!(file.components().next_back(), Some(Component::Normal(_)));
+            if !has_name || !dirs.iter().any(|dir| file.parent() == Some(dir)) {
+                return Err(format!("{file:?} is not a journal or archive file of shard {shard}"));
+            }
+        }
+        Ok(())
+    }
+
+    fn journal_and_archive_files(&self) -> impl Iterator<Item = &ManifestEntry> {
         self.journal.iter().chain(&self.archive)
     }
 
@@ -117,20 +159,13 @@ impl ManifestShard {
         if let Some(file) = required_files.find(|file| !listed_files.contains(file)) {
             return Err(Error::ArchiveFileUnlisted { path: dir.join(file) });
         }
-        self.journal_and_archive_files().try_for_each(|file| file.verify(dir, shard))?;
+        self.journal_and_archive_files().try_for_each(|file| file.verify(dir))?;
         Ok(snapshot)
     }
 }
 
-impl JournalOrArchiveFile {
-    fn verify(&self, dir: &Path, shard: u16) -> Result<(), Error> {
-        // A restore writes to this path, so it must stay inside the shard's journal or archive directory.
-        let has_name = matches!(self.file.components().next_back(), Some(Component::Normal(_)));
-        let is_in = |parent: &PathBuf| self.file.parent() == Some(parent);
-        if !has_name || ![journal_dir(shard), archive_dir(shard)].iter().any(is_in) {
-            let reason = format!("{:?} is not a journal or archive file of shard {shard}", self.file);
-            return Err(Error::InvalidManifest { path: dir.join(MANIFEST_FILE_NAME), reason });
-        }
+impl ManifestEntry {
+    fn verify(&self, dir: &Path) -> Result<(), Error> {
         let path = dir.join(&self.file);
         let reason = match restore::file_size_and_crc32c(&path) {
             Ok(actual) if actual == (self.bytes, self.crc32c) => return Ok(()),
@@ -158,7 +193,20 @@ impl Manifest {
             if has_journal_or_archive_files { JOURNAL_AND_ARCHIVE_FORMAT } else { SNAPSHOTS_ONLY_FORMAT };
         let taken_at = humantime::format_rfc3339_millis(std::time::SystemTime::now()).to_string();
         let version = env!("CARGO_PKG_VERSION").to_owned();
-        Manifest { format, cluster, taken_at, version, nodes, shards }
+        Manifest { format, cluster, taken_at, version, nodes, shards, origin: None }
+    }
+
+    #[must_use]
+    pub fn with_origin(self, origin: Origin) -> Manifest {
+        Manifest { format: ORIGIN_FORMAT, origin: Some(origin), ..self }
+    }
+
+    pub fn total_bytes(&self) -> u64 {
+        self.shards.iter().map(ManifestShard::total_bytes).sum()
+    }
+
+    pub(crate) fn entries(&self) -> impl Iterator<Item = ManifestEntry> {
+        self.shards.iter().flat_map(ManifestShard::entries)
     }
 
     /// Syncs the snapshot files to disk, then writes the manifest to `dir` atomically and durably. The
@@ -169,18 +217,31 @@ impl Manifest {
             let synced = OpenOptions::new().write(true).open(&path).and_then(|file| file.sync_all());
             synced.map_err(Error::io("sync", &path))?;
         }
-        let (path, temp_path) =
-            (dir.join(MANIFEST_FILE_NAME), dir.join(format!("{MANIFEST_FILE_NAME}.unfinished")));
+        private_files::write(&dir.join(MANIFEST_FILE_NAME), &self.encode())
+    }
+
+    pub(crate) fn encode(self) -> Vec<u8> {
         let crc32c = self.crc32c();
-        let text = serde_json::to_string_pretty(&ManifestFile { manifest: self, crc32c });
-        let text = text.expect("a manifest serializes to JSON");
-        let written = private_files::create_file(&temp_path).and_then(|mut file| {
-            file.write_all(text.as_bytes())?;
-            file.sync_all()
-        });
-        written.map_err(Error::io("write", &temp_path))?;
-        std::fs::rename(&temp_path, &path).map_err(Error::io("rename", &temp_path))?;
-        File::open(dir).and_then(|dir| dir.sync_all()).map_err(Error::io("sync", dir))
+        serde_json::to_vec_pretty(&ManifestFile { manifest: self, crc32c })
+            .expect("a manifest serializes to JSON")
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Manifest, String> {
+        let ManifestFile { manifest, crc32c } =
+            serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
+        // Check the format before the checksum. A newer format's checksum covers fields that this version
+        // ignores, so it would not match.
+        if !(SNAPSHOTS_ONLY_FORMAT..=ORIGIN_FORMAT).contains(&manifest.format) {
+            return Err(format!(
+                "unsupported format {}; this version supports formats up to {ORIGIN_FORMAT}",
+                manifest.format
+            ));
+        }
+        if manifest.crc32c() != crc32c {
+            return Err("checksum mismatch".to_owned());
+        }
+        (0..=u16::MAX).zip(&manifest.shards).try_for_each(|(id, shard)| shard.check_paths(id))?;
+        Ok(manifest)
     }
 
     /// Returns whether `dir` holds an interrupted backup: shard files without a manifest.
@@ -198,35 +259,29 @@ impl Manifest {
             }
             text => text.map_err(Error::io("read", &path))?,
         };
-        let contents: ManifestFile =
-            serde_json::from_str(&text).map_err(|error| invalid(error.to_string()))?;
-        let ManifestFile { manifest, crc32c } = contents;
-        // Check the format before the checksum. A newer format's checksum covers fields that this version
-        // ignores, so it would not match.
-        if !(SNAPSHOTS_ONLY_FORMAT..=JOURNAL_AND_ARCHIVE_FORMAT).contains(&manifest.format) {
-            return Err(invalid(format!(
-                "unsupported format {}; this version supports formats up to {JOURNAL_AND_ARCHIVE_FORMAT}",
-                manifest.format
-            )));
-        }
-        if manifest.crc32c() != crc32c {
-            return Err(invalid("checksum mismatch".to_owned()));
-        }
+        let manifest = Manifest::decode(text.as_bytes()).map_err(invalid)?;
+        manifest.verify(dir).map(|files| (manifest, files))
+    }
+
+    /// Verifies the backup's files in `dir`.
+    pub(crate) fn verify(&self, dir: &Path) -> Result<BackupFiles, Error> {
         let mut files = BackupFiles {
             dir: dir.to_owned(),
             snapshot_paths: Vec::new(),
             journal_and_archive_files: Vec::new(),
         };
         let mut snapshots = Vec::new();
-        for (shard_id, shard) in (0..).zip(&manifest.shards) {
+        for (shard_id, shard) in (0..).zip(&self.shards) {
             snapshots.push(shard.verify(dir, shard_id)?);
             files.snapshot_paths.push(dir.join(snapshot_file_name(shard_id)));
             files
                 .journal_and_archive_files
                 .extend(shard.journal_and_archive_files().map(|entry| entry.file.clone()));
         }
-        stock_consistency::check_lanes_consistent(&snapshots)?;
-        Ok((manifest, files))
+        if self.origin != Some(Origin::Data) {
+            stock_consistency::check_lanes_consistent(&snapshots)?;
+        }
+        Ok(files)
     }
 
     fn crc32c(&self) -> u32 {

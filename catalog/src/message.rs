@@ -1,0 +1,143 @@
+//! Errors and warnings whose remedy is a flag on the command line, but a parameter in the API.
+
+use std::borrow::Cow;
+use std::fmt;
+
+use serde::{Serialize, Serializer};
+
+/// A cause and its remedy. It displays in the command line's terms.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Message {
+    cause: Cow<'static, str>,
+    /// The remedy, and the text that replaces its `{}`.
+    remedy: Option<(&'static Remedy, String)>,
+}
+
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Remedy {
+    code: &'static str,
+    cli: &'static str,
+    api: &'static str,
+}
+
+impl Message {
+    /// Returns a name for the problem that does not change between releases, if an option or a command solves it.
+    pub fn code(&self) -> Option<&'static str> {
+        self.remedy.as_ref().map(|(remedy, _)| remedy.code)
+    }
+
+    pub fn for_api(&self) -> String {
+        self.text(|remedy| remedy.api)
+    }
+
+    fn text(&self, wording: fn(&Remedy) -> &'static str) -> String {
+        let Some((remedy, subject)) = &self.remedy else { return self.cause.to_string() };
+        let separator = if self.cause.is_empty() { "" } else { "; " };
+        format!("{}{separator}{}", self.cause, wording(remedy).replace("{}", subject))
+    }
+}
+
+impl Remedy {
+    pub(crate) fn after(&'static self, cause: impl Into<Cow<'static, str>>) -> Message {
+        self.about("", cause)
+    }
+
+    pub(crate) fn about(&'static self, subject: &str, cause: impl Into<Cow<'static, str>>) -> Message {
+        Message { cause: cause.into(), remedy: Some((self, subject.to_owned())) }
+    }
+}
+
+impl From<String> for Message {
+    fn from(text: String) -> Message {
+        Message { cause: text.into(), remedy: None }
+    }
+}
+
+impl From<&'static str> for Message {
+    fn from(text: &'static str) -> Message {
+        Message { cause: text.into(), remedy: None }
+    }
+}
+
+impl fmt::Display for Message {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(&self.text(|remedy| remedy.cli))
+    }
+}
+
+impl Serialize for Message {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+macro_rules! remedies {
+    ($($name:ident = $code:literal, $cli:literal, $api:literal;)*) => {
+        $(pub(crate) const $name: &Remedy = &Remedy { code: $code, cli: $cli, api: $api };)*
+    };
+}
+
+remedies! {
+    TOO_LARGE = "file_too_large", "split it", "split it, or use `flashsale product import`";
+    ENCODING = "wrong_encoding",
+        "save the file as UTF-8 or pass --encoding",
+        "save the file as UTF-8 or set the `encoding` option";
+    SHEET = "sheet_needed", "choose one with --sheet", "choose one with the `sheet` option";
+    NAME_COLUMNS = "mapping_needed",
+        "name other columns with --map \"HEADER=field\"",
+        "name other columns with the `map` option";
+    MAP_OR_IGNORE = "mapping_needed",
+        "read it with --map \"{}=FIELD\", or pass --ignore \"{}\"",
+        "read it with the `map` option, or skip it with the `ignore` option";
+    IGNORE = "mapping_needed",
+        "change the file, or pass --ignore \"{}\"",
+        "change the file, or skip the column with the `ignore` option";
+    LOCATION = "location_needed",
+        "pass --location with each one to sell from",
+        "set the `location` option to each one to sell from";
+    MISSING_COLUMN = "column_missing",
+        "add the column, or name it with --map \"HEADER={}\"",
+        "add the column, or name it with the `map` option";
+    CURRENCY = "currency_missing",
+        "pass --currency or add a currency column",
+        "set the `currency` option or add a currency column";
+    OTHER_CURRENCY = "currency_mismatch",
+        "correct --currency, or add a currency column to change it",
+        "correct the `currency` option, or add a currency column to change it";
+    DECIMAL_SEPARATOR = "ambiguous_number",
+        "pass --decimal-separator point or comma",
+        "set the `decimal_separator` option to point or comma";
+    TIMEZONE = "timezone_needed",
+        "add one (Z, +01:00) or pass --timezone, such as Europe/Berlin",
+        "add one (Z, +01:00) or set the `timezone` option, such as Europe/Berlin";
+    STOCK = "stock_missing", "fill it in or pass --stock", "fill it in or set the `stock` option";
+    STOCK_KIND = "mapping_needed",
+        "pass --map \"{}=on_hand\" if it does, or else --ignore their column",
+        "map it to on_hand if it does, or else skip their column with the `ignore` option";
+    STOCK_MEANING = "stock_unchanged",
+        "pass --stock-is total or --stock-is on-hand to set it",
+        "set the `stock_is` option to total or on_hand to change it";
+    NO_PROVIDER = "no_payment_provider",
+        "use --payment external or --payment none",
+        "set the `payment` option to external or none";
+    UNSUPPORTED_CURRENCY = "currency_unsupported", "use --payment external", "set the `payment` option to external";
+    OTHER_SKU = "sku_mismatch",
+        "if it is the same product, run `product update {} --sku` first",
+        "if it is the same product, set the SKU of {} first";
+    ID_TAKEN = "id_taken",
+        "if it is the same product, run `product update {} --sku` first, otherwise change the SKU or give an id",
+        "if it is the same product, set the SKU of {} first, otherwise change the SKU or give an id";
+    WOULD_OPEN = "would_open",
+        "if that is intended, use `product schedule`",
+        "if that is intended, edit the product's schedule";
+    STAYS_PAUSED = "stays_paused", "use `product resume`", "resume it to sell it";
+    OPENS_NOW = "opens_now",
+        "on sale immediately, because neither the file nor --opens-at gives a later time",
+        "on sale immediately, because neither the file nor the `opens_at` option gives a later time";
+    OPENING_UNUSED = "opens_at_unused",
+        "--opens-at applies only to new products; use `product schedule` for existing ones",
+        "the `opens_at` option applies only to new products; edit the schedule of existing ones";
+    PAYMENT_UNUSED = "payment_unused",
+        "--payment applies only to new products; add a payment column to change existing ones",
+        "the `payment` option applies only to new products; add a payment column to change existing ones";
+}

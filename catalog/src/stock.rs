@@ -1,0 +1,88 @@
+//! Works out how many units of a row can be sold.
+
+use engine::limits;
+
+use crate::column_layout::{is_among, normalize_header};
+use crate::parsed_product::{check_range, parse_bool};
+use crate::record::ProductRecord;
+use crate::report::FieldError;
+use crate::{Message, message, number, text};
+
+const OUT_OF_STOCK: &str = "outofstock soldout discontinued unavailable notavailable";
+
+/// Returns the units for sale, or `None` if the row does not say.
+pub(crate) fn read(
+    record: &ProductRecord<'_>,
+    warnings: &mut Vec<Message>,
+) -> Result<Option<u64>, FieldError> {
+    let units = read_count(record)?;
+    let header = |field| record.columns.headers.get(field).map_or("", |cell| &*cell.text);
+    let Some(state) = record.text("in_stock") else { return Ok(units) };
+    // Feeds write a URL such as https://schema.org/OutOfStock.
+    let word = normalize_header(state.rsplit('/').next().unwrap_or(state));
+    if parse_bool(state) == Ok(false) || is_among(&word, OUT_OF_STOCK) {
+        if units > Some(0) {
+            warnings.push("the stock is 0 because the file marks the product as out of stock".into());
+        }
+        return Ok(Some(0));
+    }
+    if units.is_none() && state.parse::<u64>().is_ok_and(|count| count > 1) {
+        let cause = format!("is {state}, but this column usually says yes or no");
+        return Err(("in_stock", message::MAP_OR_IGNORE.about(header("in_stock"), cause)));
+    }
+    if parse_bool(state).is_err() && !is_among(&word, "instock available") {
+        let header = text::abbreviate(header("in_stock"));
+        warnings.push(
+            format!("the stock is sold although the column {header:?} does not say yes or in stock").into(),
+        );
+    }
+    Ok(units)
+}
+
+fn read_count(record: &ProductRecord<'_>) -> Result<Option<u64>, FieldError> {
+    let parse = |text: &str, field| match normalize_header(text).as_str() {
+        "notstocked" => Ok(0),
+        _ => check_range(number::parse(text, 0, record.decimal_separator(field))?, 0..=limits::STOCK_MAX),
+    };
+    let count = |field| record.parse(field, |text| parse(text, field));
+    let header = |field| record.columns.headers.get(field).map_or("", |cell| &*cell.text);
+    let (mut available, on_hand, recount) = (count("stock")?, count("on_hand")?, count("on_hand_new")?);
+    for location in &record.columns.more_stock {
+        let Some(cell) = record.row.cell(location.column).filter(|cell| !cell.text.is_empty()) else {
+            continue;
+        };
+        let error = |error| ("stock", format!("at {:?}: {error}", text::abbreviate(&location.text)).into());
+        available = Some(available.unwrap_or(0) + parse(&cell.text, "stock").map_err(error)?);
+    }
+    let (committed, unavailable) = (count("committed")?, count("unavailable")?);
+    let listed_deduction = committed.unwrap_or(0) + unavailable.unwrap_or(0);
+    let deduction = match (available, on_hand) {
+        (Some(available), Some(on_hand)) => {
+            // A merchant edits one of the two, and the shop calculates the other on import.
+            let is_complete = committed.and(unavailable).is_some();
+            let total = available + listed_deduction;
+            if recount.is_none() && (total > on_hand || (is_complete && total != on_hand)) {
+                let cause = format!(
+                    "is {available}, but {on_hand} on hand less {listed_deduction} committed or unavailable is not"
+                );
+                return Err(("stock", message::IGNORE.about(header("stock"), cause)));
+            }
+            listed_deduction.max(on_hand.saturating_sub(available))
+        }
+        (Some(_), None)
+            if listed_deduction > 0 && !normalize_header(header("stock")).contains("available") =>
+        {
+            let cause =
+                format!("may or may not include the {listed_deduction} committed or unavailable units");
+            return Err(("stock", message::STOCK_KIND.about(header("stock"), cause)));
+        }
+        _ => listed_deduction,
+    };
+    let (field, units) = match (recount, available, on_hand) {
+        (Some(units), ..) => ("on_hand_new", units),
+        (None, None, Some(units)) => ("on_hand", units),
+        _ => return Ok(available),
+    };
+    let error = || format!("is {units}, but {deduction} units are committed or unavailable; correct it");
+    units.checked_sub(deduction).map(Some).ok_or_else(|| (field, error().into()))
+}

@@ -1,0 +1,204 @@
+//! Restores: the shard's new identity, the pause for the operator's review, and the repair of lanes.
+//!
+//! A backup is stale: its units may have been sold since, and its payments completed. While a shard is paused,
+//! no buyer gets units, no reservation times out, and the payment provider is only read.
+
+use super::Shard;
+use super::commands::{stock_lanes, upgrade_state_machine};
+use super::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
+use crate::lanes::LaneReset;
+use crate::state::saga::PaymentAttempt;
+use crate::state::state_hash::recovery_digest;
+use crate::state::stock_lane::Lane;
+use crate::types::access::AccessCommand;
+use crate::types::command::{CasRegister, InitShard};
+use crate::types::idempotency::keyed_hash;
+use crate::types::limits::{DUE_TIMERS_MAX, RESTORED_PAYMENT_GRACE};
+use crate::types::saga::{PaymentTask, PaymentTaskStep};
+use crate::types::{Batch, Command, INITIAL_STATE_MACHINE_VERSION, Recovery, Stock, UnixMillis};
+
+/// The state machine version that every build supports which can load a restored shard.
+const RESTORED_VERSION: u16 = 3;
+
+impl Shard {
+    /// Returns a random number that differs for each founding and each restore, or `None` until the shard
+    /// [is initialized](Shard::is_initialized).
+    pub fn identity(&self) -> Option<u64> {
+        let hash_key = self.hash_key.as_ref().filter(|_| self.is_initialized())?;
+        Some(if self.recovery.backup_time.is_some() { self.restore_id() } else { derive_id(hash_key) })
+    }
+
+    /// Returns `false` for a new or restored shard that has yet to apply [`Command::InitShard`].
+    pub fn is_initialized(&self) -> bool {
+        self.hash_key.is_some() && !self.recovery.awaits_init
+    }
+
+    /// Returns the shard's identity if a restore chose it, and otherwise 0. What derives from it therefore
+    /// stays the same through an upgrade.
+    pub fn restore_id(&self) -> u64 {
+        self.recovery.restore_id
+    }
+
+    /// Returns whether the shard waits for the operator after a restore.
+    pub fn is_paused(&self) -> bool {
+        self.recovery.is_paused
+    }
+
+    /// Turns the state of a backup into the initial state of a new cluster.
+    pub fn mark_restored(&mut self, is_paused: bool) {
+        // A snapshot of version 1 has undelivered events, which the upgrade drops. It is upgraded only after
+        // the node has loaded them.
+        if self.state_machine_version > INITIAL_STATE_MACHINE_VERSION {
+            upgrade_state_machine::activate(self, RESTORED_VERSION);
+        }
+        // The register describes the old cluster's nodes, and the new cluster may reuse an earlier name.
+        self.set_cas_value(CasRegister::default());
+        let now = self.now;
+        self.change_recovery(|recovery| {
+            (recovery.is_paused, recovery.restore_id) = (is_paused, 0);
+            (recovery.awaits_init, recovery.backup_time) = (true, Some(now));
+        });
+    }
+
+    /// Applies `reset` to the lane `index`, which belongs on this shard, and creates the lane if it is
+    /// missing. Call it only on the state of a backup, and for every lane of the product.
+    pub fn reset_lane(&mut self, index: u16, reset: &LaneReset) {
+        let Some(hash_key) = self.hash_key else { return };
+        let LaneReset { shared_state, other_lanes } = reset;
+        let slot = self.products.find(&hash_key, &shared_state.product);
+        let slot = slot.unwrap_or_else(|| stock_lanes::add_lane(self, &hash_key, index, shared_state));
+        let stock = self.products.at(slot).stock;
+        let total = stock.held + stock.sold;
+        let mut lane = Lane::new(index, shared_state.terms.lane_count);
+        if index == 0 {
+            lane.net_exported_units =
+                other_lanes.iter().map(|lane| (lane.held + lane.sold).cast_signed()).sum();
+            other_lanes.iter().for_each(|&usage| lane.record_usage(usage));
+        } else {
+            lane.net_exported_units = -total.cast_signed();
+        }
+        self.products.set_lane(slot, lane);
+        self.products.mark_changed_mut(slot).set_stock(Stock { total, available: 0, ..stock });
+        stock_lanes::copy_terms(self, slot, shared_state);
+        self.products.flush_digests(&mut self.digest);
+    }
+
+    /// Returns the commands of a leader's first batch. Nodes may have been restored with different options, so
+    /// the log decides whether the shard stays paused.
+    pub fn init_commands(&self, secret: [u8; 16]) -> Vec<Command> {
+        let resume = (self.recovery.awaits_init && !self.is_paused()).then_some(Command::ResumeShard);
+        [Command::InitShard(InitShard { secret })].into_iter().chain(resume).collect()
+    }
+
+    /// Gives a restored shard its identity if `batch` initializes the shard, and returns whether it does.
+    /// This precedes the batch's timers, so that their events carry the new identity.
+    pub(super) fn init_after_restore(&mut self, batch: &Batch) -> bool {
+        let secret = batch.proposals.iter().find_map(|proposal| match &proposal.command {
+            Command::InitShard(init) => Some(init.secret),
+            _ => None,
+        });
+        let Some(secret) = secret else { return false };
+        upgrade_state_machine::activate(self, RESTORED_VERSION);
+        let due_at = batch.now.max(self.now).after(RESTORED_PAYMENT_GRACE);
+        self.change_recovery(|recovery| {
+            recovery.restore_id = derive_id(&secret);
+            recovery.is_paused = true;
+            recovery.is_resuming =
+                batch.proposals.iter().any(|each| matches!(each.command, Command::ResumeShard));
+            (recovery.awaits_init, recovery.payments_due_at) = (false, due_at);
+        });
+        true
+    }
+
+    pub(crate) fn set_recovery(&mut self, recovery: Recovery) {
+        self.digest.replace(recovery_digest(&self.recovery), recovery_digest(&recovery));
+        self.recovery = recovery;
+    }
+
+    /// Like [`Shard::set_recovery`], and updates what derives from it: the timers and tasks of payments, and
+    /// the schedules of access lists.
+    fn change_recovery(&mut self, change: impl FnOnce(&mut Recovery)) {
+        let with_tasks: Vec<_> = self.pending_payment_tasks.reservations_with_tasks(None).collect();
+        let slots = with_tasks.iter().filter_map(|&id| self.reservations.find(id));
+        let timers: Vec<_> =
+            slots.filter_map(|slot| Some((slot, self.reservation_deadline(slot)?))).collect();
+        let mut recovery = self.recovery.clone();
+        change(&mut recovery);
+        self.set_recovery(recovery);
+        for (slot, old_deadline) in timers {
+            self.timers.disarm(old_deadline, slot);
+            self.timers.arm(self.reservation_deadline(slot).unwrap_or(old_deadline), slot);
+        }
+        self.pending_payment_tasks.mark_changed(with_tasks);
+        self.reschedule_all_access_lists();
+    }
+
+    /// Postpones `deadline` if the old cluster may have completed `payment` after the backup. A timeout would
+    /// cancel the payment, find it captured and refund it, so the provider gets time to report its result.
+    pub(super) fn postpone_if_restored(&self, payment: &PaymentAttempt, deadline: UnixMillis) -> UnixMillis {
+        let is_in_doubt =
+            Some(payment.requested_at) <= self.recovery.backup_time && payment.can_be_authorized();
+        if is_in_doubt { deadline.max(self.recovery.payments_due_at) } else { deadline }
+    }
+
+    /// Returns the part of `task` that may run now. A paused shard only reads from the provider, which already
+    /// gives completed purchases their orders before the operator counts the stock.
+    pub(super) fn runnable_task(&self, task: PaymentTask) -> Option<PaymentTask> {
+        match task.step {
+            _ if !self.is_paused() => Some(task),
+            PaymentTaskStep::Poll { .. } | PaymentTaskStep::Recheck { .. } | PaymentTaskStep::Sync { .. } => {
+                Some(task)
+            }
+            PaymentTaskStep::Confirm { intent, .. } => {
+                Some(PaymentTask { step: PaymentTaskStep::Poll { intent }, ..task })
+            }
+            _ => None,
+        }
+    }
+}
+
+fn derive_id(secret: &[u8; 16]) -> u64 {
+    let hash = keyed_hash(secret, b"identity");
+    u64::from_le_bytes(hash.as_chunks().0[0])
+}
+
+/// Returns whether a paused shard refuses `command`. Commands that take units are refused where they check
+/// that the sale is open.
+pub(super) fn waits_for_resume(command: &Command) -> bool {
+    use AccessCommand::{Admit, AllocateDraw, CommitDraw, RevealDraw};
+    match command {
+        Command::Pay(_) | Command::Checkout(_) | Command::AbandonPayment(_) => true,
+        Command::Access(command) => {
+            matches!(**command, Admit { .. } | CommitDraw { .. } | RevealDraw { .. } | AllocateDraw { .. })
+        }
+        _ => false,
+    }
+}
+
+pub(super) fn resume(ctx: &mut ApplyContext<'_>) -> HandlerResult {
+    ctx.check_operator_idempotency_key_limit()?;
+    ctx.check_idempotency_key_unused()?;
+    if ctx.shard.is_paused() && !ctx.shard.recovery.is_resuming {
+        let due_at = ctx.now().after(RESTORED_PAYMENT_GRACE);
+        ctx.shard
+            .change_recovery(|recovery| (recovery.is_resuming, recovery.payments_due_at) = (true, due_at));
+        continue_resume(ctx);
+    }
+    OK_NO_RESPONSE
+}
+
+/// Expires a batch's share of the overdue holds. Ends the pause once none is left, so that no buyer can pay for
+/// one.
+pub(super) fn continue_resume(ctx: &mut ApplyContext<'_>) {
+    let mut fired_count = 0;
+    loop {
+        let due = ctx.shard.timers.deadline_counts().next().filter(|&(deadline, _)| deadline <= ctx.now());
+        let Some((deadline, count)) = due else { break };
+        if fired_count >= DUE_TIMERS_MAX {
+            return;
+        }
+        ctx.fire_reservation_timers(deadline);
+        fired_count += count;
+    }
+    ctx.shard.change_recovery(|recovery| (recovery.is_paused, recovery.is_resuming) = (false, false));
+}

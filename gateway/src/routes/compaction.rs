@@ -1,0 +1,64 @@
+//! The route that compacts every node's write-ahead log.
+
+use std::time::{Duration, Instant};
+
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::Response;
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use super::route_table::{RouteCategory, RouteTable};
+use crate::api_request::ApiRequest;
+use crate::context::HandlerContext;
+use crate::identity::Role;
+use crate::openapi::{AuthRequirement, ResponseObject, post};
+use crate::problem::Problem;
+use crate::responses::json_response;
+
+/// Long enough for a node to write a snapshot of each of its shards.
+const COMPACTION_TIMEOUT: Duration = Duration::from_secs(300);
+
+pub(super) fn declare_routes(table: &mut RouteTable) {
+    post("/v1/cluster/compactions", "compact_logs", "Compact the logs")
+        .requires_auth(AuthRequirement::Role(Role::Admin))
+        .description(
+            "Makes every node replace its snapshots and the files of its write-ahead log, so that they no \
+             longer contain buyers who were erased before the request. This can take up to five minutes.",
+        )
+        .requires_empty_body()
+        .json_response::<Compaction>(200, "Returns the result of each node.")
+        .register(table, RouteCategory::Operator, compact_logs);
+}
+
+/// The result of compacting the logs.
+#[derive(Serialize, ToSchema)]
+struct Compaction {
+    /// Whether every node has compacted its log. If not, remove the cause and repeat the request.
+    done: bool,
+    /// The result of each node.
+    nodes: Vec<NodeCompaction>,
+}
+
+/// The result of compacting one node's log.
+#[derive(Serialize, ToSchema)]
+struct NodeCompaction {
+    /// The ID of the node.
+    id: u64,
+    /// Why the node did not finish. Null if it did.
+    error: Option<String>,
+}
+
+impl ResponseObject for Compaction {}
+
+async fn compact_logs(
+    State(context): State<HandlerContext>,
+    mut request: ApiRequest,
+) -> Result<Response, Problem> {
+    request.expect_empty_body().await?;
+    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
+    let results = context.backend.cluster_admin.compact_logs(Instant::now() + COMPACTION_TIMEOUT).await;
+    let done = results.iter().all(|(_, result)| result.is_ok());
+    let nodes = results.into_iter().map(|(id, result)| NodeCompaction { id, error: result.err() }).collect();
+    Ok(json_response(StatusCode::OK, &Compaction { done, nodes }))
+}

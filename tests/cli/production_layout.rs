@@ -1,0 +1,166 @@
+//! Runs every client command against the layout of `docs/operate/install.md`: TLS, buyers behind the shop's
+//! backend, a payment provider, and `FLASHSALE_URL` on the `admin` listeners, which lack the buyers' routes.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::fs;
+use std::net::TcpListener;
+use std::time::Duration;
+
+use cluster::{
+    ApiRequest, Cluster, ClusterPorts, ClusterSettings, NODE_IDS, PaymentProviderSimulator,
+    TestRandomnessBeacon, run_certs_command, wait_until,
+};
+
+use crate::cli::cli_runner::run_flashsale;
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// Node `n` serves buyers on the port that the harness reserves for node `n + BUYER_PORT_OFFSET`.
+const BUYER_PORT_OFFSET: u64 = 6;
+
+struct Operator {
+    cluster: Cluster,
+    settings: ClusterSettings,
+    command_lines: RefCell<Vec<String>>,
+}
+
+impl Operator {
+    async fn run(&self, command_line: &str, expected: &str) -> String {
+        self.command_lines.borrow_mut().push(format!("{command_line} "));
+        let output = self.cluster.run_cli(&NODE_IDS, command_line).await;
+        assert!(output.status == 0 && output.stdout.contains(expected), "`{command_line}`: {output:?}");
+        output.stdout
+    }
+
+    async fn wait_for(&self, command_line: &str, expected: &str) {
+        let has_output = || async { self.run(command_line, "").await.contains(expected) };
+        wait_until(&format!("`{command_line}` prints {expected}"), TIMEOUT, has_output).await;
+    }
+
+    /// Starts a spare node, and returns its peer address.
+    async fn start_spare(&mut self, node: u64, members: &[u64]) -> String {
+        let path = self.cluster.file_path(&format!("with-{node}.toml"));
+        fs::write(&path, production_config(&self.settings, self.cluster.ports, members))
+            .expect("file is written");
+        run_certs_command(&path, &[]);
+        self.cluster.start_node_with_config(node, &path);
+        let health = ApiRequest::get("/healthz");
+        let responds = || async { self.cluster.api.try_fetch_json(node, &health).await.is_some() };
+        wait_until("the spare responds", TIMEOUT, responds).await;
+        self.cluster.ports.peer_address(node).to_string()
+    }
+}
+
+/// The harness calls the operator routes, so the `admin` listener gets a node's usual port.
+fn production_config(settings: &ClusterSettings, ports: ClusterPorts, nodes: &[u64]) -> String {
+    let text = settings.to_toml_with_nodes(ports, nodes).replace("buyers = \"open\"", "");
+    let with_admin_listener = |text: String, &node: &u64| {
+        let [admin, http] = [node, node + BUYER_PORT_OFFSET].map(|port| ports.http_address(port));
+        let listeners = format!("admin = {{ listen = \"{admin}\" }}\nhttp = {{ listen = \"{http}\" }}");
+        text.replace(&format!("http = {{ listen = \"{admin}\" }}"), &listeners)
+    };
+    nodes.iter().fold(text, with_admin_listener)
+}
+
+/// Returns `command` and its subcommands, if they have a `--url` option.
+fn client_commands(command: &[&str]) -> BTreeSet<String> {
+    let help = run_flashsale(&[command, &["-h"]].concat(), &[]).stdout;
+    let listed =
+        help.lines().skip_while(|line| *line != "Commands:").skip(1).take_while(|line| !line.is_empty());
+    let names =
+        listed.filter_map(|line| line.strip_prefix("  ")?.split(' ').next()).filter(|name| !name.is_empty());
+    let subcommands = names.flat_map(|name| client_commands(&[command, &[name]].concat()));
+    subcommands.chain(help.contains("--url <URL>").then(|| command.join(" "))).collect()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_client_command_works_against_the_admin_listeners() {
+    let (beacon, receiver) =
+        (TestRandomnessBeacon::start(), TcpListener::bind("127.0.0.1:0").expect("a port"));
+    beacon.set_relay_available(false);
+    let settings = ClusterSettings {
+        has_tls: true,
+        spare_nodes: &[4, 5],
+        randomness_beacon: Some(beacon.clone()),
+        webhook_url: Some(format!("http://{}/", receiver.local_addr().expect("an address"))),
+        ..ClusterSettings::with_payment_provider()
+    };
+    let mut cluster = Cluster::prepare(settings.clone());
+    fs::write(cluster.config_path(), production_config(&settings, cluster.ports, &NODE_IDS))
+        .expect("file is written");
+    let catalog = "id,name,price,stock\nshoe,Shoe,10,2\ncap,Cap,5,1\n";
+    fs::write(cluster.file_path("catalog.csv"), catalog).expect("file is written");
+    let _provider = PaymentProviderSimulator::start(&cluster, "").await;
+    cluster.start_all().await;
+    let buyers_url = format!("https://{}", cluster.ports.http_address(1 + BUYER_PORT_OFFSET));
+    let mut operator = Operator { cluster, settings, command_lines: RefCell::default() };
+
+    let rehearse = format!("rehearse --product shoe --rate 20 --duration 1 --pay --buyers-url {buyers_url}");
+    for (command_line, expected) in [
+        ("product import catalog.csv --currency usd --json", r#""created":2"#),
+        ("product put hat --name Hat --price 900 --currency usd --stock 1", "hat"),
+        ("product update hat --name Beret", "Beret"),
+        ("product adjust hat --delta 2 --reason count", "+2 units"),
+        ("product pause hat", "paused"),
+        ("product resume hat", "open"),
+        ("product schedule hat --opens-at 2090-01-01T00:00Z", "2090"),
+        ("product show shoe", "provider"),
+        ("access queue hat --max-active 5 --opens-at now", "queue"),
+        ("queue set hat --max-active 7", "7"),
+        ("queue pause hat", "paused"),
+        ("queue resume hat --json", r#""paused":false"#),
+        ("queue message hat Soon", "Soon"),
+        ("queue status hat", "queue"),
+        ("queue admit hat ann", "admitted 1 buyer"),
+        ("queue remove hat ann --json", r#""removed":true"#),
+        ("access open hat", "open"),
+        ("access show hat", "open"),
+        ("waitlist clear hat --json", r#""cleared":true"#),
+        ("product archive hat", "archived"),
+        ("product list", "shoe"),
+        (&rehearse, "audit      passed"),
+        ("order export", "shoe"),
+        ("sink status", "shop"),
+        ("sink replay shop --from oldest", "shop"),
+        ("buyer erase ann", "erased"),
+        ("audit", ""),
+        ("reconcile --config cluster.toml", "no differences"),
+        ("backup --out backup", ""),
+        ("cluster status", "shard"),
+        ("cluster resume", ""),
+        ("cluster compact", ""),
+        ("cluster rebalance", ""),
+        ("cluster abort", ""),
+    ] {
+        operator.run(command_line, expected).await;
+    }
+
+    let orders: serde_json::Value = operator.run("order list --json", "").await.parse().expect("JSON");
+    let order = orders["data"][0]["id"].as_str().expect("an order");
+    operator.run(&format!("order sync {order}"), "sync requested").await;
+    operator.run(&format!("order return {order} --quantity 1"), "1 back on sale").await;
+    operator.run(&format!("order refund {order} --amount 100"), "").await;
+    operator.wait_for(&format!("order show {order}"), "succeeded").await;
+
+    let closes_at = jiff::Timestamp::now() + Duration::from_secs(6);
+    let command_line = format!("access draw cap --closes-at {closes_at:.0} --draw-delay-seconds 3 --json");
+    let access: serde_json::Value = operator.run(&command_line, "").await.parse().expect("JSON");
+    operator.wait_for("draw status cap", "committed").await;
+    let signature = beacon.sign(access["draw"]["round"].as_u64().expect("a round"));
+    operator.run(&format!("draw beacon cap {}", hex::encode(signature)), "").await;
+    operator.wait_for("draw status cap", "done").await;
+    operator.run("draw proof cap", "commitment").await;
+
+    let peer = operator.start_spare(4, &[1, 2, 3, 4]).await;
+    operator.run(&format!("cluster add-node 4={peer}"), "").await;
+    operator.run(&format!("cluster set-address 4={peer}"), "").await;
+    let peer = operator.start_spare(5, &[1, 2, 3, 5]).await;
+    operator.run(&format!("cluster replace --old 4 --new 5 --peer {peer}"), "").await;
+    operator.run("cluster remove-node 5", "").await;
+
+    let (commands, command_lines) = (client_commands(&[]), operator.command_lines.take());
+    assert!(commands.contains("queue admit"), "{commands:?}");
+    let was_run =
+        |command: &&String| command_lines.iter().any(|line| line.starts_with(&format!("{command} ")));
+    assert_eq!(Vec::from_iter(commands.iter().filter(|command| !was_run(command))), Vec::<&String>::new());
+}

@@ -1,0 +1,108 @@
+// The sale page while the sale changes under the buyer: products close or are archived, and times move.
+
+import { open, signIn, submit } from "./console";
+import { expect, inspect, test } from "./fixtures";
+import { button, fillAddress, inSeconds, listAll, reach, resume, step } from "./shop";
+
+test("the page offers what is still on sale when a product closes", async ({ page, cluster }) => {
+    await cluster.product("conf.early", { name: "Conference / Early bird" });
+    await cluster.product("conf.regular", { name: "Conference / Regular" });
+    await page.goto(`${cluster.url}/shop/conf`);
+    await expect(page.getByRole("radio", { name: "Early bird" })).toBeChecked();
+    await cluster.call("PATCH", "/v1/products/conf.early", { closes_at: inSeconds(0) });
+    await expect(page.getByRole("radio", { name: "Regular" })).toBeChecked();
+    await page.goto(`${cluster.url}/shop/conf?product=conf.early`);
+    await expect(page.getByRole("radio", { name: "Early bird" })).toBeDisabled();
+    await inspect(page, "variant-closed");
+    await button(page, "Buy now").click();
+    await reach(page, "Shipping details");
+    expect(await listAll(cluster, "reservations", "conf")).toMatchObject([{ product_id: "conf.regular" }]);
+});
+
+test("a queue for scheduled products has a countdown", async ({ page, cluster }) => {
+    const { opens_at } = await cluster.product("gig", { opens_at: inSeconds(7200) });
+    await signIn(page, cluster, "#/products/groups/gig");
+    await (await open(page, "Change mode")).getByLabel("Queue", { exact: true }).check();
+    await submit(page, "Save", { "Buyers admitted at once": "1" });
+    const { queue } = await cluster.call("GET", "/v1/groups/gig/access");
+    expect(queue).toMatchObject({ state: "scheduled", opens_at });
+
+    await cluster.call("PUT", "/v1/groups/gig/access", { mode: "queue", max_active: 1, paused: true });
+    await page.goto(`${cluster.url}/shop/gig`);
+    await expect(page.locator(".countdown")).toHaveText(/^01hours5\dmin/);
+    await button(page, "Join the queue").click();
+    await reach(page, "You are in the queue");
+    await expect(page.locator(".countdown")).toHaveText(/^01hours5\dmin/);
+    await inspect(page, "queue-before-opening");
+});
+
+test("a buyer far back in the queue is told that stock is unlikely to last", async ({ page, cluster }) => {
+    await cluster.product("rare", { stock: 2 });
+    await cluster.call("PUT", "/v1/groups/rare/access", { mode: "queue", max_active: 1 });
+    for (const buyer of ["a", "b", "c", "d"])
+        await cluster.call("POST", "/v1/groups/rare/queue", undefined, { buyer });
+    await page.goto(`${cluster.url}/shop/rare`);
+    await expect(page.getByText("Stock is unlikely to last")).toBeVisible();
+    await button(page, "Join the queue").click();
+    await reach(page, "You are in the queue");
+    await expect(page.getByText("Stock is unlikely to last")).toBeVisible();
+    await inspect(page, "queue-unlikely");
+    await cluster.call("POST", "/v1/products/rare/stock-adjustments", { delta: 50, reason: "more" });
+    await expect(async () => {
+        await resume(page);
+        await expect(page.getByText("Estimated wait")).toBeVisible({ timeout: 1000 });
+    }).toPass();
+});
+
+test("a buyer keeps a typed address, a hold and an order when the group is archived", async ({
+    page,
+    cluster,
+}) => {
+    await cluster.product("last", { name: "Last lamp" });
+    await page.goto(`${cluster.url}/shop/last`);
+    await button(page, "Buy now").click();
+    await reach(page, "Shipping details");
+    await fillAddress(page);
+    await cluster.call("POST", "/v1/products/last/archive");
+    await expect.poll(async () => (await fetch(`${cluster.url}/v1/shop/last`)).status).toBe(404);
+
+    await page.reload();
+    await expect(page.getByLabel("Address")).toHaveValue("Lindenstraße 12");
+    await expect(page.getByText("Last lamp")).toBeVisible();
+    await button(page, "Continue to payment").click();
+    await button(page, "Pay €129.00").click();
+    await reach(page, "Thank you for your order");
+    await page.reload();
+    await expect(step(page, "Thank you for your order")).toBeVisible();
+    await expect(page.getByText("Last lamp")).toBeVisible();
+    await inspect(page, "archived-order");
+    expect(await listAll(cluster, "orders", "last")).toMatchObject([{ metadata: { city: "Berlin" } }]);
+});
+
+test("a buyer on a waitlist lowers the quantity and keeps the place", async ({ page, cluster }) => {
+    await cluster.product("seat", { stock: 0, waitlist: true, max_per_buyer: 2 });
+    await page.goto(`${cluster.url}/shop/seat`);
+    await page.getByLabel("Quantity").selectOption("2");
+    await button(page, "Join the waitlist").click();
+    await reach(page, "You are on the waitlist");
+    await cluster.call("POST", "/v1/products/seat/waitlist", {}, { buyer: "later" });
+    await inspect(page, "waitlist-for-two");
+    await button(page, "Wait for 1 instead").click();
+    await expect(page.getByText("For 2 items")).toBeHidden();
+    await cluster.call("POST", "/v1/products/seat/stock-adjustments", { delta: 1, reason: "return" });
+    await reach(page, "An item is available for you");
+});
+
+test("an entrant sees that a draw closes later", async ({ page, cluster }) => {
+    const closeAt = (closes_at: string) =>
+        cluster.call("PUT", "/v1/groups/print/access", { mode: "draw", closes_at });
+    await cluster.product("print");
+    await closeAt("2090-03-01T12:00:00Z");
+    await page.goto(`${cluster.url}/shop/print`);
+    await button(page, "Enter the draw").click();
+    await expect(button(page, "Enter the draw")).toBeHidden();
+    expect((await closeAt("2090-03-02T12:00:00Z")).draw.entries).toBe(1);
+    await page.reload();
+    await expect(page.getByText(/They were to close at .*Mar 1/)).toBeVisible();
+    await inspect(page, "draw-postponed");
+});
