@@ -8,7 +8,9 @@ use clap::{Parser, Subcommand};
 use cli::admin_client;
 use cli::backup;
 use cli::certs;
+use cli::config_check;
 use cli::draw_verify;
+use cli::init;
 use cli::output;
 use cli::payment_simulator;
 use cli::up;
@@ -23,8 +25,8 @@ use crate::man_and_completions;
 
 /// Sells limited stock under heavy load, without overselling or duplicate orders, even when nodes fail.
 ///
-/// Run `flashsale demo` for a demonstration, `flashsale up` for a local cluster, or `flashsale serve` on each
-/// machine for production. Failover needs at least three machines.
+/// Run `flashsale demo` for a demonstration, `flashsale up` for a local cluster, or `flashsale init` to set up a
+/// shop on one server. Failover needs at least three machines.
 #[derive(Debug, Parser)]
 #[command(name = "flashsale", version, max_term_width = 100, disable_help_subcommand = true)]
 pub(crate) struct CommandLine {
@@ -40,6 +42,7 @@ pub(crate) struct CommandLine {
 enum Command {
     Demo(demo::Args),
     Up(up::Args),
+    Init(Box<init::Args>),
     Serve(ServeArgs),
     /// Inspects a configuration file.
     #[command(subcommand)]
@@ -84,21 +87,7 @@ struct ServeArgs {
 
 #[derive(Debug, Subcommand)]
 enum ConfigCommand {
-    /// Validates a configuration and prints each setting with its value, source and scope.
-    ///
-    /// Secrets are resolved and validated, but never printed. Exits with status 2 if the configuration is
-    /// invalid.
-    Check {
-        /// The cluster's configuration file. FLASHSALE__SECTION__KEY overrides a setting.
-        #[arg(long, value_name = "FILE")]
-        config: PathBuf,
-        /// Show only the settings that apply to this node.
-        #[arg(long, value_name = "ID")]
-        node: Option<u64>,
-        /// Print one JSON object.
-        #[arg(long)]
-        json: bool,
-    },
+    Check(config_check::Args),
 }
 
 /// Parses the command line. On `--help`, `--version` or a usage error, prints the text and returns the exit
@@ -146,10 +135,8 @@ impl CommandLine {
             Command::Demo(args) => block_on(demo::run(&args)),
             Command::Up(args) => block_on(up::run(&args)),
             Command::Serve(args) => run_node(&args),
-            Command::Config(ConfigCommand::Check { config, node, json }) => {
-                output::print_report(&config::check::build_report(&config, node)?, json);
-                Ok(())
-            }
+            Command::Config(ConfigCommand::Check(args)) => block_on(config_check::run(&args)),
+            Command::Init(args) => Ok(init::run(*args)?),
             Command::Certs(args) => Ok(certs::run(&args)?),
             Command::Restore(args) => Ok(backup::run(&args)?),
             Command::Simulator(args) => Ok(payment_simulator::run(&args)?),

@@ -13,6 +13,10 @@ pub(crate) enum CliError {
     #[error(transparent)]
     Config(#[from] config::Error),
     #[error(transparent)]
+    ConfigCheck(#[from] cli::config_check::Error),
+    #[error(transparent)]
+    Init(#[from] cli::init::Error),
+    #[error(transparent)]
     Serve(#[from] serve::Error),
     #[error(transparent)]
     Client(#[from] cli::admin_client::Error),
@@ -46,6 +50,8 @@ impl CliError {
             CliError::Signals(_) | CliError::Runtime(_) | CliError::ManAndCompletions(_) => false,
             CliError::UnknownPlatform(_) | CliError::Config(_) => true,
             CliError::Serve(error) => matches!(error, serve::Error::Config(_)),
+            CliError::ConfigCheck(error) => matches!(error, cli::config_check::Error::Config(_)),
+            CliError::Init(error) => matches!(error, cli::init::Error::Usage(_)),
             CliError::Client(error) => error.is_usage_error(),
             CliError::Backup(error) => error.is_usage_error(),
             CliError::Certs(error) => error.is_usage_error(),

@@ -14,6 +14,8 @@ mod records;
 mod recovery;
 mod responses;
 mod saga;
+mod sale_settings;
+mod sign_in;
 #[cfg(test)]
 mod tests;
 mod views;
@@ -36,7 +38,9 @@ use crate::state::product::Products;
 use crate::state::refund::Refunds;
 use crate::state::reservation::Reservations;
 use crate::state::saga::Sagas;
+use crate::state::sale_settings::Sales;
 use crate::state::sales_stats::StatsByProduct;
+use crate::state::sign_ins::SignIns;
 use crate::state::state_hash::{DigestKind, DigestMixer, DigestSum};
 use crate::state::timers::ReservationTimers;
 use crate::types::command::CasRegister;
@@ -90,6 +94,8 @@ pub struct Shard {
     /// A compare-and-set value that the shard does not interpret. Nodes store the cluster's layout in it.
     pub(crate) cas_register: CasRegister,
     pub(crate) recovery: Recovery,
+    pub(crate) sales: Sales,
+    pub(crate) sign_ins: SignIns,
     pub(crate) stats: StatsByProduct,
     /// The sum of the hashes of all stored objects, used in the state hash. When a product changes, its hash
     /// is updated only at the end of the batch.
@@ -125,6 +131,8 @@ impl Shard {
             payment_event_cursors: BTreeMap::new(),
             cas_register: CasRegister::default(),
             recovery: Recovery::default(),
+            sales: Sales::default(),
+            sign_ins: SignIns::default(),
             stats: StatsByProduct::default(),
             digest: DigestSum::default(),
         }

@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
+use engine::Language;
+
 use crate::assets::Assets;
 use crate::bot_challenge::BotChallengeConfig;
 use crate::cors::CorsPolicy;
-use crate::identity::{ApiTokens, BuyerAuth};
+use crate::identity::{ApiTokens, BuyerAuth, EmailSignInConfig};
 use crate::limits::LimiterConfig;
 use crate::sale_page::SalePageConfig;
 use crate::server::ConnectionConfig;
@@ -15,6 +17,12 @@ pub struct Config {
     /// Used to recognize session tokens and event pagination cursors that another cluster issued.
     pub cluster_name: String,
     pub buyer_auth: BuyerAuth,
+    /// Sign-in by email, if enabled. It requires [`BuyerAuth::Jwt`].
+    pub email_sign_in: Option<EmailSignInConfig>,
+    /// The time between two mails of one node at the configured rate. `None` without mail.
+    pub mail_interval: Option<Duration>,
+    /// The languages that a sale can have.
+    pub languages: Vec<Language>,
     /// API tokens and their roles.
     pub api_tokens: ApiTokens,
     /// Maximum time from receiving a request's headers to its response.
@@ -45,6 +53,9 @@ impl Default for Config {
         Config {
             cluster_name: String::new(),
             buyer_auth: BuyerAuth::Service,
+            email_sign_in: None,
+            mail_interval: None,
+            languages: Vec::new(),
             api_tokens: ApiTokens::default(),
             request_timeout: Duration::from_secs(5),
             in_flight_max: 20_000,

@@ -8,7 +8,9 @@ use std::time::{Duration, Instant};
 use axum::http::HeaderMap;
 use engine::lanes::lane_shard;
 use engine::limits::PRODUCTS_PER_SHARD;
-use engine::{Command, ProductFilter, ProductId, Query, ScopedIdempotencyKey, ShardId, ShardResponse};
+use engine::{
+    Command, Language, ProductFilter, ProductId, Query, ScopedIdempotencyKey, ShardId, ShardResponse,
+};
 use futures_util::FutureExt;
 use futures_util::future::try_join_all;
 use prometheus_client::registry::Registry;
@@ -19,7 +21,7 @@ use crate::backend::Backend;
 use crate::backend_api::{BatchSubmission, CommandResult, CommandSubmission, SubmitError};
 use crate::bot_challenge::ChallengeEnforcer;
 use crate::identity::{Authenticator, Role};
-use crate::limits::{BatchCapacity, Limiter};
+use crate::limits::{BatchCapacity, Limiter, SignInLimit};
 use crate::metrics::Metrics;
 use crate::problem::Problem;
 use crate::product_group_status_cache::GroupStatusCache;
@@ -45,7 +47,10 @@ pub(crate) struct HandlerState {
     /// Whether the listeners serve HTTPS.
     pub(crate) is_tls: bool,
     pub(crate) authenticator: Authenticator,
+    pub(crate) mail_interval: Option<Duration>,
+    pub(crate) languages: Vec<Language>,
     pub(crate) limiter: Arc<Limiter>,
+    pub(crate) sign_in_limit: Option<SignInLimit>,
     pub(crate) batch_capacity: BatchCapacity,
     pub(crate) challenge_enforcer: ChallengeEnforcer,
     pub(crate) metrics: Metrics,

@@ -12,7 +12,7 @@ use crate::config::{Config, OperatorListener};
 use crate::context::{DrainFlag, HandlerContext, HandlerState};
 use crate::cors::CorsPolicy;
 use crate::identity::{Authenticator, BuyerAuth};
-use crate::limits::{AdaptiveBackoff, BatchCapacity, Limiter};
+use crate::limits::{AdaptiveBackoff, BatchCapacity, Limiter, SignInLimit};
 use crate::metrics::Metrics;
 use crate::product_group_status_cache::GroupStatusCache;
 use crate::reservation_attempt_counters::ReservationAttemptCounters;
@@ -56,7 +56,13 @@ impl Gateway {
             limiter,
             batch_capacity: BatchCapacity::new(config.in_flight_max, config.memory_limit_bytes, &metrics),
             challenge_enforcer: ChallengeEnforcer::new(config.challenges, metrics.clone()),
-            authenticator: Authenticator::new(config.buyer_auth, api_tokens),
+            sign_in_limit: config
+                .email_sign_in
+                .as_ref()
+                .and_then(|email| Some(SignInLimit::new(email.per_ip?, &metrics))),
+            authenticator: Authenticator::new(config.buyer_auth, api_tokens, config.email_sign_in),
+            mail_interval: config.mail_interval,
+            languages: config.languages,
             metrics,
             metrics_registry,
             drain_flag: DrainFlag::default(),

@@ -2,12 +2,17 @@
 //! security policy can forbid both.
 
 use std::fmt;
+use std::sync::Arc;
 
 use axum::http::{HeaderValue, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
+use engine::sale::SaleView;
+use engine::view::ProductView;
 
 use crate::assets::Assets;
+
+const PREVIEW_CHARACTERS_MAX: usize = 300;
 
 /// A rendered page. Cheap to clone.
 #[derive(Clone)]
@@ -66,11 +71,64 @@ pub(crate) fn escape(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }
 
+/// What a messenger or search engine shows for a link to a sale. They read it without running the page's script.
+pub(crate) struct LinkPreview<'a> {
+    pub(crate) title: &'a str,
+    pub(crate) description: Option<&'a str>,
+    pub(crate) image_url: Option<&'a str>,
+}
+
+impl<'a> LinkPreview<'a> {
+    /// Takes what the sale's settings lack from its first product.
+    pub(crate) fn new(sale: &'a SaleView, products: &'a [Arc<ProductView>]) -> LinkPreview<'a> {
+        let (settings, first) = (&sale.settings, products.first());
+        let product_image = || products.iter().find_map(|product| product.details.image_url.as_deref());
+        LinkPreview {
+            title: settings
+                .title
+                .as_deref()
+                .or(first.map(|product| &*product.terms.name))
+                .unwrap_or(&sale.group),
+            description: settings.description.as_deref().or_else(|| first?.details.description.as_deref()),
+            image_url: settings.image_url.as_deref().or_else(product_image),
+        }
+    }
+
+    fn meta_tags(&self) -> String {
+        let summary: Option<String> =
+            self.description.map(|text| text.chars().take(PREVIEW_CHARACTERS_MAX).collect());
+        let tags = [
+            ("property=\"og:type\"", Some("website")),
+            ("property=\"og:title\"", Some(self.title)),
+            ("property=\"og:description\"", summary.as_deref()),
+            ("name=\"description\"", summary.as_deref()),
+            ("property=\"og:image\"", self.image_url),
+            ("name=\"twitter:card\"", self.image_url.map(|_| "summary_large_image")),
+        ];
+        let render =
+            |(name, text): (_, Option<&str>)| Some(format!("<meta {name} content=\"{}\">\n", escape(text?)));
+        tags.into_iter().filter_map(render).collect()
+    }
+}
+
+/// The parts of a page's head that vary. All are plain text.
+pub(crate) struct PageHead<'a> {
+    pub(crate) title: &'a str,
+    pub(crate) language: &'a str,
+    pub(crate) preview: Option<LinkPreview<'a>>,
+}
+
+impl<'a> From<&'a str> for PageHead<'a> {
+    fn from(title: &'a str) -> PageHead<'a> {
+        PageHead { title, language: "en", preview: None }
+    }
+}
+
 /// Renders the HTML shell of a single-page app. It loads the assets `{bundle}.css` and `{bundle}.js`, and the
-/// script renders into `#app`. `title` is plain text.
-pub(crate) fn render_app_shell(
+/// script renders into `#app`.
+pub(crate) fn render_app_shell<'a>(
     assets: &Assets,
-    title: &str,
+    head: impl Into<PageHead<'a>>,
     bundle: &str,
     csp: &ContentSecurityPolicy,
 ) -> HtmlPage {
@@ -78,7 +136,7 @@ pub(crate) fn render_app_shell(
         format!("<script type=\"module\" src=\"{}\"></script>\n", assets.url(&format!("{bundle}.js")));
     let body = "<div id=\"app\"></div>\n<noscript>This page requires JavaScript. Enable it and reload the \
                 page.</noscript>\n";
-    render_document(assets, title, bundle, &script, body, csp)
+    render_document(assets, &head.into(), bundle, &script, body, csp)
 }
 
 /// Renders a page without scripts. `title` is plain text, and `content` is HTML.
@@ -89,23 +147,25 @@ pub(crate) fn render_static_page(assets: &Assets, title: &str, content: &str) ->
          href=\"/problems\">Error codes</a></nav>\n</header>\n<main>\n{content}</main>\n",
         assets.url("icon.svg")
     );
-    render_document(assets, title, "page", "", &body, &ContentSecurityPolicy::default())
+    render_document(assets, &title.into(), "page", "", &body, &ContentSecurityPolicy::default())
 }
 
 fn render_document(
     assets: &Assets,
-    title: &str,
+    head: &PageHead<'_>,
     bundle: &str,
     script: &str,
     body: &str,
     csp: &ContentSecurityPolicy,
 ) -> HtmlPage {
     let html = format!(
-        "<!DOCTYPE html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
-         <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n<title>{}</title>\n\
+        "<!DOCTYPE html>\n<html lang=\"{}\">\n<head>\n<meta charset=\"utf-8\">\n\
+         <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n<title>{}</title>\n{}\
          <link rel=\"icon\" href=\"{}\" type=\"image/svg+xml\">\n<link rel=\"stylesheet\" href=\"{}\">\n\
          {script}</head>\n<body>\n{body}</body>\n</html>\n",
-        escape(title),
+        escape(head.language),
+        escape(head.title),
+        head.preview.as_ref().map(LinkPreview::meta_tags).unwrap_or_default(),
         assets.url("icon.svg"),
         assets.url(&format!("{bundle}.css")),
     );

@@ -54,13 +54,16 @@ pub use config::{Config, OperatorListener};
 pub use context::DrainFlag;
 pub use cors::{CorsPolicy, InvalidOrigin};
 pub use gateway::Gateway;
-pub use identity::{ApiTokens, BuyerAuth, Role, TokenError, jwt};
+pub use identity::{
+    ApiTokens, BuyerAuth, EmailSignInConfig, Role, SignInTokens, TokenError, address_of_buyer, ascii_domain,
+    jwt,
+};
 pub use limits::{ForwardedHeader, LimiterConfig, ParseRateError, Rate, TrustedProxies};
 pub use problem::{ErrorCode, ErrorExplanation, UnknownErrorCode};
 pub use request_id::RequestId;
 pub use reservation_attempt_counters::ReservationAttemptCounters;
 pub use sale_page::{
-    CaptchaService, CaptchaWidget, ContactDetails, PaymentFormKind, SalePageConfig, ShopProfile,
+    CaptchaService, CaptchaWidget, ContactDetails, Messages, PaymentFormKind, SalePageConfig, ShopProfile,
 };
 pub use server::{ConnectionConfig, DrainReport, HttpsAcceptor, serve};
 pub use view::{EventType, UnknownEventType, event_body, webhook_body};

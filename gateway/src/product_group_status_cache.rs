@@ -9,7 +9,8 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use engine::access::{AccessModeKind, AccessView, DrawView};
-use engine::{GroupId, ProductFilter, ProductId, ProductStatus, Query};
+use engine::sale::SaleView;
+use engine::{GroupId, ProductFilter, ProductId, ProductStatus, Query, ShardId, ShardResponse};
 use governor::{DefaultDirectRateLimiter, Quota, RateLimiter};
 use tokio::time::timeout_at;
 
@@ -17,7 +18,7 @@ use crate::backend_api::SubmitError;
 use crate::context::{HandlerContext, with_deadline};
 use crate::json::to_json_bytes;
 use crate::problem::Problem;
-use crate::responses::expect_access;
+use crate::responses::{expect_access, expect_sale};
 use crate::view::{DrawJson, QueueStatusJson};
 
 /// The age at which a cached result is stale, so that the next request refreshes it.
@@ -37,6 +38,8 @@ const LEADER_READS_PER_SECOND: NonZeroU32 = NonZeroU32::new(20).expect("20 is no
 /// A product group's status, with the JSON response bodies already serialized.
 pub(crate) struct PublicGroupStatus {
     pub(crate) access_mode: AccessModeKind,
+    /// The defaults if the sale page is off.
+    pub(crate) sale: SaleView,
     pub(crate) queue_status_json: Bytes,
     pub(crate) draw_view_and_json: Option<(DrawView, Bytes)>,
 }
@@ -107,13 +110,18 @@ impl CachedGroup {
 }
 
 impl PublicGroupStatus {
-    fn render(view: AccessView, context: &HandlerContext) -> ReadResult {
+    fn render(view: AccessView, sale: SaleView, context: &HandlerContext) -> ReadResult {
         let units = if view.queue.is_some() { context.unsold_units(&view.group) } else { 0 };
         let queue_status_json =
             to_json_bytes(&QueueStatusJson::new(&view, units)).map_err(|_| Problem::internal())?;
         let draw = view.draw.map(|draw| to_json_bytes(&DrawJson::from(&draw)).map(|body| (draw, body)));
         let draw_view_and_json = draw.transpose().map_err(|_| Problem::internal())?;
-        Ok(Arc::new(PublicGroupStatus { access_mode: view.mode, queue_status_json, draw_view_and_json }))
+        Ok(Arc::new(PublicGroupStatus {
+            access_mode: view.mode,
+            sale,
+            queue_status_json,
+            draw_view_and_json,
+        }))
     }
 }
 
@@ -140,9 +148,8 @@ impl HandlerContext {
             return result;
         }
         // Boxed, so that the future of a cache hit stays small.
-        let result = Box::pin(self.read_access(group, deadline))
-            .await
-            .and_then(|view| PublicGroupStatus::render(view, self));
+        let previous = cached.result_if_younger_than(Duration::MAX).and_then(Result::ok);
+        let result = Box::pin(self.read_status(group, previous, deadline)).await;
         *cached.lock_last_read() = Some((tokio::time::Instant::now(), result.clone()));
         result
     }
@@ -152,7 +159,9 @@ impl HandlerContext {
     /// anonymous clients can trigger it. Calls beyond [`LEADER_READS_PER_SECOND`] fail with `not_found`.
     pub(crate) async fn group_status_from_leader(&self, group: &GroupId, deadline: Instant) -> ReadResult {
         self.group_status_cache.leader_read_limiter.check().map_err(|_| Problem::not_found())?;
-        PublicGroupStatus::render(self.access_from_leader(group, deadline).await?, self)
+        let view = self.access_from_leader(group, deadline).await?;
+        let sale = self.read_sale(group, deadline).await.unwrap_or_else(|| SaleView::unset(group));
+        PublicGroupStatus::render(view, sale, self)
     }
 
     pub(crate) async fn access_from_leader(
@@ -189,12 +198,36 @@ impl HandlerContext {
         !self.backend.shard_client.cached_products(&filter, None, 1).is_empty()
     }
 
-    async fn read_access(&self, group: &GroupId, deadline: Instant) -> Result<AccessView, Problem> {
+    async fn read_status(
+        &self,
+        group: &GroupId,
+        previous: Option<Arc<PublicGroupStatus>>,
+        deadline: Instant,
+    ) -> ReadResult {
         let shard = self.shard_of(&ProductId::from(group));
-        let local_query = self.backend.access.local_query(shard, Query::Access(group.clone()));
-        match with_deadline(deadline, local_query).await.flatten() {
-            Some(Ok(response)) => Ok(*expect_access(response)?),
-            Some(Err(_)) | None => self.access_from_leader(group, deadline).await,
+        let view = expect_access(self.query_nearest(shard, Query::Access(group.clone()), deadline).await?)?;
+        let sale = self.read_sale(group, deadline).await.or_else(|| Some(previous?.sale.clone()));
+        PublicGroupStatus::render(*view, sale.unwrap_or_else(|| SaleView::unset(group)), self)
+    }
+
+    /// Returns `None` on any failure, because a shard has no settings during a rolling upgrade, and its sale
+    /// must go on.
+    async fn read_sale(&self, group: &GroupId, deadline: Instant) -> Option<SaleView> {
+        self.sale_page.config().ok()?;
+        let shard = self.shard_of(&ProductId::from(group));
+        expect_sale(self.query_nearest(shard, Query::Sale(group.clone()), deadline).await.ok()?).ok()
+    }
+
+    /// Answers `query` from this node's replica, which may lag, or else from the leader.
+    pub(crate) async fn query_nearest(
+        &self,
+        shard: ShardId,
+        query: Query,
+        deadline: Instant,
+    ) -> Result<ShardResponse, Problem> {
+        match with_deadline(deadline, self.backend.access.local_query(shard, query.clone())).await.flatten() {
+            Some(Ok(response)) => Ok(response),
+            Some(Err(_)) | None => self.query(shard, query, deadline).await,
         }
     }
 }

@@ -116,3 +116,10 @@ pub(crate) fn expect_access_entry(response: ShardResponse) -> Result<Box<EntryVi
         other => Err(Problem::unexpected_response(&other)),
     }
 }
+
+pub(crate) fn expect_sale(response: ShardResponse) -> Result<engine::sale::SaleView, Problem> {
+    match response {
+        ShardResponse::Sale(sale) => Ok(*sale),
+        other => Err(Problem::unexpected_response(&other)),
+    }
+}

@@ -97,6 +97,29 @@ pub(crate) fn product_group_id() -> Object {
     bounded_string("^[A-Za-z0-9_-]*$", 64).examples(["sneaker"]).build()
 }
 
+pub(crate) fn product_group_id_or_null() -> Object {
+    or_null(product_group_id())
+}
+
+pub(crate) fn title_or_null() -> Object {
+    clearable_string(SINGLE_LINE_PATTERN, 200)
+}
+
+pub(crate) fn shipping_input() -> Object {
+    by_country([Type::Integer, Type::Null])
+}
+
+pub(crate) fn tax_rates_input() -> Object {
+    by_country([Type::Number, Type::String, Type::Null])
+}
+
+fn by_country(value_types: impl IntoIterator<Item = Type>) -> Object {
+    ObjectBuilder::new()
+        .schema_type(SchemaType::from_iter([Type::Object, Type::Null]))
+        .additional_properties(Some(ObjectBuilder::new().schema_type(SchemaType::from_iter(value_types))))
+        .build()
+}
+
 /// An id from the merchant's own systems: a SKU or a reservation's `reference`.
 pub(crate) fn external_id() -> Object {
     bounded_string(SINGLE_LINE_PATTERN, 255).build()

@@ -159,6 +159,7 @@ mod tests {
                 product: "x".parse().expect("valid id"),
                 buyer: "b".parse().expect("valid id"),
                 charges: Default::default(),
+                tax: Default::default(),
                 quantity: 1,
                 price: Money { amount: 1, currency: "usd".parse().expect("valid currency") },
                 metadata: Default::default(),

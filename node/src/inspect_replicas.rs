@@ -55,6 +55,11 @@ impl Node {
         self.product_cache().summary(shard).hash_key.map(|secret| derive_key_from_secret(&secret, purpose))
     }
 
+    /// See [`engine::Shard::restore_id`].
+    pub fn restore_id(&self, shard: ShardId) -> u64 {
+        *self.product_cache().summary(shard).restore_id
+    }
+
     /// Returns `name`, followed by `/` and a random id if `shard` was restored from a backup. Each restore has
     /// another id. Returns `None` if this node does not know the shard's state yet.
     pub fn with_restore_id(&self, shard: ShardId, name: &str) -> Option<String> {

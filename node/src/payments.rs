@@ -118,6 +118,9 @@ impl ReportWriter for NodeReportWriter {
         mut report: PaymentTaskReport,
     ) -> Result<ReportStatus, ReportError> {
         let node = self.0.upgrade().ok_or(ReportError::NotProposed)?;
+        if node.replicas.slot(shard).is_none_or(|slot| slot.stats.active_state_machine_version() < 3) {
+            report.result = report.result.without_card();
+        }
         if node.runs_initial_state_machine(shard) {
             if let ProviderResult::PartiallyCaptured(amount) = report.result {
                 let reservation = report.reservation;

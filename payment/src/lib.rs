@@ -9,6 +9,7 @@ mod amounts;
 pub mod client;
 pub mod config;
 pub mod metrics;
+pub mod preflight;
 mod provider;
 pub mod rate_limit;
 pub mod reconcile;

@@ -1,5 +1,6 @@
-//! Writes flashsale's events to Kafka or PostgreSQL. The `node::delivery` module handles retries and metrics,
+//! Writes flashsale's events to Kafka or PostgreSQL, and sends mail. The `node::delivery` module handles retries and metrics,
 //! and tracks which events have been delivered.
 
 pub mod kafka;
+pub mod mail;
 pub mod postgres;

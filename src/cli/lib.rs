@@ -3,7 +3,9 @@
 pub mod admin_client;
 pub mod backup;
 pub mod certs;
+pub mod config_check;
 pub mod draw_verify;
+pub mod init;
 pub mod output;
 pub mod payment_simulator;
 pub mod up;

@@ -1,8 +1,11 @@
 //! Reads the `[auth]` and `[cors]` sections of the configuration file.
 
-use serde::Deserialize;
+use std::time::Duration;
 
-use super::deserializers::non_empty_items;
+use gateway::{EmailSignInConfig, Rate, SignInTokens};
+use serde::{Deserialize, Deserializer};
+
+use super::deserializers::{deserialize_and_convert, duration, non_empty_items, number, rate};
 use super::error::Error;
 use super::jwt::{self, JwtConfig};
 use super::secret::Secret;
@@ -12,6 +15,9 @@ use super::untyped_settings::RawSettings;
 pub struct AuthConfig {
     #[serde(skip)]
     pub buyers: BuyerAuthConfig,
+    /// Sign-in by email, if enabled.
+    #[serde(skip)]
+    pub email: Option<EmailSignInConfig>,
     /// Tokens with read access.
     pub viewer: Vec<Secret>,
     /// Tokens that can act on behalf of buyers.
@@ -39,7 +45,57 @@ pub(super) fn read_auth(settings: &RawSettings) -> Result<AuthConfig, Error> {
         "jwt" => BuyerAuthConfig::Jwt(Box::new(jwt::read_jwt(settings)?)),
         _ => return Err(settings.invalid_value_error("auth.buyers")),
     };
-    Ok(AuthConfig { buyers: buyer_auth, ..settings.parse_section("auth.tokens")? })
+    Ok(AuthConfig {
+        email: read_email(settings, &buyer_auth)?,
+        buyers: buyer_auth,
+        ..settings.parse_section("auth.tokens")?
+    })
+}
+
+#[derive(Deserialize)]
+struct EmailSection {
+    enabled: bool,
+    #[serde(deserialize_with = "duration::<_, 3_600_000, { 365 * 86_400_000 }>")]
+    token_lifetime: Duration,
+    #[serde(deserialize_with = "domains")]
+    allowed_domains: Vec<String>,
+    #[serde(deserialize_with = "domains")]
+    blocked_domains: Vec<String>,
+    #[serde(deserialize_with = "rate")]
+    per_ip: Option<Rate>,
+    #[serde(deserialize_with = "number::<_, _, 1, 1_000_000>")]
+    pending: u32,
+}
+
+fn read_email(settings: &RawSettings, buyers: &BuyerAuthConfig) -> Result<Option<EmailSignInConfig>, Error> {
+    let EmailSection { enabled, token_lifetime, allowed_domains, blocked_domains, per_ip, pending } =
+        settings.parse_section("auth.email")?;
+    match buyers {
+        _ if !enabled => Ok(None),
+        BuyerAuthConfig::Jwt(jwt) => Ok(Some(EmailSignInConfig {
+            tokens: SignInTokens::default(),
+            token_lifetime,
+            allowed_domains,
+            blocked_domains,
+            per_ip,
+            pending_max: pending,
+            has_other_issuer: jwt.has_keys(),
+        })),
+        _ => Err(settings.error_at(
+            "auth.email.enabled",
+            "`auth.email.enabled` is true, which requires `auth.buyers` = \"jwt\"",
+        )),
+    }
+}
+
+/// Also reads `@example.org` and `*.example.org`. A domain always includes its subdomains.
+fn domains<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<String>, D::Error> {
+    deserialize_and_convert(input, |names: Vec<String>| {
+        names
+            .iter()
+            .map(|name| gateway::ascii_domain(name.trim().trim_start_matches(['*', '@', '.'])))
+            .collect()
+    })
 }
 
 pub(super) fn read_cors(settings: &RawSettings) -> Result<gateway::CorsPolicy, Error> {

@@ -18,17 +18,27 @@ use super::{file_and_env, warnings};
 use crate::tls_files::inspect::{self, CertificateSummary};
 
 /// Key prefixes of the settings that must be the same on all nodes.
-const CLUSTER_WIDE_KEY_PREFIXES: [&str; 9] =
-    ["cluster.", "history.", "backup.", "auth.", "shop.", "draw.chain_file", "payment.", "webhook.", "sink."];
+const CLUSTER_WIDE_KEY_PREFIXES: [&str; 10] = [
+    "cluster.",
+    "history.",
+    "backup.",
+    "auth.",
+    "shop.",
+    "mail.",
+    "draw.chain_file",
+    "payment.",
+    "webhook.",
+    "sink.",
+];
 
 /// Output of `flashsale config check`.
 #[derive(Debug, Serialize)]
 pub struct ConfigReport {
-    /// Always `true`: an invalid configuration is reported as an error.
-    ok: bool,
-    path: String,
+    /// False only if a live check failed: an invalid configuration is reported as an error.
+    pub ok: bool,
+    pub path: String,
     /// Valid but risky choices.
-    warnings: Vec<String>,
+    pub warnings: Vec<String>,
     settings: Vec<SettingRow>,
     /// Node certificates found on this machine.
     certificates: Vec<CertificateSummary>,

@@ -23,6 +23,12 @@ pub struct JwtConfig {
     pub key_source: Option<JwtKeySource>,
 }
 
+impl JwtConfig {
+    pub(super) fn has_keys(&self) -> bool {
+        !self.hmac_secrets.is_empty() || self.key_source.is_some()
+    }
+}
+
 /// Source of the identity provider's public keys.
 #[derive(Clone, Debug)]
 pub enum JwtKeySource {
@@ -66,9 +72,13 @@ pub(super) fn read_jwt(settings: &RawSettings) -> Result<JwtConfig, Error> {
         })?;
     }
     let key_source = read_key_source(settings, section)?;
-    if hmac_secrets.is_empty() && key_source.is_none() {
+    if hmac_secrets.is_empty()
+        && key_source.is_none()
+        && !settings.parse_value("auth.email.enabled", bool::deserialize)?
+    {
         let message = "`auth.buyers` = \"jwt\", but no verification key is configured; set \
-                       `auth.jwt.discovery_url`, `auth.jwt.keys_url`, `auth.jwt.keys` or `auth.jwt.secrets`";
+                       `auth.jwt.discovery_url`, `auth.jwt.keys_url`, `auth.jwt.keys` or `auth.jwt.secrets`, or \
+                       `auth.email.enabled` for sign-in by email";
         return Err(settings.error_at("auth.buyers", message));
     }
     let mut claims_policy = ClaimsPolicy {

@@ -6,8 +6,8 @@ use super::error::Error;
 use super::untyped_settings::RawSettings;
 use super::validated_config::{ClusterSection, Config, StorageConfig, Topology};
 use super::{
-    auth, backup, draw, event_sink, file_and_env, limits, nodes, outbound_connections, payment_provider,
-    retention, sale_page, tls, validate, webhook,
+    auth, backup, draw, event_sink, file_and_env, limits, mail, nodes, outbound_connections,
+    payment_provider, retention, sale_page, tls, validate, webhook,
 };
 use crate::tls_files::load_peer_credentials;
 
@@ -28,6 +28,8 @@ impl Config {
             auth: auth::read_auth(settings)?,
             cors: auth::read_cors(settings)?,
             sale_page: None,
+            shop: sale_page::read_shop(settings)?,
+            mail: None,
             backup: None,
             limits: limits::read(settings)?,
             traces: outbound_connections::read_traces(settings)?,
@@ -41,6 +43,7 @@ impl Config {
             cluster,
         };
         config.backup = backup::read_section(settings, &config.nodes)?;
+        config.mail = mail::read(settings, &config)?;
         config.sale_page = sale_page::read(settings, &config)?;
         validate::check_config(&config, settings)?;
         if let [node] = config.nodes.as_slice()

@@ -1,17 +1,22 @@
 //! Parses the `[shop]` configuration section, which sets up the sale page that flashsale serves to buyers.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use engine::GroupId;
-use gateway::{CaptchaService, CaptchaWidget, ContactDetails, PaymentFormKind, SalePageConfig, ShopProfile};
+use engine::limits::METADATA_VALUE_CHARS_MAX;
+use engine::{GroupId, Language, MessageToBuyers};
+use gateway::{
+    CaptchaService, CaptchaWidget, ContactDetails, Messages, PaymentFormKind, SalePageConfig, ShopProfile,
+};
 use payment::config::Accounts;
 use reqwest::Url;
 use serde::{Deserialize, Deserializer};
+use sinks::mail::Kind;
 
 use super::auth::BuyerAuthConfig;
 use super::deserializers::deserialize_and_convert;
 use super::error::Error;
 use super::limits::CaptchaConfig;
+use super::messages;
 use super::untyped_settings::RawSettings;
 use super::validated_config::Config;
 
@@ -22,10 +27,7 @@ const URL_BYTES_MAX: usize = 2_048;
 const SIMULATOR_KEY_PREFIX: &str = "pk_test_flashsale_";
 
 #[derive(Deserialize)]
-struct SalePageSection {
-    enabled: bool,
-    #[serde(deserialize_with = "deserialize_product_groups")]
-    groups: Option<BTreeSet<GroupId>>,
+struct ShopSection {
     #[serde(deserialize_with = "deserialize_shop_name")]
     name: Option<String>,
     #[serde(deserialize_with = "deserialize_web_url")]
@@ -38,15 +40,41 @@ struct SalePageSection {
     checkout_url: Option<String>,
     contact: ContactDetails,
     stripe_receipts: bool,
+    #[serde(deserialize_with = "deserialize_seller")]
+    seller: Option<String>,
+    #[serde(deserialize_with = "deserialize_web_url")]
+    terms_url: Option<String>,
+    #[serde(deserialize_with = "deserialize_web_url")]
+    privacy_url: Option<String>,
+    #[serde(deserialize_with = "deserialize_web_url")]
+    withdrawal_url: Option<String>,
+    #[serde(deserialize_with = "deserialize_web_url")]
+    url: Option<String>,
+    language: String,
+}
+
+#[derive(Deserialize)]
+struct PageSection {
+    enabled: bool,
+    #[serde(deserialize_with = "deserialize_product_groups")]
+    groups: Option<BTreeSet<GroupId>>,
     captcha: Option<CaptchaService>,
 }
 
-/// Reads `[shop]`, or returns `None` if the sale page is off. `config` holds the other sections, already
-/// read.
-pub(super) fn read(settings: &RawSettings, config: &Config) -> Result<Option<SalePageConfig>, Error> {
-    let SalePageSection {
-        enabled,
-        groups: product_groups,
+/// What the sale page and mail share.
+#[derive(Clone, Debug)]
+pub struct ShopConfig {
+    /// The public address, without a final slash.
+    pub url: Option<String>,
+    pub profile: ShopProfile,
+    /// One of the keys of `messages`.
+    pub language: Language,
+    /// Every text in every language.
+    pub messages: BTreeMap<Language, Messages>,
+}
+
+pub(super) fn read_shop(settings: &RawSettings) -> Result<ShopConfig, Error> {
+    let ShopSection {
         name,
         logo_url,
         color,
@@ -54,17 +82,62 @@ pub(super) fn read(settings: &RawSettings, config: &Config) -> Result<Option<Sal
         checkout_url,
         contact,
         stripe_receipts,
-        captcha,
+        seller,
+        terms_url,
+        privacy_url,
+        withdrawal_url,
+        url,
+        language,
     } = settings.parse_section("shop")?;
+    // The page's scripts and API calls use absolute paths.
+    let origin = |url: String| {
+        Url::parse(&url)
+            .map(|url| url.origin().ascii_serialization())
+            .ok()
+            .filter(|origin| format!("{origin}/") == url)
+    };
+    let url =
+        url.map(|url| origin(url).ok_or_else(|| settings.invalid_value_error("shop.url"))).transpose()?;
+    // A buyer's consent is recorded with this URL, as a metadata value.
+    if terms_url.as_ref().is_some_and(|url| url.len() > METADATA_VALUE_CHARS_MAX) {
+        return Err(settings.invalid_value_error("shop.terms_url"));
+    }
+    let messages = messages::read(settings)?;
+    let language = messages::parse_language(&language).filter(|language| messages.contains_key(language));
+    Ok(ShopConfig {
+        url,
+        profile: ShopProfile {
+            name,
+            logo_url,
+            color,
+            login_url,
+            checkout_url,
+            contact,
+            stripe_receipts,
+            seller,
+            terms_url,
+            privacy_url,
+            withdrawal_url,
+        },
+        language: language.ok_or_else(|| settings.invalid_value_error("shop.language"))?,
+        messages,
+    })
+}
+
+/// Reads `[shop]`, or returns `None` if the sale page is off. `config` holds the other sections, already
+/// read.
+pub(super) fn read(settings: &RawSettings, config: &Config) -> Result<Option<SalePageConfig>, Error> {
+    let PageSection { enabled, groups: product_groups, captcha } = settings.parse_section("shop")?;
+    let profile = config.shop.profile.clone();
     if !enabled {
         return Ok(None);
     }
     if matches!(config.auth.buyers, BuyerAuthConfig::Service) {
         let message = "`shop.enabled` is true, but with `auth.buyers` = \"service\" a browser cannot buy; set \
-                       `auth.buyers` = \"jwt\" and configure [auth.jwt]";
+                       `auth.buyers` = \"jwt\" and configure [auth.jwt] or [auth.email]";
         return Err(settings.error_at("shop.enabled", message));
     }
-    if stripe_receipts && contact == ContactDetails::None {
+    if profile.stripe_receipts && profile.contact == ContactDetails::None {
         let message = "`shop.stripe_receipts` needs the buyer's address; set `shop.contact` to \"email\" or \"shipping\"";
         return Err(settings.error_at("shop.stripe_receipts", message));
     }
@@ -79,7 +152,15 @@ pub(super) fn read(settings: &RawSettings, config: &Config) -> Result<Option<Sal
     }
     Ok(Some(SalePageConfig {
         product_groups,
-        profile: ShopProfile { name, logo_url, color, login_url, checkout_url, contact, stripe_receipts },
+        profile,
+        mails: config
+            .mail
+            .iter()
+            .flat_map(|mail| Kind::ALL.into_iter().filter(|kind| !mail.disabled.contains(kind)))
+            .map(Kind::name)
+            .collect(),
+        language: Some(config.shop.language.clone()),
+        messages: messages::page_overrides(&config.shop.messages),
         payment_form: config.payment.as_ref().map(|payment| payment_form(&payment.accounts)),
         captcha: config.limits.captcha.as_ref().map(build_captcha_widget).transpose()?,
     }))
@@ -128,6 +209,12 @@ fn deserialize_shop_name<'de, D: Deserializer<'de>>(input: D) -> Result<Option<S
     deserialize_optional_text(input, |name| {
         (name.chars().count() <= SHOP_NAME_CHARACTERS_MAX && !name.contains(char::is_control))
             .then(|| name.to_owned())
+    })
+}
+
+fn deserialize_seller<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error> {
+    deserialize_optional_text(input, |text| {
+        text.parse::<MessageToBuyers>().ok().map(|_| text.replace("\r\n", "\n"))
     })
 }
 

@@ -53,6 +53,26 @@ impl RawSettings {
         Ok(self.base_dir().join(self.parse_value(key, deserializers::non_empty)?))
     }
 
+    /// Reads the text files in the directory at `key`, by name. Skips hidden files, and editors' backups.
+    pub(super) fn read_dir(&self, key: &str) -> Result<BTreeMap<String, String>, Error> {
+        if !self.is_set(key) {
+            return Ok(BTreeMap::new());
+        }
+        let dir = self.resolve_path(key)?;
+        let failed = |path: &Path, error| {
+            self.error_at(key, format!("`{key}`: cannot read {}: {error}", path.display()))
+        };
+        let mut files = BTreeMap::new();
+        for entry in std::fs::read_dir(&dir).map_err(|error| failed(&dir, error))? {
+            let entry = entry.map_err(|error| failed(&dir, error))?;
+            let (name, path) = (entry.file_name().to_string_lossy().into_owned(), entry.path());
+            if !name.starts_with('.') && !name.ends_with('~') {
+                files.insert(name, catalog::text::read(&path).map_err(|error| failed(&path, error))?);
+            }
+        }
+        Ok(files)
+    }
+
     /// Returns the value of `key`, with references to secrets replaced by the secrets. If `key` is not set,
     /// returns its default or null.
     fn resolve(&self, key: &str) -> Result<Json, Error> {

@@ -13,8 +13,10 @@ use super::draw::DrawConfig;
 use super::error::Error;
 use super::event_sink::SinkConfig;
 use super::limits::LimitsConfig;
+use super::mail::MailConfig;
 use super::nodes::NodeSection;
 use super::outbound_connections::{OutboundConfig, TracesConfig};
+use super::sale_page::ShopConfig;
 use super::tls::TlsConfig;
 use super::webhook::WebhookConfig;
 
@@ -34,6 +36,8 @@ pub struct Config {
     pub cors: gateway::CorsPolicy,
     /// The sale page that flashsale hosts for buyers, if enabled.
     pub sale_page: Option<gateway::SalePageConfig>,
+    pub shop: ShopConfig,
+    pub mail: Option<MailConfig>,
     /// Scheduled backups, if configured.
     pub backup: Option<BackupConfig>,
     pub limits: LimitsConfig,

@@ -142,7 +142,7 @@ fn short_token_warning(config_key: &str, length: usize) -> String {
 /// same keys, so those tokens would be accepted too.
 fn audience_warning(config: &Config) -> Option<String> {
     let BuyerAuthConfig::Jwt(jwt) = &config.auth.buyers else { return None };
-    jwt.claims_policy.audiences.is_empty().then(|| {
+    (jwt.has_keys() && jwt.claims_policy.audiences.is_empty()).then(|| {
         "`auth.jwt.audiences` is empty, so tokens that the identity provider issued for other services are \
          accepted too; set it to the `aud` value of your buyers' tokens"
             .to_owned()

@@ -37,6 +37,9 @@ pub(super) fn build(
     GatewayConfig {
         cluster_name: config.cluster.name.clone(),
         buyer_auth,
+        email_sign_in: config.auth.email.clone(),
+        mail_interval: config.mail_interval(),
+        languages: config.shop.messages.keys().cloned().collect(),
         api_tokens: build_api_tokens(config),
         request_timeout: config.limits.request_timeout,
         in_flight_max: config.limits.in_flight,

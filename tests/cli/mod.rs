@@ -8,6 +8,7 @@ mod config;
 mod demo;
 mod draw_verify;
 mod event_sinks;
+mod init;
 mod man_and_completions;
 mod orders;
 mod payment_simulator;

@@ -1,5 +1,5 @@
-//! Runs every client command against the layout of `docs/operate/install.md`: TLS, buyers behind the shop's
-//! backend, a payment provider, and `FLASHSALE_URL` on the `admin` listeners, which lack the buyers' routes.
+//! Runs every client command against the layout of `docs/operate/install.md`: TLS, authenticated buyers,
+//! a payment provider, and `FLASHSALE_URL` on the `admin` listeners, which lack the buyers' routes.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -13,6 +13,7 @@ use cluster::{
 };
 
 use crate::cli::cli_runner::run_flashsale;
+use crate::e2e::sign_in::with_sign_in_by_email;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// Node `n` serves buyers on the port that the harness reserves for node `n + BUYER_PORT_OFFSET`.
@@ -53,7 +54,7 @@ impl Operator {
 
 /// The harness calls the operator routes, so the `admin` listener gets a node's usual port.
 fn production_config(settings: &ClusterSettings, ports: ClusterPorts, nodes: &[u64]) -> String {
-    let text = settings.to_toml_with_nodes(ports, nodes).replace("buyers = \"open\"", "");
+    let text = with_sign_in_by_email(&settings.to_toml_with_nodes(ports, nodes));
     let with_admin_listener = |text: String, &node: &u64| {
         let [admin, http] = [node, node + BUYER_PORT_OFFSET].map(|port| ports.http_address(port));
         let listeners = format!("admin = {{ listen = \"{admin}\" }}\nhttp = {{ listen = \"{http}\" }}");
@@ -105,6 +106,10 @@ async fn every_client_command_works_against_the_admin_listeners() {
         ("product resume hat", "open"),
         ("product schedule hat --opens-at 2090-01-01T00:00Z", "2090"),
         ("product show shoe", "provider"),
+        ("group set hat --title Hats --shipping DE=490 --tax de=7,7 --tax-included", "7.7% included: DE"),
+        ("group show hat", "4.90 USD: DE"),
+        ("order withdrawals", ""),
+        ("buyer sign-out-all", ""),
         ("access queue hat --max-active 5 --opens-at now", "queue"),
         ("queue set hat --max-active 7", "7"),
         ("queue pause hat", "paused"),

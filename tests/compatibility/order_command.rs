@@ -114,7 +114,7 @@ async fn check_formats(cluster: &Cluster, id: &str, metadata: &Value) {
         run_cli(cluster, "order export --metadata-keys zip,street --delimiter ; --bom").await;
     assert!(customized_csv.starts_with("\u{feff}\"id\";"), "{customized_csv}");
     assert!(
-        customized_csv.contains("\"metadata\";\"metadata.zip\";\"metadata.street\"\n"),
+        customized_csv.contains("\"metadata\";\"metadata.zip\";\"metadata.street\";\"tax_rate\";"),
         "{customized_csv}"
     );
 

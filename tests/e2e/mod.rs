@@ -13,5 +13,6 @@ mod os_portability;
 mod payments;
 mod reservation_batches;
 mod scale;
+pub(crate) mod sign_in;
 mod stats;
 mod webhook_delivery;

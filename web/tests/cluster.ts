@@ -158,7 +158,7 @@ export class Cluster {
     }
 }
 
-async function freeAddresses(count: number) {
+export async function freeAddresses(count: number) {
     const servers = Array.from({ length: count }, () => createServer().listen(0, "127.0.0.1"));
     await Promise.all(servers.map((server) => once(server, "listening")));
     const addresses = servers.map((server) => `127.0.0.1:${(server.address() as AddressInfo).port}`);

@@ -139,11 +139,12 @@ impl Shard {
         }
     }
 
-    /// Returns whether `command` targets a reservation or order that does not exist.
+    /// Returns whether `command` targets a reservation, order or sign-in that does not exist.
     pub fn is_target_missing(&self, command: &Command) -> bool {
         let query = match command.policy().required_object {
             Some(RequiredObject::Reservation(id)) => Query::Reservation(id, None),
             Some(RequiredObject::Order(id)) => Query::Order(id, None),
+            Some(RequiredObject::SignIn(id)) => return self.sign_ins.get(id).is_none(),
             None => return false,
         };
         matches!(self.query(&query), Err(Refusal::NotFound))

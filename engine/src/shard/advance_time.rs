@@ -20,6 +20,7 @@ impl Shard {
         self.now = self.now.after(elapsed);
         self.expire_refund_rechecks();
         self.purge_expired_records();
+        self.purge_sign_ins();
         let mut ctx = ApplyContext::new(self, events);
         ctx.fire_due_timers();
         if ctx.shard.recovery.is_resuming {

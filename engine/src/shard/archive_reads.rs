@@ -52,6 +52,7 @@ impl Shard {
             self.idempotency.nth_expiry(0),
             self.pending_payment_tasks.refund_poll_expiries().next(),
             self.access.next_purge_time(),
+            self.sign_ins.first_to_expire().map(|(expires_at, _)| expires_at),
         ]
         .into_iter()
         .flatten()

@@ -223,6 +223,9 @@ fn result_kind(success: &CommandSuccess) -> ResultKind {
         | CommandSuccess::Returned(_)
         | CommandSuccess::SyncRequested(_)
         | CommandSuccess::Access(_)
+        | CommandSuccess::Sale(_)
+        | CommandSuccess::WithdrawalRequested(_)
+        | CommandSuccess::SignIn(_)
         | CommandSuccess::Entry(_) => ResultKind::StoredInFull,
         CommandSuccess::Reserved(_) => ResultKind::Reserved,
         CommandSuccess::Ordered(_) => ResultKind::Ordered,

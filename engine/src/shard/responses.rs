@@ -6,9 +6,10 @@ use super::Shard;
 use super::commands::erase_buyer;
 use crate::state::StorageSlot;
 use crate::state::saga::Saga;
+use crate::types::sign_in::SignInOutcome;
 use crate::types::view::{PaymentView, RefundStatus, RefundView, ReservationStatus};
 use crate::types::{
-    BuyerId, CommandSuccess, Query, RefundId, Refusal, ReservationId, ShardResponse, UnixMillis,
+    BuyerId, CommandSuccess, OrderId, Query, RefundId, Refusal, ReservationId, ShardResponse, UnixMillis,
 };
 
 impl Shard {
@@ -24,7 +25,11 @@ impl Shard {
             CommandSuccess::Group(summary) => ShardResponse::Group(*summary),
             CommandSuccess::Reservation(view) => ShardResponse::Reservation(view.clone()),
             CommandSuccess::Returned(view) => ShardResponse::Return(view.clone()),
-            CommandSuccess::SyncRequested(view) => ShardResponse::Order(view.clone()),
+            CommandSuccess::SyncRequested(view) | CommandSuccess::WithdrawalRequested(view) => {
+                ShardResponse::Order(view.clone())
+            }
+            CommandSuccess::Sale(view) => ShardResponse::Sale(view.clone()),
+            CommandSuccess::SignIn(outcome) => ShardResponse::SignIn(outcome.clone()),
             CommandSuccess::Access(view) => ShardResponse::Access(view.clone()),
             CommandSuccess::Entry(view) => ShardResponse::Entry(view.clone()),
             CommandSuccess::Reserved(id) | CommandSuccess::CheckoutAbandoned(id) => {
@@ -97,9 +102,7 @@ impl Shard {
                 .filter(|&slot| self.is_visible_to(self.reservations.at(slot).buyer_slot, buyer.as_ref()))
                 .map(|slot| ShardResponse::Reservation(Box::new(self.reservation_view(slot)))),
             Query::Order(id, buyer) => self
-                .orders
-                .find(*id)
-                .filter(|&slot| self.is_visible_to(self.orders.at(slot).buyer, buyer.as_ref()))
+                .find_order(*id, buyer.as_ref())
                 .map(|slot| ShardResponse::Order(Box::new(self.order_view(slot)))),
             Query::Refund(id) => {
                 self.refunds.find(*id).map(|slot| ShardResponse::Refund(Box::new(self.refund_view(slot))))
@@ -119,6 +122,17 @@ impl Shard {
             Query::Entry(name, buyer) => Some(ShardResponse::Entry(Box::new(self.buyer_entry(name, buyer)?))),
             Query::CasRegister => Some(ShardResponse::CasRegister(Box::new(self.cas_register.clone()))),
             Query::Recovery => Some(ShardResponse::Recovery(Box::new(self.recovery.clone()))),
+            Query::Sale(group) => Some(ShardResponse::Sale(Box::new(self.sale(group)?))),
+            Query::ListedSales => Some(ShardResponse::Sales(self.listed_sales())),
+            Query::Withdrawals { after, limit } => {
+                let page = self.orders.sale_index.open_withdrawals(*after).take(usize::from(*limit));
+                let slots = page.filter_map(|id| self.orders.find(id));
+                Some(ShardResponse::Orders(slots.map(|slot| self.order_view(slot)).collect()))
+            }
+            Query::SignInRevocation => {
+                let until = self.sign_ins.revoked_until();
+                Some(ShardResponse::SignIn(Box::new(SignInOutcome::Revoked { until })))
+            }
             Query::Lane(product) => self.lane_view(product).map(Box::new).map(ShardResponse::Lane),
             Query::LaneTerms(product) => self.lane_terms(product).map(Box::new).map(ShardResponse::LaneTerms),
             Query::CanErase(buyer) => {
@@ -137,6 +151,11 @@ impl Shard {
         let slot = self.reservations.find(id).ok_or(Refusal::NotFound)?;
         let is_visible = self.is_visible_to(self.reservations.at(slot).buyer_slot, buyer);
         if is_visible { Ok(slot) } else { Err(Refusal::NotFound) }
+    }
+
+    /// Like [`Shard::find_reservation`], for an order.
+    pub(crate) fn find_order(&self, id: OrderId, buyer: Option<&BuyerId>) -> Option<StorageSlot> {
+        self.orders.find(id).filter(|&slot| self.is_visible_to(self.orders.at(slot).buyer, buyer))
     }
 
     fn is_visible_to(&self, owner: StorageSlot, buyer: Option<&BuyerId>) -> bool {

@@ -60,6 +60,7 @@ impl StateSnapshot {
             |ranks, _, units| Some(ranks.archived_units_row(units)),
         );
         let payment_event_cursors: Vec<_> = self.provider_event_cursors.clone().into_iter().collect();
+        let sales: Vec<_> = self.sales.iter().cloned().collect();
         let (header, footer) =
             (SnapshotSection::Header(self.header()), SnapshotSection::Footer(self.footer()));
         let stored_results =
@@ -121,6 +122,14 @@ impl StateSnapshot {
                 |_, entry| entry.clone(),
             ))
             .chain((self.cas_value.version > 0).then_some(SnapshotSection::CasValue(self.cas_value)))
+            .chain(sales.into_iter().map(|sale| SnapshotSection::Sale(Box::new(Arc::unwrap_or_clone(sale)))))
+            .chain(record_sections(self.sign_ins, 16, &ranks, SnapshotSection::SignIns, |_, sign_in| {
+                sign_in.clone()
+            }))
+            .chain(
+                (self.sign_ins_revoked_until.0 > 0)
+                    .then_some(SnapshotSection::SignInRevocation(self.sign_ins_revoked_until)),
+            )
             .chain(iter::once(footer))
             .map(|section| codec::encode_with_capacity(&section, CHUNK_CAPACITY_BYTES))
     }

@@ -21,10 +21,12 @@ use crate::state::order::ProviderPayment;
 use crate::state::outbox::{JournalState, OutboxPage};
 use crate::state::refund::ProviderRefund;
 use crate::state::saga::Saga;
+use crate::state::sign_ins::SignIn;
 use crate::state::stock_lane::Lane;
 use crate::types::access::AccessListId;
 use crate::types::archive::ArchiveFile;
 use crate::types::command::CasRegister;
+use crate::types::sale::SaleView;
 use crate::types::view::{OrderStatus, ReservationStatus};
 use crate::types::{
     AccountName, BuyerId, CommandSuccess, ConsumerName, IdempotencyFingerprint, MerchantReference, Metadata,
@@ -74,6 +76,9 @@ pub(super) enum SnapshotSection {
     CasValue(CasRegister),
     /// Precedes the reservations, whose timers depend on it.
     Recovery(Recovery),
+    Sale(Box<SaleView>),
+    SignIns(Vec<SignIn>),
+    SignInRevocation(UnixMillis),
 }
 
 /// The shard's scalar fields.
@@ -237,6 +242,9 @@ impl SnapshotSection {
             SnapshotSection::Access(_) => 2100,
             SnapshotSection::AccessEntries(_) => 2200,
             SnapshotSection::CasValue(_) => 2300,
+            SnapshotSection::Sale(_) => 2400,
+            SnapshotSection::SignIns(_) => 2500,
+            SnapshotSection::SignInRevocation(_) => 2600,
             SnapshotSection::Footer(_) => u16::MAX,
         }
     }

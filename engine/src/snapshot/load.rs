@@ -125,6 +125,21 @@ impl SnapshotLoader {
                 self.shard.set_recovery(recovery);
                 Ok(())
             }
+            SnapshotSection::Sale(sale) => {
+                // Apply divides by a value that only validation keeps above zero.
+                let is_unusable =
+                    !sale.settings.is_valid() || self.shard.sales.put(*sale, &mut self.shard.digest);
+                if is_unusable { Err(Error::DuplicateId) } else { Ok(()) }
+            }
+            SnapshotSection::SignIns(rows) => {
+                let has_duplicate =
+                    rows.into_iter().any(|row| self.shard.sign_ins.put(row, &mut self.shard.digest));
+                if has_duplicate { Err(Error::DuplicateId) } else { Ok(()) }
+            }
+            SnapshotSection::SignInRevocation(time) => {
+                self.shard.sign_ins.revoke_until(time, &mut self.shard.digest);
+                Ok(())
+            }
             SnapshotSection::Footer(footer) => {
                 self.footer = Some(footer);
                 Ok(())

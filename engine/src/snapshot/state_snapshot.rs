@@ -16,6 +16,8 @@ use crate::state::product::{Product, digest_of_catalog_data};
 use crate::state::refund::Refund;
 use crate::state::reservation::Reservation;
 use crate::state::saga::Saga;
+use crate::state::sale_settings::{self, Sales};
+use crate::state::sign_ins::{self, SignIn};
 use crate::state::state_hash::{self, DigestSum};
 use crate::state::{NO_SLOT, StorageSlot, hashing};
 use crate::types::command::CasRegister;
@@ -51,6 +53,9 @@ pub struct StateSnapshot {
     /// for its list of cluster nodes.
     pub(super) cas_value: CasRegister,
     pub(super) recovery: Recovery,
+    pub(super) sales: Sales,
+    pub(super) sign_ins: SlabSnapshot<SignIn>,
+    pub(super) sign_ins_revoked_until: UnixMillis,
 }
 
 impl Shard {
@@ -80,6 +85,9 @@ impl Shard {
             provider_event_cursors: self.payment_event_cursors.clone(),
             cas_value: self.cas_register.clone(),
             recovery: self.recovery.clone(),
+            sales: self.sales.clone(),
+            sign_ins: self.sign_ins.snapshot(),
+            sign_ins_revoked_until: self.sign_ins.revoked_until(),
         }
     }
 }
@@ -100,6 +108,7 @@ impl StateSnapshot {
             stored_results,
             outbox: Outbox::default(),
             access: AccessSnapshot::default(),
+            sign_ins: SlabSnapshot::default(),
             ..self
         }
     }
@@ -132,6 +141,9 @@ impl StateSnapshot {
         digest.add(self.access.digest());
         digest.add(state_hash::cas_value_digest(&self.cas_value));
         digest.add(state_hash::recovery_digest(&self.recovery));
+        self.sales.iter().for_each(|sale| digest.add(sale_settings::digest(sale)));
+        self.sign_ins.iter().for_each(|sign_in| digest.add(sign_in.digest()));
+        digest.add(sign_ins::revocation_digest(self.sign_ins_revoked_until));
         for units in self.archived_units.iter() {
             digest.add(units.digest(self.product_id_hash(units.product), self.buyer_id_hash(units.buyer)));
         }

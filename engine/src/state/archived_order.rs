@@ -168,6 +168,7 @@ impl ArchivedOrder {
 
     pub(crate) fn erase_buyer(&mut self) {
         (self.buyer, self.metadata) = (BuyerId::erased(), Metadata::default());
+        self.edits.sale.0.card = None;
     }
 
     pub(crate) fn digest(&self) -> u64 {

@@ -3,7 +3,9 @@
 use bincode::{Decode, Encode};
 
 use super::state_hash::DigestMixer;
-use crate::types::{ExtraChargeLine, MerchantReference, Metadata};
+use crate::codec::OmittedIfDefault;
+use crate::types::sale::{CardHash, Tax};
+use crate::types::{ExtraChargeLine, MerchantReference, Metadata, UnixMillis};
 
 /// The optional reference (an id chosen by the merchant), metadata and edits of a reservation or an order.
 /// The value is one pointer wide, and allocates nothing if all three are absent.
@@ -26,12 +28,22 @@ struct FullAnnotations {
 const _: () = assert!(size_of::<StoredAnnotations>() == size_of::<MerchantReference>());
 
 /// The data that edits add to a reservation. When the reservation becomes an order, the order keeps only
-/// `charges`: the amounts that the merchant added to the price, such as shipping.
+/// `sale` and `charges`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct ReservationEdits {
+    pub(crate) sale: OmittedIfDefault<SaleRecord>,
     pub(crate) charges: Option<Vec<ExtraChargeLine>>,
     pub(crate) original: Option<OriginalHold>,
     pub(crate) buyer_edit_count: u8,
+}
+
+/// What a group's settings and the buyer's rights add to a reservation or an order.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct SaleRecord {
+    pub(crate) tax: Option<Tax>,
+    /// The card that paid the order, hashed with the group. Set only if the group had a limit per card.
+    pub(crate) card: Option<CardHash>,
+    pub(crate) withdrawal_requested_at: Option<UnixMillis>,
 }
 
 /// The values of a reservation before its first edit. If a client retries a request that it sent before the
@@ -61,15 +73,29 @@ impl Annotations {
 
     /// Returns the part of a reservation's annotations that its order keeps.
     pub(crate) fn for_order(&self) -> Annotations {
-        let edits =
-            ReservationEdits { charges: self.charges().map(<[_]>::to_vec), ..ReservationEdits::default() };
+        let edits = ReservationEdits {
+            sale: OmittedIfDefault(self.sale()),
+            charges: self.charges().map(<[_]>::to_vec),
+            ..ReservationEdits::default()
+        };
         Annotations::new(self.reference().cloned(), self.metadata(), edits)
     }
 
-    /// Returns the annotations without the buyer's current and original metadata.
+    pub(crate) fn sale(&self) -> SaleRecord {
+        self.edits().map_or_else(SaleRecord::default, |edits| *edits.sale)
+    }
+
+    pub(crate) fn change_sale(&mut self, change: impl FnOnce(&mut SaleRecord)) {
+        let mut edits = self.edits().cloned().unwrap_or_default();
+        change(&mut edits.sale.0);
+        *self = Annotations::new(self.reference().cloned(), self.metadata(), edits);
+    }
+
+    /// Returns the annotations without the buyer's card and their current and original metadata.
     pub(crate) fn without_metadata(&self) -> Annotations {
         let mut edits = self.edits().cloned().unwrap_or_default();
         edits.original.iter_mut().for_each(|original| original.metadata = Metadata::default());
+        edits.sale.0.card = None;
         Annotations::new(self.reference().cloned(), Metadata::default(), edits)
     }
 

@@ -1,7 +1,8 @@
 //! A shard's in-memory order records and their indexes. An order is addressed by its [`StorageSlot`]. It is
 //! removed only when it moves to the archive files on disk.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 
 use bincode::{Decode, Encode};
 
@@ -15,6 +16,7 @@ use super::slot_lists::SlotLists;
 use super::state_hash::{DigestKind, DigestMixer};
 use super::{NO_SLOT, StorageSlot, hashing};
 use crate::codec::OmittedIfDefault;
+use crate::types::sale::CardHash;
 use crate::types::view::{CaptureStatus, Dispute, OrderStatus, OrderView};
 use crate::types::{
     AccountName, BuyerId, Currency, INITIAL_STATE_MACHINE_VERSION, IntentId, Money, OrderId,
@@ -99,6 +101,10 @@ impl Order {
     /// Returns the units that the buyer still has. They count as sold, and against the buyer's limits.
     pub(crate) fn sold_units(&self) -> u32 {
         if self.restocked { 0 } else { self.quantity.saturating_sub(self.returned_units) }
+    }
+
+    pub(crate) fn can_be_withdrawn(&self) -> bool {
+        matches!(self.status, OrderStatus::Confirmed | OrderStatus::PartiallyRefunded)
     }
 
     pub(crate) fn capture_status(&self) -> CaptureStatus {
@@ -193,6 +199,8 @@ impl Order {
                 Some(payment) => Some(PaymentReference::from(&payment.intent)),
                 None => self.payment_reference.clone(),
             },
+            tax: OmittedIfDefault(self.annotations.sale().tax),
+            withdrawal_requested_at: OmittedIfDefault(self.annotations.sale().withdrawal_requested_at),
             status: self.status,
             uncaptured_amount: OmittedIfDefault(self.amount - self.paid_amount()),
             capture: self.capture_status(),
@@ -246,6 +254,47 @@ pub(crate) struct Orders {
     counts_by_product: BTreeMap<StorageSlot, u64>,
     failed_refund_after_restock_count: u64,
     disputed_count: u64,
+    pub(crate) sale_index: SaleIndex,
+}
+
+/// Indexes the few orders that have a card or a withdrawal request.
+#[derive(Default)]
+pub(crate) struct SaleIndex {
+    /// The orders that count against their card's limit.
+    by_card: BTreeSet<(CardHash, OrderId)>,
+    open_withdrawals: BTreeSet<OrderId>,
+}
+
+impl SaleIndex {
+    pub(crate) fn has_orders(&self, card: CardHash, count: u32) -> bool {
+        let orders = self.by_card.range((card, OrderId::default())..=(card, OrderId([u8::MAX; 16])));
+        orders.take(count as usize).count() == count as usize
+    }
+
+    pub(crate) fn open_withdrawals(&self, after: Option<OrderId>) -> impl Iterator<Item = OrderId> {
+        self.open_withdrawals
+            .range((after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded))
+            .copied()
+    }
+
+    fn add(&mut self, order: &Order) {
+        let sale = order.annotations.sale();
+        if let Some(card) =
+            sale.card.filter(|_| order.sold_units() > 0 && order.status != OrderStatus::Cancelled)
+        {
+            self.by_card.insert((card, order.id));
+        }
+        if sale.withdrawal_requested_at.is_some() && order.can_be_withdrawn() {
+            self.open_withdrawals.insert(order.id);
+        }
+    }
+
+    fn remove(&mut self, order: &Order) {
+        if let Some(card) = order.annotations.sale().card {
+            self.by_card.remove(&(card, order.id));
+        }
+        self.open_withdrawals.remove(&order.id);
+    }
 }
 
 impl Orders {
@@ -279,6 +328,7 @@ impl Orders {
         let order = self.records.at_mut(slot);
         self.failed_refund_after_restock_count -= u64::from(order.has_failed_refund_after_restock());
         self.disputed_count -= u64::from(order.has_open_dispute());
+        self.sale_index.remove(order);
         let (had_provider_payment, old_buyer) = (order.provider_payment.is_some(), order.buyer);
         change(order);
         let new_buyer = order.buyer;
@@ -321,6 +371,7 @@ impl Orders {
     /// this method does not update the counts of such orders.
     pub(crate) fn remove(&mut self, slot: StorageSlot) -> Option<Order> {
         let order = self.records.remove(slot)?;
+        self.sale_index.remove(&order);
         self.index_by_id.remove(hashing::hash_random_bits(order.id.random_bits()), slot);
         if order.provider_payment.is_some() {
             self.provider_paid_by_reservation
@@ -358,12 +409,13 @@ impl Orders {
         change(&mut self.orders_by_buyer, head.get_or_insert(NO_SLOT), order);
     }
 
-    /// Updates `disputed_count` and `failed_refund_after_restock_count` for a new or changed order. If the
+    /// Updates the counts and `sale_index` for a new or changed order. If the
     /// order has just gained a provider payment, also adds it to `provider_paid_by_reservation`.
     fn index_and_count(&mut self, slot: StorageSlot, had_provider_payment: bool) {
         let order = self.records.at(slot);
         self.failed_refund_after_restock_count += u64::from(order.has_failed_refund_after_restock());
         self.disputed_count += u64::from(order.has_open_dispute());
+        self.sale_index.add(order);
         if order.provider_payment.is_some() && !had_provider_payment {
             self.provider_paid_by_reservation
                 .insert(hashing::hash_random_bits(order.reservation.random_bits()), slot);

@@ -69,6 +69,7 @@ impl Reservation {
             buyer: buyer.clone(),
             charges: OmittedIfDefault(self.annotations.charges().map(<[_]>::to_vec)),
             quantity: self.quantity,
+            tax: OmittedIfDefault(self.annotations.sale().tax),
             price: self.price(),
             metadata: OmittedIfDefault(self.annotations.metadata()),
             reference: self.annotations.reference().cloned(),
@@ -88,6 +89,13 @@ impl Reservation {
         let annotations =
             Annotations::new(self.annotations.reference().cloned(), metadata, ReservationEdits::default());
         Cow::Owned(Reservation { quantity, amount, hold_ms, annotations, ..*self })
+    }
+
+    /// Returns the values before the first edit, which are the current ones if there was none.
+    pub(crate) fn to_original(&self) -> OriginalHold {
+        let Reservation { quantity, amount, hold_ms, .. } = *self;
+        let current = || OriginalHold { quantity, amount, hold_ms, metadata: self.annotations.metadata() };
+        self.original_hold().cloned().unwrap_or_else(current)
     }
 
     /// Returns the values before the first edit, or `None` if the reservation was never edited.

@@ -42,6 +42,9 @@ pub(crate) enum DigestKind {
     AccessEntry,
     CasValue,
     Recovery,
+    Sale,
+    SignIn,
+    SignInRevocation,
 }
 
 /// Returns the digest of the shard's compare-and-set value (opaque bytes that the server stores in the

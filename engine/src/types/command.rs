@@ -11,6 +11,8 @@ use super::money::Money;
 use super::product::{ProductDetails, SaleTerms};
 use super::reservation_edit::EditReservation;
 use super::saga::{PaymentParams, PaymentTaskReport};
+use super::sale::SetSale;
+use super::sign_in::SignInCommand;
 use super::text::{
     AccountName, AdjustmentReason, BuyerId, ConsumerName, GroupId, IntentId, MerchantReference,
     PaymentReference, ProductId, ProviderEventId, state_machine_version_for_id,
@@ -95,6 +97,10 @@ pub enum Command {
     ReportLanes(ProductId, Vec<LaneUsage>),
     /// Ends the pause that a restore began. Has no effect on a shard that is not paused.
     ResumeShard,
+    SetSale(Box<SetSale>),
+    /// Records that the buyer wants to withdraw from an order. If a buyer is given, the order must be theirs.
+    RequestWithdrawal(OrderId, Option<BuyerId>),
+    SignIn(Box<SignInCommand>),
 }
 
 /// A request to reserve units, either on its own or as the first half of a [`Purchase`].

@@ -10,9 +10,10 @@ use super::access::{AccessCommand, DrawTicket, JoinRequest};
 use super::command::{
     AbandonCheckout, AbandonPayment, Cancel, Checkout, Command, Confirm, Pay, Purchase, ReservationAttempt,
 };
-use super::id::{AdjustmentId, OrderId, RefundId, ReservationId, ReturnId};
+use super::id::{AdjustmentId, OrderId, RefundId, ReservationId, ReturnId, SignInId};
 use super::limits::{HOLD_DURATION_MAX, LANES_MAX};
 use super::product::SaleTerms;
+use super::sign_in::SignInCommand;
 use super::text::{AccountName, BuyerId, state_machine_version_for_id};
 
 /// How a command is treated by the shard's leader and by the router that forwards and retries requests.
@@ -37,6 +38,7 @@ pub struct CommandPolicy<'a> {
 pub enum RequiredObject {
     Reservation(ReservationId),
     Order(OrderId),
+    SignIn(SignInId),
 }
 
 /// A command that starts a payment through the payment provider.
@@ -100,7 +102,10 @@ impl Command {
             | Command::SetCasRegister(_)
             | Command::EraseBuyer(_)
             | Command::Access(_) => 2,
-            Command::ResumeShard => 3,
+            Command::ResumeShard
+            | Command::SetSale(_)
+            | Command::RequestWithdrawal(..)
+            | Command::SignIn(_) => 3,
             Command::AcknowledgeEvents(acknowledge) => {
                 if *acknowledge.replay_count == 0 {
                     1
@@ -155,7 +160,18 @@ impl Command {
                 required_object: Some(RequiredObject::Order(return_units.order)),
                 ..default_policy
             },
-            Command::SyncOrder(order) => CommandPolicy {
+            Command::SignIn(command) => match **command {
+                SignInCommand::Verify { id, .. } => CommandPolicy {
+                    required_object: Some(RequiredObject::SignIn(id)),
+                    is_idempotent: true,
+                    ..default_policy
+                },
+                SignInCommand::Start { .. } | SignInCommand::Mailed(_) => {
+                    CommandPolicy { is_idempotent: true, ..default_policy }
+                }
+                SignInCommand::RevokeAll => default_policy,
+            },
+            Command::SyncOrder(order) | Command::RequestWithdrawal(order, _) => CommandPolicy {
                 required_object: Some(RequiredObject::Order(*order)),
                 is_idempotent: true,
                 ..default_policy
@@ -180,6 +196,7 @@ impl Command {
             | Command::RewriteArchiveFile(_)
             | Command::SetCasRegister(_)
             | Command::ResumeShard
+            | Command::SetSale(_)
             | Command::EraseBuyer(_) => CommandPolicy { is_idempotent: true, ..default_policy },
             Command::InitShard(_)
             | Command::UpgradeStateMachine(_)
@@ -276,6 +293,9 @@ impl Command {
             | Command::RewriteArchiveFile(_)
             | Command::SetCasRegister(_)
             | Command::ResumeShard
+            | Command::SetSale(_)
+            | Command::RequestWithdrawal(..)
+            | Command::SignIn(_)
             | Command::EraseBuyer(_) => {}
         }
         command

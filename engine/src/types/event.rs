@@ -53,4 +53,6 @@ pub enum EventPayload {
     Erasure(BuyerId),
     /// A buyer was admitted from a waiting room, was offered units from a waitlist, or won or lost a draw.
     Access(Box<AccessEvent>),
+    /// A buyer asked to withdraw from an order. As with `Dispute`, a separate event avoids a second shipment.
+    Withdrawal(Box<OrderView>),
 }

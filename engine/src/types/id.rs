@@ -120,6 +120,10 @@ id!(
     AdjustmentId
 );
 id!(
+    /// The id of a pending sign-in by email.
+    SignInId
+);
+id!(
     /// An event's id.
     EventId
 );

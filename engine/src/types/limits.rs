@@ -125,3 +125,17 @@ pub const ACCESS_RETENTION: DurationMillis = DurationMillis::from_secs(30 * 24 *
 pub const DRAW_CANCEL_DELAY: DurationMillis = DurationMillis::from_secs(24 * 3600);
 /// How often a draw's closing time can be moved later without starting a new draw.
 pub const DRAW_POSTPONEMENTS_MAX: usize = 100;
+/// Maximum countries with a shipping rate, and with a tax rate.
+pub const COUNTRIES_MAX: usize = 256;
+/// Maximum sales that a shard returns for the shop's front page.
+pub const LISTED_SALES_MAX: usize = 100;
+/// How long a sign-in's code and link work.
+pub const SIGN_IN_LIFETIME: DurationMillis = DurationMillis::from_secs(15 * 60);
+/// Maximum pending sign-ins, whatever the configuration allows.
+pub const SIGN_INS_MAX: u32 = 1_000_000;
+/// Maximum pending sign-ins of one address. They count until they expire, also once used.
+pub const SIGN_INS_PER_ADDRESS: usize = 5;
+/// Maximum wrong codes for one sign-in.
+pub const GUESSES_PER_SIGN_IN: u8 = 5;
+/// Maximum wrong codes for all pending sign-ins of one address.
+pub const GUESSES_PER_ADDRESS: u8 = 10;

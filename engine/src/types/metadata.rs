@@ -70,6 +70,10 @@ impl Metadata {
         entries.iter().map(|(key, value)| (key.as_str(), value.as_str()))
     }
 
+    pub fn get(&self, key: &str) -> Option<&str> {
+        self.iter().find_map(|(name, value)| (name == key).then_some(value))
+    }
+
     fn text_bytes(&self) -> usize {
         self.iter().map(|(key, value)| key.len() + value.len()).sum()
     }

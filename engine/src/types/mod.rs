@@ -21,6 +21,8 @@ pub mod recovery;
 pub mod refusal;
 pub mod reservation_edit;
 pub mod saga;
+pub mod sale;
+pub mod sign_in;
 pub mod stats;
 pub mod text;
 pub mod time;
@@ -30,7 +32,7 @@ pub use batch::{Batch, INITIAL_STATE_MACHINE_VERSION, MAX_STATE_MACHINE_VERSION,
 pub use command::Command;
 pub use event::{Event, EventPayload};
 pub use event_block::EventBlock;
-pub use id::{AdjustmentId, EventId, OrderId, RefundId, ReservationId, ReturnId, ShardId};
+pub use id::{AdjustmentId, EventId, OrderId, RefundId, ReservationId, ReturnId, ShardId, SignInId};
 pub use idempotency::{IdempotencyFingerprint, ScopedIdempotencyKey};
 pub use metadata::{InvalidMetadata, Metadata};
 pub use money::{AmountLimits, Currency, Money};
@@ -42,9 +44,9 @@ pub use refusal::{ConflictingStatus, InvalidField, Refusal};
 pub use reservation_edit::{EditReservation, ExtraChargeKind, ExtraChargeLine, MetadataPatch};
 pub use stats::{Revenue, SalesStats};
 pub use text::{
-    AccountName, AdjustmentReason, BuyerId, ConsumerName, CustomerId, DisputeCode, DisputeId, EmailAddress,
-    GroupId, ImageUrl, IntentId, LongText, MerchantReference, MessageToBuyers, NextAction, PaymentMethod,
-    PaymentReference, ProductId, ProductName, ProviderErrorCode, ProviderEventId, ProviderRefundId,
-    ReturnUrl, Sku,
+    AccountName, AdjustmentReason, BuyerId, ConsumerName, Country, CustomerId, DisputeCode, DisputeId,
+    EmailAddress, GroupId, ImageUrl, IntentId, Language, LongText, MerchantReference, MessageToBuyers,
+    NextAction, PaymentMethod, PaymentReference, ProductId, ProductName, ProviderErrorCode, ProviderEventId,
+    ProviderRefundId, ReturnUrl, SignInSecret, Sku,
 };
 pub use time::{DurationMillis, UnixMillis};

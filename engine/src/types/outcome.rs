@@ -6,6 +6,8 @@ use super::access::{AccessView, EntryView};
 use super::id::{RefundId, ReservationId};
 use super::query::ShardResponse;
 use super::refusal::Refusal;
+use super::sale::SaleView;
+use super::sign_in::SignInOutcome;
 use super::time::UnixMillis;
 use super::view::{Adjustment, GroupSummary, OrderView, ProductView, ReservationView, ReturnView};
 
@@ -73,6 +75,10 @@ pub enum CommandSuccess {
     Access(Box<AccessView>),
     /// A buyer joined a queue, waitlist or draw, by this command or an earlier one.
     Entry(Box<EntryView>),
+    Sale(Box<SaleView>),
+    /// The buyer asked to withdraw from this order, by this command or an earlier one.
+    WithdrawalRequested(Box<OrderView>),
+    SignIn(Box<SignInOutcome>),
 }
 
 /// The known result of a command or query: it either succeeded or was refused.

@@ -7,6 +7,8 @@ use super::command::CasRegister;
 use super::id::{OrderId, RefundId, ReservationId};
 use super::lane::{LaneView, SharedProductState};
 use super::recovery::Recovery;
+use super::sale::SaleView;
+use super::sign_in::SignInOutcome;
 use super::text::{BuyerId, GroupId, ProductId, state_machine_version_for_id};
 use super::view::{
     Adjustment, GroupSummary, OrderView, ProductView, RefundView, ReservationView, ReturnView,
@@ -48,6 +50,17 @@ pub enum Query {
     LaneTerms(ProductId),
     /// Whether the shard is paused after a restore.
     Recovery,
+    /// A group's settings.
+    Sale(GroupId),
+    /// The settings of the groups that are listed and have a product that is not archived.
+    ListedSales,
+    /// A page of the orders whose buyer asked to withdraw and that are not refunded yet, in id order.
+    Withdrawals {
+        after: Option<OrderId>,
+        limit: u8,
+    },
+    /// The time until which the tokens from sign-ins are revoked.
+    SignInRevocation,
 }
 
 impl Query {
@@ -68,7 +81,11 @@ impl Query {
             | Query::Lane(_)
             | Query::LaneTerms(_)
             | Query::Entry(..) => 2,
-            Query::Recovery => 3,
+            Query::Recovery
+            | Query::Sale(_)
+            | Query::ListedSales
+            | Query::Withdrawals { .. }
+            | Query::SignInRevocation => 3,
         }
     }
 }
@@ -96,4 +113,8 @@ pub enum ShardResponse {
     Lane(Box<LaneView>),
     LaneTerms(Box<SharedProductState>),
     Recovery(Box<Recovery>),
+    Sale(Box<SaleView>),
+    Sales(Vec<SaleView>),
+    Orders(Vec<OrderView>),
+    SignIn(Box<SignInOutcome>),
 }

@@ -4,8 +4,10 @@ use bincode::{Decode, Encode};
 
 use super::access::{AccessConflict, AccessField, AccessModeKind};
 use super::id::ReservationId;
-use super::money::AmountLimits;
+use super::money::{AmountLimits, Currency};
 use super::product::{PaymentMode, ProductStatus};
+use super::sale::AddressProblem;
+use super::sign_in::SignInConflict;
 use super::time::UnixMillis;
 use super::view::{OrderStatus, ReservationStatus};
 
@@ -145,6 +147,14 @@ pub enum ConflictingStatus {
     /// The product would have both lanes and a waitlist. They cannot be combined, because a waitlist can
     /// reserve only the units on one shard.
     LanesWithWaitlist,
+    /// The group would have both a product with lanes and shipping, tax or a limit per card. Only one shard
+    /// has those settings.
+    LanesWithSaleSettings,
+    /// A product of the group would differ from the currency of its shipping and tax.
+    SaleCurrency(Currency),
+    /// The group has shipping or tax, which the reservation's metadata does not allow to compute.
+    Address(AddressProblem),
+    SignIn(SignInConflict),
 }
 
 /// The invalid field in a [`Refusal::Invalid`].
@@ -212,4 +222,6 @@ pub enum InvalidField {
     Access(AccessField),
     /// The shard's [compare-and-set value](super::command::CasRegister) would be too large.
     CasRegister,
+    /// A rate or limit of a sale's settings.
+    SaleSettings,
 }

@@ -8,6 +8,7 @@ use bincode::{Decode, Encode};
 
 use super::id::{OrderId, RefundId, ReservationId};
 use super::money::Money;
+use super::sale::CardHash;
 use super::text::{
     AccountName, BuyerId, CustomerId, EmailAddress, IntentId, MerchantReference, NextAction, PaymentMethod,
     ProductId, ProductName, ProviderErrorCode, ProviderRefundId, ReturnUrl,
@@ -218,9 +219,26 @@ pub enum ProviderResult {
     RefundReduced(RefundId, u64),
     /// The result of a [`PaymentTaskStep::Sync`].
     PaymentObserved(Box<ObservedPayment>),
+    /// Like `Authorized`, for a card that the provider can recognize again.
+    CardAuthorized {
+        capture_before: Option<UnixMillis>,
+        /// A hash of the card's fingerprint.
+        card: CardHash,
+    },
 }
 
 impl ProviderResult {
+    /// Returns the closest result that a state machine version before 3 can apply.
+    #[must_use]
+    pub fn without_card(self) -> ProviderResult {
+        match self {
+            ProviderResult::CardAuthorized { capture_before, .. } => {
+                ProviderResult::Authorized { capture_before }
+            }
+            result => result,
+        }
+    }
+
     /// Returns the closest result that version 1 of the state machine can apply. A shard still runs that
     /// version during a rolling upgrade.
     #[must_use]
@@ -242,6 +260,7 @@ impl ProviderResult {
         match self {
             StartedWithWindow(_) | RequestFailed(_) | TimedOut | PartiallyCaptured(_) | RefundReduced(..)
             | PaymentObserved(_) => 2,
+            ProviderResult::CardAuthorized { .. } => 3,
             _ => 1,
         }
     }

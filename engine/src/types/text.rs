@@ -299,6 +299,27 @@ validated_string!(
     |c| c.is_ascii_graphic(),
     "1 to 64 visible ASCII characters"
 );
+validated_string!(
+    /// An upper-case ISO 3166-1 code, or `*`.
+    Country,
+    1..=2,
+    |c| c.is_ascii_uppercase() || c == '*',
+    "a two-letter ISO 3166-1 country code, like DE"
+);
+validated_string!(
+    /// A lower-case language tag.
+    Language,
+    2..=16,
+    |c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-',
+    "a language tag, like de or pt-br"
+);
+sensitive_string!(
+    /// The code of a sign-in, or the secret in its link.
+    SignInSecret,
+    1..=64,
+    |c| c.is_ascii_alphanumeric(),
+    "the code from the mail"
+);
 sensitive_string!(
     /// A buyer's email address. It is personal data, so `Debug` redacts it. The HTTP layer checks its syntax.
     EmailAddress,
@@ -318,6 +339,35 @@ sensitive_string!(
 impl fmt::Debug for EmailAddress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("(redacted)")
+    }
+}
+
+impl fmt::Debug for SignInSecret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("(redacted)")
+    }
+}
+
+/// The codes of ISO 3166-1, and `XK` for Kosovo. Apply depends on this list, so a change needs a new state
+/// machine version.
+const COUNTRY_CODES: &str = "\
+    AD AE AF AG AI AL AM AO AQ AR AS AT AU AW AX AZ BA BB BD BE BF BG BH BI BJ BL BM BN BO BQ BR BS BT BV BW \
+    BY BZ CA CC CD CF CG CH CI CK CL CM CN CO CR CU CV CW CX CY CZ DE DJ DK DM DO DZ EC EE EG EH ER ES ET FI \
+    FJ FK FM FO FR GA GB GD GE GF GG GH GI GL GM GN GP GQ GR GS GT GU GW GY HK HM HN HR HT HU ID IE IL IM IN \
+    IO IQ IR IS IT JE JM JO JP KE KG KH KI KM KN KP KR KW KY KZ LA LB LC LI LK LR LS LT LU LV LY MA MC MD ME \
+    MF MG MH MK ML MM MN MO MP MQ MR MS MT MU MV MW MX MY MZ NA NC NE NF NG NI NL NO NP NR NU NZ OM PA PE PF \
+    PG PH PK PL PM PN PR PS PT PW PY QA RE RO RS RU RW SA SB SC SD SE SG SH SI SJ SK SL SM SN SO SR SS ST SV \
+    SX SY SZ TC TD TF TG TH TJ TK TL TM TN TO TR TT TV TW TZ UA UG UM US UY UZ VA VC VE VG VI VN VU WF WS XK \
+    YE YT ZA ZM ZW";
+
+impl Country {
+    pub const ANY: Country = Country(SmolStr::new_inline("*"));
+
+    /// Returns the country with this code, in any letter case. Also reads the EU's codes `UK` and `EL`.
+    pub fn from_code(code: &str) -> Option<Country> {
+        let known = COUNTRY_CODES.split(' ').map(|code| (code, code)).chain([("UK", "GB"), ("EL", "GR")]);
+        let mut matches = known.filter(|(name, _)| name.eq_ignore_ascii_case(code));
+        matches.next().map(|(_, code)| Country(SmolStr::new(code)))
     }
 }
 

@@ -8,6 +8,7 @@ use super::metadata::Metadata;
 use super::money::Money;
 use super::product::{ProductDetails, ProductStatus, SaleTerms, Stock};
 use super::reservation_edit::ExtraChargeLine;
+use super::sale::Tax;
 use super::text::{
     AdjustmentReason, BuyerId, DisputeCode, DisputeId, MerchantReference, NextAction, PaymentReference,
     ProductId, ProviderErrorCode, Sku,
@@ -83,6 +84,8 @@ pub struct ReservationView {
     /// The amounts that the merchant added, such as shipping or tax, or `None` if none were set.
     pub charges: OmittedIfDefault<Option<Vec<ExtraChargeLine>>>,
     pub quantity: u32,
+    /// Set if the group's rates determined `charges`.
+    pub tax: OmittedIfDefault<Option<Tax>>,
     /// The total: the unit price at the time of the reservation times `quantity`, plus `charges`.
     pub price: Money,
     /// Contact and shipping data supplied with the reservation.
@@ -192,8 +195,11 @@ pub struct OrderView {
     pub metadata: OmittedIfDefault<Metadata>,
     /// The merchant's own id for the reservation.
     pub reference: Option<MerchantReference>,
+    /// Set if the group's rates determined `charges`.
+    pub tax: OmittedIfDefault<Option<Tax>>,
     /// The payment's id in the system that collected it.
     pub payment: Option<PaymentReference>,
+    pub withdrawal_requested_at: OmittedIfDefault<Option<UnixMillis>>,
     pub status: OrderStatus,
     /// The part of the total that a partial capture left uncollected, in the smallest currency unit.
     pub uncaptured_amount: OmittedIfDefault<u64>,

@@ -50,7 +50,7 @@ fn snapshot_reloads_do_not_change_script_output() {
 /// Prefixes of the refusal messages that must appear in the scripts. Three refusals are impractical to
 /// script: an invariant violation, too many products, and too many stored positions in the payment provider's
 /// event lists. `engine/limits.rs` and the unit tests of the `shard` module cover those.
-const REQUIRED_REFUSALS: [&str; 101] = [
+const REQUIRED_REFUSALS: [&str; 110] = [
     "not ready",
     "too late",
     "too many keys",
@@ -136,6 +136,15 @@ const REQUIRED_REFUSALS: [&str; 101] = [
     "conflict, lanes",
     "conflict, lanes with group limit",
     "conflict, lanes with waitlist",
+    "conflict, lanes with sale settings",
+    "conflict, the rates are in",
+    "conflict, address: missing",
+    "conflict, address: country not served",
+    "conflict, address: no pickup",
+    "conflict, address limit",
+    "conflict, total limit",
+    "conflict, too many guesses",
+    "invalid, sale settings",
     "wrong lane",
     "invalid, max active",
     "invalid, admit per minute",

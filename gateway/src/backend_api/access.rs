@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 /// The operations on queues, waitlists and draws that need no consensus. They are off the hot path of
 /// reservation requests, so the cost of boxing their futures is acceptable.
 pub trait AccessBackend: Send + Sync + 'static {
-    /// Answers [`Query::Access`] or [`Query::Entry`] from this node's replica, which may lag. Returns
+    /// Answers a query from this node's replica, which may lag. Returns
     /// `None` if the replica cannot answer, in which case the caller asks the leader.
     fn local_query(
         &self,

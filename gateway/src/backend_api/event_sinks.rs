@@ -48,6 +48,7 @@ pub enum SinkType {
     Webhook,
     Postgres,
     Kafka,
+    Mail,
 }
 
 /// The delivery status of a webhook or sink on one shard.
@@ -84,6 +85,8 @@ pub enum ReplayFrom {
 pub enum ReplayError {
     /// No webhook or sink has this name.
     NotFound,
+    /// The replay would send old mail again.
+    Mail,
     /// A shard refused to move its cursor.
     Refused(Refusal),
     /// A shard or its event files are unavailable.

@@ -11,6 +11,7 @@ use super::json_body::{FieldSpec, JsonBody};
 use super::shared_fields::{deserialize_integer_or_null, deserialize_some, deserialize_some_integer};
 use crate::api_enum::ApiEnum;
 use crate::backend_api::AccessBackend;
+use crate::identity::Authenticator;
 use crate::problem::Problem;
 use crate::{schemas, time};
 
@@ -238,10 +239,21 @@ impl JsonBody for AdmissionBody {
 
 impl AdmissionBody {
     /// Returns the buyers and the time at which their admissions expire.
-    pub(crate) fn validate(self) -> Result<(Vec<BuyerId>, Option<UnixMillis>), Problem> {
+    pub(crate) fn validate(
+        self,
+        authenticator: &Authenticator,
+    ) -> Result<(Vec<BuyerId>, Option<UnixMillis>), Problem> {
         Self::check_field("buyer_ids", (1..=ADMIT_BUYERS_MAX).contains(&self.buyer_ids.len()))?;
         let parse = |(index, id): (usize, &String)| {
-            id.parse().map_err(|_| Problem::invalid_field(&format!("buyer_ids[{index}]"), BuyerId::EXPECTED))
+            let invalid = |expected| Problem::invalid_field(&format!("buyer_ids[{index}]"), expected);
+            let has_only_addresses =
+                authenticator.email_sign_in().is_some_and(|config| !config.has_other_issuer);
+            match authenticator.named_buyer(id) {
+                Some(buyer) if has_only_addresses && id.contains('@') && !buyer.starts_with("email:") => {
+                    Err(invalid("a whole email address, like ann@example.org"))
+                }
+                buyer => buyer.ok_or_else(|| invalid(BuyerId::EXPECTED)),
+            }
         };
         let buyers = self.buyer_ids.iter().enumerate().map(parse).collect::<Result<_, _>>()?;
         Ok((buyers, parse_time::<Self>("expires_at", self.expires_at.as_deref())?))

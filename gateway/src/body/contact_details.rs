@@ -1,15 +1,17 @@
 //! The body of `PUT /v1/reservations/{id}/contact`.
 
-use engine::{EmailAddress, MetadataPatch};
+use engine::sale::{AddressProblem, DELIVERY_KEY, PICKUP};
+use engine::{EmailAddress, Metadata, MetadataPatch, Refusal};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
 use super::json_body::{FieldSpec, JsonBody};
 use super::payment_details::is_email_address;
 use super::shared_fields::validate_metadata;
+use crate::json::Timestamp;
 use crate::problem::Problem;
-use crate::sale_page::ContactDetails;
-use crate::schemas;
+use crate::sale_page::{ContactDetails, ShopProfile};
+use crate::{schemas, time};
 
 const TEXT_FIELD_REQUIREMENT: &str = "up to 255 characters of text without control characters, or null";
 const FIELD_CHARACTERS_MAX: usize = 255;
@@ -37,6 +39,24 @@ pub(crate) struct ContactBody {
     state: Option<String>,
     #[schema(schema_with = schemas::contact_field_or_null)]
     country: Option<String>,
+    #[schema(inline)]
+    delivery: Option<Delivery>,
+    accept_terms: Option<bool>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+enum Delivery {
+    Shipping,
+    Pickup,
+}
+
+/// Contact details whose fields are valid.
+pub(crate) struct Contact {
+    /// An empty value deletes the metadata key.
+    fields: Vec<(&'static str, String)>,
+    delivery: Option<Delivery>,
+    accepts_terms: bool,
 }
 
 impl JsonBody for ContactBody {
@@ -50,17 +70,28 @@ impl JsonBody for ContactBody {
         ("postal_code", TEXT_FIELD_REQUIREMENT),
         ("state", TEXT_FIELD_REQUIREMENT),
         ("country", TEXT_FIELD_REQUIREMENT),
+        ("delivery", "\"shipping\" or \"pickup\", or null"),
+        ("accept_terms", "true if the buyer has accepted the terms at `shop.terms_url`"),
     ];
 }
 
 impl ContactBody {
-    /// Validates the fields and returns them as a patch of the reservation's metadata. The patch covers only
-    /// the fields that the hosted sale page asks for (`collected`), because the merchant's application owns
-    /// all other metadata keys.
-    pub(crate) fn validate(self, collected: ContactDetails) -> Result<MetadataPatch, Problem> {
-        let ContactBody { name, email, phone, line1, line2, city, postal_code, state, country } = self;
+    pub(crate) fn validate(self) -> Result<Contact, Problem> {
+        let ContactBody {
+            name,
+            email,
+            phone,
+            line1,
+            line2,
+            city,
+            postal_code,
+            state,
+            country,
+            delivery,
+            accept_terms,
+        } = self;
         let values = [name, email, phone, line1, line2, city, postal_code, state, country];
-        let mut changes = Vec::new();
+        let mut fields = Vec::new();
         for (&(key, _), value) in Self::FIELDS.iter().zip(&values) {
             let text = value.as_deref().unwrap_or_default();
             Self::check_field(
@@ -73,11 +104,29 @@ impl ContactBody {
                 // same checks.
                 Self::check_field(key, text.parse::<EmailAddress>().is_ok() && is_email_address(text))?;
             }
-            match (collected, key) {
-                // An empty value in the patch deletes that metadata key.
-                (ContactDetails::Shipping, _) | (ContactDetails::Email, "email") => {
-                    changes.push((key.to_owned(), Some(text.to_owned())));
-                }
+            fields.push((key, text.to_owned()));
+        }
+        Ok(Contact { fields, delivery, accepts_terms: accept_terms.unwrap_or_default() })
+    }
+}
+
+impl Contact {
+    /// Returns a patch of the reservation's `metadata`. It covers only the fields that the sale page asks for,
+    /// because the merchant's application owns all other keys. A sale with rates may need any field.
+    pub(crate) fn into_patch(
+        self,
+        shop: &ShopProfile,
+        has_rates: bool,
+        metadata: &Metadata,
+    ) -> Result<MetadataPatch, Problem> {
+        let mut changes = Vec::new();
+        let is_pickup = self.delivery == Some(Delivery::Pickup);
+        let delivery = (DELIVERY_KEY, if is_pickup { PICKUP } else { "" }.to_owned());
+        for (key, text) in self.fields.into_iter().chain((has_rates || is_pickup).then_some(delivery)) {
+            match (shop.contact, key) {
+                _ if has_rates => changes.push((key, text)),
+                (_, DELIVERY_KEY) => return Err(Refusal::from(AddressProblem::NoPickup).into()),
+                (ContactDetails::Shipping, _) | (ContactDetails::Email, "email") => changes.push((key, text)),
                 _ if text.is_empty() => {}
                 _ => {
                     return Err(Problem::invalid_request(format!(
@@ -87,6 +136,18 @@ impl ContactBody {
                 }
             }
         }
-        validate_metadata(Some(changes.into_iter().collect())).map(MetadataPatch::Merge)
+        if self.accepts_terms {
+            let detail =
+                "the shop has no terms; omit `accept_terms`, or set `shop.terms_url` in the configuration";
+            let url = shop.terms_url.as_deref().ok_or_else(|| Problem::invalid_request(detail))?;
+            if metadata.get("terms_url") != Some(url) || metadata.get("terms_accepted_at").is_none() {
+                changes.extend([
+                    ("terms_url", url.to_owned()),
+                    ("terms_accepted_at", Timestamp(time::now()).to_string()),
+                ]);
+            }
+        }
+        let changes = changes.into_iter().map(|(key, text)| (key.to_owned(), Some(text)));
+        validate_metadata(Some(changes.collect())).map(MetadataPatch::Merge)
     }
 }

@@ -300,7 +300,7 @@ fn parse_clearable<T: FromStr>(
 
 /// Like [`is_http_url`], but allows unescaped spaces and non-ASCII characters. Product exports from online
 /// shops contain such URLs, and browsers escape them.
-fn is_image_url(url: &ImageUrl) -> bool {
+pub(super) fn is_image_url(url: &ImageUrl) -> bool {
     is_http_url(&url.replace(|c: char| !c.is_ascii_graphic(), "_"))
 }
 

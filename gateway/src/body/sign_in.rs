@@ -1,9 +1,13 @@
-//! The body of `POST /v1/session`.
+//! The bodies with which operators and buyers sign in.
 
+use engine::{GroupId, SignInId, SignInSecret};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
 use super::json_body::{FieldSpec, JsonBody};
+use crate::identity::BuyerAddress;
+use crate::problem::Problem;
+use crate::schemas;
 
 /// Parameters for signing in.
 #[derive(Deserialize, ToSchema)]
@@ -26,5 +30,53 @@ impl SignInBody {
             Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") => token.trim_start(),
             _ => text,
         }
+    }
+}
+
+/// Parameters for starting a sign-in by email.
+#[derive(Deserialize, ToSchema)]
+#[schema(as = SignInRequest)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct EmailSignInBody {
+    email: String,
+    #[schema(schema_with = schemas::product_group_id_or_null)]
+    group: Option<String>,
+}
+
+impl JsonBody for EmailSignInBody {
+    const FIELDS: &'static [FieldSpec] = &[
+        ("email", "one email address, like ann@example.org, with only ASCII before the @"),
+        ("group", "the group whose sale page the mail links to, or null"),
+    ];
+}
+
+impl EmailSignInBody {
+    pub(crate) fn validate(self) -> Result<(BuyerAddress, Option<GroupId>), Problem> {
+        let address = BuyerAddress::parse(&self.email).ok_or_else(|| Self::invalid_field("email"))?;
+        Ok((address, Self::parse_optional_field("group", self.group.as_deref())?))
+    }
+}
+
+/// Parameters for completing a sign-in by email.
+#[derive(Deserialize, ToSchema)]
+#[schema(as = SignInVerification)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct VerificationBody {
+    #[schema(schema_with = schemas::uuid)]
+    sign_in_id: String,
+    code: String,
+}
+
+impl JsonBody for VerificationBody {
+    const FIELDS: &'static [FieldSpec] = &[
+        ("sign_in_id", "the `sign_in_id` that started the sign-in"),
+        ("code", "a string with the code in the mail, or with the secret in its link"),
+    ];
+}
+
+impl VerificationBody {
+    pub(crate) fn validate(mut self) -> Result<(SignInId, SignInSecret), Problem> {
+        self.code.retain(|c| !c.is_whitespace() && c != '-');
+        Ok((Self::parse_field("sign_in_id", &self.sign_in_id)?, Self::parse_field("code", &self.code)?))
     }
 }

@@ -5,7 +5,9 @@ use std::borrow::Cow;
 use axum::http::{HeaderMap, HeaderName, header};
 use engine::BuyerId;
 
+use super::email_address::{BuyerAddress, EMAIL_ID_PREFIX};
 use super::jwt::{JwtError, JwtVerifier};
+use super::sign_in_token::{EmailSignInConfig, SignInTokens};
 use super::token::{ApiTokens, Role, bearer_token};
 use crate::backend_api::SubmitError;
 use crate::header::single_header_value;
@@ -19,6 +21,7 @@ const BUYER_ID_HEADER: HeaderName = HeaderName::from_static("buyer-id");
 pub(crate) struct Authenticator {
     buyer_auth: BuyerAuth,
     api_tokens: ApiTokens,
+    email_sign_in: Option<EmailSignInConfig>,
 }
 
 /// Caller authenticated by an API token of any role.
@@ -52,8 +55,32 @@ struct Caller {
 }
 
 impl Authenticator {
-    pub(crate) fn new(buyer_auth: BuyerAuth, api_tokens: ApiTokens) -> Authenticator {
-        Authenticator { buyer_auth, api_tokens }
+    pub(crate) fn new(
+        buyer_auth: BuyerAuth,
+        api_tokens: ApiTokens,
+        email_sign_in: Option<EmailSignInConfig>,
+    ) -> Authenticator {
+        Authenticator { buyer_auth, api_tokens, email_sign_in }
+    }
+
+    pub(crate) fn email_sign_in(&self) -> Option<&EmailSignInConfig> {
+        self.email_sign_in.as_ref()
+    }
+
+    /// Returns the id of the buyer who signs in with the address in `text`, which may have the prefix `email:`.
+    fn email_buyer(&self, text: &str) -> Option<BuyerId> {
+        self.email_sign_in()?;
+        Some(BuyerAddress::parse(text.strip_prefix(EMAIL_ID_PREFIX).unwrap_or(text))?.buyer)
+    }
+
+    /// Returns the buyer that an operator means by `text`. A bare address stays as it is if it could be an
+    /// identity provider's id.
+    pub(crate) fn named_buyer(&self, text: &str) -> Option<BuyerId> {
+        let is_email =
+            |config: &EmailSignInConfig| !config.has_other_issuer || text.starts_with(EMAIL_ID_PREFIX);
+        self.email_buyer(text)
+            .filter(|_| self.email_sign_in().is_some_and(is_email))
+            .or_else(|| text.parse().ok())
     }
 
     pub(crate) fn buyer_auth(&self) -> &BuyerAuth {
@@ -162,7 +189,8 @@ impl Authenticator {
     /// Returns whether authenticating the request could cost a signature check.
     pub(crate) fn needs_signature_check(&self, headers: &HeaderMap) -> bool {
         let BuyerAuth::Jwt(jwt) = &self.buyer_auth else { return false };
-        unverified_bearer_token(headers).is_some_and(|token| !jwt.is_cached(token))
+        unverified_bearer_token(headers)
+            .is_some_and(|token| !SignInTokens::is_sign_in_token(token) && !jwt.is_cached(token))
     }
 
     /// Returns whether the request has a JWT whose signature is known to be valid. The JWT may have expired.
@@ -204,7 +232,9 @@ impl Authenticator {
         })?;
         match (self.api_tokens.role_of(token), &self.buyer_auth) {
             (role @ Some(_), _) => Ok(Caller { role, buyer: claimed_buyer }),
-            (None, BuyerAuth::Jwt(jwt)) => authenticate_jwt(jwt, token, claimed_buyer),
+            (None, BuyerAuth::Jwt(jwt)) => {
+                authenticate_buyer_token(jwt, self.email_sign_in(), token, claimed_buyer)
+            }
             (None, _) => Err(unauthenticated_problem("unknown token")),
         }
     }
@@ -222,18 +252,30 @@ impl Authenticator {
     }
 }
 
-/// Authenticates a buyer by JWT. A `Buyer-Id` header, if present, must match the subject.
-fn authenticate_jwt(
+/// Authenticates a buyer by JWT or by a sign-in's token. A `Buyer-Id` header, if present, must match the subject.
+fn authenticate_buyer_token(
     verifier: &JwtVerifier,
+    email_sign_in: Option<&EmailSignInConfig>,
     token: &[u8],
     claimed_buyer: Option<BuyerId>,
 ) -> Result<Caller, Problem> {
-    let buyer = verifier.verify(token, time::now()).map_err(|error| match error {
-        JwtError::KeysUnavailable => {
-            Problem::from(SubmitError::Unavailable).with_detail(JwtError::KEYS_UNAVAILABLE_MESSAGE)
+    let buyer = match email_sign_in {
+        Some(config) if SignInTokens::is_sign_in_token(token) => config.tokens.verify(token, time::now())?,
+        _ => {
+            let buyer = verifier.verify(token, time::now()).map_err(|error| match error {
+                JwtError::KeysUnavailable => {
+                    Problem::from(SubmitError::Unavailable).with_detail(JwtError::KEYS_UNAVAILABLE_MESSAGE)
+                }
+                error => unauthenticated_problem(error.to_string()),
+            })?;
+            if email_sign_in.is_some() && buyer.starts_with(EMAIL_ID_PREFIX) {
+                return Err(unauthenticated_problem(
+                    "a JWT's `sub` cannot start with `email:`, which is reserved for buyers who sign in by email",
+                ));
+            }
+            buyer
         }
-        error => unauthenticated_problem(error.to_string()),
-    })?;
+    };
     if claimed_buyer.is_some_and(|claimed_buyer| claimed_buyer != buyer) {
         let detail =
             "Buyer-Id does not match the JWT's `sub`; acting for another buyer requires a service token";

@@ -2,12 +2,17 @@
 
 mod caller;
 pub use caller::BuyerAuth;
+mod email_address;
 pub mod jwt;
 mod session;
+mod sign_in_token;
 mod token;
 
 pub(crate) use caller::{
     ApiTokenCaller, Authenticator, ReadPermission, parse_buyer_id_field, unverified_bearer_token,
 };
+pub(crate) use email_address::BuyerAddress;
+pub use email_address::{address_of_buyer, ascii_domain};
 pub(crate) use session::{Session, SetCookie, is_same_origin_script};
+pub use sign_in_token::{EmailSignInConfig, SignInTokens};
 pub use token::{ApiTokens, Role, TokenError};

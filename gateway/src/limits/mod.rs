@@ -29,6 +29,7 @@ mod rate_limit_headers;
 mod rate_table;
 #[cfg(test)]
 mod resource_usage;
+mod sign_in_limit;
 mod suspicion_levels;
 mod token_buckets;
 mod trusted_proxies;
@@ -45,5 +46,6 @@ pub(crate) use poll_limits::PollFailure;
 pub use rate::{ParseRateError, Rate};
 pub(crate) use rate_limit_headers::RateLimitPolicy;
 pub(crate) use rate_table::{KeyHasher, RateTable};
+pub(crate) use sign_in_limit::SignInLimit;
 pub(crate) use token_buckets::RemainingQuota;
 pub use trusted_proxies::TrustedProxies;

@@ -33,7 +33,7 @@ impl Rate {
         "like \"10/s\", \"100/m\" or \"10/s burst 20\", each number from 1 to 1000000";
     const COUNT_MAX: u32 = 1_000_000;
 
-    pub(super) fn burst(self) -> u32 {
+    pub fn burst(self) -> u32 {
         self.burst.get()
     }
 
@@ -46,7 +46,7 @@ impl Rate {
     }
 
     /// Returns the time to refill one token.
-    pub(super) fn token_refill_period(self) -> Duration {
+    pub fn token_refill_period(self) -> Duration {
         self.unit.duration() / self.tokens_per_unit.get()
     }
 

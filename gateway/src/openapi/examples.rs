@@ -69,6 +69,12 @@ fn request_examples() -> Vec<(&'static str, Value)> {
         ),
         ("StockAdjustment", json!({"delta": 100, "reason": "Second delivery"})),
         ("Schedule", json!({"opens_at": "2026-11-27T18:00:00Z", "closes_at": "2026-11-29T18:00:00Z"})),
+        ("GroupPatch", json!({"title": "Winter sneaker", "listed": true})),
+        ("SignInRequest", json!({"email": "alice@shop.example", "group": "sneaker"})),
+        (
+            "SignInVerification",
+            json!({"sign_in_id": "5f0c2a91-77d3-7000-8e41-0b6c3d92a1f7", "code": "48151623"}),
+        ),
         ("Attempt", json!({"quantity": 1, "reference": "cart-77"})),
         ("Batch", json!({"attempts": [batch_item("alice", "cart-77"), batch_item("bob", "cart-78")]})),
         ("Purchase", json!({"quantity": 1, "reference": "cart-77", "payment_method": "pm_card_visa"})),

@@ -104,7 +104,7 @@ fn path_parameter(collection: &str, segment: &str) -> Option<Parameter> {
     let id_schema = |example: &str| ObjectBuilder::from(schemas::uuid()).examples([example]).build();
     let (schema, description) = match collection {
         "products" => (schemas::product_id(), "The ID of the product."),
-        "groups" => {
+        "groups" | "shop" => {
             (schemas::product_group_id(), "The product group: the part of a product ID before the first dot.")
         }
         "reservations" => (id_schema(examples::RESERVATION_ID), "The ID of the reservation."),

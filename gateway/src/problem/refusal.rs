@@ -3,6 +3,8 @@
 
 use std::borrow::Cow;
 
+use engine::sale::AddressProblem;
+use engine::sign_in::SignInConflict;
 use engine::view::{OrderStatus, ReservationStatus};
 use engine::{
     AmountLimits, ConflictingStatus, InvalidField, PaymentMode, ProductStatus, Refusal, ReservationId,
@@ -234,6 +236,22 @@ fn conflict_problem(state: ConflictingStatus) -> Problem {
                  shard; set `waitlist` to false, or use a product with one lane",
             );
         }
+        ConflictingStatus::LanesWithSaleSettings => {
+            return Problem::new(
+                ErrorCode::Conflict,
+                "a group with a product with `lanes` above 1 cannot have shipping, pickup, tax rates or \
+                 `max_orders_per_card`, because they are kept on one shard; use products with one lane",
+            );
+        }
+        ConflictingStatus::SaleCurrency(currency) => {
+            let detail = format!(
+                "the group's shipping and tax are in {currency}, so all its products must be; use one currency, or \
+                 clear the group's `shipping`, `pickup` and `tax_rates`"
+            );
+            return Problem::new(ErrorCode::Conflict, detail);
+        }
+        ConflictingStatus::Address(problem) => return address_problem(problem),
+        ConflictingStatus::SignIn(conflict) => return sign_in_problem(conflict),
         ConflictingStatus::Access(conflict) => return access::conflict_problem(conflict),
         // Only a node's internal order-archiving commands cause this, so clients should never see it.
         ConflictingStatus::ArchiveChanged => {
@@ -260,6 +278,45 @@ fn conflict_problem(state: ConflictingStatus) -> Problem {
         format!("this operation is not allowed while the {object} is `{status_name}`{remedy}"),
     )
     .with_extension(ProblemExtension::CurrentStatus(status_name))
+}
+
+fn address_problem(problem: AddressProblem) -> Problem {
+    let (reason, detail) = match problem {
+        AddressProblem::Missing => (
+            "address_required",
+            "the total depends on the destination; set `country`, or `delivery` to `pickup`, in the reservation's \
+             `metadata` or contact details",
+        ),
+        AddressProblem::CountryNotServed => (
+            "country_not_served",
+            "this sale does not deliver to that `country`; use the two-letter code of a country in the group's \
+             `shipping`",
+        ),
+        AddressProblem::NoPickup => ("no_pickup", "this sale offers no pickup; omit `delivery`"),
+    };
+    Problem::invalid_request(detail)
+        .with_extension(ProblemExtension::Reason(Box::new((reason.to_owned(), Vec::new()))))
+}
+
+fn sign_in_problem(conflict: SignInConflict) -> Problem {
+    let limited = |name, detail: &'static str, secs| {
+        Problem::new(ErrorCode::RateLimited, detail)
+            .with_extension(ProblemExtension::NamedLimit(name))
+            .with_retry_after(secs)
+    };
+    match conflict {
+        SignInConflict::AddressLimit(until) => limited(
+            "sign_in_address",
+            "this address has been sent several sign-in mails; use the link in any of them, or retry later",
+            until.since(time::now()).0.div_ceil(1_000).max(1),
+        ),
+        SignInConflict::TotalLimit => {
+            limited("sign_in_total", "too many buyers are signing in; retry later", 30)
+        }
+        SignInConflict::TooManyGuesses => {
+            Problem::new(ErrorCode::Forbidden, "too many wrong codes were entered; use the link in the mail")
+        }
+    }
 }
 
 fn conflict_with_status(status: impl ApiEnum, detail: impl Into<Cow<'static, str>>) -> Problem {
@@ -368,6 +425,7 @@ fn invalid_field_problem(field: InvalidField) -> Problem {
         InvalidField::Erasures => Problem::invalid_field("buyer", "one of at most 10000000 erased buyers"),
         // The cluster layout is stored in a compare-and-set (CAS) register, whose size is limited.
         InvalidField::CasRegister => Problem::invalid_field("nodes", "a cluster layout of at most 256 KiB"),
+        InvalidField::SaleSettings => Problem::invalid_request("a setting of the group is out of range"),
         InvalidField::Access(field) => access::invalid_field_problem(field),
     }
 }

@@ -4,8 +4,9 @@
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
-use engine::access::{AccessCommand, AccessListName};
-use engine::{BuyerId, Command, GroupId, ProductId, Query, ShardResponse};
+use engine::access::{AccessCommand, AccessListName, AccessModeKind, AccessView, QueueView};
+use engine::limits::PRODUCTS_PER_SHARD;
+use engine::{BuyerId, Command, GroupId, ProductFilter, ProductId, Query, ShardResponse};
 use utoipa::openapi::Response as OpenApiResponse;
 
 use super::access_entries;
@@ -80,7 +81,7 @@ async fn get_access_mode(
 ) -> Result<Response, Problem> {
     context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
     let shard = context.shard_of(&ProductId::from(&group));
-    access_mode_response(context.query(shard, Query::Access(group), request.deadline).await)
+    access_mode_response(&context, context.query(shard, Query::Access(group), request.deadline).await)
 }
 
 async fn set_access_mode(
@@ -123,7 +124,8 @@ async fn admit_buyers(
     if context.authenticator.authorize_role(&request.headers, Role::Admin).is_ok() {
         request.raise_body_limit(ADMISSIONS_BODY_BYTES_MAX);
     }
-    let (buyers, expires_at) = request.parse_body::<AdmissionBody>().await?.validate()?;
+    let (buyers, expires_at) =
+        request.parse_body::<AdmissionBody>().await?.validate(&context.authenticator)?;
     submit_access_command(
         &context,
         &group,
@@ -140,6 +142,7 @@ async fn remove_buyer(
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     context.authenticator.authorize_role(&request.headers, Role::Admin)?;
+    let buyer = context.authenticator.named_buyer(&buyer).unwrap_or(buyer);
     access_entries::remove_entry(
         &context,
         AccessListName::Queue(group),
@@ -168,12 +171,44 @@ async fn submit_access_command(
     let result = context.submit(shard, Command::Access(Box::new(command)), key, request.deadline).await;
     let is_replayed = result.as_ref().is_ok_and(|output| output.replayed);
     Ok(responses::with_replayed_header(
-        access_mode_response(result.map(|output| output.response))?,
+        access_mode_response(context, result.map(|output| output.response))?,
         is_replayed,
     ))
 }
 
-fn access_mode_response(result: Result<ShardResponse, Problem>) -> Result<Response, Problem> {
+fn access_mode_response(
+    context: &HandlerContext,
+    result: Result<ShardResponse, Problem>,
+) -> Result<Response, Problem> {
     let access = responses::expect_access(result.map_err(explain_group_not_found)?)?;
-    Ok(json_response(StatusCode::OK, &AccessModeJson::from(&*access)))
+    Ok(json_response(StatusCode::OK, &AccessModeJson::new(&access, mail_warning(context, &access))))
+}
+
+/// Warns if some of the buyers who get their turn or win at the same moment would get their mail too late.
+fn mail_warning(context: &HandlerContext, access: &AccessView) -> Option<String> {
+    let interval = context.mail_interval?;
+    let (buyers, time, setting) = match (&access.queue, &access.draw) {
+        (Some(QueueView { settings, .. }), _) => (
+            u64::from(settings.max_active.min(settings.admit_per_minute.unwrap_or(u32::MAX))),
+            settings.admission_duration,
+            "admission_seconds",
+        ),
+        (None, Some(draw)) if access.mode == AccessModeKind::Draw => {
+            let filter = ProductFilter { sku: None, group: Some(access.group.clone()) };
+            let products = context.backend.shard_client.cached_products(&filter, None, PRODUCTS_PER_SHARD);
+            let offers =
+                products.iter().map(|it| it.details.offer_duration.unwrap_or(it.terms.hold_duration));
+            let units = products.iter().map(|product| product.stock.available).sum();
+            (units, draw.settings.offer_duration.or_else(|| offers.min())?, "offer_seconds")
+        }
+        _ => return None,
+    };
+    let needed_secs = interval.saturating_mul(u32::try_from(buyers).unwrap_or(u32::MAX)).as_secs();
+    let secs = time.0 / 1_000;
+    (needed_secs >= secs).then(|| {
+        format!(
+            "mail to {buyers} buyers takes {needed_secs} seconds at the configured rate, but they have only {secs} \
+             seconds to act; raise `{setting}` or `mail.rate`"
+        )
+    })
 }

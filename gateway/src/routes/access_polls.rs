@@ -24,7 +24,7 @@ pub(crate) fn is_poll<B>(request: &Request<B>) -> bool {
 /// read these. Their responses are large, so they count against the per-IP and global limits.
 pub(crate) fn is_public_download<B>(request: &Request<B>) -> bool {
     let path = request.uri().path();
-    request.method() == Method::GET && (path.ends_with("/draw/proof") || path.starts_with("/v1/shop/"))
+    request.method() == Method::GET && (path.ends_with("/draw/proof") || path.starts_with("/v1/shop"))
 }
 
 /// Returns whether waiting buyers poll `path`. A path with a malformed id does not match, so the ordinary

@@ -73,12 +73,14 @@ async fn erase_by_body(
 
 async fn erase(context: &HandlerContext, buyer: &BuyerId, request: ApiRequest) -> Result<Response, Problem> {
     context.authenticator.authorize_role(&request.headers, Role::Admin)?;
-    let result =
-        with_deadline(request.deadline, context.backend.shard_client.erase_buyer(buyer, request.deadline))
-            .await;
     let incomplete_erasure_problem = |error| {
         Problem::from(error).with_detail("the erasure has not finished on every shard; repeat the request")
     };
-    result.unwrap_or(Err(SubmitError::OutcomeUnknown)).map_err(incomplete_erasure_problem)??;
+    let email_buyer = context.authenticator.named_buyer(buyer).filter(|other| other != buyer);
+    for buyer in email_buyer.iter().chain([buyer]) {
+        let erasure = context.backend.shard_client.erase_buyer(buyer, request.deadline);
+        let result = with_deadline(request.deadline, erasure).await;
+        result.unwrap_or(Err(SubmitError::OutcomeUnknown)).map_err(incomplete_erasure_problem)??;
+    }
     Ok(json_response(StatusCode::OK, &ErasureJson { buyer_id: buyer, erased: true }))
 }

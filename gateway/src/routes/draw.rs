@@ -168,7 +168,7 @@ async fn submit_beacon_signature(
             Err(problem) => return Err(problem),
         };
     }
-    Ok(json_response(StatusCode::OK, &AccessModeJson::from(&access)))
+    Ok(json_response(StatusCode::OK, &AccessModeJson::new(&access, None)))
 }
 
 fn beacon_problem(error: BeaconError, draw: &DrawView) -> Problem {

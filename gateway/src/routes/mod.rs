@@ -11,6 +11,7 @@ mod compaction;
 mod docs;
 mod draw;
 mod draw_entries;
+mod email_sign_in;
 mod events;
 mod external_payments;
 mod fast_path;
@@ -32,6 +33,7 @@ mod reservation_steps;
 mod reservations;
 mod route_table;
 mod sale_page;
+mod sale_settings;
 mod session;
 mod sinks;
 mod stats;
@@ -39,6 +41,7 @@ mod stock;
 mod streams;
 mod waitlist;
 mod webhooks;
+mod withdrawals;
 
 pub(crate) use access_polls::{is_poll, is_polled_path, is_public_download};
 use axum::Router;
@@ -71,6 +74,7 @@ pub(crate) fn router(context: &HandlerContext, route_set: RouteSet) -> Router {
     stock::declare_routes(&mut table);
     reservation_and_order_lists::declare_routes(&mut table);
     product_groups::declare_routes(&mut table);
+    sale_settings::declare_routes(&mut table);
     product_imports::declare_routes(&mut table);
 
     table.start_section(
@@ -116,6 +120,7 @@ pub(crate) fn router(context: &HandlerContext, route_set: RouteSet) -> Router {
         "An order records a completed purchase. You can refund it and take back its units, fully or in part.",
     );
     orders::declare_routes(&mut table);
+    withdrawals::declare_routes(&mut table);
 
     table.start_section(
         "Events",
@@ -127,8 +132,9 @@ pub(crate) fn router(context: &HandlerContext, route_set: RouteSet) -> Router {
 
     table.start_section(
         "Buyers",
-        "A buyer is identified by an ID of your choice. You can erase a buyer's data.",
+        "A buyer is identified by an ID of your choice, or signs in by email. You can erase a buyer's data.",
     );
+    email_sign_in::declare_routes(&mut table);
     buyers::declare_routes(&mut table);
     compaction::declare_routes(&mut table);
 

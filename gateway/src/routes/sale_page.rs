@@ -6,26 +6,36 @@ use std::time::Instant;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
+use engine::sale::SaleView;
 use engine::view::{ReservationStatus, ReservationView};
-use engine::{BuyerId, Command, EditReservation, GroupId, MetadataPatch, Query, ReservationId};
+use engine::{BuyerId, Command, EditReservation, GroupId, Query, ReservationId};
 use utoipa::openapi::{Content, Object, ResponseBuilder, Type};
 
 use super::reservation_steps::AdmittedBuyerRequest;
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
-use crate::body::ContactBody;
+use crate::body::{Contact, ContactBody};
 use crate::context::HandlerContext;
 use crate::openapi::{AuthRequirement, ResponseObject, get, put};
 use crate::path_id::PathId;
 use crate::problem::{ErrorCode, Problem};
 use crate::responses::{self, CACHE_FOR_A_SECOND, cacheable_json_response};
 use crate::stream_ticket::ResponseAudience;
-use crate::view::{ReservationJson, SalePageJson, SalePageStockJson};
+use crate::view::{FrontPageJson, ReservationJson, SalePageJson, SalePageStockJson};
 
 pub(super) fn declare_routes(table: &mut RouteTable) {
     let not_found_response = ResponseBuilder::new()
         .description("Returns the same page, which tells the buyer that there is no such sale.")
         .content("text/html", Content::new(Some(Object::with_type(Type::String))));
+    get("/shop", "get_front_page_html", "Open the shop's front page")
+        .raw_response("text/html", "Returns an HTML page.")
+        .error_codes(&[ErrorCode::NotFound])
+        .register(table, RouteCategory::Shop, get_front_page_html);
+    get("/v1/shop", "get_front_page", "List the sales on the front page")
+        .description("The response is the same for every client, and a CDN can cache it for a second.")
+        .json_response::<FrontPageJson<'_>>(200, "Returns the groups that are `listed`, up to 100 per shard.")
+        .error_codes(&[ErrorCode::NotFound, ErrorCode::Unavailable])
+        .register(table, RouteCategory::Shop, get_front_page);
     get("/shop/{group}", "get_sale_page_html", "Open a group's sale page")
         .description("Link buyers to `/shop/GROUP#token=JWT`.")
         .raw_response("text/html", "Returns an HTML page.")
@@ -61,7 +71,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
         .requires_auth(AuthRequirement::Buyer)
         .description(
             "Stores the fields as the `metadata` keys of the same names, and keeps the other keys. The \
-             reservation must be `held`, have no `charges` and belong to a group with a sale page. The \
+             reservation must be `held`, have no `charges` set by the shop and belong to a group with a sale page. The \
              product's `buyer_can_edit` does not apply.",
         )
         .request_body::<ContactBody>()
@@ -70,8 +80,20 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
         .register(table, RouteCategory::Shop, put_contact);
 }
 
+impl ResponseObject for FrontPageJson<'_> {}
 impl ResponseObject for SalePageJson<'_> {}
 impl ResponseObject for SalePageStockJson<'_> {}
+
+async fn get_front_page_html(State(context): State<HandlerContext>) -> Result<Response, Problem> {
+    context.sale_page.config().map(|_| context.sale_page.page.clone().into_response())
+}
+
+async fn get_front_page(
+    State(context): State<HandlerContext>,
+    request: ApiRequest,
+) -> Result<Response, Problem> {
+    Ok(cacheable_json_response(context.front_page_json(request.deadline).await?, CACHE_FOR_A_SECOND))
+}
 
 /// Returns the sale page's HTML even if the product group cannot be loaded. The page's script then explains
 /// the error to the buyer, and retries if that can help.
@@ -81,10 +103,10 @@ async fn get_sale_page_html(
     request: ApiRequest,
 ) -> Response {
     let is_missing = match group {
-        Ok(PathId(group)) => context
-            .sale_page_data(&group, request.deadline)
-            .await
-            .is_err_and(|problem| problem.code() == ErrorCode::NotFound),
+        Ok(PathId(group)) => match context.sale_page_data(&group, request.deadline).await {
+            Ok(data) => return data.page.clone().into_response(),
+            Err(problem) => problem.code() == ErrorCode::NotFound,
+        },
         Err(_) => true,
     };
     let status = if is_missing { StatusCode::NOT_FOUND } else { StatusCode::OK };
@@ -105,9 +127,15 @@ async fn get_settings_and_products(
 async fn get_settings(
     State(context): State<HandlerContext>,
     PathId(group): PathId<GroupId>,
+    request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let page =
-        SalePageJson::new(&group, context.sale_page.config()?, context.authenticator.buyer_auth(), &[]);
+    let config = context.sale_page.config()?;
+    let status = match context.sale_page.check_group_has_page(&group) {
+        Ok(()) => context.public_group_status(&group, request.deadline).await.ok(),
+        Err(_) => None,
+    };
+    let sale = status.map_or_else(|| SaleView::unset(&group), |status| status.sale.clone());
+    let page = SalePageJson::new(&sale, config, &context, &[]);
     Ok(responses::json_response(StatusCode::OK, &page))
 }
 
@@ -127,9 +155,7 @@ async fn put_contact(
     PathId(reservation_id): PathId<ReservationId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let body = request.parse_body::<ContactBody>().await?;
-    let contact =
-        body.validate(context.sale_page.config().map(|config| config.profile.contact).unwrap_or_default())?;
+    let contact = request.parse_body::<ContactBody>().await?.validate()?;
     let buyer = context.authenticator.authorize_buyer(&request.headers)?;
     context.sale_page.config()?;
     let shard = context.check_shard_exists(reservation_id.shard())?;
@@ -156,15 +182,19 @@ async fn store_contact(
     context: &HandlerContext,
     reservation: ReservationId,
     buyer: BuyerId,
-    contact: MetadataPatch,
+    contact: Contact,
     deadline: Instant,
 ) -> Result<Box<ReservationView>, Problem> {
     let (shard, buyer) = (reservation.shard(), Some(buyer));
     let query = Query::Reservation(reservation, buyer.clone());
     let hold = responses::expect_reservation(context.query(shard, query, deadline).await?)?;
     context.sale_page.check_group_has_page(hold.product.group())?;
+    let group = hold.product.group().parse().map_err(|_| Problem::internal())?;
+    let has_rates = context.public_group_status(&group, deadline).await?.sale.settings.rates.is_some();
+    let contact = contact.into_patch(&context.sale_page.config()?.profile, has_rates, &hold.metadata)?;
     let is_unchanged = contact.apply(&hold.metadata.0).is_ok_and(|metadata| metadata == hold.metadata.0);
-    if is_unchanged && hold.status == ReservationStatus::Held {
+    // A hold from before the group got its rates needs an edit to get its charges.
+    if is_unchanged && hold.status == ReservationStatus::Held && (hold.charges.is_some() || !has_rates) {
         return Ok(hold);
     }
     let edit = EditReservation {

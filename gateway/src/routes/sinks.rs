@@ -82,6 +82,9 @@ async fn replay_events(
             Err(Problem::not_found()
                 .with_detail("no webhook or sink has this name in the node's configuration"))
         }
+        Err(ReplayError::Mail) => {
+            Err(Problem::invalid_field("from", "`now`, which skips the backlog: mail is never sent again"))
+        }
         Err(ReplayError::Refused(refusal)) => Err(refusal.into()),
         Err(ReplayError::Submit(error)) => {
             Err(Problem::from(error)

@@ -1,9 +1,9 @@
 //! Settings of the sale page, the web page that flashsale hosts for buyers. The page's content security
 //! policy is derived from these settings.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use engine::GroupId;
+use engine::{GroupId, Language};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -18,7 +18,16 @@ pub struct SalePageConfig {
     pub payment_form: Option<PaymentFormKind>,
     /// The CAPTCHA that suspected bots must solve. If `None`, they solve a proof of work instead.
     pub captcha: Option<CaptchaWidget>,
+    /// The kinds of mail that are sent.
+    pub mails: Vec<&'static str>,
+    /// The language of sales that set none. `None` is English.
+    pub language: Option<Language>,
+    /// For each language, the page's texts that differ from the English ones in its script.
+    pub messages: BTreeMap<Language, Messages>,
 }
+
+/// Texts by key.
+pub type Messages = BTreeMap<String, String>;
 
 /// The shop's branding and links.
 #[derive(Clone, Debug, Default, Serialize, ToSchema)]
@@ -41,6 +50,17 @@ pub struct ShopProfile {
     pub contact: ContactDetails,
     /// Whether the page asks Stripe to send the buyer a receipt.
     pub stripe_receipts: bool,
+    /// The seller's legal name, address and contact details, as plain text.
+    #[schema(required)]
+    pub seller: Option<String>,
+    /// The terms that a buyer must accept before paying.
+    #[schema(required)]
+    pub terms_url: Option<String>,
+    #[schema(required)]
+    pub privacy_url: Option<String>,
+    /// The withdrawal policy. If it is set, a buyer can ask to withdraw from an order.
+    #[schema(required)]
+    pub withdrawal_url: Option<String>,
 }
 
 /// The contact details that a buyer enters.
@@ -118,6 +138,14 @@ impl CaptchaService {
 }
 
 impl SalePageConfig {
+    /// Returns the language and texts of a sale, or those of the shop if the sale's are unknown.
+    pub(crate) fn messages(&self, language: Option<&Language>) -> (&str, &Messages) {
+        static BUILT_IN: Messages = Messages::new();
+        let found =
+            language.into_iter().chain(&self.language).find_map(|tag| self.messages.get_key_value(tag));
+        found.map_or(("en", &BUILT_IN), |(language, messages)| (language, messages))
+    }
+
     /// Returns the page's policy, which allows only the outside services that are in use.
     pub(super) fn content_security_policy(&self) -> ContentSecurityPolicy {
         let payment_sources = (self.payment_form == Some(PaymentFormKind::Stripe)).then_some(STRIPE_SOURCES);

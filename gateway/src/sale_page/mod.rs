@@ -3,6 +3,7 @@
 //! backend reads per second, however many buyers poll it.
 
 mod config;
+mod front_page;
 
 use std::collections::HashMap;
 use std::sync::{Arc, PoisonError, RwLock};
@@ -10,18 +11,18 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 pub use config::{
-    CaptchaService, CaptchaWidget, ContactDetails, PaymentFormKind, SalePageConfig, ShopProfile,
+    CaptchaService, CaptchaWidget, ContactDetails, Messages, PaymentFormKind, SalePageConfig, ShopProfile,
 };
-use engine::access::AccessModeKind;
 use engine::view::ProductView;
 use engine::{GroupId, ProductFilter, ProductId, ProductStatus};
 
 use crate::assets::Assets;
 use crate::backend_api::SubmitError;
 use crate::context::HandlerContext;
-use crate::html::{self, HtmlPage};
+use crate::html::{self, ContentSecurityPolicy, HtmlPage, LinkPreview, PageHead};
 use crate::json::to_json_bytes;
 use crate::problem::{ErrorCode, Problem};
+use crate::product_group_status_cache::PublicGroupStatus;
 use crate::view::{SalePageJson, SalePageStockJson};
 
 /// The age at which a group's cached data is stale, so that the next request refreshes it. The data includes
@@ -38,14 +39,18 @@ const PRODUCTS_READ_MAX: usize = 10 * PAGE_PRODUCTS_MAX;
 pub(crate) struct SalePageState {
     /// `None` if the sale page is off.
     config: Option<SalePageConfig>,
-    /// The HTML page. It is the same for every group, because its script reads the group from the URL.
+    /// The HTML of the front page, and of a group that cannot be loaded. Its script reads the group from the URL.
     pub(crate) page: HtmlPage,
+    csp: ContentSecurityPolicy,
+    front_page: front_page::FrontPageCache,
     /// Contains only groups that exist.
     data_by_group: RwLock<HashMap<GroupId, Arc<SalePageData>>>,
 }
 
-/// The cached JSON response bodies for one product group's sale page.
+/// The cached response bodies for one product group's sale page.
 pub(crate) struct SalePageData {
+    pub(crate) page: HtmlPage,
+    sale_revision: u64,
     pub(crate) catalog_json: Bytes,
     pub(crate) stock_json: Bytes,
     /// The id and revision of each product in `catalog_json`.
@@ -57,8 +62,11 @@ impl SalePageState {
     pub(crate) fn new(config: Option<SalePageConfig>, assets: &Assets) -> SalePageState {
         let title = config.as_ref().and_then(|config| config.profile.name.as_deref()).unwrap_or("Sale");
         let csp = config.as_ref().map(SalePageConfig::content_security_policy).unwrap_or_default();
+        let language = config.as_ref().map_or("en", |config| config.messages(None).0);
         SalePageState {
-            page: html::render_app_shell(assets, title, "shop", &csp),
+            page: html::render_app_shell(assets, PageHead { title, language, preview: None }, "shop", &csp),
+            csp,
+            front_page: front_page::FrontPageCache::default(),
             config,
             data_by_group: RwLock::default(),
         }
@@ -136,39 +144,54 @@ impl HandlerContext {
         // Boxed, so that the future of a cache hit stays small.
         let group_status = Box::pin(self.public_group_status(group, deadline)).await;
         let is_unknown = |problem: &Problem| problem.code() == ErrorCode::NotFound;
-        let access_mode = group_status
-            .map_err(|problem| if is_unknown(&problem) { no_sale_page_problem() } else { problem })?
-            .access_mode;
+        let group_status = group_status
+            .map_err(|problem| if is_unknown(&problem) { no_sale_page_problem() } else { problem })?;
         // Another request may have refreshed the cache during the `await` above.
         match self.sale_page.cached_data(group) {
             Some(page_data) if page_data.is_fresh() => Ok(page_data),
             previous_data => Ok(self
                 .sale_page
-                .store(group, self.build_page_data(group, access_mode, previous_data.as_deref())?)),
+                .store(group, self.build_page_data(group, &group_status, previous_data.as_deref())?)),
         }
     }
 
     fn build_page_data(
         &self,
         group: &GroupId,
-        access_mode: AccessModeKind,
+        PublicGroupStatus { access_mode, sale, .. }: &PublicGroupStatus,
         previous_data: Option<&SalePageData>,
     ) -> Result<SalePageData, Problem> {
         let products = self.products_on_page(group)?;
         let product_revisions: Vec<_> =
             products.iter().map(|product| (product.id.clone(), product.revision)).collect();
-        // Reuse the serialized catalog if no product has changed. Descriptions can be long, and they rarely
+        // Reuse the serialized catalog if nothing in it has changed. Descriptions can be long, and they rarely
         // change.
-        let catalog = match previous_data.filter(|old| old.product_revisions == product_revisions) {
-            Some(old) => Ok(old.catalog_json.clone()),
+        let is_current = |old: &&SalePageData| {
+            old.product_revisions == product_revisions && old.sale_revision == sale.revision
+        };
+        let (catalog, page) = match previous_data.filter(is_current) {
+            Some(old) => (Ok(old.catalog_json.clone()), old.page.clone()),
             None => {
-                let buyer_auth = self.authenticator.buyer_auth();
-                to_json_bytes(&SalePageJson::new(group, self.sale_page.config()?, buyer_auth, &products))
+                let config = self.sale_page.config()?;
+                let head = PageHead {
+                    title: sale
+                        .settings
+                        .title
+                        .as_deref()
+                        .or(config.profile.name.as_deref())
+                        .unwrap_or("Sale"),
+                    language: config.messages(sale.settings.language.as_ref()).0,
+                    preview: Some(LinkPreview::new(sale, &products)),
+                };
+                let page = html::render_app_shell(&self.assets, head, "shop", &self.sale_page.csp);
+                (to_json_bytes(&SalePageJson::new(sale, config, self, &products)), page)
             }
         };
         Ok(SalePageData {
+            page,
+            sale_revision: sale.revision,
             catalog_json: catalog.map_err(|_| Problem::internal())?,
-            stock_json: to_json_bytes(&SalePageStockJson::new(access_mode, &products))
+            stock_json: to_json_bytes(&SalePageStockJson::new(*access_mode, sale.revision, &products))
                 .map_err(|_| Problem::internal())?,
             product_revisions,
             read_at: tokio::time::Instant::now(),

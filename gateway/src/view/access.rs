@@ -27,11 +27,16 @@ pub(crate) struct AccessModeJson<'a> {
     draw: Option<DrawJson<'a>>,
     /// The number of entries that wait on the waitlists of the group's products.
     waitlisted: u64,
+    /// Present if `mail.rate` cannot reach all admitted buyers or winners before their time is up.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    mail_warning: Option<String>,
 }
 
-impl<'a> From<&'a AccessView> for AccessModeJson<'a> {
-    fn from(view: &'a AccessView) -> AccessModeJson<'a> {
+impl<'a> AccessModeJson<'a> {
+    pub(crate) fn new(view: &'a AccessView, mail_warning: Option<String>) -> AccessModeJson<'a> {
         AccessModeJson {
+            mail_warning,
             group: &view.group,
             mode: view.mode.api_name(),
             queue: view.queue.as_ref().map(QueueJson::from),

@@ -44,6 +44,7 @@ enum EventPayloadJson<'a> {
     Offer(AccessEventJson<'a>),
     DrawWin(AccessEventJson<'a>),
     DrawLoss(AccessEventJson<'a>),
+    Withdrawal(OrderJson<'a>),
 }
 
 /// A buyer was admitted from a queue, was offered units by a waitlist, or won or lost a draw. Fields that do
@@ -113,6 +114,7 @@ impl<'a> EventJson<'a> {
                 signer,
             )),
             EventPayload::Order(order) => EventPayloadJson::Order((&**order).into()),
+            EventPayload::Withdrawal(order) => EventPayloadJson::Withdrawal((&**order).into()),
             EventPayload::Refund(refund) => EventPayloadJson::Refund((&**refund).into()),
             EventPayload::Dispute(view) => {
                 EventPayloadJson::Dispute(DisputeJson::new(&view.dispute, &view.order))
@@ -184,10 +186,12 @@ pub enum EventType {
     DrawWin,
     /// An entry in a draw lost, and joined the waitlist.
     DrawLoss,
+    /// A buyer asked to withdraw from an order.
+    Withdrawal,
 }
 
 impl EventType {
-    pub const ALL: [EventType; 11] = [
+    pub const ALL: [EventType; 12] = [
         EventType::Product,
         EventType::Adjustment,
         EventType::Reservation,
@@ -199,6 +203,7 @@ impl EventType {
         EventType::Offer,
         EventType::DrawWin,
         EventType::DrawLoss,
+        EventType::Withdrawal,
     ];
 
     /// The types that a consumer without a filter receives. Never extend this list: existing consumers may
@@ -225,6 +230,7 @@ impl EventType {
             EventType::Offer => "offer",
             EventType::DrawWin => "draw_win",
             EventType::DrawLoss => "draw_loss",
+            EventType::Withdrawal => "withdrawal",
         }
     }
 }
@@ -237,6 +243,7 @@ impl EventType {
             EventPayload::Adjustment(_) => EventType::Adjustment,
             EventPayload::Reservation(_) => EventType::Reservation,
             EventPayload::Order(_) => EventType::Order,
+            EventPayload::Withdrawal(_) => EventType::Withdrawal,
             EventPayload::Refund(_) => EventType::Refund,
             EventPayload::Dispute(_) => EventType::Dispute,
             EventPayload::Return(_) => EventType::Return,

@@ -9,6 +9,7 @@ mod public_queue_and_draw;
 mod reservation;
 mod reservation_batch;
 mod sale_page;
+mod sale_settings;
 mod stats;
 
 pub(crate) use access::{AccessModeJson, DrawEntryJson, QueuePlaceJson, WaitlistEntryJson};
@@ -19,5 +20,6 @@ pub(crate) use product::{AdjustmentJson, ProductGroupChangeJson, ProductJson, St
 pub(crate) use public_queue_and_draw::{DrawJson, QueueStatusJson};
 pub(crate) use reservation::ReservationJson;
 pub(crate) use reservation_batch::{AttemptResultJson, BatchResultsJson, GrantedReservation};
-pub(crate) use sale_page::{SalePageJson, SalePageStockJson};
+pub(crate) use sale_page::{FrontPageJson, ListedSaleJson, SalePageJson, SalePageStockJson};
+pub(crate) use sale_settings::SaleJson;
 pub(crate) use stats::StatsJson;

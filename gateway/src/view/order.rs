@@ -48,6 +48,10 @@ pub(crate) struct OrderJson<'a> {
     /// Null unless `capture` is `captured`.
     captured_amount: Option<u64>,
     dispute: Option<DisputeJson<'a>>,
+    /// Present if the buyer has asked to withdraw from the order.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(schema_with = schemas::time)]
+    withdrawal_requested_at: Option<Timestamp>,
 }
 
 impl<'a> From<&'a OrderView> for OrderJson<'a> {
@@ -68,11 +72,12 @@ impl<'a> From<&'a OrderView> for OrderJson<'a> {
             created_at: Timestamp(order.created_at),
             sku: order.sku.as_deref(),
             metadata: MetadataJson(&order.metadata),
-            charges: order.charges.as_deref().map(ChargeJson::from_lines),
+            charges: order.charges.as_deref().map(|lines| ChargeJson::from_lines(lines, *order.tax)),
             returned_quantity: *order.returned_units,
             captured_amount: (order.capture == CaptureStatus::Captured)
                 .then(|| order.price.amount.saturating_sub(*order.uncaptured_amount)),
             dispute: order.dispute.as_deref().map(|dispute| DisputeJson::new(dispute, order)),
+            withdrawal_requested_at: order.withdrawal_requested_at.map(Timestamp),
         }
     }
 }

@@ -1,5 +1,6 @@
 //! The JSON form of a reservation and its payment.
 
+use engine::sale::{Tax, percent};
 use engine::view::{PaymentError, PaymentStatus, PaymentView, ReservationStatus, ReservationView};
 use engine::{Currency, ExtraChargeKind, ExtraChargeLine, OrderId, ReservationId};
 use serde::Serialize;
@@ -41,7 +42,7 @@ pub(crate) struct ReservationJson<'a> {
     payment: Option<PaymentJson<'a>>,
     #[schema(schema_with = schemas::metadata)]
     metadata: MetadataJson<'a>,
-    /// Amounts added to the price of the units. Null until you set them.
+    /// Amounts added to the price of the units. Null until you or the group's rates set them.
     charges: Option<Vec<ChargeJson>>,
 }
 
@@ -54,14 +55,24 @@ pub(super) struct ChargeJson {
     kind: &'static str,
     /// The amount in the smallest currency unit. Negative for a discount.
     amount: i64,
+    /// The percentage of a tax that the group's `tax_rates` determined.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    rate: Option<f64>,
+    /// With `rate`: the tax that the prices and shipping already contain. It is not added to the total.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    included_amount: Option<u64>,
 }
 
 impl ChargeJson {
-    pub(super) fn from_lines(charges: &[ExtraChargeLine]) -> Vec<ChargeJson> {
-        charges
-            .iter()
-            .map(|charge| ChargeJson { kind: charge.kind.api_name(), amount: charge.amount })
-            .collect()
+    pub(super) fn from_lines(charges: &[ExtraChargeLine], tax: Option<Tax>) -> Vec<ChargeJson> {
+        let to_json = |&ExtraChargeLine { kind, amount }| {
+            let tax = tax.filter(|_| kind == ExtraChargeKind::Tax);
+            let (rate, included_amount) = tax.map(|tax| (percent(tax.rate), tax.included_amount)).unzip();
+            ChargeJson { kind: kind.api_name(), amount, rate, included_amount }
+        };
+        charges.iter().map(to_json).collect()
     }
 }
 
@@ -87,7 +98,10 @@ impl<'a> ReservationJson<'a> {
             stream_url: signer.reservation_url(reservation, audience),
             payment: PaymentJson::from_reservation(reservation, audience),
             metadata: MetadataJson(&reservation.metadata),
-            charges: reservation.charges.as_deref().map(ChargeJson::from_lines),
+            charges: reservation
+                .charges
+                .as_deref()
+                .map(|lines| ChargeJson::from_lines(lines, *reservation.tax)),
         }
     }
 }

@@ -4,16 +4,20 @@
 use std::sync::Arc;
 
 use engine::access::AccessModeKind;
+use engine::sale::SaleView;
 use engine::view::ProductView;
 use engine::{PaymentMode, ProductStatus};
 use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::product::{PriceJson, optional_opens_at};
+use super::sale_settings::SaleJson;
 use crate::api_enum::ApiEnum;
+use crate::context::HandlerContext;
+use crate::html::LinkPreview;
 use crate::identity::BuyerAuth;
 use crate::json::{SerializeAsString, Timestamp};
-use crate::sale_page::{CaptchaWidget, PaymentFormKind, SalePageConfig, ShopProfile};
+use crate::sale_page::{CaptchaWidget, Messages, PaymentFormKind, SalePageConfig, ShopProfile};
 use crate::{schemas, time};
 
 /// The settings and products of a group's sale page.
@@ -32,6 +36,75 @@ pub(crate) struct SalePageJson<'a> {
     #[schema(required)]
     captcha: Option<&'a CaptchaWidget>,
     products: Vec<SalePageProductJson<'a>>,
+    sale: SaleJson<'a>,
+    /// Whether buyers can sign in by email.
+    email_sign_in: bool,
+    /// The kinds of mail that the shop sends, such as `offer`.
+    mails: &'a [&'a str],
+    language: &'a str,
+    /// The page's texts that differ from the built-in English ones.
+    #[schema(value_type = BTreeMap<String, String>)]
+    messages: &'a Messages,
+}
+
+/// The shop's front page.
+#[derive(Serialize, ToSchema)]
+#[schema(as = FrontPage)]
+pub(crate) struct FrontPageJson<'a> {
+    pub(crate) shop: &'a ShopProfile,
+    pub(crate) language: &'a str,
+    /// The page's texts that differ from the built-in English ones.
+    #[schema(value_type = BTreeMap<String, String>)]
+    pub(crate) messages: &'a Messages,
+    pub(crate) sales: Vec<ListedSaleJson>,
+}
+
+/// A sale on the front page.
+#[derive(Serialize, ToSchema)]
+#[schema(as = ListedSale)]
+pub(crate) struct ListedSaleJson {
+    group: String,
+    title: String,
+    #[schema(required)]
+    image_url: Option<String>,
+    /// The lowest price, in the smallest currency unit.
+    amount: u64,
+    currency: String,
+    /// Whether some products cost more.
+    prices_vary: bool,
+    /// The status of the product that is closest to being on sale.
+    #[schema(schema_with = schemas::enum_of::<ProductStatus>)]
+    status: &'static str,
+    /// Whether no unit is available or held.
+    sold_out: bool,
+    #[schema(schema_with = schemas::time_or_null, required)]
+    opens_at: Option<Timestamp>,
+}
+
+impl ListedSaleJson {
+    /// Returns `None` without products.
+    pub(crate) fn new(sale: &SaleView, products: &[Arc<ProductView>]) -> Option<ListedSaleJson> {
+        let price = products.iter().map(|product| product.terms.price).min_by_key(|price| price.amount)?;
+        let lead = products.iter().min_by_key(|product| {
+            (
+                product.status != ProductStatus::Open,
+                product.status == ProductStatus::Closed,
+                product.terms.opens_at,
+            )
+        })?;
+        let preview = LinkPreview::new(sale, products);
+        Some(ListedSaleJson {
+            group: sale.group.to_string(),
+            title: preview.title.to_owned(),
+            image_url: preview.image_url.map(str::to_owned),
+            amount: price.amount,
+            currency: price.currency.to_string(),
+            prices_vary: products.iter().any(|product| product.terms.price != price),
+            status: lead.status.api_name(),
+            sold_out: products.iter().all(|product| product.stock.available + product.stock.held == 0),
+            opens_at: optional_opens_at(lead.terms.opens_at),
+        })
+    }
 }
 
 /// The way that a buyer is identified: by a JWT, or by an unverified `Buyer-Id` header.
@@ -71,15 +144,21 @@ struct SalePageProductJson<'a> {
 
 impl<'a> SalePageJson<'a> {
     pub(crate) fn new(
-        group: &'a str,
+        sale: &'a SaleView,
         config: &'a SalePageConfig,
-        buyer_auth: &BuyerAuth,
+        context: &HandlerContext,
         products: &'a [Arc<ProductView>],
     ) -> SalePageJson<'a> {
+        let (language, messages) = config.messages(sale.settings.language.as_ref());
         SalePageJson {
-            group,
+            group: &sale.group,
+            sale: sale.into(),
+            email_sign_in: context.authenticator.email_sign_in().is_some(),
+            mails: &config.mails,
+            language,
+            messages,
             shop: &config.profile,
-            identity: if matches!(buyer_auth, BuyerAuth::Open) {
+            identity: if matches!(context.authenticator.buyer_auth(), BuyerAuth::Open) {
                 BuyerIdentityMode::Test
             } else {
                 BuyerIdentityMode::Jwt
@@ -126,6 +205,8 @@ pub(crate) struct SalePageStockJson<'a> {
     #[schema(schema_with = schemas::enum_of::<AccessModeKind>)]
     mode: &'static str,
     products: Vec<ProductStockJson<'a>>,
+    /// The `revision` of the group's settings.
+    sale_revision: u64,
 }
 
 /// A product's status and stock.
@@ -141,7 +222,11 @@ struct ProductStockJson<'a> {
 }
 
 impl<'a> SalePageStockJson<'a> {
-    pub(crate) fn new(mode: AccessModeKind, products: &'a [Arc<ProductView>]) -> SalePageStockJson<'a> {
+    pub(crate) fn new(
+        mode: AccessModeKind,
+        sale_revision: u64,
+        products: &'a [Arc<ProductView>],
+    ) -> SalePageStockJson<'a> {
         let products = products.iter().map(|product| ProductStockJson {
             id: &product.id,
             status: product.status.api_name(),
@@ -149,6 +234,11 @@ impl<'a> SalePageStockJson<'a> {
             held: product.stock.held,
             revision: product.revision,
         });
-        SalePageStockJson { now: Timestamp(time::now()), mode: mode.api_name(), products: products.collect() }
+        SalePageStockJson {
+            now: Timestamp(time::now()),
+            mode: mode.api_name(),
+            products: products.collect(),
+            sale_revision,
+        }
     }
 }

@@ -52,6 +52,7 @@ mod reservations_and_purchases;
 mod route_permissions;
 mod sale_lifecycle;
 mod sale_page;
+mod sale_settings;
 mod sse_client;
 mod sse_streams;
 mod stats;

@@ -67,8 +67,11 @@ async fn sale_page_data_has_only_public_fields_and_reflects_changes() {
         "group": "phone", "identity": "jwt", "payment_form": "test_cards", "captcha": null,
         "shop": {
             "name": "<A & B>", "logo_url": null, "color": null, "login_url": null, "checkout_url": null,
-            "contact": "shipping", "stripe_receipts": false,
+            "contact": "shipping", "stripe_receipts": false, "seller": null, "terms_url": null, "privacy_url": null,
+            "withdrawal_url": null,
         },
+        "sale": fixture.get("/v1/groups/phone").bearer_token(VIEWER_TOKEN).await.assert_status(200),
+        "email_sign_in": false, "mails": [], "language": "en", "messages": {},
         "products": [{
             "id": "phone.red", "name": "Phone", "description": null, "image_url": null,
             "price": { "amount": 99_900, "currency": "usd" }, "max_per_buyer": 1, "max_per_buyer_in_group": null,

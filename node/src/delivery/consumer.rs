@@ -10,6 +10,7 @@ pub enum ConsumerKind {
     Webhook,
     Postgres,
     Kafka,
+    Mail,
 }
 
 impl ConsumerKind {
@@ -18,12 +19,16 @@ impl ConsumerKind {
             ConsumerKind::Webhook => "webhook",
             ConsumerKind::Postgres => "postgres",
             ConsumerKind::Kafka => "kafka",
+            ConsumerKind::Mail => "mail",
         }
     }
 
     /// Returns the name of the configuration file section that declares consumers of this kind.
     pub(super) fn config_section(self) -> &'static str {
-        if self == ConsumerKind::Webhook { "webhook" } else { "sink" }
+        match self {
+            ConsumerKind::Webhook | ConsumerKind::Mail => self.as_str(),
+            ConsumerKind::Postgres | ConsumerKind::Kafka => "sink",
+        }
     }
 }
 

@@ -49,7 +49,9 @@ impl OrderRef {
     fn from_op(op: &ShardOp) -> Option<OrderRef> {
         match op {
             ShardOp::Query(Query::Order(order, _) | Query::Refunds { order, .. })
-            | ShardOp::Command(Command::SyncOrder(order), _) => Some(OrderRef::Order(*order)),
+            | ShardOp::Command(Command::SyncOrder(order) | Command::RequestWithdrawal(order, _), _) => {
+                Some(OrderRef::Order(*order))
+            }
             ShardOp::Query(Query::Refund(refund)) => Some(OrderRef::Refund(*refund)),
             ShardOp::Command(Command::Refund(refund), _) => Some(OrderRef::Order(refund.order)),
             ShardOp::Command(Command::ReturnUnits(units), _) => Some(OrderRef::Order(units.order)),

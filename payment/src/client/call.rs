@@ -262,6 +262,18 @@ impl ProviderCall {
         ProviderCall::new(account, Endpoint::ListEvents, "/v1/events".to_owned(), form)
     }
 
+    /// Builds a call that belongs to no reservation. `path` has the object's id, if the endpoint needs one.
+    pub(crate) fn standalone(
+        account: &AccountName,
+        endpoint: Endpoint,
+        path: &[&str],
+        fields: &[(&[&str], &str)],
+    ) -> ProviderCall {
+        let path: Vec<_> = path.iter().map(|segment| escape_path_segment(segment)).collect();
+        let form = fields.iter().fold(FormEncoder::new(), |form, (name, value)| form.with_field(name, value));
+        ProviderCall::new(account, endpoint, format!("/v1/{}", path.join("/")), form)
+    }
+
     fn new(account: &AccountName, endpoint: Endpoint, path: String, form: FormEncoder) -> ProviderCall {
         ProviderCall { account: account.clone(), endpoint, path, form, idempotency_key: None }
     }

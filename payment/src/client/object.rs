@@ -106,6 +106,12 @@ impl Intent {
         self.expanded_charge()?.payment_method_details.as_ref()?.card.as_ref()?.capture_before
     }
 
+    /// Returns the provider's id for the card's number. It is the same for every payment with that number.
+    pub fn card_fingerprint(&self) -> Option<&str> {
+        let card = self.expanded_charge()?.payment_method_details.as_ref()?.card.as_ref()?;
+        card.fingerprint.as_deref().filter(|fingerprint| !fingerprint.is_empty())
+    }
+
     /// Returns the most recent charge, if it was expanded.
     pub fn expanded_charge(&self) -> Option<&Charge> {
         match self.latest_charge.as_ref()? {
@@ -166,6 +172,8 @@ struct PaymentMethodDetails {
 struct CardDetails {
     #[serde(default)]
     capture_before: Option<u64>,
+    #[serde(default)]
+    fingerprint: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]

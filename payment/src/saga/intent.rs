@@ -4,6 +4,7 @@
 use engine::UnixMillis;
 use engine::types::saga::{PaymentTask, PaymentTaskStep, ProviderResult};
 use engine::types::text::{IntentId, ProviderErrorCode};
+use sha2::{Digest, Sha256};
 
 use super::outcome_handler::{AlarmCause, OutcomeHandler, TaskDecision};
 use super::progress::StepRefusal;
@@ -150,9 +151,7 @@ fn on_intent_while_authorizing(
         IntentStatus::RequiresAction | IntentStatus::Processing if is_read_after_deadline => {
             ProviderResult::TimedOut
         }
-        IntentStatus::RequiresCapture => {
-            ProviderResult::Authorized { capture_before: capture_deadline(intent) }
-        }
+        IntentStatus::RequiresCapture => authorization_result(intent),
         IntentStatus::RequiresAction => match sanitize::sanitize_next_action(intent) {
             Some(action) => ProviderResult::ActionRequired(action),
             None => return TaskDecision::PollLater,
@@ -179,6 +178,16 @@ fn is_unconfirmed(handler: &OutcomeHandler<'_>, intent: &Intent) -> bool {
     let has_failed_request =
         handler.progress.refusal.as_ref().is_some_and(|refusal| refusal.is_merchant_side_error);
     has_failed_request || (handler.task.has_confirmation_token() && intent.last_payment_error.is_none())
+}
+
+/// Reports only a hash of the card's fingerprint, because the result is written to the log.
+fn authorization_result(intent: &Intent) -> ProviderResult {
+    let capture_before = capture_deadline(intent);
+    match intent.card_fingerprint().and_then(|fingerprint| Sha256::digest(fingerprint).first_chunk().copied())
+    {
+        Some(card) => ProviderResult::CardAuthorized { capture_before, card },
+        None => ProviderResult::Authorized { capture_before },
+    }
 }
 
 /// Returns the result for a captured intent. The capture may be partial, because the merchant can capture

@@ -10,7 +10,7 @@ use std::str::FromStr;
 pub const INVENTORY_RESERVED: &str = "inventory-reserved";
 
 /// The keys of [`Options::topics`]: the event types and [`INVENTORY_RESERVED`].
-pub const EVENT_TYPES: [&str; 12] = [
+pub const EVENT_TYPES: [&str; 13] = [
     "product",
     "adjustment",
     "reservation",
@@ -23,11 +23,12 @@ pub const EVENT_TYPES: [&str; 12] = [
     "offer",
     "draw_win",
     "draw_loss",
+    "withdrawal",
 ];
 
 /// The event types that are sent only if a topic is configured for them. They have no default topic, because
 /// a missing topic stops the sink, and an operator who does not expect these events would not create one.
-const OPT_IN_EVENT_TYPES: [&str; 4] = ["admission", "offer", "draw_win", "draw_loss"];
+const OPT_IN_EVENT_TYPES: [&str; 5] = ["admission", "offer", "draw_win", "draw_loss", "withdrawal"];
 
 /// Kafka's limit on the length of a topic name.
 const TOPIC_CHARS_MAX: usize = 249;

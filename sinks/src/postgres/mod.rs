@@ -21,6 +21,7 @@ use cursor::ShardCursor;
 pub use cursor::WriterIdentity;
 use engine::{Event, ShardId};
 pub use error::Error;
+pub(crate) use options::percent_decode;
 pub use options::{ConnectionOptions, InvalidConnectionString};
 use tokio::sync::Semaphore;
 
@@ -53,6 +54,11 @@ impl Sink {
             database: Database::new(options)?,
             backfill_permits: Semaphore::new(CONCURRENT_BACKFILLS_MAX),
         })
+    }
+
+    /// Connects and tries the migrations, without committing them.
+    pub async fn check(&self) -> Result<(), Error> {
+        schema::lock_and_migrate(&self.database.begin().await?, false).await.map(drop)
     }
 
     /// Prepares to write a shard's events, and returns the sequence number after which to continue. Migrates

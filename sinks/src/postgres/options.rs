@@ -207,7 +207,7 @@ fn split_url(url: &str) -> Option<Vec<(String, String)>> {
 }
 
 /// Decodes percent escapes. Unlike in form encoding, `+` does not stand for a space.
-fn percent_decode(text: &str) -> String {
+pub(crate) fn percent_decode(text: &str) -> String {
     let escaped = text.replace('+', "%2B").replace('&', "%26").replace('=', "%3D");
     form_urlencoded::parse(escaped.as_bytes()).map(|(decoded, _)| decoded).collect()
 }

@@ -1,6 +1,7 @@
 //! Maps products, reservations, orders and refunds to PostgreSQL columns. Column names and status values
 //! match the HTTP API.
 
+use engine::sale::{Tax, percent};
 use engine::view::{
     CaptureStatus, OrderStatus, OrderView, ProductView, RefundStatus, RefundView, ReservationStatus,
     ReservationView,
@@ -90,7 +91,7 @@ impl TableRow for ReservationView {
         }),
         Cast("order_id", "uuid", |hold| hold.order.map(|id| id.to_string())),
         Cast("metadata", "jsonb", |hold| Some(metadata_json(&hold.metadata))),
-        Cast("charges", "jsonb", |hold| hold.charges.as_deref().map(charges_json)),
+        Cast("charges", "jsonb", |hold| hold.charges.as_deref().map(|lines| charges_json(lines, *hold.tax))),
         Time("created_at", |hold| Some(hold.created_at)),
         Time("expires_at", |hold| Some(hold.expires_at)),
     ];
@@ -137,7 +138,9 @@ impl TableRow for OrderView {
         Number("dispute_amount", |order| Some(order.dispute.as_ref()?.amount)),
         Time("dispute_evidence_due_by", |order| order.dispute.as_ref()?.evidence_due_by),
         Cast("metadata", "jsonb", |order| Some(metadata_json(&order.metadata))),
-        Cast("charges", "jsonb", |order| order.charges.as_deref().map(charges_json)),
+        Cast("charges", "jsonb", |order| {
+            order.charges.as_deref().map(|lines| charges_json(lines, *order.tax))
+        }),
         Time("created_at", |order| Some(order.created_at)),
     ];
 }
@@ -167,7 +170,7 @@ fn metadata_json(metadata: &Metadata) -> String {
     metadata.iter().collect::<Value>().to_string()
 }
 
-fn charges_json(charges: &[ExtraChargeLine]) -> String {
+fn charges_json(charges: &[ExtraChargeLine], tax: Option<Tax>) -> String {
     let lines = charges.iter().map(|charge| {
         let kind = match charge.kind {
             ExtraChargeKind::Shipping => "shipping",
@@ -175,7 +178,10 @@ fn charges_json(charges: &[ExtraChargeLine]) -> String {
             ExtraChargeKind::Fee => "fee",
             ExtraChargeKind::Discount => "discount",
         };
-        json!({ "type": kind, "amount": charge.amount })
+        match tax.filter(|_| charge.kind == ExtraChargeKind::Tax) {
+            Some(tax) => json!({ "type": kind, "amount": charge.amount, "rate": percent(tax.rate), "included_amount": tax.included_amount }),
+            None => json!({ "type": kind, "amount": charge.amount }),
+        }
     });
     lines.collect::<Value>().to_string()
 }

@@ -1,4 +1,4 @@
-//! `flashsale buyer`: erasure of a buyer's data.
+//! `flashsale buyer`: erases a buyer's data, or signs out all buyers.
 
 use clap::Subcommand;
 use serde::de::IgnoredAny;
@@ -13,18 +13,34 @@ pub enum Command {
     ///
     /// The command is refused while the buyer has an unpaid reservation or a payment in progress, or while
     /// the buyer's purchases count against a limit in a running sale. It succeeds even for an unknown id, so
-    /// check the id first with `order list --buyer`. If the command fails, run it again.
+    /// check the id first with `order list --buyer`, which needs the exact id, such as email:ann@example.org. If
+    /// the command fails, run it again.
     Erase {
-        /// The buyer's id. Put `--` before an id that starts with a hyphen.
+        /// The buyer's id or, with sign-in by email, their address. Put `--` before an id that starts with a hyphen.
         id: String,
+        #[command(flatten)]
+        connection: ConnectionArgs,
+    },
+    /// Invalidates every token, code and link of sign-ins by email.
+    ///
+    /// Buyers keep their places, holds and orders, but each needs a new sign-in mail.
+    SignOutAll {
         #[command(flatten)]
         connection: ConnectionArgs,
     },
 }
 
-pub(super) async fn run(Command::Erase { id, connection }: Command) -> Result<(), Error> {
-    // Send the id in the body, not in the URL path. A path cannot carry the valid ids `.` and `..`, and
-    // proxies would log the id.
-    let request = ApiRequest::post("/v1/buyers/erase", Some(json!({ "buyer_id": id })));
-    connection.call_and_print(request, |IgnoredAny| format!("buyer {id} is erased")).await
+pub(super) async fn run(command: Command) -> Result<(), Error> {
+    match command {
+        Command::Erase { id, connection } => {
+            // Send the id in the body, not in the URL path. A path cannot carry the valid ids `.` and `..`, and
+            // proxies would log the id.
+            let request = ApiRequest::post("/v1/buyers/erase", Some(json!({ "buyer_id": id })));
+            connection.call_and_print(request, |IgnoredAny| format!("buyer {id} is erased")).await
+        }
+        Command::SignOutAll { connection } => {
+            let request = ApiRequest::post("/v1/sign-in/revoke", None);
+            connection.call_and_print(request, |IgnoredAny| "all buyers are signed out".to_owned()).await
+        }
+    }
 }

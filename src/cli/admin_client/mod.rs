@@ -12,6 +12,7 @@ mod compact;
 mod connection_args;
 mod endpoint;
 mod error;
+mod group;
 mod input_file;
 mod order;
 mod product;
@@ -39,6 +40,9 @@ pub enum Command {
     /// Imports, creates, updates, shows and pauses products.
     #[command(subcommand)]
     Product(Box<product::Command>),
+    /// Shows or changes a product group's title, shipping, tax and limit per card.
+    #[command(subcommand)]
+    Group(Box<group::Command>),
     /// Shows or sets how buyers get a product group's units: directly, through a queue or by a draw.
     #[command(subcommand)]
     Access(access_mode::Command),
@@ -51,7 +55,7 @@ pub enum Command {
     /// Lists, shows, exports and refunds orders, and records returns.
     #[command(subcommand)]
     Order(order::Command),
-    /// Erases a buyer's data.
+    /// Erases a buyer's data, or signs out all buyers.
     #[command(subcommand)]
     Buyer(buyer::Command),
     /// Shows the status of webhooks and sinks, and replays events to them.
@@ -70,6 +74,7 @@ pub fn run(command: Command) -> Result<(), Error> {
     block_on(async {
         match command {
             Command::Product(command) => product::run(*command).await,
+            Command::Group(command) => group::run(*command).await,
             Command::Access(command) => access_mode::run(command).await,
             Command::Queue(command) => access_mode::queue::run(command).await,
             Command::Waitlist(command) => access_mode::waitlist::run(command).await,

@@ -32,6 +32,14 @@ pub enum Command {
         #[command(flatten)]
         connection: ConnectionArgs,
     },
+    /// Lists the orders whose buyer has asked to withdraw, until they are refunded or their units are returned.
+    Withdrawals {
+        /// Continue from the cursor printed with the previous page.
+        #[arg(long, value_name = "CURSOR")]
+        after: Option<String>,
+        #[command(flatten)]
+        connection: ConnectionArgs,
+    },
     /// Shows an order with its charges (such as shipping), dispute, metadata and refunds.
     Show {
         /// The order's id.
@@ -85,6 +93,11 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
                 .query("limit", limit.map(|limit| limit.to_string()))
                 .query("after", after);
             connection.call_and_print(request, format_list).await
+        }
+        Command::Withdrawals { after, connection } => {
+            connection
+                .call_and_print(ApiRequest::get("/v1/withdrawals").query("after", after), format_list)
+                .await
         }
         Command::Show { id, connection } => show(&id, &connection).await,
         Command::Export(args) => export::run(args).await,
@@ -207,6 +220,7 @@ fn format_details(details: OrderDetails) -> String {
     let fields = [
         ("status", Some(order.status)),
         ("created", Some(order.created_at)),
+        ("withdrawal", order.withdrawal_requested_at.map(|time| format!("requested at {time}"))),
         ("product", Some(product_id)),
         ("sku", sku),
         ("units", Some(order.quantity.to_string())),
@@ -230,7 +244,10 @@ fn format_details(details: OrderDetails) -> String {
 }
 
 fn format_charges(charges: &[OrderCharge], currency: &str) -> String {
-    let format_charge = |OrderCharge { kind, amount }: &OrderCharge| {
+    let format_charge = |OrderCharge { kind, amount, included_amount, .. }: &OrderCharge| {
+        if let Some(included @ 1..) = *included_amount {
+            return format!("included {kind} {}", format_with_currency(included, currency));
+        }
         let sign = if *amount < 0 { "-" } else { "" };
         format!("{kind} {sign}{}", format_with_currency(amount.unsigned_abs(), currency))
     };

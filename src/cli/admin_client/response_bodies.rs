@@ -29,6 +29,7 @@ pub struct Order {
     pub captured_amount: Option<u64>,
     pub refunded_amount: u64,
     pub created_at: String,
+    pub withdrawal_requested_at: Option<String>,
 }
 
 #[derive(Debug, Deserialize)]

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use config::{Config, Secret, env_var};
+use config::{BuyerAuthConfig, Config, Secret, env_var};
 use draw::LocalRelay;
 use futures_util::future::select_all;
 use rustix::process::Signal;
@@ -37,6 +37,8 @@ pub struct LocalCluster {
     pub ca_path: Option<PathBuf>,
     /// Whether the nodes serve the built-in web page on which buyers purchase products.
     pub(super) has_sale_page: bool,
+    /// Whether a request with `Buyer-Id` needs a service token.
+    pub(super) needs_token: bool,
 }
 
 impl LocalCluster {
@@ -103,6 +105,7 @@ impl LocalCluster {
             _randomness_relay: randomness_relay,
             ca_path,
             has_sale_page,
+            needs_token: !matches!(config.auth.buyers, BuyerAuthConfig::Open),
         })
     }
 

@@ -10,7 +10,7 @@ use draw::LocalRelay;
 use http::Uri;
 use uuid::Uuid;
 
-use super::cluster_dir::{CERTIFICATES_DIR, WEBHOOK_KEY_FILE};
+use super::cluster_dir::{CERTIFICATES_DIR, OUTBOX_DIR, WEBHOOK_KEY_FILE};
 use super::{ClusterDir, ClusterPorts, Error, PaymentSimulatorOptions, payment_simulator, randomness_beacon};
 use crate::certs::{self, IssuanceMode, IssuanceRequest};
 
@@ -32,6 +32,8 @@ pub struct LocalClusterOptions {
     /// Whether the default rate and connection limits apply. If not, `RELAXED_LIMITS` overrides them.
     pub applies_limits: bool,
     pub uses_tls: bool,
+    /// Whether buyers sign in by email, and mail goes to an outbox.
+    pub has_mail: bool,
     /// The value of `cluster.replicas`, or `None` for the default.
     pub replica_count: Option<u16>,
     /// The URL that receives webhook events.
@@ -54,6 +56,11 @@ pub(super) fn render_cluster_toml(
     } else {
         String::new()
     };
+    let (buyers, mail) = if options.has_mail {
+        ("jwt", mail_settings(ports, options.uses_tls))
+    } else {
+        ("open", String::new())
+    };
     let webhook = options.webhook_url.as_ref().map(webhook_section).unwrap_or_default();
     let replicas = options.replica_count.map(|count| format!("replicas = {count}\n")).unwrap_or_default();
     let nodes: String = (1..=ports.node_count).map(|node| node_section(ports, node)).collect();
@@ -61,13 +68,23 @@ pub(super) fn render_cluster_toml(
         "# Written by `flashsale up` each time it starts.\n\n\
          [cluster]\nname = \"local\"\n{replicas}\n\
          [storage]\ndata = \".\"\n\n\
-         [auth]\nbuyers = \"open\"\n\n\
+         [auth]\nbuyers = \"{buyers}\"\n\n\
          [auth.tokens]\nviewer = [\"file:viewer.token\"]\nservice = [\"file:service.token\"]\n\
          admin = [\"file:admin.token\"]\n\n\
-         [shop]\nenabled = {has_sale_page}\n\n\
+         [shop]\nenabled = {has_sale_page}\n{mail}\n\
          [limits]\n# The nodes share one machine.\nthreads = {threads_per_node}\n{limits}{tls}{}{}{webhook}{nodes}",
         randomness_beacon::config_section(drand_relay),
         payment_simulator::config_section(ports, payment_simulator_options)
+    )
+}
+
+/// Continues the `[shop]` section.
+fn mail_settings(ports: ClusterPorts, uses_tls: bool) -> String {
+    format!(
+        "url = \"{}://{}\"\n\n[auth.email]\nenabled = true\n\n\
+         [mail]\noutbox = \"{OUTBOX_DIR}\"\nfrom = \"Shop <shop@example.org>\"\n",
+        if uses_tls { "https" } else { "http" },
+        ports.http_address(1)
     )
 }
 

@@ -35,6 +35,7 @@ pub(super) const WEBHOOK_KEY_FILE: &str = "webhook.key";
 pub(super) const RANDOMNESS_BEACON_KEY_FILE: &str = "beacon.key";
 pub(super) const RANDOMNESS_BEACON_INFO_FILE: &str = "beacon.json";
 pub(super) const CERTIFICATES_DIR: &str = "tls";
+pub(super) const OUTBOX_DIR: &str = "outbox";
 
 /// A local cluster's directory, locked until this value is dropped.
 #[derive(Debug)]
@@ -181,7 +182,7 @@ pub(super) fn default_replica_count(node_count: u64) -> u16 {
 fn managed_dirs() -> impl Iterator<Item = String> {
     (1..=NODE_COUNT_MAX)
         .map(|node| format!("node-{node}"))
-        .chain(["provider", CERTIFICATES_DIR].map(str::to_owned))
+        .chain(["provider", CERTIFICATES_DIR, OUTBOX_DIR].map(str::to_owned))
 }
 
 fn managed_entries() -> impl Iterator<Item = String> {
@@ -215,7 +216,7 @@ fn lock(path: &Path) -> Result<File, Error> {
 }
 
 /// Generates a token with 244 random bits.
-fn random_token() -> String {
+pub(crate) fn random_token() -> String {
     format!("{}{}", uuid::Uuid::new_v4().simple(), uuid::Uuid::new_v4().simple())
 }
 

@@ -12,6 +12,7 @@ mod supervisor;
 
 pub use cluster::LocalCluster;
 pub use cluster_config::LocalClusterOptions;
+pub(crate) use cluster_dir::random_token;
 pub use cluster_dir::{ClusterDir, DEFAULT_NODE_COUNT};
 pub use error::Error;
 pub use payment_simulator::PaymentSimulatorOptions;

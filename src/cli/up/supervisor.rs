@@ -1,13 +1,15 @@
 //! The lifecycle of `flashsale up`: starts the cluster, monitors it and stops it.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use config::NO_FAILOVER_WARNING;
 use http::Uri;
 use platform::signals::ShutdownSignals;
 use serde_json::json;
+use sinks::mail::Outbox;
 
-use super::cluster_dir::{NODE_COUNT_MAX, default_replica_count};
+use super::cluster_dir::{NODE_COUNT_MAX, OUTBOX_DIR, default_replica_count};
 use super::node::NodeProcess;
 use super::{ClusterDir, ClusterPorts, Error, LocalCluster, LocalClusterOptions, PaymentSimulatorOptions};
 use crate::admin_client::{self, ApiRequest};
@@ -30,7 +32,7 @@ const SAMPLE_PRODUCT_ID: &str = "sample";
 /// Draws get their randomness from a local beacon service. To verify a draw, pass `--chain
 /// DIR/beacon.json` to `flashsale draw verify`.
 ///
-/// Buyers are not authenticated (`auth.buyers = "open"`), so the nodes listen on loopback only. The admin
+/// Without --mail, buyers are not authenticated (`auth.buyers = "open"`), so the nodes listen on loopback only. The admin
 /// token is read from FLASHSALE_ADMIN_TOKEN or generated, and stored in DIR/admin.token. DIR/viewer.token has
 /// a read-only token. Each node logs to DIR/node-i.log.
 #[derive(Debug, clap::Args)]
@@ -59,6 +61,9 @@ pub struct Args {
     /// Apply the default rate and connection limits to buyers and local clients.
     #[arg(long)]
     limits: bool,
+    /// Let buyers sign in by email, and send them mail. It is printed, and kept in DIR/outbox.
+    #[arg(long)]
+    mail: bool,
     /// Send webhook events to URL, signed with the key in DIR/webhook.key.
     #[arg(long, value_name = "URL")]
     webhook: Option<Uri>,
@@ -84,12 +89,15 @@ pub async fn run(args: &Args) -> Result<(), Error> {
     let options = LocalClusterOptions {
         applies_limits: args.limits,
         uses_tls: args.tls,
+        has_mail: args.mail,
         replica_count: (replica_count != default_replica_count(node_count)).then_some(replica_count),
         webhook_url: args.webhook.clone(),
     };
     let mut cluster =
         LocalCluster::start(cluster_dir, ports, PaymentSimulatorOptions::default(), &options).await?;
+    let outbox = Outbox(cluster.cluster_dir.file_path(OUTBOX_DIR));
     let result = tokio::select! {
+        () = print_new_mail(&outbox), if args.mail => Ok(()),
         result = supervise(&mut cluster, replica_count, args.json) => result,
         () = signals.recv() => Ok(()),
     };
@@ -107,6 +115,24 @@ async fn supervise(cluster: &mut LocalCluster, replica_count: u16, as_json: bool
         remove_exited_node(cluster, replica_count, node, &status);
     }
     Err(Error::AllNodesExited)
+}
+
+/// Prints each mail that arrives, until the future is dropped.
+async fn print_new_mail(outbox: &Outbox) {
+    let mut seen = outbox.list().unwrap_or_default();
+    loop {
+        tokio::time::sleep(Duration::from_millis(250)).await;
+        let all = outbox.list().unwrap_or_default();
+        for path in all.iter().filter(|path| seen.binary_search(path).is_err()) {
+            let text = std::fs::read_to_string(path).unwrap_or_default();
+            output::print_note(format_args!(
+                "\nmail in {}\n{}",
+                path.with_extension("html").display(),
+                text.trim_end()
+            ));
+        }
+        seen = all;
+    }
 }
 
 /// Creates a product for the user to try out, unless it already exists.
@@ -127,8 +153,13 @@ fn sample_curl_command(cluster: &LocalCluster) -> String {
     let url = cluster.nodes.first().map(NodeProcess::url).unwrap_or_default();
     let ca_option =
         cluster.ca_path.as_ref().map(|ca| format!("--cacert {} ", ca.display())).unwrap_or_default();
+    let token_path = cluster.cluster_dir.file_path("service.token");
+    let token_option = match cluster.needs_token {
+        true => format!("-H \"Authorization: Bearer $(cat {})\" ", token_path.display()),
+        false => String::new(),
+    };
     format!(
-        "curl -si {ca_option}{url}/v1/products/{SAMPLE_PRODUCT_ID}/reservations -H 'Buyer-Id: alice' -H 'Idempotency-Key: alice-1' \
+        "curl -si {ca_option}{token_option}{url}/v1/products/{SAMPLE_PRODUCT_ID}/reservations -H 'Buyer-Id: alice' -H 'Idempotency-Key: alice-1' \
          -H 'Content-Type: application/json' -d '{{\"quantity\": 1}}'"
     )
 }

@@ -147,8 +147,11 @@ async fn check_no_sinks(api: &ApiClient) -> Result<(), Error> {
         Err(admin_client::Error::Refused { status: 404, .. }) => return Ok(()),
         reply => reply?.json()?,
     };
-    let names: Vec<_> =
-        sinks.into_iter().filter(|sink| sink.kind != "webhook").map(|sink| sink.name).collect();
+    let names: Vec<_> = sinks
+        .into_iter()
+        .filter(|sink| !["webhook", "mail"].contains(&&*sink.kind))
+        .map(|sink| sink.name)
+        .collect();
     if names.is_empty() { Ok(()) } else { Err(Error::HasSinks { names: names.join(", ") }) }
 }
 

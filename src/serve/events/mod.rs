@@ -1,8 +1,9 @@
-//! Starts the tasks that deliver events to the configured webhooks and sinks. [`node::delivery`] implements
+//! Starts the tasks that deliver events to the configured webhooks, sinks and mail. [`node::delivery`] implements
 //! the delivery itself.
 
 #[cfg(feature = "kafka")]
 mod kafka;
+mod mail;
 mod postgres;
 mod sink_admin;
 mod webhook;
@@ -78,6 +79,7 @@ impl EventDeliveryTasks {
             delivery_tasks.spawn_delivery(consumer, destination, DeliveryTiming::default());
         }
         config.event_sinks.iter().for_each(|sink| delivery_tasks.start_sink(sink));
+        mail::start(config, &mut delivery_tasks, registry);
         let event_feed_consumer =
             config.cluster.keep_events.then(|| EVENT_FEED_CONSUMER.parse().expect("a valid name"));
         let consumer_names: BTreeSet<_> =
@@ -135,7 +137,7 @@ impl EventDeliveryTasks {
         policy: DeliveryTiming,
     ) {
         self.consumers.push(consumer.clone());
-        let (node, stop) = (Arc::clone(&self.node), self.stop_token.clone());
+        let node = Arc::clone(&self.node);
         let run = async move {
             // A panic in a destination's client library must not stop the node, so catch it and restart the
             // delivery after a delay.
@@ -145,7 +147,11 @@ impl EventDeliveryTasks {
                 tokio::time::sleep(policy.backoff_max).await;
             }
         };
-        self.tasks.spawn_on(async move { stop.run_until_cancelled(run).await }, &self.runtime);
+        self.spawn(run);
+    }
+
+    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.tasks.spawn_on(self.stop_token.clone().run_until_cancelled_owned(task), &self.runtime);
     }
 
     /// Returns the handle through which the gateway reads the delivery status and starts replays.

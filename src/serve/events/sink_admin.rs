@@ -42,6 +42,9 @@ impl SinkAdmin for NodeSinkAdmin {
             let consumer = consumer.ok_or(ReplayError::NotFound)?;
             let node = self.node.upgrade().ok_or(ReplayError::Submit(SubmitError::Unavailable))?;
             let start = match from {
+                ReplayFrom::Oldest | ReplayFrom::Time(_) if consumer.kind == ConsumerKind::Mail => {
+                    return Err(ReplayError::Mail);
+                }
                 ReplayFrom::Oldest if consumer.kind == ConsumerKind::Postgres => ReplayStart::Beginning,
                 ReplayFrom::Oldest => ReplayStart::OldestRetained,
                 ReplayFrom::Time(time) => ReplayStart::Time(time),
@@ -72,6 +75,7 @@ fn summarize(consumer: &Consumer, statuses: Vec<&ConsumerStatus>) -> SinkStatus 
             ConsumerKind::Webhook => SinkType::Webhook,
             ConsumerKind::Postgres => SinkType::Postgres,
             ConsumerKind::Kafka => SinkType::Kafka,
+            ConsumerKind::Mail => SinkType::Mail,
         },
         lag_events: statuses.iter().map(|status| status.lag_events).sum(),
         lag_seconds: statuses.iter().map(|status| status.lag).max().unwrap_or_default().as_secs_f64(),

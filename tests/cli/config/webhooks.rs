@@ -51,7 +51,7 @@ fn webhook_settings_are_validated() {
                 "{}\nevents = [\"sale\"]",
                 webhook_settings("books", url, SIGNING_KEY)
             )),
-            &["cluster.toml:7", "[\"sale\"]", "\"refund\"", "\"draw_win\" and \"draw_loss\""],
+            &["cluster.toml:7", "[\"sale\"]", "\"refund\"", "\"draw_win\", \"draw_loss\""],
         ),
         (
             config_replacing("[auth]", &format!("{too_many_webhooks}[auth]")),

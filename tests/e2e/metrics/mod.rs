@@ -92,6 +92,9 @@ async fn metrics_are_documented_and_correct() {
         webhook_url: Some(format!("http://{}/", unlistening_socket.local_addr().expect("an address"))),
         ..ClusterSettings::with_payment_provider()
     });
+    cluster.set_env("FLASHSALE__SHOP__URL", "https://shop.example");
+    cluster.set_env("FLASHSALE__MAIL__FROM", "shop@example.org");
+    cluster.set_env("FLASHSALE__MAIL__OUTBOX", "outbox");
     let _payment_simulator = PaymentProviderSimulator::start(&cluster, "").await;
     cluster.start_all().await;
     run_sale(&cluster).await;

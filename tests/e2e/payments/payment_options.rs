@@ -1,6 +1,7 @@
 //! Tests that the optional fields of a payment request reach the payment provider.
 
 use cluster::{ApiRequest, TestCard};
+use http::Method;
 use serde_json::{Value, json};
 use simulator::Account;
 
@@ -21,6 +22,7 @@ async fn payment_options_reach_provider() {
         Box::pin(saved_card_pays_on_its_account(&shop, account_number % 4 + 1)),
         Box::pin(purchase_sends_receipt_email_and_reference(&shop)),
         Box::pin(authentication_redirects_to_app_url(&shop)),
+        Box::pin(card_over_its_limit_is_not_charged(&shop)),
         Box::pin(nine_digit_amount_is_charged(&shop)),
     );
     shop.check_consistency().await;
@@ -36,6 +38,21 @@ async fn create_confirmation_token(shop: &TestShop, account: &Account, card: Tes
     let token =
         shop.provider_api.post(&account.secret_key, "/v1/test_helpers/confirmation_tokens", &form).await;
     token.assert_ok().str_at("/id").to_owned()
+}
+
+async fn card_over_its_limit_is_not_charged(shop: &TestShop) {
+    let first = shop.create_product_and_hold("one-per-card", json!({}), 1).await;
+    let limit =
+        ApiRequest::new(Method::PATCH, "/v1/groups/one-per-card").body(json!({ "max_orders_per_card": 1 }));
+    assert_response(&shop.send(&limit.with_admin_token()).await, 200, json!({}));
+    first.pay_with(TestCard::GOOD).await;
+    first.wait_for_capture().await;
+    let second = shop.hold_from_response(&shop.reserve("one-per-card", BUYER, 1).await);
+    second.pay_with(TestCard::GOOD).await;
+    let error = json!({ "code": "payment_declined", "decline_code": "card_limit_reached" });
+    second.wait_for(json!({ "status": "held", "payment": { "try": 1, "error": error } })).await;
+    assert_response(&second.pay(json!({ "payment_method": "pm_card_mastercard" })).await, 202, json!({}));
+    second.wait_for(json!({ "status": "paid" })).await;
 }
 
 async fn confirmation_token_pays(shop: &TestShop, account: &Account) {

@@ -1,6 +1,6 @@
 import type { ClientOptions } from "./options.js";
 import { draws, queue, waitlist } from "./resources/access.js";
-import { buyers, cluster, events, session, sinks, stats } from "./resources/operation.js";
+import { buyers, cluster, events, session, signIn, sinks, stats } from "./resources/operation.js";
 import { orders, refunds, returns } from "./resources/orders.js";
 import { groups, products, shop } from "./resources/products.js";
 import { paymentConfig, reservations } from "./resources/reservations.js";
@@ -29,6 +29,7 @@ export class Flashsale {
     readonly events: ReturnType<typeof events>;
     readonly sinks: ReturnType<typeof sinks>;
     readonly buyers: ReturnType<typeof buyers>;
+    readonly signIn: ReturnType<typeof signIn>;
     readonly cluster: ReturnType<typeof cluster>;
     readonly stats: ReturnType<typeof stats>;
     readonly session: ReturnType<typeof session>;
@@ -56,6 +57,7 @@ export class Flashsale {
         this.events = events(transport);
         this.sinks = sinks(transport);
         this.buyers = buyers(transport);
+        this.signIn = signIn(transport);
         this.cluster = cluster(transport);
         this.stats = stats(transport);
         this.session = session(transport);

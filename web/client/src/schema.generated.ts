@@ -273,6 +273,22 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/withdrawals": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: operations["list_withdrawals"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
 }
 export type webhooks = Record<string, never>;
 export interface components {
@@ -305,6 +321,8 @@ export interface components {
             draw: components["schemas"]["Draw"] | null;
             /** @example sneaker */
             group: string;
+            /** @description Present if `mail.rate` cannot reach all admitted buyers or winners before their time is up. */
+            mail_warning?: string;
             /** @enum {string} */
             mode: "open" | "queue" | "draw";
             queue: components["schemas"]["Queue"] | null;
@@ -742,6 +760,14 @@ export interface components {
             /** @description Must be the beacon's signature of the draw's round, as 96 hexadecimal digits. */
             signature: string;
         };
+        /** @description The credentials of a buyer who has signed in. */
+        BuyerToken: {
+            buyer_id: string;
+            /** Format: date-time */
+            expires_at: string;
+            /** @description Send it as `Authorization: Bearer TOKEN`. */
+            token: string;
+        };
         /** @description The CAPTCHA widget that the sale page shows to suspected bots. */
         CaptchaWidget: {
             /** @description The action name that the page passes to the widget. The CAPTCHA service must report it back. */
@@ -813,6 +839,16 @@ export interface components {
              * @description The amount in the smallest currency unit. Negative for a discount.
              */
             amount: number;
+            /**
+             * Format: int64
+             * @description With `rate`: the tax that the prices and shipping already contain. It is not added to the total.
+             */
+            included_amount?: number;
+            /**
+             * Format: double
+             * @description The percentage of a tax that the group's `tax_rates` determined.
+             */
+            rate?: number;
             /** @enum {string} */
             type: "shipping" | "tax" | "fee" | "discount";
         };
@@ -977,10 +1013,13 @@ export interface components {
          *     }
          */
         ContactRequest: {
+            /** @description Must be true if the buyer has accepted the terms at `shop.terms_url`. */
+            accept_terms?: boolean | null;
             /** @description Must be up to 255 characters of text without control characters, or null. */
             city?: string | null;
             /** @description Must be up to 255 characters of text without control characters, or null. */
             country?: string | null;
+            delivery?: ("shipping" | "pickup") | null;
             /**
              * @description Must be an email address of at most 254 characters, or null.
              * @example alice@shop.example
@@ -1270,7 +1309,8 @@ export interface components {
             | components["schemas"]["AdmissionEvent"]
             | components["schemas"]["OfferEvent"]
             | components["schemas"]["DrawWinEvent"]
-            | components["schemas"]["DrawLossEvent"];
+            | components["schemas"]["DrawLossEvent"]
+            | components["schemas"]["WithdrawalEvent"];
         /**
          * @description A page of `Event` objects.
          * @example {
@@ -1324,7 +1364,55 @@ export interface components {
             | components["schemas"]["AdmissionEvent"]
             | components["schemas"]["OfferEvent"]
             | components["schemas"]["DrawWinEvent"]
-            | components["schemas"]["DrawLossEvent"];
+            | components["schemas"]["DrawLossEvent"]
+            | components["schemas"]["WithdrawalEvent"];
+        /** @description The shop's front page. */
+        FrontPage: {
+            language: string;
+            /** @description The page's texts that differ from the built-in English ones. */
+            messages: {
+                [key: string]: string;
+            };
+            sales: components["schemas"]["ListedSale"][];
+            shop: components["schemas"]["ShopProfile"];
+        };
+        /** @description The settings of a group's sale. */
+        Group: {
+            /** @description The currency of the amounts. Null without shipping, pickup or tax. */
+            currency: string | null;
+            description: string | null;
+            /**
+             * Format: int64
+             * @description The price of the units from which shipping is free.
+             */
+            free_shipping_from: number | null;
+            /** @example sneaker */
+            group: string;
+            image_url: string | null;
+            /** @description Null for `shop.language`. */
+            language: string | null;
+            /** @description Whether `/shop` shows the sale. */
+            listed: boolean;
+            /** Format: int64 */
+            max_orders_per_card: number | null;
+            pickup: components["schemas"]["Pickup"] | null;
+            /**
+             * Format: int64
+             * @description The number of changes so far.
+             */
+            revision: number;
+            /** @description The countries served, and the price of shipping an order there. `*` stands for all others. */
+            shipping: {
+                [key: string]: number;
+            };
+            /** @description Whether prices and shipping include the tax. Null without `tax_rates`. */
+            tax_included: boolean | null;
+            /** @description Percentages by country. `*` stands for all others. */
+            tax_rates: {
+                [key: string]: number;
+            };
+            title: string | null;
+        };
         /**
          * @description The result of a change to all products of a product group.
          * @example {
@@ -1351,6 +1439,47 @@ export interface components {
              * @description The number of products skipped because they are archived, or frozen after a failed stock check.
              */
             skipped: number;
+        };
+        /**
+         * @description The settings to change. An omitted field keeps its value, and null clears it. `shipping` and `tax_rates` are
+         *     merged by country.
+         * @example {
+         *       "listed": true,
+         *       "title": "Winter sneaker"
+         *     }
+         */
+        GroupPatch: {
+            /** @description Must be up to 20000 characters of plain text, or null. */
+            description?: string | null;
+            /**
+             * Format: int64
+             * @description Must be an integer from 0 to 5000000000 in the smallest currency unit, or null.
+             */
+            free_shipping_from?: number | null;
+            /** @description Must be an https:// or http:// URL of up to 2048 characters, or null. */
+            image_url?: string | null;
+            /** @description Must be a language that has a message file, like "de", or null for `shop.language`. */
+            language?: string | null;
+            /** @description Must be true to show the sale at /shop, or false. */
+            listed?: boolean | null;
+            /**
+             * Format: int64
+             * @description Must be an integer from 1 to 4294967295, or null for no limit.
+             */
+            max_orders_per_card?: number | null;
+            pickup?: components["schemas"]["PickupDescription"] | null;
+            /** @description Must be an object of amounts by country, like {"DE": 490, "EU": 990, "*": 1990}, or null. */
+            shipping?: {
+                [key: string]: number | null;
+            } | null;
+            /** @description Must be true if prices and shipping include the tax, or false if it is added. */
+            tax_included?: boolean | null;
+            /** @description Must be an object of percentages by country, like {"DE": 19, "AT": 20}, or null. */
+            tax_rates?: {
+                [key: string]: number | string | null;
+            } | null;
+            /** @description Must be up to 200 characters of text without control characters, or null. */
+            title?: string | null;
         };
         /** @description The totals of one product group. */
         GroupStats: {
@@ -1450,6 +1579,26 @@ export interface components {
             message: string;
             /** @description The row as a spreadsheet numbers it, or the line of a JSON Lines file. */
             row: number;
+        };
+        /** @description A sale on the front page. */
+        ListedSale: {
+            /**
+             * Format: int64
+             * @description The lowest price, in the smallest currency unit.
+             */
+            amount: number;
+            currency: string;
+            group: string;
+            image_url: string | null;
+            /** Format: date-time */
+            opens_at: string | null;
+            /** @description Whether some products cost more. */
+            prices_vary: boolean;
+            /** @description Whether no unit is available or held. */
+            sold_out: boolean;
+            /** @enum {string} */
+            status: "scheduled" | "open" | "sold_out" | "paused" | "frozen" | "closed" | "archived";
+            title: string;
         };
         /**
          * @description The role of a member in a shard's Raft group.
@@ -1666,6 +1815,8 @@ export interface components {
             sku?: string | null;
             /** @enum {string} */
             status: "confirmed" | "partially_refunded" | "refunded" | "cancelled";
+            /** Format: date-time */
+            withdrawal_requested_at?: string;
         };
         /** @description The number of orders in each status, including archived ones. */
         OrderCounts: {
@@ -1800,6 +1951,18 @@ export interface components {
         PaymentProblem: {
             code: string;
             decline_code?: string | null;
+        };
+        /** @description Where buyers can collect an order. */
+        Pickup: {
+            country: string;
+            instructions: string;
+        };
+        /** @description Where buyers can collect an order. */
+        PickupDescription: {
+            /** @description The country of the place, which selects the tax rate. */
+            country: string;
+            /** @description The address and opening hours. */
+            instructions: string;
         };
         /**
          * @description A buyer's place in a queue.
@@ -2746,7 +2909,7 @@ export interface components {
              */
             amount: number;
             buyer_id: string;
-            /** @description Amounts added to the price of the units. Null until you set them. */
+            /** @description Amounts added to the price of the units. Null until you or the group's rates set them. */
             charges?: components["schemas"]["Charge"][] | null;
             /** Format: date-time */
             created_at: string;
@@ -2933,6 +3096,8 @@ export interface components {
         /** @description The settings and products of a group's sale page. */
         SalePage: {
             captcha: components["schemas"]["CaptchaWidget"] | null;
+            /** @description Whether buyers can sign in by email. */
+            email_sign_in: boolean;
             /** @example sneaker */
             group: string;
             /**
@@ -2940,8 +3105,16 @@ export interface components {
              * @enum {string}
              */
             identity: "jwt" | "test";
+            language: string;
+            /** @description The kinds of mail that the shop sends, such as `offer`. */
+            mails: string[];
+            /** @description The page's texts that differ from the built-in English ones. */
+            messages: {
+                [key: string]: string;
+            };
             payment_form: ("stripe" | "test_cards") | null;
             products: components["schemas"]["SalePageProduct"][];
+            sale: components["schemas"]["Group"];
             shop: components["schemas"]["ShopProfile"];
         };
         /** @description The public fields of a product. */
@@ -2987,6 +3160,11 @@ export interface components {
             /** Format: date-time */
             now: string;
             products: components["schemas"]["SalePageProductStock"][];
+            /**
+             * Format: int64
+             * @description The `revision` of the group's settings.
+             */
+            sale_revision: number;
         };
         /** @description The totals of one product group, or of all products, according to the node that answered. */
         SaleStats: {
@@ -3124,8 +3302,59 @@ export interface components {
             login_url: string | null;
             logo_url: string | null;
             name: string | null;
+            privacy_url: string | null;
+            /** @description The seller's legal name, address and contact details, as plain text. */
+            seller: string | null;
             /** @description Whether the page asks Stripe to send the buyer a receipt. */
             stripe_receipts: boolean;
+            /** @description The terms that a buyer must accept before paying. */
+            terms_url: string | null;
+            /** @description The withdrawal policy. If it is set, a buyer can ask to withdraw from an order. */
+            withdrawal_url: string | null;
+        };
+        /** @description A sign-in that waits for its code. */
+        SignIn: {
+            /** Format: date-time */
+            expires_at: string;
+            /** Format: uuid */
+            sign_in_id: string;
+        };
+        /**
+         * @description Parameters for starting a sign-in by email.
+         * @example {
+         *       "email": "alice@shop.example",
+         *       "group": "sneaker"
+         *     }
+         */
+        SignInRequest: {
+            /** @description Must be one email address, like ann@example.org, with only ASCII before the @. */
+            email: string;
+            /**
+             * @description Must be the group whose sale page the mail links to, or null.
+             * @example sneaker
+             */
+            group?: string | null;
+        };
+        /** @description The time until which sign-ins are invalid. */
+        SignInRevocation: {
+            /** Format: date-time */
+            revoked_at: string;
+        };
+        /**
+         * @description Parameters for completing a sign-in by email.
+         * @example {
+         *       "code": "48151623",
+         *       "sign_in_id": "5f0c2a91-77d3-7000-8e41-0b6c3d92a1f7"
+         *     }
+         */
+        SignInVerification: {
+            /** @description Must be a string with the code in the mail, or with the secret in its link. */
+            code: string;
+            /**
+             * Format: uuid
+             * @description Must be the `sign_in_id` that started the sign-in.
+             */
+            sign_in_id: string;
         };
         /** @description The configured webhooks and sinks. */
         SinkList: {
@@ -3195,7 +3424,7 @@ export interface components {
          * @description The kind of destination that receives events.
          * @enum {string}
          */
-        SinkType: "webhook" | "postgres" | "kafka";
+        SinkType: "webhook" | "postgres" | "kafka" | "mail";
         /**
          * @description The cluster's request counters and the figures of a sale. Compute rates from the difference between two
          *     responses.
@@ -3390,6 +3619,19 @@ export interface components {
              * @description Must be an integer from 1 to 1000000, or null for the default of 1.
              */
             quantity?: number | null;
+        };
+        /** WithdrawalEvent */
+        WithdrawalEvent: {
+            /** Format: date-time */
+            created_at: string;
+            data: components["schemas"]["Order"];
+            /** Format: uuid */
+            id: string;
+            /**
+             * @description discriminator enum property added by openapi-typescript
+             * @enum {string}
+             */
+            type: "withdrawal";
         };
     };
     responses: never;
@@ -3701,6 +3943,21 @@ export interface operations {
             query?: {
                 /** @description Limit `sale` to this group's products. */
                 group?: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: never;
+    };
+    list_withdrawals: {
+        parameters: {
+            query?: {
+                /** @description The maximum number of objects to return. */
+                limit?: number;
+                /** @description A pagination cursor. Pass the `next_cursor` value from the previous page. */
+                after?: string;
             };
             header?: never;
             path?: never;

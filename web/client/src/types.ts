@@ -18,6 +18,7 @@ export type BatchAttempt = Schemas["BatchAttempt"];
 export type BatchResult = Schemas["BatchResult"];
 export type BatchResults = Schemas["BatchResults"];
 export type BeaconRequest = Schemas["BeaconRequest"];
+export type BuyerToken = Schemas["BuyerToken"];
 export type Card = Schemas["Card"];
 export type Charge = Schemas["Charge"];
 export type ClusterChange = Schemas["ClusterChange"];
@@ -31,6 +32,9 @@ export type DrawEntry = Schemas["DrawEntry"];
 export type DrawEntryRequest = Schemas["DrawEntryRequest"];
 export type Erasure = Schemas["Erasure"];
 export type Event = Schemas["Event"];
+export type FrontPage = Schemas["FrontPage"];
+export type Group = Schemas["Group"];
+export type GroupPatch = Schemas["GroupPatch"];
 export type GroupChange = Schemas["GroupChange"];
 export type GroupStats = Schemas["GroupStats"];
 export type ImportColumn = Schemas["ImportColumn"];
@@ -73,6 +77,10 @@ export type Shop = Schemas["SalePage"];
 export type ShopProduct = Schemas["SalePageProduct"];
 export type ShopProductStock = Schemas["SalePageProductStock"];
 export type ShopStock = Schemas["SalePageStock"];
+export type SignIn = Schemas["SignIn"];
+export type SignInRequest = Schemas["SignInRequest"];
+export type SignInRevocation = Schemas["SignInRevocation"];
+export type SignInVerification = Schemas["SignInVerification"];
 export type SinkList = Schemas["SinkList"];
 export type SinkStatus = Schemas["SinkStatus"];
 export type Stats = Schemas["Stats"];
@@ -96,6 +104,7 @@ export type ProductReservationQuery = Query<"list_reservations_of_product">;
 export type RefundQuery = Query<"list_refunds">;
 export type ReservationQuery = Query<"list_reservations">;
 export type StatsQuery = Query<"get_stats">;
+export type WithdrawalQuery = Query<"list_withdrawals">;
 
 /** The `challenge` of a cluster that uses a CAPTCHA service. */
 export interface CaptchaChallenge {

@@ -4,6 +4,13 @@
 const ZERO_DECIMALS = "bif clp djf gnf jpy kmf krw mga pyg rwf uyi vnd vuv xaf xof xpf";
 const THREE_DECIMALS = "bhd iqd jod kwd lyd omr tnd";
 
+/** Undefined for the browser's locale. */
+let locale: string | undefined;
+
+export function setLocale(tag: string | undefined): void {
+    locale = tag;
+}
+
 /** Returns the number of decimal places in the currency's minor unit. */
 export function exponent(currency: string): number {
     const code = currency.toLowerCase();
@@ -16,11 +23,11 @@ export function exponent(currency: string): number {
 export function money(amount: number, currency: string): string {
     const digits = exponent(currency);
     const options = { style: "currency", currency, maximumFractionDigits: digits } as const;
-    return (amount / 10 ** digits).toLocaleString(undefined, options);
+    return (amount / 10 ** digits).toLocaleString(locale, options);
 }
 
 export function count(value: number): string {
-    return value.toLocaleString();
+    return value.toLocaleString(locale);
 }
 
 /** Formats a count with its noun, such as "2 units". */
@@ -29,7 +36,7 @@ export function plural(value: number, noun: string): string {
 }
 
 export function dateTime(time: string | number): string {
-    return new Date(time).toLocaleString(undefined, { dateStyle: "medium", timeStyle: "short" });
+    return new Date(time).toLocaleString(locale, { dateStyle: "medium", timeStyle: "short" });
 }
 
 /** Turns an API value such as `sold_out` into "Sold out". */

@@ -1,13 +1,15 @@
-// Below the step: who the buyer is, and their other orders and waitlists.
+// Below the step: who the buyer is, their other orders and waitlists, and who the seller is.
 
 import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { Button, Field } from "../shared/controls";
-import { count, label } from "../shared/format";
+import { count } from "../shared/format";
 import type { Buyer } from "./buyer";
 import { setTestIdentity, signOut } from "./identity";
+import { t } from "./messages";
 import { Form } from "./parts";
 import { sale } from "./sale";
+import { selection } from "./selection";
 
 export function Account({ buyer }: { buyer: Buyer }): JSX.Element {
     const { name, token } = buyer.identity;
@@ -27,7 +29,7 @@ export function Account({ buyer }: { buyer: Buyer }): JSX.Element {
         <footer class="account">
             {isEditing ? (
                 <Form onSubmit={submit}>
-                    <Field label="Test buyer" hint="Any id without spaces. Each id is a separate buyer.">
+                    <Field label={t("account.test_buyer")} hint={t("account.test_hint")}>
                         {(attributes) => (
                             <input
                                 {...attributes}
@@ -38,18 +40,18 @@ export function Account({ buyer }: { buyer: Buyer }): JSX.Element {
                             />
                         )}
                     </Field>
-                    <Button type="submit">Switch buyer</Button>
+                    <Button type="submit">{t("account.switch")}</Button>
                 </Form>
             ) : (
                 <p>
-                    {token ? "Signed in as" : "Test buyer"} <b>{name}</b> ·{" "}
+                    {token ? t("account.signed_in") : t("account.test_buyer")} <b>{name}</b> ·{" "}
                     <button
                         type="button"
                         class="link"
                         ref={button}
                         onClick={() => (token ? signOut() : setEditing(true))}
                     >
-                        {token ? "Sign out" : "Change buyer"}
+                        {token ? t("account.sign_out") : t("account.change")}
                     </button>
                 </p>
             )}
@@ -66,23 +68,54 @@ export function History({ buyer, shownId }: { buyer: Buyer; shownId?: string }):
     if (waiting.length + buyer.orders.length === 0) return null;
     return (
         <section class="history">
-            <h2>In this sale</h2>
+            <h2>{t("account.history")}</h2>
             <ul>
                 {waiting.map(({ product_id, position }) => (
                     <li key={product_id}>
                         {name(product_id)}
-                        <span class="muted">On the waitlist{position && `, place ${count(position)}`}</span>
+                        <span class="muted">
+                            {position
+                                ? t("account.waitlisted_at", { position: count(position) })
+                                : t("account.waitlisted")}
+                        </span>
                     </li>
                 ))}
                 {buyer.orders.map(({ id, product_id, quantity, status }) => (
                     <li key={id}>
                         {count(quantity)} × {name(product_id)}
                         <span class="muted">
-                            {label(status)} · <code>{id}</code>
+                            {t(`order.status.${status}`)} ·{" "}
+                            <button type="button" class="link" onClick={() => selection.showOrder(id)}>
+                                <code>{id}</code>
+                            </button>
                         </span>
                     </li>
                 ))}
             </ul>
         </section>
     );
+}
+
+export function Legal(): JSX.Element | null {
+    const { seller, terms_url, privacy_url, withdrawal_url } = sale.shop ?? {};
+    const urls = [
+        ["legal.terms", terms_url],
+        ["legal.privacy", privacy_url],
+        ["legal.withdrawal", withdrawal_url],
+    ] as const;
+    const links = urls.flatMap(([key, url]) =>
+        url ? (
+            <a key={key} href={url} target="_blank" rel="noreferrer">
+                {t(key)}
+            </a>
+        ) : (
+            []
+        ),
+    );
+    return seller || links.length > 0 ? (
+        <div class="legal footnote">
+            {links.length > 0 && <p class="links">{links}</p>}
+            {seller && <p>{seller}</p>}
+        </div>
+    ) : null;
 }

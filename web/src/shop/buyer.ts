@@ -1,11 +1,18 @@
 // The buyer's actions. Each is safe to repeat, from any tab.
 
-import { type Attempt, type Card, type Contact, FlashsaleError, type Reservation } from "@flashsale/client";
+import {
+    type Attempt,
+    type Card,
+    type Contact,
+    FlashsaleError,
+    type Order,
+    type Reservation,
+} from "@flashsale/client";
 import { BuyerState, isActive, REPLICA_LAG_MS, SAVED_IDS_MAX } from "./buyer-state";
 import { now } from "./clock";
 import { explain, hasCode, optional } from "./errors";
 import { sale } from "./sale";
-import { loadDraft, storeDraft } from "./storage";
+import { type Details, loadDraft, storeDraft } from "./storage";
 import { notify } from "./updates";
 
 export class Buyer extends BuyerState {
@@ -14,7 +21,7 @@ export class Buyer extends BuyerState {
     /** Why the last action failed. */
     error: string | null = null;
     /** The contact details as typed. They stay in this tab, also after a reload. */
-    readonly contact: Contact = loadDraft(this.identity.id);
+    readonly contact: Details = loadDraft(this.identity.id);
     private progressAtError?: string;
 
     private async act(kind: NonNullable<Buyer["busy"]>, action: () => Promise<unknown>): Promise<boolean> {
@@ -39,6 +46,15 @@ export class Buyer extends BuyerState {
             sale.poller.wake();
             notify();
         }
+    }
+
+    /** Whether the page may promise this buyer such a mail. */
+    getsMail(kind: string): boolean {
+        return (
+            this.identity.id.startsWith("email:") &&
+            !!sale.page?.email_sign_in &&
+            sale.page.mails.includes(kind)
+        );
     }
 
     private get progress(): string {
@@ -85,7 +101,7 @@ export class Buyer extends BuyerState {
         this.learn(await this.client.reservations.retrieve(id));
     }
 
-    type(name: keyof Contact, value: string): void {
+    type(name: keyof Details, value: string): void {
         this.contact[name] = value;
         storeDraft({ buyerId: this.identity.id, contact: this.contact });
         notify();
@@ -137,6 +153,13 @@ export class Buyer extends BuyerState {
                 this.client.reservations.abandonPayment(id, { idempotencyKey }),
             );
             if (reservation) this.learn(reservation);
+        });
+    }
+
+    requestWithdrawal({ id }: Order): Promise<boolean> {
+        return this.act("give-up", async () => {
+            const order = await this.client.orders.requestWithdrawal(id);
+            this.orders = this.orders.map((other) => (other.id === id ? order : other));
         });
     }
 

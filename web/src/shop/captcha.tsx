@@ -3,6 +3,7 @@
 import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { Button, Notice } from "../shared/controls";
+import { t } from "./messages";
 import { sale } from "./sale";
 import { loadScript } from "./scripts";
 import { notify } from "./updates";
@@ -75,15 +76,11 @@ function Check({ challenge }: { challenge: Challenge }): JSX.Element {
         <div class="overlay" onKeyDown={(event) => event.key === "Escape" && challenge.cancel()}>
             <div class="card stack" role="dialog" aria-labelledby="captcha-title">
                 <h2 id="captcha-title" tabIndex={-1} ref={heading}>
-                    Confirm that you are human
+                    {t("captcha.title")}
                 </h2>
-                {hasFailed && (
-                    <Notice tone="danger">
-                        The check did not work. Turn off any content blocker for this page and try again.
-                    </Notice>
-                )}
+                {hasFailed && <Notice tone="danger">{t("captcha.failed")}</Notice>}
                 <div class="captcha" ref={container} />
-                <Button onClick={challenge.cancel}>Cancel</Button>
+                <Button onClick={challenge.cancel}>{t("page.cancel")}</Button>
             </div>
         </div>
     );

@@ -1,8 +1,7 @@
-// The buyer's identity: a JWT from the shop's link, or a test identity on a local cluster.
+// The buyer's identity: a token from a sign-in by email or from a link, or a test identity on a local cluster.
 
-import type { Contact } from "@flashsale/client";
 import { now } from "./clock";
-import { load, store, storeDraft, watch } from "./storage";
+import { type Details, load, store, storeDraft, watch } from "./storage";
 import { notify } from "./updates";
 
 export type Identity = {
@@ -11,7 +10,7 @@ export type Identity = {
     name: string;
     token?: string;
     /** The contact details that the token has. */
-    contact?: Contact;
+    contact?: Details;
 };
 
 /** The page's address without parameters, to which the bank sends the buyer back. */
@@ -19,6 +18,19 @@ export const PAGE_URL = location.origin + location.pathname;
 
 /** Why the buyer has to sign in again. */
 export let signInProblem: "expired" | "rejected" | undefined;
+
+/** The `ID.SECRET` from the link in a sign-in mail, until the buyer uses it. */
+export let signInLink: string | null = null;
+
+export function endLink(): void {
+    signInLink = null;
+    notify();
+}
+
+export function signIn(token: string): void {
+    store("token", token);
+    endLink();
+}
 
 /** Returns `url` with the given query parameters and `return_to`, which keeps those of the shop's link. */
 export function handOverUrl(url: string, parameters: Record<string, string> = {}): string {
@@ -34,9 +46,13 @@ export function handOverUrl(url: string, parameters: Record<string, string> = {}
 /** Takes tokens from the URL's fragment, and follows changes of identity in other tabs. */
 export function watchIdentity(): void {
     const takeToken = () => {
-        const token = new URLSearchParams(location.hash.slice(1)).get("token")?.trim();
-        if (token === undefined) return;
+        const fragment = new URLSearchParams(location.hash.slice(1));
+        const [token, link] = [fragment.get("token")?.trim(), fragment.get("sign_in")];
+        if (token === undefined && link === null) return;
         history.replaceState(history.state, "", location.pathname + location.search);
+        signInLink = link;
+        notify();
+        if (token === undefined) return;
         // An old link must not replace the buyer's newer token.
         const [stored, linked] = [claims(load<string>("token") ?? ""), claims(token)];
         if (stored.sub === linked.sub && Number(stored.exp) > Number(linked.exp)) return;
@@ -73,7 +89,10 @@ export function tokenIdentity(): Identity | null {
     signInProblem = undefined;
     const id = String(sub);
     const text = (claim: unknown) => (typeof claim === "string" ? claim : undefined);
-    const contact = { email: text(email), name: text(name) };
+    const contact = {
+        email: token.startsWith("fs1.") ? id.replace("email:", "") : text(email),
+        name: text(name),
+    };
     return { id, token, contact, name: contact.email ?? contact.name ?? id };
 }
 

@@ -1,4 +1,4 @@
-// The hosted sale page, /shop/{group}. It selects the step from the state of the sale and of the buyer.
+// The hosted sale page, /shop/{group}, and the front page. It selects the step from the state of the sale and of the buyer.
 
 import "../shared/base.css";
 import "./shop.css";
@@ -8,16 +8,20 @@ import "./summary.css";
 import { type JSX, render } from "preact";
 import { useEffect, useMemo } from "preact/hooks";
 import { Button } from "../shared/controls";
-import { Account, History } from "./account";
+import { Account, History, Legal } from "./account";
 import { Buyer } from "./buyer";
 import { Captcha, isChallenged } from "./captcha";
-import { signInProblem, testIdentity, tokenIdentity, watchIdentity } from "./identity";
-import { SignInLink, Step } from "./parts";
+import { signInLink, signInProblem, testIdentity, tokenIdentity, watchIdentity } from "./identity";
+import { t } from "./messages";
+import { Step } from "./parts";
+import { FrontPage } from "./front-page";
 import { type Item, sale } from "./sale";
 import { selection } from "./selection";
+import { FinishSignIn, SignIn } from "./sign-in";
 import { Checkout, Outcome } from "./steps/checkout";
 import { Choose } from "./steps/choose";
 import { Draw } from "./steps/draw";
+import { OrderDetails } from "./steps/order";
 import { Queue } from "./steps/queue";
 import { Brand, Order, Product } from "./summary";
 import { useUpdates } from "./updates";
@@ -51,7 +55,7 @@ function useBuyer(): Buyer | null {
 
 function Skeleton(): JSX.Element {
     return (
-        <div class="stack loading" role="img" aria-label="Loading">
+        <div class="stack loading" role="img" aria-label={t("page.loading")}>
             <div class="skeleton" />
             <div class="skeleton" />
             <div class="skeleton tall" />
@@ -62,28 +66,16 @@ function Skeleton(): JSX.Element {
 /** The step of a buyer who has no reservation to look at. */
 function Browse({ buyer, item }: { buyer: Buyer | null; item: Item | undefined }): JSX.Element {
     if (!buyer && signInProblem) {
-        const cause =
-            signInProblem === "expired" ? "Your session has expired." : "We could not verify your sign-in.";
         return (
-            <Step
-                icon="lock"
-                title="Sign in again"
-                lead={`${cause} Any place or reservation that you have is kept while you sign in.`}
-            >
-                <SignInLink>Sign in</SignInLink>
+            <Step icon="lock" title={t("sign_in.again")} lead={t(`sign_in.${signInProblem}`)}>
+                <SignIn label="sign_in.button" />
             </Step>
         );
     }
     if (buyer?.pending && buyer.busy !== "continue") {
-        return (
-            <Step
-                icon="spinner"
-                title="Checking your order"
-                lead="This can take a moment. Your order will not be placed twice."
-            />
-        );
+        return <Step icon="spinner" title={t("choose.checking.title")} lead={t("choose.checking.lead")} />;
     }
-    if (!item) return <Step icon="info" title="The sale has ended" lead="Thank you for your interest." />;
+    if (!item) return <Step icon="info" title={t("choose.ended.title")} lead={t("choose.ended.lead")} />;
     if (sale.mode === "queue") return <Queue buyer={buyer} item={item} />;
     if (sale.mode === "draw" && sale.draw) return <Draw buyer={buyer} item={item} draw={sale.draw} />;
     return <Choose buyer={buyer} item={item} />;
@@ -92,28 +84,16 @@ function Browse({ buyer, item }: { buyer: Buyer | null; item: Item | undefined }
 function Unavailable({ canSignIn }: { canSignIn: boolean }): JSX.Element {
     return (
         <main class="unavailable">
-            <h1 class="visually-hidden">Sale</h1>
+            <h1 class="visually-hidden">{t("page.sale")}</h1>
             {sale.isMissing ? (
-                <Step
-                    icon="bag"
-                    title="We can’t find this sale"
-                    lead="It may have ended, or the link may be incomplete. Check the link, or return to the shop."
-                >
-                    {canSignIn && <SignInLink>Sign in to see your order</SignInLink>}
+                <Step icon="bag" title={t("page.missing.title")} lead={t("page.missing.lead")}>
+                    {canSignIn && <SignIn label="sign_in.to_see_order" />}
                 </Step>
             ) : sale.poller.backoff.isBusy ? (
-                <Step
-                    icon="people"
-                    title="The sale is very busy"
-                    lead="This page keeps trying, so there is no need to reload it. You keep any place that you have."
-                />
+                <Step icon="people" title={t("page.busy.title")} lead={t("page.busy.lead")} />
             ) : (
-                <Step
-                    icon="info"
-                    title="We can’t load this sale"
-                    lead="Check your connection. This page keeps trying, and you keep any place that you have."
-                >
-                    <Button onClick={() => sale.poller.wake()}>Try again now</Button>
+                <Step icon="info" title={t("page.offline.title")} lead={t("page.offline.lead")}>
+                    <Button onClick={() => sale.poller.wake()}>{t("page.retry")}</Button>
                 </Step>
             )}
         </main>
@@ -126,11 +106,19 @@ function App(): JSX.Element {
     const failing = [sale.poller.backoff, buyer?.poller.backoff, buyer?.backoff].find(
         (backoff) => backoff && backoff.failures >= FAILURES_TO_REPORT,
     );
-    const reservation = buyer?.current;
+    if (sale.frontPage) return <FrontPage page={sale.frontPage} />;
+
+    const { orderId } = selection;
+    const order = buyer?.orders.find(({ id }) => id === orderId);
+    const reservation = orderId ? null : buyer?.current;
     const cannotLoad = !sale.page && (failing || sale.poller.backoff.isBusy);
-    const mayHaveOrder = buyer && (!buyer.isLoaded || !!reservation || buyer.orders.length > 0);
+    const mayHaveOrder =
+        (sale.page && (orderId ?? signInLink)) ||
+        (buyer && (!buyer.isLoaded || !!reservation || buyer.orders.length > 0));
     if (sale.isMissing ? !mayHaveOrder : cannotLoad)
-        return <Unavailable canSignIn={!buyer && !!sale.page?.shop.login_url} />;
+        return (
+            <Unavailable canSignIn={!buyer && !!(sale.page?.shop.login_url ?? sale.page?.email_sign_in)} />
+        );
 
     const isLoaded = sale.page && (!buyer || buyer.isLoaded);
     const item = isLoaded ? selection.item(buyer) : undefined;
@@ -141,7 +129,19 @@ function App(): JSX.Element {
                 <div class="summary">
                     {sale.page && <Brand />}
                     {reservation ? (
-                        <Order buyer={buyer} reservation={reservation} />
+                        <Order
+                            purchase={reservation}
+                            isPaid={
+                                reservation.status === "paid" &&
+                                !buyer?.uncapturedId &&
+                                buyer?.order?.status !== "cancelled"
+                            }
+                        />
+                    ) : order ? (
+                        <Order
+                            purchase={order}
+                            isPaid={order.capture === "captured" || order.capture === "external"}
+                        />
                     ) : (
                         item && <Product item={item} />
                     )}
@@ -150,20 +150,25 @@ function App(): JSX.Element {
                 <div class="steps">
                     {!isLoaded ? (
                         <Skeleton />
+                    ) : signInLink ? (
+                        <FinishSignIn link={signInLink} />
+                    ) : orderId ? (
+                        <OrderDetails buyer={buyer} order={order} />
                     ) : buyer && reservation ? (
                         <Current key={reservation.id} buyer={buyer} reservation={reservation} />
                     ) : (
                         <Browse buyer={buyer} item={item} />
                     )}
-                    {buyer && !reservation && <History buyer={buyer} shownId={item?.id} />}
+                    {buyer && !reservation && !order && <History buyer={buyer} shownId={item?.id} />}
                     {buyer && <Account buyer={buyer} />}
+                    <Legal />
                 </div>
             </main>
             <div class="connection" role="status">
                 {failing && (
                     <p>
                         <span class="spinner" />
-                        {failing.isBusy ? "The sale is very busy." : "Reconnecting."} Your progress is saved.
+                        {t(failing.isBusy ? "page.saved_busy" : "page.saved_offline")}
                     </p>
                 )}
             </div>

@@ -6,7 +6,7 @@ import { Button, Notice, type Tone } from "../shared/controls";
 import { dateTime } from "../shared/format";
 import type { Buyer } from "./buyer";
 import { until } from "./clock";
-import { handOverUrl } from "./identity";
+import { type Key, t } from "./messages";
 import { sale } from "./sale";
 
 const ICONS = {
@@ -47,7 +47,7 @@ export function Step({ title, icon, tone, lead, buyer, children }: StepProps): J
     const heading = useRef<HTMLHeadingElement>(null);
     useLayoutEffect(() => {
         // The title of a background tab tells the buyer when their turn has come.
-        document.title = [title, sale.page?.shop.name].filter(Boolean).join(" · ");
+        document.title = [title, sale.shop?.name].filter(Boolean).join(" · ");
         // The first step leaves the focus at the top of the page. So does browsing through the variants.
         const isBrowsing = document.activeElement?.closest(".variants");
         if (shownTitle !== undefined && shownTitle !== title && !isBrowsing) heading.current?.focus();
@@ -82,22 +82,22 @@ function remaining(time: string): [number, number, number, number] {
 const pad = (value: number) => String(value).padStart(2, "0");
 
 /** A large countdown. Screen readers get the date instead of the digits. */
-export function Countdown({ label, to }: { label: string; to: string }): JSX.Element {
+export function Countdown({ label, to }: { label: Key; to: string }): JSX.Element {
     const values = remaining(to);
-    const units = ["days", "hours", "min", "sec"].map((unit, index) => (
-        <span key={unit}>
-            <b>{pad(values[index] ?? 0)}</b>
-            {unit}
-        </span>
-    ));
+    const units = (["time.days", "time.hours", "time.minutes", "time.seconds"] as const).map(
+        (unit, index) => (
+            <span key={unit}>
+                <b>{pad(values[index] ?? 0)}</b>
+                {t(unit)}
+            </span>
+        ),
+    );
     return (
         <div class="panel">
             <div class="countdown number" aria-hidden="true">
                 {units.slice(values[0] ? 0 : 1)}
             </div>
-            <p class="muted">
-                {label} {dateTime(to)}
-            </p>
+            <p class="muted">{t(label, { time: dateTime(to) })}</p>
         </div>
     );
 }
@@ -106,7 +106,7 @@ export function Countdown({ label, to }: { label: string; to: string }): JSX.Ele
 export function Timer({ label, to }: { label: string; to: string }): JSX.Element {
     const [days, hours, minutes, seconds] = remaining(to);
     const isEnding = until(to) < 60_000;
-    const long = days ? `${days} d ${hours} h` : `${hours} h ${minutes} min`;
+    const long = days ? t("time.days_left", { days, hours }) : t("time.hours_left", { hours, minutes });
     return (
         <p class="timer" data-tone={isEnding ? "warning" : undefined}>
             <Icon name="clock" />
@@ -115,7 +115,7 @@ export function Timer({ label, to }: { label: string; to: string }): JSX.Element
                 {days || hours ? long : `${minutes}:${pad(seconds)}`}
             </b>
             <span class="visually-hidden" role="status">
-                {isEnding && "Less than a minute left"}
+                {isEnding && t("time.last_minute")}
             </span>
         </p>
     );
@@ -154,21 +154,10 @@ export function Message({ text }: { text?: string | null }): JSX.Element | null 
     return text ? <Notice tone="info">{text}</Notice> : null;
 }
 
-export function SignInLink({ children }: { children: ComponentChildren }): JSX.Element {
-    const url = sale.page?.shop.login_url;
-    return url ? (
-        <a class="button primary" href={handOverUrl(url)}>
-            {children}
-        </a>
-    ) : (
-        <Notice>To take part, sign in at the shop and follow its link to this sale.</Notice>
-    );
-}
-
-type GiveUpProps = { buyer: Buyer; label: string; warning: string; action: () => unknown };
+type GiveUpProps = { buyer: Buyer; label: string; confirm?: string; warning: string; action: () => unknown };
 
 /** An action that loses a place or a hold, and therefore asks first. */
-export function GiveUp({ buyer, label, warning, action }: GiveUpProps): JSX.Element {
+export function GiveUp({ buyer, label, confirm = label, warning, action }: GiveUpProps): JSX.Element {
     const [isAsking, setAsking] = useState<boolean>();
     const element = useRef<HTMLDivElement>(null);
     useEffect(() => {
@@ -177,9 +166,9 @@ export function GiveUp({ buyer, label, warning, action }: GiveUpProps): JSX.Elem
     return isAsking ? (
         <div class="question" role="group" aria-label={warning} ref={element}>
             <p>{warning}</p>
-            <Button onClick={() => setAsking(false)}>Keep it</Button>
+            <Button onClick={() => setAsking(false)}>{t("page.keep")}</Button>
             <Button variant="danger" busy={buyer.busy === "give-up"} onClick={action}>
-                {label}
+                {confirm}
             </Button>
         </div>
     ) : (

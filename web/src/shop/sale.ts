@@ -3,6 +3,7 @@
 import {
     type Draw,
     Flashsale,
+    type FrontPage,
     type Product,
     type QueueStatus,
     type Shop,
@@ -11,6 +12,7 @@ import {
 } from "@flashsale/client";
 import { observe, until } from "./clock";
 import { hasCode, optional } from "./errors";
+import { setMessages } from "./messages";
 import { applyColor } from "./theme";
 import { Backoff, jitter, onResume, Poller, pollMsNear, SLOW_POLL_MS } from "./updates";
 import { variants } from "./variants";
@@ -27,8 +29,20 @@ export type Item = ShopProduct & {
 /** A poll is not retried by the client, because its `Poller` repeats it. */
 export const POLL = { maxRetries: 0, timeout: 8000 };
 
+/** During a rolling upgrade, an older node may answer, which knows no settings. */
+function settings(page: Partial<Shop> | null): Shop["sale"] | undefined {
+    return page?.sale;
+}
+
+function applySettings(page: Shop | FrontPage): void {
+    if (page.shop.color) applyColor(page.shop.color);
+    setMessages(page);
+}
+
 class Sale {
-    readonly group = location.pathname.split("/").findLast(Boolean) ?? "";
+    /** Empty on the front page. */
+    readonly group = location.pathname.split("/")[2] ?? "";
+    frontPage: FrontPage | null = null;
     page: Shop | null = null;
     isMissing = false;
     mode: ShopStock["mode"] = "open";
@@ -48,6 +62,19 @@ class Sale {
     start(): void {
         this.poller.wake();
         onResume(() => this.poller.wake());
+    }
+
+    get shop(): Shop["shop"] | undefined {
+        return (this.page ?? this.frontPage)?.shop;
+    }
+
+    get settings(): Shop["sale"] | undefined {
+        return settings(this.page);
+    }
+
+    /** The group's settings, if they have shipping, pickup or tax. */
+    get rates(): Shop["sale"] | undefined {
+        return this.settings?.currency ? this.settings : undefined;
     }
 
     get items(): Item[] {
@@ -81,6 +108,11 @@ class Sale {
     }
 
     private async poll(): Promise<number> {
+        if (!this.group) {
+            this.frontPage = await this.client.shop.frontPage();
+            applySettings(this.frontPage);
+            return jitter(SLOW_POLL_MS);
+        }
         try {
             await this.read();
             this.isMissing = false;
@@ -91,7 +123,7 @@ class Sale {
                 if (!hasCode(error, "not_found", "invalid_request")) throw error;
                 return null;
             });
-            if (this.page?.shop.color) applyColor(this.page.shop.color);
+            if (this.page) applySettings(this.page);
             this.stock.clear();
             this.isMissing = true;
         }
@@ -113,7 +145,7 @@ class Sale {
                 .sort()
                 .join();
         const [page = known, queue, draw] = await Promise.all([
-            revisions(known) === revisions(stock)
+            revisions(known) === revisions(stock) && settings(known)?.revision === stock.sale_revision
                 ? known
                 : this.refetch.run(() => client.shop.retrieve(group)),
             stock.mode === "queue" ? client.queue.status(group) : null,
@@ -121,7 +153,7 @@ class Sale {
         ]);
         if (page !== this.page) {
             this.products = variants(page.products);
-            if (page.shop.color) applyColor(page.shop.color);
+            applySettings(page);
         }
         Object.assign(this, { page, queue, draw, mode: stock.mode });
         this.stock = new Map(stock.products.map((product) => [product.id, product]));

@@ -17,6 +17,14 @@ function bestOf(items: Item[]): Item | undefined {
 
 export const selection = {
     quantity: 1,
+    /** The order that the page shows instead of the sale. */
+    orderId: new URLSearchParams(location.search).get("order"),
+
+    showOrder(id: string | null): void {
+        selection.orderId = id;
+        history.replaceState(history.state, "", id ? `?order=${id}` : location.pathname);
+        notify();
+    },
 
     select(id: string): void {
         productId = id;

@@ -8,7 +8,10 @@ import type { Contact } from "@flashsale/client";
 const PREFIX = "flashsale:";
 const DRAFT_KEY = `${PREFIX}contact`;
 
-type Draft = { buyerId: string; contact: Contact };
+/** Contact details as they are typed. */
+export type Details = Partial<Record<Exclude<keyof Contact, "accept_terms">, string>>;
+
+type Draft = { buyerId: string; contact: Details };
 
 function fallback(): Record<string, unknown> {
     return (history.state as Record<string, unknown> | null) ?? {};
@@ -42,7 +45,7 @@ function storeShared(name: string, value: unknown): boolean {
 }
 
 /** Returns what the buyer with this id has typed in this tab. */
-export function loadDraft(buyerId: string): Contact {
+export function loadDraft(buyerId: string): Details {
     try {
         const draft = JSON.parse(sessionStorage.getItem(DRAFT_KEY) ?? "null") as Draft | null;
         return draft?.buyerId === buyerId ? draft.contact : {};

@@ -4,8 +4,8 @@ import type { Reservation } from "@flashsale/client";
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { Badge } from "../shared/controls";
-import { count, dateTime, label, money } from "../shared/format";
-import type { Buyer } from "./buyer";
+import { count, dateTime, money } from "../shared/format";
+import { language, t } from "./messages";
 import { Icon } from "./parts";
 import { type Item, sale } from "./sale";
 
@@ -13,13 +13,13 @@ const LOW_STOCK = 10;
 const SHORT_DESCRIPTION = 240;
 
 /** An image that is replaced if it is missing or does not load. */
-function Picture(props: { url?: string | null; class: string; fallback: JSX.Element }): JSX.Element {
+export function Picture(props: { url?: string | null; class: string; fallback: JSX.Element }): JSX.Element {
     const [failedUrl, setFailedUrl] = useState<string | null>();
     if (!props.url || props.url === failedUrl) return props.fallback;
     return <img class={props.class} src={props.url} alt="" onError={() => setFailedUrl(props.url)} />;
 }
 
-function Bag(props: { class: string }): JSX.Element {
+export function Bag(props: { class: string }): JSX.Element {
     return (
         <span class={props.class}>
             <Icon name="bag" />
@@ -28,24 +28,28 @@ function Bag(props: { class: string }): JSX.Element {
 }
 
 export function Brand(): JSX.Element {
-    const { name, logo_url } = sale.page?.shop ?? {};
+    const { name, logo_url } = sale.shop ?? {};
     return (
         <p class="brand">
             <Picture class="logo" url={logo_url} fallback={<Bag class="mark" />} />
             <span>{name ?? (logo_url ? "" : "Sale")}</span>
-            {sale.page?.payment_form === "test_cards" && <Badge tone="warning">Test mode</Badge>}
+            {sale.page?.payment_form === "test_cards" && <Badge tone="warning">{t("page.test_mode")}</Badge>}
         </p>
     );
 }
 
 function Stock({ item }: { item: Item }): JSX.Element {
     const { status, available } = item;
-    if (status === "closed") return <Badge>Sale ended</Badge>;
-    if (sale.mode === "draw") return <Badge tone="info">Sold by draw</Badge>;
-    if (status === "sold_out") return <Badge>Sold out</Badge>;
-    if (status === "paused") return <Badge>Paused</Badge>;
-    if (status === "scheduled") return <Badge tone="info">Coming soon</Badge>;
-    return <Badge tone={available > LOW_STOCK ? "success" : "warning"}>{count(available)} left</Badge>;
+    if (status === "closed") return <Badge>{t("product.ended")}</Badge>;
+    if (sale.mode === "draw") return <Badge tone="info">{t("product.by_draw")}</Badge>;
+    if (status === "sold_out") return <Badge>{t("product.sold_out")}</Badge>;
+    if (status === "paused") return <Badge>{t("product.paused")}</Badge>;
+    if (status === "scheduled") return <Badge tone="info">{t("product.soon")}</Badge>;
+    return (
+        <Badge tone={available > LOW_STOCK ? "success" : "warning"}>
+            {t("product.left", { count: count(available) })}
+        </Badge>
+    );
 }
 
 function Description({ text }: { text: string }): JSX.Element {
@@ -53,73 +57,122 @@ function Description({ text }: { text: string }): JSX.Element {
     if (text.length <= SHORT_DESCRIPTION) return paragraph;
     return (
         <details>
-            <summary>Description</summary>
+            <summary>{t("product.description")}</summary>
             {paragraph}
         </details>
     );
 }
 
+/** Says what the price includes, and what shipping costs. */
+function priceTerms(currency: string): string {
+    if (!sale.rates) return "";
+    const { tax_included, shipping, free_shipping_from, pickup } = sale.rates;
+    const amounts = Object.values(shipping);
+    const [lowest, highest] = [Math.min(...amounts), Math.max(...amounts)];
+    const terms = [
+        tax_included !== null && t(tax_included ? "product.tax_included" : "product.tax_added"),
+        highest === 0 && t("product.free_shipping"),
+        highest > 0 &&
+            t(lowest === highest ? "product.shipping" : "product.shipping_from", {
+                price: money(lowest, currency),
+            }),
+        highest > 0 &&
+            free_shipping_from !== null &&
+            t("product.free_shipping_from", { price: money(free_shipping_from, currency) }),
+        pickup && t(amounts.length > 0 ? "product.pickup" : "product.pickup_only"),
+    ];
+    return terms.filter(Boolean).join(" · ");
+}
+
 export function Product({ item }: { item: Item }): JSX.Element {
     const limit = Math.min(item.max_per_buyer, item.max_per_buyer_in_group ?? Infinity);
     const notes = [
-        limit <= LOW_STOCK && `Limit ${limit} per customer`,
-        item.closes_at && item.status !== "closed" && `Ends ${dateTime(item.closes_at)}`,
+        limit <= LOW_STOCK && t("product.limit", { count: limit }),
+        item.closes_at && item.status !== "closed" && t("product.ends", { time: dateTime(item.closes_at) }),
     ];
+    const { title, description, image_url } = sale.settings ?? {};
+    const text = [...new Set([description, item.description])].filter(Boolean).join("\n\n");
+    const terms = item.payment === "none" ? "" : priceTerms(item.price.currency);
     return (
         <div class="product stack">
             <div>
-                <h1>{item.title}</h1>
+                <h1>{title ?? item.title}</h1>
+                {title && title !== item.title && <p class="muted">{item.title}</p>}
                 <p class="amount number">
-                    {item.price.amount ? money(item.price.amount, item.price.currency) : "Free"}
+                    {item.price.amount ? money(item.price.amount, item.price.currency) : t("product.free")}
                 </p>
                 <p class="notes muted">
                     <Stock item={item} />
                     {notes.filter(Boolean).join(" · ")}
                 </p>
+                {terms && <p class="notes muted">{terms}</p>}
             </div>
-            <Picture class="photo" url={item.image_url} fallback={<Bag class="placeholder" />} />
-            {item.description && <Description text={item.description} />}
+            <Picture class="photo" url={item.image_url ?? image_url} fallback={<Bag class="placeholder" />} />
+            {text && <Description text={text} />}
         </div>
     );
 }
 
-export function Order({ buyer, reservation }: { buyer: Buyer; reservation: Reservation }): JSX.Element {
-    const { amount, currency, quantity, status, product_id } = reservation;
-    const item = sale.reserved(product_id);
-    const charges = reservation.charges ?? [];
-    const subtotal = charges.reduce((rest, charge) => rest - charge.amount, amount);
-    const isCollected = !buyer.uncapturedId && buyer.order?.status !== "cancelled";
-    const isPaid = status === "paid" && isCollected && item?.payment !== "none";
+/** A reservation or an order. */
+type Purchase = Pick<Reservation, "amount" | "currency" | "quantity" | "product_id" | "charges">;
+type PurchaseProps = { purchase: Purchase; isPaid?: boolean };
+
+export function Totals({ purchase, isPaid }: PurchaseProps): JSX.Element {
+    const { amount, currency, charges } = purchase;
+    const item = sale.reserved(purchase.product_id);
     const row = (name: string, value: string, key: string | number = name) => (
         <div key={key}>
             <dt>{name}</dt>
             <dd>{value}</dd>
         </div>
     );
+    const isPending = !charges && !isPaid && (item?.require_charges || sale.rates);
+    return (
+        <dl class="totals number">
+            {charges?.map(({ type, amount, rate, included_amount }, index) => {
+                const tax = included_amount ? "charge.tax_included" : "charge.tax_added";
+                const name =
+                    rate === undefined
+                        ? t(`charge.${type}`)
+                        : t(tax, { rate: rate.toLocaleString(language, { maximumFractionDigits: 4 }) });
+                return row(name, money(included_amount || amount, currency), index);
+            })}
+            {isPending && row(t("charge.pending"), t("charge.to_be_added"))}
+            {row(
+                t(isPaid && item?.payment !== "none" ? "order.total_paid" : "order.total"),
+                money(amount, currency),
+            )}
+        </dl>
+    );
+}
+
+export function Order({ purchase, isPaid }: PurchaseProps): JSX.Element {
+    const { amount, currency, quantity, product_id } = purchase;
+    const item = sale.reserved(product_id);
+    const subtotal = (purchase.charges ?? []).reduce((rest, charge) => rest - charge.amount, amount);
     return (
         <div class="order stack">
             <div>
-                <h1>Your order</h1>
+                <h1>{t("order.title")}</h1>
                 <p class="amount number">{money(amount, currency)}</p>
             </div>
             <div class="line">
-                <Picture class="thumbnail" url={item?.image_url} fallback={<Bag class="thumbnail" />} />
+                <Picture
+                    class="thumbnail"
+                    url={item?.image_url ?? sale.settings?.image_url}
+                    fallback={<Bag class="thumbnail" />}
+                />
                 <p>
                     <b>{item?.name ?? product_id}</b>
                     <span class="muted">
-                        Quantity {count(quantity)}
-                        {quantity > 1 && ` · ${money(subtotal / quantity, currency)} each`}
+                        {t("order.quantity", { count: count(quantity) })}
+                        {quantity > 1 &&
+                            ` · ${t("order.each", { price: money(subtotal / quantity, currency) })}`}
                     </span>
                 </p>
                 <span class="number">{money(subtotal, currency)}</span>
             </div>
-            <dl class="totals number">
-                {charges.map((charge, index) =>
-                    row(label(charge.type), money(charge.amount, currency), index),
-                )}
-                {item?.require_charges && !reservation.charges && row("Shipping and taxes", "To be added")}
-                {row(isPaid ? "Total paid" : "Total", money(amount, currency))}
-            </dl>
+            <Totals purchase={purchase} isPaid={isPaid} />
         </div>
     );
 }

@@ -12,6 +12,7 @@ mod production_overhead;
 mod refusal_cpu_time;
 mod restart;
 mod scale_out;
+mod sign_in;
 mod summary_table;
 
 use std::path::Path;
@@ -52,6 +53,8 @@ pub(crate) enum Scenario {
     History(history::Options),
     /// Measures how scheduled backups affect holds per second, and their memory by the size of the archive.
     Backups(history::backups::Options),
+    /// Measures the CPU time of a token from a sign-in by email, and how bulk mail delays a code.
+    SignIn(sign_in::Options),
     #[command(flatten)]
     ScaleOut(scale_out::Scenario),
     /// Runs the scenarios from `attempts` to `restart` and prints their ratios as one Markdown table.
@@ -85,6 +88,7 @@ pub(crate) fn run(scenario: &Scenario, binary: &Path) -> ExitCode {
         Scenario::Backups(options) => {
             current_thread_runtime().block_on(history::backups::run(options, binary))
         }
+        Scenario::SignIn(options) => current_thread_runtime().block_on(sign_in::run(options, binary)),
         Scenario::ScaleOut(scenario) => scale_out::run(scenario, binary),
         Scenario::Table(options) => return summary_table::run(options),
         Scenario::Train(options) => pgo_training::run(options, binary),

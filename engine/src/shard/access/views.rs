@@ -41,6 +41,12 @@ impl Shard {
         Ok(self.entry_view(self.access.entry(self.find_named_entry(name, buyer)?)))
     }
 
+    /// Returns whether the buyer has an admission that did not come from their turn in the queue.
+    pub fn is_admitted_by_operator(&self, name: &AccessListName, buyer: &BuyerId) -> bool {
+        let entry = self.find_named_entry(name, buyer).map(|slot| self.access.entry(slot));
+        entry.is_ok_and(|entry| entry.status == EntryStatus::Admitted && !entry.has_admission_slot())
+    }
+
     /// Returns the tasks that the leader must do: seeding a queue's shuffle or advancing a draw. Does not
     /// allocate if there are no tasks.
     pub fn access_tasks(&self) -> Vec<AccessTask> {

@@ -3,11 +3,12 @@
 use super::{
     abandon_checkout, abandon_payment, adjust_stock, archive_orders, cancel, change_product_group,
     change_status, checkout, confirm, edit_reservation, erase_buyer, event_consumers, init_shard,
-    lane_transfer, pay, provider_event, purchase, put_product, refund, report_payment_task, reserve,
-    return_units, set_cas_value, stock_lanes, sync_order_payment, upgrade_state_machine,
+    lane_transfer, pay, provider_event, purchase, put_product, refund, report_payment_task,
+    request_withdrawal, reserve, return_units, set_cas_value, stock_lanes, sync_order_payment,
+    upgrade_state_machine,
 };
 use crate::shard::context::{ApplyContext, HandlerResult};
-use crate::shard::{access, recovery};
+use crate::shard::{access, recovery, sale_settings, sign_in};
 use crate::types::command::{Command, StatusChange};
 
 /// Executes or refuses a command. A refusal changes nothing, with one exception: a product whose stock
@@ -61,5 +62,8 @@ pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &Command) -> Ha
         Command::Access(command) => access::run_command(ctx, command),
         Command::SetCasRegister(cas_value) => set_cas_value::run(ctx, cas_value),
         Command::ResumeShard => recovery::resume(ctx),
+        Command::SetSale(command) => sale_settings::set(ctx, command),
+        Command::RequestWithdrawal(order, buyer) => request_withdrawal::run(ctx, *order, buyer.as_ref()),
+        Command::SignIn(command) => sign_in::run(ctx, command),
     }
 }

@@ -1,14 +1,16 @@
 //! Changes the quantity, metadata, deadline or charges of a hold. The unit price stays, and a refused edit
-//! leaves the hold as it was.
+//! leaves the hold as it was. Unless the shop has set charges, each edit applies the group's rates again.
 
 use super::reservation_checks;
+use crate::codec::OmittedIfDefault;
 use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult};
-use crate::state::optional_fields::{Annotations, OriginalHold, ReservationEdits};
+use crate::state::optional_fields::{Annotations, ReservationEdits, SaleRecord};
 use crate::state::reservation::Reservation;
 use crate::state::stock::StockCounter;
 use crate::state::{InvariantViolation, StorageSlot};
 use crate::types::limits::{BUYER_EDITS_MAX, EXTRA_CHARGES_MAX, QUANTITY_MAX};
+use crate::types::sale::{AddressProblem, Quote};
 use crate::types::view::ReservationStatus;
 use crate::types::{
     ConflictingStatus, EditReservation, ExtraChargeLine, InvalidField, PaymentMode, Refusal, UnixMillis,
@@ -34,7 +36,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &EditReservation) -> Hand
     ctx.check_status(hold_slot, &[ReservationStatus::Held])?;
     // Once the shop has set charges, the buyer cannot edit the hold, because the charges were computed from
     // its current quantity and address.
-    if command.is_from_buyer && hold.annotations.charges().is_some() {
+    if command.is_from_buyer && shop_charges(hold).is_some() {
         return Err(Refusal::Conflict(ConflictingStatus::ChargesSet));
     }
     if command.is_from_buyer && hold.annotations.buyer_edit_count() >= BUYER_EDITS_MAX {
@@ -82,41 +84,50 @@ fn build_edited_hold(
     command: &EditReservation,
 ) -> Result<Reservation, Refusal> {
     let quantity = command.quantity.unwrap_or(hold.quantity);
-    let charges = command.charges.as_ref().map_or(hold.annotations.charges(), Option::as_deref);
-    let amount = total_amount(shard, hold, command, quantity, charges)?;
+    let original = hold.to_original();
+    let subtotal =
+        (original.amount / u64::from(original.quantity.max(1))).saturating_mul(u64::from(quantity));
+    let old_metadata = hold.annotations.metadata();
+    let metadata =
+        command.metadata.as_ref().map_or(Ok(old_metadata.clone()), |patch| patch.apply(&old_metadata));
+    let quote = match shard.quote(hold.product_slot, subtotal, metadata.as_ref().unwrap_or(&old_metadata)) {
+        Some(Err(AddressProblem::Missing)) => None,
+        quote => quote.transpose()?,
+    };
+    let (charges, tax) = match (command.charges.as_ref().map_or(shop_charges(hold), Option::as_deref), quote)
+    {
+        (None, Some(Quote { charges, tax })) => (Some(charges), Some(tax)),
+        (charges, _) => (charges.map(<[_]>::to_vec), None),
+    };
+    let amount = total_amount(shard, hold, command, subtotal, charges.as_deref())?;
     let hold_ms = command
         .expires_at
         .map_or(Ok(hold.hold_ms), |expires_at| hold_duration_ms(shard, hold, expires_at))?;
-    let old_metadata = hold.annotations.metadata();
-    let metadata = match &command.metadata {
-        Some(patch) => patch.apply(&old_metadata).map_err(|_| Refusal::Invalid(InvalidField::Metadata))?,
-        None => old_metadata.clone(),
+    let metadata = metadata.map_err(|_| Refusal::Invalid(InvalidField::Metadata))?;
+    let edits = ReservationEdits {
+        sale: OmittedIfDefault(SaleRecord { tax, ..SaleRecord::default() }),
+        charges,
+        original: Some(original),
+        buyer_edit_count: hold.annotations.buyer_edit_count() + u8::from(command.is_from_buyer),
     };
-    let original = hold.original_hold().cloned().unwrap_or(OriginalHold {
-        quantity: hold.quantity,
-        amount: hold.amount,
-        hold_ms: hold.hold_ms,
-        metadata: old_metadata,
-    });
-    let buyer_edit_count = hold.annotations.buyer_edit_count() + u8::from(command.is_from_buyer);
-    let edits =
-        ReservationEdits { buyer_edit_count, charges: charges.map(<[_]>::to_vec), original: Some(original) };
     let annotations = Annotations::new(hold.annotations.reference().cloned(), metadata, edits);
     Ok(Reservation { quantity, amount, hold_ms, annotations, ..*hold })
 }
 
-/// Returns the total for `quantity` units at the hold's unit price, plus `charges`.
+/// Returns the hold's charges, unless the group's rates determined them.
+fn shop_charges(hold: &Reservation) -> Option<&[ExtraChargeLine]> {
+    hold.annotations.charges().filter(|_| hold.annotations.sale().tax.is_none())
+}
+
+/// Returns `subtotal` plus `charges`.
 fn total_amount(
     shard: &Shard,
     hold: &Reservation,
     command: &EditReservation,
-    quantity: u32,
+    subtotal: u64,
     charges: Option<&[ExtraChargeLine]>,
 ) -> Result<u64, Refusal> {
-    let original = hold.before_edits();
-    let unit_price = original.amount / u64::from(original.quantity.max(1));
-    let subtotal = i64::try_from(unit_price.saturating_mul(u64::from(quantity))).unwrap_or(i64::MAX);
-    let total = subtotal.saturating_add(ExtraChargeLine::sum(charges));
+    let total = i64::try_from(subtotal).unwrap_or(i64::MAX).saturating_add(ExtraChargeLine::sum(charges));
     let is_paid_by_provider =
         shard.products.at(hold.product_slot).terms.payment_mode == PaymentMode::Provider;
     let amount_limits = command.provider_limits.filter(|_| is_paid_by_provider);
@@ -139,6 +150,7 @@ fn hold_duration_ms(shard: &Shard, hold: &Reservation, expires_at: UnixMillis) -
 fn has_changes(hold: &Reservation, edited: &Reservation) -> bool {
     (hold.quantity, hold.hold_ms) != (edited.quantity, edited.hold_ms)
         || hold.annotations.charges() != edited.annotations.charges()
+        || hold.annotations.sale() != edited.annotations.sale()
         || hold.annotations.metadata() != edited.annotations.metadata()
 }
 

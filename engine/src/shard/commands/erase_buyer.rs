@@ -25,6 +25,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, buyer: &BuyerId) -> HandlerResult 
     let hash_key = shard.hash_key.ok_or(Refusal::NotReady)?;
     redact_stored_results(shard, buyer);
     shard.erase_entries(buyer);
+    shard.erase_sign_ins(buyer);
     if let Some(buyer_slot) = shard.buyers.find(hashing::hash_text(&hash_key, buyer), buyer) {
         let placeholder_slot = shard.buyers.find_or_add(&hash_key, &BuyerId::erased());
         // Hold an extra reference to both buyers while the reservations, orders and idempotency records move.

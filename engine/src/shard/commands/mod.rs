@@ -24,6 +24,7 @@ mod purchase;
 mod put_product;
 mod refund;
 mod report_payment_task;
+mod request_withdrawal;
 pub(super) mod reservation_checks;
 pub(super) mod reserve;
 mod return_units;

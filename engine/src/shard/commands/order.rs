@@ -4,6 +4,7 @@ use crate::shard::Shard;
 use crate::shard::context::ApplyContext;
 use crate::state::StorageSlot;
 use crate::state::order::{Order, ProviderPayment};
+use crate::types::sale::{AddressProblem, CardHash};
 use crate::types::view::{OrderStatus, ReservationStatus};
 use crate::types::{ConflictingStatus, OrderId, PaymentMode, PaymentReference, Refusal};
 
@@ -30,13 +31,20 @@ pub(super) fn check_external_payment(shard: &Shard, slot: StorageSlot) -> Result
     Ok(())
 }
 
-/// Refuses to start a payment if the product requires charges and the merchant has not set them on the
-/// reservation.
+/// Refuses to start a payment if the product or its group's rates require charges, and the reservation has
+/// none. The merchant's own charges replace the rates, but not the list of countries served.
 pub(super) fn check_required_extra_charges_set(shard: &Shard, slot: StorageSlot) -> Result<(), Refusal> {
     let hold = shard.reservations.at(slot);
-    let is_required = hold.status == ReservationStatus::Held
-        && shard.products.at(hold.product_slot).details.require_charges;
-    if is_required && hold.annotations.charges().is_none() {
+    if hold.status != ReservationStatus::Held || hold.annotations.sale().tax.is_some() {
+        return Ok(());
+    }
+    let has_charges = hold.annotations.charges().is_some();
+    // A hold from before the rates were set needs an edit, so that the buyer sees its new total.
+    if shard.quote(hold.product_slot, 0, &hold.annotations.metadata()).transpose()?.is_some() && !has_charges
+    {
+        return Err(AddressProblem::Missing.into());
+    }
+    if shard.products.at(hold.product_slot).details.require_charges && !has_charges {
         return Err(Refusal::Conflict(ConflictingStatus::ChargesRequired));
     }
     Ok(())
@@ -46,8 +54,8 @@ pub(in crate::shard) enum OrderPayment {
     Free,
     /// The merchant collected the payment itself.
     External(PaymentReference),
-    /// The payment provider collects the payment.
-    Provider(Box<ProviderPayment>),
+    /// The payment provider collects the payment, from this card if it counts against a limit.
+    Provider(Box<ProviderPayment>, Option<CardHash>),
 }
 
 /// Creates the order for a `Held` or `Paying` reservation and marks the reservation `Paid`. The caller must
@@ -58,17 +66,23 @@ pub(in crate::shard) fn create(
     id: OrderId,
     payment: OrderPayment,
 ) {
+    let reservation = ctx.shard.reservations.at(slot);
+    let mut annotations = reservation.annotations.for_order();
     let (payment_reference, provider_payment) = match payment {
         OrderPayment::Free => (None, None),
         OrderPayment::External(payment_reference) => (Some(payment_reference), None),
-        OrderPayment::Provider(provider_payment_details) => (None, Some(provider_payment_details)),
+        OrderPayment::Provider(payment, card) => {
+            if card.is_some() {
+                annotations.change_sale(|sale| sale.card = card);
+            }
+            (None, Some(payment))
+        }
     };
-    let reservation = ctx.shard.reservations.at(slot);
     let order = Order {
         id,
         reservation: reservation.id,
         sku: ctx.shard.products.at(reservation.product_slot).details.sku.clone(),
-        annotations: reservation.annotations.for_order(),
+        annotations,
         payment_reference,
         created_at: ctx.now(),
         amount: reservation.amount,

@@ -52,6 +52,7 @@ fn create(ctx: &mut ApplyContext<'_>, command: &PutProduct, options: SaveOptions
         return Err(Refusal::RevisionMismatch { revision: 0 });
     }
     check_lane_conflicts(ctx.shard, command, options)?;
+    ctx.shard.check_terms_fit_sale(&command.product, &command.terms)?;
     let hash_key = ctx.shard.hash_key.ok_or(Refusal::NotReady)?;
     let now = ctx.now();
     let details = options.details.cloned().unwrap_or_default();
@@ -79,6 +80,7 @@ fn update(
         return product_edit::refuse_with_status_conflict(ctx, slot);
     }
     check_lane_conflicts(ctx.shard, command, options)?;
+    ctx.shard.check_terms_fit_sale(&command.product, &command.terms)?;
     let draw_terms = |terms: &SaleTerms| (terms.price, terms.max_per_buyer, terms.max_per_buyer_in_group);
     if draw_terms(old) != draw_terms(new) {
         ctx.shard.check_no_draw_in_progress(slot)?;

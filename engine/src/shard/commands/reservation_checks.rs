@@ -7,7 +7,10 @@ use crate::state::product::Product;
 use crate::state::{StorageSlot, hashing};
 use crate::types::command::{ReservationAttempt, Reserve};
 use crate::types::limits::{LISTED_HOLDS_MAX, QUANTITY_MAX};
-use crate::types::{BuyerId, ConflictingStatus, InvalidField, PaymentMode, Refusal, ReservationId};
+use crate::types::sale::AddressProblem;
+use crate::types::{
+    BuyerId, ConflictingStatus, ExtraChargeLine, InvalidField, PaymentMode, Refusal, ReservationId,
+};
 
 /// The keyed hash of a buyer's id, and the index of the buyer's record if the shard already stores one.
 #[derive(Clone, Copy)]
@@ -60,7 +63,7 @@ pub(in crate::shard) fn find_product(
     Ok(slot)
 }
 
-/// Runs the checks that come after [`find_product`]: admission by a queue or draw, sale status, buyer
+/// Runs the checks that come after [`find_product`]: address, total, admission by a queue or draw, sale status, buyer
 /// limits, stock and conflicts.
 pub(in crate::shard) fn check_reservable(
     shard: &Shard,
@@ -69,15 +72,21 @@ pub(in crate::shard) fn check_reservable(
     buyer: BuyerLookup,
 ) -> Result<Availability, Refusal> {
     let quantity = attempt.reserve.quantity;
+    let terms = &shard.products.at(product).terms;
+    let subtotal = terms.price.amount.saturating_mul(u64::from(quantity));
+    let is_free = terms.payment_mode == PaymentMode::None;
+    // A hold can get its address later.
+    let quote = match shard.quote(product, subtotal, &attempt.reserve.metadata) {
+        Some(Err(AddressProblem::Missing)) if !is_free && !attempt.has_payment_params => None,
+        quote => quote.transpose()?,
+    };
     if let Some(expected) = attempt.expected_amount {
-        check_expected_amount(
-            expected,
-            shard.products.at(product).terms.price.amount.saturating_mul(u64::from(quantity)),
-        )?;
+        let charges = quote.as_ref().filter(|_| !is_free).map(|quote| &quote.charges[..]);
+        check_expected_amount(expected, subtotal.saturating_add_signed(ExtraChargeLine::sum(charges)))?;
     }
     let (allowance, group_allowance) =
         check_can_take_units(shard, product, (&attempt.reserve.buyer, buyer.slot), quantity)?;
-    check_conflicts(shard, attempt, product)?;
+    check_conflicts(shard, attempt, product, quote.is_some())?;
     let group = group_allowance.map(|_| shard.purchase_limit_key(product).group);
     let claim = UncommittedStockClaim::new(quantity, product, group, buyer.hash);
     Ok(Availability {
@@ -206,6 +215,7 @@ fn check_conflicts(
     shard: &Shard,
     attempt: &ReservationAttempt<'_>,
     product: StorageSlot,
+    has_charges: bool,
 ) -> Result<(), Refusal> {
     let command = attempt.reserve;
     let product = shard.products.at(product);
@@ -220,6 +230,7 @@ fn check_conflicts(
     if attempt.has_payment_params
         && product.terms.payment_mode == PaymentMode::Provider
         && product.details.require_charges
+        && !has_charges
     {
         return Err(Refusal::Conflict(ConflictingStatus::ChargesRequired));
     }

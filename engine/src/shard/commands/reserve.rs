@@ -4,14 +4,17 @@ use super::order::{self, OrderPayment};
 use super::reservation_checks::{self, BuyerLookup};
 use crate::codec::OmittedIfDefault;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
-use crate::state::optional_fields::{Annotations, ReservationEdits};
+use crate::state::optional_fields::{Annotations, ReservationEdits, SaleRecord};
 use crate::state::reservation::Reservation;
 use crate::state::stock::StockCounter;
 use crate::state::{NO_SLOT, StorageSlot};
 use crate::types::command::{ReservationAttempt, Reserve};
 use crate::types::idempotency::keyed_hash;
+use crate::types::sale::Quote;
 use crate::types::view::ReservationStatus;
-use crate::types::{BuyerId, CommandSuccess, DurationMillis, OrderId, PaymentMode, Refusal, ReservationId};
+use crate::types::{
+    BuyerId, CommandSuccess, DurationMillis, ExtraChargeLine, OrderId, PaymentMode, Refusal, ReservationId,
+};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Reserve) -> HandlerResult {
     let (product_slot, buyer_lookup) = check_request(ctx, &ReservationAttempt::from(command))?;
@@ -22,7 +25,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Reserve) -> HandlerResul
     let expires_at = ctx.shard.reservations.at(slot).expires_at();
     ctx.shard.timers.arm(expires_at, slot);
     ctx.emit_reservation_event(slot);
-    Ok((CommandSuccess::Reserved(command.reservation), IdempotencyTarget::Reservation(slot)))
+    Ok(ctx.result_for_hold_retries(slot, CommandSuccess::Reserved(command.reservation)))
 }
 
 /// Checks a reservation request and its idempotency key. Returns the product's storage index and the buyer.
@@ -116,7 +119,7 @@ pub(super) fn insert_reservation(
     let buyer_slot = buyer_lookup.slot.unwrap_or_else(|| shard.buyers.add(buyer_lookup.hash, &command.buyer));
     let terms = &shard.products.at(product_slot).terms;
     let price = terms.price;
-    let reservation = Reservation {
+    let mut reservation = Reservation {
         id: command.reservation,
         sequence_or_purge_time: shard.event_sequence + 1,
         created_at: shard.now,
@@ -135,9 +138,27 @@ pub(super) fn insert_reservation(
         currency: price.currency,
         status: ReservationStatus::Held,
     };
+    if target_counter == StockCounter::Held
+        && let Some(Ok(quote)) = shard.quote(product_slot, reservation.amount, &command.metadata)
+    {
+        add_charges(&mut reservation, quote);
+    }
     let usage_key = shard.purchase_limit_key(product_slot);
     let slot = shard.add_reservation(reservation);
     shard.buyers.add_units(buyer_slot, usage_key, command.quantity);
     shard.buyers.link_live_reservation(buyer_slot, usage_key, slot);
     Ok(slot)
+}
+
+/// Adds the charges as an edit would, because later edits derive the unit price from the original amount.
+fn add_charges(hold: &mut Reservation, Quote { charges, tax }: Quote) {
+    let (original, metadata) = (hold.to_original(), hold.annotations.metadata());
+    hold.amount = hold.amount.saturating_add_signed(ExtraChargeLine::sum(Some(&charges)));
+    let edits = ReservationEdits {
+        sale: OmittedIfDefault(SaleRecord { tax: Some(tax), ..SaleRecord::default() }),
+        charges: Some(charges),
+        original: Some(original),
+        buyer_edit_count: 0,
+    };
+    hold.annotations = Annotations::new(hold.annotations.reference().cloned(), metadata, edits);
 }

@@ -7,8 +7,9 @@ use crate::shard::context::ApplyContext;
 use crate::state::StorageSlot;
 use crate::state::order::ProviderPayment;
 use crate::state::saga::PaymentStage;
+use crate::types::sale::{CARD_LIMIT_CODE, CardHash};
 use crate::types::view::{CaptureStatus, PaymentError};
-use crate::types::{OrderId, UnixMillis};
+use crate::types::{OrderId, ProviderErrorCode, UnixMillis};
 
 impl ApplyContext<'_> {
     pub(super) fn on_authorized(
@@ -16,6 +17,7 @@ impl ApplyContext<'_> {
         reservation_slot: StorageSlot,
         attempt_number: u8,
         capture_before: Option<UnixMillis>,
+        card: Option<&CardHash>,
     ) -> TransitionResult {
         let payment = self.payment_attempt(reservation_slot, attempt_number)?;
         let has_intent = payment.intent.is_some();
@@ -24,7 +26,19 @@ impl ApplyContext<'_> {
                 self.change_payment_attempt(reservation_slot, attempt_number, |payment| {
                     payment.capture_before = capture_before
                 });
-                self.place_order(reservation_slot, attempt_number, PaymentStage::Authorized, 0);
+                let product = self.shard.reservations.at(reservation_slot).product_slot;
+                match card.and_then(|card| self.shard.card_usage(product, card)) {
+                    Some((_, true)) => {
+                        self.change_payment_attempt(reservation_slot, attempt_number, |payment| {
+                            let code = ProviderErrorCode::new(CARD_LIMIT_CODE).expect("valid error code");
+                            payment.fail(PaymentStage::Cancelling, PaymentError::Declined(code));
+                        })
+                    }
+                    usage => {
+                        let card = usage.map(|(card, _)| card);
+                        self.place_order(reservation_slot, attempt_number, PaymentStage::Authorized, 0, card);
+                    }
+                }
             }
             PaymentStage::Authorized | PaymentStage::Cancelling | PaymentStage::Unsettled => {}
             PaymentStage::Declined | PaymentStage::Closed if has_intent => {
@@ -45,6 +59,7 @@ impl ApplyContext<'_> {
         attempt_number: u8,
         stage: PaymentStage,
         uncaptured_amount: u64,
+        card: Option<CardHash>,
     ) {
         let Some((order_id, mut provider_payment)) =
             self.order_id_and_provider_payment(reservation_slot, attempt_number)
@@ -65,7 +80,12 @@ impl ApplyContext<'_> {
             });
         }
         self.change_payment_attempt(reservation_slot, attempt_number, |payment| payment.set_stage(stage));
-        order::create(self, reservation_slot, order_id, OrderPayment::Provider(Box::new(provider_payment)));
+        order::create(
+            self,
+            reservation_slot,
+            order_id,
+            OrderPayment::Provider(Box::new(provider_payment), card),
+        );
     }
 
     fn try_sell_units(

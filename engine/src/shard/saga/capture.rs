@@ -27,7 +27,7 @@ impl ApplyContext<'_> {
         let has_intent = payment.intent.is_some();
         match payment.stage {
             PaymentStage::Created | PaymentStage::Processing | PaymentStage::RequiresAction(_) => {
-                self.place_order(slot, attempt, PaymentStage::Captured, uncaptured_amount);
+                self.place_order(slot, attempt, PaymentStage::Captured, uncaptured_amount, None);
                 // Someone captured the payment in the provider's dashboard, and may also have refunded it
                 // there before the order existed. Read the payment again to find such refunds.
                 let order = self.shard.reservations.at(slot).order_slot;

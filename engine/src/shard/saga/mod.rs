@@ -44,6 +44,9 @@
 //! In version 2, the buyer can also abandon an attempt that "requires action", which moves it to
 //! "cancelling".
 //!
+//! Version 3 adds `CardAuthorized`. It is `Authorized`, but moves the attempt to "cancelling" instead of placing
+//! the order if the card has reached its group's limit.
+//!
 //! While compensating, `CompensationCreated` records the provider's refund. `Compensated` then closes the
 //! attempt, and the reservation reverts if it is still `paying`. `CompensationFailed` starts another refund,
 //! even if the attempt was already closed. Every succeeded refund is polled for thirty more days, because it

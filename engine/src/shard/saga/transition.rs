@@ -71,7 +71,10 @@ impl ApplyContext<'_> {
                 self.on_authorization_pending(reservation_slot, attempt_number, PaymentStage::Processing)
             }
             ProviderResult::Authorized { capture_before } => {
-                self.on_authorized(reservation_slot, attempt_number, *capture_before)
+                self.on_authorized(reservation_slot, attempt_number, *capture_before, None)
+            }
+            ProviderResult::CardAuthorized { capture_before, card } => {
+                self.on_authorized(reservation_slot, attempt_number, *capture_before, Some(card))
             }
             ProviderResult::Cancelled => self.on_cancelled(reservation_slot, attempt_number),
             ProviderResult::Captured => self.on_captured(reservation_slot, attempt_number, None),

@@ -17,6 +17,8 @@
 //! A fourth test restores the shard from a backup at random points of all these sequences, mostly with a pause
 //! that the operator ends some steps later.
 //!
+//! Sale settings, withdrawals and sign-ins have small models of their own, in `sale`.
+//!
 //! Runs are deterministic. `MODEL_SEED=7` runs one seed, `MODEL_CASES=10000` sets the number of seeds, and
 //! both together run that many from the given seed. A failure prints its seed and a trace of the shrunk
 //! sequence. `FLASHSALE_FULL=1` selects a full run, which uses many more seeds and must reach the situations
@@ -35,6 +37,7 @@ mod replicas;
 mod required_coverage;
 mod reservation_edits;
 mod runner;
+mod sale;
 mod step_generators;
 mod step_resolution;
 mod steps;

@@ -60,6 +60,9 @@ fn format_success(success: &CommandSuccess) -> String {
         }
         CommandSuccess::Returned(view) => format!("{} returned in all", *view.order.returned_units),
         CommandSuccess::SyncRequested(view) => format!("sync of {} requested", order_name(view.id)),
+        CommandSuccess::Sale(_) | CommandSuccess::WithdrawalRequested(_) | CommandSuccess::SignIn(_) => {
+            format!("{success:?}")
+        }
         CommandSuccess::Access(view) => {
             let queue =
                 view.queue.as_ref().map(|queue| (queue.state, queue.waiting_count, queue.active_count));

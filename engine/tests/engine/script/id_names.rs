@@ -1,11 +1,11 @@
 //! Converts between ids and the short names that test scripts use for them: `r1` is a reservation, `o1` an
-//! order, `f1` a refund, `t1` a return and `a1` a stock adjustment. When the shard reserves units for a
+//! order, `f1` a refund, `t1` a return, `s1` a sign-in and `a1` a stock adjustment. When the shard reserves units for a
 //! waitlisted buyer or a draw winner, it generates the id itself. Such ids are numbered from 101, in order
 //! of appearance.
 
 use std::cell::RefCell;
 
-use engine::{AdjustmentId, OrderId, RefundId, ReservationId, ReturnId, ShardId};
+use engine::{AdjustmentId, OrderId, RefundId, ReservationId, ReturnId, ShardId, SignInId};
 
 /// The shard encoded in all ids.
 pub(crate) const SHARD: ShardId = ShardId(3);
@@ -58,3 +58,4 @@ define_id_name!(parse_order_id, order_name, OrderId, 'o');
 define_id_name!(parse_refund_id, refund_name, RefundId, 'f');
 define_id_name!(parse_return_id, return_name, ReturnId, 't');
 define_id_name!(parse_adjustment_id, adjustment_name, AdjustmentId, 'a');
+define_id_name!(parse_sign_in_id, sign_in_name, SignInId, 's');

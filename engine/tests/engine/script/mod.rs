@@ -10,6 +10,7 @@ mod payment_provider;
 mod print;
 mod reservation_edit;
 mod runner;
+mod sale;
 mod session;
 mod tokenizer;
 

@@ -14,7 +14,7 @@ use engine::{
 
 use super::archive::ArchiveStepRunner;
 use super::tokenizer::Tokenizer;
-use super::{access, id_names, payment_provider, reservation_edit};
+use super::{access, id_names, payment_provider, reservation_edit, sale};
 use crate::fixtures::{parse_valid, reserve_one_unit, sale_terms, usd};
 
 /// A parsed command and its options.
@@ -123,6 +123,18 @@ fn parse_command(verb: &str, words: &mut Tokenizer<'_>, shard: &Shard, now: Unix
         "advance-cursor" => Command::AdvanceProviderCursor(words.parse("an account"), words.parse_time()),
         "confirm" => Command::Confirm(parse_confirm(words)),
         "refund" => Command::Refund(parse_refund(words)),
+        "sale" => sale::parse_settings(words, shard),
+        "withdraw" => {
+            let (order, mut buyer) = (words.parse_order_id(), None);
+            while let Some(word) = words.next_word() {
+                match word {
+                    "by" => buyer = Some(words.parse("a buyer")),
+                    _ => words.parse_option(word),
+                }
+            }
+            Command::RequestWithdrawal(order, buyer)
+        }
+        "sign-in" => Command::SignIn(Box::new(sale::parse_sign_in(words))),
         _ => Command::Access(Box::new(
             access::parse_command(verb, words).unwrap_or_else(|| words.panic_expected("a known step")),
         )),

@@ -51,6 +51,9 @@ fn parse_provider_result(word: &str, words: &mut Tokenizer<'_>) -> Option<Provid
         "processing" => ProviderResult::Processing,
         "authorized" => ProviderResult::Authorized { capture_before: None },
         "authorized-until" => ProviderResult::Authorized { capture_before: Some(words.parse_time()) },
+        "authorized-card" => {
+            ProviderResult::CardAuthorized { capture_before: None, card: [words.parse("a number"); 16] }
+        }
         "declined" => ProviderResult::Declined(words.parse("a reason")),
         "cancelled" => ProviderResult::Cancelled,
         "captured" => ProviderResult::Captured,

@@ -4,6 +4,7 @@ use std::fmt::{Debug, Display};
 
 use engine::lane::{LaneTransfer, LaneTransferState, LaneView};
 use engine::saga::{IntentOptions, PaymentTask, PaymentTaskStep};
+use engine::sign_in::SignInConflict;
 use engine::snapshot::{CappedList, OpenAlarm, OpenAlarms, PaymentStats};
 use engine::view::{
     AlarmCounts, CaptureStatus, Dispute, OrderStatus, OrderView, PaymentError, PaymentView, ProductView,
@@ -14,7 +15,7 @@ use engine::{
     PaymentTotals, ProductAudit, Refusal, SalesStats, ShardResponse, Stock, UnixMillis, limits,
 };
 
-use super::{access, clock, id_names};
+use super::{access, clock, id_names, sale};
 
 pub(crate) fn format_response(response: &ShardResponse) -> String {
     match response {
@@ -53,6 +54,14 @@ pub(crate) fn format_response(response: &ShardResponse) -> String {
         }
         ShardResponse::Access(view) => access::format_access(view),
         ShardResponse::Entry(view) => access::format_entry(view),
+        ShardResponse::Sale(view) => sale::format_settings(view),
+        ShardResponse::Sales(views) => {
+            format!("[{}]", views.iter().map(sale::format_settings).collect::<Vec<_>>().join("; "))
+        }
+        ShardResponse::Orders(views) => {
+            format!("[{}]", views.iter().map(format_order).collect::<Vec<_>>().join("; "))
+        }
+        ShardResponse::SignIn(outcome) => sale::format_sign_in(outcome),
     }
 }
 
@@ -67,6 +76,7 @@ pub(crate) fn format_event(event: &Event) -> String {
             format!("{} of {}", format_dispute(&view.dispute), id_names::order_name(view.order.id))
         }
         EventPayload::Return(view) => format_unit_return(view),
+        EventPayload::Withdrawal(view) => format!("withdrawal from {}", format_order(view)),
         EventPayload::Erasure(buyer) => format!("erasure of {buyer}"),
         EventPayload::Access(event) => access::format_event(event),
     };
@@ -107,6 +117,7 @@ pub(crate) fn format_reservation(view: &ReservationView) -> String {
         format!("{} {status}: {} x {}", id_names::reservation_name(view.id), view.quantity, view.product);
     text.push_str(&format!(" for {} at {}", view.buyer, format_money(view.price)));
     text += &format_charges(view.charges.as_deref());
+    text += &format_optional(", ", view.tax.map(sale::format_tax));
     match (view.status, view.pay_by, view.order) {
         (ReservationStatus::Held, _, _) => {
             text.push_str(&format!(", until {}", clock::format_time(view.expires_at)))
@@ -271,6 +282,7 @@ pub(crate) fn format_order(view: &OrderView) -> String {
         format!("{} {status}: {} x {}", id_names::order_name(view.id), view.quantity, view.product);
     text.push_str(&format!(" for {} at {}", view.buyer, format_money(view.price)));
     text += &format_charges(view.charges.as_deref());
+    text += &format_optional(", ", view.tax.map(sale::format_tax));
     text += &format_optional(", payment ", view.payment.as_ref());
     match view.capture {
         CaptureStatus::External => {}
@@ -285,6 +297,8 @@ pub(crate) fn format_order(view: &OrderView) -> String {
         text.push_str(&format!(", {} returned", *view.returned_units));
     }
     text += &format_optional(", ", view.dispute.as_deref().map(format_dispute));
+    text +=
+        &format_optional(", withdrawal requested at ", view.withdrawal_requested_at.map(clock::format_time));
     if view.refunded_amount > 0 {
         text.push_str(&format!(", {} refunded", format_amount(view.refunded_amount)));
     }
@@ -384,6 +398,7 @@ fn format_conflict(conflict_state: &ConflictingStatus) -> String {
         | ConflictingStatus::BuyerIsWaiting
         | ConflictingStatus::LanesWithGroupLimit
         | ConflictingStatus::LanesWithWaitlist
+        | ConflictingStatus::LanesWithSaleSettings
         | ConflictingStatus::BuyerCountsAgainstLimit => {
             format!("conflict, {}", variant_to_words(conflict_state))
         }
@@ -393,6 +408,12 @@ fn format_conflict(conflict_state: &ConflictingStatus) -> String {
         ConflictingStatus::Access(conflict) => {
             format!("conflict, {}", access::format_conflict(*conflict))
         }
+        ConflictingStatus::SaleCurrency(currency) => format!("conflict, the rates are in {currency}"),
+        ConflictingStatus::Address(problem) => format!("conflict, address: {}", variant_to_words(problem)),
+        ConflictingStatus::SignIn(SignInConflict::AddressLimit(until)) => {
+            format!("conflict, address limit until {}", clock::format_time(*until))
+        }
+        ConflictingStatus::SignIn(conflict) => format!("conflict, {}", variant_to_words(conflict)),
         ConflictingStatus::CapturePending(_) => "conflict, the capture is pending".into(),
         ConflictingStatus::NoProviderPayment(_) => "conflict, the order has no provider payment".into(),
     }
@@ -459,7 +480,7 @@ fn format_money(money: Money) -> String {
     format!("{} {}", format_amount(money.amount), money.currency)
 }
 
-fn format_amount(minor_units: u64) -> String {
+pub(crate) fn format_amount(minor_units: u64) -> String {
     format!("{}.{:02}", minor_units / 100, minor_units % 100)
 }
 

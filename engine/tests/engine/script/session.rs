@@ -12,7 +12,7 @@ use super::archive::{ArchiveStepRunner, lines_or_fallback};
 use super::id_names::SHARD;
 use super::parse::{self, ParsedCommand};
 use super::tokenizer::Tokenizer;
-use super::{access, clock, id_names, print};
+use super::{access, clock, id_names, print, sale};
 use crate::fixtures::{
     ApplyOutput, INIT_SHARD, apply_batch, reload_from_snapshot, snapshot_contains, take_decoded_events,
 };
@@ -161,6 +161,14 @@ impl ScriptSession {
                 .map_or(vec!["no lane".into()], print::format_stock_lane),
             "access" => vec![self.format_query_result(&Query::Access(words.parse("a group")))],
             "entry" => vec![self.format_query_result(&access::parse_entry_query(words))],
+            "settings" => vec![self.format_query_result(&Query::Sale(words.parse("a group")))],
+            "listed-sales" => vec![self.format_query_result(&Query::ListedSales)],
+            "withdrawals" => vec![self.format_query_result(&Query::Withdrawals {
+                limit: words.parse("a page size"),
+                after: words.next_word().and_then(id_names::parse_order_id),
+            })],
+            "revocation" => vec![self.format_query_result(&Query::SignInRevocation)],
+            "unmailed" => lines_or_fallback(sale::format_unmailed(shard, self.now), "none"),
             "leader-tasks" => lines_or_fallback(access::format_leader_tasks(shard), "none"),
             "draw" => {
                 let snapshot = shard.draw_snapshot(&words.parse("a group"));

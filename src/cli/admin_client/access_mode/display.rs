@@ -14,6 +14,7 @@ pub(super) struct AccessModeResponse {
     /// The latest draw. The server still reports it after the group has switched to another mode.
     draw: Option<DrawDetails>,
     waitlisted: u64,
+    mail_warning: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -72,12 +73,13 @@ pub(super) struct DrawDetails {
 type LabeledLine = (&'static str, Option<String>);
 
 pub(super) fn format_access_mode(
-    AccessModeResponse { group, mode, queue, draw, waitlisted }: AccessModeResponse,
+    AccessModeResponse { group, mode, queue, draw, waitlisted, mail_warning }: AccessModeResponse,
 ) -> String {
     let mut lines =
         vec![("group", Some(group)), ("mode", Some(mode)), ("waitlisted", Some(waitlisted.to_string()))];
     lines.extend(queue.into_iter().flat_map(queue_lines));
     lines.extend(draw.into_iter().flat_map(draw_lines));
+    lines.push(("warning", mail_warning));
     render_lines(lines)
 }
 

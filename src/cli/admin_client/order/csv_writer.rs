@@ -35,6 +35,8 @@ const COLUMNS: [&str; 22] = [
     "dispute_status",
     "metadata",
 ];
+/// These follow the metadata columns, which keep the positions that they had in earlier releases.
+const LAST_COLUMNS: [&str; 3] = ["tax_rate", "included_tax_amount", "withdrawal_requested_at"];
 const METADATA_COLUMNS_MAX: usize = 100;
 /// Maximum number of distinct metadata keys that `MetadataKeyCounts` tracks at a time.
 const COUNTED_KEYS_MAX: usize = 5_000;
@@ -121,7 +123,9 @@ impl<W: Write> OrderCsvWriter<W> {
         // colliding with a column such as `sku`.
         let key_headings =
             order_writer.metadata_keys.iter().map(|key| escape_cell(&format!("metadata.{key}"), is_terminal));
-        order_writer.writer.write_record(COLUMNS.map(String::from).into_iter().chain(key_headings))?;
+        order_writer.writer.write_record(
+            COLUMNS.map(String::from).into_iter().chain(key_headings).chain(LAST_COLUMNS.map(String::from)),
+        )?;
         Ok(order_writer)
     }
 
@@ -167,8 +171,17 @@ impl<W: Write> OrderCsvWriter<W> {
         ];
         let metadata_cells =
             self.metadata_keys.iter().map(|key| metadata.get(key).map_or("", String::as_str));
-        let cells =
-            fixed_cells.into_iter().chain(metadata_cells).map(|text| escape_cell(text, self.is_terminal));
+        let tax = charges.iter().flatten().find_map(|charge| charge.rate.zip(charge.included_amount));
+        let last_cells: [&str; LAST_COLUMNS.len()] = [
+            &tax.map(|(rate, _)| rate.to_string()).unwrap_or_default(),
+            &format_major_units(tax.map_or(0, |(_, amount)| amount), &order.currency),
+            order.withdrawal_requested_at.as_deref().unwrap_or_default(),
+        ];
+        let cells = fixed_cells
+            .into_iter()
+            .chain(metadata_cells)
+            .chain(last_cells)
+            .map(|text| escape_cell(text, self.is_terminal));
         Ok(self.writer.write_record(cells)?)
     }
 
@@ -210,7 +223,7 @@ mod tests {
                 None,
             );
             order_writer.and_then(OrderCsvWriter::finish).expect("writes to memory");
-            assert!(out.ends_with(format!("\"metadata.{expected}\"\n").as_bytes()));
+            assert!(String::from_utf8_lossy(&out).contains(&format!("\"metadata.{expected}\",")));
         }
     }
 

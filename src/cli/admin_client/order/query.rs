@@ -37,6 +37,9 @@ pub(super) struct OrderCharge {
     pub(super) kind: String,
     /// In minor units (such as cents), and negative for a discount.
     pub(super) amount: i64,
+    /// The percentage of a tax from the group's rates.
+    pub(super) rate: Option<f64>,
+    pub(super) included_amount: Option<u64>,
 }
 
 #[derive(Deserialize)]

@@ -10,6 +10,7 @@ mod cluster_operator;
 mod hold_editor;
 mod payer;
 mod payment_dashboard;
+mod sale_settings;
 mod shop_operator;
 mod stock_lanes;
 mod support_staff;
@@ -55,6 +56,8 @@ impl ClientDriver {
             driver.spawn(&format!("buyer {number}"), |client| buyer::run(client, number));
         }
         driver.spawn("support", support_staff::run);
+        driver.spawn("sale settings", sale_settings::run_operator);
+        driver.spawn("sign-ins", sale_settings::sign_in);
         if let Some(provider) = driver.env.payment_provider.clone() {
             let webhook_sender = WebhookSender::new(driver.new_client("post"), Rc::clone(&provider));
             driver.runtime.spawn(Rc::clone(&webhook_sender).run());

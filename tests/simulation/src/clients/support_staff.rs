@@ -20,8 +20,8 @@ pub(super) async fn run(client: SimClient) {
     }
 }
 
-/// Sends up to three commands for `order`, each with some probability: return units, refund, and read the
-/// payment again from the provider. The return and the refund use `change_number` as their idempotency key.
+/// Sends up to four commands for `order`, each with some probability: return units, refund, read the payment
+/// again from the provider, and request a withdrawal. The return and the refund use `change_number` as their idempotency key.
 pub(super) async fn change_order(client: &SimClient, order: OrderId, change_number: u64) {
     if client.rng.percent_chance(35) {
         return_units(client, order, change_number).await;
@@ -31,6 +31,9 @@ pub(super) async fn change_order(client: &SimClient, order: OrderId, change_numb
     }
     if client.rng.percent_chance(10) {
         client.submit(order.shard(), Command::SyncOrder(order), None).await;
+    }
+    if client.rng.percent_chance(15) {
+        client.submit(order.shard(), Command::RequestWithdrawal(order, None), None).await;
     }
 }
 

@@ -12,7 +12,7 @@ use super::reference_shard::LogEntryEffects;
 
 /// Counters that must be incremented at least once per 50 runs. They cover replica placement, cluster changes,
 /// restores and stock lanes. A lane is one shard's share of a product's stock.
-const COMMON_COUNTERS: [&str; 20] = [
+const COMMON_COUNTERS: [&str; 23] = [
     "responses from nodes without a replica",
     "responses from gateways",
     "nodes added",
@@ -23,6 +23,9 @@ const COMMON_COUNTERS: [&str; 20] = [
     "upgrades from rules 2",
     "paused shards resumed",
     "holds expired by a resume",
+    "sale settings changed",
+    "sign-in commands",
+    "withdrawals requested",
     "lanes: purchases",
     "lanes: holds expired",
     "lanes: restocks",
@@ -76,6 +79,9 @@ fn counter_for_command(command: &Command, state_machine_version: u16) -> Option<
         Command::AbandonPayment(_) => "payments abandoned",
         Command::ReturnUnits(_) => "returns",
         Command::SyncOrder(_) => "syncs requested",
+        Command::SetSale(_) => "sale settings changed",
+        Command::SignIn(_) => "sign-in commands",
+        Command::RequestWithdrawal(..) => "withdrawals requested",
         Command::AdvanceProviderCursor(..) => "event polls with new events",
         Command::ReplayEvents(_) => "replays",
         Command::ArchiveOrders(_) => "archive files written",

@@ -12,6 +12,7 @@ pub(super) fn sample_reservation(number: u64, status: ReservationStatus) -> Rese
         product: "thing0.a".parse().expect("valid product id"),
         buyer: "ann".parse().expect("valid buyer id"),
         charges: Default::default(),
+        tax: Default::default(),
         quantity: 1,
         price: unit_price(),
         metadata: Default::default(),

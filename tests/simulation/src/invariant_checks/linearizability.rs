@@ -209,12 +209,14 @@ fn creation_index(reference: &ReferenceShard, op: &ShardOp) -> Option<Option<u64
             Command::AbandonPayment(abandon) => Some(reservation_creation_index(&abandon.reservation)),
             Command::Refund(refund) => Some(order_creation_index(&refund.order)),
             Command::ReturnUnits(units) => Some(order_creation_index(&units.order)),
-            Command::SyncOrder(id) => Some(order_creation_index(id)),
+            Command::SyncOrder(id) | Command::RequestWithdrawal(id, _) => Some(order_creation_index(id)),
             _ => None,
         },
         ShardOp::Query(Query::EventSequence | Query::ArchiveGeneration | Query::CanErase(_)) => None,
         ShardOp::Query(Query::Lane(_) | Query::LaneTerms(_) | Query::Recovery) => None,
         ShardOp::Query(Query::CasRegister | Query::Access(_) | Query::Entry(..)) => None,
+        ShardOp::Query(Query::Sale(_) | Query::ListedSales) => None,
+        ShardOp::Query(Query::Withdrawals { .. } | Query::SignInRevocation) => None,
     }
 }
 

@@ -28,5 +28,8 @@ fn view_reflects_edit(edit: &EditReservation, view: &ReservationView) -> bool {
         && expected_total == Some(view.price.amount)
         && edit.quantity.is_none_or(|quantity| quantity == view.quantity)
         && edit.expires_at.is_none_or(|expires_at| expires_at == view.expires_at)
-        && edit.charges.as_ref().is_none_or(|charges| *charges == *view.charges)
+        && edit.charges.as_ref().is_none_or(|charges| match view.tax.is_some() {
+            true => charges.is_none(),
+            false => *charges == *view.charges,
+        })
 }

@@ -1,5 +1,5 @@
 import { list, type List } from "../list.js";
-import type { RequestOptions } from "../options.js";
+import type { IdempotentOptions, RequestOptions } from "../options.js";
 import { type Transport, v1 } from "../transport.js";
 import type * as api from "../types.js";
 
@@ -25,6 +25,24 @@ export const buyers = (transport: Transport) => ({
             { method: "POST", path: v1`/buyers/erase`, body: { buyer_id: buyerId }, spansShards: true },
             options,
         ),
+});
+
+/** Sign-in by email, which `[auth.email]` enables. */
+export const signIn = (transport: Transport) => ({
+    /** Mails a code and a link. */
+    start: (body: api.SignInRequest, options?: IdempotentOptions): Promise<api.SignIn> =>
+        transport.send({ method: "POST", path: v1`/sign-in`, body, keyed: true, anonymous: true }, options),
+
+    /** Exchanges the code, or the secret in the link, for the buyer's token. */
+    verify: (body: api.SignInVerification, options?: IdempotentOptions): Promise<api.BuyerToken> =>
+        transport.send(
+            { method: "POST", path: v1`/sign-in/verify`, body, keyed: true, anonymous: true },
+            options,
+        ),
+
+    /** Invalidates every buyer's token. */
+    revokeAll: (options?: RequestOptions): Promise<api.SignInRevocation> =>
+        transport.send({ method: "POST", path: v1`/sign-in/revoke` }, options),
 });
 
 export const cluster = (transport: Transport) => ({

@@ -11,6 +11,14 @@ export const orders = (transport: Transport) => ({
     retrieve: (id: string, options?: RequestOptions): Promise<api.Order> =>
         transport.get(v1`/orders/${id}`, options),
 
+    /** Records the buyer's request to withdraw. It refunds nothing. */
+    requestWithdrawal: (id: string, options?: RequestOptions): Promise<api.Order> =>
+        transport.send({ method: "POST", path: v1`/orders/${id}/withdrawal` }, options),
+
+    /** Lists the orders with a request to withdraw, until they are refunded or returned. Oldest first. */
+    listWithdrawals: (query?: api.WithdrawalQuery, options?: RequestOptions): List<api.Order> =>
+        list(transport, v1`/withdrawals`, query, options),
+
     /** Makes the cluster read the order's captured amount, refunds and disputes from the provider. */
     sync: (id: string, options?: RequestOptions): Promise<api.Order> =>
         transport.send({ method: "POST", path: v1`/orders/${id}/sync` }, options),

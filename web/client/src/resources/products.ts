@@ -85,6 +85,14 @@ export const products = (transport: Transport) => ({
 });
 
 export const groups = (transport: Transport) => ({
+    /** Returns the group's settings, such as its title, shipping and tax. */
+    retrieve: (group: string, options?: RequestOptions): Promise<api.Group> =>
+        transport.get(v1`/groups/${group}`, options),
+
+    /** Changes the given settings. `shipping` and `tax_rates` are merged by country, and `null` clears a value. */
+    update: (group: string, body: api.GroupPatch, options?: RequestOptions): Promise<api.Group> =>
+        transport.send({ method: "PATCH", path: v1`/groups/${group}`, body }, options),
+
     /** Atomically pauses every product of the group. */
     pause: (group: string, options?: IdempotentOptions): Promise<api.GroupChange> =>
         transport.post(v1`/groups/${group}/pause`, undefined, options),
@@ -107,6 +115,10 @@ export const groups = (transport: Transport) => ({
 
 /** The public data of the sale page, which `[shop]` enables. */
 export const shop = (transport: Transport) => ({
+    /** Returns the sales that are `listed`. */
+    frontPage: (options?: RequestOptions): Promise<api.FrontPage> =>
+        transport.send({ method: "GET", path: v1`/shop`, anonymous: true }, options),
+
     retrieve: (group: string, options?: RequestOptions): Promise<api.Shop> =>
         transport.send({ method: "GET", path: v1`/shop/${group}`, anonymous: true }, options),
 

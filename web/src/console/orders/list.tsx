@@ -11,6 +11,7 @@ import {
     navigate,
     PagedTable,
     PageHeader,
+    Section,
     useLoad,
     usePages,
 } from "../kit";
@@ -56,6 +57,7 @@ export function OrderList({ filter }: { filter: Filter }): JSX.Element {
                     </DialogButton>
                 )}
             </PageHeader>
+            <Withdrawals />
             <SearchBar
                 label="Search orders"
                 placeholder="Reference, buyer, order or reservation id"
@@ -89,6 +91,34 @@ export function OrderList({ filter }: { filter: Filter }): JSX.Element {
                 rowKey={(order) => order.id}
                 rowHref={(order) => href(["orders", order.id])}
             />
+        </>
+    );
+}
+
+/** Shows the open requests to withdraw, if there are any. */
+function Withdrawals(): JSX.Element | null {
+    const pages = usePages("withdrawals", (after, signal) =>
+        client.orders.listWithdrawals({ after }, { signal }),
+    );
+    if (!pages.data?.data.length && !pages.previous) return null;
+    const requested: Column<Order> = {
+        header: "Requested",
+        cell: (order) => dateTime(order.withdrawal_requested_at ?? 0),
+        numeric: true,
+    };
+    return (
+        <>
+            <Section title="Open withdrawals">
+                <PagedTable
+                    label="Open withdrawals"
+                    pages={pages}
+                    empty={<p class="muted">No more withdrawals</p>}
+                    columns={[...COLUMNS.slice(0, 4), requested]}
+                    rowKey={(order) => order.id}
+                    rowHref={(order) => href(["orders", order.id])}
+                />
+            </Section>
+            <Section title="All orders">{null}</Section>
         </>
     );
 }

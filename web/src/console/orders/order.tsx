@@ -54,6 +54,7 @@ export function OrderBadges({ order }: { order: Order }): JSX.Element {
     return (
         <span>
             <StatusBadge status={status} /> {dispute?.open && <Badge tone="danger">Disputed</Badge>}
+            {order.withdrawal_requested_at && <Badge tone="warning">Withdrawal</Badge>}
             {dispute?.status === "lost" && <Badge tone="danger">Dispute lost</Badge>}
         </span>
     );
@@ -92,6 +93,11 @@ function OrderDetails({ order, refunds }: { order: Order; refunds: Refund[] }): 
                 <Notice tone="danger">
                     The payment could not be captured, so the order is cancelled and its units are back on
                     sale. Do not ship it.
+                </Notice>
+            )}
+            {order.withdrawal_requested_at && (
+                <Notice tone="warning">
+                    The buyer asked to withdraw from this order on {dateTime(order.withdrawal_requested_at)}.
                 </Notice>
             )}
             {order.dispute && <DisputeDetails dispute={order.dispute} />}
@@ -151,7 +157,14 @@ function Amounts({ order }: { order: Order }): JSX.Element {
     return (
         <dl class="amounts">
             {line(`${count(quantity)} × ${order.product_id}`, subtotal)}
-            {charges.map((charge) => line(label(charge.type), charge.amount))}
+            {charges.map(({ type, amount, rate, included_amount }) =>
+                line(
+                    rate === undefined
+                        ? label(type)
+                        : `${included_amount ? "Included tax" : "Tax"} (${rate}%)`,
+                    included_amount || amount,
+                ),
+            )}
             {line("Total", amount, true)}
             {paid !== amount && line("Not captured", paid - amount)}
             {refunded_amount > 0 && line("Refunded", -refunded_amount)}

@@ -5,7 +5,9 @@ import { majorUnits } from "../kit/parse";
 
 const METADATA_COLUMNS_MAX = 100;
 
-const COLUMNS: Record<string, (order: Order) => string | number | null | undefined> = {
+type Columns = Record<string, (order: Order) => string | number | null | undefined>;
+
+const COLUMNS: Columns = {
     id: (order) => order.id,
     created_at: (order) => order.created_at,
     status: (order) => order.status,
@@ -31,16 +33,35 @@ const COLUMNS: Record<string, (order: Order) => string | number | null | undefin
     metadata: (order) => sortedJson(order.metadata),
 };
 
+/** These follow the metadata columns. */
+const LAST_COLUMNS: Columns = {
+    tax_rate: ({ charges }) => charges?.find(({ rate }) => rate !== undefined)?.rate,
+    included_tax_amount: ({ charges, currency }) =>
+        majorUnits(charges?.find((charge) => charge.included_amount)?.included_amount ?? 0, currency),
+    withdrawal_requested_at: (order) => order.withdrawal_requested_at,
+};
+
 /** Returns the lines of the file, each with its line break. */
 export function csvLines(orders: Order[], delimiter: string): string[] {
     const keys = mostFrequentKeys(orders);
     const line = (cells: string[]): string => `${cells.map(quote).join(delimiter)}\n`;
     const rows = orders.map((order) => {
         const metadata = new Map(Object.entries(order.metadata));
-        const fixed = Object.values(COLUMNS).map((cell) => String(cell(order) ?? ""));
-        return line([...fixed, ...keys.map((key) => metadata.get(key) ?? "")]);
+        const cells = (columns: Columns) => Object.values(columns).map((cell) => String(cell(order) ?? ""));
+        return line([
+            ...cells(COLUMNS),
+            ...keys.map((key) => metadata.get(key) ?? ""),
+            ...cells(LAST_COLUMNS),
+        ]);
     });
-    return [line([...Object.keys(COLUMNS), ...keys.map((key) => `metadata.${key}`)]), ...rows];
+    return [
+        line([
+            ...Object.keys(COLUMNS),
+            ...keys.map((key) => `metadata.${key}`),
+            ...Object.keys(LAST_COLUMNS),
+        ]),
+        ...rows,
+    ];
 }
 
 /** Quotes a cell, and prefixes an apostrophe to text that a spreadsheet could evaluate as a formula. */

@@ -2,7 +2,7 @@
 
 import type { JSX } from "preact";
 import type { Access, Product } from "@flashsale/client";
-import { Badge } from "../../shared/controls";
+import { Badge, Notice } from "../../shared/controls";
 import { count, plural } from "../../shared/format";
 import {
     client,
@@ -24,6 +24,7 @@ import { DrawPanel } from "./draw";
 import { LIST_POLL_MS, ProductTable } from "./list";
 import { QueuePanel } from "./queue";
 import { ScheduleDialog } from "./schedule";
+import { SettingsPanel } from "./settings";
 
 const POLL_MS = 1000;
 
@@ -65,6 +66,7 @@ export function GroupPage({ group }: { group: string }): JSX.Element {
                                 onChange={reload}
                             />
                         )}
+                        <SettingsPanel group={group} currency={example?.price.currency} />
                         <Section
                             title="Products"
                             actions={<a href={href(["orders"], { group })}>View orders</a>}
@@ -149,6 +151,7 @@ function AccessPanel({ access, products, onChange }: PanelProps): JSX.Element {
     );
     return (
         <Section title="Access" actions={actions}>
+            {access.mail_warning && <Notice tone="warning">{`Warning: ${access.mail_warning}.`}</Notice>}
             <Details
                 items={[
                     ["Mode", `${name}. ${summary}`],

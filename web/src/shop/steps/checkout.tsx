@@ -7,11 +7,20 @@ import { Button, Notice } from "../../shared/controls";
 import { money } from "../../shared/format";
 import type { Buyer } from "../buyer";
 import { handOverUrl } from "../identity";
+import { rich, t } from "../messages";
 import { Facts, Form, GiveUp, Step, type Heading, Timer } from "../parts";
 import { sale } from "../sale";
 import { load, store } from "../storage";
-import { address, ContactFields, enteredContact, needsContact } from "./contact";
+import {
+    contactFacts,
+    ContactFields,
+    contactTitle,
+    enteredContact,
+    hasContactForm,
+    needsContact,
+} from "./contact";
 import { ProofLink } from "./draw";
+import { Withdrawal } from "./order";
 import { Payment } from "./payment";
 
 type Props = { buyer: Buyer; reservation: Reservation };
@@ -21,11 +30,11 @@ function offerHeading({ buyer, reservation }: Props): Heading | null {
     const heading = {
         icon: "check",
         tone: "success",
-        lead: "Complete your order before the time runs out.",
+        lead: t("checkout.offer_lead"),
     } as const;
-    if (buyer.entry?.reservation_id === reservation.id) return { ...heading, title: "You won the draw" };
+    if (buyer.entry?.reservation_id === reservation.id) return { ...heading, title: t("checkout.won") };
     const isOffer = buyer.waitlists.get(reservation.product_id)?.reservation_id === reservation.id;
-    return isOffer ? { ...heading, title: "An item is available for you" } : null;
+    return isOffer ? { ...heading, title: t("checkout.offer") } : null;
 }
 
 export function Checkout({ buyer, reservation }: Props): JSX.Element {
@@ -39,14 +48,14 @@ export function Checkout({ buyer, reservation }: Props): JSX.Element {
     const offer = offerHeading({ buyer, reservation });
     const isHeld = reservation.status === "held";
     // The shop bases its charges on the address, so the server refuses changes after it has set them.
-    const canEdit = isHeld && !reservation.charges && sale.page?.shop.contact !== "none";
-    const timer = <Timer label="We are holding your order for" to={reservation.expires_at} />;
+    const canEdit = isHeld && (!!sale.rates || (!reservation.charges && hasContactForm()));
+    const timer = <Timer label={t("checkout.timer")} to={reservation.expires_at} />;
     const footer = isHeld && (
         <>
             <GiveUp
                 buyer={buyer}
-                label={offer ? "Decline the offer" : "Cancel the order"}
-                warning="Your items will go to someone else."
+                label={offer ? t("checkout.decline") : t("checkout.cancel")}
+                warning={t("checkout.cancel_warning")}
                 action={() => buyer.cancel(reservation)}
             />
             {offer && <ProofLink />}
@@ -54,16 +63,19 @@ export function Checkout({ buyer, reservation }: Props): JSX.Element {
     );
 
     if (canEdit && (isEditing || needsContact(reservation))) {
-        const title = sale.page?.shop.contact === "email" ? "Contact details" : "Shipping details";
+        const title = contactTitle();
+        // The form cannot be submitted without the checkbox.
+        const accepted = sale.page?.shop.terms_url ? { accept_terms: true } : {};
         const submit = async () =>
-            (await buyer.setContact(reservation, enteredContact(buyer))) && setEditing(false);
+            (await buyer.setContact(reservation, { ...enteredContact(buyer), ...accepted })) &&
+            setEditing(false);
         return (
             <Step {...(offer ?? { title })} buyer={buyer}>
                 {timer}
                 <Form onSubmit={submit}>
                     <ContactFields buyer={buyer} />
                     <Button type="submit" variant="primary" busy={buyer.busy === "continue"}>
-                        Continue to payment
+                        {t("contact.continue")}
                     </Button>
                 </Form>
                 {footer}
@@ -71,26 +83,21 @@ export function Checkout({ buyer, reservation }: Props): JSX.Element {
         );
     }
 
-    const heading = (sale.page?.shop.contact === "none" && offer) || { title: "Payment" };
+    const heading = (!hasContactForm() && offer) || { title: t("pay.title") };
     const details = (
         <>
             {isHeld && timer}
             {reservation.metadata.email && (
                 <div class="review">
-                    <Facts
-                        rows={{
-                            Email: reservation.metadata.email,
-                            "Ship to": address(reservation).replaceAll("\n", ", "),
-                        }}
-                    />
+                    <Facts rows={contactFacts(reservation, ", ")} />
                     {canEdit && (
                         <button
                             type="button"
                             class="link"
-                            aria-label="Change contact details"
+                            aria-label={t("contact.change_label")}
                             onClick={() => setEditing(true)}
                         >
-                            Change
+                            {t("contact.change")}
                         </button>
                     )}
                 </div>
@@ -103,18 +110,13 @@ export function Checkout({ buyer, reservation }: Props): JSX.Element {
         const recordLeaving = () =>
             addEventListener("pagehide", () => store("left-to-pay", reservation.id), { once: true });
         const paying = {
-            title: "Waiting for your payment",
-            lead: "This page updates by itself when the shop has received it.",
+            title: t("external.waiting.title"),
+            lead: t("external.waiting.lead"),
         };
         return (
-            <Step
-                {...(isHeld ? { lead: url && "You pay in the shop’s own checkout.", ...heading } : paying)}
-                buyer={buyer}
-            >
+            <Step {...(isHeld ? { lead: url && t("external.lead"), ...heading } : paying)} buyer={buyer}>
                 {isHeld && load("left-to-pay") === reservation.id && (
-                    <Notice tone="warning">
-                        Your order is not paid yet. If your payment did not go through, try again.
-                    </Notice>
+                    <Notice tone="warning">{t("external.unpaid")}</Notice>
                 )}
                 {details}
                 {url ? (
@@ -124,12 +126,12 @@ export function Checkout({ buyer, reservation }: Props): JSX.Element {
                         onClick={recordLeaving}
                     >
                         {isHeld
-                            ? `Pay ${money(reservation.amount, reservation.currency)} at the shop`
-                            : "Return to the shop’s checkout"}
+                            ? t("external.pay", { amount: money(reservation.amount, reservation.currency) })
+                            : t("external.return")}
                     </a>
                 ) : (
                     <Notice>
-                        To pay, contact the shop and quote <code>{reservation.id}</code>.
+                        {rich("external.contact", { reservation: <code>{reservation.id}</code> })}
                     </Notice>
                 )}
                 {footer}
@@ -140,8 +142,8 @@ export function Checkout({ buyer, reservation }: Props): JSX.Element {
         return (
             <Step
                 icon="spinner"
-                title="Calculating your total"
-                lead="The shop is adding shipping and taxes. You see the total before you pay."
+                title={t("checkout.calculating.title")}
+                lead={t("checkout.calculating.lead")}
                 buyer={buyer}
             >
                 {details}
@@ -164,55 +166,50 @@ export function Outcome({ buyer, reservation }: Props): JSX.Element {
     );
     if (reservation.status !== "paid") {
         const isExpired = reservation.status === "expired";
-        const lead = isExpired
-            ? "The time to pay ran out, so we released your items."
-            : "If you did not cancel it yourself, contact the shop to find out why.";
+        const lead = isExpired ? t("checkout.expired.lead") : t("checkout.cancelled.lead");
         return (
             <Step
                 icon={isExpired ? "clock" : "info"}
-                title={isExpired ? "Your reservation has expired" : "Your reservation was cancelled"}
+                title={isExpired ? t("checkout.expired.title") : t("checkout.cancelled.title")}
                 lead={
                     sale.reserved(reservation.product_id)?.payment === "provider"
-                        ? `${lead} You have not been charged.`
+                        ? `${lead} ${t("pay.not_charged")}`
                         : lead
                 }
             >
-                {back("Back to the sale", "primary")}
+                {back(t("page.back"), "primary")}
             </Step>
         );
     }
     const { order } = buyer;
     if (order?.status === "cancelled") {
         return (
-            <Step
-                icon="info"
-                title="Your order was cancelled"
-                lead="Your bank did not complete the payment. You have not been charged."
-            >
-                {back("Back to the sale", "primary")}
+            <Step icon="info" title={t("order.cancelled.title")} lead={t("order.cancelled.lead")}>
+                {back(t("page.back"), "primary")}
             </Step>
         );
     }
     const allowed = sale.items.filter((item) => item.status !== "closed" && buyer.allowance(item) > 0);
     const canBuyMore = sale.mode !== "draw" && allowed.some(({ id }) => id === reservation.product_id);
     const isRefunded = order?.status === "refunded";
-    const state = buyer.uncapturedId ? "We are completing your payment." : "Your order is confirmed.";
+    const state = buyer.uncapturedId ? t("order.completing") : t("order.confirmed");
     return (
         <Step
             icon={isRefunded ? "info" : "check"}
             tone={isRefunded ? undefined : "success"}
-            title={isRefunded ? "Your order was refunded" : "Thank you for your order"}
-            lead={`${isRefunded ? "" : state} Keep the order number in case you need to contact the shop.`}
+            title={isRefunded ? t("order.refunded") : t("order.thanks")}
+            lead={`${isRefunded ? "" : state} ${t("order.keep_number")}`}
+            buyer={buyer}
         >
             <Facts
                 rows={{
-                    "Order number": <code>{reservation.order_id}</code>,
-                    Email: reservation.metadata.email,
-                    "Ship to": address(reservation),
+                    [t("order.number")]: <code>{reservation.order_id}</code>,
+                    ...contactFacts(reservation),
                 }}
             />
             {(sale.mode === "draw" || allowed.length > 0) &&
-                back(canBuyMore ? "Buy more" : "Back to the sale")}
+                back(canBuyMore ? t("order.buy_more") : t("page.back"))}
+            <Withdrawal buyer={buyer} order={order} />
             <ProofLink />
         </Step>
     );

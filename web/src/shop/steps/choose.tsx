@@ -6,10 +6,12 @@ import { useEffect } from "preact/hooks";
 import { Button, Field, Notice } from "../../shared/controls";
 import { count, money } from "../../shared/format";
 import type { Buyer } from "../buyer";
-import { Countdown, Figure, Form, GiveUp, SignInLink, Step, type Heading } from "../parts";
+import { t } from "../messages";
+import { Countdown, Figure, Form, GiveUp, Step, type Heading } from "../parts";
 import { type Item, sale } from "../sale";
 import { selection } from "../selection";
-import { ContactFields, enteredContact } from "./contact";
+import { SignIn } from "../sign-in";
+import { consent, ContactFields, enteredContact } from "./contact";
 
 const TILES_MAX = 24;
 const QUANTITY_MAX = 100;
@@ -22,12 +24,12 @@ export function Variants({ item }: { item: Item }): JSX.Element | null {
     const price = ({ price }: Item) => money(price.amount, price.currency);
     const hasOnePrice = items.every((other) => price(other) === price(item));
     const note = (other: Item) =>
-        ({ sold_out: "Sold out", closed: "Unavailable" })[other.status as string] ??
+        ({ sold_out: t("product.sold_out"), closed: t("product.unavailable") })[other.status as string] ??
         (hasOnePrice ? "" : price(other));
     if (items.length > TILES_MAX) {
         return (
             <div class="variants">
-                <Field label="Option">
+                <Field label={t("product.option")}>
                     {(attributes) => (
                         <select
                             {...attributes}
@@ -47,7 +49,7 @@ export function Variants({ item }: { item: Item }): JSX.Element | null {
     }
     return (
         <fieldset class="variants">
-            <legend>Option</legend>
+            <legend>{t("product.option")}</legend>
             <div class={items.some(({ label }) => label.length > 12) ? "options" : "options tiles"}>
                 {items.map((other) => (
                     <label key={other.id} data-status={other.status}>
@@ -83,14 +85,14 @@ export function OrderForm({
     onSubmit,
     children,
 }: OrderFormProps): JSX.Element {
-    if (!buyer) return <SignInLink>Sign in to continue</SignInLink>;
+    if (!buyer) return <SignIn label="sign_in.to_continue" />;
     const max = Math.min(buyer.allowance(item), available, QUANTITY_MAX);
-    if (max < 1) return <Notice>You have reached the limit per customer.</Notice>;
+    if (max < 1) return <Notice>{t("choose.limit_reached")}</Notice>;
     const quantity = Math.min(selection.quantity, max);
     return (
         <Form onSubmit={() => onSubmit(buyer, quantity)}>
             {max > 1 && (
-                <Field label="Quantity">
+                <Field label={t("product.quantity")}>
                     {(attributes) => (
                         <select
                             {...attributes}
@@ -122,9 +124,12 @@ function Buy({ buyer, item }: ChoiceProps): JSX.Element {
             buyer={buyer}
             item={item}
             available={item.available}
-            label={isOrder ? "Place order" : "Buy now"}
+            label={isOrder ? t("choose.place_order") : t("choose.buy")}
             onSubmit={(buyer, quantity) =>
-                buyer.reserve(item.id, { quantity, metadata: isOrder ? enteredContact(buyer) : {} })
+                buyer.reserve(item.id, {
+                    quantity,
+                    metadata: isOrder ? { ...enteredContact(buyer), ...consent() } : {},
+                })
             }
         >
             {isOrder && buyer && <ContactFields buyer={buyer} />}
@@ -136,22 +141,24 @@ export function WaitlistPlace({ buyer, entry }: { buyer: Buyer; entry: WaitlistE
     return (
         <>
             <Figure
-                label="Your place on the waitlist"
+                label={t("waitlist.place")}
                 value={entry.position ? count(entry.position) : "…"}
-                note={entry.quantity > 1 ? `For ${count(entry.quantity)} items` : undefined}
+                note={
+                    entry.quantity > 1 ? t("waitlist.quantity", { count: count(entry.quantity) }) : undefined
+                }
             />
             {entry.quantity > 1 && (
                 <Button
                     busy={buyer.busy === "continue"}
                     onClick={() => buyer.joinWaitlist(entry.product_id, entry.quantity - 1)}
                 >
-                    Wait for {count(entry.quantity - 1)} instead
+                    {t("waitlist.fewer", { count: count(entry.quantity - 1) })}
                 </Button>
             )}
             <GiveUp
                 buyer={buyer}
-                label="Leave the waitlist"
-                warning="You will lose your place on the waitlist."
+                label={t("waitlist.leave")}
+                warning={t("waitlist.leave_warning")}
                 action={() => buyer.leaveWaitlist(entry.product_id)}
             />
         </>
@@ -160,33 +167,28 @@ export function WaitlistPlace({ buyer, entry }: { buyer: Buyer; entry: WaitlistE
 
 function describe({ status, held, payment, hold_seconds }: Item): Heading {
     const minutes = Math.floor(hold_seconds / 60);
-    const hold = minutes > 1 && minutes < 120 ? `for ${minutes} minutes ` : "";
+    const hold = minutes > 1 && minutes < 120 ? "choose.hold_minutes" : "choose.hold";
     const headings: Record<Item["status"], Heading> = {
         open: {
             icon: "bag",
-            title: "On sale now",
-            lead:
-                payment === "none"
-                    ? "No payment is needed on this page."
-                    : `We hold your order ${hold}while you check out.`,
+            title: t("choose.open"),
+            lead: payment === "none" ? t("choose.no_payment") : t(hold, { minutes }),
         },
         scheduled: {
             icon: "clock",
-            title: "The sale starts soon",
-            lead: "This page updates by itself when the sale starts.",
+            title: t("choose.scheduled.title"),
+            lead: t("choose.scheduled.lead"),
         },
         paused: {
             icon: "clock",
-            title: "The sale is paused",
-            lead: "This page updates by itself when the sale continues.",
+            title: t("choose.paused.title"),
+            lead: t("choose.paused.lead"),
         },
-        closed: { icon: "info", title: "The sale has ended", lead: "Thank you for your interest." },
+        closed: { icon: "info", title: t("choose.ended.title"), lead: t("choose.ended.lead") },
         sold_out: {
             icon: "info",
-            title: "Sold out",
-            lead: held
-                ? "Other people are checking out the last items. If they do not pay, those items go back on sale."
-                : "This page updates by itself if more become available.",
+            title: t("product.sold_out"),
+            lead: held ? t("choose.sold_out.held") : t("choose.sold_out.lead"),
         },
     };
     return headings[status];
@@ -211,19 +213,18 @@ export function Choose({ buyer, item, heading, canBuy = true, above, children }:
 
     const entry = buyer?.waitlists.get(item.id);
     const isWaiting = buyer && entry?.status === "waiting" && item.status !== "closed";
-    const waiting: Heading = {
-        icon: "people",
-        title: "You are on the waitlist",
-        lead: "If an item becomes available for you, we hold it and show it on this page.",
-    };
+    const lead = t(buyer?.getsMail("offer") ? "waitlist.lead_mail" : "waitlist.lead");
+    const waiting: Heading = { icon: "people", title: t("waitlist.title"), lead };
     let shown = isWaiting ? waiting : heading && (isOpen || !canBuy) ? heading : describe(item);
     // A sold-out variant must not hide that the buyer can buy another one.
     if (heading && canBuy && item.status === "sold_out" && sale.items.some(({ status }) => status === "open"))
-        shown = { ...heading, lead: "This option is sold out, but you can choose another." };
+        shown = { ...heading, lead: t("choose.sold_out.option") + (isWaiting ? ` ${lead}` : "") };
     return (
         <Step {...shown} buyer={buyer}>
             {above}
-            {item.status === "scheduled" && item.opens_at && <Countdown label="Starts" to={item.opens_at} />}
+            {item.status === "scheduled" && item.opens_at && (
+                <Countdown label="time.starts" to={item.opens_at} />
+            )}
             <Variants item={item} />
             {isWaiting && <WaitlistPlace buyer={buyer} entry={entry} />}
             {!isWaiting && isOpen && canBuy && <Buy buyer={buyer} item={item} />}
@@ -231,13 +232,11 @@ export function Choose({ buyer, item, heading, canBuy = true, above, children }:
                 <OrderForm
                     buyer={buyer}
                     item={item}
-                    label="Join the waitlist"
+                    label={t("waitlist.join")}
                     onSubmit={(buyer, quantity) => buyer.joinWaitlist(item.id, quantity)}
                 />
             )}
-            {!buyer && !hasWaitlist && item.status === "scheduled" && (
-                <SignInLink>Sign in to be ready</SignInLink>
-            )}
+            {!buyer && !hasWaitlist && item.status === "scheduled" && <SignIn label="sign_in.to_be_ready" />}
             {children}
         </Step>
     );

@@ -1,10 +1,16 @@
 // The buyer's contact details. They are stored in the reservation's metadata.
 
-import type { Contact, Reservation } from "@flashsale/client";
+import type { Reservation } from "@flashsale/client";
 import type { InputHTMLAttributes, JSX } from "preact";
+import { useMemo } from "preact/hooks";
 import { Field } from "../../shared/controls";
 import type { Buyer } from "../buyer";
+import { now } from "../clock";
+import { type Key, language, rich, t } from "../messages";
 import { sale } from "../sale";
+import type { Details } from "../storage";
+
+type Name = keyof Details;
 
 const EMAIL_FIELDS = ["email"] as const;
 const SHIPPING_FIELDS = [
@@ -33,108 +39,224 @@ const WITH_POSTAL_CODE =
     SJ SK SM SN SO SV SZ TC TH TJ TM TN TR TT TW TZ UA US UY UZ VA VC VE VG VI VN WF WS XK YT ZA ZM`.split(
         /\s+/,
     );
-const STATE_LABELS: Record<string, string> = {
-    US: "State",
-    CA: "Province",
-    AU: "State",
-    BR: "State",
-    IN: "State",
+const STATE_LABELS: Record<string, Key> = {
+    US: "contact.state",
+    CA: "contact.province",
+    AU: "contact.state",
+    BR: "contact.state",
+    IN: "contact.state",
 };
 
-const regions = new Intl.DisplayNames("en", { type: "region" });
-const COUNTRIES = [...WITH_POSTAL_CODE, ...WITHOUT_POSTAL_CODE]
-    .map((code) => ({ code, name: regions.of(code) ?? code }))
-    .sort((a, b) => a.name.localeCompare(b.name));
+const countryName = (code: string) =>
+    /^[A-Z]{2}$/.test(code) ? (new Intl.DisplayNames(language, { type: "region" }).of(code) ?? code) : code;
 
-function fields(): readonly (keyof Contact)[] {
-    return { shipping: SHIPPING_FIELDS, email: EMAIL_FIELDS, none: [] }[sale.page?.shop.contact ?? "none"];
+function servedCountries(): string[] {
+    const served = Object.keys(sale.rates?.shipping ?? {});
+    return served.length > 0 && !served.includes("*")
+        ? served
+        : [...WITH_POSTAL_CODE, ...WITHOUT_POSTAL_CODE];
 }
 
-export function needsContact({ metadata }: Reservation): boolean {
-    const required = fields().filter((name) => name === "email" || name === "line1");
-    return required.some((name) => !metadata[name]);
+const ships = () => Object.keys(sale.rates?.shipping ?? {}).length > 0;
+const isPickup = (delivery?: string) => !!sale.rates?.pickup && (delivery === "pickup" || !ships());
+
+/** Returns the fields to ask for. The sale's rates may need more than `shop.contact` does. */
+function fields(delivery?: string): readonly Name[] {
+    const contact = sale.page?.shop.contact ?? "none";
+    if (isPickup(delivery))
+        return contact === "shipping" ? ["email", "name"] : contact === "email" ? EMAIL_FIELDS : [];
+    if (ships() || contact === "shipping") return SHIPPING_FIELDS;
+    const needsCountry = Object.keys(sale.rates?.tax_rates ?? {}).some((country) => country !== "*");
+    return [...(contact === "email" ? EMAIL_FIELDS : []), ...(needsCountry ? (["country"] as const) : [])];
+}
+
+/** Whether the checkout has a form before the payment. */
+export function hasContactForm(): boolean {
+    return fields().length > 0 || !!sale.page?.shop.terms_url;
+}
+
+export function contactTitle(): string {
+    return t(fields().includes("line1") ? "contact.shipping_title" : "contact.title");
+}
+
+export function needsContact({ metadata, charges }: Reservation): boolean {
+    const required = fields(metadata.delivery).filter((name) => name === "email" || name === "line1");
+    const needsConsent = !!sale.page?.shop.terms_url && !metadata.terms_accepted_at;
+    return required.some((name) => !metadata[name]) || needsConsent || (!!sale.rates && !charges);
 }
 
 /** Returns the buyer's input, or else the details of their current or last order, or else those of their token. */
-function valueOf(buyer: Buyer, name: keyof Contact): string {
+function valueOf(buyer: Buyer, name: Name): string {
     const known = [buyer.reservation, ...buyer.orders].find((source) => source?.metadata.email)?.metadata;
-    const region = navigator.language.split("-").find((part) => COUNTRIES.some(({ code }) => code === part));
-    const suggested = name === "country" ? region : buyer.identity.contact?.[name];
-    return buyer.contact[name] ?? known?.[name] ?? suggested ?? "";
+    const value = buyer.contact[name] ?? known?.[name];
+    if (name !== "country") return value ?? buyer.identity.contact?.[name] ?? "";
+    const served = servedCountries();
+    const candidates = [value, ...navigator.language.split("-"), served.length === 1 ? served[0] : ""];
+    return candidates.find((code) => code && served.includes(code)) ?? "";
 }
 
 export function enteredContact(buyer: Buyer): Record<string, string> {
-    const entries = fields().map((name) => [name, valueOf(buyer, name).trim()] as const);
-    return Object.fromEntries(entries.filter(([, value]) => value));
+    const delivery = valueOf(buyer, "delivery");
+    const entries = fields(delivery).map((name) => [name, valueOf(buyer, name).trim()] as const);
+    return {
+        ...Object.fromEntries(entries.filter(([, value]) => value)),
+        ...(isPickup(delivery) && { delivery: "pickup" }),
+    };
 }
 
-export function address({ metadata }: Reservation): string {
-    const { name, line1, line2, city, state, postal_code, country } = metadata;
+/** The record of consent for an order without a checkout, where the server does not write it. */
+export function consent(): Record<string, string> {
+    const terms_url = sale.page?.shop.terms_url;
+    return terms_url ? { terms_url, terms_accepted_at: new Date(now()).toISOString() } : {};
+}
+
+export function contactFacts(
+    { metadata }: Pick<Reservation, "metadata">,
+    separator = "\n",
+): Record<string, string | undefined> {
+    const { email, name, line1, line2, city, state, postal_code, country, delivery } = metadata;
     const place = (state ? [city, state, postal_code] : [postal_code, city]).filter(Boolean).join(" ");
-    const countryName = COUNTRIES.find(({ code }) => code === country)?.name ?? country;
-    return line1 ? [name, line1, line2, place, countryName].filter(Boolean).join("\n") : "";
+    const address = [name, line1, line2, place, countryName(country ?? "")].filter(Boolean).join(separator);
+    return {
+        [t("contact.email")]: email,
+        [t("contact.ship_to")]: line1 && address,
+        [t("contact.pickup")]: !line1 && isPickup(delivery) ? sale.rates?.pickup?.instructions : undefined,
+    };
 }
 
-export function ContactFields({ buyer }: { buyer: Buyer }): JSX.Element | null {
-    if (fields().length === 0) return null;
-    const bind = (name: keyof Contact) => ({
+function Delivery({ buyer }: { buyer: Buyer }): JSX.Element | null {
+    const pickup = sale.rates?.pickup;
+    if (!pickup) return null;
+    const chosen = isPickup(valueOf(buyer, "delivery")) ? "pickup" : "shipping";
+    const options = [
+        ["shipping", "contact.ship"],
+        ["pickup", "contact.pickup"],
+    ] as const;
+    return (
+        <fieldset>
+            <legend>{t("contact.delivery")}</legend>
+            <div class="options">
+                {options.slice(ships() ? 0 : 1).map(([value, key]) => (
+                    <label key={value}>
+                        <input
+                            type="radio"
+                            name="delivery"
+                            checked={value === chosen}
+                            onChange={() => buyer.type("delivery", value)}
+                        />
+                        <span>{t(key)}</span>
+                    </label>
+                ))}
+                {chosen === "pickup" && <p class="description">{pickup.instructions}</p>}
+            </div>
+        </fieldset>
+    );
+}
+
+function Consent({ buyer }: { buyer: Buyer }): JSX.Element | null {
+    const url = sale.page?.shop.terms_url;
+    if (!url) return null;
+    const terms = (
+        <a href={url} target="_blank" rel="noreferrer">
+            {t("legal.accept_link")}
+        </a>
+    );
+    return (
+        <label class="consent">
+            <input type="checkbox" required defaultChecked={!!buyer.current?.metadata.terms_accepted_at} />
+            <span>{rich("legal.accept", { terms })}</span>
+        </label>
+    );
+}
+
+export function ContactFields({ buyer }: { buyer: Buyer }): JSX.Element {
+    return (
+        <>
+            <Delivery buyer={buyer} />
+            <Inputs buyer={buyer} names={fields(valueOf(buyer, "delivery"))} />
+            <Consent buyer={buyer} />
+        </>
+    );
+}
+
+function Inputs({ buyer, names }: { buyer: Buyer; names: readonly Name[] }): JSX.Element | null {
+    const served = servedCountries().join();
+    const countries = useMemo(
+        () =>
+            served
+                .split(",")
+                .map((code) => ({ code, name: countryName(code) }))
+                .sort((a, b) => a.name.localeCompare(b.name, language)),
+        [served],
+    );
+    if (names.length === 0) return null;
+    const bind = (name: Name) => ({
         name,
         value: valueOf(buyer, name),
         onInput: (event: { currentTarget: { value: string } }) => buyer.type(name, event.currentTarget.value),
     });
     type Completion = InputHTMLAttributes["autocomplete"];
-    const input = (name: keyof Contact, label: string, autocomplete: Completion, required = true) => (
-        <Field label={required ? label : `${label} (optional)`}>
-            {(attributes) => (
-                <input
-                    {...attributes}
-                    {...bind(name)}
-                    // The types of `input` are a union, which a computed `type` does not narrow.
-                    type={({ email: "email", phone: "tel" }[name as string] ?? "text") as "text"}
-                    autocomplete={autocomplete}
-                    required={required}
-                    pattern={name === "email" ? String.raw`.+@.+\..+` : String.raw`.*\S.*`}
-                    maxLength={200}
-                />
-            )}
-        </Field>
-    );
-    const email = input("email", "Email", "email");
-    if (fields() === EMAIL_FIELDS) return email;
-
+    const input = (name: Name, label: string, autocomplete: Completion, required = true) =>
+        names.includes(name) && (
+            <Field label={required ? label : t("contact.optional", { label })}>
+                {(attributes) => (
+                    <input
+                        {...attributes}
+                        {...bind(name)}
+                        // The types of `input` are a union, which a computed `type` does not narrow.
+                        type={({ email: "email", phone: "tel" }[name as string] ?? "text") as "text"}
+                        autocomplete={autocomplete}
+                        required={required}
+                        pattern={name === "email" ? String.raw`.+@.+\..+` : String.raw`.*\S.*`}
+                        maxLength={200}
+                    />
+                )}
+            </Field>
+        );
     const country = valueOf(buyer, "country");
     const stateLabel = STATE_LABELS[country];
     return (
         <div class="fields">
-            {email}
-            {input("name", "Full name", "shipping name")}
-            <Field label="Country or region">
-                {(attributes) => (
-                    <select {...attributes} {...bind("country")} autocomplete="shipping country" required>
-                        <option value="" disabled />
-                        {COUNTRIES.map(({ code, name }) => (
-                            <option key={code} value={code}>
-                                {name}
-                            </option>
-                        ))}
-                    </select>
-                )}
-            </Field>
-            {input("line1", "Address", "shipping address-line1")}
-            {input("line2", "Apartment or suite", "shipping address-line2", false)}
-            <div class="pair">
-                {input("city", "City", "shipping address-level2")}
-                {input(
-                    "postal_code",
-                    "Postal code",
-                    "shipping postal-code",
-                    !WITHOUT_POSTAL_CODE.includes(country),
-                )}
-            </div>
-            <div class="pair">
-                {input("state", stateLabel ?? "Region", "shipping address-level1", stateLabel !== undefined)}
-                {input("phone", "Phone", "tel", false)}
-            </div>
+            {input("email", t("contact.email"), "email")}
+            {input("name", t("contact.name"), "shipping name")}
+            {names.includes("country") && (
+                <Field label={t("contact.country")}>
+                    {(attributes) => (
+                        <select {...attributes} {...bind("country")} autocomplete="shipping country" required>
+                            <option value="" disabled />
+                            {countries.map(({ code, name }) => (
+                                <option key={code} value={code}>
+                                    {name}
+                                </option>
+                            ))}
+                        </select>
+                    )}
+                </Field>
+            )}
+            {input("line1", t("contact.line1"), "shipping address-line1")}
+            {input("line2", t("contact.line2"), "shipping address-line2", false)}
+            {names.includes("city") && (
+                <>
+                    <div class="pair">
+                        {input("city", t("contact.city"), "shipping address-level2")}
+                        {input(
+                            "postal_code",
+                            t("contact.postal_code"),
+                            "shipping postal-code",
+                            !WITHOUT_POSTAL_CODE.includes(country),
+                        )}
+                    </div>
+                    <div class="pair">
+                        {input(
+                            "state",
+                            t(stateLabel ?? "contact.region"),
+                            "shipping address-level1",
+                            stateLabel !== undefined,
+                        )}
+                        {input("phone", t("contact.phone"), "tel", false)}
+                    </div>
+                </>
+            )}
         </div>
     );
 }

@@ -5,16 +5,18 @@ import type { JSX } from "preact";
 import { count, dateTime } from "../../shared/format";
 import type { Buyer } from "../buyer";
 import { until } from "../clock";
-import { Countdown, Facts, GiveUp, Message, SignInLink, Step } from "../parts";
+import { t } from "../messages";
+import { Countdown, Facts, GiveUp, Message, Step } from "../parts";
 import { sale } from "../sale";
+import { SignIn } from "../sign-in";
 import { type ChoiceProps, Choose, OrderForm, Variants, WaitlistPlace } from "./choose";
 
 export function ProofLink(): JSX.Element | null {
     return sale.draw?.status === "done" ? (
         <p class="footnote">
-            Anyone can check that the draw was fair.{" "}
+            {t("draw.fair")}{" "}
             <a href={`/v1/groups/${sale.group}/draw/proof`} download={`${sale.group}-draw-proof.json`}>
-                Download the proof
+                {t("draw.proof")}
             </a>
         </p>
     ) : null;
@@ -23,7 +25,7 @@ export function ProofLink(): JSX.Element | null {
 function Postponed({ draw }: { draw: DrawState }): JSX.Element | null {
     const times = draw.earlier_closing_times.map((time) => dateTime(time));
     return times.length ? (
-        <p class="footnote">Entries were extended. They were to close at {times.join(", then ")}.</p>
+        <p class="footnote">{t("draw.extended", { times: times.join(t("draw.then")) })}</p>
     ) : null;
 }
 
@@ -31,10 +33,10 @@ function Ticket({ entry, draw }: { entry: DrawEntry; draw: DrawState }): JSX.Ele
     return (
         <Facts
             rows={{
-                Option: sale.items.length > 1 && sale.item(entry.product_id)?.label,
-                Quantity: entry.quantity > 1 && count(entry.quantity),
-                "Your ticket": <code>{entry.ticket}</code>,
-                Commitment: draw.commitment && <code>{draw.commitment}</code>,
+                [t("product.option")]: sale.items.length > 1 && sale.item(entry.product_id)?.label,
+                [t("product.quantity")]: entry.quantity > 1 && count(entry.quantity),
+                [t("draw.ticket")]: <code>{entry.ticket}</code>,
+                [t("draw.commitment")]: draw.commitment && <code>{draw.commitment}</code>,
             }}
         />
     );
@@ -49,12 +51,7 @@ export function Draw({ buyer, item, draw }: ChoiceProps & { draw: DrawState }): 
     const waitlisted = entry && buyer?.waitlists.get(entry.product_id);
     if (buyer && entry?.status === "lost" && waitlisted?.status === "waiting") {
         return (
-            <Step
-                icon="ticket"
-                title="You were not drawn this time"
-                lead="You are now on the waitlist. If a winner does not pay, we may hold their item for you and show it on this page."
-                buyer={buyer}
-            >
+            <Step icon="ticket" title={t("draw.lost.title")} lead={t("draw.lost.lead")} buyer={buyer}>
                 <WaitlistPlace buyer={buyer} entry={waitlisted} />
                 <Ticket entry={entry} draw={draw} />
                 <ProofLink />
@@ -62,54 +59,39 @@ export function Draw({ buyer, item, draw }: ChoiceProps & { draw: DrawState }): 
         );
     }
     if (entry || draw.status === "done" || draw.status === "purged") {
-        const title = entry?.status === "lost" ? "You were not drawn this time" : "The draw is over";
-        const lead =
-            entry?.status === "won" ? "You were one of the winners." : "The winners have been drawn.";
+        const title = entry?.status === "lost" ? t("draw.lost.title") : t("draw.over.title");
+        const lead = entry?.status === "won" ? t("draw.over.won") : t("draw.over.lead");
         return (
             <Choose buyer={buyer} item={item} canBuy={false} heading={{ icon: "ticket", title, lead }}>
                 {entry && <Ticket entry={entry} draw={draw} />}
-                {!buyer && !item.waitlist && <SignInLink>Sign in to see your result</SignInLink>}
+                {!buyer && !item.waitlist && <SignIn label="sign_in.to_see_result" />}
                 <ProofLink />
             </Choose>
         );
     }
     if (!isOpen)
         return (
-            <Step
-                icon="ticket"
-                title="Entries have closed"
-                lead="The winners will be drawn shortly."
-                buyer={buyer}
-            />
+            <Step icon="ticket" title={t("draw.closed.title")} lead={t("draw.closed.lead")} buyer={buyer} />
         );
     if (draw.opens_at && until(draw.opens_at) > 0) {
         return (
-            <Step
-                icon="ticket"
-                title="The draw opens soon"
-                lead="Every entry has the same chance, whenever it is made."
-            >
+            <Step icon="ticket" title={t("draw.soon.title")} lead={t("draw.soon.lead")}>
                 <Message text={draw.message} />
-                <Countdown label="Entries open" to={draw.opens_at} />
-                {!buyer && <SignInLink>Sign in to be ready</SignInLink>}
+                <Countdown label="draw.opens" to={draw.opens_at} />
+                {!buyer && <SignIn label="sign_in.to_be_ready" />}
             </Step>
         );
     }
     return (
-        <Step
-            icon="ticket"
-            title="Enter the draw"
-            lead="Every entry has the same chance. Entering is free."
-            buyer={buyer}
-        >
+        <Step icon="ticket" title={t("draw.enter")} lead={t("draw.enter_lead")} buyer={buyer}>
             <Message text={draw.message} />
-            <Countdown label="Entries close" to={draw.closes_at} />
+            <Countdown label="draw.closes" to={draw.closes_at} />
             <Postponed draw={draw} />
             <Variants item={item} />
             <OrderForm
                 buyer={buyer}
                 item={item}
-                label="Enter the draw"
+                label={t("draw.enter")}
                 onSubmit={(buyer, quantity) => buyer.enterDraw(item.id, quantity)}
             />
         </Step>
@@ -122,25 +104,24 @@ function Entered({ buyer, entry, draw, isOpen }: EnteredProps): JSX.Element {
     return (
         <Step
             icon={until(draw.round_due_at) > 0 ? "ticket" : "spinner"}
-            title={isOpen ? "You are in the draw" : "Waiting for the result"}
-            lead="Come back to this page for your result. Winners have a limited time to pay."
+            title={isOpen ? t("draw.entered.title") : t("draw.entered.waiting")}
+            lead={t(
+                buyer.getsMail("draw_win") && buyer.getsMail("draw_loss")
+                    ? "draw.entered.lead_mail"
+                    : "draw.entered.lead",
+            )}
             buyer={buyer}
         >
             <Message text={draw.message} />
-            {until(draw.round_due_at) > 0 && <Countdown label="Winners are drawn" to={draw.round_due_at} />}
+            {until(draw.round_due_at) > 0 && <Countdown label="draw.due" to={draw.round_due_at} />}
             <Postponed draw={draw} />
             <Ticket entry={entry} draw={draw} />
-            {draw.commitment && (
-                <p class="footnote">
-                    The commitment is a fingerprint of all entries. Save it and your ticket now to check the
-                    result later.
-                </p>
-            )}
+            {draw.commitment && <p class="footnote">{t("draw.commitment_note")}</p>}
             {isOpen && (
                 <GiveUp
                     buyer={buyer}
-                    label="Withdraw my entry"
-                    warning="You will no longer be in the draw."
+                    label={t("draw.withdraw")}
+                    warning={t("draw.withdraw_warning")}
                     action={() => buyer.withdraw()}
                 />
             )}

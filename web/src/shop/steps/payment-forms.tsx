@@ -1,13 +1,19 @@
 // The two ways to collect a payment method: Stripe's Payment Element, and the simulator's test cards.
 
 import type { Card, Reservation } from "@flashsale/client";
-import type { ConfirmationTokenCreateParams, Stripe, StripeElements } from "@stripe/stripe-js";
+import type {
+    ConfirmationTokenCreateParams,
+    Stripe,
+    StripeElementLocale,
+    StripeElements,
+} from "@stripe/stripe-js";
 import type { JSX } from "preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { Button, Notice } from "../../shared/controls";
 import type { Buyer } from "../buyer";
 import { BuyerError } from "../errors";
 import { PAGE_URL } from "../identity";
+import { language, t } from "../messages";
 import { loadScript } from "../scripts";
 
 /** The release that the types of `@stripe/stripe-js` describe. */
@@ -28,10 +34,10 @@ type FormProps = {
 };
 
 const TEST_CARDS = [
-    ["pm_card_visa", "Payment succeeds", "4242"],
-    ["pm_card_chargeDeclined", "Card is declined", "0002"],
-    ["pm_card_chargeDeclinedInsufficientFunds", "Insufficient funds", "9995"],
-    ["pm_card_authenticationRequired", "3-D Secure is required", "3184"],
+    ["pm_card_visa", "pay.test.succeeds", "4242"],
+    ["pm_card_chargeDeclined", "pay.test.declined", "0002"],
+    ["pm_card_chargeDeclinedInsufficientFunds", "pay.test.insufficient", "9995"],
+    ["pm_card_authenticationRequired", "pay.test.authentication", "3184"],
 ] as const;
 
 export function TestCards({ onReady }: FormProps): JSX.Element {
@@ -41,12 +47,12 @@ export function TestCards({ onReady }: FormProps): JSX.Element {
     }, [card, onReady]);
     return (
         <fieldset>
-            <legend>Test card</legend>
+            <legend>{t("pay.test.card")}</legend>
             <div class="options">
                 {TEST_CARDS.map(([id, label, digits]) => (
                     <label key={id}>
                         <input type="radio" name="card" checked={card === id} onChange={() => setCard(id)} />
-                        <span>{label}</span> <small class="number">•••• {digits}</small>
+                        <span>{t(label)}</span> <small class="number">•••• {digits}</small>
                     </label>
                 ))}
             </div>
@@ -86,8 +92,7 @@ async function collect(
         : await stripe.createConfirmationToken({ elements, params: tokenParams(reservation) });
     // The Payment Element shows these beside its fields.
     if (error?.type === "validation_error") return null;
-    if (!confirmationToken)
-        throw new BuyerError(error?.message ?? "Check your payment details and try again.");
+    if (!confirmationToken) throw new BuyerError(error?.message ?? t("pay.check_details"));
     // With a `return_url`, 3-D Secure leaves the page. Only methods other than cards need that.
     const isCard = confirmationToken.payment_method_preview.type === "card";
     return { confirmation_token: confirmationToken.id, return_url: isCard ? null : PAGE_URL };
@@ -111,6 +116,7 @@ export function PaymentElement({ buyer, reservation, onReady }: FormProps): JSX.
                 amount: initialAmount.current,
                 currency,
                 captureMethod: "manual",
+                ...(language !== "en" && { locale: language.split("-")[0] as StripeElementLocale }),
                 appearance: { variables: { colorPrimary, borderRadius: "8px" } },
             });
             const element = elements.create("payment");
@@ -137,15 +143,12 @@ export function PaymentElement({ buyer, reservation, onReady }: FormProps): JSX.
     return (
         <div class="stack">
             {status === "loading" && (
-                <div class="skeleton tall" role="img" aria-label="Loading the payment form" />
+                <div class="skeleton tall" role="img" aria-label={t("pay.form.loading")} />
             )}
             {status === "failed" && (
                 <>
-                    <Notice tone="danger">
-                        The payment form did not load. Check your connection, and turn off any content blocker
-                        for this page.
-                    </Notice>
-                    <Button onClick={() => setAttempt(attempt + 1)}>Load the form again</Button>
+                    <Notice tone="danger">{t("pay.form.failed")}</Notice>
+                    <Button onClick={() => setAttempt(attempt + 1)}>{t("pay.form.retry")}</Button>
                 </>
             )}
             <div ref={container} />

@@ -8,8 +8,10 @@ import { money } from "../../shared/format";
 import type { Buyer } from "../buyer";
 import { now } from "../clock";
 import { explainPayment } from "../errors";
+import { t } from "../messages";
 import { Form, Icon, Step, type Heading, Timer } from "../parts";
 import { sale } from "../sale";
+import { Totals } from "../summary";
 import { PaymentElement, type PaymentMethod, TestCards } from "./payment-forms";
 
 const ATTEMPTS_MAX = 3;
@@ -79,27 +81,24 @@ export function Payment({ buyer, reservation, heading, above, children }: Paymen
     const needsBuyer = action && !isAtBank;
     let shown = heading;
     if (isPaying) {
-        const lead =
-            payment?.status === "queued"
-                ? "Your order is held while your payment waits its turn."
-                : "This usually takes a few seconds.";
+        const lead = payment?.status === "queued" ? t("pay.queued") : t("pay.wait");
         shown = {
             icon: "spinner",
-            title: payment?.status === "cancelling" ? "Cancelling the payment" : "Processing your payment",
+            title: payment?.status === "cancelling" ? t("pay.cancelling") : t("pay.processing"),
             lead,
         };
     }
     if (needsBuyer)
         shown = {
             icon: "lock",
-            title: "Confirm with your bank",
-            lead: "Your bank wants to check that it is you.",
+            title: t("pay.bank.title"),
+            lead: t("pay.bank.lead"),
         };
     if (isExhausted)
         shown = {
             icon: "info",
-            title: "Your payment did not go through",
-            lead: "You have no attempts left for this order.",
+            title: t("pay.failed.title"),
+            lead: t("pay.failed.lead"),
         };
 
     const Method = sale.page?.payment_form === "stripe" ? PaymentElement : TestCards;
@@ -107,23 +106,24 @@ export function Payment({ buyer, reservation, heading, above, children }: Paymen
         <Step {...shown} buyer={buyer}>
             {needsBuyer && payment && (
                 <>
-                    <Timer label="Time left to confirm" to={payment.pay_by} />
+                    <Timer label={t("pay.bank.timer")} to={payment.pay_by} />
                     <Button
                         variant="primary"
                         busy={!method && !action.redirect_to_url}
                         onClick={authenticate}
                     >
-                        Continue to your bank
+                        {t("pay.bank.continue")}
                     </Button>
                     <Button busy={buyer.busy === "give-up"} onClick={() => buyer.abandonPayment(reservation)}>
-                        Use another card
+                        {t("pay.other_card")}
                     </Button>
                 </>
             )}
             {!isPaying && payment?.error && !buyer.error && (
                 <Notice tone="danger">
-                    {explainPayment(payment.error)} You have not been charged.{" "}
-                    {left > 0 && `You have ${left} ${left === 1 ? "attempt" : "attempts"} left.`}
+                    {explainPayment(payment.error)} {t("pay.not_charged")}{" "}
+                    {left > 0 &&
+                        t(left === 1 ? "pay.one_attempt_left" : "pay.attempts_left", { count: left })}
                 </Notice>
             )}
             {!isPaying && !isExhausted && above}
@@ -131,19 +131,18 @@ export function Payment({ buyer, reservation, heading, above, children }: Paymen
             <div hidden={isPaying || isExhausted}>
                 <Form onSubmit={pay}>
                     <Method buyer={buyer} reservation={reservation} onReady={setMethod} />
+                    {sale.rates && <Totals purchase={reservation} />}
                     <Button
                         type="submit"
                         variant="primary"
                         disabled={!method}
                         busy={buyer.busy === "continue"}
                     >
-                        Pay {money(reservation.amount, reservation.currency)}
+                        {t("pay.button", { amount: money(reservation.amount, reservation.currency) })}
                     </Button>
                     <p class="footnote">
                         <Icon name="lock" />
-                        {Method === TestCards
-                            ? "This is a test. No money is charged."
-                            : "Your payment details go directly to Stripe."}
+                        {Method === TestCards ? t("pay.test_note") : t("pay.stripe_note")}
                     </p>
                 </Form>
             </div>

@@ -5,26 +5,30 @@ import type { JSX } from "preact";
 import { Button } from "../../shared/controls";
 import { count } from "../../shared/format";
 import type { Buyer } from "../buyer";
-import { Countdown, Figure, GiveUp, Message, SignInLink, Step, Timer } from "../parts";
+import { language, t } from "../messages";
+import { Countdown, Figure, GiveUp, Message, Step, Timer } from "../parts";
 import { sale } from "../sale";
+import { SignIn } from "../sign-in";
 import { type ChoiceProps, Choose, WaitlistPlace } from "./choose";
 
 function estimate(queue: Place | QueueStatus | null): string | undefined {
-    if (queue?.stock_unlikely_to_last) return "Stock is unlikely to last until your turn.";
+    if (queue?.stock_unlikely_to_last) return t("queue.unlikely");
     const seconds = queue?.estimated_wait_seconds;
     if (seconds === null || seconds === undefined) return undefined;
     const minutes = Math.round(seconds / 60);
-    if (seconds < 60) return "Estimated wait: less than a minute";
-    if (minutes < 90) return `Estimated wait: about ${minutes} ${minutes === 1 ? "minute" : "minutes"}`;
-    return `Estimated wait: about ${Math.round(minutes / 60)} hours`;
+    if (seconds < 60) return t("queue.wait_short");
+    const [value, unit] = minutes < 90 ? [minutes, "minute"] : [Math.round(minutes / 60), "hour"];
+    return t("queue.wait", {
+        duration: value.toLocaleString(language, { style: "unit", unit, unitDisplay: "long" }),
+    });
 }
 
 function Leave({ buyer }: { buyer: Buyer }): JSX.Element {
     return (
         <GiveUp
             buyer={buyer}
-            label="Leave the queue"
-            warning="You will lose your place in the queue."
+            label={t("queue.leave")}
+            warning={t("queue.leave_warning")}
             action={() => buyer.leaveQueue()}
         />
     );
@@ -40,7 +44,7 @@ export function Queue({ buyer, item }: ChoiceProps): JSX.Element {
     const place = buyer?.place;
     const { state, message } = place ?? sale.queue ?? {};
     if (state === "ended")
-        return <Step icon="info" title="The sale has ended" lead="Thank you for your interest." />;
+        return <Step icon="info" title={t("choose.ended.title")} lead={t("choose.ended.lead")} />;
     if (!buyer || !place) return <Join buyer={buyer} item={item} />;
     if (place.status === "admitted" && place.expires_at) {
         return (
@@ -50,12 +54,12 @@ export function Queue({ buyer, item }: ChoiceProps): JSX.Element {
                 heading={{
                     icon: "check",
                     tone: "success",
-                    title: "It’s your turn",
-                    lead: "Make your choice before the time runs out.",
+                    title: t("queue.turn.title"),
+                    lead: t("queue.turn.lead"),
                 }}
                 above={
                     <>
-                        <Timer label="Time left to choose" to={place.expires_at} />
+                        <Timer label={t("queue.turn.timer")} to={place.expires_at} />
                         <Message text={message} />
                     </>
                 }
@@ -67,15 +71,13 @@ export function Queue({ buyer, item }: ChoiceProps): JSX.Element {
     // Waitlists get restocked units before the queue does, so the page must offer them here.
     if (state === "sold_out") {
         const isWaiting = place.status === "waiting";
-        const lead = isWaiting
-            ? "You keep your place in the queue in case more become available."
-            : "All items have been sold.";
+        const lead = isWaiting ? t("queue.sold_out.waiting") : t("queue.sold_out.lead");
         return (
             <Choose
                 buyer={buyer}
                 item={item}
                 canBuy={false}
-                heading={{ icon: "info", title: "Sold out", lead }}
+                heading={{ icon: "info", title: t("product.sold_out"), lead }}
                 above={<Message text={message} />}
             >
                 {isWaiting && <Leave buyer={buyer} />}
@@ -95,41 +97,34 @@ function Join({ buyer, item }: ChoiceProps): JSX.Element {
     const status = buyer?.place?.status;
     if (buyer && sale.items.every((item) => buyer.allowance(item) < 1)) {
         return (
-            <Step
-                icon="check"
-                tone="success"
-                title="You have your order"
-                lead="You have reached the limit per customer."
-            />
+            <Step icon="check" tone="success" title={t("queue.ordered")} lead={t("choose.limit_reached")} />
         );
     }
-    let [title, lead] = ["Join the queue", "To keep this sale fair, we let people in one after another."];
-    if (state === "scheduled")
-        lead = "Everyone who joins before the start gets a random place, so there is no need to hurry.";
-    if (state === "sold_out")
-        [title, lead] = ["Sold out", "Join the queue to get a turn if more become available."];
-    if (status === "expired")
-        [title, lead] = [
-            "Your turn has ended",
-            "The time to choose ran out. You can join again at the back.",
-        ];
-    if (status === "done") [title, lead] = ["You have had your turn", "To buy more, join again at the back."];
+    let [title, lead] = [t("queue.join"), t("queue.join_lead")];
+    if (state === "scheduled") lead = t("queue.join_early");
+    if (state === "sold_out") [title, lead] = [t("product.sold_out"), t("queue.sold_out.join")];
+    if (status === "expired") [title, lead] = [t("queue.expired.title"), t("queue.expired.lead")];
+    if (status === "done") [title, lead] = [t("queue.done.title"), t("queue.done.lead")];
     return (
         <Step icon={status ? "clock" : "people"} title={title} lead={lead} buyer={buyer}>
             <Message text={message} />
             {startsAt ? (
-                <Countdown label="Starts" to={startsAt} />
+                <Countdown label="time.starts" to={startsAt} />
             ) : (
                 !!waiting && (
-                    <Figure label="People waiting" value={count(waiting)} note={estimate(sale.queue)} />
+                    <Figure
+                        label={t("queue.waiting_count")}
+                        value={count(waiting)}
+                        note={estimate(sale.queue)}
+                    />
                 )
             )}
             {buyer ? (
                 <Button variant="primary" busy={buyer.busy === "continue"} onClick={() => buyer.joinQueue()}>
-                    Join the queue
+                    {t("queue.join")}
                 </Button>
             ) : (
-                <SignInLink>Sign in to join</SignInLink>
+                <SignIn label="sign_in.to_join" />
             )}
             <Waitlisted buyer={buyer} item={item} />
         </Step>
@@ -141,25 +136,21 @@ function Waiting({ buyer, item, place }: ChoiceProps & { buyer: Buyer; place: Pl
     const isEarly = state === "scheduled";
     const startsAt = isEarly ? opens_at : sale.opensAt;
     const notes: Partial<Record<Place["state"], string>> = {
-        shuffling: "Places are being drawn.",
-        paused: "The queue is paused. You keep your place.",
-        waiting_for_stock: "No items are free right now. The queue moves when some are.",
+        shuffling: t("queue.shuffling"),
+        paused: t("queue.paused"),
+        waiting_for_stock: t("queue.no_stock"),
     };
     return (
         <Step
             icon="people"
-            title={isEarly ? "You are in the waiting room" : "You are in the queue"}
-            lead={
-                isEarly
-                    ? "When the sale starts, everyone here gets a random place in the queue."
-                    : "Keep this page open to see when it is your turn. Reloading does not change your place."
-            }
+            title={isEarly ? t("queue.early.title") : t("queue.waiting.title")}
+            lead={isEarly ? t("queue.early.lead") : t("queue.waiting.lead")}
             buyer={buyer}
         >
-            {startsAt && <Countdown label="Starts" to={startsAt} />}
+            {startsAt && <Countdown label="time.starts" to={startsAt} />}
             {!isEarly && (
                 <Figure
-                    label="Your place"
+                    label={t("queue.place")}
                     value={position ? count(position) : "…"}
                     note={
                         place.stock_unlikely_to_last || startsAt

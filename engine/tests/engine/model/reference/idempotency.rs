@@ -81,6 +81,9 @@ pub(crate) fn reservation_id_of(success: &CommandSuccess) -> Option<engine::Rese
         CommandSuccess::NoResponse
         | CommandSuccess::Returned(_)
         | CommandSuccess::SyncRequested(_)
+        | CommandSuccess::Sale(_)
+        | CommandSuccess::WithdrawalRequested(_)
+        | CommandSuccess::SignIn(_)
         | CommandSuccess::Product { .. }
         | CommandSuccess::Group(_)
         | CommandSuccess::Access(_)

@@ -56,6 +56,7 @@ impl ModelShard {
             product: reservation.product.clone(),
             buyer: reservation.buyer.clone(),
             charges: OmittedIfDefault(reservation.extra_charges.clone()),
+            tax: Default::default(),
             quantity: reservation.quantity,
             price: reservation.price,
             metadata: OmittedIfDefault(reservation.metadata.clone()),
@@ -84,6 +85,8 @@ impl ModelShard {
             product: order.product.clone(),
             buyer: order.buyer.clone(),
             charges: OmittedIfDefault(order.extra_charges.clone()),
+            tax: Default::default(),
+            withdrawal_requested_at: Default::default(),
             quantity: order.quantity,
             // Version 1 of the state machine does not report returned units.
             returned_units: OmittedIfDefault(if self.is_state_machine_v2 {

@@ -1,0 +1,21 @@
+//! Records a buyer's request to withdraw from an order. The operator decides on the refund.
+
+use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
+use crate::types::{BuyerId, CommandSuccess, ConflictingStatus, EventPayload, OrderId, Refusal};
+
+pub(super) fn run(ctx: &mut ApplyContext<'_>, id: OrderId, buyer: Option<&BuyerId>) -> HandlerResult {
+    ctx.check_operator_idempotency_key_limit()?;
+    let slot = ctx.shard.find_order(id, buyer).ok_or(Refusal::NotFound)?;
+    ctx.check_idempotency_key_unused()?;
+    let (order, now) = (ctx.shard.orders.at(slot), ctx.now());
+    if order.annotations.sale().withdrawal_requested_at.is_none() {
+        if !order.can_be_withdrawn() {
+            return Err(Refusal::Conflict(ConflictingStatus::Order(order.status)));
+        }
+        ctx.shard.change_order(slot, |order| {
+            order.annotations.change_sale(|sale| sale.withdrawal_requested_at = Some(now));
+        });
+        ctx.emit(|shard| EventPayload::Withdrawal(Box::new(shard.order_view(slot))));
+    }
+    Ok((CommandSuccess::WithdrawalRequested(Box::new(ctx.shard.order_view(slot))), IdempotencyTarget::Admin))
+}

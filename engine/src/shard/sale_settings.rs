@@ -1,0 +1,107 @@
+//! Changes a group's settings, and applies its rates and its limit per card to reservations.
+
+use super::Shard;
+use super::context::{ApplyContext, HandlerResult, IdempotencyTarget};
+use crate::state::StorageSlot;
+use crate::state::hashing;
+use crate::types::idempotency::keyed_hash;
+use crate::types::limits::LISTED_SALES_MAX;
+use crate::types::sale::{AddressProblem, CardHash, Quote, SaleSettings, SaleView, SetSale};
+use crate::types::{
+    BuyerId, CommandSuccess, ConflictingStatus, GroupId, InvalidField, Metadata, ProductId, Refusal,
+    SaleTerms,
+};
+
+pub(super) fn set(ctx: &mut ApplyContext<'_>, command: &SetSale) -> HandlerResult {
+    let SetSale { group, settings, if_revision } = command;
+    ctx.check_operator_idempotency_key_limit()?;
+    if !settings.is_valid() {
+        return Err(Refusal::Invalid(InvalidField::SaleSettings));
+    }
+    let mut sale = ctx.shard.sale(group)?;
+    ctx.check_idempotency_key_unused()?;
+    if sale.revision != *if_revision {
+        return Err(Refusal::RevisionMismatch { revision: sale.revision });
+    }
+    let products = ctx.shard.products.group_slots(group).into_iter().map(|slot| ctx.shard.products.at(slot));
+    products
+        .filter(|product| !product.archived)
+        .try_for_each(|product| check_terms(settings, &product.terms))?;
+    if sale.settings != *settings {
+        (sale.revision, sale.settings) = (sale.revision + 1, settings.clone());
+        ctx.shard.sales.put(sale.clone(), &mut ctx.shard.digest);
+    }
+    Ok((CommandSuccess::Sale(Box::new(sale)), IdempotencyTarget::Admin))
+}
+
+fn check_terms(settings: &SaleSettings, terms: &SaleTerms) -> Result<(), Refusal> {
+    if terms.lane_count > 1 && settings.excludes_lanes() {
+        return Err(Refusal::Conflict(ConflictingStatus::LanesWithSaleSettings));
+    }
+    match &settings.rates {
+        Some(rates) if rates.currency != terms.price.currency => {
+            Err(Refusal::Conflict(ConflictingStatus::SaleCurrency(rates.currency)))
+        }
+        _ => Ok(()),
+    }
+}
+
+impl From<AddressProblem> for Refusal {
+    fn from(problem: AddressProblem) -> Refusal {
+        Refusal::Conflict(ConflictingStatus::Address(problem))
+    }
+}
+
+impl Shard {
+    /// Returns a group's settings, which are the defaults until they are set.
+    ///
+    /// # Errors
+    /// Returns [`Refusal::NotFound`] if the group has no product.
+    pub fn sale(&self, group: &GroupId) -> Result<SaleView, Refusal> {
+        self.products.oldest_in_group(group).ok_or(Refusal::NotFound)?;
+        Ok(self.sales.get(group).cloned().unwrap_or_else(|| SaleView::unset(group)))
+    }
+
+    pub(super) fn listed_sales(&self) -> Vec<SaleView> {
+        let is_running =
+            |group| self.products.group_slots(group).into_iter().any(|slot| !self.products.at(slot).archived);
+        let listed = self.sales.iter().filter(|sale| sale.settings.is_listed && is_running(&sale.group));
+        listed.take(LISTED_SALES_MAX).map(|sale| SaleView::clone(sale)).collect()
+    }
+
+    /// Returns whether the buyer holds or has bought units in the product's group.
+    pub fn has_units_in_group(&self, buyer: &BuyerId, product: &ProductId) -> bool {
+        let units = self.hash_key.as_ref().and_then(|hash_key| {
+            let buyer = self.buyers.find(hashing::hash_text(hash_key, buyer), buyer)?;
+            let group = self.purchase_limit_key(self.products.find(hash_key, product)?).group;
+            Some(self.buyers.units_of_group(buyer, group))
+        });
+        units.is_some_and(|units| units > 0)
+    }
+
+    /// Refuses terms that the settings of the product's group do not allow.
+    pub(super) fn check_terms_fit_sale(&self, product: &ProductId, terms: &SaleTerms) -> Result<(), Refusal> {
+        self.sales.get(product.group()).map_or(Ok(()), |sale| check_terms(&sale.settings, terms))
+    }
+
+    /// Returns the charges for units that cost `subtotal`, or `None` if the product's group has no rates.
+    #[inline]
+    pub(super) fn quote(
+        &self,
+        product: StorageSlot,
+        subtotal: u64,
+        metadata: &Metadata,
+    ) -> Option<Result<Quote, AddressProblem>> {
+        Some(self.sales.rates(|| self.products.at(product).id.group())?.quote(subtotal, metadata))
+    }
+
+    /// If the product's group has a limit per card, returns the hash under which `card` counts, and whether it
+    /// has reached the limit. The hash differs between groups, so it does not link a buyer's orders.
+    pub(super) fn card_usage(&self, product: StorageSlot, card: &CardHash) -> Option<(CardHash, bool)> {
+        let group = self.products.at(product).id.group();
+        let limit = self.sales.get(group)?.settings.max_orders_per_card?;
+        let hash =
+            keyed_hash(self.hash_key.as_ref()?, &[&b"card "[..], &card[..], group.as_bytes()].concat());
+        Some((hash, self.orders.sale_index.has_orders(hash, limit)))
+    }
+}

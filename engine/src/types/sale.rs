@@ -1,0 +1,184 @@
+//! The settings of a product group's sale, and the shipping and tax that follow from them.
+
+use std::collections::BTreeMap;
+
+use bincode::{Decode, Encode};
+
+use super::limits::{COUNTRIES_MAX, UNIT_PRICE_MAX};
+use super::metadata::Metadata;
+use super::money::Currency;
+use super::reservation_edit::{ExtraChargeKind, ExtraChargeLine};
+use super::text::{Country, GroupId, ImageUrl, Language, LongText, MessageToBuyers, ProductName};
+
+/// A tax rate of 100%. Rates are in millionths, which holds 8.875% exactly.
+pub const TAX_RATE_MAX: u32 = 1_000_000;
+/// The metadata key of the country to ship to and to tax by.
+pub const COUNTRY_KEY: &str = "country";
+/// The metadata key that is [`PICKUP`] if the buyer collects the order.
+pub const DELIVERY_KEY: &str = "delivery";
+pub const PICKUP: &str = "pickup";
+/// The decline code of a payment whose card has reached [`SaleSettings::max_orders_per_card`].
+pub const CARD_LIMIT_CODE: &str = "card_limit_reached";
+
+/// Identifies a card without revealing its fingerprint.
+pub type CardHash = [u8; 16];
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct SaleSettings {
+    pub title: Option<ProductName>,
+    pub description: Option<LongText>,
+    pub image_url: Option<ImageUrl>,
+    /// Whether the shop's front page shows the sale.
+    pub is_listed: bool,
+    pub language: Option<Language>,
+    pub rates: Option<Rates>,
+    pub max_orders_per_card: Option<u32>,
+}
+
+/// Shipping and tax. In both maps, [`Country::ANY`] stands for the countries without an entry.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Rates {
+    /// The currency of the amounts, which all products of the group must have.
+    pub currency: Currency,
+    /// The provider charges only multiples of this, so added tax is rounded to one.
+    pub amount_step: u64,
+    /// The countries served, and the price of shipping an order there.
+    pub shipping: BTreeMap<Country, u64>,
+    /// The price of the units from which shipping is free.
+    pub free_shipping_from: Option<u64>,
+    pub pickup: Option<Pickup>,
+    pub tax: BTreeMap<Country, u32>,
+    pub is_tax_included: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Pickup {
+    /// Selects the tax rate.
+    pub country: Country,
+    pub instructions: MessageToBuyers,
+}
+
+/// How a sale's [`Rates`] taxed a reservation. Only charges that the shard computed have one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Tax {
+    pub rate: u32,
+    /// The tax within the prices of the units and of shipping. It adds nothing to the total.
+    pub included_amount: u64,
+}
+
+/// The charges of one reservation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Quote {
+    pub charges: Vec<ExtraChargeLine>,
+    pub tax: Tax,
+}
+
+/// Why a reservation's metadata gives no [`Quote`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum AddressProblem {
+    Missing,
+    CountryNotServed,
+    NoPickup,
+}
+
+/// Replaces a group's settings, if they are at `if_revision`.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct SetSale {
+    pub group: GroupId,
+    pub settings: SaleSettings,
+    pub if_revision: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct SaleView {
+    pub group: GroupId,
+    /// The number of changes so far.
+    pub revision: u64,
+    pub settings: SaleSettings,
+}
+
+impl SaleView {
+    /// Returns the settings of a group before their first change.
+    pub fn unset(group: &GroupId) -> SaleView {
+        SaleView { group: group.clone(), revision: 0, settings: SaleSettings::default() }
+    }
+}
+
+impl SaleSettings {
+    /// Returns whether a setting needs all units of the group on one shard.
+    pub(crate) fn excludes_lanes(&self) -> bool {
+        self.rates.is_some() || self.max_orders_per_card.is_some()
+    }
+
+    pub(crate) fn is_valid(&self) -> bool {
+        self.max_orders_per_card != Some(0) && self.rates.as_ref().is_none_or(Rates::is_valid)
+    }
+}
+
+impl Rates {
+    fn is_valid(&self) -> bool {
+        (1..=UNIT_PRICE_MAX).contains(&self.amount_step)
+            && self.shipping.len().max(self.tax.len()) <= COUNTRIES_MAX
+            && self.shipping.values().all(|&amount| amount <= UNIT_PRICE_MAX)
+            && self.tax.values().all(|&rate| rate <= TAX_RATE_MAX)
+    }
+
+    /// Computes the charges for units that cost `subtotal`. Shipping is taxed like the units, and the tax is
+    /// rounded once, half up.
+    ///
+    /// # Errors
+    /// Fails unless `metadata` names a country that is served, or a pickup that is offered.
+    pub fn quote(&self, subtotal: u64, metadata: &Metadata) -> Result<Quote, AddressProblem> {
+        let (country, shipping) = self.destination(metadata)?;
+        let is_free = self.free_shipping_from.is_some_and(|threshold| subtotal >= threshold);
+        let shipping = shipping.map(|amount| if is_free { 0 } else { amount });
+        let rate = by_country(&self.tax, &country).unwrap_or(0);
+        let taxed = u128::from(subtotal) + u128::from(shipping.unwrap_or(0));
+        let share = |whole: u32, step: u64| {
+            let divisor = u128::from(whole) * u128::from(step);
+            let steps = (2 * taxed * u128::from(rate) + divisor) / (2 * divisor);
+            u64::try_from(steps * u128::from(step)).unwrap_or(u64::MAX)
+        };
+        let (added, included_amount) = match self.is_tax_included {
+            true => (0, share(TAX_RATE_MAX + rate, 1)),
+            false => (share(TAX_RATE_MAX, self.amount_step), 0),
+        };
+        let lines =
+            [(ExtraChargeKind::Shipping, shipping), (ExtraChargeKind::Tax, (rate > 0).then_some(added))];
+        let charges = lines.into_iter().filter_map(|(kind, amount)| {
+            Some(ExtraChargeLine { kind, amount: i64::try_from(amount?).unwrap_or(i64::MAX) })
+        });
+        Ok(Quote { charges: charges.collect(), tax: Tax { rate, included_amount } })
+    }
+
+    /// Returns the country that taxes the order and, if it is shipped, the price of that.
+    fn destination(&self, metadata: &Metadata) -> Result<(Country, Option<u64>), AddressProblem> {
+        let value = |key| metadata.get(key).map(str::trim).filter(|value| !value.is_empty());
+        let wants_pickup = value(DELIVERY_KEY).is_some_and(|delivery| delivery.eq_ignore_ascii_case(PICKUP));
+        match &self.pickup {
+            Some(pickup) if wants_pickup || self.shipping.is_empty() => {
+                return Ok((pickup.country.clone(), None));
+            }
+            None if wants_pickup && !self.shipping.is_empty() => return Err(AddressProblem::NoPickup),
+            _ => {}
+        }
+        if self.shipping.is_empty() && self.tax.keys().all(|country| *country == Country::ANY) {
+            return Ok((Country::ANY, None));
+        }
+        let country = Country::from_code(value(COUNTRY_KEY).ok_or(AddressProblem::Missing)?);
+        let country = country.ok_or(AddressProblem::CountryNotServed)?;
+        match by_country(&self.shipping, &country) {
+            None if !self.shipping.is_empty() => Err(AddressProblem::CountryNotServed),
+            shipping => Ok((country, shipping)),
+        }
+    }
+}
+
+/// Converts a tax rate to percent.
+pub fn percent(rate: u32) -> f64 {
+    f64::from(rate) / f64::from(TAX_RATE_MAX / 100)
+}
+
+fn by_country<T: Copy>(values: &BTreeMap<Country, T>, country: &Country) -> Option<T> {
+    values.get(country).or_else(|| values.get(&Country::ANY)).copied()
+}

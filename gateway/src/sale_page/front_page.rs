@@ -1,0 +1,52 @@
+//! Builds and caches the list of sales on the shop's front page.
+
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use engine::{Query, ShardId, ShardResponse};
+use futures_util::future::try_join_all;
+use tokio::sync::Mutex;
+use tokio::time::timeout_at;
+
+use crate::backend_api::SubmitError;
+use crate::context::HandlerContext;
+use crate::json::to_json_bytes;
+use crate::problem::Problem;
+use crate::view::{FrontPageJson, ListedSaleJson};
+
+const CACHE_TTL: Duration = Duration::from_secs(1);
+
+/// The latest result and its time. The request that refreshes it holds the lock.
+pub(super) type FrontPageCache = Mutex<Option<(tokio::time::Instant, Result<Bytes, Problem>)>>;
+
+impl HandlerContext {
+    pub(crate) async fn front_page_json(&self, deadline: Instant) -> Result<Bytes, Problem> {
+        self.sale_page.config()?;
+        let cache = timeout_at(deadline.into(), self.sale_page.front_page.lock()).await;
+        let mut cache = cache.map_err(|_| SubmitError::Unavailable)?;
+        if let Some((_, result)) = cache.as_ref().filter(|(read_at, _)| read_at.elapsed() < CACHE_TTL) {
+            return result.clone();
+        }
+        let result = self.build_front_page(deadline).await;
+        cache.insert((tokio::time::Instant::now(), result)).1.clone()
+    }
+
+    async fn build_front_page(&self, deadline: Instant) -> Result<Bytes, Problem> {
+        let shards = (0..self.backend.shard_client.shard_count()).map(ShardId);
+        let reads =
+            shards.map(async |shard| match self.query_nearest(shard, Query::ListedSales, deadline).await? {
+                ShardResponse::Sales(sales) => Ok(sales),
+                other => Err(Problem::unexpected_response(&other)),
+            });
+        let mut sales = try_join_all(reads).await?.concat();
+        sales.retain(|sale| self.sale_page.check_group_has_page(&sale.group).is_ok());
+        sales.sort_by(|a, b| a.group.cmp(&b.group));
+        let sales = sales
+            .iter()
+            .filter_map(|sale| ListedSaleJson::new(sale, &self.products_on_page(&sale.group).ok()?));
+        let config = self.sale_page.config()?;
+        let (language, messages) = config.messages(None);
+        to_json_bytes(&FrontPageJson { shop: &config.profile, language, messages, sales: sales.collect() })
+            .map_err(|_| Problem::internal())
+    }
+}

@@ -1,0 +1,122 @@
+//! Tests a group's settings, the totals that follow from them, consent and withdrawals.
+
+use axum::http::Method;
+use gateway::{BuyerAuth, Config, SalePageConfig, ShopProfile};
+use serde_json::{Value, json};
+
+use crate::client::{TestRequest, TestResponse};
+use crate::fixture::{ADMIN_TOKEN, GatewayFixture, VIEWER_TOKEN, gateway_without_buyer_auth, test_config};
+
+async fn shop() -> GatewayFixture {
+    let profile = ShopProfile {
+        terms_url: Some("https://example.org/terms".to_owned()),
+        withdrawal_url: Some("https://example.org/withdrawal".to_owned()),
+        ..ShopProfile::default()
+    };
+    let sale_page = Some(SalePageConfig { profile, ..SalePageConfig::default() });
+    let fixture = GatewayFixture::new(Config { sale_page, ..test_config(BuyerAuth::Open) });
+    fixture.create_product("phone", json!({ "price": { "amount": 3_998, "currency": "eur" } })).await;
+    fixture
+}
+
+async fn patch(fixture: &GatewayFixture, fields: Value) -> TestResponse {
+    TestRequest::new(&fixture.app, Method::PATCH, "/v1/groups/phone")
+        .bearer_token(ADMIN_TOKEN)
+        .json(&fields)
+        .await
+}
+
+#[tokio::test]
+async fn patches_merge_by_country_and_null_clears() {
+    let fixture = shop().await;
+    let sale = patch(&fixture, json!({ "shipping": { "de": 490, "EU": 990 }, "title": "Phones" }))
+        .await
+        .assert_status(200);
+    assert_eq!(
+        json!([sale["shipping"]["DE"], sale["shipping"]["FR"], sale["currency"]]),
+        json!([490, 990, "eur"])
+    );
+    let sale = patch(&fixture, json!({ "shipping": { "FR": null, "*": 1_990 } })).await.assert_status(200);
+    let shipping = sale["shipping"].as_object().expect("an object");
+    assert_eq!((shipping.len(), shipping.get("FR"), &sale["title"]), (27, None, &json!("Phones")));
+    let sale = patch(&fixture, json!({ "shipping": null, "title": null })).await.assert_status(200);
+    assert_eq!(
+        json!([sale["shipping"], sale["currency"], sale["title"], sale["revision"]]),
+        json!([{}, null, null, 3])
+    );
+}
+
+#[tokio::test]
+async fn invalid_settings_are_refused_with_their_field() {
+    let fixture = shop().await;
+    for (fields, field) in [
+        (json!({ "shipping": { "Germany": 490 } }), "shipping.Germany"),
+        (json!({ "shipping": { "ZZ": 490 } }), "shipping.ZZ"),
+        (json!({ "shipping": { "DE": 4.9 } }), "shipping.DE"),
+        (json!({ "shipping": { "DE": 1, "de": 2 } }), "twice"),
+        (json!({ "tax_rates": { "DE": 0.19 }, "tax_included": true }), "tax_rates.DE"),
+        (json!({ "tax_rates": { "DE": 19 } }), "tax_included"),
+        (json!({ "free_shipping_from": 1 }), "free_shipping_from"),
+        (json!({ "pickup": { "country": "EU", "instructions": "Here" } }), "pickup.country"),
+        (json!({ "image_url": "javascript:alert(1)" }), "image_url"),
+        (json!({ "language": "xx" }), "language"),
+        (json!({ "max_orders_per_card": 0 }), "max_orders_per_card"),
+    ] {
+        patch(&fixture, fields).await.assert_invalid_request(&[field]);
+    }
+    assert_eq!(
+        fixture.get("/v1/groups/phone").bearer_token(VIEWER_TOKEN).await.assert_status(200)["revision"],
+        0
+    );
+}
+
+#[tokio::test]
+async fn order_keeps_the_breakdown_and_the_consent() {
+    let fixture = shop().await;
+    let rates = json!({ "shipping": { "DE": 490 }, "tax_rates": { "DE": 19 }, "tax_included": false });
+    patch(&fixture, rates).await.assert_status(200);
+    let hold = fixture.reserve("phone", "ann").await;
+    let contact =
+        |fields| fixture.put(&format!("/v1/reservations/{hold}/contact")).buyer("ann").json(&fields);
+    let reason = |response: TestResponse| response.assert_problem(400, "invalid_request")["reason"].clone();
+    assert_eq!(reason(fixture.confirm_payment(&hold, 3_998, "eur").await), "address_required");
+    assert_eq!(reason(contact(json!({ "country": "FR" })).await), "country_not_served");
+    assert_eq!(reason(contact(json!({ "delivery": "pickup" })).await), "no_pickup");
+
+    let added = contact(json!({ "country": "DE" })).await.assert_status(200);
+    assert_eq!(json!([added["amount"], added["charges"][1]["amount"]]), json!([5_341, 853]));
+    patch(&fixture, json!({ "tax_included": true })).await.assert_status(200);
+    contact(json!({ "country": "DE", "accept_terms": true })).await.assert_status(200);
+    let order = fixture.confirm_payment(&hold, 4_488, "eur").await.string_field("order_id");
+    let order = fixture.get_order(&order).await;
+    let tax = json!({ "type": "tax", "amount": 0, "rate": 19.0, "included_amount": 717 });
+    assert_eq!(order["charges"], json!([{ "type": "shipping", "amount": 490 }, tax]));
+    assert_eq!(order["metadata"]["terms_url"], "https://example.org/terms");
+    assert!(order["metadata"]["terms_accepted_at"].is_string());
+}
+
+#[tokio::test]
+async fn listed_sale_is_on_the_front_page_and_has_a_link_preview() {
+    let fixture = shop().await;
+    fixture.create_product("unlisted", json!({})).await;
+    patch(&fixture, json!({ "title": "\"><b>", "description": "Few", "listed": true }))
+        .await
+        .assert_status(200);
+    let sales = &fixture.get("/v1/shop").await.assert_status(200)["sales"];
+    assert_eq!(json!([sales[0]["title"], sales[0]["amount"], sales[1]]), json!(["\"><b>", 3_998, null]));
+    let page = fixture.get("/shop/phone").await;
+    assert!(page.text().contains(r#""og:title" content="&quot;&gt;&lt;b&gt;""#), "{}", page.text());
+}
+
+#[tokio::test]
+async fn only_its_buyer_can_withdraw_from_an_order_and_only_if_offered() {
+    for (fixture, status) in [(shop().await, 200), (gateway_without_buyer_auth(), 404)] {
+        fixture.create_product("cap", json!({})).await;
+        let order = fixture.buy("cap", "ann").await;
+        let withdraw = |buyer| fixture.post(&format!("/v1/orders/{order}/withdrawal")).buyer(buyer);
+        withdraw("ben").await.assert_problem(404, "not_found");
+        assert_eq!(withdraw("ann").await.status, status);
+        let open = fixture.get("/v1/withdrawals").bearer_token(VIEWER_TOKEN).await.assert_status(200);
+        assert_eq!(open["data"][0]["withdrawal_requested_at"].is_string(), status == 200);
+    }
+}

@@ -1,0 +1,85 @@
+//! Renders mail to buyers, and hands it to an SMTP server or to a local outbox.
+
+mod outbox;
+mod server;
+mod smtp;
+mod templates;
+
+pub use lettre::Address;
+pub use lettre::message::Mailbox;
+use lettre::message::header::{HeaderName, HeaderValue};
+use lettre::message::{Message, MultiPart};
+pub use outbox::Outbox;
+pub use server::Server;
+pub use smtp::{Pool, SendError};
+pub use templates::{Content, Kind, Row, Templates};
+
+/// A mail that is ready to send.
+#[derive(Clone)]
+pub struct Mail {
+    to: Address,
+    subject: String,
+    text: String,
+    html: String,
+    message: Message,
+}
+
+/// The addresses that mail comes from and that replies go to.
+#[derive(Clone, Debug)]
+pub struct Sender {
+    pub from: Mailbox,
+    pub reply_to: Option<Mailbox>,
+}
+
+impl Mail {
+    /// Builds a mail whose `Message-ID` depends only on its kind and on `object_id`. Returns `None` if `to` is not an
+    /// address.
+    pub fn new(
+        sender: &Sender,
+        to: &str,
+        object_id: &str,
+        content: &Content,
+        templates: &Templates,
+    ) -> Option<Mail> {
+        let to: Address = to.parse().ok()?;
+        let (text, html) = templates.render(content);
+        let subject = content.subject.replace(char::is_control, " ");
+        let automatic =
+            HeaderValue::new(HeaderName::new_from_ascii_str("Auto-Submitted"), "auto-generated".to_owned());
+        let builder = Message::builder()
+            .message_id(Some(format!("<{}.{object_id}@{}>", content.kind.name(), sender.from.email.domain())))
+            .from(sender.from.clone())
+            .to(Mailbox::new(None, to.clone()))
+            .subject(&subject)
+            .raw_header(automatic);
+        let builder =
+            sender.reply_to.iter().fold(builder, |builder, mailbox| builder.reply_to(mailbox.clone()));
+        let message =
+            builder.multipart(MultiPart::alternative_plain_html(text.clone(), html.clone())).ok()?;
+        Some(Mail { to, subject, text, html, message })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn buyers_text_stays_text() {
+        let sender = Sender { from: "Shop <shop@example.org>".parse().expect("a mailbox"), reply_to: None };
+        let attack = "x\r\nBcc: eve@example.org\r\n\r\n<script>{{ 7 * 7 }}";
+        let facts = vec![Row { label: "Ship to".to_owned(), value: attack.to_owned() }];
+        let content = Content { subject: attack.to_owned(), facts, ..Content::default() };
+        let build = |to| Mail::new(&sender, to, "1", &content, &Templates::default());
+        let mail = build("ann@example.org").expect("a mail");
+        let raw = String::from_utf8(mail.message.formatted()).expect("ASCII");
+        let (headers, _) = raw.split_once("\r\n\r\n").expect("a body");
+        assert!(
+            headers.contains("Message-ID: <sign_in.1@example.org>") && !headers.contains("\nBcc"),
+            "{headers}"
+        );
+        assert!(mail.html.contains("&lt;script&gt;{{ 7 * 7 }}") && !mail.html.contains("<script>"));
+        assert!(mail.text.contains("<script>{{ 7 * 7 }}"));
+        assert!(build("ann@example.org\r\nBcc: eve@example.org").is_none());
+    }
+}

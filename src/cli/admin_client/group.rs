@@ -1,0 +1,259 @@
+//! `flashsale group`: the settings of a product group's sale.
+
+use std::collections::BTreeMap;
+
+use catalog::money::format_with_currency;
+use clap::Subcommand;
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
+
+use super::product::fields::parse_minor_units;
+use super::{ApiRequest, ConnectionArgs, Error, table, url_path};
+
+/// Subcommands of `flashsale group`.
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// Shows a group's settings.
+    Show {
+        /// The group: the part of a product id before the first dot.
+        group: String,
+        #[command(flatten)]
+        connection: ConnectionArgs,
+    },
+    /// Changes the given settings, and keeps the others. An empty text clears a setting.
+    ///
+    /// A COUNTRY is a two-letter code such as DE, EU for its members, or * for all others. Amounts are in minor
+    /// units, such as 490 for 4.90.
+    Set {
+        /// The group: the part of a product id before the first dot.
+        group: String,
+        #[command(flatten)]
+        changes: Box<Changes>,
+        #[command(flatten)]
+        connection: ConnectionArgs,
+    },
+}
+
+#[derive(Debug, clap::Args)]
+pub struct Changes {
+    /// The sale's name on its page, in link previews and in mail.
+    #[arg(long, value_name = "TEXT")]
+    title: Option<String>,
+    /// Plain text about the sale.
+    #[arg(long, value_name = "TEXT")]
+    description: Option<String>,
+    /// The sale's image.
+    #[arg(long, value_name = "URL")]
+    image_url: Option<String>,
+    /// Whether /shop shows the sale.
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    listed: Option<bool>,
+    /// The language of the page and of mail, such as de.
+    #[arg(long, value_name = "TAG")]
+    language: Option<String>,
+    /// Countries served and their shipping rates, such as DE=490,EU=990. COUNTRY=none removes one, and none
+    /// removes all.
+    #[arg(long, value_name = "COUNTRY=AMOUNT")]
+    shipping: Vec<String>,
+    /// The price of the units from which shipping is free, or none.
+    #[arg(long, value_name = "AMOUNT", value_parser = parse_amount)]
+    free_shipping_from: Option<Value>,
+    /// Offer pickup with these instructions, such as the address and opening hours.
+    #[arg(long, value_name = "TEXT")]
+    pickup: Option<String>,
+    /// The country of the pickup place, which selects the tax rate.
+    #[arg(long, value_name = "COUNTRY", requires = "pickup")]
+    pickup_country: Option<String>,
+    /// Tax rates, such as DE=19,AT=20. COUNTRY=none removes one, and none removes all.
+    #[arg(long, value_name = "COUNTRY=PERCENT")]
+    tax: Vec<String>,
+    /// Whether prices and shipping include the tax. If false, it is added. The first tax rate requires this.
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    tax_included: Option<bool>,
+    /// The most orders that one card can pay, or none.
+    #[arg(long, value_name = "N", value_parser = parse_count)]
+    max_orders_per_card: Option<Value>,
+}
+
+pub(super) async fn run(command: Command) -> Result<(), Error> {
+    let path = |group: &str| format!("/v1/groups/{}", url_path::encode_segment(group));
+    match command {
+        Command::Show { group, connection } => {
+            connection.call_and_print(ApiRequest::get(path(&group)), format_settings).await
+        }
+        Command::Set { group, changes, connection } => {
+            let patch = changes.into_patch().map_err(Error::Usage)?;
+            connection.call_and_print(ApiRequest::patch(path(&group), patch), format_settings).await
+        }
+    }
+}
+
+impl Changes {
+    fn into_patch(self) -> Result<Value, String> {
+        let pickup = match (self.pickup.as_deref(), self.pickup_country) {
+            (None, _) => None,
+            (Some("" | "none"), _) => Some(Value::Null),
+            (Some(_), None) => return Err("--pickup needs --pickup-country, such as DE".to_owned()),
+            (Some(instructions), Some(country)) => {
+                Some(json!({"country": country, "instructions": instructions}))
+            }
+        };
+        let fields = [
+            ("title", self.title.map(Value::from)),
+            ("description", self.description.map(Value::from)),
+            ("image_url", self.image_url.map(Value::from)),
+            ("listed", self.listed.map(Value::from)),
+            ("language", self.language.map(Value::from)),
+            ("shipping", by_country("--shipping", &self.shipping, parse_amount)?),
+            ("free_shipping_from", self.free_shipping_from),
+            ("pickup", pickup),
+            ("tax_rates", by_country("--tax", &self.tax, |text| Ok(text.into()))?),
+            ("tax_included", self.tax_included.map(Value::from)),
+            ("max_orders_per_card", self.max_orders_per_card),
+        ];
+        let patch: Map<_, _> =
+            fields.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect();
+        if patch.is_empty() {
+            Err("give a setting to change, such as --title; see --help".to_owned())
+        } else {
+            Ok(patch.into())
+        }
+    }
+}
+
+fn is_none(text: &str) -> bool {
+    text.is_empty() || text.eq_ignore_ascii_case("none")
+}
+
+fn parse_amount(text: &str) -> Result<Value, String> {
+    if is_none(text) { Ok(Value::Null) } else { parse_minor_units(text).map(Value::from) }
+}
+
+fn parse_count(text: &str) -> Result<Value, &'static str> {
+    if is_none(text) {
+        Ok(Value::Null)
+    } else {
+        text.parse::<u32>().map(Value::from).map_err(|_| "expected a whole number, or none")
+    }
+}
+
+fn by_country(
+    flag: &str,
+    lists: &[String],
+    parse: fn(&str) -> Result<Value, String>,
+) -> Result<Option<Value>, String> {
+    match lists {
+        [] => return Ok(None),
+        [list] if is_none(list) => return Ok(Some(Value::Null)),
+        _ => {}
+    }
+    let mut entries: Vec<String> = Vec::new();
+    for part in lists.iter().flat_map(|list| list.split(',')).filter(|part| !part.trim().is_empty()) {
+        // A comma before a digit is a decimal comma.
+        match entries.last_mut().filter(|_| part.starts_with(|c: char| c.is_ascii_digit())) {
+            Some(entry) => *entry += &format!(",{part}"),
+            None => entries.push(part.to_owned()),
+        }
+    }
+    let mut values = Map::new();
+    for entry in &entries {
+        let invalid = |cause: &str| format!("{flag} {entry:?}: {cause}");
+        let pair = entry
+            .split_once('=')
+            .map(|(country, text)| (country.trim(), text.trim()))
+            .filter(|(_, text)| !text.is_empty());
+        let (country, text) = pair.ok_or_else(|| invalid("expected COUNTRY=VALUE, or COUNTRY=none"))?;
+        let value = if is_none(text) { Value::Null } else { parse(text).map_err(|cause| invalid(&cause))? };
+        if values.insert(country.to_ascii_uppercase(), value).is_some() {
+            return Err(invalid("the country is given twice"));
+        }
+    }
+    Ok(Some(values.into()))
+}
+
+#[derive(Deserialize)]
+struct Settings {
+    group: String,
+    title: Option<String>,
+    description: Option<String>,
+    image_url: Option<String>,
+    listed: bool,
+    language: Option<String>,
+    currency: Option<String>,
+    shipping: BTreeMap<String, u64>,
+    free_shipping_from: Option<u64>,
+    pickup: Option<Pickup>,
+    tax_rates: BTreeMap<String, f64>,
+    tax_included: Option<bool>,
+    max_orders_per_card: Option<u32>,
+}
+
+#[derive(Deserialize)]
+struct Pickup {
+    country: String,
+    instructions: String,
+}
+
+fn format_settings(settings: Settings) -> String {
+    let money = |amount| format_with_currency(amount, settings.currency.as_deref().unwrap_or_default());
+    let shipping = group_countries(
+        "shipping",
+        settings.shipping.iter().map(|(country, &amount)| (country, money(amount))),
+    );
+    let mode = if settings.tax_included == Some(true) { "included" } else { "added" };
+    let tax = group_countries(
+        "tax",
+        settings.tax_rates.iter().map(|(country, rate)| (country, format!("{rate}% {mode}"))),
+    );
+    let is_taxed =
+        |country: &&String| settings.tax_rates.contains_key(*country) || settings.tax_rates.contains_key("*");
+    let served = settings.shipping.keys().chain(settings.pickup.as_ref().map(|pickup| &pickup.country));
+    let untaxed = served.filter(|country| !settings.tax_rates.is_empty() && !is_taxed(country));
+    let untaxed = group_countries("tax", untaxed.map(|country| (country, "none".to_owned())));
+    let fields = [
+        ("group", Some(settings.group.clone())),
+        ("title", settings.title.clone()),
+        ("description", settings.description.as_deref().map(catalog::text::abbreviate)),
+        ("image", settings.image_url.clone()),
+        ("listed", Some(settings.listed.to_string())),
+        ("language", settings.language.clone()),
+        ("orders per card", settings.max_orders_per_card.map(|count| count.to_string())),
+        (
+            "pickup",
+            settings.pickup.as_ref().map(|pickup| format!("{}: {}", pickup.country, pickup.instructions)),
+        ),
+        ("free shipping", settings.free_shipping_from.map(|amount| format!("from {}", money(amount)))),
+    ];
+    let fields = fields.into_iter().filter_map(|(label, value)| Some((label, value?)));
+    table::render_labeled_values(fields.chain(shipping).chain(tax).chain(untaxed))
+}
+
+/// Returns a line for each distinct value, with its countries.
+fn group_countries<'a>(
+    label: &'static str,
+    values: impl Iterator<Item = (&'a String, String)>,
+) -> Vec<(&'static str, String)> {
+    let mut countries = BTreeMap::<_, Vec<&str>>::new();
+    for (country, value) in values {
+        countries.entry((value.len(), value)).or_default().push(country);
+    }
+    countries
+        .into_iter()
+        .map(|((_, value), countries)| (label, format!("{value}: {}", countries.join(" "))))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lists_allow_decimal_commas_and_refuse_guesses() {
+        let tax =
+            by_country("--tax", &["ch=8,1, DE=19%".to_owned(), "AT=none".to_owned()], |text| Ok(text.into()));
+        assert_eq!(tax, Ok(Some(json!({"CH": "8,1", "DE": "19%", "AT": null}))));
+        for list in ["DE=4,90", "DE=4.90", "DE", "DE=", "DE=1,de=2", "DE,AT=490"] {
+            assert!(by_country("--shipping", &[list.to_owned()], parse_amount).is_err(), "{list}");
+        }
+    }
+}

@@ -1,0 +1,309 @@
+//! Chooses a mail's address, texts and link.
+
+use config::{Config, MailConfig, ShopConfig, fill};
+use engine::sale::{DELIVERY_KEY, PICKUP, SaleView, percent};
+use engine::sign_in::SignInMail;
+use engine::view::{OrderView, RefundView};
+use engine::{
+    BuyerId, Currency, DurationMillis, ExtraChargeKind, GroupId, ProductId, Query, ShardResponse, UnixMillis,
+};
+use gateway::{Messages, SalePageConfig, SignInTokens};
+use jiff::Timestamp;
+use node::Node;
+use sinks::mail::{Content, Kind, Mail, Row};
+
+use super::mailer::Letter;
+use super::now;
+
+const DEFAULT_COLOR: &str = "#4f46e5";
+/// How long the token in a link outlasts the buyer's turn or offer, so that they can finish paying.
+const LINK_TOKEN_GRACE: DurationMillis = DurationMillis::from_secs(3_600);
+
+/// What a mail is about.
+pub(super) enum Notice {
+    Order(Box<OrderView>),
+    Refund(Box<OrderView>, Box<RefundView>),
+    /// A change in a buyer's way to an order.
+    Step {
+        id: String,
+        buyer: BuyerId,
+        product_or_group: ProductId,
+        deadline: Option<UnixMillis>,
+    },
+}
+
+pub(super) struct Composer {
+    config: MailConfig,
+    shop: ShopConfig,
+    sale_page: Option<SalePageConfig>,
+    /// `None` without sign-in by email, where an id that starts with `email:` proves nothing.
+    tokens: Option<SignInTokens>,
+}
+
+/// A mail in the making.
+struct Draft<'a> {
+    composer: &'a Composer,
+    messages: &'a Messages,
+    sale: Option<SaleView>,
+    content: Content,
+}
+
+impl Composer {
+    pub(super) fn new(config: &Config, mail: &MailConfig) -> Composer {
+        Composer {
+            config: mail.clone(),
+            shop: config.shop.clone(),
+            sale_page: config.sale_page.clone(),
+            tokens: config.auth.email.as_ref().map(|email| email.tokens.clone()),
+        }
+    }
+
+    pub(super) fn is_enabled(&self, kind: Kind) -> bool {
+        !self.config.disabled.contains(&kind)
+    }
+
+    pub(super) fn verified_address<'a>(&self, buyer: &'a BuyerId) -> Option<&'a str> {
+        self.tokens.as_ref().and(gateway::address_of_buyer(buyer))
+    }
+
+    pub(super) async fn sign_in(&self, node: &Node, sign_in: &SignInMail) -> Option<Letter> {
+        let SignInMail { request, code, link_secret, expires_at } = sign_in;
+        // Anyone can name a group here, so an unknown one must not reach the mail.
+        let group = request.group.as_ref().filter(|group| self.has_page(group));
+        let mut draft = self.draft(node, Kind::SignIn, group).await;
+        if draft.sale.is_none() {
+            draft = self.draft(node, Kind::SignIn, None).await;
+        }
+        draft.content.code = code.to_string();
+        draft.content.link += &format!("#sign_in={}.{}", request.id, &**link_secret);
+        draft.finish(&request.address, &request.id.to_string(), Some(*expires_at))
+    }
+
+    /// Returns `None` if the buyer has no address that may be written to.
+    pub(super) async fn notice(&self, node: &Node, kind: Kind, notice: &Notice) -> Option<Letter> {
+        let (product, address) = match notice {
+            Notice::Order(order) | Notice::Refund(order, _) => {
+                let is_paid = order.payment.is_some() && order.price.amount > 0;
+                let typed = order
+                    .metadata
+                    .get("email")
+                    .map(str::trim)
+                    .filter(|text| is_paid && text.parse::<sinks::mail::Address>().is_ok());
+                (&order.product, typed.or_else(|| self.verified_address(&order.buyer))?)
+            }
+            Notice::Step { buyer, product_or_group, .. } => (product_or_group, self.verified_address(buyer)?),
+        };
+        let mut draft = self.draft(node, kind, product.group().parse().ok().as_ref()).await;
+        let name = node.product_cache().product(product).map(|product| product.terms.name.to_string());
+        draft.content.product = name.unwrap_or_else(|| product.to_string());
+        match notice {
+            Notice::Order(order) => {
+                draft.add_order(order);
+                draft.finish(address, &order.id.to_string(), None)
+            }
+            Notice::Refund(order, refund) => {
+                draft.add_order(order);
+                draft.content.amount = draft.money(refund.price.amount, refund.price.currency);
+                draft.finish(address, &refund.id.to_string(), None)
+            }
+            Notice::Step { id, buyer, deadline, .. } => {
+                if kind != Kind::Turn {
+                    draft.content.link += &format!("?product={product}");
+                }
+                let issue = |deadline: UnixMillis| {
+                    self.tokens.as_ref()?.issue(buyer, now(), deadline.after(LINK_TOKEN_GRACE))
+                };
+                if let Some(token) = deadline.and_then(issue) {
+                    draft.content.link += &format!("#token={token}");
+                }
+                draft.finish(address, id, *deadline)
+            }
+        }
+    }
+
+    fn has_page(&self, group: &GroupId) -> bool {
+        self.sale_page
+            .as_ref()
+            .is_some_and(|page| page.product_groups.as_ref().is_none_or(|groups| groups.contains(group)))
+    }
+
+    async fn draft(&self, node: &Node, kind: Kind, group: Option<&GroupId>) -> Draft<'_> {
+        let mut sale = None;
+        if let Some(group) = group {
+            let shard = ProductId::from(group).shard(node.config().shard_count);
+            if let Some(Ok(ShardResponse::Sale(view))) =
+                node.local_query(shard, Query::Sale(group.clone())).await
+            {
+                sale = Some(*view);
+            }
+        }
+        let (settings, shop) = (sale.as_ref().map(|sale| &sale.settings), &self.shop);
+        let language = settings
+            .and_then(|settings| settings.language.as_ref())
+            .filter(|tag| shop.messages.contains_key(*tag));
+        let language = language.unwrap_or(&shop.language);
+        let (profile, url, messages) =
+            (&shop.profile, shop.url.as_deref().unwrap_or_default(), &shop.messages[language]);
+        let from = &self.config.sender.from;
+        let name = profile.name.as_deref().or(from.name.as_deref()).unwrap_or(from.email.domain());
+        let policies = [
+            ("legal.terms", &profile.terms_url),
+            ("legal.privacy", &profile.privacy_url),
+            ("legal.withdrawal", &profile.withdrawal_url),
+        ];
+        let color = profile.color.as_deref().unwrap_or(DEFAULT_COLOR);
+        let content = Content {
+            kind,
+            language: language.to_string(),
+            link: match group {
+                Some(group) if self.has_page(group) => format!("{url}/shop/{group}"),
+                None if self.sale_page.is_some() => format!("{url}/shop"),
+                _ => format!("{url}/"),
+            },
+            sale: settings.and_then(|settings| settings.title.as_deref()).unwrap_or(name).to_owned(),
+            shop: name.to_owned(),
+            color: color.to_owned(),
+            on_color: text_color_on(color).to_owned(),
+            logo_url: profile.logo_url.clone().unwrap_or_default(),
+            seller: profile.seller.clone().unwrap_or_default(),
+            policies: policies
+                .into_iter()
+                .filter_map(|(key, url)| Some(Row { label: messages[key].clone(), value: url.clone()? }))
+                .collect(),
+            ..Content::default()
+        };
+        Draft { composer: self, messages, sale, content }
+    }
+}
+
+impl Draft<'_> {
+    fn row(&self, key: &str, value: String) -> Row {
+        Row { label: self.messages[key].clone(), value }
+    }
+
+    fn decimal(&self, number: &str) -> String {
+        number.replace('.', &self.messages["mail.format.decimal"])
+    }
+
+    fn money(&self, amount: u64, currency: Currency) -> String {
+        self.decimal(&catalog::money::format_with_currency(amount, &currency.to_string()))
+    }
+
+    fn time(&self, time: UnixMillis) -> String {
+        let time = Timestamp::from_millisecond(time.0.cast_signed()).unwrap_or(Timestamp::MAX);
+        let zoned = jiff::ZonedDateTime::new(time, self.composer.config.timezone.clone());
+        jiff::fmt::strtime::format(&self.messages["mail.format.time"], &zoned)
+            .unwrap_or_else(|_| time.to_string())
+    }
+
+    fn add_order(&mut self, order: &OrderView) {
+        self.content.order = order.id.to_string();
+        self.content.amount = self.money(order.price.amount, order.price.currency);
+        self.content.link += &format!("?order={}", order.id);
+        self.content.time = self.time(
+            order
+                .withdrawal_requested_at
+                .filter(|_| self.content.kind == Kind::Withdrawal)
+                .unwrap_or(order.created_at),
+        );
+        self.content.facts.push(self.row("order.number", order.id.to_string()));
+        if self.content.kind != Kind::Refund {
+            self.content.lines = self.price_lines(order);
+        }
+        if self.content.kind == Kind::Confirmation {
+            self.content.facts.extend(self.destination(order));
+        }
+    }
+
+    fn price_lines(&self, order: &OrderView) -> Vec<Row> {
+        let (currency, charges) = (order.price.currency, order.charges.as_deref().unwrap_or_default());
+        let subtotal = charges
+            .iter()
+            .fold(order.price.amount, |rest, charge| rest.saturating_add_signed(-charge.amount));
+        let units = Row {
+            label: format!("{} × {}", order.quantity, self.content.product),
+            value: self.money(subtotal, currency),
+        };
+        let charges = charges.iter().map(|charge| {
+            let (key, amount) = match (charge.kind, *order.tax) {
+                (ExtraChargeKind::Tax, Some(tax)) if charge.amount == 0 => {
+                    ("charge.tax_included", tax.included_amount)
+                }
+                (ExtraChargeKind::Tax, Some(_)) => ("charge.tax_added", charge.amount.unsigned_abs()),
+                (ExtraChargeKind::Tax, None) => ("charge.tax", charge.amount.unsigned_abs()),
+                (ExtraChargeKind::Shipping, _) => ("charge.shipping", charge.amount.unsigned_abs()),
+                (ExtraChargeKind::Fee, _) => ("charge.fee", charge.amount.unsigned_abs()),
+                (ExtraChargeKind::Discount, _) => ("charge.discount", charge.amount.unsigned_abs()),
+            };
+            let rate = self.decimal(&percent(order.tax.map_or(0, |tax| tax.rate)).to_string());
+            let sign = if charge.amount < 0 { "−" } else { "" };
+            Row {
+                label: fill(&self.messages[key], &[("rate", &rate)]),
+                value: format!("{sign}{}", self.money(amount, currency)),
+            }
+        });
+        [units]
+            .into_iter()
+            .chain(charges)
+            .chain([self.row("order.total", self.content.amount.clone())])
+            .collect()
+    }
+
+    fn destination(&self, order: &OrderView) -> Option<Row> {
+        let rates = self.sale.as_ref().and_then(|sale| sale.settings.rates.as_ref());
+        let is_pickup = order.metadata.get(DELIVERY_KEY) == Some(PICKUP)
+            || rates.is_some_and(|rates| rates.shipping.is_empty());
+        if let Some(pickup) = rates.and_then(|rates| rates.pickup.as_ref()).filter(|_| is_pickup) {
+            return Some(self.row("contact.pickup", pickup.instructions.to_string()));
+        }
+        order.metadata.get("line1")?;
+        let join = |keys: &[&str]| {
+            keys.iter().filter_map(|key| order.metadata.get(key)).collect::<Vec<_>>().join(" ")
+        };
+        let place: &[&str] = if order.metadata.get("state").is_some() {
+            &["city", "state", "postal_code"]
+        } else {
+            &["postal_code", "city"]
+        };
+        let lines = [join(&["name"]), join(&["line1"]), join(&["line2"]), join(place), join(&["country"])];
+        Some(self.row(
+            "contact.ship_to",
+            lines.into_iter().filter(|line| !line.is_empty()).collect::<Vec<_>>().join("\n"),
+        ))
+    }
+
+    fn finish(mut self, to: &str, object_id: &str, useless_after: Option<UnixMillis>) -> Option<Letter> {
+        if let Some(time) = useless_after {
+            self.content.time = self.time(time);
+        }
+        let Content { kind, shop, sale, product, code, amount, time, .. } = &self.content;
+        let values = [
+            ("shop", shop),
+            ("sale", sale),
+            ("product", product),
+            ("code", code),
+            ("amount", amount),
+            ("time", time),
+        ];
+        let values = values.map(|(name, value)| (name, &**value));
+        let text = |part| {
+            self.messages
+                .get(&format!("mail.{}.{part}", kind.name()))
+                .map(|text| fill(text, &values))
+                .unwrap_or_default()
+        };
+        let [subject, heading, text, button, note] =
+            ["subject", "heading", "text", "button", "note"].map(text);
+        let (content, config) =
+            (Content { subject, heading, text, button, note, ..self.content }, &self.composer.config);
+        let mail = Mail::new(&config.sender, to, object_id, &content, &config.templates)?;
+        Some(Letter { kind: content.kind, mail, useless_after })
+    }
+}
+
+/// Returns black or white, whichever is readable on a `#rrggbb` color.
+fn text_color_on(color: &str) -> &'static str {
+    let [_, red, green, blue] =
+        u32::from_str_radix(color.trim_start_matches('#'), 16).unwrap_or(0).to_be_bytes().map(u32::from);
+    if 299 * red + 587 * green + 114 * blue > 140_000 { "#000000" } else { "#ffffff" }
+}

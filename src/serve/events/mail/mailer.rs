@@ -1,0 +1,156 @@
+//! Sends single mails at the configured rate, and counts their outcomes.
+
+use std::sync::Weak;
+use std::sync::atomic::{AtomicU32, Ordering};
+
+use config::{MailConfig, MailDestination};
+use engine::{ShardId, UnixMillis};
+use node::Node;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::registry::Registry;
+use sinks::mail::{Kind, Mail, Outbox, Pool, SendError};
+use tracing::warn;
+
+use super::now;
+use super::pacer::Pacer;
+
+/// Mail of one lane waits only for mail of that lane, and has its own connections.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Lane {
+    SignIn,
+    Urgent,
+    Orders,
+    Bulk,
+}
+
+impl Lane {
+    pub(super) fn of(kind: Kind) -> Lane {
+        match kind {
+            Kind::SignIn => Lane::SignIn,
+            Kind::Turn | Kind::Offer | Kind::DrawWin => Lane::Urgent,
+            Kind::Confirmation | Kind::Refund | Kind::Withdrawal => Lane::Orders,
+            Kind::Expired | Kind::DrawLoss => Lane::Bulk,
+        }
+    }
+
+    /// Sign-ins do not outrank turns, because anyone can cause them.
+    fn priority(self) -> usize {
+        (self as usize).saturating_sub(1)
+    }
+}
+
+pub(super) struct Letter {
+    pub(super) kind: Kind,
+    pub(super) mail: Mail,
+    pub(super) useless_after: Option<UnixMillis>,
+}
+
+enum Transport {
+    /// One pool per lane.
+    Smtp(Box<[Pool; 4]>),
+    Outbox(Outbox),
+}
+
+pub(super) struct Mailer {
+    transport: Transport,
+    pub(super) connections: usize,
+    pacer: Pacer,
+    node: Weak<Node>,
+    doubts_in_a_row: AtomicU32,
+    counts: Family<[(&'static str, &'static str); 2], Counter>,
+}
+
+impl Mailer {
+    pub(super) fn new(config: &MailConfig, node: Weak<Node>, registry: &mut Registry) -> Mailer {
+        let transport = match &config.destination {
+            MailDestination::Server(server) => Transport::Smtp(Box::new(std::array::from_fn(|_| {
+                Pool::new(server.clone(), config.sender.from.email.clone(), config.connections)
+            }))),
+            MailDestination::Outbox(outbox) => Transport::Outbox(outbox.clone()),
+        };
+        let counts = Family::default();
+        for kind in Kind::ALL {
+            for outcome in ["sent", "skipped", "late", "rejected", "failed"] {
+                drop(counts.get_or_create(&[("kind", kind.name()), ("outcome", outcome)]));
+            }
+        }
+        registry.register("flashsale_mails", "Mails by kind and outcome", counts.clone());
+        Mailer {
+            transport,
+            connections: config.connections,
+            pacer: Pacer::new(config.rate),
+            node,
+            doubts_in_a_row: AtomicU32::new(0),
+            counts,
+        }
+    }
+
+    pub(super) fn count(&self, kind: Kind, outcome: &'static str) {
+        self.counts.get_or_create(&[("kind", kind.name()), ("outcome", outcome)]).inc();
+    }
+
+    /// Records a mail that waited until it was useless.
+    pub(super) fn report_late(&self, kind: Kind) {
+        let late = self.counts.get_or_create(&[("kind", kind.name()), ("outcome", "late")]).inc() + 1;
+        if late.is_power_of_two() {
+            warn!(
+                kind = kind.name(),
+                late,
+                "a buyer's time ended before their mail could be sent; check `flashsale sink status` and `mail.rate`"
+            );
+        }
+    }
+
+    /// Sends a mail, or drops it if it is late or its address is rejected. After an error, the caller must try again.
+    pub(super) async fn send(&self, letter: &Letter) -> Result<(), SendError> {
+        let lane = Lane::of(letter.kind);
+        self.pacer.wait(lane.priority(), || self.share_of_rate()).await;
+        if letter.useless_after.is_some_and(|time| time <= now()) {
+            self.report_late(letter.kind);
+            return Ok(());
+        }
+        let result = match &self.transport {
+            Transport::Smtp(pools) => pools[lane as usize].send(&letter.mail).await,
+            Transport::Outbox(outbox) => outbox
+                .write(&letter.mail, now().0)
+                .map_err(|error| SendError::Outage(format!("cannot write to `mail.outbox`: {error}"))),
+        };
+        match &result {
+            Ok(()) => {
+                self.count(letter.kind, "sent");
+                self.doubts_in_a_row.store(0, Ordering::Relaxed);
+            }
+            Err(SendError::Rejected(cause)) => {
+                self.give_up(letter.kind, cause);
+                return Ok(());
+            }
+            Err(error) => {
+                self.count(letter.kind, "failed");
+                let is_doubtful = matches!(error, SendError::Doubtful(_)) && lane != Lane::SignIn;
+                self.doubts_in_a_row.fetch_add(is_doubtful.into(), Ordering::Relaxed);
+            }
+        }
+        result
+    }
+
+    pub(super) fn give_up(&self, kind: Kind, cause: &str) {
+        self.count(kind, "rejected");
+        warn!(kind = kind.name(), cause, "a mail was rejected and is not sent again");
+    }
+
+    /// Returns how many notices have had a [`SendError::Doubtful`] since the server last took a mail.
+    pub(super) fn doubts_in_a_row(&self) -> u32 {
+        self.doubts_in_a_row.load(Ordering::Relaxed)
+    }
+
+    /// Returns the part of all shards that this node leads. It counts at least one, for deferred mail.
+    fn share_of_rate(&self) -> f64 {
+        let Some(node) = self.node.upgrade() else { return 1.0 };
+        let shard_count = node.config().shard_count;
+        let leads =
+            |shard| node.watch_leader_info(ShardId(shard)).is_some_and(|info| info.borrow().is_some());
+        f64::from((0..shard_count).map(|shard| u16::from(leads(shard))).sum::<u16>().max(1))
+            / f64::from(shard_count)
+    }
+}

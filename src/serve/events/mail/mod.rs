@@ -1,0 +1,54 @@
+//! Sends mail to buyers. Each shard's leader mails its events, and the leader of the sign-in shard mails the codes.
+
+mod compose;
+mod deferred;
+mod mailer;
+mod notices;
+mod pacer;
+mod sign_ins;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use config::Config;
+use engine::UnixMillis;
+use mailer::{Lane, Mailer};
+use node::delivery::{Consumer, ConsumerKind, DeliveryTiming};
+use notices::{NoticeDestination, Notifier};
+use prometheus_client::registry::Registry;
+
+use super::{EventDeliveryTasks, SINK_BACKOFF_MAX};
+
+/// Shorter than for a sink, because a failover repeats the mail that was sent since the last acknowledgement.
+const ACKNOWLEDGE_INTERVAL: Duration = Duration::from_millis(250);
+
+pub(super) fn start(config: &Config, tasks: &mut EventDeliveryTasks, registry: &mut Registry) {
+    let Some(mail) = &config.mail else { return };
+    let composer = Arc::new(compose::Composer::new(config, mail));
+    let mailer = Arc::new(Mailer::new(mail, Arc::downgrade(&tasks.node), registry));
+    let notifier = Arc::new(Notifier {
+        node: Arc::downgrade(&tasks.node),
+        composer: Arc::clone(&composer),
+        mailer: Arc::clone(&mailer),
+        deferred: deferred::Deferred::load(&tasks.node.config().data_dir),
+    });
+    for (name, lane) in config::MAIL_CONSUMERS.into_iter().zip([Lane::Urgent, Lane::Orders, Lane::Bulk]) {
+        let destination = NoticeDestination::new(lane, &notifier);
+        let consumer = Consumer { name: name.to_owned(), kind: ConsumerKind::Mail, host: None };
+        let timing = DeliveryTiming {
+            backoff_max: SINK_BACKOFF_MAX,
+            acknowledge_interval: ACKNOWLEDGE_INTERVAL,
+            ..DeliveryTiming::default()
+        };
+        tasks.spawn_delivery(consumer, destination, timing);
+    }
+    if let Some(email) = &config.auth.email {
+        tasks.spawn(sign_ins::follow_revocations(Arc::clone(&tasks.node), email.tokens.clone()));
+        tasks.spawn(sign_ins::send_codes(Arc::clone(&tasks.node), composer, mailer));
+    }
+    tasks.spawn(async move { notifier.retry_deferred().await });
+}
+
+fn now() -> UnixMillis {
+    UnixMillis(u64::try_from(telemetry::wall_clock::now().as_millis()).unwrap_or(u64::MAX))
+}

@@ -1,0 +1,130 @@
+//! Tests sign-in by email and the mail of a draw on three nodes. Mail goes to an outbox; `web/tests/shop-guide.spec.ts` uses a real server.
+
+use std::fs;
+use std::time::Duration;
+
+use cluster::{
+    ApiRequest, ApiResponse, Cluster, ClusterSettings, NODE_IDS, Product, TestRandomnessBeacon, wait_until,
+    wait_until_some,
+};
+use http::Method;
+use serde_json::json;
+
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+pub(crate) fn with_sign_in_by_email(config: &str) -> String {
+    let sections = "buyers = \"jwt\"\n\
+        [auth.email]\nenabled = true\nblocked_domains = [\"blocked.example\"]\n\
+        [shop]\nurl = \"https://shop.example\"\n\
+        [mail]\noutbox = \"outbox\"\nfrom = \"shop@example.org\"\n";
+    config.replace("buyers = \"open\"", sections)
+}
+
+async fn start(cluster: &Cluster, node: u64, email: &str) -> ApiResponse {
+    let request = ApiRequest::post("/v1/sign-in").body(json!({ "email": email }));
+    wait_until_some("the sign-in shard responds", TIMEOUT, async || {
+        cluster.api.client.send(node, &request).await.ok().filter(|response| response.status < 500)
+    })
+    .await
+}
+
+async fn start_cluster(settings: ClusterSettings) -> Cluster {
+    let mut cluster = Cluster::prepare(settings);
+    let config = fs::read_to_string(cluster.config_path()).expect("a file");
+    fs::write(cluster.config_path(), with_sign_in_by_email(&config)).expect("file is written");
+    cluster.start_all().await;
+    cluster
+}
+
+async fn wait_for_mail(cluster: &Cluster, text: &str) -> String {
+    wait_until_some(&format!("a mail has {text}"), TIMEOUT, async || {
+        let files = fs::read_dir(cluster.file_path("outbox")).ok()?.flatten().map(|entry| entry.path());
+        let texts = files.filter(|path| path.extension().is_some_and(|extension| extension == "txt"));
+        texts.filter_map(|path| fs::read_to_string(path).ok()).find(|mail| mail.contains(text))
+    })
+    .await
+}
+
+fn rest_of_line(mail: &str, prefix: &str) -> String {
+    mail.split_once(prefix).and_then(|(_, rest)| rest.lines().next()).expect(prefix).to_owned()
+}
+
+/// Returns a sign-in's code and the secret in its link.
+async fn read_mail(cluster: &Cluster, id: &str) -> [String; 2] {
+    let mail = wait_for_mail(cluster, id).await;
+    [rest_of_line(&mail, "Subject: ")[..8].to_owned(), rest_of_line(&mail, &format!("#sign_in={id}."))]
+}
+
+async fn verify(cluster: &Cluster, node: u64, id: &str, code: &str) -> ApiResponse {
+    let request = ApiRequest::post("/v1/sign-in/verify").body(json!({ "sign_in_id": id, "code": code }));
+    cluster.api.call(node, &request.idempotency_key(format!("from-{node}"))).await
+}
+
+async fn wait_for_status(cluster: &Cluster, token: &'static str, status: u16) {
+    let request = ApiRequest::get("/v1/orders").bearer_token(token);
+    for node in NODE_IDS {
+        let has_status =
+            async || cluster.api.client.send(node, &request).await.is_ok_and(|it| it.status == status);
+        wait_until(&format!("node {node} returns {status}"), TIMEOUT, has_status).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn limits_tokens_and_revocations_hold_on_every_node() {
+    let cluster = start_cluster(ClusterSettings::light_load()).await;
+    assert_eq!(start(&cluster, 1, "ann@mail.blocked.example").await.status, 403);
+    let started = start(&cluster, 1, "A.nn+drop@gmail.com").await;
+    let id = started.str_field("sign_in_id");
+    let [code, secret] = read_mail(&cluster, id).await;
+
+    // A stranger uses up the address's sign-ins and this one's guesses.
+    for (node, status) in [(2, 202), (3, 202), (1, 202), (2, 202), (3, 429)] {
+        assert_eq!(start(&cluster, node, "ann@gmail.com").await.status, status);
+        assert_eq!(verify(&cluster, node, id, "0").await.status, 401);
+    }
+    assert_eq!(verify(&cluster, 1, id, &code).await.status, 403);
+    let verified = verify(&cluster, 2, id, &secret).await;
+    assert_eq!(verified.str_field("buyer_id"), "email:ann@gmail.com");
+    assert_eq!(verify(&cluster, 2, id, &secret).await.body, verified.body, "a retry gets the same token");
+    assert_eq!(verify(&cluster, 3, id, &secret).await.status, 404, "a link works once");
+
+    let token = verified.str_field("token").to_owned().leak();
+    wait_for_status(&cluster, token, 200).await;
+    cluster.run_cli(&NODE_IDS, "buyer sign-out-all").await.assert_success();
+    wait_for_status(&cluster, token, 401).await;
+
+    let started = start(&cluster, 3, "ann@gmail.com").await;
+    let id = started.str_field("sign_in_id");
+    let [code, _] = read_mail(&cluster, id).await;
+    let token = verify(&cluster, 1, id, &code).await.str_field("token").to_owned().leak();
+    wait_for_status(&cluster, token, 200).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn draw_mails_its_winner_and_loser_and_warns_of_a_slow_rate() {
+    let randomness_beacon = Some(TestRandomnessBeacon::start());
+    let cluster = start_cluster(ClusterSettings { randomness_beacon, ..ClusterSettings::light_load() }).await;
+    cluster.api.put_product(&Product::new("cap", 1)).await;
+    let set_mode = async |body| {
+        let request = ApiRequest::new(Method::PUT, "/v1/groups/cap/access").with_admin_token().body(body);
+        cluster.api.call(1, &request).await
+    };
+    let queue = set_mode(json!({ "mode": "queue", "max_active": 1_000, "admission_seconds": 60 })).await;
+    assert!(queue.str_field("mail_warning").contains("takes 300 seconds"), "{queue:?}");
+    let closes_at = jiff::Timestamp::now() + Duration::from_secs(8);
+    let opened =
+        set_mode(json!({ "mode": "draw", "closes_at": closes_at.to_string(), "draw_delay_seconds": 1 }))
+            .await;
+    assert!(opened.is_success() && opened.body["mail_warning"].is_null(), "{opened:?}");
+    for buyer in ["email:ann@example.org", "email:ben@example.org"] {
+        let entry = ApiRequest::post("/v1/groups/cap/draw/entries").body(json!({ "product_id": "cap" }));
+        let entered = cluster.api.call(1, &entry.with_service_token().buyer(buyer)).await;
+        assert!(entered.is_success(), "{entered:?}");
+    }
+
+    let (win, loss) = (wait_for_mail(&cluster, "You won").await, wait_for_mail(&cluster, "not drawn").await);
+    assert_ne!(rest_of_line(&win, "To: "), rest_of_line(&loss, "To: "));
+    let entry =
+        ApiRequest::get("/v1/groups/cap/draw/entries").bearer_token(rest_of_line(&win, "#token=").leak());
+    assert_eq!(cluster.api.call(2, &entry).await.str_field("status"), "won");
+}

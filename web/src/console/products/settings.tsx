@@ -1,0 +1,193 @@
+// A group's settings: how its sale is shown, its shipping and tax, and its limit per card.
+
+import type { Group } from "@flashsale/client";
+import type { JSX } from "preact";
+import { money } from "../../shared/format";
+import { client, Details, FormDialog, Loaded, Section, toast, useLoad, useSession } from "../kit";
+import { Checkbox, DialogButton, SelectField, TextField, useForm } from "../kit/form";
+import { InputError, majorUnits, optional, parseAmount, parseCount } from "../kit/parse";
+
+const TAX_MODES = { "": "Choose…", included: "Included in prices and shipping", added: "Added at checkout" };
+
+/** Returns a line for each distinct value, after its countries. */
+function byValue(values: Record<string, number>, format: (value: number) => string): string {
+    const countries = new Map<number, string[]>();
+    for (const [country, value] of Object.entries(values))
+        countries.set(value, [...(countries.get(value) ?? []), country]);
+    return [...countries].map(([value, codes]) => `${codes.join(" ")}: ${format(value)}`).join("\n");
+}
+
+/** Parses lines such as `DE AT: 4.90`. A stored country that is no longer named gets null, which removes it. */
+function parseByCountry<T>(
+    text: string,
+    stored: object,
+    parse: (text: string) => T,
+): Record<string, T | null> {
+    const values = new Map<string, T | null>();
+    for (const line of text.split(/[\n;]/).filter((line) => line.trim())) {
+        const [, codes, value] =
+            /^\s*((?:(?:[a-z]{2}|\*)[\s,]*)+?)[\s:=]+([^a-z\s:=].*)$/i.exec(line.trimEnd()) ?? [];
+        if (!codes || !value)
+            throw new InputError(`Write "${line.trim()}" as country codes, a colon and a number.`);
+        for (const code of codes
+            .toUpperCase()
+            .split(/[\s,]+/)
+            .filter(Boolean)) {
+            if (values.has(code)) throw new InputError(`${code} appears twice.`);
+            values.set(code, parse(value));
+        }
+    }
+    const removed = Object.keys(stored).filter(
+        (code) =>
+            !values.has(code) && !(values.has("EU") && EU.includes(code)) && !values.has(ALIASES[code] ?? ""),
+    );
+    return Object.fromEntries([...removed.map((code) => [code, null] as const), ...values]);
+}
+
+// As in gateway/src/body/sale_settings.rs.
+const EU = "AT BE BG CY CZ DE DK EE ES FI FR GR HR HU IE IT LT LU LV MT NL PL PT RO SE SI SK".split(" ");
+const ALIASES: Record<string, string> = { GB: "UK", GR: "EL" };
+
+export function SettingsPanel({ group, currency }: { group: string; currency?: string }): JSX.Element {
+    const { canEdit } = useSession();
+    const load = useLoad(group, (signal) => client.groups.retrieve(group, { signal }));
+    const { data } = load;
+    const actions = canEdit && data && currency && (
+        <DialogButton label="Edit settings">
+            {(close) => (
+                <SettingsDialog
+                    settings={data}
+                    currency={data.currency ?? currency}
+                    onChange={load.reload}
+                    onClose={close}
+                />
+            )}
+        </DialogButton>
+    );
+    return (
+        <Section title="Sale settings" actions={actions}>
+            <Loaded load={load}>{(settings) => <Summary settings={settings} />}</Loaded>
+        </Section>
+    );
+}
+
+function Summary({ settings }: { settings: Group }): JSX.Element {
+    const { shipping, free_shipping_from, pickup, tax_rates, tax_included, max_orders_per_card } = settings;
+    const price = (amount: number) => money(amount, settings.currency ?? "");
+    const lines = (text: string) => text && text.split("\n").map((line) => <div key={line}>{line}</div>);
+    return (
+        <Details
+            items={[
+                ["Title", settings.title],
+                ["Front page", settings.listed ? "Listed" : "Not listed"],
+                settings.language !== null && ["Language", settings.language],
+                ["Shipping", lines(byValue(shipping, price)) || "None"],
+                free_shipping_from !== null && ["Free shipping from", price(free_shipping_from)],
+                pickup !== null && ["Pickup", `${pickup.country}: ${pickup.instructions}`],
+                [
+                    "Tax",
+                    lines(byValue(tax_rates, (rate) => `${rate}% ${tax_included ? "included" : "added"}`)) ||
+                        "None",
+                ],
+                ["Orders per card", max_orders_per_card ?? "No limit"],
+            ]}
+        />
+    );
+}
+
+type DialogProps = { settings: Group; currency: string; onChange: () => void; onClose: () => void };
+
+function SettingsDialog({ settings, currency, onChange, onClose }: DialogProps): JSX.Element {
+    const { shipping, free_shipping_from, pickup, tax_rates, tax_included } = settings;
+    const amount = (text: string) => parseAmount(text, currency);
+    const form = useForm({
+        title: settings.title ?? "",
+        description: settings.description ?? "",
+        image_url: settings.image_url ?? "",
+        listed: settings.listed,
+        language: settings.language ?? "",
+        shipping: byValue(shipping, (value) => majorUnits(value, currency)),
+        free_shipping_from: free_shipping_from === null ? "" : majorUnits(free_shipping_from, currency),
+        instructions: pickup?.instructions ?? "",
+        country: pickup?.country ?? "",
+        tax_rates: byValue(tax_rates, (rate) => `${rate}%`),
+        mode: tax_included === null ? "" : tax_included ? "included" : "added",
+        max_orders_per_card: String(settings.max_orders_per_card ?? ""),
+    });
+    async function submit(): Promise<void> {
+        const { title, description, image_url, listed, language, instructions, country, mode } = form.values;
+        const parsed = form.parse({
+            shipping: (text) => parseByCountry(text, shipping, amount),
+            free_shipping_from: optional(amount),
+            tax_rates: (text) => parseByCountry(text, tax_rates, String),
+            max_orders_per_card: optional(parseCount),
+        });
+        if (form.values.tax_rates.trim() && !mode)
+            form.reject({ mode: "Say whether prices include the tax." });
+        if (instructions.trim() && !country.trim())
+            form.reject({ country: "Enter a country code, such as DE." });
+        await client.groups.update(settings.group, {
+            ...parsed,
+            title: title.trim(),
+            description,
+            image_url: image_url.trim(),
+            listed,
+            language,
+            pickup: instructions.trim() ? { country, instructions } : null,
+            tax_included: mode === "included",
+        });
+        toast("Settings saved");
+        onChange();
+    }
+    const { inputs } = form;
+    return (
+        <FormDialog title="Sale settings" submitLabel="Save" wide onSubmit={submit} onClose={onClose}>
+            <TextField
+                label="Title"
+                hint="Shown on the sale page, in link previews and in mail."
+                {...inputs.title}
+            />
+            <TextField label="Description" rows={3} {...inputs.description} />
+            <div class="columns">
+                <TextField label="Image URL" inputMode="url" {...inputs.image_url} />
+                <TextField label="Language" placeholder="The shop's language" {...inputs.language} />
+            </div>
+            <Checkbox label="List on the front page" {...inputs.listed} />
+            <div class="columns">
+                <TextField
+                    label={`Shipping (${currency.toUpperCase()})`}
+                    rows={3}
+                    placeholder={"DE: 4.90\nEU: 9.90"}
+                    hint="Countries served, one rate per line. EU stands for its members, and * for all others."
+                    {...inputs.shipping}
+                />
+                <TextField
+                    label="Tax rates"
+                    rows={3}
+                    placeholder={"DE: 19%\nAT: 20%"}
+                    hint="Countries without a rate are not taxed."
+                    {...inputs.tax_rates}
+                />
+            </div>
+            <div class="columns">
+                <TextField label="Free shipping from" inputMode="decimal" {...inputs.free_shipping_from} />
+                <SelectField label="The tax is" options={TAX_MODES} {...inputs.mode} />
+            </div>
+            <div class="columns">
+                <TextField
+                    label="Pickup instructions"
+                    rows={2}
+                    hint="Leave empty to offer no pickup."
+                    {...inputs.instructions}
+                />
+                <TextField label="Pickup country" placeholder="DE" {...inputs.country} />
+            </div>
+            <TextField
+                label="Orders per card"
+                inputMode="numeric"
+                placeholder="No limit"
+                {...inputs.max_orders_per_card}
+            />
+        </FormDialog>
+    );
+}

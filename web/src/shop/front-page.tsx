@@ -1,0 +1,61 @@
+// The shop's front page, /shop, which lists its sales.
+
+import type { FrontPage as Page } from "@flashsale/client";
+import type { JSX } from "preact";
+import { Badge } from "../shared/controls";
+import { dateTime, money } from "../shared/format";
+import { Legal } from "./account";
+import { signInLink } from "./identity";
+import { t } from "./messages";
+import { FinishSignIn } from "./sign-in";
+import { Bag, Brand, Picture } from "./summary";
+
+type Listed = Page["sales"][number];
+
+function Status({ status, sold_out, opens_at }: Listed): JSX.Element {
+    if (status === "closed") return <Badge>{t("product.ended")}</Badge>;
+    if (status === "scheduled" && opens_at)
+        return <Badge tone="info">{t("time.starts", { time: dateTime(opens_at) })}</Badge>;
+    if (sold_out) return <Badge>{t("product.sold_out")}</Badge>;
+    return status === "open" ? (
+        <Badge tone="success">{t("choose.open")}</Badge>
+    ) : (
+        <Badge>{t("product.paused")}</Badge>
+    );
+}
+
+function Card({ sale }: { sale: Listed }): JSX.Element {
+    const price = money(sale.amount, sale.currency);
+    return (
+        <li>
+            <a href={`/shop/${sale.group}`}>
+                <Picture class="cover" url={sale.image_url} fallback={<Bag class="cover placeholder" />} />
+                <b>{sale.title}</b>
+                <span class="notes">
+                    {sale.prices_vary ? t("front.from", { price }) : sale.amount ? price : t("product.free")}
+                    <Status {...sale} />
+                </span>
+            </a>
+        </li>
+    );
+}
+
+export function FrontPage({ page }: { page: Page }): JSX.Element {
+    return (
+        <main class="front stack">
+            <Brand />
+            <h1>{t("front.title")}</h1>
+            {signInLink && <FinishSignIn link={signInLink} />}
+            {page.sales.length > 0 ? (
+                <ul>
+                    {page.sales.map((sale) => (
+                        <Card key={sale.group} sale={sale} />
+                    ))}
+                </ul>
+            ) : (
+                <p class="muted">{t("front.empty")}</p>
+            )}
+            <Legal />
+        </main>
+    );
+}

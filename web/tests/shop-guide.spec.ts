@@ -1,0 +1,289 @@
+// Follows docs/sell/start.md from `flashsale init` to two paid orders, and tests mail against Mailpit.
+
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import type { Page } from "@playwright/test";
+import { fill, open } from "./console";
+import { test as base, expect, inspect, MARKUP } from "./fixtures";
+import { GuidedShop, type Mail } from "./guided-shop";
+import { button, fillAddress, step } from "./shop";
+
+const test = base.extend<{ shop: GuidedShop }>({
+    // eslint-disable-next-line no-empty-pattern -- Playwright reads the dependencies from the pattern.
+    shop: async ({}, use) => {
+        const shop = new GuidedShop();
+        await use(shop);
+        await shop.close();
+    },
+});
+
+// `GuidedShop.open` verifies the certificate against Caddy's CA, which the browser does not know.
+test.use({ ignoreHTTPSErrors: true, actionTimeout: 30_000, viewport: { width: 375, height: 740 } });
+test.describe.configure({ timeout: 240_000 });
+
+const codeOf = (mail: Mail) => /\d{8}/.exec(mail.Subject)![0];
+
+async function inspectMail(page: Page, mail: Mail, name: string) {
+    const preview = await page.context().newPage();
+    await preview.setContent(mail.HTML);
+    await inspect(preview, `mail-${name}`);
+    await preview.close();
+}
+
+async function pay(page: Page, email: string, look: (name: string) => Promise<void>) {
+    await expect(page.getByLabel("Email")).toHaveValue(email);
+    await fillAddress(page);
+    await page.getByLabel("Email").fill(email);
+    await page.getByLabel("I accept").check();
+    await look("contact");
+    await button(page, "Continue to payment").click();
+    await expect(page.getByText("Included tax (19%)").first()).toBeVisible();
+    await look("payment");
+    await button(page, "Pay €63.90").click();
+    await expect(step(page, "Thank you for your order")).toBeVisible();
+}
+
+/** `disrupt` runs just before the second buyer gets an offer, and `recover` just after. */
+async function sell(
+    shop: GuidedShop,
+    page: Page,
+    faults?: { disrupt(): Promise<void>; recover(): Promise<void> },
+) {
+    const look = async (name: string) => (faults ? undefined : inspect(page, `guide-${name}`));
+    await shop.importSheet();
+    await shop.follow("flashsale access queue");
+    await shop.run("flashsale queue admit hoodie presale@example.org");
+    await shop.run("flashsale product adjust hoodie.m --delta -39 --reason test");
+
+    await page.goto(shop.url);
+    await expect(page.getByRole("link", { name: "Winter hoodie" })).toBeVisible();
+    await look("front-page");
+    await page.getByRole("link", { name: "Winter hoodie" }).click();
+    await page.getByLabel("Email").fill("Ann@example.org");
+    await look("sign-in");
+    await button(page, "Sign in").click();
+    await page.getByLabel("Code from the email").fill("00000000");
+    await button(page, "Sign in").click();
+    await expect(page.getByText("That code is not correct")).toBeVisible();
+    await look("code");
+    const code = await shop.mail("ann@example.org", "is your code");
+    await page.getByLabel("Code from the email").fill(codeOf(code));
+    await button(page, "Sign in").click();
+    await button(page, "Join the queue").click();
+    await button(page, "Leave the queue").waitFor();
+    await shop.follow("flashsale product schedule");
+    await expect(step(page, "It’s your turn")).toBeVisible();
+    const turn = await shop.mail("ann@example.org", "your turn");
+    await page.getByRole("radio", { name: /^M/ }).check();
+    await button(page, "Buy now").click();
+    await pay(page, "ann@example.org", look);
+    const confirmation = await shop.mail("ann@example.org", "Your order is confirmed: Winter hoodie");
+    expect(confirmation.Text).toMatch(
+        /Shipping: 4.90 EUR\s+Included tax \(19%\): 10.20 EUR\s+Total: 63.90 EUR/,
+    );
+    expect(confirmation.Text).toContain(MARKUP);
+    await button(page, "Sign out").click();
+
+    await page.goto(`${shop.url}/shop/hoodie?product=hoodie.m`);
+    await page.getByLabel("Email").fill("ben@example.org");
+    await button(page, "Sign in").click();
+    const { link } = await shop.mail("ben@example.org", "is your code");
+    // A mail scanner opens the link first.
+    for (let visit = 0; visit < 2; visit++) {
+        await page.goto("about:blank");
+        await page.goto(link);
+        await expect(step(page, "Finish signing in")).toBeVisible();
+    }
+    await look("link");
+    await button(page, "Sign in").click();
+    await button(page, "Join the queue").click();
+    await expect(step(page, "It’s your turn")).toBeVisible();
+    await page.getByRole("radio", { name: /^M/ }).check();
+    await button(page, "Join the waitlist").click();
+    await expect(page.getByText("You can close this page")).toBeVisible();
+    await page.evaluate("localStorage.clear(), sessionStorage.clear()");
+    await page.goto("about:blank");
+
+    await faults?.disrupt();
+    await shop.run("flashsale product adjust hoodie.m --delta 1 --reason found");
+    await faults?.recover();
+    const offer = await shop.mail("ben@example.org", "is available for you");
+    await page.goto(offer.link);
+    await pay(page, "ben@example.org", () => Promise.resolve());
+    const last = await shop.mail("ben@example.org", "Your order is confirmed");
+
+    await shop.follow("flashsale order export");
+    const rows = readFileSync(shop.path("orders.csv"), "utf8").trim().split("\n").slice(1);
+    expect(rows).toEqual(
+        Array(2).fill(expect.stringMatching(/"63.90".*"captured".*terms_accepted_at.*"19","10.20"/)),
+    );
+    await shop.drain();
+    expect(await shop.mails("presale@example.org")).toEqual([]);
+    for (const buyer of ["ann@example.org", "ben@example.org"]) {
+        const ids = (await shop.mails(buyer, "confirmed")).map((mail) => mail.MessageID);
+        expect(new Set(ids).size).toBe(1);
+    }
+    return { code, turn, confirmation, offer, last };
+}
+
+test("the guide leads from init to two orders, a withdrawal and a refund", async ({ shop, page }) => {
+    expect(await shop.open(1)).toMatch(/ok +payment.*refunded pi_.*\nok +mail.*\nok +backup/);
+    const { last, ...mails } = await sell(shop, page);
+    for (const [name, mail] of Object.entries(mails)) await inspectMail(page, mail, name);
+    expect(await shop.run(`curl -sk --noproxy '*' -o /dev/null -w '%{http_code}' ${shop.url}/console`)).toBe(
+        "404",
+    );
+
+    await page.goto(last.link);
+    await button(page, "Withdraw from contract here").click();
+    await inspect(page, "guide-withdrawal");
+    await button(page, "Confirm withdrawal").click();
+    await expect(page.getByText("The shop received your withdrawal")).toBeVisible();
+    await inspectMail(page, await shop.mail("ben@example.org", "received your withdrawal"), "withdrawal");
+
+    await shop.run("flashsale group set hoodie --language de");
+    await page.goto(`${shop.url}/shop/hoodie`);
+    await expect(page.locator("html")).toHaveAttribute("lang", "de");
+    await inspect(page, "guide-german");
+
+    const [{ id }] = (await shop.json("flashsale order withdrawals")).data;
+    await page.setViewportSize({ width: 1280, height: 800 });
+    await page.goto(`${shop.adminUrl()}/console#token=${(await shop.run("echo $FLASHSALE_TOKEN")).trim()}`);
+    await page.getByRole("link", { name: "Orders" }).click();
+    await expect(page.getByRole("heading", { name: /withdrawal/i })).toBeVisible();
+    await inspect(page, "guide-console-withdrawals");
+    await shop.run(`flashsale order refund ${id}`);
+    await inspectMail(page, await shop.mail("ben@example.org", "63,90 EUR"), "refund");
+
+    await page.goto(`${shop.adminUrl()}/console#/products/groups/hoodie`);
+    const dialog = await open(page, "Edit settings");
+    await fill(page, { "Free shipping from": "100,00", "Orders per card": "2" });
+    await inspect(page, "guide-console-settings-form");
+    await dialog.getByRole("button", { name: "Save" }).click();
+    await expect(dialog).toBeHidden();
+    await inspect(page, "guide-console-settings");
+    expect(await shop.json("flashsale group show hoodie")).toMatchObject({
+        free_shipping_from: 10000,
+        max_orders_per_card: 2,
+        shipping: { DE: 490, FR: 990 },
+        tax_rates: { DE: 19, FR: 19 },
+        tax_included: true,
+    });
+});
+
+test("on three nodes, the sale survives a leader kill and an SMTP outage", async ({ shop, page }) => {
+    await shop.open(3);
+    await sell(shop, page, {
+        async disrupt() {
+            await shop.kill("mailpit");
+        },
+        async recover() {
+            const urgent = async () =>
+                (await shop.json("flashsale sink status")).sinks.find(
+                    ({ name }: { name: string }) => name === "mail-urgent",
+                );
+            const failing = async () =>
+                (await urgent()).shards.find(({ error }: { error: string | null }) => error);
+            await expect.poll(failing).toMatchObject({ error: expect.stringContaining("mail.url") });
+            await shop.kill(`node${(await failing()).leader}`);
+            await shop.startMailpit();
+        },
+    });
+});
+
+test("mail skips history and rejected addresses, and uses the shop's texts", async ({ shop }) => {
+    mkdirSync(shop.path("templates"));
+    mkdirSync(shop.path("messages"));
+    writeFileSync(shop.path("templates/expired.txt"), "Too slow for {{ product }}: {{ link }}");
+    writeFileSync(shop.path("messages/en.json"), '{"mail.expired.subject": "Gone: {sale}"}');
+    await shop.open(1, (config) =>
+        config
+            .replace("[mail]", '$&\ntemplates = "templates"\ndisabled = ["refund"]')
+            .replace("[shop]", '$&\nmessages = "messages"'),
+    );
+    const service = (await shop.run("echo $FLASHSALE_SERVICE_TOKEN")).trim();
+    const signIn = async (email: string) => {
+        const { sign_in_id } = await shop.call("POST", "/v1/sign-in", { email });
+        const code = codeOf(await shop.mail(email, "is your code"));
+        return (await shop.call("POST", "/v1/sign-in/verify", { sign_in_id, code })).token;
+    };
+    const reserve = (product: string, token: string, email = "") =>
+        shop.call(
+            "POST",
+            `/v1/products/${product}/reservations`,
+            { quantity: 1, metadata: { email } },
+            token,
+        );
+    const buy = async (token: string, email: string) => {
+        const { id, ...hold } = await reserve("cap", token, email);
+        expect(hold).toMatchObject({ http: 201 });
+        const payment = { payment_reference: id, amount: 900, currency: "eur" };
+        const paid = await shop.call("POST", `/v1/reservations/${id}/confirm`, payment, service);
+        expect(paid).toMatchObject({ http: 200 });
+        return paid.order_id;
+    };
+    const product = "--price 900 --currency eur --stock 9 --max-per-buyer 9 --payment external";
+    await shop.run(`flashsale product put cap --name Cap ${product}`);
+    await shop.run(`flashsale product put hat --name Hat ${product} --hold-seconds 1`);
+    const ann = await signIn("ann@example.org");
+
+    await buy(ann, "nobody@rejected.example");
+    await shop.run(`flashsale order refund ${await buy(ann, "paid@example.org")} --amount 100`);
+    await reserve("hat", ann, "unpaid@example.org");
+    expect((await shop.mail("ann@example.org", "Gone")).Text).toContain("Too slow for Hat");
+    await shop.mail("paid@example.org", "confirmed");
+    await shop.drain();
+    expect(await shop.mails("unpaid@example.org")).toEqual([]);
+
+    const config = readFileSync(shop.path("cluster.toml"), "utf8");
+    const restart = async (text: string) => {
+        await shop.kill("node1");
+        writeFileSync(shop.path("cluster.toml"), text);
+        shop.startNode(1);
+        await expect
+            .poll(() => shop.run("flashsale cluster status --check").then(() => "ok", String))
+            .toBe("ok");
+    };
+
+    // Mail that is refused for now survives a restart, and is checked again. A sign-in's is retried too.
+    await shop.refuseRecipients(451);
+    await buy(ann, "later@example.org");
+    const refunded = await buy(ann, "refunded@example.org");
+    await shop.drain();
+    await shop.run(`flashsale order refund ${refunded}`);
+    await shop.call("POST", "/v1/sign-in", { email: "cat@example.org" });
+    const metrics = () =>
+        shop.run(
+            `curl -s --noproxy '*' -H "Authorization: Bearer $FLASHSALE_TOKEN" ${shop.adminUrl()}/metrics`,
+        );
+    await expect.poll(metrics).toMatch(/kind="sign_in",outcome="failed"} [1-9]/);
+    await shop.refuseRecipients(0);
+    await shop.mail("cat@example.org", "is your code");
+    await restart(config);
+    await shop.mail("later@example.org", "confirmed");
+
+    // Neither a replay nor a restore sends mail again.
+    await expect(shop.run("flashsale sink replay mail-orders --from oldest")).rejects.toThrow(
+        "never sent again",
+    );
+    await shop.kill("mailpit");
+    await buy(ann, "waiting@example.org");
+    await shop.run("flashsale backup --out backup");
+    await shop.kill("node1");
+    await shop.startMailpit();
+    const restored = config
+        .replace(/\ndata = .*/, '\ndata = "restored"')
+        .replace('name = "shop"', 'name = "shop-2"');
+    writeFileSync(shop.path("cluster.toml"), restored);
+    await shop.run("flashsale restore --from backup --config cluster.toml --node 1");
+    await restart(restored);
+    await buy(ann, "after@example.org");
+    await shop.mail("after@example.org", "confirmed");
+    await shop.drain();
+    expect(await shop.mails("waiting@example.org")).toEqual([]);
+    expect(await shop.mails("refunded@example.org")).toEqual([]);
+    expect(await shop.mails("paid@example.org")).toHaveLength(1);
+
+    await shop.run("flashsale buyer sign-out-all");
+    expect(await reserve("cap", ann)).toMatchObject({ http: 401 });
+    expect(await reserve("cap", await signIn("ben@example.org"))).toMatchObject({ http: 201 });
+});
