@@ -15,22 +15,22 @@ use tracing::warn;
 use super::now;
 use super::pacer::Pacer;
 
-/// Mail of one lane waits only for mail of that lane, and has its own connections.
+/// Mail of one channel waits only for mail of that channel, and has its own connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Lane {
+pub(super) enum Channel {
     SignIn,
     Urgent,
     Orders,
     Bulk,
 }
 
-impl Lane {
-    pub(super) fn of(kind: Kind) -> Lane {
+impl Channel {
+    pub(super) fn of(kind: Kind) -> Channel {
         match kind {
-            Kind::SignIn => Lane::SignIn,
-            Kind::Turn | Kind::Offer | Kind::DrawWin => Lane::Urgent,
-            Kind::Confirmation | Kind::Refund | Kind::Withdrawal => Lane::Orders,
-            Kind::Expired | Kind::DrawLoss => Lane::Bulk,
+            Kind::SignIn => Channel::SignIn,
+            Kind::Turn | Kind::Offer | Kind::DrawWin => Channel::Urgent,
+            Kind::Confirmation | Kind::Refund | Kind::Withdrawal => Channel::Orders,
+            Kind::Expired | Kind::DrawLoss => Channel::Bulk,
         }
     }
 
@@ -47,7 +47,7 @@ pub(super) struct Letter {
 }
 
 enum Transport {
-    /// One pool per lane.
+    /// One pool per channel.
     Smtp(Box<[Pool; 4]>),
     Outbox(Outbox),
 }
@@ -104,14 +104,14 @@ impl Mailer {
 
     /// Sends a mail, or drops it if it is late or its address is rejected. After an error, the caller must try again.
     pub(super) async fn send(&self, letter: &Letter) -> Result<(), SendError> {
-        let lane = Lane::of(letter.kind);
-        self.pacer.wait(lane.priority(), || self.share_of_rate()).await;
+        let channel = Channel::of(letter.kind);
+        self.pacer.wait(channel.priority(), || self.share_of_rate()).await;
         if letter.useless_after.is_some_and(|time| time <= now()) {
             self.report_late(letter.kind);
             return Ok(());
         }
         let result = match &self.transport {
-            Transport::Smtp(pools) => pools[lane as usize].send(&letter.mail).await,
+            Transport::Smtp(pools) => pools[channel as usize].send(&letter.mail).await,
             Transport::Outbox(outbox) => outbox
                 .write(&letter.mail, now().0)
                 .map_err(|error| SendError::Outage(format!("cannot write to `mail.outbox`: {error}"))),
@@ -127,7 +127,7 @@ impl Mailer {
             }
             Err(error) => {
                 self.count(letter.kind, "failed");
-                let is_doubtful = matches!(error, SendError::Doubtful(_)) && lane != Lane::SignIn;
+                let is_doubtful = matches!(error, SendError::Doubtful(_)) && channel != Channel::SignIn;
                 self.doubts_in_a_row.fetch_add(is_doubtful.into(), Ordering::Relaxed);
             }
         }

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use config::Config;
 use engine::UnixMillis;
-use mailer::{Lane, Mailer};
+use mailer::{Channel, Mailer};
 use node::delivery::{Consumer, ConsumerKind, DeliveryTiming};
 use notices::{NoticeDestination, Notifier};
 use prometheus_client::registry::Registry;
@@ -32,8 +32,10 @@ pub(super) fn start(config: &Config, tasks: &mut EventDeliveryTasks, registry: &
         mailer: Arc::clone(&mailer),
         deferred: deferred::Deferred::load(&tasks.node.config().data_dir),
     });
-    for (name, lane) in config::MAIL_CONSUMERS.into_iter().zip([Lane::Urgent, Lane::Orders, Lane::Bulk]) {
-        let destination = NoticeDestination::new(lane, &notifier);
+    for (name, channel) in
+        config::MAIL_CONSUMERS.into_iter().zip([Channel::Urgent, Channel::Orders, Channel::Bulk])
+    {
+        let destination = NoticeDestination::new(channel, &notifier);
         let consumer = Consumer { name: name.to_owned(), kind: ConsumerKind::Mail, host: None };
         let timing = DeliveryTiming {
             backoff_max: SINK_BACKOFF_MAX,

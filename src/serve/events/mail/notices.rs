@@ -21,7 +21,7 @@ use tracing::warn;
 
 use super::compose::{Composer, Notice};
 use super::deferred::{Deferred, Entry};
-use super::mailer::{Lane, Mailer};
+use super::mailer::{Channel, Mailer};
 use super::now;
 
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -133,17 +133,17 @@ impl Notifier {
     }
 }
 
-/// Mails the events of one lane.
+/// Mails the events of one channel.
 pub(super) struct NoticeDestination {
-    lane: Lane,
+    channel: Channel,
     notifier: Arc<Notifier>,
     /// The events of each shard's current batch that are done, so that a retry of the batch skips them.
     done: Mutex<HashMap<ShardId, BTreeSet<u64>>>,
 }
 
 impl NoticeDestination {
-    pub(super) fn new(lane: Lane, notifier: &Arc<Notifier>) -> NoticeDestination {
-        NoticeDestination { lane, notifier: Arc::clone(notifier), done: Mutex::default() }
+    pub(super) fn new(channel: Channel, notifier: &Arc<Notifier>) -> NoticeDestination {
+        NoticeDestination { channel, notifier: Arc::clone(notifier), done: Mutex::default() }
     }
 
     fn done(&self) -> MutexGuard<'_, HashMap<ShardId, BTreeSet<u64>>> {
@@ -151,7 +151,7 @@ impl NoticeDestination {
     }
 
     fn kind(&self, event: &Event) -> Option<Kind> {
-        self.notifier.kind(event).filter(|&kind| Lane::of(kind) == self.lane)
+        self.notifier.kind(event).filter(|&kind| Channel::of(kind) == self.channel)
     }
 
     async fn mail_or_defer(&self, shard: ShardId, event: &Event, kind: Kind) -> Result<(), DeliveryError> {
