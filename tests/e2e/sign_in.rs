@@ -111,6 +111,12 @@ async fn draw_mails_its_winner_and_loser_and_warns_of_a_slow_rate() {
     };
     let queue = set_mode(json!({ "mode": "queue", "max_active": 1_000, "admission_seconds": 60 })).await;
     assert!(queue.str_field("mail_warning").contains("takes 300 seconds"), "{queue:?}");
+    cluster.run_cli(&NODE_IDS, "queue admit cap typo@example").await.assert_fails(2, "whole email address");
+    cluster.run_cli(&NODE_IDS, "queue admit cap C.at@gmail.com").await.assert_success();
+    let place = ApiRequest::get("/v1/groups/cap/queue").with_service_token().buyer("email:cat@gmail.com");
+    assert_eq!(cluster.api.call(1, &place).await.str_field("status"), "admitted");
+    cluster.run_cli(&NODE_IDS, "queue remove cap cat@gmail.com").await.assert_success();
+
     let closes_at = jiff::Timestamp::now() + Duration::from_secs(8);
     let opened =
         set_mode(json!({ "mode": "draw", "closes_at": closes_at.to_string(), "draw_delay_seconds": 1 }))

@@ -246,8 +246,9 @@ test("mail skips history and rejected addresses, and uses the shop's texts", asy
 
     // Mail that is refused for now survives a restart, and is checked again. A sign-in's is retried too.
     await shop.refuseRecipients(451);
-    await buy(ann, "later@example.org");
     const refunded = await buy(ann, "refunded@example.org");
+    await shop.drain();
+    await buy(ann, "later@example.org");
     await shop.drain();
     await shop.run(`flashsale order refund ${refunded}`);
     await shop.call("POST", "/v1/sign-in", { email: "cat@example.org" });
@@ -260,6 +261,7 @@ test("mail skips history and rejected addresses, and uses the shop's texts", asy
     await shop.mail("cat@example.org", "is your code");
     await restart(config);
     await shop.mail("later@example.org", "confirmed");
+    expect(await shop.mails("refunded@example.org")).toEqual([]);
 
     // Neither a replay nor a restore sends mail again.
     await expect(shop.run("flashsale sink replay mail-orders --from oldest")).rejects.toThrow(
@@ -280,7 +282,6 @@ test("mail skips history and rejected addresses, and uses the shop's texts", asy
     await shop.mail("after@example.org", "confirmed");
     await shop.drain();
     expect(await shop.mails("waiting@example.org")).toEqual([]);
-    expect(await shop.mails("refunded@example.org")).toEqual([]);
     expect(await shop.mails("paid@example.org")).toHaveLength(1);
 
     await shop.run("flashsale buyer sign-out-all");
