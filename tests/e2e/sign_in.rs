@@ -36,11 +36,13 @@ async fn start_cluster(settings: ClusterSettings) -> Cluster {
     cluster
 }
 
-async fn wait_for_mail(cluster: &Cluster, text: &str) -> String {
-    wait_until_some(&format!("a mail has {text}"), TIMEOUT, async || {
+async fn wait_for_mail(cluster: &Cluster, parts: &[&str]) -> String {
+    wait_until_some(&format!("a mail has {parts:?}"), TIMEOUT, async || {
         let files = fs::read_dir(cluster.file_path("outbox")).ok()?.flatten().map(|entry| entry.path());
         let texts = files.filter(|path| path.extension().is_some_and(|extension| extension == "txt"));
-        texts.filter_map(|path| fs::read_to_string(path).ok()).find(|mail| mail.contains(text))
+        texts
+            .filter_map(|path| fs::read_to_string(path).ok())
+            .find(|mail| parts.iter().all(|part| mail.contains(part)))
     })
     .await
 }
@@ -51,7 +53,7 @@ fn rest_of_line(mail: &str, prefix: &str) -> String {
 
 /// Returns a sign-in's code and the secret in its link.
 async fn read_mail(cluster: &Cluster, id: &str) -> [String; 2] {
-    let mail = wait_for_mail(cluster, id).await;
+    let mail = wait_for_mail(cluster, &[id]).await;
     [rest_of_line(&mail, "Subject: ")[..8].to_owned(), rest_of_line(&mail, &format!("#sign_in={id}."))]
 }
 
@@ -105,11 +107,13 @@ async fn draw_mails_its_winner_and_loser_and_warns_of_a_slow_rate() {
     let randomness_beacon = Some(TestRandomnessBeacon::start());
     let cluster = start_cluster(ClusterSettings { randomness_beacon, ..ClusterSettings::light_load() }).await;
     cluster.api.put_product(&Product::new("cap", 1)).await;
-    let set_mode = async |body| {
-        let request = ApiRequest::new(Method::PUT, "/v1/groups/cap/access").with_admin_token().body(body);
+    let set_mode = async |group: &str, body| {
+        let request =
+            ApiRequest::new(Method::PUT, format!("/v1/groups/{group}/access")).with_admin_token().body(body);
         cluster.api.call(1, &request).await
     };
-    let queue = set_mode(json!({ "mode": "queue", "max_active": 1_000, "admission_seconds": 60 })).await;
+    let queue =
+        set_mode("cap", json!({ "mode": "queue", "max_active": 1_000, "admission_seconds": 60 })).await;
     assert!(queue.str_field("mail_warning").contains("takes 300 seconds"), "{queue:?}");
     cluster.run_cli(&NODE_IDS, "queue admit cap typo@example").await.assert_fails(2, "whole email address");
     cluster.run_cli(&NODE_IDS, "queue admit cap C.at@gmail.com").await.assert_success();
@@ -117,20 +121,35 @@ async fn draw_mails_its_winner_and_loser_and_warns_of_a_slow_rate() {
     assert_eq!(cluster.api.call(1, &place).await.str_field("status"), "admitted");
     cluster.run_cli(&NODE_IDS, "queue remove cap cat@gmail.com").await.assert_success();
 
-    let closes_at = jiff::Timestamp::now() + Duration::from_secs(8);
-    let opened =
-        set_mode(json!({ "mode": "draw", "closes_at": closes_at.to_string(), "draw_delay_seconds": 1 }))
-            .await;
-    assert!(opened.is_success() && opened.body["mail_warning"].is_null(), "{opened:?}");
-    for buyer in ["email:ann@example.org", "email:ben@example.org"] {
-        let entry = ApiRequest::post("/v1/groups/cap/draw/entries").body(json!({ "product_id": "cap" }));
-        let entered = cluster.api.call(1, &entry.with_service_token().buyer(buyer)).await;
-        assert!(entered.is_success(), "{entered:?}");
+    // If the machine is too slow to enter in time, the draw is repeated for another product with more time.
+    let mut group = String::new();
+    for seconds in [3, 10, 40] {
+        group = format!("cap-{seconds}");
+        cluster.api.put_product(&Product::new(&group, 1)).await;
+        let closes_at = jiff::Timestamp::now() + Duration::from_secs(seconds);
+        let draw = json!({ "mode": "draw", "closes_at": closes_at.to_string(), "draw_delay_seconds": 1 });
+        let opened = set_mode(&group, draw).await;
+        assert!(opened.body["mail_warning"].is_null(), "{opened:?}");
+        let mut is_entered = opened.is_success();
+        for name in ["ann", "ben"] {
+            let entry = ApiRequest::post(format!("/v1/groups/{group}/draw/entries")).with_service_token();
+            let entry =
+                entry.body(json!({ "product_id": group })).buyer(format!("email:{name}@{group}.example"));
+            is_entered &= cluster.api.call(1, &entry).await.is_success();
+        }
+        if is_entered {
+            break;
+        }
     }
 
-    let (win, loss) = (wait_for_mail(&cluster, "You won").await, wait_for_mail(&cluster, "not drawn").await);
+    let recipient = format!("@{group}.example");
+    let win = wait_for_mail(&cluster, &["You won", &recipient]).await;
+    let loss = wait_for_mail(&cluster, &["not drawn", &recipient]).await;
     assert_ne!(rest_of_line(&win, "To: "), rest_of_line(&loss, "To: "));
-    let entry =
-        ApiRequest::get("/v1/groups/cap/draw/entries").bearer_token(rest_of_line(&win, "#token=").leak());
-    assert_eq!(cluster.api.call(2, &entry).await.str_field("status"), "won");
+    let entry = ApiRequest::get(format!("/v1/groups/{group}/draw/entries"));
+    let entry = entry.bearer_token(rest_of_line(&win, "#token=").leak());
+    // A node answers from its own replica, and learns the key of the tokens in the background.
+    let has_won =
+        async || cluster.api.try_fetch_json(2, &entry).await.is_some_and(|it| it["status"] == "won");
+    wait_until("the link's token shows the win", TIMEOUT, has_won).await;
 }
