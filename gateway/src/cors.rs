@@ -16,11 +16,11 @@ const ALLOWED_METHODS: HeaderValue = HeaderValue::from_static("GET, POST, PUT, P
 /// with that header.
 const ALLOWED_HEADERS: HeaderValue = HeaderValue::from_static(
     "authorization, buyer-id, challenge-solution, content-type, idempotency-key, if-match, if-none-match, \
-     last-event-id, traceparent, tracestate, x-request-id",
+     last-event-id, prefer, traceparent, tracestate, x-request-id",
 );
 /// Response headers exposed in addition to the CORS-safelisted ones.
 const EXPOSED_HEADERS: HeaderValue = HeaderValue::from_static(
-    "ETag, Idempotent-Replayed, Location, RateLimit, RateLimit-Policy, Retry-After, X-Request-Id",
+    "ETag, Idempotent-Replayed, Location, Preference-Applied, RateLimit, RateLimit-Policy, Retry-After, X-Request-Id",
 );
 /// Preflight cache lifetime in seconds. No browser caches for more than a day.
 const PREFLIGHT_MAX_AGE_SECS: HeaderValue = HeaderValue::from_static("86400");

@@ -17,6 +17,7 @@ mod context;
 mod cors;
 mod etag_precondition;
 mod event_cursor;
+mod expiry_table;
 mod gateway;
 mod header;
 mod html;

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use engine::access::{AccessModeKind, AccessView, DrawView};
+use engine::access::{AccessView, DrawView};
 use engine::sale::SaleView;
 use engine::{GroupId, ProductFilter, ProductId, ProductStatus, Query, ShardId, ShardResponse};
 use governor::{DefaultDirectRateLimiter, Quota, RateLimiter};
@@ -37,7 +37,7 @@ const LEADER_READS_PER_SECOND: NonZeroU32 = NonZeroU32::new(20).expect("20 is no
 
 /// A product group's status, with the JSON response bodies already serialized.
 pub(crate) struct PublicGroupStatus {
-    pub(crate) access_mode: AccessModeKind,
+    pub(crate) access: AccessView,
     /// The defaults if the sale page is off.
     pub(crate) sale: SaleView,
     pub(crate) queue_status_json: Bytes,
@@ -114,14 +114,10 @@ impl PublicGroupStatus {
         let units = if view.queue.is_some() { context.unsold_units(&view.group) } else { 0 };
         let queue_status_json =
             to_json_bytes(&QueueStatusJson::new(&view, units)).map_err(|_| Problem::internal())?;
-        let draw = view.draw.map(|draw| to_json_bytes(&DrawJson::from(&draw)).map(|body| (draw, body)));
+        let draw =
+            view.draw.clone().map(|draw| to_json_bytes(&DrawJson::from(&draw)).map(|body| (draw, body)));
         let draw_view_and_json = draw.transpose().map_err(|_| Problem::internal())?;
-        Ok(Arc::new(PublicGroupStatus {
-            access_mode: view.mode,
-            sale,
-            queue_status_json,
-            draw_view_and_json,
-        }))
+        Ok(Arc::new(PublicGroupStatus { access: view, sale, queue_status_json, draw_view_and_json }))
     }
 }
 

@@ -64,3 +64,7 @@ pub const REPLICA_MOVE_PROGRESS: CallKind = CallKind(24);
 pub const REQUEST_LANE_STOCK: CallKind = CallKind(38);
 /// Reads reservations, orders, events or backup files from a node that has a replica of the shard.
 pub const REMOTE_READ: CallKind = CallKind(30);
+/// Asks a shard's leader to confirm the refusals that the calling follower has drafted.
+pub const REFUSAL_ROUND: CallKind = CallKind(40);
+/// Asks a follower to refuse those of a batch of attempts that it can. It executes none of them.
+pub const REFUSE: CallKind = CallKind(41);

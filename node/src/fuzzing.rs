@@ -19,7 +19,9 @@ use crate::membership::replica_change::MembershipChangeRequest;
 use crate::membership::status::{PeerStatus, StatusRequest};
 use crate::product_cache::ChangesPage;
 use crate::remote_cache::poller::ChangesPollRequest;
+use crate::route::refuser::{Refusals, RoundResponse};
 use crate::route::{ForwardRequest, ForwardResponse};
+use crate::shard::refusal_round::RefusalRound;
 use crate::{ReplicaChangeStage, log_entry};
 
 /// Splits `bytes` into peer frames and tries every decoder on each. Returns the number of successful decodes.
@@ -33,6 +35,9 @@ fn count_accepting_decoders(body: &[u8]) -> usize {
     let results = [
         codec::decode::<ForwardRequest>(call_body).is_ok(),
         codec::decode::<ForwardResponse>(call_body).is_ok(),
+        codec::decode::<RefusalRound>(call_body).is_ok(),
+        codec::decode::<RoundResponse>(body).is_ok(),
+        codec::decode::<Refusals>(body).is_ok(),
         codec::decode::<ReportRequest>(call_body).is_ok(),
         codec::decode::<ReportResponse>(call_body).is_ok(),
         codec::decode::<AuditPageRequest>(call_body).is_ok(),

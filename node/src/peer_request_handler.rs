@@ -31,11 +31,12 @@ use crate::remote_reads::RemoteReadState;
 use crate::replica::Replica;
 use crate::replicas::{ReplicaSlot, Replicas};
 use crate::reservation_attempt_counts::AttemptCountsReader;
-use crate::route::{ForwardRequest, ForwardResponse};
+use crate::route::{ForwardRequest, ForwardResponse, ShardRouter, refuser};
 use crate::shard::clock::{ClockReading, NodeClockReport};
+use crate::shard::inbox::Origin;
 use crate::shard::leader_info::{LeaderInfo, LeaderInfoResponse};
 use crate::shard::reply::ReplyTo;
-use crate::shard::request::{LeaderReply, NotExecutedReason};
+use crate::shard::request::LeaderReply;
 use crate::shard::state_machine::{Raft, ShardStateMachine};
 
 pub(crate) struct NodePeerRequestHandler {
@@ -45,6 +46,7 @@ pub(crate) struct NodePeerRequestHandler {
     /// The newest state machine version that this node supports.
     pub(crate) max_state_machine_version: u16,
     pub(crate) replicas: Replicas,
+    pub(crate) router: ShardRouter,
     /// The leader and members of every shard, as known to this node.
     pub(crate) cluster_view: ClusterView,
     /// Carries out cluster changes: adding nodes, removing nodes and rebalancing.
@@ -108,7 +110,13 @@ impl NodePeerRequestHandler {
         kind: CallKind,
         body: &Bytes,
     ) -> Result<Bytes, PeerRefusal> {
+        // Tests simulate a release without rounds by its state machine version.
+        let has_rounds = self.max_state_machine_version >= 3;
         match kind {
+            call_kind::REFUSAL_ROUND if has_rounds => refuser::handle_round_call(replica, from, body).await,
+            call_kind::REFUSE if has_rounds => {
+                self.router.refuser(replica.shard).handle_refuse_call(self.node_id, body).await
+            }
             call_kind::LEADER_INFO => Ok(codec::encode(&leader_info_response(&replica.leader_info)).into()),
             call_kind::NODE_TIME => Ok(codec::encode(&node_time(replica).await?).into()),
             call_kind::STATE_HASHES => consistency_check::handle_hashes_request(replica, body).await,
@@ -262,9 +270,6 @@ fn handle_forwarded(replica: &Replica, from: NodeId, body: &[u8], responder: Cal
     });
     let is_leadership_confirmed =
         sender_votes_for_leader && replica.leadership_check.is_confirmed_by(from, leader_term);
-    for (_, reply_to) in
-        replica.inbox.push_requests(requests.into_iter().zip(reply_handles), is_leadership_confirmed)
-    {
-        reply_to.send(LeaderReply::NotExecuted(NotExecutedReason::Overloaded));
-    }
+    let origin = if is_leadership_confirmed { Origin::ConfirmingPeer } else { Origin::Peer };
+    replica.inbox.push_requests(requests.into_iter().zip(reply_handles), origin);
 }

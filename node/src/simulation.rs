@@ -18,6 +18,9 @@ pub trait SimulatedNodeHost: raft::simulation::SimulatedHost {
     /// Called when a replica receives `requests`, in order.
     fn on_requests(&self, shard: ShardId, requests: &[(LeaderRequest, ReplyTo)]);
 
+    /// Called when the leader has confirmed refusals that this node drafted.
+    fn on_follower_refusals(&self);
+
     /// Called after a replica applies `entry`, with the resulting state hash.
     fn on_applied(&self, shard: ShardId, entry: &CommittedEntry, hash: u64);
 
@@ -61,6 +64,16 @@ impl Drop for HostGuard {
 /// Returns the current thread's host, or `None` outside a simulation.
 fn current_host() -> Option<Rc<dyn SimulatedNodeHost>> {
     HOST.with_borrow(Clone::clone)
+}
+
+pub(crate) fn is_simulating() -> bool {
+    current_host().is_some()
+}
+
+pub(crate) fn on_follower_refusals() {
+    if let Some(host) = current_host() {
+        host.on_follower_refusals();
+    }
 }
 
 pub(crate) fn on_requests(shard: ShardId, requests: &[(LeaderRequest, ReplyTo)]) {

@@ -212,6 +212,7 @@ impl Node {
             http_address: config.http_address.clone(),
             max_state_machine_version: config.max_state_machine_version,
             replicas: replicas.clone(),
+            router: router.clone(),
             cluster_view: cluster_view.clone(),
             peers: peer_pool.clone(),
             peer_registry: peer_registry.clone(),

@@ -227,3 +227,57 @@ async fn temporary_product_copy_is_archived_even_after_ctrl_c() {
         assert!(copy["id"].as_str().is_some_and(|id| !id.contains('.')), "{copy}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn signed_in_browsers_load_the_page_and_buy_directly_or_through_the_queue() {
+    let mut cluster = Cluster::prepare(ClusterSettings::light_load());
+    let [key, other_key] = ["key.pem", "other.pem"].map(|name| {
+        let pair = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("a key");
+        std::fs::write(cluster.file_path(name), pair.serialize_pem()).expect("file is written");
+        std::fs::write(cluster.file_path(&format!("{name}.pub")), pair.public_key_pem())
+            .expect("file is written");
+        cluster.file_path(name).display().to_string()
+    });
+    let settings = [("BUYERS", "jwt"), ("JWT__KEYS", &format!("{key}.pub")), ("JWT__AUDIENCES", "shop")];
+    settings
+        .into_iter()
+        .for_each(|(name, value)| cluster.set_env(&format!("FLASHSALE__AUTH__{name}"), value));
+    cluster.set_env("FLASHSALE__SHOP__ENABLED", "true");
+    cluster.start_all().await;
+    for product in ["shoe", "boot"] {
+        cluster.api.put_product(&Product::new(product, 5)).await;
+    }
+    let queue = json!({ "mode": "queue", "max_active": 2, "admission_seconds": 30 });
+    let request = ApiRequest::new(Method::PUT, "/v1/groups/boot/access").with_admin_token().body(queue);
+    assert!(cluster.api.call(1, &request).await.is_success());
+
+    let run = async |product: &str, key: &str| {
+        let claims = r#"--jwt-claims {"aud":"shop"}"#;
+        rehearse(
+            &cluster,
+            &format!("--product {product} --browsers 20 --duration 3 --jwt-key {key} {claims} --json"),
+        )
+        .await
+    };
+    run("shoe", &other_key).await.assert_fails(1, "has the public key of --jwt-key");
+    assert_usage_error(&run("shoe", &format!("{key}.pub")).await, &["--jwt-key", "openssl genpkey"]);
+    let (open, queued) = tokio::join!(run("shoe", &key), run("boot", &key));
+    for (report, kinds) in [
+        (parse_report(&open), "assets attempt lists page products stock"),
+        (parse_report(&queued), "assets attempt join lists page place products stock"),
+    ] {
+        let requests = report["browsers"]["requests"].as_object().expect("requests by kind");
+        let mut names = Vec::from_iter(requests.keys().map(String::as_str));
+        names.sort_unstable();
+        assert_eq!(names.join(" "), kinds, "{report}");
+        assert!(requests["assets"]["count"].as_u64() >= Some(60), "{report}");
+        assert_eq!([&report["granted"], &report["browsers"]["count"]], [5, 20], "{report}");
+        assert_eq!(report["audit"]["ok"], true);
+    }
+    let place = ApiRequest::get("/v1/groups/boot/access").with_admin_token();
+    assert_eq!(
+        cluster.api.call(1, &place).await.body["queue"]["admitted_total"],
+        0,
+        "the original is only read"
+    );
+}

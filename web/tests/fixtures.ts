@@ -14,7 +14,18 @@ export { Cluster, expect };
 /** Text that would change the page if it were rendered as markup. */
 export const MARKUP = `<img src=x onerror=alert(1)><b id="injected">"x"</b>`;
 
-export const test = base.extend<object, { cluster: Cluster }>({
+/** Makes a sale page poll every two seconds in every state, so that a test need not wait for a quiet page. */
+const FAST_PACE = `{
+    const parse = JSON.parse;
+    JSON.parse = (...text) => {
+        const value = parse(...text);
+        if (value?.products && value.poll_after_seconds > 2) value.poll_after_seconds = 2;
+        return value;
+    };
+}`;
+
+export const test = base.extend<{ hasRealPace: boolean }, { cluster: Cluster }>({
+    hasRealPace: [false, { option: true }],
     // One cluster per file. Tests use their own groups, and start another cluster if they kill nodes.
     cluster: [
         // eslint-disable-next-line no-empty-pattern -- Playwright reads the dependencies from the pattern.
@@ -26,7 +37,8 @@ export const test = base.extend<object, { cluster: Cluster }>({
         { scope: "worker", timeout: 120_000 },
     ],
     // Every test fails on an uncaught exception, a CSP violation or a request to another host.
-    context: async ({ context }, use) => {
+    context: async ({ context, hasRealPace }, use) => {
+        if (!hasRealPace) await context.addInitScript(FAST_PACE);
         const problems: string[] = [];
         context.on("weberror", (error) => problems.push(String(error.error().stack)));
         context.on("console", (message) => {

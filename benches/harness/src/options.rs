@@ -49,6 +49,9 @@ pub(crate) struct HttpOptions {
     /// Run the nodes under Linux's default scheduling policy instead of SCHED_BATCH.
     #[arg(long)]
     pub(crate) default_scheduler: bool,
+    /// Send all requests to one node, for six products on all shards.
+    #[arg(long)]
+    pub(crate) one_node: bool,
 }
 
 /// Options for comparing with another build and for profiling.

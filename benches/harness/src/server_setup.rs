@@ -11,18 +11,27 @@ use crate::load::{
     Credentials, JWT_AUDIENCE, JWT_ISSUER, RESERVATION_GRANTED_STATUS, TokenIssuer, Workload, sample_response,
 };
 use crate::measure::server_under_load::{Load, ServerUnderTest};
-use crate::nodes::{AMPLE_STOCK, production_settings};
+use crate::nodes::{AMPLE_STOCK, DEFAULT_NODE_COUNT, product_id_on_shard, production_settings};
 use crate::options::{AnalysisOptions, HttpOptions};
 use crate::server::Server;
 
 /// Settings that enable the rate and connection limits, with thresholds that the benchmark never reaches.
-const GENEROUS_LIMITS: [(&str, &str); 5] = [
+pub(crate) const GENEROUS_LIMITS: [(&str, &str); 5] = [
     ("FLASHSALE__LIMITS__PER_IP", "1000000/s burst 1000000"),
     ("FLASHSALE__LIMITS__PER_BUYER", "1000/s burst 1000"),
     ("FLASHSALE__LIMITS__GLOBAL", "1000000/s burst 1000000"),
     ("FLASHSALE__LIMITS__SUSPICIOUS", "1000000/s"),
     ("FLASHSALE__LIMITS__CONNECTIONS_PER_IP", "1000000"),
 ];
+
+pub(crate) fn jwt_settings(key_file: &str) -> [(&'static str, &str); 4] {
+    [
+        ("FLASHSALE__AUTH__BUYERS", "jwt"),
+        ("FLASHSALE__AUTH__JWT__KEYS", key_file),
+        ("FLASHSALE__AUTH__JWT__ISSUERS", JWT_ISSUER),
+        ("FLASHSALE__AUTH__JWT__AUDIENCES", JWT_AUDIENCE),
+    ]
+}
 
 #[derive(Args)]
 pub(crate) struct CommonOptions {
@@ -44,8 +53,13 @@ impl LoadSetup {
     /// Returns a setup with the default workload, in which every reservation request must get
     /// `expected_status`.
     pub(crate) fn new(options: &HttpOptions, expected_status: u16) -> LoadSetup {
+        let product_count = if options.one_node { 2 * DEFAULT_NODE_COUNT } else { 0 };
+        let product = |number| {
+            product_id_on_shard(&format!("p{number}"), number % DEFAULT_NODE_COUNT, DEFAULT_NODE_COUNT)
+        };
         let load = Load {
-            workload: Workload::default(),
+            workload: Workload { products: (0..product_count).map(product).collect(), ..Workload::default() },
+            node: options.one_node.then_some(0),
             connection_count: options.connections,
             expected_status,
             round_duration: options.run.round_duration(),
@@ -78,12 +92,7 @@ impl LoadSetup {
             settings.extend(GENEROUS_LIMITS);
         }
         if let Some(key_file) = self.jwt_key_file() {
-            settings.extend([
-                ("FLASHSALE__AUTH__BUYERS", "jwt"),
-                ("FLASHSALE__AUTH__JWT__KEYS", key_file),
-                ("FLASHSALE__AUTH__JWT__ISSUERS", JWT_ISSUER),
-                ("FLASHSALE__AUTH__JWT__AUDIENCES", JWT_AUDIENCE),
-            ]);
+            settings.extend(jwt_settings(key_file));
         }
         let cluster_settings = ClusterSettings {
             has_tls: self.load.workload.uses_tls,
@@ -92,7 +101,9 @@ impl LoadSetup {
         };
         let server = Server::start_cluster(binary, cluster_settings, &settings, self.uses_default_scheduler);
         let expects_holds = self.load.expected_status == RESERVATION_GRANTED_STATUS;
-        server.put_product("sample", if expects_holds { AMPLE_STOCK } else { 100 });
+        for product in self.load.workload.products.iter().map(String::as_str).chain(["sample"]) {
+            server.put_product(product, if expects_holds { AMPLE_STOCK } else { 100 });
+        }
         server
     }
 

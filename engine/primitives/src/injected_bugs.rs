@@ -39,10 +39,14 @@ pub enum Bug {
     /// The sold-out check reads every lane twice. With this bug, the check ignores units that a lane gained
     /// between the two reads.
     LaneGainsIgnored,
+    /// A leader confirms the refusals that a follower drafted from an outdated state.
+    StaleRefusal,
+    /// A leader does not fence the keys of the refusals that it confirms.
+    UnfencedRound,
 }
 
 impl Bug {
-    pub const ALL: [Bug; 15] = [
+    pub const ALL: [Bug; 17] = [
         Bug::AckBeforeSync,
         Bug::VoteNotPersisted,
         Bug::ReplyBeforeReady,
@@ -58,6 +62,8 @@ impl Bug {
         Bug::PurgeBeforeJournal,
         Bug::JointCountsAsDone,
         Bug::LaneGainsIgnored,
+        Bug::StaleRefusal,
+        Bug::UnfencedRound,
     ];
 
     pub fn name(self) -> &'static str {
@@ -77,6 +83,8 @@ impl Bug {
             Bug::PurgeBeforeJournal => "purge-before-journal",
             Bug::JointCountsAsDone => "joint-counts-as-done",
             Bug::LaneGainsIgnored => "lane-gains-ignored",
+            Bug::StaleRefusal => "stale-refusal",
+            Bug::UnfencedRound => "unfenced-round",
         }
     }
 

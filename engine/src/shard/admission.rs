@@ -5,6 +5,7 @@ use super::Shard;
 use super::commands::reservation_checks::{self, Availability};
 use crate::state::StorageSlot;
 use crate::state::idempotency::{IdempotencyRecord, ResultKind};
+use crate::state::product::Product;
 use crate::types::command::{Command, ReservationAttempt};
 use crate::types::command_policy::{PaymentStart, RequiredObject};
 use crate::types::limits::{IDEMPOTENCY_KEYS_PER_BUYER, PROVIDER_PAYMENT_GRACE};
@@ -41,6 +42,20 @@ impl Shard {
         self.check_buyer_idempotency_key_limit(has_idempotency_key, buyer.slot)?;
         let product = reservation_checks::find_product(self, hash_key, &attempt)?;
         reservation_checks::check_reservable(self, &attempt, product, buyer)
+    }
+
+    /// Returns the refusal that is true for every buyer, if the product's sale has not opened or has no free unit.
+    /// A product with lanes has none, because another lane may have units.
+    pub fn refusal_for_everyone(&self, product: &str) -> Option<Refusal> {
+        let slot = self.products.find(self.hash_key.as_ref()?, product)?;
+        let Product { stock, lane: None, .. } = self.products.at(slot) else { return None };
+        match reservation_checks::check_sale_open(self, slot) {
+            Err(refusal @ Refusal::SaleNotStarted { .. }) => Some(refusal),
+            Ok(()) if stock.available == 0 => {
+                Some(Refusal::SoldOut { available: 0, may_become_available: stock.held > 0 })
+            }
+            _ => None,
+        }
     }
 
     /// Refuses a new idempotency key if the buyer already has the maximum number of recorded keys.

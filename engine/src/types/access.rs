@@ -221,6 +221,9 @@ pub struct QueueView {
     pub admitted_total: u64,
     /// The number of admitted buyers who let their time run out without reserving, although units were free.
     pub no_show_total: u64,
+    /// The number of entries that have stopped waiting for any reason, so no buyer moves up by more than its
+    /// increase. `None` before rules 3, and while a buyer has an admission out of turn.
+    pub departed_total: OmittedIfDefault<Option<u32>>,
     /// The measured mean time for which a buyer keeps a slot.
     pub mean_slot_duration: DurationMillis,
     /// The seed of the shuffle, or `None` before the shuffle.

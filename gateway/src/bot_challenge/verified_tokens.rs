@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use governor::nanos::Nanos;
 use uuid::Uuid;
 
-use crate::limits::{KeyHasher, RateTable};
+use crate::expiry_table::{ExpiryTable, KeyHasher};
 
 /// How long a verified token is remembered. Proof-of-work challenges, the alternative to CAPTCHAs, are valid
 /// for the same time.
@@ -14,9 +14,7 @@ const TTL: Duration = Duration::from_mins(10);
 
 /// Node-local set of the requests whose CAPTCHA token was verified recently.
 pub(super) struct VerifiedTokens {
-    /// Maps each verification id to its expiry time. The rate limiter's table type is used here because its
-    /// fixed capacity bounds the memory use.
-    expiries: RateTable,
+    expiries: ExpiryTable,
     hasher: KeyHasher,
     started_at: Instant,
 }
@@ -24,7 +22,7 @@ pub(super) struct VerifiedTokens {
 impl Default for VerifiedTokens {
     fn default() -> VerifiedTokens {
         VerifiedTokens {
-            expiries: RateTable::default(),
+            expiries: ExpiryTable::default(),
             hasher: KeyHasher::default(),
             started_at: Instant::now(),
         }
@@ -48,7 +46,8 @@ impl VerifiedTokens {
     }
 
     fn insert_at(&self, now: Duration, verification_id: Uuid) {
-        self.expiries.update(self.hasher.hash_key(&verification_id), |_| ((), Nanos::from(now + TTL)));
+        self.expiries
+            .update(self.hasher.hash_key(&verification_id), now.into(), |_| ((), Nanos::from(now + TTL)));
     }
 }
 

@@ -26,7 +26,6 @@ mod payment_priority;
 mod poll_limits;
 mod rate;
 mod rate_limit_headers;
-mod rate_table;
 #[cfg(test)]
 mod resource_usage;
 mod sign_in_limit;
@@ -45,7 +44,6 @@ pub(crate) use payment_priority::classify_payment_request;
 pub(crate) use poll_limits::PollFailure;
 pub use rate::{ParseRateError, Rate};
 pub(crate) use rate_limit_headers::RateLimitPolicy;
-pub(crate) use rate_table::{KeyHasher, RateTable};
 pub(crate) use sign_in_limit::SignInLimit;
 pub(crate) use token_buckets::RemainingQuota;
 pub use trusted_proxies::TrustedProxies;

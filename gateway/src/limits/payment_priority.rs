@@ -19,8 +19,8 @@ use governor::nanos::Nanos;
 use prometheus_client::metrics::counter::Counter;
 
 use super::rate::Rate;
-use super::rate_table::{HashedKey, KeyHasher, RateTable};
 use super::token_buckets::TokenBuckets;
+use crate::expiry_table::{ExpiryTable, HashedKey, KeyHasher};
 use crate::identity::{ApiTokens, Role};
 
 /// Tokens in a full bucket.
@@ -61,7 +61,7 @@ pub(crate) fn classify_payment_request<B>(request: &Request<B>) -> Option<Paymen
 /// that are exempt from the per-address rate limit have one bucket per buyer instead.
 pub(crate) struct PaymentPriority {
     /// The time at which each client's bucket is full again, measured from `started_at`.
-    full_at_by_client: RateTable,
+    full_at_by_client: ExpiryTable,
     node_buckets_by_kind: Option<TokenBuckets>,
     api_tokens: ApiTokens,
     hasher: KeyHasher,
@@ -74,7 +74,7 @@ pub(crate) struct PriorityToken(HashedKey);
 impl PaymentPriority {
     pub(super) fn new(global_rate: Option<Rate>, api_tokens: ApiTokens) -> PaymentPriority {
         PaymentPriority {
-            full_at_by_client: RateTable::default(),
+            full_at_by_client: ExpiryTable::default(),
             // These buckets need no error message or refusal counter. A request above their rate is not
             // refused; it is only subject to the normal global limit.
             node_buckets_by_kind: global_rate
@@ -103,7 +103,7 @@ impl PaymentPriority {
         headers: &HeaderMap,
     ) -> Option<PriorityToken> {
         let (key, now) = (self.bucket_key(client_ip, headers)?, self.started_at.elapsed());
-        self.full_at_by_client.update(key, |full_at| match full_at_after_taking(full_at, now) {
+        self.full_at_by_client.update(key, now.into(), |full_at| match full_at_after_taking(full_at, now) {
             Some(full_at) => (Some(PriorityToken(key)), full_at.into()),
             None => (None, full_at.unwrap_or_default()),
         })
@@ -114,7 +114,8 @@ impl PaymentPriority {
         if !status.is_client_error() {
             let put_token_back =
                 |full_at: Option<Nanos>| full_at.unwrap_or_default().saturating_sub(REFILL_PERIOD.into());
-            self.full_at_by_client.update(token.0, |full_at| ((), put_token_back(full_at)));
+            let now = self.started_at.elapsed().into();
+            self.full_at_by_client.update(token.0, now, |full_at| ((), put_token_back(full_at)));
         }
     }
 

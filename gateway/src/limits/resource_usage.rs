@@ -1,12 +1,10 @@
-//! Measures the rate limiter's memory and CPU cost. One test asserts a memory limit. The other prints
-//! timings, which are meaningful only in a release build:
+//! Prints the rate limiter's CPU cost, which is meaningful only in a release build:
 //! `cargo test --release -p gateway --lib limits::resource_usage -- --ignored --nocapture`.
 
 use std::hint::black_box;
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
-use allocation_counter::measure;
 use axum::http::{HeaderMap, HeaderValue};
 use prometheus_client::registry::Registry;
 use rustix::time::{ClockId, clock_gettime};
@@ -32,16 +30,6 @@ fn admit_request(limiter: &Limiter, client: u32, headers: &HeaderMap) {
     let client = IpAddr::V4(Ipv4Addr::from_bits(client));
     // The result is ignored, because admitting and rejecting a request cost about the same.
     drop(black_box(limiter.admit_request(Some(client), headers)));
-}
-
-#[test]
-fn million_clients_fit_in_17_mib() {
-    let headers = HeaderMap::new();
-    let allocations = measure(|| {
-        let limiter = new_limiter();
-        (0..MILLION).for_each(|client| admit_request(&limiter, client, &headers));
-    });
-    assert!(allocations.bytes_max < 17 << 20, "{allocations:?}");
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use governor::nanos::Nanos;
 
 use super::rate::Rate;
-use super::rate_table::{KeyHasher, RateTable};
+use crate::expiry_table::{ExpiryTable, KeyHasher};
 
 /// Default cap on a bucket's content, as a multiple of the burst size.
 const DEFAULT_BUCKET_CAP_BURSTS: u64 = 16;
@@ -16,7 +16,7 @@ const DEFAULT_BUCKET_CAP_BURSTS: u64 = 16;
 /// also counts rejected requests, so the suspicion level keeps rising while the caller persists.
 pub(super) struct SuspicionTracker {
     /// Time at which each key's bucket will be empty, in nanoseconds since `started_at`.
-    drained_at_by_key: RateTable,
+    drained_at_by_key: ExpiryTable,
     hasher: KeyHasher,
     started_at: Instant,
     /// Time that one request takes to drain from a bucket.
@@ -33,7 +33,7 @@ impl SuspicionTracker {
         let request_drain_nanos =
             u64::try_from(normal_rate.token_refill_period().as_nanos()).unwrap_or(u64::MAX);
         SuspicionTracker {
-            drained_at_by_key: RateTable::default(),
+            drained_at_by_key: ExpiryTable::default(),
             hasher: KeyHasher::default(),
             started_at: Instant::now(),
             request_drain_nanos,
@@ -71,12 +71,13 @@ impl SuspicionTracker {
 
     fn record_request_at(&self, now_nanos: u64, key: &impl Hash) -> u32 {
         let drained_at_max = now_nanos + self.bucket_cap_bursts * self.burst_drain_nanos;
-        let level = self.drained_at_by_key.update(self.hasher.hash_key(key), |drained_at| {
-            let drained_at =
-                drained_at.map_or(now_nanos, u64::from).max(now_nanos) + self.request_drain_nanos;
-            let drained_at = drained_at.min(drained_at_max);
-            ((drained_at - now_nanos - 1) / self.burst_drain_nanos, Nanos::from(drained_at))
-        });
+        let level =
+            self.drained_at_by_key.update(self.hasher.hash_key(key), now_nanos.into(), |drained_at| {
+                let drained_at =
+                    drained_at.map_or(now_nanos, u64::from).max(now_nanos) + self.request_drain_nanos;
+                let drained_at = drained_at.min(drained_at_max);
+                ((drained_at - now_nanos - 1) / self.burst_drain_nanos, Nanos::from(drained_at))
+            });
         u32::try_from(level).unwrap_or(u32::MAX)
     }
 }

@@ -9,21 +9,40 @@ use governor::RateLimiter;
 use governor::clock::Clock;
 use governor::middleware::StateInformationMiddleware;
 use governor::nanos::Nanos;
+use governor::state::StateStore;
 use prometheus_client::metrics::counter::Counter;
 
 use super::rate::Rate;
 use super::rate_limit_headers::{RateLimitPolicy, ceil_secs};
-use super::rate_table::{HashedKey, KeyHasher, RateTable};
+use crate::expiry_table::{ExpiryTable, HashedKey, KeyHasher};
 use crate::problem::{ErrorCode, Problem, ProblemExtension};
 
 /// One token bucket per key, all with the same rate. Taking a token costs a hash, a clock read and one table
 /// lookup.
 pub(super) struct TokenBuckets<C: Clock<Instant = Nanos> = UptimeClock> {
-    limiter: RateLimiter<HashedKey, RateTable, C, StateInformationMiddleware>,
+    limiter: RateLimiter<HashedKey, BucketStore<C>, C, StateInformationMiddleware>,
     hasher: KeyHasher,
     policy: Arc<RateLimitPolicy>,
     refusal_detail: &'static str,
     refusal_counter: Counter,
+}
+
+/// The time at which each bucket is full again, counted from `started_at` like all times in governor.
+struct BucketStore<C> {
+    full_at: ExpiryTable,
+    clock: C,
+    started_at: Nanos,
+}
+
+impl<C: Clock<Instant = Nanos>> StateStore for BucketStore<C> {
+    type Key = HashedKey;
+
+    fn measure_and_replace<T, F, E>(&self, key: &HashedKey, measure: F) -> Result<T, E>
+    where
+        F: Fn(Option<Nanos>) -> Result<(T, Nanos), E>,
+    {
+        self.full_at.try_update(*key, || self.clock.now().saturating_sub(self.started_at), measure)
+    }
 }
 
 /// Quota that remains after taking a token.
@@ -50,7 +69,7 @@ impl TokenBuckets {
     }
 }
 
-impl<C: Clock<Instant = Nanos>> TokenBuckets<C> {
+impl<C: Clock<Instant = Nanos> + Clone> TokenBuckets<C> {
     fn with_clock(
         clock: C,
         name: &'static str,
@@ -58,7 +77,9 @@ impl<C: Clock<Instant = Nanos>> TokenBuckets<C> {
         refusal_detail: &'static str,
         refusal_counter: Counter,
     ) -> TokenBuckets<C> {
-        let limiter = RateLimiter::new(rate.quota(), RateTable::default(), clock);
+        let store =
+            BucketStore { full_at: ExpiryTable::default(), clock: clock.clone(), started_at: clock.now() };
+        let limiter = RateLimiter::new(rate.quota(), store, clock);
         let policy = Arc::new(RateLimitPolicy::new(name, rate));
         TokenBuckets { limiter, hasher: KeyHasher::default(), policy, refusal_detail, refusal_counter }
     }
@@ -124,6 +145,13 @@ mod tests {
         assert_eq!(buckets.take_token(&2).expect("another key has its own bucket").remaining_tokens, 19);
         clock.advance(Duration::from_secs(2));
         assert_eq!(buckets.take_token(&1).expect("a full bucket").remaining_tokens, 19);
+    }
+
+    #[test]
+    fn empty_bucket_is_remembered_while_the_table_grows() {
+        let (buckets, _clock) = buckets_with_fake_clock("1/s burst 1");
+        assert!((0..20_000).all(|key| buckets.take_token(&key).is_ok()));
+        assert!((0..20_000).step_by(100).all(|key| buckets.take_token(&key).is_err()));
     }
 
     #[test]

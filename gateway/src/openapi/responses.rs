@@ -97,8 +97,9 @@ pub(super) fn problem_schema() -> Object {
 /// result holds either a reservation or the fields of an error.
 pub(crate) fn batch_result_schema(reservation_schema: &str) -> Object {
     let with_description = |schema: Object, text: &str| ObjectBuilder::from(schema).description(Some(text));
-    let description = "The result of one attempt. It has `reservation` if `status` is 201. Otherwise it has \
-         `code` and the other members of the error.";
+    let description = "The result of one attempt. If `status` is 201, it has `reservation`, or with \
+         `Prefer: return=minimal`, `reservation_id` and either `expires_at` or `order_id`. Otherwise it has `code` \
+         and the other members of the error.";
     let status = "The HTTP status that the attempt would have had as a separate request.";
     let replayed = "`true` if an earlier attempt with the same idempotency key created the reservation.";
     let retry_after = "The number of seconds to wait before retrying.";
@@ -108,6 +109,9 @@ pub(crate) fn batch_result_schema(reservation_schema: &str) -> Object {
         .property("status", with_description(schemas::integer(201, 599), status))
         .required("status")
         .property("reservation", Ref::from_schema_name(reservation_schema))
+        .property("reservation_id", schemas::uuid())
+        .property("expires_at", schemas::time())
+        .property("order_id", schemas::uuid())
         .property("replayed", with_description(Object::with_type(Type::Boolean), replayed))
         .property("retry_after", with_description(schemas::integer(0, 1 << 53), retry_after))
         .build()

@@ -9,7 +9,7 @@ use std::time::Instant;
 
 use axum::body::{Body, Bytes, to_bytes};
 use axum::extract::State;
-use axum::http::StatusCode;
+use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::Response;
 use engine::{Command, ScopedIdempotencyKey, ShardId};
 use futures_util::future::BoxFuture;
@@ -19,6 +19,7 @@ use serde_json::value::RawValue;
 use telemetry::traces::Span;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::coop::unconstrained;
+use utoipa::openapi::{Object, Type};
 
 use super::reservation_steps::{
     AdmittedBuyerRequest, AttemptKind, ReservationAttempt, prepare_attempt, record_outcome, submit_attempt,
@@ -58,6 +59,11 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
             schemas::error_response_style(),
             "With `full`, each failed result also has `type`, `title` and `detail`.",
         )])
+        .parameters([parameters::optional_header(
+            "Prefer",
+            Object::with_type(Type::String),
+            "With `return=minimal`, a granted attempt's result has only ids and the hold's deadline.",
+        )])
         .request_body::<BatchBody<'_>>()
         .json_response::<BatchResultsJson<'_>>(
             200,
@@ -78,6 +84,7 @@ async fn reserve_batch(
         Some(_) => return Err(Problem::invalid_field("problems", "\"compact\" or \"full\"")),
     };
     body::check_json_content_type(&request.headers)?;
+    let is_minimal = prefers_minimal(&request.headers);
 
     // The batch must start within the first half of the request timeout. If it started later, its attempts
     // could time out with unknown outcomes.
@@ -98,16 +105,29 @@ async fn reserve_batch(
     let results = results.into_iter().map(|result| AttemptResultJson {
         result: result.unwrap_or_else(|| batch.finish_attempt(Err(SubmitError::OutcomeUnknown.into()))),
         problem_style,
+        is_minimal,
         stream_ticket_keys: &context.stream_ticket_keys,
     });
-    let (head, json) =
+    let (mut head, json) =
         responses::json_response(StatusCode::OK, &BatchResultsJson { results: results.collect() })
             .into_parts();
+    if is_minimal {
+        head.headers.insert("preference-applied", HeaderValue::from_static("return=minimal"));
+    }
     let json = to_bytes(json, usize::MAX).await.map_err(|_| Problem::internal())?;
     Ok(Response::from_parts(
         head,
         Body::from(Bytes::from_owner(CountedResponse { json, _permit: body_permit })),
     ))
+}
+
+/// Reads the first `return` preference (RFC 7240). Other preferences are ignored, as that requires.
+fn prefers_minimal(headers: &HeaderMap) -> bool {
+    let values = headers.get_all("prefer").into_iter().filter_map(|value| value.to_str().ok());
+    let mut preferences =
+        values.flat_map(|value| value.split(',')).filter_map(|it| it.split(';').next()?.split_once('='));
+    let preference = preferences.find(|(name, _)| name.trim().eq_ignore_ascii_case("return"));
+    preference.is_some_and(|(_, value)| value.trim().trim_matches('"').eq_ignore_ascii_case("minimal"))
 }
 
 /// Waits for room for the body, and reads it. A body of unknown length counts as small until it outgrows that.

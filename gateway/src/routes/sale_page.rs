@@ -144,10 +144,8 @@ async fn get_stock(
     PathId(group): PathId<GroupId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
-    Ok(cacheable_json_response(
-        context.sale_page_data(&group, request.deadline).await?.stock_json.clone(),
-        CACHE_FOR_A_SECOND,
-    ))
+    let data = context.sale_page_data(&group, request.deadline).await?;
+    Ok(cacheable_json_response(context.sale_page.poll_stock(&data), CACHE_FOR_A_SECOND))
 }
 
 async fn put_contact(

@@ -4,6 +4,7 @@
 
 mod config;
 mod front_page;
+mod pace;
 
 use std::collections::HashMap;
 use std::sync::{Arc, PoisonError, RwLock};
@@ -43,6 +44,7 @@ pub(crate) struct SalePageState {
     pub(crate) page: HtmlPage,
     csp: ContentSecurityPolicy,
     front_page: front_page::FrontPageCache,
+    crowd: pace::Crowd,
     /// Contains only groups that exist.
     data_by_group: RwLock<HashMap<GroupId, Arc<SalePageData>>>,
 }
@@ -52,7 +54,8 @@ pub(crate) struct SalePageData {
     pub(crate) page: HtmlPage,
     sale_revision: u64,
     pub(crate) catalog_json: Bytes,
-    pub(crate) stock_json: Bytes,
+    stock_json: Bytes,
+    poll_after_secs: u64,
     /// The id and revision of each product in `catalog_json`.
     product_revisions: Vec<(ProductId, u64)>,
     read_at: tokio::time::Instant,
@@ -67,6 +70,7 @@ impl SalePageState {
             page: html::render_app_shell(assets, PageHead { title, language, preview: None }, "shop", &csp),
             csp,
             front_page: front_page::FrontPageCache::default(),
+            crowd: pace::Crowd::default(),
             config,
             data_by_group: RwLock::default(),
         }
@@ -85,6 +89,12 @@ impl SalePageState {
         let is_listed =
             groups.is_none_or(|groups| group.parse().is_ok_and(|id: GroupId| groups.contains(&id)));
         if is_listed { Ok(()) } else { Err(no_sale_page_problem()) }
+    }
+
+    /// Counts a page's poll, and returns the response body.
+    pub(crate) fn poll_stock(&self, data: &SalePageData) -> Bytes {
+        self.crowd.record_poll(data.poll_after_secs);
+        data.stock_json.clone()
     }
 
     fn cached_data(&self, group: &GroupId) -> Option<Arc<SalePageData>> {
@@ -158,7 +168,7 @@ impl HandlerContext {
     fn build_page_data(
         &self,
         group: &GroupId,
-        PublicGroupStatus { access_mode, sale, .. }: &PublicGroupStatus,
+        PublicGroupStatus { access, sale, .. }: &PublicGroupStatus,
         previous_data: Option<&SalePageData>,
     ) -> Result<SalePageData, Problem> {
         let products = self.products_on_page(group)?;
@@ -187,12 +197,17 @@ impl HandlerContext {
                 (to_json_bytes(&SalePageJson::new(sale, config, self, &products)), page)
             }
         };
+        let now = crate::time::now();
+        let poll_after_secs =
+            pace::poll_after_secs(access, &products, self.sale_page.crowd.page_count(now), now);
+        let unsold_units = if access.queue.is_some() { self.unsold_units(group) } else { 0 };
+        let stock = SalePageStockJson::new((access, unsold_units), sale.revision, &products, poll_after_secs);
         Ok(SalePageData {
+            poll_after_secs,
             page,
             sale_revision: sale.revision,
             catalog_json: catalog.map_err(|_| Problem::internal())?,
-            stock_json: to_json_bytes(&SalePageStockJson::new(*access_mode, sale.revision, &products))
-                .map_err(|_| Problem::internal())?,
+            stock_json: to_json_bytes(&stock).map_err(|_| Problem::internal())?,
             product_revisions,
             read_at: tokio::time::Instant::now(),
         })

@@ -119,6 +119,9 @@ pub(crate) struct QueuePlaceJson<'a> {
     /// The time to wait before retrieving the place again. Null if the place will not change.
     #[schema(required)]
     poll_after_seconds: Option<u64>,
+    /// Set if the buyer's turn is far off. The place then need not be retrieved while the `departed` of the queue's
+    /// status is lower.
+    poll_at_departed: Option<u32>,
     #[schema(schema_with = schemas::time_or_null, required)]
     expires_at: Option<Timestamp>,
     #[schema(schema_with = schemas::enum_of::<QueueState>)]
@@ -155,6 +158,7 @@ impl<'a> QueuePlaceJson<'a> {
                 .entries_ahead
                 .is_some_and(|ahead| queue.is_stock_unlikely_to_last(ahead, unsold_units)),
             poll_after_seconds: can_change.then(|| poll_after_secs(queue, entry)),
+            poll_at_departed: poll_at_departed(queue, entry),
             expires_at: entry.expires_at.map(Timestamp),
             state: queue.state.api_name(),
             opens_at: queue.settings.opens_at.map(Timestamp),
@@ -170,10 +174,41 @@ const FRONT_OF_QUEUE_POLL_SECS: u64 = 2;
 /// out to this rate, so that they do not all arrive at the opening time.
 const UNSHUFFLED_QUEUE_POLLS_PER_SEC: u64 = 10_000;
 
-/// Returns the time until a buyer's next poll. It is at most a third of the time that an admitted buyer has
-/// to reserve, so that a buyer who is admitted just after a poll keeps most of that time.
+/// A buyer's turn is near this long before it is expected.
+const NEAR_TURN_MS: u64 = 180_000;
+
+/// Returns a third of the time that an admitted buyer has to reserve, so that a buyer who is admitted just after a
+/// poll keeps most of that time.
+pub(crate) fn secs_between_polls_max(queue: &QueueView) -> u64 {
+    (queue.settings.admission_duration.0 / 3_000).clamp(1, POLL_SECS_MAX)
+}
+
+/// Returns the queue's departures, unless they do not tell a waiting buyer enough. Around the shuffle, any buyer
+/// can be first.
+pub(super) fn followable_departures(queue: &QueueView) -> Option<u32> {
+    let until_opening = queue.settings.opens_at.unwrap_or_default().since(crate::time::now());
+    match queue.state {
+        QueueState::Ended | QueueState::Shuffling => None,
+        QueueState::Scheduled if until_opening.0 < 2 * POLL_SECS_MAX * 1_000 => None,
+        _ => *queue.departed_total,
+    }
+}
+
+fn poll_at_departed(queue: &QueueView, entry: &EntryView) -> Option<u32> {
+    let departed = followable_departures(queue).filter(|_| entry.status == EntryStatus::Waiting)?;
+    let Some(ahead) = entry.entries_ahead else { return departed.checked_add(queue.waiting_count) };
+    // The buyers who would be admitted meanwhile if the queue were admitting, and a full set of slots.
+    let max_active = u64::from(queue.settings.max_active);
+    let by_slots = max_active * NEAR_TURN_MS / queue.mean_slot_duration.0.max(1);
+    let by_rate =
+        queue.settings.admit_per_minute.map_or(u64::MAX, |rate| u64::from(rate) * NEAR_TURN_MS / 60_000);
+    let near_count = u32::try_from(by_slots.min(by_rate) + max_active).ok()?;
+    departed.checked_add(ahead.checked_sub(near_count).filter(|&far_count| far_count > 0)?)
+}
+
+/// Returns the time until a buyer's next poll.
 fn poll_after_secs(queue: &QueueView, entry: &EntryView) -> u64 {
-    let secs_max = (queue.settings.admission_duration.0 / 3_000).clamp(1, POLL_SECS_MAX);
+    let secs_max = secs_between_polls_max(queue);
     let secs = match entry.entries_ahead {
         _ if queue.state == QueueState::Ended => secs_max,
         // Units can become free at any moment, and an admitted buyer can reserve at once.

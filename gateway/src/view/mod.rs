@@ -12,7 +12,9 @@ mod sale_page;
 mod sale_settings;
 mod stats;
 
-pub(crate) use access::{AccessModeJson, DrawEntryJson, QueuePlaceJson, WaitlistEntryJson};
+pub(crate) use access::{
+    AccessModeJson, DrawEntryJson, QueuePlaceJson, WaitlistEntryJson, secs_between_polls_max,
+};
 pub(crate) use event::EventJson;
 pub use event::{EventType, UnknownEventType, event_body, webhook_body};
 pub(crate) use order::{OrderJson, RefundJson, ReturnJson};

@@ -4,6 +4,7 @@ use engine::access::{AccessModeKind, AccessView, DrawPhase, DrawView, QueueState
 use serde::Serialize;
 use utoipa::ToSchema;
 
+use super::access::followable_departures;
 use crate::api_enum::ApiEnum;
 use crate::body::DRAW_DELAY_SECONDS_MAX;
 use crate::json::Timestamp;
@@ -25,6 +26,9 @@ pub(crate) struct QueueStatusJson<'a> {
     /// The number of buyers admitted from the queue so far.
     #[schema(required)]
     admitted_total: Option<u64>,
+    /// The number of buyers who have stopped waiting for any reason. Compare it with a place's `poll_at_departed`.
+    /// While it is null, poll the place.
+    departed: Option<u32>,
     /// The estimated wait of a buyer who joins now. Null unless `state` is `admitting`.
     #[schema(required)]
     estimated_wait_seconds: Option<u64>,
@@ -48,6 +52,7 @@ impl<'a> QueueStatusJson<'a> {
             state: queue.map(|queue| queue.state.api_name()),
             waiting: queue.map(|queue| queue.waiting_count),
             admitted_total: queue.map(|queue| queue.admitted_total),
+            departed: queue.and_then(followable_departures),
             estimated_wait_seconds: estimated_wait.map(|wait| wait.0.div_ceil(1_000)),
             // Before the shuffle, every buyer has the same chance.
             stock_unlikely_to_last: queue.map(|queue| {

@@ -9,6 +9,7 @@ use utoipa::openapi::{RefOr, Schema};
 use utoipa::{PartialSchema, ToSchema};
 
 use super::ReservationJson;
+use crate::json::{SerializeAsString, Timestamp};
 use crate::openapi;
 use crate::problem::{Problem, ProblemVerbosity};
 use crate::stream_ticket::{ResponseAudience, StreamTicketKeys};
@@ -30,6 +31,8 @@ pub(crate) struct GrantedReservation {
 pub(crate) struct AttemptResultJson<'a> {
     pub(crate) result: Result<GrantedReservation, Problem>,
     pub(crate) problem_style: ProblemVerbosity,
+    /// Whether the request has `Prefer: return=minimal`.
+    pub(crate) is_minimal: bool,
     pub(crate) stream_ticket_keys: &'a StreamTicketKeys,
 }
 
@@ -39,16 +42,22 @@ impl Serialize for AttemptResultJson<'_> {
             Ok(granted) => granted,
             Err(problem) => return problem.serialize_as_batch_result(self.problem_style, serializer),
         };
-        // The reservation's JSON includes a signed URL for its event stream. Sign the URL with the
-        // reservation's creation time, not the current time. A retry then gets identical JSON, from either
-        // the batch endpoint or the single-request endpoint.
-        let signer = self.stream_ticket_keys.url_signer(reservation.created_at);
         let mut map = serializer.serialize_map(None)?;
         map.serialize_entry("status", &201)?;
-        map.serialize_entry(
-            "reservation",
-            &ReservationJson::new(reservation, ResponseAudience::Buyer, &signer),
-        )?;
+        if self.is_minimal {
+            map.serialize_entry("reservation_id", &SerializeAsString(&reservation.id))?;
+            match &reservation.order {
+                Some(order) => map.serialize_entry("order_id", &SerializeAsString(order))?,
+                None => map.serialize_entry("expires_at", &Timestamp(reservation.expires_at))?,
+            }
+        } else {
+            // The reservation's JSON includes a signed URL for its event stream. Sign the URL with the
+            // reservation's creation time, not the current time. A retry then gets identical JSON, from either
+            // the batch endpoint or the single-request endpoint.
+            let signer = self.stream_ticket_keys.url_signer(reservation.created_at);
+            let json = ReservationJson::new(reservation, ResponseAudience::Buyer, &signer);
+            map.serialize_entry("reservation", &json)?;
+        }
         if *replayed {
             map.serialize_entry("replayed", &true)?;
         }

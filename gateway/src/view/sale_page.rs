@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use engine::access::AccessModeKind;
+use engine::access::{AccessModeKind, AccessView};
 use engine::sale::SaleView;
 use engine::view::ProductView;
 use engine::{PaymentMode, ProductStatus};
@@ -12,6 +12,7 @@ use utoipa::ToSchema;
 
 use super::product::{PriceJson, optional_opens_at};
 use super::sale_settings::SaleJson;
+use super::{DrawJson, QueueStatusJson};
 use crate::api_enum::ApiEnum;
 use crate::context::HandlerContext;
 use crate::html::LinkPreview;
@@ -207,6 +208,17 @@ pub(crate) struct SalePageStockJson<'a> {
     products: Vec<ProductStockJson<'a>>,
     /// The `revision` of the group's settings.
     sale_revision: u64,
+    /// The queue's status, if `mode` is `queue`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    queue: Option<QueueStatusJson<'a>>,
+    /// The draw, if `mode` is `draw`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    draw: Option<DrawJson<'a>>,
+    /// The longest time to wait before the next request. It depends on the state of the sale and on the load.
+    #[schema(required = false)]
+    poll_after_seconds: u64,
 }
 
 /// A product's status and stock.
@@ -223,9 +235,10 @@ struct ProductStockJson<'a> {
 
 impl<'a> SalePageStockJson<'a> {
     pub(crate) fn new(
-        mode: AccessModeKind,
+        (access, unsold_units): (&'a AccessView, u64),
         sale_revision: u64,
         products: &'a [Arc<ProductView>],
+        poll_after_seconds: u64,
     ) -> SalePageStockJson<'a> {
         let products = products.iter().map(|product| ProductStockJson {
             id: &product.id,
@@ -236,9 +249,12 @@ impl<'a> SalePageStockJson<'a> {
         });
         SalePageStockJson {
             now: Timestamp(time::now()),
-            mode: mode.api_name(),
+            mode: access.mode.api_name(),
             products: products.collect(),
             sale_revision,
+            queue: access.queue.is_some().then(|| QueueStatusJson::new(access, unsold_units)),
+            draw: access.draw.as_ref().filter(|_| access.mode == AccessModeKind::Draw).map(DrawJson::from),
+            poll_after_seconds,
         }
     }
 }

@@ -54,6 +54,28 @@ async fn run_batch(fixture: &GatewayFixture, attempts: &[Value]) -> Vec<Value> {
     batch_results(&batch_request(fixture, attempts).bearer_token(SERVICE_TOKEN).await)
 }
 
+#[tokio::test]
+async fn minimal_results_have_only_ids_and_the_deadline() {
+    let fixture = service_auth_gateway();
+    fixture.put_product("phone", json!({ "stock": 1 })).await;
+    let attempts = attempts_by_distinct_buyers("buyer", 2);
+    let full = run_batch(&fixture, &attempts).await;
+    let send =
+        |prefer| batch_request(&fixture, &attempts).bearer_token(SERVICE_TOKEN).header("prefer", prefer);
+    let hold = &full[0]["reservation"];
+    let minimal = json!({ "status": 201, "reservation_id": hold["id"], "expires_at": hold["expires_at"], "replayed": true });
+    for prefer in ["return=minimal", "wait=5, Return = \"minimal\"; x=1, return=representation"] {
+        let response = send(prefer).await;
+        assert_eq!(batch_results(&response), [minimal.clone(), full[1].clone()]);
+        assert_eq!(response.header("preference-applied"), Some("return=minimal"));
+    }
+    let response = send("return=representation, return=minimal").await;
+    assert_eq!(
+        (&batch_results(&response)[0]["reservation"], response.header("preference-applied")),
+        (hold, None)
+    );
+}
+
 fn statuses(results: &[Value]) -> Vec<u64> {
     results.iter().map(|result| result["status"].as_u64().expect("a status")).collect()
 }

@@ -59,7 +59,7 @@ async fn status_needs_no_credentials_and_is_cacheable() {
     let wait = status["estimated_wait_seconds"].take();
     assert!(wait.as_u64() >= Some(120), "two admissions at one a minute: {wait}");
     let expected = json!({
-        "group": "phone", "mode": "queue", "state": "admitting", "waiting": 1, "admitted_total": 1,
+        "group": "phone", "mode": "queue", "state": "admitting", "waiting": 1, "admitted_total": 1, "departed": 1,
         "estimated_wait_seconds": null, "stock_unlikely_to_last": true, "opens_at": null, "message": "One each",
     });
     assert_eq!(status, expected);

@@ -276,3 +276,37 @@ async fn contact_update_is_refused_if_charges_are_set_concurrently() {
     request.await.expect("no panic").assert_problem_detail(409, "conflict", &["`charges`"]);
     assert_eq!(get_reservation(&fixture, &hold).await["metadata"], json!({}));
 }
+
+#[tokio::test(start_paused = true)]
+async fn pace_follows_the_state_of_the_sale_and_the_crowd() {
+    let fixture = GatewayFixture::new(config_with_sale_page(SalePageConfig::default()));
+    let pace = async |group: &str| {
+        tokio::time::advance(Duration::from_millis(300)).await;
+        let stock = fixture.get(&format!("/v1/shop/{group}/stock")).await.assert_status(200);
+        stock["poll_after_seconds"].as_u64().expect("a number")
+    };
+    let soon = humantime::format_rfc3339_seconds(std::time::SystemTime::now() + Duration::from_secs(90));
+    for (id, fields) in [
+        ("open.gone", json!({ "stock": 0 })),
+        ("open.left", json!({})),
+        ("gone", json!({ "stock": 0 })),
+        ("later", json!({ "opens_at": "2100-01-01T00:00:00Z" })),
+        ("soon", json!({ "opens_at": soon.to_string() })),
+        ("queue", json!({})),
+    ] {
+        fixture.create_product(id, fields).await;
+    }
+    let queue = json!({ "mode": "queue", "max_active": 1, "admission_seconds": 60 });
+    fixture.put("/v1/groups/queue/access").bearer_token(ADMIN_TOKEN).json(&queue).await.assert_status(200);
+    assert_eq!(
+        [pace("open").await, pace("gone").await, pace("later").await, pace("queue").await],
+        [2, 45, 45, 20]
+    );
+    assert!((3..=30).contains(&pace("soon").await));
+
+    // These polls stand for 30,000 pages.
+    for _ in 0..20_000 {
+        fixture.get("/v1/shop/later/stock").await;
+    }
+    assert!(pace("open").await > 2);
+}

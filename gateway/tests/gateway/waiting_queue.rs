@@ -29,7 +29,7 @@ async fn buyer_waits_is_admitted_and_buys() {
     let admitted = json!({
         "group": "shoe", "status": "admitted", "position": null, "ahead": null, "estimated_wait_seconds": null,
         "poll_after_seconds": 2, "expires_at": timestamp_after_secs(&fixture, 300), "state": "admitting", "opens_at": null,
-        "message": "Hello", "stock_unlikely_to_last": false,
+        "message": "Hello", "stock_unlikely_to_last": false, "poll_at_departed": null,
     });
     assert_eq!(join_queue(&fixture, "ann").await, admitted);
     join_queue(&fixture, "bob").await;

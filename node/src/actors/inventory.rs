@@ -23,7 +23,7 @@ use crate::product_cache::{ProductCache, ReplicaUpdate, ShardSummary};
 use crate::shard::clock::ClockReading;
 use crate::shard::clock_poller::ClockPoller;
 use crate::shard::core::ShardCore;
-use crate::shard::inbox::{InternalWork, REQUESTS_BEFORE_YIELD, RequestGroup, ShardInbox};
+use crate::shard::inbox::{InternalWork, Origin, REQUESTS_BEFORE_YIELD, RequestGroup, ShardInbox};
 use crate::shard::leader_info::LeaderInfo;
 use crate::shard::leadership_check::LeadershipCheck;
 use crate::shard::message::{ShardAction, ShardMessage};
@@ -80,6 +80,8 @@ pub(crate) struct InventoryActor {
     fast_tick_timer: Option<SpawnHandle>,
     /// Whether another call to `drain_inbox` is already scheduled for the remaining requests.
     is_drain_scheduled: bool,
+    /// `Some` while this node's own requests wait; see [`ShardCore::take_own_delay`].
+    delayed_requests: Option<Vec<RequestGroup>>,
     /// The applied log index at the last update of the product cache.
     product_cache_applied_index: u64,
     /// Whether another node needs the ids of changed reservations for its server-sent event streams.
@@ -109,6 +111,7 @@ impl InventoryActor {
             proposer,
             fast_tick_timer: None,
             is_drain_scheduled: false,
+            delayed_requests: None,
             product_cache_applied_index: 0,
             should_share_changed_reservations: false,
         }
@@ -119,6 +122,15 @@ impl InventoryActor {
         let clock_reading = ClockReading::now();
         for work in self.deps.inbox.take_work() {
             self.on_work(ctx, clock_reading, work);
+        }
+        if let Some(delay) = self.core.take_own_delay()
+            && self.delayed_requests.is_none()
+        {
+            self.delayed_requests = Some(Vec::new());
+            ctx.run_later(delay, |actor, ctx| {
+                actor.pass_delayed_requests();
+                actor.flush(ctx, ClockReading::now());
+            });
         }
         if self.pass_requests_to_core(REQUESTS_BEFORE_YIELD) && !self.is_drain_scheduled {
             // Continue in a spawned future, so that other tasks on this thread can run first. If the actor
@@ -135,14 +147,26 @@ impl InventoryActor {
     /// Passes the oldest requests to the core, roughly `limit` of them. Returns whether more are queued.
     fn pass_requests_to_core(&mut self, limit: usize) -> bool {
         let (request_groups, has_more) = self.deps.inbox.take_requests(limit);
-        for RequestGroup { arrived_at_us, is_leadership_confirmed, requests } in request_groups {
-            #[cfg(feature = "simulation")]
-            crate::simulation::on_requests(self.deps.shard, &requests);
-            // Read the clock again, because the preceding work may have been slow.
-            let message = ShardMessage::Requests { arrived_at_us, is_leadership_confirmed, requests };
-            self.core.on_message(ClockReading::now(), message, &mut self.actions);
+        for group in request_groups {
+            match &mut self.delayed_requests {
+                Some(delayed) if group.origin == Origin::ThisNode => delayed.push(group),
+                _ => self.pass_group(group),
+            }
         }
         has_more
+    }
+
+    fn pass_delayed_requests(&mut self) {
+        self.delayed_requests.take().into_iter().flatten().for_each(|group| self.pass_group(group));
+    }
+
+    fn pass_group(&mut self, RequestGroup { arrived_at_us, origin, requests }: RequestGroup) {
+        #[cfg(feature = "simulation")]
+        crate::simulation::on_requests(self.deps.shard, &requests);
+        let is_leadership_confirmed = origin == Origin::ConfirmingPeer;
+        let message = ShardMessage::Requests { arrived_at_us, is_leadership_confirmed, requests };
+        // Read the clock again, because the preceding work may have been slow.
+        self.core.on_message(ClockReading::now(), message, &mut self.actions);
     }
 
     fn on_work(
@@ -186,12 +210,17 @@ impl InventoryActor {
             }
             InternalWork::SnapshotSaved(bytes) => self.deps.snapshot_trigger.set_snapshot_bytes(bytes),
             InternalWork::Inspect(inspect) => inspect(&self.core),
+            InternalWork::RefusalRound(round, sender) => {
+                // `clock_reading` can be older than the round, and so than the attempts that it must fence.
+                drop(sender.send(self.core.confirm_refusals(ClockReading::now(), &round)));
+            }
             InternalWork::Stop(done) => {
                 self.core.on_message(
                     clock_reading,
                     ShardMessage::LocalLeaderChanged(None),
                     &mut self.actions,
                 );
+                self.pass_delayed_requests();
                 self.pass_requests_to_core(usize::MAX);
                 ctx.stop();
                 signal_done(done);

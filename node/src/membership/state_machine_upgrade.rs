@@ -20,6 +20,7 @@ use crate::call_kind;
 use crate::replica::Replica;
 use crate::replicas::Replicas;
 use crate::shard::clock::ClockReading;
+use crate::shard::inbox::Origin;
 use crate::shard::reply::ReplyTo;
 use crate::shard::request::{LeaderReply, LeaderRequest, ShardOp};
 
@@ -111,9 +112,7 @@ async fn activate_version(replica: &Replica, version: u16) {
         not_after: UnixMillis::NEVER,
     };
     let (reply_to, response) = ReplyTo::local();
-    if replica.inbox.push_request(request, reply_to).is_err() {
-        return;
-    }
+    replica.inbox.push_requests(std::iter::once((request, reply_to)), Origin::ThisNode);
     if let Ok(LeaderReply::Done { .. }) = response.await {
         replica.stats.set_agreed_state_machine_version(version);
         let shard = replica.shard;

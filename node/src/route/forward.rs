@@ -1,6 +1,7 @@
 //! Forwards requests to a remote leader, batching all queued requests into one RPC.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
@@ -12,13 +13,16 @@ use raft::log::ShardLog;
 use raft::peer::PeerPool;
 use raft::types::NodeId;
 use telemetry::traces::TraceParent;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::leader_cache::LeaderCache;
 use super::parkable::{ParkableCalls, QueueKey};
+use super::refuser::Refuser;
+use crate::replicas::ReplicaSlot;
 use crate::shard::leader_info::LeaderInfoResponse;
+use crate::shard::reply::ReplyTo;
 use crate::shard::request::{LeaderReply, LeaderRequest, LeaderTerm, NotExecutedReason, ShardOp};
 use crate::shard::stats::ShardStats;
 use crate::{call_kind, log_entry};
@@ -27,7 +31,7 @@ use crate::{call_kind, log_entry};
 /// requests at a time: 20,000 sent individually and 20,000 sent in HTTP batch requests. The remaining
 /// capacity is for payment requests.
 pub(super) const QUEUE_CAPACITY: usize = 65_536;
-/// Maximum number of requests in one RPC. It is large enough for all items of one HTTP batch request.
+/// An RPC with this many requests takes no more from the queue. The items of an HTTP batch request stay together.
 pub(super) const REQUESTS_PER_CALL_MAX: usize = 1_024;
 /// Size limit of an RPC and of its reply. It is below the peer transport's frame limit of 8 MiB.
 const CALL_BYTES_MAX: usize = 7 << 20;
@@ -42,8 +46,8 @@ const TYPICAL_REQUEST_BYTES: usize = 128;
 /// Maximum number of concurrent RPCs. If only one ran at a time, a request that the leader can refuse at once
 /// would wait for the fsync of an unrelated request in the previous RPC.
 pub(super) const CONCURRENT_CALLS_MAX: usize = 8;
-/// Time allowed for the leader's response after the latest deadline in a call.
-const RESPONSE_GRACE: Duration = Duration::from_millis(200);
+/// Extra time to wait after a deadline, so that the leader's own timeout reply can arrive.
+pub(super) const RESPONSE_GRACE: Duration = Duration::from_millis(200);
 
 /// A batch of forwarded requests, all addressed to the same leader term.
 #[derive(Debug, PartialEq, Eq, Encode, Decode)]
@@ -78,92 +82,135 @@ impl ForwardResponse {
 }
 
 #[derive(Debug)]
-pub enum ForwardOutcome {
-    Replied(LeaderReply),
-    /// The request did not reach the leader.
-    NotSent,
-    /// The request may have reached the leader, but no reply will arrive.
-    Unknown,
-}
-
-#[derive(Debug)]
 pub(super) struct QueuedRequest {
     request: LeaderRequest,
     trace_parent: Option<TraceParent>,
     deadline: Instant,
-    reply_tx: oneshot::Sender<ForwardOutcome>,
+    reply_to: ReplyTo,
+}
+
+impl AsRef<LeaderRequest> for QueuedRequest {
+    fn as_ref(&self) -> &LeaderRequest {
+        &self.request
+    }
+}
+
+impl QueuedRequest {
+    fn shed(self) {
+        self.reply_to.send(LeaderReply::NotExecuted(NotExecutedReason::Overloaded));
+    }
 }
 
 /// Handle for forwarding requests to one shard's remote leader.
 #[derive(Clone)]
 pub struct Forwarder {
-    queue: mpsc::Sender<QueuedRequest>,
+    /// `queued_count` bounds it.
+    queue: mpsc::UnboundedSender<Vec<QueuedRequest>>,
+    queued_count: Arc<AtomicUsize>,
     parkable_queue: mpsc::Sender<(QueueKey, QueuedRequest)>,
     parkable_calls: ParkableCalls,
+    pub(super) refuser: Arc<Refuser>,
 }
 
 impl Forwarder {
     /// Creates a forwarder and its task, which the caller must run. The task ends when every clone of the
-    /// forwarder is dropped.
-    ///
-    /// `leader_rx` tracks the shard's known leader. When it changes, calls to the previous leader end with an
-    /// unknown outcome.
+    /// forwarder is dropped. When the shard's leader changes, calls to the previous one end with an unknown outcome.
     pub(super) fn new(
-        shard: ShardId,
+        slot: &ReplicaSlot,
         peers: PeerPool,
         leader_cache: Arc<LeaderCache>,
-        raft_log: ShardLog,
-        leader_rx: watch::Receiver<Option<NodeId>>,
-        stats: Arc<ShardStats>,
+        refuser: Arc<Refuser>,
         parkable_calls: ParkableCalls,
-    ) -> (Forwarder, impl Future<Output = ()>) {
-        let (queue, requests) = mpsc::channel(QUEUE_CAPACITY);
+    ) -> (Forwarder, impl Future<Output = ()> + use<>) {
+        let (queue, requests) = mpsc::unbounded_channel();
         let (parkable_queue, parkable_requests) = mpsc::channel(QUEUE_CAPACITY);
-        let client = LeaderClient { shard, peers, leader_cache, raft_log, leader_rx, stats };
-        let forwarder = Forwarder { queue, parkable_queue, parkable_calls: parkable_calls.clone() };
+        let client = LeaderClient {
+            shard: slot.shard,
+            peers,
+            leader_cache,
+            raft_log: slot.log.clone(),
+            leader_rx: slot.leader.subscribe(),
+            stats: Arc::clone(&slot.stats),
+        };
+        let queued_count = Arc::<AtomicUsize>::default();
+        let forwarder = Forwarder {
+            queue,
+            queued_count: Arc::clone(&queued_count),
+            parkable_queue,
+            parkable_calls: parkable_calls.clone(),
+            refuser: Arc::clone(&refuser),
+        };
         let task = async move {
             let mut parkable_task = JoinSet::new();
             let parkable_client = client.clone();
             parkable_task.spawn(abort_on_panic(async move {
                 parkable_calls.run(&parkable_client, parkable_requests).await
             }));
-            forward_queued(client, requests).await;
+            forward_queued(client, &refuser, requests, &queued_count).await;
             parkable_task.join_all().await;
         };
         (forwarder, task)
     }
 
-    /// Queues `request` for the leader that it is addressed to. Returns `None` if the queue is full.
-    pub fn send(
-        &self,
-        request: LeaderRequest,
-        deadline: Instant,
-    ) -> Option<oneshot::Receiver<ForwardOutcome>> {
-        let (reply_tx, receiver) = oneshot::channel();
-        let trace_parent = TraceParent::current();
-        let queued = QueuedRequest { request, trace_parent, deadline, reply_tx };
-        match self.parkable_calls.queue_key(&queued.request) {
-            None => self.queue.try_send(queued).ok()?,
-            Some(key) => self.parkable_queue.try_send((key, queued)).ok()?,
+    /// Queues `requests` for the leader that they are addressed to, or replies `Overloaded` if the queue is full.
+    pub fn send(&self, requests: impl ExactSizeIterator<Item = (LeaderRequest, ReplyTo)>, deadline: Instant) {
+        let (trace_parent, mut batch) = (TraceParent::current(), Vec::with_capacity(requests.len()));
+        for (request, reply_to) in requests {
+            let queued = QueuedRequest { request, trace_parent, deadline, reply_to };
+            match self.parkable_calls.queue_key(&queued.request) {
+                None => batch.push(queued),
+                Some(key) => {
+                    self.parkable_queue
+                        .try_send((key, queued))
+                        .unwrap_or_else(|full| full.into_inner().1.shed());
+                }
+            }
         }
-        Some(receiver)
+        if self.queued_count.load(Ordering::Relaxed) >= QUEUE_CAPACITY {
+            batch.into_iter().for_each(QueuedRequest::shed);
+        } else if !batch.is_empty() {
+            self.queued_count.fetch_add(batch.len(), Ordering::Relaxed);
+            // The task outlives every sender.
+            drop(self.queue.send(batch));
+        }
     }
 }
 
-async fn forward_queued(client: LeaderClient, mut queue: mpsc::Receiver<QueuedRequest>) {
+async fn forward_queued(
+    client: LeaderClient,
+    refuser: &Arc<Refuser>,
+    mut queue: mpsc::UnboundedReceiver<Vec<QueuedRequest>>,
+    queued_count: &AtomicUsize,
+) {
     let permits = Arc::new(Semaphore::new(CONCURRENT_CALLS_MAX));
     let mut calls = JoinSet::new();
-    let mut received = Vec::new();
     loop {
         // Acquire the permit first, so that requests arriving in the meantime are batched.
         let permit = Arc::clone(&permits).acquire_owned().await.expect("the semaphore is never closed");
         while calls.try_join_next().is_some() {}
-        if queue.recv_many(&mut received, REQUESTS_PER_CALL_MAX).await == 0 {
-            break;
+        let Some(mut received) = queue.recv().await else { break };
+        received.reserve(
+            queued_count.load(Ordering::Relaxed).min(REQUESTS_PER_CALL_MAX).saturating_sub(received.len()),
+        );
+        while received.len() < REQUESTS_PER_CALL_MAX
+            && let Ok(mut more) = queue.try_recv()
+        {
+            received.append(&mut more);
         }
+        queued_count.fetch_sub(received.len(), Ordering::Relaxed);
         let permit = Arc::new(permit);
-        for batch in split_into_calls(std::mem::take(&mut received)) {
-            calls.spawn(client.clone().send(batch, Arc::clone(&permit)));
+        for mut batch in split_into_calls(received) {
+            let candidates = refuser.take_candidates(&mut batch);
+            if !batch.is_empty() {
+                calls.spawn(client.clone().send(batch, Arc::clone(&permit)));
+            }
+            if !candidates.is_empty() {
+                calls.spawn(client.clone().refuse_or_send(
+                    Arc::clone(refuser),
+                    candidates,
+                    Arc::clone(&permit),
+                ));
+            }
         }
     }
     calls.join_all().await;
@@ -230,6 +277,31 @@ pub(super) struct LeaderClient {
 }
 
 impl LeaderClient {
+    async fn refuse_or_send(
+        mut self,
+        refuser: Arc<Refuser>,
+        batch: Vec<QueuedRequest>,
+        permit: Arc<OwnedSemaphorePermit>,
+    ) {
+        let (leader_term, started_at) = (batch[0].request.leader_term, Instant::now());
+        let (batch, refusals) = tokio::select! {
+            biased;
+            refused = refuser.refuse(leader_term, batch) => refused,
+            () = wait_for_new_leader(&mut self.leader_rx, leader_term.node) => return,
+        };
+        let (request_count, mut refusals, mut rest) = (batch.len(), refusals.into_iter(), Vec::new());
+        for queued in batch {
+            match refusals.next().flatten() {
+                Some(refusal) => queued.reply_to.send(LeaderReply::Refused(refusal)),
+                None => rest.push(queued),
+            }
+        }
+        if rest.len() < request_count {
+            self.stats.record_forward(started_at.elapsed(), request_count - rest.len());
+        }
+        self.send(rest, permit).await;
+    }
+
     pub(super) async fn send(mut self, batch: Vec<QueuedRequest>, _permit: Arc<OwnedSemaphorePermit>) {
         let mut traces: Vec<[u8; 24]> =
             batch.iter().filter_map(|queued| Some(queued.trace_parent?.0)).collect();
@@ -237,7 +309,7 @@ impl LeaderClient {
         // one span for it.
         traces.dedup();
         let (requests, waiters): (Vec<LeaderRequest>, Vec<_>) =
-            batch.into_iter().map(|queued| (queued.request, (queued.deadline, queued.reply_tx))).unzip();
+            batch.into_iter().map(|queued| (queued.request, (queued.deadline, queued.reply_to))).unzip();
         let Some(leader_term) = requests.first().map(|request| request.leader_term) else { return };
         let latest_deadline =
             waiters.iter().map(|(deadline, _)| *deadline).max().unwrap_or_else(Instant::now);
@@ -258,25 +330,25 @@ impl LeaderClient {
             () = wait_for_new_leader(&mut self.leader_rx, leader_term.node) => Err(true),
         };
         let replies = response.and_then(|response| self.decode_response(&response, request_count));
+        let has_reason =
+            |replies: &[LeaderReply], reason| replies.contains(&LeaderReply::NotExecuted(reason));
         match &replies {
             // The leader may have waited in vain for another shard. If that counted as queue delay, this node
             // would shed the attempts for all products of the shard.
-            Ok(replies) if replies.contains(&LeaderReply::NotExecuted(NotExecutedReason::KeyFenced)) => {
+            Ok(replies) if has_reason(replies, NotExecutedReason::KeyFenced) => {
                 self.stats.forward_us.record_durations(started_at.elapsed(), request_count);
             }
             Ok(_) => self.stats.record_forward(started_at.elapsed(), request_count),
-            Err(_) => self.leader_cache.invalidate(leader_term),
+            Err(_) => {}
         }
-        let mut replies = replies.map(Vec::into_iter);
-        for (_, reply_tx) in waiters {
-            let outcome = match &mut replies {
-                Ok(replies) => replies.next().map_or(ForwardOutcome::Unknown, ForwardOutcome::Replied),
-                Err(true) => ForwardOutcome::Unknown,
-                Err(false) => ForwardOutcome::NotSent,
-            };
-            // A failed send is ignored, because it only means that the caller stopped waiting.
-            drop(reply_tx.send(outcome));
+        if replies.as_ref().map_or(true, |replies| has_reason(replies, NotExecutedReason::NotLeader)) {
+            self.leader_cache.invalidate(leader_term);
         }
+        let not_sent = LeaderReply::NotExecuted(NotExecutedReason::NotLeader);
+        let replies = replies.unwrap_or_else(|may_have_arrived| {
+            vec![if may_have_arrived { LeaderReply::Unknown } else { not_sent }; request_count]
+        });
+        waiters.into_iter().zip(replies).for_each(|((_, reply_to), reply)| reply_to.send(reply));
     }
 
     /// Returns the replies. On failure it returns `Err(true)`, which means that the requests may have taken
@@ -318,7 +390,7 @@ mod tests {
                 request,
                 trace_parent: None,
                 deadline: Instant::now(),
-                reply_tx: oneshot::channel().0,
+                reply_to: ReplyTo::local().0,
             }
         };
         let calls: Vec<_> = split_by_size((0..120).map(queued_request).collect()).collect();

@@ -4,6 +4,7 @@ mod forward;
 mod leader_cache;
 mod parkable;
 mod pause_detector;
+pub(crate) mod refuser;
 mod router;
 mod send;
 mod stock_lane_redirect;

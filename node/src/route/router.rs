@@ -12,11 +12,12 @@ use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::forward::Forwarder;
+use super::forward::{Forwarder, RESPONSE_GRACE};
 use super::leader_cache::LeaderCache;
 use super::parkable::ParkableCalls;
 use super::pause_detector::PauseDetector;
-use super::send::{PendingSend, SendOutcome, ShardRoute, time_left};
+use super::refuser::Refuser;
+use super::send::{SendOutcome, ShardRoute, classify_reply, time_left};
 use super::stock_lane_redirect::{self, NextStep};
 use crate::product_cache::ProductCache;
 use crate::replicas::{ReplicaSlot, Replicas};
@@ -26,10 +27,6 @@ use crate::shard::request::ShardOp;
 /// Initial and maximum retry backoff.
 const BACKOFF_MIN: Duration = Duration::from_millis(2);
 const BACKOFF_MAX: Duration = Duration::from_millis(20);
-/// Extra time to wait after the deadline, so that the leader's own timeout reply can arrive.
-const RESPONSE_GRACE: Duration = Duration::from_millis(200);
-/// How long [`ShardRouter::request_all`] waits for slow operations before it starts to retry the failed ones.
-const FIRST_SEND_WAIT_MAX: Duration = Duration::from_millis(250);
 /// Maximum wait for a shard to activate the state machine version that a request needs. A new or restored
 /// shard activates the newest version just after it elects a leader.
 const STATE_MACHINE_UPGRADE_WAIT_MS: u64 = 1_000;
@@ -55,24 +52,33 @@ impl ShardRouter {
         let (detector, stop) = (Arc::clone(&pause_detector), stop.clone());
         tasks.spawn(abort_on_panic(async move { detector.run(stop).await }));
         let parkable_calls = ParkableCalls::new(Arc::clone(product_cache));
-        let build_route = |slot: &ReplicaSlot, leader_cache: Arc<LeaderCache>| {
-            let (leader, stats) = (slot.leader.subscribe(), Arc::clone(&slot.stats));
-            let (forwarder, forward_task) = Forwarder::new(
-                slot.shard,
-                peers.clone(),
-                Arc::clone(&leader_cache),
-                slot.log.clone(),
-                leader.clone(),
-                Arc::clone(&stats),
-                parkable_calls.clone(),
-            );
-            tasks.spawn(abort_on_panic(forward_task));
-            ShardRoute { inbox: Arc::clone(&slot.inbox), leader, leader_cache, forwarder, stats }
-        };
         let build_both_routes = |slot: &ReplicaSlot| {
             let leader_cache =
                 Arc::new(LeaderCache::new(slot.shard, slot.leader_info.clone(), peers.clone()));
-            (build_route(slot, Arc::clone(&leader_cache)), build_route(slot, leader_cache))
+            let refuser = Arc::new(Refuser::new(
+                slot,
+                peers.clone(),
+                Arc::clone(&leader_cache),
+                Arc::clone(product_cache),
+            ));
+            let build_route = || {
+                let (forwarder, forward_task) = Forwarder::new(
+                    slot,
+                    peers.clone(),
+                    Arc::clone(&leader_cache),
+                    Arc::clone(&refuser),
+                    parkable_calls.clone(),
+                );
+                tasks.spawn(abort_on_panic(forward_task));
+                ShardRoute {
+                    inbox: Arc::clone(&slot.inbox),
+                    leader: slot.leader.subscribe(),
+                    leader_cache: Arc::clone(&leader_cache),
+                    forwarder,
+                    stats: Arc::clone(&slot.stats),
+                }
+            };
+            (build_route(), build_route())
         };
         let (routes, lane_refill_routes): (Vec<ShardRoute>, Vec<ShardRoute>) =
             replicas.slots().iter().map(build_both_routes).unzip();
@@ -86,6 +92,10 @@ impl ShardRouter {
     /// a queue limits its calls in flight and answers each batch as a whole.
     pub(crate) fn for_lane_refills(&self) -> ShardRouter {
         ShardRouter { routes: Arc::clone(&self.lane_refill_routes), ..self.clone() }
+    }
+
+    pub(crate) fn refuser(&self, shard: ShardId) -> &Refuser {
+        &self.routes[usize::from(shard.0)].forwarder.refuser
     }
 
     /// Returns whether this process has just resumed from a pause. Requests then count as having arrived at
@@ -148,12 +158,11 @@ impl ShardRouter {
 
     /// Like [`ShardRouter::request`] for many operations, whose results are returned in order.
     ///
-    /// Most operations succeed on the first send, so only those that fail or are slow get a future of their
-    /// own. Retries start once all first sends have finished or have turned out to be slow.
+    /// They are first sent together. Only those that must be sent again get a future of their own.
     pub async fn request_all(
         &self,
         shard: ShardId,
-        ops: Vec<ShardOp>,
+        mut ops: Vec<ShardOp>,
         date_us: u64,
         deadline: Instant,
     ) -> Vec<Result<CommandResult, SubmitError>> {
@@ -162,35 +171,27 @@ impl ShardRouter {
         let route = self.routes.get(usize::from(shard.0));
         let target =
             route.and_then(|route| Some((route, route.cached_target(send_time)?, time_left(deadline)?)));
-        let sends = Vec::from_iter(ops.iter().map(|op| match target {
-            Some((route, target, timeout)) if route.state_machine_supports(op) => {
-                route.start_send(op, target, (arrived_at, send_time), (deadline, timeout))
-            }
-            _ => PendingSend::NotStarted,
-        }));
-        let now = Instant::now();
-        let first_send_deadline = now + FIRST_SEND_WAIT_MAX.min(deadline.saturating_duration_since(now) / 4);
+        let mut replies = Vec::new().into_iter();
+        if let Some((route, target, timeout)) = target
+            && ops.iter().all(|op| route.state_machine_supports(op))
+        {
+            replies =
+                route.send_all(&ops, target, (arrived_at, send_time), (deadline, timeout)).await.into_iter();
+        }
         let (mut results, mut pending_retries) = (Vec::with_capacity(ops.len()), FuturesUnordered::new());
-        for (mut op, mut send) in ops.into_iter().zip(sends) {
-            let outcome = timeout_at(first_send_deadline, &mut send).await.ok();
-            let mut may_have_executed = false;
-            let next =
-                outcome.map(|outcome| self.after_send(shard, &mut op, outcome, &mut may_have_executed));
-            if let Some(NextStep::Reply(result)) = next {
-                results.push(result);
-                continue;
-            }
-            let index = results.len();
+        for op in &mut ops {
+            let (outcome, mut may_have_executed) =
+                (replies.next().map_or(SendOutcome::NotExecuted, classify_reply), false);
+            let shard = match self.after_send(shard, op, outcome, &mut may_have_executed) {
+                NextStep::Reply(result) => {
+                    results.push(result);
+                    continue;
+                }
+                NextStep::Resend(shard) => shard,
+            };
+            let (index, op) = (results.len(), op.clone());
             results.push(Err(SubmitError::OutcomeUnknown));
             pending_retries.push(async move {
-                let next = match next {
-                    Some(next) => next,
-                    None => self.after_send(shard, &mut op, send.await, &mut may_have_executed),
-                };
-                let shard = match next {
-                    NextStep::Reply(result) => return (index, result),
-                    NextStep::Resend(shard) => shard,
-                };
                 let times = (arrived_at, ClockReading::now());
                 (index, self.send_with_retries(shard, op, times, may_have_executed, deadline).await)
             });

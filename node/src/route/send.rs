@@ -1,23 +1,21 @@
-//! Sends an operation once to its shard's leader, which may be local or remote.
+//! Sends operations once to their shard's leader, which may be local or remote.
 
-use std::pin::Pin;
+use std::iter;
 use std::sync::Arc;
-use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use engine::{CommandResult, DurationMillis, SubmitError, UnixMillis};
-use futures_util::FutureExt;
 use raft::types::NodeId;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
-use super::forward::{ForwardOutcome, Forwarder};
+use super::forward::{Forwarder, RESPONSE_GRACE};
 use super::leader_cache::{CachedLeader, LeaderCache};
 use crate::shard::clock::ClockReading;
 use crate::shard::idempotency_key_fence::SENT_REQUEST_TTL;
-use crate::shard::inbox::ShardInbox;
+use crate::shard::inbox::{Origin, ShardInbox};
 use crate::shard::reply::ReplyTo;
-use crate::shard::request::{LeaderReply, LeaderRequest, LeaderTerm, NotExecutedReason, ShardOp};
+use crate::shard::request::{LeaderReply, LeaderRequest, NotExecutedReason, ShardOp};
 use crate::shard::stats::ShardStats;
 
 /// Handles needed to reach one shard.
@@ -40,16 +38,6 @@ pub struct ShardRoute {
 pub(super) struct SendTarget {
     leader: CachedLeader,
     is_local: bool,
-}
-
-/// A future for the outcome of sending a request once. It cannot hang, because the shard's local actor and
-/// the forwarder always either reply or drop the request.
-pub(super) enum PendingSend<'r> {
-    Local(oneshot::Receiver<LeaderReply>),
-    Forwarded(oneshot::Receiver<ForwardOutcome>, &'r LeaderCache, LeaderTerm),
-    QueueFull,
-    /// Nothing was sent, for example because the leader is not known yet.
-    NotStarted,
 }
 
 pub(super) enum SendOutcome {
@@ -99,52 +87,39 @@ impl ShardRoute {
                 SendTarget { leader, is_local: false }
             }
         };
-        self.start_send(op, target, (arrived_at, send_time), (deadline, timeout)).await
+        let (reply_to, reply) = ReplyTo::local();
+        let request = build_request(op, target.leader, (arrived_at, send_time), timeout);
+        self.queue(target, iter::once((request, reply_to)), deadline);
+        // This cannot hang, because a dropped handle replies too.
+        reply.await.map_or(SendOutcome::Unknown, classify_reply)
     }
 
-    /// Queues `op` for the local actor or the forwarder.
-    pub(super) fn start_send(
+    /// Sends each of `ops` once, all together.
+    pub(super) async fn send_all(
         &self,
-        op: &ShardOp,
-        SendTarget { leader, is_local }: SendTarget,
+        ops: &[ShardOp],
+        target: SendTarget,
         times: (ClockReading, ClockReading),
         (deadline, timeout): (Instant, Duration),
-    ) -> PendingSend<'_> {
-        let request = build_request(op, leader, times, timeout);
-        let pending = if is_local {
-            let (reply_to, receiver) = ReplyTo::local();
-            self.inbox.push_request(request, reply_to).ok().map(|()| PendingSend::Local(receiver))
-        } else {
-            let receiver = self.forwarder.send(request, deadline);
-            receiver.map(|receiver| PendingSend::Forwarded(receiver, &self.leader_cache, leader.leader_term))
-        };
-        pending.unwrap_or(PendingSend::QueueFull)
+    ) -> Vec<LeaderReply> {
+        // Collected first, because the inbox takes them under a lock.
+        let requests = Vec::from_iter(ops.iter().map(|op| build_request(op, target.leader, times, timeout)));
+        let (handles, replies) = ReplyTo::local_batch(ops.len(), deadline + RESPONSE_GRACE);
+        self.queue(target, requests.into_iter().zip(handles), deadline);
+        replies.await
     }
-}
 
-impl Future for PendingSend<'_> {
-    type Output = SendOutcome;
-
-    fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<SendOutcome> {
-        Poll::Ready(match self.get_mut() {
-            PendingSend::Local(reply) => {
-                ready!(reply.poll_unpin(context)).map_or(SendOutcome::Unknown, classify_reply)
-            }
-            PendingSend::Forwarded(outcome, leader_cache, leader_term) => {
-                match ready!(outcome.poll_unpin(context)) {
-                    Ok(ForwardOutcome::Replied(reply)) => {
-                        if reply == LeaderReply::NotExecuted(NotExecutedReason::NotLeader) {
-                            leader_cache.invalidate(*leader_term);
-                        }
-                        classify_reply(reply)
-                    }
-                    Ok(ForwardOutcome::NotSent) => SendOutcome::NotExecuted,
-                    Ok(ForwardOutcome::Unknown) | Err(_) => SendOutcome::Unknown,
-                }
-            }
-            PendingSend::QueueFull => SendOutcome::Overloaded,
-            PendingSend::NotStarted => SendOutcome::NotExecuted,
-        })
+    fn queue(
+        &self,
+        target: SendTarget,
+        requests: impl ExactSizeIterator<Item = (LeaderRequest, ReplyTo)>,
+        deadline: Instant,
+    ) {
+        if target.is_local {
+            self.inbox.push_requests(requests, Origin::ThisNode);
+        } else {
+            self.forwarder.send(requests, deadline);
+        }
     }
 }
 
@@ -199,7 +174,7 @@ fn build_request(
     LeaderRequest { op, leader_term, sent_at, not_after: leader_now.after(timeout) }
 }
 
-fn classify_reply(reply: LeaderReply) -> SendOutcome {
+pub(super) fn classify_reply(reply: LeaderReply) -> SendOutcome {
     match reply {
         LeaderReply::Done { response, replayed } => {
             SendOutcome::Answered(CommandResult::Done { response, replayed })
@@ -222,7 +197,7 @@ mod tests {
 
     use super::*;
     use crate::shard::leader_info::LeaderInfoResponse;
-    use crate::shard::request::ShardSecret;
+    use crate::shard::request::{LeaderTerm, ShardSecret};
 
     #[tokio::test]
     async fn retry_keeps_original_send_time() {

@@ -19,9 +19,11 @@ use crate::audit::replica_report::{ReportRequest, ReportResponse};
 use crate::membership::replica_change::{MembershipChangeRequest, NewNodeState};
 use crate::membership::status::{PeerShardStatus, PeerStatus, StatusRequest};
 use crate::reservation_attempt_counts::AttemptCounts;
+use crate::route::refuser::RoundResponse;
 use crate::route::{ForwardRequest, ForwardResponse};
 use crate::shard::clock::{LogTimeEstimate, NodeClockReport};
 use crate::shard::leader_info::LeaderInfoResponse;
+use crate::shard::refusal_round::{DraftRefusal, RefusalRound};
 use crate::shard::request::{
     LeaderReply, LeaderRequest, LeaderTerm, NotExecutedReason, ShardOp, ShardSecret,
 };
@@ -30,6 +32,7 @@ use crate::{AuditResult, ReplicaChangeStage, ReplicaReport, call_kind};
 const NOW: UnixMillis = UnixMillis(1_795_737_600_000);
 const LEADER_TERM: LeaderTerm = LeaderTerm { term: 4, node: 300 };
 
+const SOLD_OUT: Refusal = Refusal::SoldOut { available: 0, may_become_available: true };
 const SHARD_SECRET: ShardSecret = ShardSecret(*b"a secret of 16 b");
 const LOG_TIME_ESTIMATE: LogTimeEstimate = LogTimeEstimate { term: 7, log_time: NOW };
 
@@ -52,6 +55,27 @@ pub(super) fn samples() -> Vec<FrameSample> {
         FrameSample::response("answer to forwarding", forward_response(leader_info)),
         FrameSample::response("answer to forwarding: leads no more", forward_response(None)),
         FrameSample::response("answer to forwarding: settled", key_fenced_response()),
+        FrameSample::call(
+            call_kind::REFUSAL_ROUND,
+            "call: refusal round",
+            RefusalRound {
+                leader_term: LEADER_TERM,
+                applied_index: 90_000,
+                sender_votes_for_leader: true,
+                round_trip_us: 700,
+                drafts: vec![DraftRefusal {
+                    product: "shoe".parse().expect("valid id"),
+                    refusal: SOLD_OUT,
+                    key_hashes: vec![[7; 16]],
+                }],
+            },
+        ),
+        FrameSample::response(
+            "answer to a refusal round",
+            RoundResponse { leader_info, confirmed: vec![true] },
+        ),
+        FrameSample::call(call_kind::REFUSE, "call: refuse", forwarded_requests()),
+        FrameSample::response("answer with refusals", vec![None, Some(SOLD_OUT)]),
         FrameSample::raw(FrameKind::Call, "call: standing", &[call_kind::LEADER_INFO.0]),
         FrameSample::response("answer about standing: leads", leader_info),
         FrameSample::response("answer about standing: does not", None::<LeaderInfoResponse>),

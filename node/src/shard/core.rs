@@ -3,6 +3,7 @@
 //! Log time is the clock that timestamps the shard's log entries; see [`super::clock`].
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use engine::limits::COMMANDS_PER_BATCH;
 use engine::{DurationMillis, Proposal, Shard, UnixMillis};
@@ -16,6 +17,7 @@ use super::leader_info::LeaderInfo;
 use super::leader_state::LeaderState;
 use super::message::{CommittedEntry, CoreContext, ShardAction, ShardMessage, TimerDeadlines};
 use super::payment_admission::{AdmitAllPayments, SharedPaymentAdmission};
+use super::refusal_round::RefusalRound;
 use super::request::{LeaderReply, LeaderTerm, NotExecutedReason, ShardSecret};
 use super::state_hash_history::StateHashHistory;
 use super::stats::RequestStage;
@@ -170,6 +172,21 @@ impl<R> ShardCore<R> {
         }
     }
 
+    /// Returns for each of a follower's drafts whether the follower may send it. The caller must have confirmed this
+    /// node's leadership after the round was sent.
+    pub fn confirm_refusals(&mut self, reading: ClockReading, round: &RefusalRound) -> Vec<bool> {
+        let (Some(leader), Some(applied)) = (&mut self.leader_state, self.last_applied) else {
+            return Vec::new();
+        };
+        leader.confirm_refusals((&self.engine, applied.index), reading, round)
+    }
+
+    /// Returns how long this node's own requests must wait, once after a product that followers refused has got
+    /// units. The followers need that long to start forwarding again, so their clients would otherwise be too late.
+    pub fn take_own_delay(&mut self) -> Option<Duration> {
+        self.leader_state.as_mut()?.refused_products.own_delay.take()
+    }
+
     fn set_leader_term(&mut self, ctx: &mut CoreContext<'_, R>, leader_term: Option<LeaderTerm>) {
         if self.leader_state.as_ref().map(|leader| leader.leader_term) == leader_term {
             return;
@@ -260,6 +277,7 @@ impl<R> ShardCore<R> {
         }
         if let Some(leader) = &mut self.leader_state {
             leader.try_anchor_clock(ctx.clock_reading, self.engine.now());
+            leader.refused_products.on_applied(&self.engine, ctx.clock_reading);
         }
         self.maybe_init_shard(ctx.clock_reading);
         if let Some(leader) = &mut self.leader_state {

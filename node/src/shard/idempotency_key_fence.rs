@@ -14,7 +14,7 @@ use super::prehashed_map::PrehashedMap;
 /// Maximum time for which a sent request stays valid, regardless of the caller's deadline.
 pub const SENT_REQUEST_TTL: DurationMillis = DurationMillis(10_000);
 
-/// Maximum keys in each of the two generations of [`IdempotencyKeyFence`]. Together they take about 13 MB. At
+/// Maximum keys in each of the two generations of [`IdempotencyKeyFence`]. Together they take about 9 MB. At
 /// 100,000 refusals per second a generation lasts two seconds, longer than most requests are in transit.
 const KEYS_PER_GENERATION_MAX: usize = 200_000;
 
@@ -23,8 +23,8 @@ const KEYS_PER_GENERATION_MAX: usize = 200_000;
 /// old request, but never admits a delayed duplicate.
 #[derive(Debug, Default)]
 pub(super) struct IdempotencyKeyFence {
-    current_generation: PrehashedMap<[u8; 16], UnixMillis>,
-    previous_generation: PrehashedMap<[u8; 16], UnixMillis>,
+    current_generation: PrehashedMap<u64, UnixMillis>,
+    previous_generation: PrehashedMap<u64, UnixMillis>,
     /// Start of the current generation.
     rotated_at: UnixMillis,
     /// Start of the previous generation. Requests sent earlier are rejected regardless of key.
@@ -39,7 +39,7 @@ impl IdempotencyKeyFence {
         {
             self.rotate(now);
         }
-        self.current_generation.insert(key_hash, now);
+        self.current_generation.insert(shortened(&key_hash), now);
     }
 
     /// Evicts the previous generation, and advances `reject_all_before` to cover the evicted refusals.
@@ -63,11 +63,17 @@ impl IdempotencyKeyFence {
         if engine::injected_bugs::is_active(engine::injected_bugs::Bug::DelayedDuplicate) {
             return false;
         }
+        let key_hash = &shortened(key_hash);
         // Skip the previous generation for requests sent after it ended, which is the common case.
         let previous = (sent_at <= self.rotated_at).then_some(&self.previous_generation);
         let refused_at = self.current_generation.get(key_hash).or_else(|| previous?.get(key_hash));
         sent_at < self.reject_all_before || refused_at.is_some_and(|&refused_at| sent_at <= refused_at)
     }
+}
+
+/// Halves a hash, so that more of the fence fits in the CPU's cache. A collision can only reject a request.
+fn shortened(key_hash: &[u8; 16]) -> u64 {
+    u64::from_le_bytes(key_hash.as_chunks().0[0])
 }
 
 #[cfg(test)]
@@ -116,8 +122,8 @@ mod tests {
         fence.record_refusal([3; 16], UnixMillis(100_002 + 2 * SENT_REQUEST_TTL.0));
         fence.record_refusal([3; 16], much_later);
         assert!(
-            !fence.current_generation.contains_key(&[1; 16])
-                && !fence.previous_generation.contains_key(&[1; 16])
+            !fence.current_generation.contains_key(&shortened(&[1; 16]))
+                && !fence.previous_generation.contains_key(&shortened(&[1; 16]))
         );
         assert!(fence.is_fenced(&[1; 16], UnixMillis(99_999)));
         assert!(!fence.is_fenced(&[1; 16], UnixMillis(much_later.0 - SENT_REQUEST_TTL.0)));

@@ -2,7 +2,6 @@
 //! requests is bounded.
 
 use std::collections::VecDeque;
-use std::iter;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -13,6 +12,7 @@ use tokio::sync::oneshot;
 use super::clock::micros_since_boot;
 use super::core::ShardCore;
 use super::message::{CommittedEntry, ShardMessage};
+use super::refusal_round::RefusalRound;
 use super::reply::ReplyTo;
 use super::request::{LeaderReply, LeaderRequest, NotExecutedReason};
 
@@ -48,6 +48,8 @@ pub enum InternalWork {
     SnapshotSaved(u64),
     /// Runs a closure on the shard's [`ShardCore`].
     Inspect(InspectFn),
+    /// See [`ShardCore::confirm_refusals`].
+    RefusalRound(RefusalRound, oneshot::Sender<Vec<bool>>),
     Stop(oneshot::Sender<()>),
 }
 
@@ -65,13 +67,21 @@ pub struct ShardInbox {
     waker: Mutex<Option<Box<dyn Fn() + Send + Sync>>>,
 }
 
+/// The node that received a request from its client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Origin {
+    ThisNode,
+    Peer,
+    /// A peer that confirmed this node as leader after the request was made, and that forms a quorum with it.
+    ConfirmingPeer,
+}
+
 /// Consecutive requests that the actor handles together.
 pub(crate) struct RequestGroup {
     /// Arrival time of the first request, in microseconds on the
     /// [`super::clock::ClockReading::since_boot_us`] clock.
     pub(crate) arrived_at_us: u64,
-    /// Whether a quorum confirmed this node as leader after the requests were made.
-    pub(crate) is_leadership_confirmed: bool,
+    pub(crate) origin: Origin,
     pub(crate) requests: Vec<(LeaderRequest, ReplyTo)>,
 }
 
@@ -83,25 +93,22 @@ struct RequestQueue {
 
 impl RequestQueue {
     /// Appends as many of `requests` as fit.
-    fn extend(
-        &mut self,
-        requests: impl ExactSizeIterator<Item = (LeaderRequest, ReplyTo)>,
-        is_leadership_confirmed: bool,
-    ) {
+    fn extend(&mut self, requests: impl ExactSizeIterator<Item = (LeaderRequest, ReplyTo)>, origin: Origin) {
         let count = requests.len().min(QUEUED_REQUESTS_MAX - self.request_count);
         if count == 0 {
             return;
         }
         self.request_count += count;
         let requests = requests.take(count);
-        match self.groups.back_mut().filter(|group| {
-            group.is_leadership_confirmed == is_leadership_confirmed
-                && group.requests.len() + count <= REQUESTS_PER_GROUP_MAX
-        }) {
+        match self
+            .groups
+            .back_mut()
+            .filter(|group| group.origin == origin && group.requests.len() + count <= REQUESTS_PER_GROUP_MAX)
+        {
             Some(group) => group.requests.extend(requests),
             None => self.groups.push_back(RequestGroup {
                 arrived_at_us: micros_since_boot(),
-                is_leadership_confirmed,
+                origin,
                 requests: requests.collect(),
             }),
         }
@@ -119,6 +126,13 @@ impl ShardInbox {
         // The caller may have stopped waiting.
         self.push_work(InternalWork::Inspect(Box::new(move |core| drop(sender.send(read(core))))));
         receiver.await.ok()
+    }
+
+    /// Returns for each draft of `round` whether it is confirmed. The result is empty if this node does not lead.
+    pub(crate) async fn confirm_refusals(&self, round: RefusalRound) -> Vec<bool> {
+        let (sender, receiver) = oneshot::channel();
+        self.push_work(InternalWork::RefusalRound(round, sender));
+        receiver.await.unwrap_or_default()
     }
 
     /// Sets the callback that wakes the actor. Must be called when the actor starts.
@@ -160,32 +174,21 @@ impl ShardInbox {
         self.wake();
     }
 
-    /// Queues a client request.
-    ///
-    /// # Errors
-    /// Returns the reply handle if the queue is full.
-    pub fn push_request(&self, request: LeaderRequest, reply_to: ReplyTo) -> Result<(), ReplyTo> {
-        self.push_requests(iter::once((request, reply_to)), false)
-            .next()
-            .map_or(Ok(()), |(_, reply)| Err(reply))
-    }
-
-    /// Queues `requests` and returns those that do not fit. `is_leadership_confirmed` means that a quorum
-    /// confirmed this node as leader after the requests were made.
-    pub fn push_requests<I>(&self, mut requests: I, is_leadership_confirmed: bool) -> I
+    /// Queues `requests`, and replies `Overloaded` to those that do not fit.
+    pub fn push_requests<I>(&self, mut requests: I, origin: Origin)
     where
         I: ExactSizeIterator<Item = (LeaderRequest, ReplyTo)>,
     {
         let mut queue = lock_ignoring_poison(&self.requests);
         if self.is_closed.load(Ordering::Relaxed) {
             drop(queue);
-            reply_not_leader(&mut requests);
-            return requests;
+            return reply_not_leader(requests);
         }
-        queue.extend(&mut requests, is_leadership_confirmed);
+        queue.extend(&mut requests, origin);
         drop(queue);
         self.wake();
         requests
+            .for_each(|(_, reply_to)| reply_to.send(LeaderReply::NotExecuted(NotExecutedReason::Overloaded)));
     }
 
     fn wake(&self) {
@@ -230,6 +233,8 @@ fn lock_ignoring_poison<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 #[cfg(test)]
 mod tests {
+    use std::iter::once;
+
     use engine::{Query, ReservationId, UnixMillis};
 
     use super::*;
@@ -247,19 +252,25 @@ mod tests {
     }
 
     #[test]
-    fn requests_merge_only_if_leadership_confirmation_matches() {
+    fn requests_merge_only_if_origin_matches() {
+        use Origin::{ConfirmingPeer, Peer};
         let inbox = ShardInbox::default();
-        for (range, is_leadership_confirmed) in
-            [(0..2, true), (2..3, true), (3..4, false), (4..6, false), (6..7, true)]
-        {
-            assert_eq!(inbox.push_requests(range.map(numbered_request), is_leadership_confirmed).len(), 0);
+        for (range, origin) in [
+            (0..2, ConfirmingPeer),
+            (2..3, ConfirmingPeer),
+            (3..4, Peer),
+            (4..6, Peer),
+            (6..7, ConfirmingPeer),
+        ] {
+            inbox.push_requests(range.map(numbered_request), origin);
         }
         let (groups, _) = inbox.take_requests(REQUESTS_BEFORE_YIELD);
-        let groups: Vec<_> = groups
-            .iter()
-            .map(|group| (request_numbers(&group.requests).collect(), group.is_leadership_confirmed))
-            .collect();
-        assert_eq!(groups, [(vec![0, 1, 2], true), (vec![3, 4, 5], false), (vec![6], true)]);
+        let groups: Vec<_> =
+            groups.iter().map(|group| (request_numbers(&group.requests).collect(), group.origin)).collect();
+        assert_eq!(
+            groups,
+            [(vec![0, 1, 2], ConfirmingPeer), (vec![3, 4, 5], Peer), (vec![6], ConfirmingPeer)]
+        );
     }
 
     #[tokio::test]
@@ -267,7 +278,7 @@ mod tests {
         let inbox = ShardInbox::default();
         let push_request_and_work = || {
             let (reply_to, reply) = ReplyTo::local();
-            assert!(inbox.push_request(numbered_request(0).0, reply_to).is_ok());
+            inbox.push_requests(once((numbered_request(0).0, reply_to)), Origin::ThisNode);
             inbox.push_work(InternalWork::SnapshotSaved(0));
             reply
         };
@@ -285,26 +296,18 @@ mod tests {
     #[test]
     fn request_queue_is_bounded_and_drains_in_order() {
         let inbox = ShardInbox::default();
-        for number in 0..3_000 {
-            let (request, reply) = numbered_request(number);
-            assert!(inbox.push_request(request, reply).is_ok());
-        }
-        let rejected: Vec<_> =
-            inbox.push_requests((3_000..QUEUED_REQUESTS_MAX + 5).map(numbered_request), false).collect();
-        assert_eq!(
-            request_numbers(&rejected).collect::<Vec<_>>(),
-            (QUEUED_REQUESTS_MAX..QUEUED_REQUESTS_MAX + 5).collect::<Vec<_>>()
-        );
-        let (one_more, reply) = numbered_request(0);
-        assert!(inbox.push_request(one_more, reply).is_err());
+        (0..3_000).for_each(|number| inbox.push_requests(once(numbered_request(number)), Origin::Peer));
+        inbox.push_requests((3_000..QUEUED_REQUESTS_MAX + 5).map(numbered_request), Origin::Peer);
+        let (reply_to, mut reply) = ReplyTo::local();
+        inbox.push_requests(once((numbered_request(0).0, reply_to)), Origin::Peer);
+        assert_eq!(reply.try_recv(), Ok(LeaderReply::NotExecuted(NotExecutedReason::Overloaded)));
         let take = || {
             let (groups, has_more) = inbox.take_requests(REQUESTS_BEFORE_YIELD);
             (groups.iter().flat_map(|group| request_numbers(&group.requests)).collect::<Vec<_>>(), has_more)
         };
         assert_eq!(take(), ((0..QUEUED_REQUESTS_MAX).collect(), false), "a group is never split");
         for number in 0..REQUESTS_BEFORE_YIELD + 2 * REQUESTS_PER_GROUP_MAX {
-            let (request, reply) = numbered_request(number);
-            assert!(inbox.push_request(request, reply).is_ok());
+            inbox.push_requests(once(numbered_request(number)), Origin::Peer);
         }
         assert_eq!(take(), ((0..REQUESTS_BEFORE_YIELD).collect(), true));
         assert_eq!(

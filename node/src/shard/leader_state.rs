@@ -18,6 +18,7 @@ use super::leadership_confirm_queue::{PendingReply, UnconfirmedReplies};
 use super::message::{CoreContext, ShardAction};
 use super::parked_requests::ParkedRequests;
 use super::payment_admission::SharedPaymentAdmission;
+use super::refusal_round::RefusedProducts;
 use super::request::{LeaderReply, LeaderTerm, NotExecutedReason};
 use super::stock_claims::PendingClaims;
 use crate::log_entry::{self, BatchWithNonce};
@@ -47,6 +48,7 @@ pub(super) struct LeaderState<R> {
     pub(super) unconfirmed_replies: UnconfirmedReplies<R>,
     /// Remembers refused idempotency keys, so that a delayed duplicate of a refused request is rejected too.
     pub(super) refused_key_fence: IdempotencyKeyFence,
+    pub(super) refused_products: RefusedProducts,
     pub(super) payment_admission: SharedPaymentAdmission,
     /// Arrival time of the requests that are being processed now, as [`ClockReading::since_boot_us`].
     pub(super) current_arrived_at_us: u64,
@@ -86,6 +88,7 @@ impl<R> LeaderState<R> {
             inflight_keys: InflightKeys::default(),
             unconfirmed_replies: UnconfirmedReplies::default(),
             refused_key_fence: IdempotencyKeyFence::default(),
+            refused_products: RefusedProducts::default(),
             payment_admission,
             current_arrived_at_us: 0,
             is_leadership_confirmed: false,

@@ -24,6 +24,7 @@ mod parked_requests;
 pub mod payment_admission;
 mod prehashed_map;
 pub(crate) mod proposer;
+pub mod refusal_round;
 pub mod reply;
 pub mod request;
 pub mod snapshot_trigger;

@@ -5,6 +5,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use tokio::sync::oneshot;
+use tokio::time::{Instant, timeout_at};
 
 use super::request::LeaderReply;
 
@@ -52,6 +53,28 @@ impl ReplyTo {
             Some(batch) => ReplyTo(Some(ReplyTarget::Batch(Arc::clone(batch), index))),
             None => ReplyTo(single_callback.take().map(ReplyTarget::Single)),
         })
+    }
+
+    /// Creates handles for `count` requests of a local caller, and a future for their replies in order. At
+    /// `deadline`, the missing replies are `Unknown`.
+    pub fn local_batch(
+        count: usize,
+        deadline: Instant,
+    ) -> (impl ExactSizeIterator<Item = ReplyTo>, impl Future<Output = Vec<LeaderReply>>) {
+        let (sender, mut receiver) = oneshot::channel();
+        let batch = BatchReplies::new(count, Box::new(move |replies| drop(sender.send(replies))));
+        let shared = Arc::clone(&batch);
+        let replies = async move {
+            if count > 0
+                && let Ok(replies) = timeout_at(deadline, &mut receiver).await
+            {
+                return replies.unwrap_or_default();
+            }
+            let so_far = batch.0.lock().unwrap_or_else(PoisonError::into_inner).replies.clone();
+            // The last reply may have arrived just now, and taken the others.
+            if so_far.len() == count { so_far } else { receiver.await.unwrap_or_default() }
+        };
+        ((0..count).map(move |index| ReplyTo(Some(ReplyTarget::Batch(Arc::clone(&shared), index)))), replies)
     }
 
     pub fn send(mut self, reply: LeaderReply) {
@@ -127,6 +150,15 @@ mod tests {
         let (handle, mut receiver) = ReplyTo::local();
         drop(handle);
         assert_eq!(receiver.try_recv(), Ok(LeaderReply::Unknown));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn local_batch_keeps_the_replies_that_arrived_by_the_deadline() {
+        let (mut handles, replies) =
+            ReplyTo::local_batch(2, Instant::now() + std::time::Duration::from_secs(5));
+        let _unanswered = handles.next();
+        handles.for_each(|handle| handle.send(EXPIRED));
+        assert_eq!(replies.await, [LeaderReply::Unknown, EXPIRED]);
     }
 
     #[test]

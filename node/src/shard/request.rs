@@ -80,6 +80,12 @@ pub struct LeaderRequest {
     pub not_after: UnixMillis,
 }
 
+impl AsRef<LeaderRequest> for LeaderRequest {
+    fn as_ref(&self) -> &LeaderRequest {
+        self
+    }
+}
+
 /// The leader's reply to a request.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum LeaderReply {

@@ -45,6 +45,7 @@ pub struct ShardStats {
     pub forward_us: Histogram,
     /// Recent minimum of the queue time on the leader, or of the forwarding time on a follower.
     min_wait_us: WindowedMin,
+    follower_refusal_count: AtomicU64,
     applied_index: AtomicU64,
     event_sequence: watch::Sender<u64>,
     unproposed_command_count: AtomicU64,
@@ -69,6 +70,7 @@ impl Default for ShardStats {
             commit_us: latency(),
             forward_us: latency(),
             min_wait_us: WindowedMin::default(),
+            follower_refusal_count: AtomicU64::default(),
             applied_index: AtomicU64::default(),
             event_sequence: watch::Sender::new(0),
             unproposed_command_count: AtomicU64::default(),
@@ -108,6 +110,17 @@ impl ShardStats {
         self.forward_us.record_durations(elapsed, request_count);
         self.min_wait_us
             .record(clock::micros_since_boot(), u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX));
+    }
+
+    pub(crate) fn record_follower_refusals(&self, count: usize) {
+        #[cfg(feature = "simulation")]
+        crate::simulation::on_follower_refusals();
+        self.follower_refusal_count.fetch_add(count as u64, Ordering::Relaxed);
+    }
+
+    /// Returns the number of attempts that this node has refused as a follower.
+    pub fn follower_refusal_count(&self) -> u64 {
+        self.follower_refusal_count.load(Ordering::Relaxed)
     }
 
     pub(crate) fn record_apply(&self, elapsed: Duration, applied: Option<LogId>) {

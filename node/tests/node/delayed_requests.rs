@@ -1,8 +1,15 @@
 //! Tests requests that a node passes to the shard's leader only some time after it received them.
 
+use std::time::Duration;
+
 use engine::command::AdjustStock;
-use engine::{AdjustmentId, Command, CommandResult, Refusal, ScopedIdempotencyKey, SubmitError};
+use engine::{
+    AdjustmentId, Command, CommandResult, Query, Refusal, ScopedIdempotencyKey, SubmitError, codec,
+};
+use node::call_kind;
 use node::shard::clock::ClockReading;
+use node::shard::leader_info::LeaderInfoResponse;
+use node::shard::refusal_round::{DraftRefusal, RefusalRound};
 use node::shard::request::ShardOp;
 use tokio::time::Instant;
 
@@ -36,4 +43,39 @@ async fn delayed_request_is_rejected_if_its_key_was_refused_meanwhile() {
     let result = router.request_without_timeout(SHARD, adjust_stock_op(-1), Some(date_us), deadline).await;
     assert!(matches!(result, Err(SubmitError::Unavailable)), "{result:?}");
     cluster.stop().await;
+}
+
+#[tokio::test(flavor = "local")]
+async fn own_requests_wait_for_the_followers_round_trip_after_a_restock() {
+    const ROUND_TRIP_US: u64 = 250_000;
+    let cluster = Cluster::start().await;
+    put_products(&cluster.leader, 0..1).await;
+    let (product, deadline) = (put_product_command(0).product, Instant::now() + TEST_TIMEOUT);
+    let run = async |op| {
+        let result = cluster.leader.request(SHARD, op, deadline).await;
+        assert!(matches!(result, Ok(CommandResult::Done { .. })), "{result:?}");
+    };
+    run(adjust_stock_op(-7)).await;
+    let call = async |kind, body: Vec<u8>| {
+        let leader = cluster.leader.config().node;
+        cluster.followers[0].peers().call(leader, SHARD.0, kind, body.into(), deadline).await.unwrap()
+    };
+    let info: Option<LeaderInfoResponse> =
+        codec::decode(&call(call_kind::LEADER_INFO, Vec::new()).await).unwrap();
+    let refusal = Refusal::SoldOut { available: 0, may_become_available: false };
+    let round = RefusalRound {
+        leader_term: info.unwrap().leader_term,
+        applied_index: 0,
+        sender_votes_for_leader: true,
+        round_trip_us: ROUND_TRIP_US,
+        drafts: vec![DraftRefusal { product: product.clone(), refusal, key_hashes: Vec::new() }],
+    };
+
+    let started_at = Instant::now();
+    call(call_kind::REFUSAL_ROUND, codec::encode(&round)).await;
+    let (id, reason) = (AdjustmentId::new(SHARD, 2, 2), "delivery".parse().unwrap());
+    let restock = AdjustStock { id, product: product.clone(), delta: 1, reason };
+    run(ShardOp::Command(Command::AdjustStock(restock), None)).await;
+    run(ShardOp::Query(Query::Product(product))).await;
+    assert!(started_at.elapsed() >= Duration::from_micros(ROUND_TRIP_US));
 }

@@ -42,6 +42,16 @@ impl NodeEndpoint {
         })
     }
 
+    /// Returns a copy that resumes only the TLS sessions of its own connections.
+    pub fn with_own_sessions(&self) -> NodeEndpoint {
+        let mut copy = self.clone();
+        if let Some((config, _)) = &mut copy.tls {
+            // rustls keeps eight sessions per server, and no server at all in a cache for one.
+            Arc::make_mut(config).resumption = rustls::client::Resumption::in_memory_sessions(16);
+        }
+        copy
+    }
+
     /// Returns the `Host` header value.
     pub fn host_header(&self) -> &str {
         &self.host_header

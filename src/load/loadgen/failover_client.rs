@@ -60,6 +60,10 @@ impl TargetNodes {
         TargetNodes(endpoints.into_iter().map(target).collect())
     }
 
+    pub(super) fn with_own_sessions(&self) -> TargetNodes {
+        TargetNodes::new(self.0.iter().map(|node| node.endpoint.with_own_sessions()).collect())
+    }
+
     fn is_in_backoff(&self, node: usize) -> bool {
         self.0[node].backoff_until.get().is_some_and(|until| Instant::now() < until)
     }

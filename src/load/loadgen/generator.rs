@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use cli::admin_client::NodeEndpoint;
 use tokio::sync::oneshot;
@@ -32,6 +32,7 @@ const WAITING_REQUESTS_MAX: usize = 100_000;
 /// State shared by all simulated buyers.
 pub(crate) struct LoadGenerator {
     pub(crate) workload: Workload,
+    pub(super) nodes: Rc<TargetNodes>,
     pub(super) request_factory: RequestFactory,
     pub(crate) reservation_pool: ClientPool,
     /// Reservation requests waiting to be sent in batches. If set, it is used instead of `reservation_pool`.
@@ -95,6 +96,7 @@ async fn run(
     let auth_client = config::outbound_http::external_client([], None);
     let card_auth_client = auth_client.map_err(|error| Error::Thread { reason: error.to_string() })?;
     let generator = Rc::new(LoadGenerator {
+        nodes: Rc::clone(&nodes),
         request_factory: RequestFactory::new(&workload),
         reservation_pool: ClientPool::new(Rc::clone(&nodes), workload.requests_in_flight_max),
         batch_queue: workload.batch_size_max.map(|size| Rc::new(BatchQueue::new(size))),
@@ -130,6 +132,14 @@ impl LoadGenerator {
 
     pub(crate) fn is_idle(&self) -> bool {
         self.in_flight_count.get() == 0
+    }
+
+    /// Ends the arrivals, and waits until each granted reservation is paid, cancelled or expired.
+    pub(super) async fn finish_holds(&self) {
+        self.arrivals_done.cancel();
+        while !self.is_idle() {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
     }
 
     /// Returns the number of reservation requests that are waiting for a connection.

@@ -14,6 +14,20 @@ pub(super) struct RawRequest {
 }
 
 impl RawRequest {
+    /// Builds a request with headers of about the size that a browser sends. Each line of `headers` must end in CRLF.
+    pub(super) fn from_browser(method: &str, path: &str, headers: &str, body: &str) -> RawRequest {
+        const BROWSER_HEADERS: &str = "user-agent: flashsale-rehearse (a stand-in for the sale page in a buyer's browser)\r\n\
+            accept: */*\r\naccept-encoding: gzip, deflate, br, zstd\r\naccept-language: en-US,en;q=0.9\r\n\
+            sec-fetch-site: same-origin\r\nsec-fetch-mode: cors\r\nsec-fetch-dest: empty\r\n";
+        let (content_type, length) = (if body.is_empty() { "" } else { JSON_CONTENT_TYPE }, body.len());
+        RawRequest {
+            request_line: format!("{method} {path} HTTP/1.1\r\n"),
+            headers_and_body: format!(
+                "{BROWSER_HEADERS}{headers}{content_type}content-length: {length}\r\n\r\n{body}"
+            ),
+        }
+    }
+
     /// Appends the request to `buffer`, with the given `Host` header.
     pub(super) fn write(&self, host: &str, buffer: &mut Vec<u8>) {
         for part in [&self.request_line, "host: ", host, "\r\n", &self.headers_and_body] {

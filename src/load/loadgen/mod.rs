@@ -4,10 +4,12 @@
 //! - [`schedule`] computes open-loop arrival times.
 //! - [`reservation`] sends one reservation request, and [`reservation_batch`] sends many in one HTTP request.
 //! - [`queue_or_draw`] simulates buyers who must first pass a queue or win a draw.
+//! - [`browser`] sends the requests of the sale page.
 //! - [`checkout`] follows a granted reservation until it is paid, cancelled or expired.
 //! - [`verification`] checks after the run that the cluster's state matches the responses to buyers.
 //! - [`report`] formats the results.
 
+mod browser;
 mod buyer;
 mod checkout;
 mod client_pool;
@@ -16,6 +18,7 @@ mod error;
 mod failover_client;
 mod generator;
 mod http_request;
+mod jwt_signer;
 mod leader_outage;
 mod options;
 mod progress;
@@ -28,9 +31,11 @@ mod stats;
 mod verification;
 mod workload;
 
+pub(crate) use browser::{BrowserPlan, check_page};
 pub(crate) use buyer::BuyerAttempt;
 pub(crate) use error::Error;
 pub(crate) use generator::{LoadConfig, LoadGenerator, spawn_load_generator};
+pub(crate) use jwt_signer::JwtSigner;
 pub(crate) use leader_outage::LeaderOutageTracker;
 pub(crate) use options::{BatchArgs, parse_rate};
 pub(crate) use progress::{LoadProgress, show_progress};

@@ -7,6 +7,7 @@ use std::time::Duration;
 use hdrhistogram::Histogram;
 use serde::Serialize;
 
+use super::browser::BrowserReport;
 use super::leader_outage::LeaderOutageTracker;
 use super::progress::per_second;
 use super::schedule::RateReport;
@@ -50,6 +51,8 @@ pub(crate) struct LoadReport {
     rate: Option<RateReport>,
     #[serde(skip_serializing_if = "Option::is_none")]
     batch: Option<BatchReport>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    browsers: Option<BrowserReport>,
     latency_ms: LatencyPercentiles,
     /// Reservation requests included in the latencies.
     measured: u64,
@@ -146,6 +149,7 @@ impl LoadReport {
             attempts_in_best_second: stats.peak_attempts_per_second(),
             rate: stats.rate_report,
             batch: workload.batch_size_max.map(|size| BatchReport { size, requests: stats.batch_count }),
+            browsers: stats.browsers.clone(),
             latency_ms: LatencyPercentiles::from_histogram(&stats.latency_histogram),
             measured: stats.latency_histogram.len(),
             excluded: stats.excluded_latency_count,
@@ -189,6 +193,7 @@ impl fmt::Display for LoadReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let LatencyPercentiles { p50, p90, p99, p999, max } = &self.latency_ms;
         let SalesTotals { sold, oversold, captured, refunded } = self.totals;
+        self.browsers.iter().try_for_each(|browsers| write!(f, "{browsers}"))?;
         writeln!(f, "attempts   {} by {} buyers in {:.1} s", self.attempts, self.buyers, self.seconds)?;
         let (mean, peak) = (self.attempts_per_second, self.attempts_in_best_second);
         write!(f, "           {mean} per second in the {:.2} s of arrivals", self.arrival_seconds)?;

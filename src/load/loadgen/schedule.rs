@@ -47,10 +47,7 @@ impl ArrivalSchedule {
     /// expired.
     pub(crate) async fn run_to_completion(self, generator: &Rc<LoadGenerator>) {
         self.run_arrivals(generator).await;
-        generator.arrivals_done.cancel();
-        while !generator.is_idle() {
-            tokio::time::sleep(TICK_INTERVAL).await;
-        }
+        generator.finish_holds().await;
     }
 
     /// Sends all reservation requests, waits for their results, and records the achieved rate. Does not wait

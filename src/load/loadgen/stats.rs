@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use hdrhistogram::Histogram;
 
+use super::browser::BrowserReport;
 use super::leader_outage::LeaderOutageTracker;
 use super::queue_or_draw::QueueOrDrawStats;
 use super::schedule::RateReport;
@@ -40,6 +41,7 @@ pub(crate) struct ClientStats {
     pub(super) declined_card_count: u64,
     /// Results of the buyers who go through a queue, a waitlist or a draw.
     pub(crate) queue_or_draw_stats: QueueOrDrawStats,
+    pub(crate) browsers: Option<BrowserReport>,
     pub(crate) started_at: Instant,
     /// When new buyers stopped arriving: the number of reservation requests completed by then, and the time.
     pub(super) arrival_phase_end: Option<(u64, Instant)>,
@@ -64,6 +66,7 @@ impl ClientStats {
             holds: Vec::new(),
             declined_card_count: 0,
             queue_or_draw_stats: QueueOrDrawStats::default(),
+            browsers: None,
             started_at: Instant::now(),
             arrival_phase_end: None,
             finished_at: Instant::now(),

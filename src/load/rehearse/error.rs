@@ -1,5 +1,6 @@
 //! Errors of `flashsale rehearse`, which runs a load test against a cluster.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use cli::admin_client;
@@ -29,6 +30,18 @@ pub enum Error {
          --buyers-url"
     )]
     NoReachableBuyerListener { reasons: String },
+    #[error("--jwt-key {}: {reason}", .path.display())]
+    JwtKey { path: PathBuf, reason: String },
+    #[error(
+        "the copy has no sale page; --browsers needs `shop.enabled = true`, no `shop.groups`, and the address of a \
+         buyer listener in --buyers-url or --url"
+    )]
+    NoSalePage,
+    #[error(
+        "cannot load the sale page ({reason}); after a 401, check that `auth.jwt.keys` has the public key of \
+         --jwt-key, and that --jwt-claims has the claims that `auth.jwt` requires"
+    )]
+    PageNotLoaded { reason: String },
     #[error("verification failed: {reasons}")]
     VerificationFailed { reasons: String },
     #[error("the copy may still be open ({reason}); archive it with `flashsale product archive {id}`")]
@@ -48,7 +61,10 @@ pub enum Error {
 impl Error {
     pub fn is_usage_error(&self) -> bool {
         match self {
-            Error::NotPayable { .. } | Error::NoPaymentStep { .. } | Error::HasSinks { .. } => true,
+            Error::NotPayable { .. }
+            | Error::NoPaymentStep { .. }
+            | Error::HasSinks { .. }
+            | Error::JwtKey { .. } => true,
             Error::Client(error) => error.is_usage_error(),
             Error::LoadGenerator(error) => error.is_usage_error(),
             _ => false,

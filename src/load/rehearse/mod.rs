@@ -3,6 +3,7 @@
 //! [`run`](mod@run) sets up the test and reports its results. The [load generator](crate::loadgen) starts
 //! simulated buyers at a fixed rate.
 
+mod browsers;
 mod error;
 mod product_copy;
 mod run;

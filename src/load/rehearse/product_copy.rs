@@ -61,6 +61,37 @@ impl ProductCopy {
             .map(drop)
     }
 
+    /// Delays the copy's opening, and gives it the queue of `original` if that has one.
+    pub(super) async fn schedule(
+        &self,
+        api: &ApiClient,
+        original: &str,
+        opens_at: SystemTime,
+    ) -> Result<(), admin_client::Error> {
+        let access_path =
+            |product: &str| format!("/v1/groups/{}/access", product.split('.').next().unwrap_or(product));
+        let access: Value = api.call(ApiRequest::get(access_path(original))).await?.json()?;
+        let (queue, body) = (&access["queue"], &self.create_request_body);
+        let opens_at = humantime::format_rfc3339_millis(opens_at).to_string();
+        if queue.is_null() {
+            let change = json!({ "opens_at": opens_at });
+            return api
+                .call(ApiRequest::patch(admin_client::product_path(&self.id, ""), change))
+                .await
+                .map(drop);
+        }
+        // A buyer who does not pay keeps their slot, so every unit then needs one.
+        let slots_min = body["stock"].as_u64().filter(|_| body["payment"] != "provider").min(Some(1_000_000));
+        let settings = json!({
+            "mode": "queue",
+            "opens_at": opens_at,
+            "max_active": queue["max_active"].as_u64().max(slots_min),
+            "admit_per_minute": queue["admit_per_minute"],
+            "admission_seconds": queue["admission_seconds"],
+        });
+        api.call(ApiRequest::put(access_path(&self.id), settings)).await.map(drop)
+    }
+
     /// Archives the copy, if it was created.
     pub(super) async fn archive(&self, api: &ApiClient) -> Result<(), admin_client::Error> {
         match api.call(ApiRequest::post(admin_client::product_path(&self.id, "/archive"), None)).await {

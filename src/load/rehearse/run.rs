@@ -1,8 +1,9 @@
 //! `flashsale rehearse` load-tests a product on a running cluster, verifies the outcome and prints a report.
 
 use std::hash::{BuildHasher, RandomState};
+use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant, SystemTime};
 
 use cli::admin_client::{self, ApiClient, ApiRequest, ConnectionArgs, Order, Product, SinkList};
 use cli::output;
@@ -10,10 +11,11 @@ use platform::signals::ShutdownSignals;
 use tokio_util::sync::CancellationToken;
 
 use super::Error;
+use super::browsers::{self, BrowserArgs};
 use super::product_copy::ProductCopy;
 use crate::loadgen::{
-    self, ArrivalSchedule, BatchArgs, BuyerBehavior, ClientStats, LeaderOutageTracker, LoadConfig,
-    LoadProgress, LoadReport, NodeToVerify, RunConditions, SalesTotals, Workload,
+    self, ArrivalSchedule, BatchArgs, BuyerBehavior, ClientStats, JwtSigner, LeaderOutageTracker, LoadConfig,
+    LoadGenerator, LoadProgress, LoadReport, NodeToVerify, RunConditions, SalesTotals, Workload,
 };
 
 /// Maximum reservation requests in flight. Each needs a connection, so this stays well below the common limit
@@ -60,6 +62,8 @@ pub struct Args {
     duration: u64,
     #[command(flatten)]
     batch: BatchArgs,
+    #[command(flatten)]
+    page: BrowserArgs,
     /// Pay for granted holds.
     #[arg(long)]
     pay: bool,
@@ -84,6 +88,7 @@ fn parse_duration(text: &str) -> Result<u64, String> {
 /// Runs the load test, prints the report, and fails if verification finds violations.
 pub async fn run(args: &Args) -> Result<(), Error> {
     args.batch.check_rate(args.rate)?;
+    let crowd = args.page.browsers.map(|count| Ok::<_, Error>((count, args.page.signer()?))).transpose()?;
     let mut signals = ShutdownSignals::install()?;
     let api = args.connection.api_client()?;
     if !args.allow_sinks {
@@ -93,7 +98,7 @@ pub async fn run(args: &Args) -> Result<(), Error> {
         }
     }
     warn_if_queue_or_draw(&api, args).await;
-    if !args.copy {
+    if !args.copy && crowd.is_none() {
         return run_load_test(args, &args.product, &api, &mut signals).await;
     }
     let copy = tokio::select! {
@@ -103,7 +108,10 @@ pub async fn run(args: &Args) -> Result<(), Error> {
     // Let `create` finish even if a signal arrives. An abandoned request could still create the copy after
     // the request below has tried to archive it, and the copy would stay on sale.
     let result = match copy.create(&api).await {
-        Ok(()) => run_load_test(args, &copy.id, &api, &mut signals).await,
+        Ok(()) => match crowd {
+            Some(crowd) => run_browsers(args, crowd, &copy, &api, &mut signals).await,
+            None => run_load_test(args, &copy.id, &api, &mut signals).await,
+        },
         Err(refused @ admin_client::Error::Refused { status: 400..500, .. }) => return Err(refused.into()),
         Err(error) => Err(error.into()),
     };
@@ -128,7 +136,10 @@ async fn warn_if_queue_or_draw(api: &ApiClient, args: &Args) {
     let Ok(Ok(reply)) = tokio::time::timeout(Duration::from_secs(2), response_future).await else { return };
     let access: serde_json::Value = reply.json().unwrap_or_default();
     let Some(mode @ ("queue" | "draw")) = access["mode"].as_str() else { return };
-    if args.copy {
+    if args.page.browsers.is_some() && mode == "queue" {
+        return;
+    }
+    if args.copy || args.page.browsers.is_some() {
         output::print_note(format_args!(
             "{id} is in {mode} mode, but its copy is in open mode: the {mode} is not tested"
         ));
@@ -155,17 +166,54 @@ async fn check_no_sinks(api: &ApiClient) -> Result<(), Error> {
     if names.is_empty() { Ok(()) } else { Err(Error::HasSinks { names: names.join(", ") }) }
 }
 
+fn buyer_api(args: &Args) -> Result<ApiClient, admin_client::Error> {
+    if args.buyers_urls.is_empty() {
+        args.connection.api_client()
+    } else {
+        args.connection.api_client_for(&args.buyers_urls)
+    }
+}
+
+async fn run_browsers(
+    args: &Args,
+    crowd: (u64, Option<JwtSigner>),
+    copy: &ProductCopy,
+    api: &ApiClient,
+    signals: &mut ShutdownSignals,
+) -> Result<(), Error> {
+    let (buyer_api, countdown) = (buyer_api(args)?, Duration::from_secs(args.duration));
+    let prepare = async {
+        let workload = prepare_workload(args, &copy.id, api, &buyer_api).await?;
+        let mut plan = browsers::plan(crowd, &copy.id, &buyer_api).await?;
+        plan.opens_at = Instant::now() + countdown;
+        copy.schedule(api, &args.product, SystemTime::now() + countdown).await?;
+        Ok::<_, Error>((workload, plan))
+    };
+    let (workload, plan) = tokio::select! {
+        prepared = prepare => prepared?,
+        () = signals.recv() => return Err(Error::Interrupted),
+    };
+    let (count, stop, stock) = (plan.count, plan.stop.clone(), workload.initial_stock);
+    output::print_note(format_args!(
+        "{stock} units of {}, for {count} browsers in {} s",
+        copy.id, args.duration
+    ));
+    let run = async move |generator: &Rc<LoadGenerator>| plan.run(generator).await;
+    let stats = generate_load_with_progress(&workload, &buyer_api, (count, stop), run, signals).await?;
+    stats.browsers.iter().for_each(|browsers| browsers.print_warnings());
+    tokio::select! {
+        result = verify_and_report(args, &workload, api, &stats, count) => result,
+        () = signals.recv() => Err(Error::Interrupted),
+    }
+}
+
 async fn run_load_test(
     args: &Args,
     product: &str,
     api: &ApiClient,
     signals: &mut ShutdownSignals,
 ) -> Result<(), Error> {
-    let buyer_api = if args.buyers_urls.is_empty() {
-        args.connection.api_client()
-    } else {
-        args.connection.api_client_for(&args.buyers_urls)
-    }?;
+    let buyer_api = buyer_api(args)?;
     let workload = tokio::select! {
         workload = prepare_workload(args, product, api, &buyer_api) => workload?,
         () = signals.recv() => return Err(Error::Interrupted),
@@ -182,7 +230,10 @@ async fn run_load_test(
         "{} units of {}, {} attempts per second for {} s by {buyer_count} buyers",
         workload.initial_stock, workload.product, args.rate, args.duration
     ));
-    let stats = generate_load_with_progress(&workload, &buyer_api, schedule, signals).await?;
+    let stop = schedule.stop.clone();
+    let run = async move |generator: &Rc<LoadGenerator>| schedule.run_to_completion(generator).await;
+    let stats =
+        generate_load_with_progress(&workload, &buyer_api, (attempt_count, stop), run, signals).await?;
     tokio::select! {
         result = verify_and_report(args, &workload, api, &stats, buyer_count) => result,
         () = signals.recv() => Err(Error::Interrupted),
@@ -280,21 +331,19 @@ fn build_workload(args: &Args, product: &Product) -> Result<Workload, Error> {
 async fn generate_load_with_progress(
     workload: &Workload,
     buyer_api: &ApiClient,
-    schedule: ArrivalSchedule,
+    (arrival_count, stop): (u64, CancellationToken),
+    run: impl AsyncFnOnce(&Rc<LoadGenerator>) + Send + 'static,
     signals: &mut ShutdownSignals,
 ) -> Result<ClientStats, Error> {
     let (progress, outage_tracker) =
         (Arc::new(LoadProgress::default()), Arc::new(LeaderOutageTracker::default()));
-    let (attempt_count, stop) = (schedule.attempt_count, schedule.stop.clone());
     let config = LoadConfig {
         workload: workload.clone(),
         nodes: buyer_api.endpoints().await?,
         progress: Arc::clone(&progress),
         outage_tracker: Arc::clone(&outage_tracker),
     };
-    let stats = loadgen::spawn_load_generator(config, async move |generator| {
-        schedule.run_to_completion(generator).await
-    })?;
+    let stats = loadgen::spawn_load_generator(config, run)?;
     let interrupted = async {
         signals.recv().await;
         stop.cancel();
@@ -302,7 +351,7 @@ async fn generate_load_with_progress(
     };
     let stats = tokio::select! {
         stats = stats => stats?,
-        never = loadgen::show_progress(attempt_count, &progress, &outage_tracker) => match never {},
+        never = loadgen::show_progress(arrival_count, &progress, &outage_tracker) => match never {},
         () = interrupted => return Err(Error::HoldsAbandoned { hold_duration: workload.hold_duration }),
     };
     loadgen::warn_if_behind_schedule(&stats);

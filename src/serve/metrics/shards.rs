@@ -35,6 +35,9 @@ pub(super) fn write_request_metrics(writer: &mut MetricWriter<'_, '_>, node: &No
     let backlogs = series_by_shard(node, |stats| stats.unproposed_command_count());
     let help = "Attempts waiting to be proposed or for in-flight proposals to finish";
     writer.write_labeled_gauge("flashsale_waiting_attempts", help, backlogs)?;
+    let refusals = series_by_shard(node, ShardStats::follower_refusal_count);
+    let help = "Attempts that this node refused without forwarding them to the leader";
+    writer.write_labeled_counter("flashsale_follower_refusals", help, refusals)?;
     let batch_sizes = series_by_shard(node, |stats| stats.commands_per_batch.snapshot());
     writer.write_labeled_histogram(
         "flashsale_batch_commands",

@@ -2,6 +2,7 @@
 
 mod add_and_remove_nodes;
 mod cached_reads;
+mod follower_refusals;
 mod lanes;
 mod lanes_backup;
 mod remote_shard_reads;

@@ -622,7 +622,7 @@ export interface components {
             /** @example cart-77 */
             reference?: string | null;
         };
-        /** @description The result of one attempt. It has `reservation` if `status` is 201. Otherwise it has `code` and the other members of the error. */
+        /** @description The result of one attempt. If `status` is 201, it has `reservation`, or with `Prefer: return=minimal`, `reservation_id` and either `expires_at` or `order_id`. Otherwise it has `code` and the other members of the error. */
         BatchResult: {
             /** @description The total to pay, which differs from `expected_amount`. */
             amount?: number;
@@ -676,6 +676,8 @@ export interface components {
             current_status?: string;
             /** @description A human-readable explanation of the error and how to resolve it. */
             detail?: string;
+            /** Format: date-time */
+            expires_at?: string;
             /** @description The number of units held by reservations. */
             held?: number;
             in_group?: boolean;
@@ -686,6 +688,8 @@ export interface components {
             mode?: string;
             /** Format: date-time */
             opens_at?: string;
+            /** Format: uuid */
+            order_id?: string;
             /** @description The name of the limit that rejected the request. */
             policy?: string;
             /** @description A name for the cause of some `invalid_request` errors, such as `no_payment_provider`. */
@@ -693,6 +697,8 @@ export interface components {
             /** @description `true` if an earlier attempt with the same idempotency key created the reservation. */
             replayed?: boolean;
             reservation?: components["schemas"]["Reservation"];
+            /** Format: uuid */
+            reservation_id?: string;
             /** @description IDs of the buyer's active reservations. */
             reservations?: string[];
             /** @description The number of seconds to wait before retrying. */
@@ -2006,6 +2012,12 @@ export interface components {
             poll_after_seconds: number | null;
             /**
              * Format: int32
+             * @description Set if the buyer's turn is far off. The place then need not be retrieved while the `departed` of the queue's
+             *     status is lower.
+             */
+            poll_at_departed?: number | null;
+            /**
+             * Format: int32
              * @description `ahead` plus one.
              */
             position: number | null;
@@ -2631,6 +2643,12 @@ export interface components {
              */
             admitted_total: number | null;
             /**
+             * Format: int32
+             * @description The number of buyers who have stopped waiting for any reason. Compare it with a place's `poll_at_departed`.
+             *     While it is null, poll the place.
+             */
+            departed?: number | null;
+            /**
              * Format: int64
              * @description The estimated wait of a buyer who joins now. Null unless `state` is `admitting`.
              */
@@ -3155,11 +3173,20 @@ export interface components {
         };
         /** @description The parts of a sale page that change during the sale. */
         SalePageStock: {
+            /** @description The draw, if `mode` is `draw`. */
+            draw?: components["schemas"]["Draw"];
             /** @enum {string} */
             mode: "open" | "queue" | "draw";
             /** Format: date-time */
             now: string;
+            /**
+             * Format: int64
+             * @description The longest time to wait before the next request. It depends on the state of the sale and on the load.
+             */
+            poll_after_seconds?: number;
             products: components["schemas"]["SalePageProductStock"][];
+            /** @description The queue's status, if `mode` is `queue`. */
+            queue?: components["schemas"]["QueueStatus"];
             /**
              * Format: int64
              * @description The `revision` of the group's settings.

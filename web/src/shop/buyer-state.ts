@@ -14,6 +14,7 @@ import { solveCaptcha } from "./captcha";
 import { now, until } from "./clock";
 import { hasCode, optional } from "./errors";
 import { type Identity, signOut } from "./identity";
+import { follow } from "./queue-place";
 import { type Item, POLL, sale } from "./sale";
 import { load, store, watch } from "./storage";
 import { Backoff, jitter, onResume, Poller, pollMsNear } from "./updates";
@@ -225,11 +226,16 @@ export class BuyerState {
     private readTurn(isFull: boolean): Promise<[Place | null, DrawEntry | null]> {
         const { client } = this;
         const { group, mode } = sale;
+        const needsPlace = isFull || (this.place && !follow(this.place));
+        // An entry does not change while the draw is open.
+        const needsEntry = isFull || (this.entry && !(sale.draw && until(sale.draw.closes_at) > 0));
         return Promise.all([
-            mode === "queue" && (isFull || this.place) ? optional(client.queue.retrieve(group, POLL)) : null,
-            mode === "draw" && (isFull || this.entry)
-                ? optional(client.draws.retrieveEntry(group, POLL))
-                : null,
+            mode !== "queue" ? null : needsPlace ? optional(client.queue.retrieve(group, POLL)) : this.place,
+            mode !== "draw"
+                ? null
+                : needsEntry
+                  ? optional(client.draws.retrieveEntry(group, POLL))
+                  : this.entry,
         ]);
     }
 

@@ -32,18 +32,23 @@ export class Buyer extends BuyerState {
         try {
             await action();
             this.expectChange(this.reservation?.status === "paying" ? 300 : REPLICA_LAG_MS);
+            sale.expectChange();
             return true;
         } catch (error) {
             this.error = explain(error);
             this.progressAtError = this.progress;
-            // A refusal usually means that the page is out of date.
-            this.refresh();
+            // A refusal usually means that the page is out of date. These two, which a whole crowd gets, concern only the stock.
+            if (hasCode(error, "sold_out", "sale_not_started")) {
+                sale.poller.wake();
+            } else {
+                this.refresh();
+                sale.expectChange();
+            }
             return false;
         } finally {
             this.version++;
             this.busy = null;
             this.save({ actedAt: now() });
-            sale.poller.wake();
             notify();
         }
     }
@@ -126,6 +131,7 @@ export class Buyer extends BuyerState {
         this.save({ dismissed: [...(this.saved.dismissed ?? []), id].slice(-SAVED_IDS_MAX) });
         this.learn();
         this.refresh();
+        sale.expectChange();
         notify();
     }
 

@@ -6,7 +6,7 @@ import "./steps.css";
 import "./summary.css";
 
 import { type JSX, render } from "preact";
-import { useEffect, useMemo } from "preact/hooks";
+import { useEffect, useMemo, useRef } from "preact/hooks";
 import { Button } from "../shared/controls";
 import { Account, History, Legal } from "./account";
 import { Buyer } from "./buyer";
@@ -15,6 +15,7 @@ import { signInLink, signInProblem, testIdentity, tokenIdentity, watchIdentity }
 import { t } from "./messages";
 import { Step } from "./parts";
 import { FrontPage } from "./front-page";
+import { follow } from "./queue-place";
 import { type Item, sale } from "./sale";
 import { selection } from "./selection";
 import { FinishSignIn, SignIn } from "./sign-in";
@@ -38,18 +39,27 @@ function useBuyer(): Buyer | null {
     useEffect(() => () => buyer?.close(), [buyer]);
 
     const { mode } = sale;
+    // Another round can be another draw, without the buyer's entry.
+    const round = sale.draw?.round;
     useEffect(() => {
         if (buyer?.isLoaded) buyer.refresh();
-    }, [buyer, mode]);
+    }, [buyer, mode, round]);
+    const isFar = !!follow(buyer?.place ?? null);
+    const wasFar = useRef(false);
+    useEffect(() => {
+        if (wasFar.current && !isFar) buyer?.poller.wake();
+        wasFar.current = isFar;
+    }, [buyer, isFar]);
     const waitlisted = buyer?.waitlists.get(selection.item(buyer)?.id ?? "");
     const isWaiting = [buyer?.place, buyer?.entry, waitlisted].some(
         (turn) => turn?.status === "waiting" || turn?.status === "entered",
     );
+    const hasTurn = buyer?.place?.status === "admitted";
     useEffect(() => {
         // The end of a wait can mean that the stock or the mode has changed.
-        if (sale.isWaiting && !isWaiting) sale.poller.wake();
-        sale.isWaiting = isWaiting;
-    }, [isWaiting]);
+        if ((sale.isWaiting && !isWaiting) || (hasTurn && !sale.hasTurn)) sale.expectChange();
+        Object.assign(sale, { isWaiting, hasTurn });
+    }, [isWaiting, hasTurn]);
     return buyer;
 }
 

@@ -14,7 +14,7 @@ import { observe, until } from "./clock";
 import { hasCode, optional } from "./errors";
 import { setMessages } from "./messages";
 import { applyColor } from "./theme";
-import { Backoff, jitter, onResume, Poller, pollMsNear, SLOW_POLL_MS } from "./updates";
+import { Backoff, jitter, onResume, Poller, SLOW_POLL_MS } from "./updates";
 import { variants } from "./variants";
 
 /** A product with its stock. `status` follows the server's clock between polls. */
@@ -28,6 +28,9 @@ export type Item = ShopProduct & {
 
 /** A poll is not retried by the client, because its `Poller` repeats it. */
 export const POLL = { maxRetries: 0, timeout: 8000 };
+
+const LIVE_POLL_MS = 2000;
+const CACHE_AGE_MS_MAX = 1400;
 
 /** During a rolling upgrade, an older node may answer, which knows no settings. */
 function settings(page: Partial<Shop> | null): Shop["sale"] | undefined {
@@ -50,6 +53,10 @@ class Sale {
     draw: Draw | null = null;
     /** Set while the buyer is in a queue, draw or waitlist. Most of a crowd is, and needs no live stock. */
     isWaiting = false;
+    /** Set while the queue has admitted the buyer, who then needs live stock. */
+    hasTurn = false;
+    private pollMs = LIVE_POLL_MS;
+    private changedAt = -Infinity;
     readonly poller = new Poller(() => this.poll());
     private readonly client = new Flashsale(POLL);
     /** The products are rate limited, unlike the other reads. */
@@ -61,7 +68,13 @@ class Sale {
 
     start(): void {
         this.poller.wake();
-        onResume(() => this.poller.wake());
+        onResume(() => this.expectChange());
+    }
+
+    /** Polls now and once more, because the first response can come from a cache. */
+    expectChange(): void {
+        this.changedAt = performance.now();
+        this.poller.wake();
     }
 
     get shop(): Shop["shop"] | undefined {
@@ -113,6 +126,7 @@ class Sale {
             applySettings(this.frontPage);
             return jitter(SLOW_POLL_MS);
         }
+        const mayBeOutdated = performance.now() - this.changedAt < CACHE_AGE_MS_MAX;
         try {
             await this.read();
             this.isMissing = false;
@@ -127,10 +141,12 @@ class Sale {
             this.stock.clear();
             this.isMissing = true;
         }
-        if (this.isMissing || this.isWaiting || document.hidden) return jitter(SLOW_POLL_MS);
-        const { draw } = this;
-        const isDrawing = draw && until(draw.closes_at) <= 0 && !["done", "purged"].includes(draw.status);
-        return isDrawing ? pollMsNear(Date.parse(draw.round_due_at), 2000) : jitter(2000);
+        if (this.isMissing) return jitter(SLOW_POLL_MS);
+        // A buyer in a queue relies on this poll for their turn, also in a hidden tab.
+        const isIdle = this.mode !== "queue" && (this.isWaiting || document.hidden);
+        const ms =
+            this.hasTurn || mayBeOutdated ? LIVE_POLL_MS : Math.max(this.pollMs, isIdle ? SLOW_POLL_MS : 0);
+        return ms * (1 - Math.random() / 4);
     }
 
     private async read(): Promise<void> {
@@ -148,14 +164,18 @@ class Sale {
             revisions(known) === revisions(stock) && settings(known)?.revision === stock.sale_revision
                 ? known
                 : this.refetch.run(() => client.shop.retrieve(group)),
-            stock.mode === "queue" ? client.queue.status(group) : null,
-            stock.mode === "draw" ? optional(client.draws.retrieve(group)) : null,
+            // A node of an earlier release does not include these.
+            stock.queue ?? (stock.mode === "queue" ? client.queue.status(group) : null),
+            stock.draw ?? (stock.mode === "draw" ? optional(client.draws.retrieve(group)) : null),
         ]);
         if (page !== this.page) {
             this.products = variants(page.products);
             applySettings(page);
         }
         Object.assign(this, { page, queue, draw, mode: stock.mode });
+        this.pollMs = stock.poll_after_seconds ? stock.poll_after_seconds * 1000 : LIVE_POLL_MS;
+        // The products could not be read again, so the page is out of date.
+        if (this.refetch.failures > 0) this.pollMs = Math.min(this.pollMs, SLOW_POLL_MS);
         this.stock = new Map(stock.products.map((product) => [product.id, product]));
     }
 }

@@ -70,7 +70,11 @@ impl Connection {
 
     /// Sends a request with a 16-byte buyer id that contains the number `buyer`. Returns the final status.
     pub(crate) async fn call(&mut self, BuyerRequest([before, after]): &BuyerRequest, buyer: u64) -> u16 {
-        let request = format!("{before}{buyer:010}{after}");
+        self.send(&format!("{before}{buyer:010}{after}")).await
+    }
+
+    /// Repeats a request while the cluster is busy, and returns the final status.
+    pub(crate) async fn send(&mut self, request: &str) -> u16 {
         for _ in 0..SENDS_PER_REQUEST_MAX {
             self.requests_sent += 1;
             let status = self.raw.send(request.as_bytes()).await.unwrap();

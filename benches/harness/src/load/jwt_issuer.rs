@@ -47,12 +47,16 @@ impl TokenIssuer {
 
     /// Returns a token with the claims that an OpenID Connect provider typically includes.
     pub(crate) fn sign_token(&self) -> String {
+        self.sign_token_of(&format!("b{:0ID_DIGITS$}", next_id_number()))
+    }
+
+    pub(crate) fn sign_token_of(&self, buyer: &str) -> String {
         let (number, now) = (next_id_number(), SystemTime::UNIX_EPOCH.elapsed().unwrap());
         let header = json!({ "alg": "ES256", "typ": "JWT", "kid": KEY_ID });
         let claims = json!({
             "iss": JWT_ISSUER,
             "aud": JWT_AUDIENCE,
-            "sub": format!("b{number:0ID_DIGITS$}"),
+            "sub": buyer,
             "iat": now.as_secs(),
             "exp": (now + TOKEN_LIFETIME).as_secs(),
             "jti": format!("{number:032x}"),

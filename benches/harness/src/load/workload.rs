@@ -26,6 +26,8 @@ pub(crate) struct Workload {
     pub(crate) products: Vec<String>,
     /// Attempts per request to the batch endpoint, or `None` for the non-batch endpoint.
     pub(crate) batch_size: Option<usize>,
+    /// Whether batches have `Prefer: return=minimal`.
+    pub(crate) prefers_minimal: bool,
     /// Whether all attempts of a client are by the same buyer.
     pub(crate) repeats_buyer: bool,
     pub(crate) uses_tls: bool,
@@ -63,6 +65,9 @@ impl RequestTemplate {
         };
         if let Some(token) = &token {
             headers += &format!("authorization: Bearer {token}\r\n");
+        }
+        if workload.prefers_minimal {
+            headers += "prefer: return=minimal\r\n";
         }
         if workload.reconnects {
             // Make the server close the connection first. Otherwise the client's ports would stay in

@@ -20,6 +20,8 @@ const SETTLE_RUN_DURATION: Duration = Duration::from_millis(100);
 pub(crate) struct Load {
     pub(crate) workload: Workload,
     pub(crate) connection_count: usize,
+    /// The node that gets all requests, if they are not spread.
+    pub(crate) node: Option<usize>,
     /// The HTTP status that every reservation request must get.
     pub(crate) expected_status: u16,
     pub(crate) round_duration: Duration,
@@ -74,7 +76,9 @@ impl ServerUnderTest {
     }
 
     fn connect_clients(&self) -> HttpClients {
-        HttpClients::with_workload(&self.server.addresses, self.load.connection_count, &self.load.workload)
+        let addresses =
+            self.load.node.map_or(&self.server.addresses[..], |node| &self.server.addresses[node..=node]);
+        HttpClients::with_workload(addresses, self.load.connection_count, &self.load.workload)
     }
 
     /// Runs and records one round.

@@ -38,6 +38,9 @@ pub(crate) struct Options {
     /// Number of clients that send batches. `--connections` applies to the non-batch endpoint.
     #[arg(long, default_value_t = DEFAULT_BATCH_CONNECTION_COUNT, value_parser = value_parser!(u16).range(1..))]
     batch_connections: u16,
+    /// Ask for minimal responses.
+    #[arg(long)]
+    minimal: bool,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
@@ -56,7 +59,10 @@ pub(crate) fn run(options: &Options, binary: &Path) -> ScenarioReport {
 /// Returns the setups for the non-batch endpoint and for the batch endpoint.
 fn single_and_batch_setups(options: &Options, expected_status: u16) -> (LoadSetup, LoadSetup) {
     let single = LoadSetup::new(&options.common.http, expected_status);
-    (single.clone(), single.with_batches(options.batch_size.into(), options.batch_connections.into()))
+    let mut batched =
+        single.clone().with_batches(options.batch_size.into(), options.batch_connections.into());
+    batched.load.workload.prefers_minimal = options.minimal;
+    (single, batched)
 }
 
 fn compare_refusals(options: &Options, binary: &Path) -> ScenarioReport {

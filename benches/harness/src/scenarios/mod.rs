@@ -3,6 +3,7 @@
 mod batch_reservations;
 mod builds;
 mod fair_access;
+mod follower_refusals;
 mod granted_reservations;
 mod history;
 mod jwt;
@@ -47,6 +48,10 @@ pub(crate) enum Scenario {
     Builds(builds::Options),
     /// Measures the CPU time to join and to poll a queue, and the memory per waiting buyer.
     Queue(fair_access::cpu::Options),
+    /// Compares a queue poll among a million buyers with ES256 tokens and among 3,000.
+    Crowd(fair_access::crowd::Options),
+    /// Measures the leader's CPU time per refusal, if a follower receives the attempt and if the leader does.
+    Followers(follower_refusals::Options),
     /// Measures the latency of holds while their shard shuffles a queue, decides a draw or restocks.
     Stall(fair_access::stall::Options),
     /// Measures how past orders affect a node's memory, restart time and order lists.
@@ -81,6 +86,12 @@ pub(crate) fn run(scenario: &Scenario, binary: &Path) -> ExitCode {
         Scenario::Restart(options) => restart::run(options, binary).print(&options.run),
         Scenario::Builds(options) => builds::run(options, binary).print(&options.common.http.run),
         Scenario::Queue(options) => current_thread_runtime().block_on(fair_access::cpu::run(options, binary)),
+        Scenario::Crowd(options) => {
+            current_thread_runtime().block_on(fair_access::crowd::run(options, binary))
+        }
+        Scenario::Followers(options) => {
+            follower_refusals::run(options, binary).print(&options.common.http.run)
+        }
         Scenario::Stall(options) => {
             current_thread_runtime().block_on(fair_access::stall::run(options, binary))
         }

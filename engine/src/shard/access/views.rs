@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::conflict_refusal;
+use crate::codec::OmittedIfDefault;
 use crate::shard::Shard;
 use crate::state::StorageSlot;
 use crate::state::access_list::{AccessEntry, AccessKind, AccessList, EntryDetails};
@@ -105,13 +106,19 @@ impl Shard {
 
     fn queue_view(&self, list: &AccessList) -> Option<QueueView> {
         let queue = list.queue()?;
+        let index = self.access.index(list.id);
+        let are_all_in_turn = index.admitted.len() as u64 == u64::from(queue.admission_slots.active_count);
+        let departed_total = list.next_entry_number.saturating_sub(index.waiting.len());
         Some(QueueView {
             settings: queue.settings.clone(),
             state: self.queue_state(list, queue),
-            waiting_count: self.access.index(list.id).waiting.len(),
+            waiting_count: index.waiting.len(),
             active_count: queue.admission_slots.active_count,
             admitted_total: queue.admitted_total,
             no_show_total: queue.no_show_total,
+            departed_total: OmittedIfDefault(
+                (self.state_machine_version >= 3 && are_all_in_turn).then_some(departed_total),
+            ),
             mean_slot_duration: queue
                 .admission_slots
                 .mean_occupancy_time(self.now, queue.settings.admission_duration),

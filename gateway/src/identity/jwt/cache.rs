@@ -1,33 +1,36 @@
 //! Cache of verified JWTs, so that repeated requests with one token cost one signature check.
 
-use std::sync::{Mutex, PoisonError};
-
+use engine::{DurationMillis, UnixMillis};
 use ring::rand::{SystemRandom, generate};
 use siphasher::sip128::SipHasher24;
 
-use super::claims::VerifiedClaims;
+use crate::expiry_table::{ExpiryTable, TableKey};
 
-/// Cache capacity. A slot takes 64 bytes plus the buyer id.
-const SLOT_COUNT: usize = 1 << 16;
+/// How long a token is kept after it expires. Its buyer may still be waiting, and is then refused without a
+/// signature check.
+const KEPT_AFTER_EXPIRY: DurationMillis = DurationMillis(300_000);
 
-/// Direct-mapped cache of verified tokens. An insert overwrites the slot, so the cache never grows and needs
-/// no cleanup. An evicted token is verified again.
+/// Holds only digests, so that an entry's size does not depend on the claims. An evicted token is verified again.
 pub(super) struct VerifiedTokenCache {
-    slots: Box<[Slot]>,
+    expiries: ExpiryTable<TokenDigest, UnixMillis>,
     hash_key: [u8; 16],
 }
 
-type Slot = Mutex<Option<(TokenDigest, VerifiedClaims)>>;
-
 /// 128-bit hash of a token under a secret key, so that an attacker cannot construct a collision.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct TokenDigest(u64, u64);
+
+impl TableKey for TokenDigest {
+    fn random_byte(&self) -> u8 {
+        self.0.to_le_bytes()[0]
+    }
+}
 
 impl VerifiedTokenCache {
     pub(super) fn new() -> VerifiedTokenCache {
         let hash_key =
             generate::<[u8; 16]>(&SystemRandom::new()).expect("the system RNG is available").expose();
-        VerifiedTokenCache { slots: (0..SLOT_COUNT).map(|_| Mutex::default()).collect(), hash_key }
+        VerifiedTokenCache { expiries: ExpiryTable::default(), hash_key }
     }
 
     /// Hashes a token, at about one nanosecond per byte.
@@ -36,18 +39,11 @@ impl VerifiedTokenCache {
         TokenDigest(digest.h1, digest.h2)
     }
 
-    pub(super) fn get(&self, digest: TokenDigest) -> Option<VerifiedClaims> {
-        let slot = self.slot(digest).lock().unwrap_or_else(PoisonError::into_inner);
-        slot.as_ref().filter(|(stored, _)| *stored == digest).map(|(_, claims)| claims.clone())
+    pub(super) fn contains(&self, digest: TokenDigest) -> bool {
+        self.expiries.get(digest).is_some()
     }
 
-    pub(super) fn insert(&self, digest: TokenDigest, claims: VerifiedClaims) {
-        *self.slot(digest).lock().unwrap_or_else(PoisonError::into_inner) = Some((digest, claims));
-    }
-
-    fn slot(&self, digest: TokenDigest) -> &Slot {
-        #[allow(clippy::cast_possible_truncation)]
-        let index = digest.0 as usize % SLOT_COUNT;
-        &self.slots[index]
+    pub(super) fn insert(&self, digest: TokenDigest, expires_at: UnixMillis, now: UnixMillis) {
+        self.expiries.update(digest, now, |_| ((), expires_at.after(KEPT_AFTER_EXPIRY)));
     }
 }

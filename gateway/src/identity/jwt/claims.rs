@@ -2,8 +2,11 @@
 
 use std::time::Duration;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use engine::{BuyerId, UnixMillis};
 use jsonwebtoken::{Algorithm, Validation};
+use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use super::claim_rule::ClaimRule;
@@ -57,21 +60,7 @@ impl ClaimsPolicy {
         if let Some(rule) = self.rules.iter().find(|rule| !rule.is_met_by(claims)) {
             return Err(JwtError::UnmetClaimRequirement(rule.name().to_owned()));
         }
-        let buyer = match claim("sub") {
-            Value::String(text) => BuyerId::new(text),
-            // A float could have lost digits, and so name another buyer.
-            Value::Number(number) if !number.is_f64() => BuyerId::new(&number.to_string()),
-            _ => return Err(invalid_claim("sub")),
-        };
-        let not_before = match claim("nbf") {
-            Value::Null => UnixMillis(0),
-            nbf => parse_numeric_date(nbf).ok_or_else(|| invalid_claim("nbf"))?,
-        };
-        Ok(VerifiedClaims {
-            buyer: buyer.map_err(|_| JwtError::InvalidSubject)?,
-            not_before,
-            expires_at: parse_numeric_date(claim("exp")).ok_or_else(|| invalid_claim("exp"))?,
-        })
+        VerifiedClaims::new(claim("sub"), claim("nbf"), claim("exp"))
     }
 }
 
@@ -84,10 +73,44 @@ pub(super) struct VerifiedClaims {
     pub(super) buyer: BuyerId,
     /// `nbf`, or the Unix epoch if the claim is absent.
     not_before: UnixMillis,
-    expires_at: UnixMillis,
+    pub(super) expires_at: UnixMillis,
 }
 
 impl VerifiedClaims {
+    fn new(sub: &Value, nbf: &Value, exp: &Value) -> Result<VerifiedClaims, JwtError> {
+        let invalid_claim = |name: &str| JwtError::InvalidClaim(name.to_owned());
+        let buyer = match sub {
+            Value::String(text) => BuyerId::new(text),
+            // A float could have lost digits, and so name another buyer.
+            Value::Number(number) if !number.is_f64() => BuyerId::new(&number.to_string()),
+            _ => return Err(invalid_claim("sub")),
+        };
+        let not_before = match nbf {
+            Value::Null => UnixMillis(0),
+            nbf => parse_numeric_date(nbf).ok_or_else(|| invalid_claim("nbf"))?,
+        };
+        Ok(VerifiedClaims {
+            buyer: buyer.map_err(|_| JwtError::InvalidSubject)?,
+            not_before,
+            expires_at: parse_numeric_date(exp).ok_or_else(|| invalid_claim("exp"))?,
+        })
+    }
+
+    /// Reads the claims of a token that has already passed every check. Returns `None` if one of them is repeated.
+    pub(super) fn of_verified_token(token: &[u8]) -> Option<VerifiedClaims> {
+        #[derive(Deserialize)]
+        struct Needed {
+            sub: Value,
+            #[serde(default)]
+            nbf: Value,
+            exp: Value,
+        }
+
+        let payload = URL_SAFE_NO_PAD.decode(str::from_utf8(token).ok()?.split('.').nth(1)?).ok()?;
+        let Needed { sub, nbf, exp } = serde_json::from_slice(&payload).ok()?;
+        VerifiedClaims::new(&sub, &nbf, &exp).ok()
+    }
+
     /// Returns the buyer if the token is valid at `now`, allowing `leeway` of clock skew.
     pub(super) fn validate_at(self, now: UnixMillis, leeway: Duration) -> Result<BuyerId, JwtError> {
         let leeway = u64::try_from(leeway.as_millis()).unwrap_or(u64::MAX);

@@ -86,7 +86,7 @@ impl JwtVerifier {
     /// Returns whether [`JwtVerifier::verify`] would find `token` in its cache.
     pub(crate) fn is_cached(&self, token: &[u8]) -> bool {
         let state = self.0.key_state.read().unwrap_or_else(PoisonError::into_inner);
-        state.cache.get(state.cache.digest(token)).is_some()
+        state.cache.contains(state.cache.digest(token))
     }
 
     /// Replaces all keys and clears the cache.
@@ -96,7 +96,7 @@ impl JwtVerifier {
 
     /// Verifies `token` at `now` and returns its buyer.
     ///
-    /// A cached token costs one hash. Any other token costs a signature check. The cache matters because
+    /// A cached token costs a hash and a scan of its claims. Any other token costs a signature check. The cache matters because
     /// most requests of a sale are refused as sold out, and an ES256 check costs more than all the other work
     /// of such a request.
     ///
@@ -105,21 +105,22 @@ impl JwtVerifier {
     pub fn verify(&self, token: &[u8], now: UnixMillis) -> Result<BuyerId, JwtError> {
         let state = Arc::clone(&self.0.key_state.read().unwrap_or_else(PoisonError::into_inner));
         let digest = state.cache.digest(token);
-        let claims = match state.cache.get(digest) {
-            Some(claims) => claims,
-            None => {
-                let header = decode_header(token).map_err(|_| JwtError::Malformed)?;
-                let are_keys_outdated =
-                    self.0.fetch_schedule.as_ref().is_some_and(|schedule| !schedule.has_current_keys());
-                if are_keys_outdated && state.lacks_public_key(&header) {
-                    return Err(JwtError::KeysUnavailable);
+        let claims =
+            match state.cache.contains(digest).then(|| VerifiedClaims::of_verified_token(token)).flatten() {
+                Some(claims) => claims,
+                None => {
+                    let header = decode_header(token).map_err(|_| JwtError::Malformed)?;
+                    let are_keys_outdated =
+                        self.0.fetch_schedule.as_ref().is_some_and(|schedule| !schedule.has_current_keys());
+                    if are_keys_outdated && state.lacks_public_key(&header) {
+                        return Err(JwtError::KeysUnavailable);
+                    }
+                    let claims = state.verify(token, &header, &self.0.policy)?;
+                    state.remember_header(token);
+                    state.cache.insert(digest, claims.expires_at, now);
+                    claims
                 }
-                let claims = state.verify(token, &header, &self.0.policy)?;
-                state.remember_header(token);
-                state.cache.insert(digest, claims.clone());
-                claims
-            }
-        };
+            };
         claims.validate_at(now, self.0.policy.leeway)
     }
 }

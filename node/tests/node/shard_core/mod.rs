@@ -9,6 +9,7 @@ mod high_volume;
 mod log_time;
 mod payments;
 mod queue_joins;
+mod refusal_rounds;
 mod stage_latency;
 mod state_machine_version;
 mod stock_lanes;

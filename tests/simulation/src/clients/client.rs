@@ -37,6 +37,8 @@ const RECENT_ORDER_COUNT: usize = 4;
 /// Percentage of reservation requests that are deliberately sent to the wrong stock lane. They go to lane 0
 /// instead of the buyer's own lane.
 const WRONG_LANE_PERCENT: u64 = 15;
+/// Percentage of attempts that wait in their node, so that a duplicate can be refused and units return meanwhile.
+const SLOW_ATTEMPT_PERCENT: u64 = 10;
 
 /// State shared by all clients.
 pub(crate) struct ClientEnv {
@@ -102,6 +104,9 @@ impl SimClient {
             ShardOp::Command(Command::Purchase(purchase), _) => &mut purchase.reserve,
             _ => return ClientRequest::Op(shard, op),
         };
+        if self.rng.percent_chance(SLOW_ATTEMPT_PERCENT) {
+            return ClientRequest::SlowOp(shard, op, Duration::from_millis(self.rng.in_range(1..=1_500)));
+        }
         let first_lane_shard = reserve.product.shard(self.env.shard_count);
         if first_lane_shard == shard || !self.rng.percent_chance(WRONG_LANE_PERCENT) {
             return ClientRequest::Op(shard, op);

@@ -130,6 +130,10 @@ impl InvariantChecker {
         self.report_violations(violation);
     }
 
+    pub(crate) fn on_follower_refusals(&self) {
+        self.timeline.increment("refusal rounds");
+    }
+
     /// Records that a replica applied a Raft membership. Returns whether it was the first replica to do so.
     pub(crate) fn on_membership(&mut self, shard: ShardId, members: &Members) -> bool {
         let is_new = self.membership_check.on_membership_applied(shard, members);

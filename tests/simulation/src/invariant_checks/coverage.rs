@@ -12,7 +12,8 @@ use super::reference_shard::LogEntryEffects;
 
 /// Counters that must be incremented at least once per 50 runs. They cover replica placement, cluster changes,
 /// restores and stock lanes. A lane is one shard's share of a product's stock.
-const COMMON_COUNTERS: [&str; 23] = [
+const COMMON_COUNTERS: [&str; 24] = [
+    "refusal rounds",
     "responses from nodes without a replica",
     "responses from gateways",
     "nodes added",

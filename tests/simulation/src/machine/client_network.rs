@@ -10,6 +10,7 @@ use futures_util::future::LocalBoxFuture;
 use node::Node;
 use node::delivery::{ReplayError, ReplayStart};
 use node::provider_events;
+use node::shard::clock::ClockReading;
 use node::shard::request::ShardOp;
 use payment::webhook::VerifiedEvent;
 use tokio::sync::oneshot;
@@ -36,6 +37,8 @@ pub(crate) enum ClientResult {
 /// What a client asks a node to do.
 pub(crate) enum ClientRequest {
     Op(ShardId, ShardOp),
+    /// An operation that waits this long in the node after it has arrived, as behind a slow body.
+    SlowOp(ShardId, ShardOp, Duration),
     /// A webhook from the payment provider. The node acknowledges it with [`ClientResult::Answered`].
     Webhook(VerifiedEvent),
     EraseBuyer(BuyerId),
@@ -112,11 +115,18 @@ impl ClientNetwork {
         let InflightRequest { body, request_timeout, mut reply, on_arrival, .. } = request;
         let Some(process) = machine.process() else { return };
         on_arrival();
+        let arrived_at_ms = self.clock.now_ms();
         let payment_provider = process.payment_provider();
         process.spawn_job(move |node| async move {
             let deadline = Instant::now() + request_timeout;
             let response = match body {
                 ClientRequest::Op(shard, op) => node.request_with_archive(shard, op, None, deadline).await,
+                ClientRequest::SlowOp(shard, op, delay) => {
+                    tokio::time::sleep(delay).await;
+                    let waited_us = (network.clock.now_ms() - arrived_at_ms) * 1_000;
+                    let date_us = ClockReading::now().since_boot_us - waited_us;
+                    node.request_with_archive(shard, op, Some(date_us), deadline).await
+                }
                 ClientRequest::EraseBuyer(buyer) => {
                     let result = node.erase_buyer(&buyer, deadline).await;
                     result.map(|erased| erased.map_or_else(CommandResult::Refused, |()| EMPTY_SUCCESS))

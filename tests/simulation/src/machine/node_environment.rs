@@ -128,6 +128,10 @@ impl node::simulation::SimulatedNodeHost for SimNodeEnvironment {
         self.checker.borrow_mut().on_requests(self.node, shard, requests);
     }
 
+    fn on_follower_refusals(&self) {
+        self.checker.borrow().on_follower_refusals();
+    }
+
     fn on_applied(&self, shard: ShardId, entry: &CommittedEntry, state_hash: u64) {
         if self.liveness.is_alive() {
             self.checker.borrow_mut().on_applied(self.node, shard, entry, state_hash);

@@ -15,9 +15,6 @@ struct SimulationSummary {
 /// Runs the simulation with `bug` enabled, seed after seed, until a run violates an invariant. Returns the
 /// violations.
 fn find_violations(node_count: u64, bug: &str, seeds_max: u64) -> Vec<String> {
-    // Few seeds expose `late-twin`, a delayed duplicate of a refused request. To save time, start at a seed
-    // that exposed it before. If that seed no longer does, the search continues.
-    let first_seed = if bug == "late-twin" { "224" } else { "1" };
     // Runs are slower if they change cluster membership or split a product's stock over shards (`lanes`). So
     // enable each of those features only for the bug that needs it.
     let focus = match bug {
@@ -27,7 +24,7 @@ fn find_violations(node_count: u64, bug: &str, seeds_max: u64) -> Vec<String> {
     };
     let output = Command::new(env!("CARGO_BIN_EXE_simulation"))
         .args(["run", "--bug", bug, "--until-found", "--json", "--seeds", &seeds_max.to_string()])
-        .args(["--nodes", &node_count.to_string(), "--from", first_seed, "--focus", focus])
+        .args(["--nodes", &node_count.to_string(), "--focus", focus])
         .output();
     let summary: SimulationSummary =
         serde_json::from_slice(&output.expect("failed to run the simulation").stdout)
@@ -88,7 +85,19 @@ fn detects_proposals_timed_by_wall_clock() {
 #[test]
 #[ignore = "run by .ci/slow-tests"]
 fn detects_delayed_duplicate_after_refusal() {
-    assert_detected(3, "late-twin", 400, &["idempotency"]);
+    assert_detected(3, "late-twin", 100, &["idempotency"]);
+}
+
+#[test]
+#[ignore = "run by .ci/slow-tests"]
+fn detects_stale_refusal_by_follower() {
+    assert_detected(3, "stale-refusal", 100, &["linearizability", "idempotency"]);
+}
+
+#[test]
+#[ignore = "run by .ci/slow-tests"]
+fn detects_delayed_duplicate_after_refusal_by_follower() {
+    assert_detected(3, "unfenced-round", 400, &["idempotency"]);
 }
 
 #[test]

@@ -7,6 +7,7 @@ import { count } from "../../shared/format";
 import type { Buyer } from "../buyer";
 import { language, t } from "../messages";
 import { Countdown, Figure, GiveUp, Message, Step, Timer } from "../parts";
+import { follow } from "../queue-place";
 import { sale } from "../sale";
 import { SignIn } from "../sign-in";
 import { type ChoiceProps, Choose, WaitlistPlace } from "./choose";
@@ -41,7 +42,7 @@ function Waitlisted({ buyer, item }: ChoiceProps): JSX.Element | null {
 }
 
 export function Queue({ buyer, item }: ChoiceProps): JSX.Element {
-    const place = buyer?.place;
+    const place = buyer && (follow(buyer.place) ?? buyer.place);
     const { state, message } = place ?? sale.queue ?? {};
     if (state === "ended")
         return <Step icon="info" title={t("choose.ended.title")} lead={t("choose.ended.lead")} />;

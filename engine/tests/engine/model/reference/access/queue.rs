@@ -213,6 +213,10 @@ impl ModelShard {
             active_count: queue.active_slot_count(),
             admitted_total,
             no_show_total: queue.no_show_count,
+            departed_total: engine::OmittedIfDefault(
+                (self.is_state_machine_v3 && queue.count_with_status(Admitted) == queue.active_slot_count())
+                    .then(|| queue.join_count - queue.count_with_status(Waiting)),
+            ),
             mean_slot_duration: mean_slot_ms
                 .map_or(admission_duration, DurationMillis)
                 .min(admission_duration),

@@ -1,0 +1,274 @@
+//! Refuses attempts without forwarding them to the leader, while nobody can reserve their product.
+//!
+//! A follower runs a [`RefusalRound`]. A busy node without a replica lets the followers do that in turn. Neither
+//! executes an attempt, so whatever is not refused can still be forwarded.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use bytes::Bytes;
+use engine::{ProductId, ProductStatus, Refusal, ShardId, codec};
+use raft::log::ShardLog;
+use raft::members::SharedMembership;
+use raft::peer::{CallKind, PeerPool, PeerRefusal};
+use raft::types::NodeId;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::time::Instant;
+
+use super::leader_cache::LeaderCache;
+use crate::call_kind;
+use crate::product_cache::ProductCache;
+use crate::replica::Replica;
+use crate::replicas::ReplicaSlot;
+use crate::shard::clock::ClockReading;
+use crate::shard::inbox::ShardInbox;
+use crate::shard::leader_info::LeaderInfoResponse;
+use crate::shard::refusal_round::{RefusalRound, draft_refusals};
+use crate::shard::request::{LeaderRequest, LeaderTerm, ShardOp};
+use crate::shard::stats::ShardStats;
+
+/// Fewer requests are forwarded, which costs no more than a round and is faster.
+const ROUND_REQUESTS_MIN: usize = 4;
+const CALL_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a node is not asked after it refused nothing. The product has just changed, so another try would
+/// probably only add a round trip.
+const PAUSE_AFTER_DECLINE: Duration = Duration::from_millis(10);
+/// How long a node is not asked after a failed call. It may be down, or run a release without rounds.
+const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(2);
+/// The attempts per second from which a node without a replica uses the followers. That takes a second round trip,
+/// which is worthwhile only if it relieves the leader.
+const SPREAD_RATE_MIN: usize = 2_000;
+/// Keeps a stalled follower from using up the shard's concurrent calls.
+const CALLS_PER_FOLLOWER_MAX: usize = 3;
+
+#[derive(Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct RoundResponse {
+    /// As in [`ForwardResponse`](super::ForwardResponse).
+    pub(crate) leader_info: Option<LeaderInfoResponse>,
+    /// Whether each draft is confirmed.
+    pub(crate) confirmed: Vec<bool>,
+}
+
+/// The refusal of each request, if it has one. Missing entries at the end are `None`.
+pub(crate) type Refusals = Vec<Option<Refusal>>;
+
+pub(crate) struct Refuser {
+    shard: ShardId,
+    peers: PeerPool,
+    inbox: Arc<ShardInbox>,
+    is_serving: watch::Receiver<bool>,
+    raft_log: ShardLog,
+    membership: SharedMembership,
+    stats: Arc<ShardStats>,
+    leader_cache: Arc<LeaderCache>,
+    product_cache: Arc<ProductCache>,
+    round_trip_us: AtomicU64,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    paused_until: BTreeMap<NodeId, Instant>,
+    follower_calls: BTreeMap<NodeId, Arc<Semaphore>>,
+    turn: usize,
+    /// A second since boot, and the attempts in it and in the one before.
+    attempt_counts: (u64, [usize; 2]),
+}
+
+impl Refuser {
+    pub(super) fn new(
+        slot: &ReplicaSlot,
+        peers: PeerPool,
+        leader_cache: Arc<LeaderCache>,
+        product_cache: Arc<ProductCache>,
+    ) -> Refuser {
+        Refuser {
+            shard: slot.shard,
+            peers,
+            inbox: Arc::clone(&slot.inbox),
+            is_serving: slot.watch_serving(),
+            raft_log: slot.log.clone(),
+            membership: slot.membership.clone(),
+            stats: Arc::clone(&slot.stats),
+            leader_cache,
+            product_cache,
+            round_trip_us: AtomicU64::new(0),
+            state: Mutex::default(),
+        }
+    }
+
+    /// Removes and returns the attempts whose product this node last saw as sold out or not yet open.
+    pub(super) fn take_candidates<T: AsRef<LeaderRequest>>(&self, requests: &mut Vec<T>) -> Vec<T> {
+        if requests.len() < ROUND_REQUESTS_MIN && !ignores_load() {
+            return Vec::new();
+        }
+        let mut last: Option<(ProductId, bool)> = None;
+        let mut is_candidate = |request: &T| {
+            let ShardOp::Command(command, Some(_)) = &request.as_ref().op else { return false };
+            let Some(attempt) = command.reservation_attempt() else { return false };
+            let product = &attempt.reserve.product;
+            match &last {
+                Some((last_product, is_candidate)) if last_product == product => *is_candidate,
+                _ => last.insert((product.clone(), self.looks_unavailable(product))).1,
+            }
+        };
+        if requests.iter().all(&mut is_candidate) {
+            return std::mem::take(requests);
+        }
+        requests.extract_if(.., |request| is_candidate(request)).collect()
+    }
+
+    fn looks_unavailable(&self, product: &ProductId) -> bool {
+        let status = self.product_cache.product(product).map(|view| view.status);
+        matches!(status, Some(ProductStatus::SoldOut | ProductStatus::Scheduled))
+    }
+
+    /// Returns `requests`, which must all be addressed to `leader`, with their refusals. Drops them if the replica
+    /// closes meanwhile.
+    pub(super) async fn refuse<T: AsRef<LeaderRequest> + Send + 'static>(
+        &self,
+        leader: LeaderTerm,
+        requests: Vec<T>,
+    ) -> (Vec<T>, Refusals) {
+        if *self.is_serving.borrow() {
+            return self.run_round(leader, requests).await;
+        }
+        let Some((follower, _permit)) = self.next_follower(leader.node, requests.len()) else {
+            return (requests, Vec::new());
+        };
+        let body = codec::encode(&requests.iter().map(T::as_ref).collect::<Vec<&LeaderRequest>>());
+        let refusals: Refusals = self.call(follower, call_kind::REFUSE, body).await.unwrap_or_default();
+        if refusals.iter().all(Option::is_none) {
+            self.pause(follower, PAUSE_AFTER_DECLINE);
+        }
+        (requests, refusals)
+    }
+
+    async fn run_round<T: AsRef<LeaderRequest> + Send + 'static>(
+        &self,
+        leader: LeaderTerm,
+        requests: Vec<T>,
+    ) -> (Vec<T>, Refusals) {
+        let started_at = Instant::now();
+        if self.lock().is_paused(leader.node) {
+            return (requests, Vec::new());
+        }
+        let drafted = self.inbox.inspect(move |core| {
+            (draft_refusals(core.engine(), &requests), core.last_applied().map_or(0, |id| id.index), requests)
+        });
+        let Some(((drafts, draft_indexes), applied_index, requests)) = drafted.await else {
+            return (Vec::new(), Vec::new());
+        };
+        if draft_indexes.iter().all(Option::is_none) {
+            return (requests, Vec::new());
+        }
+        let round = RefusalRound {
+            leader_term: leader,
+            applied_index,
+            sender_votes_for_leader: self.raft_log.vote().is_some_and(|vote| leader == vote.leader_id.into()),
+            round_trip_us: self.round_trip_us.load(Ordering::Relaxed),
+            drafts,
+        };
+        let response = self.call(leader.node, call_kind::REFUSAL_ROUND, codec::encode(&round)).await;
+        let Some(RoundResponse { leader_info, confirmed }) = response else { return (requests, Vec::new()) };
+        self.round_trip_us.store(started_at.elapsed().as_micros().try_into().unwrap_or(0), Ordering::Relaxed);
+        leader_info.into_iter().for_each(|info| self.leader_cache.update(info));
+        let confirmed_refusal = |index: Option<usize>| {
+            index
+                .filter(|&index| confirmed.get(index) == Some(&true))
+                .map(|it| round.drafts[it].refusal.clone())
+        };
+        let refusals: Refusals = draft_indexes.into_iter().map(confirmed_refusal).collect();
+        match refusals.iter().flatten().count() {
+            0 => self.pause(leader.node, PAUSE_AFTER_DECLINE),
+            count => self.stats.record_follower_refusals(count),
+        }
+        (requests, refusals)
+    }
+
+    /// Returns the voter whose turn it is, or `None` if the attempts should go to the leader.
+    fn next_follower(&self, leader: NodeId, attempt_count: usize) -> Option<(NodeId, OwnedSemaphorePermit)> {
+        let mut state = self.lock();
+        let is_busy = state.count_attempts(attempt_count) >= SPREAD_RATE_MIN || ignores_load();
+        let voters = is_busy.then(|| self.membership.get().all_voters())?;
+        state.turn = (state.turn + 1).checked_rem(voters.len())?;
+        let node =
+            *voters.iter().nth(state.turn).filter(|&&node| node != leader && !state.is_paused(node))?;
+        let new_limit = || Arc::new(Semaphore::new(CALLS_PER_FOLLOWER_MAX));
+        let permit =
+            Arc::clone(state.follower_calls.entry(node).or_insert_with(new_limit)).try_acquire_owned();
+        Some((node, permit.ok()?))
+    }
+
+    async fn call<T: Decode<()>>(&self, node: NodeId, kind: CallKind, body: Vec<u8>) -> Option<T> {
+        let call = self.peers.call(node, self.shard.0, kind, body.into(), Instant::now() + CALL_TIMEOUT);
+        let response = call.await.ok().and_then(|bytes| codec::decode(&bytes).ok());
+        if response.is_none() {
+            self.pause(node, PAUSE_AFTER_FAILURE);
+        }
+        response
+    }
+
+    fn pause(&self, node: NodeId, duration: Duration) {
+        let until = Instant::now() + duration;
+        self.lock().paused_until.entry(node).and_modify(|old| *old = until.max(*old)).or_insert(until);
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Handles [`call_kind::REFUSE`] on the node with the id `node`.
+    pub(crate) async fn handle_refuse_call(&self, node: NodeId, body: &[u8]) -> Result<Bytes, PeerRefusal> {
+        let requests: Vec<LeaderRequest> = codec::decode(body).map_err(PeerRefusal::failed)?;
+        let refusals = match requests.first().map(|request| request.leader_term) {
+            Some(leader) if leader.node != node => self.run_round(leader, requests).await.1,
+            _ => Vec::new(),
+        };
+        Ok(codec::encode(&refusals).into())
+    }
+}
+
+/// The simulation's few clients would otherwise never cause a round.
+fn ignores_load() -> bool {
+    #[cfg(feature = "simulation")]
+    return crate::simulation::is_simulating();
+    #[cfg(not(feature = "simulation"))]
+    false
+}
+
+impl State {
+    fn is_paused(&self, node: NodeId) -> bool {
+        self.paused_until.get(&node).is_some_and(|&until| Instant::now() < until)
+    }
+
+    /// Counts attempts, and returns the recent number per second without them.
+    fn count_attempts(&mut self, count: usize) -> usize {
+        let second = ClockReading::now().since_boot_ms / 1_000;
+        let [current, previous] = match self.attempt_counts {
+            (counted, counts) if counted == second => counts,
+            (counted, [current, _]) if counted + 1 == second => [0, current],
+            _ => [0, 0],
+        };
+        self.attempt_counts = (second, [current + count, previous]);
+        current.max(previous)
+    }
+}
+
+/// Handles [`call_kind::REFUSAL_ROUND`].
+pub(crate) async fn handle_round_call(
+    replica: &Replica,
+    from: NodeId,
+    body: &[u8],
+) -> Result<Bytes, PeerRefusal> {
+    let round: RefusalRound = codec::decode(body).map_err(PeerRefusal::failed)?;
+    let check = &replica.leadership_check;
+    let is_leader = (round.sender_votes_for_leader && check.is_confirmed_by(from, round.leader_term))
+        || Box::pin(check.confirm(round.leader_term)).await;
+    let confirmed = if is_leader { replica.inbox.confirm_refusals(round).await } else { Vec::new() };
+    let leader_info = replica.leader_info.borrow().as_ref().map(|info| info.to_response(ClockReading::now()));
+    Ok(codec::encode(&RoundResponse { leader_info, confirmed }).into())
+}
