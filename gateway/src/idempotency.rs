@@ -76,7 +76,8 @@ impl IdempotencyKey {
 }
 
 fn unquote(text: &str) -> Option<String> {
-    if text.bytes().any(|byte| !(0x20..=0x7e).contains(&byte)) {
+    // Without an early exit, the loop is vectorized.
+    if !text.bytes().fold(true, |is_valid, byte| is_valid & (0x20..=0x7e).contains(&byte)) {
         return None;
     }
     match text.strip_prefix('"') {

@@ -76,8 +76,9 @@ impl LoadShedder {
         queue_delay: impl FnOnce() -> Duration,
     ) -> Result<(), u64> {
         let shard_limit = self.shard_limit(shard);
-        let is_full =
-            shard_limit.is_full_at(shard_limit.adjustment_timer.now(), self.delay_target, queue_delay);
+        // Without a limit, save the clock read. `try_acquire` sets one if needed.
+        let is_full = shard_limit.in_flight_max.load(Relaxed) != NO_CONCURRENCY_LIMIT
+            && shard_limit.is_full_at(shard_limit.adjustment_timer.now(), self.delay_target, queue_delay);
         if is_full { Err(shard_limit.retry_backoff.record_rejection()) } else { Ok(()) }
     }
 

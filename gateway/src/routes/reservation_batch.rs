@@ -176,11 +176,18 @@ struct ValidAttempt<'a> {
 }
 
 /// The attempts that go to one shard and need no anti-bot challenge.
-#[derive(Default)]
 struct ShardAttempts<'c> {
     commands: Vec<(Command, ScopedIdempotencyKey)>,
     /// For each command, the position of its attempt in the request and its permit to use the shard.
     permits: Vec<(usize, ShardPermit<'c>)>,
+}
+
+impl ShardAttempts<'_> {
+    /// Room for at most 256 attempts, because a batch may be spread over many shards.
+    fn with_capacity(attempts_left: usize) -> Self {
+        let capacity = attempts_left.min(256);
+        ShardAttempts { commands: Vec::with_capacity(capacity), permits: Vec::with_capacity(capacity) }
+    }
 }
 
 /// The outcomes of some attempts, each with its position in the request.
@@ -210,7 +217,9 @@ impl BatchRunner<'_> {
                 let shard = valid.attempt.shard;
                 let (command, scoped_key, permit) =
                     prepare_attempt(self.context, valid.attempt, valid.idempotency_key)?;
-                let ShardAttempts { commands, permits } = attempts_by_shard.entry(shard).or_default();
+                let new_list = || ShardAttempts::with_capacity(attempts.len() - index);
+                let ShardAttempts { commands, permits } =
+                    attempts_by_shard.entry(shard).or_insert_with(new_list);
                 commands.push((command, scoped_key));
                 permits.push((index, permit));
                 Ok(())

@@ -49,7 +49,10 @@ pub(super) fn poll_after_secs(
     page_count: u64,
     now: UnixMillis,
 ) -> u64 {
-    let live = (page_count / POLLS_PER_SEC).clamp(LIVE_SECS, CROWDED_LIVE_SECS_MAX);
+    // Polls that a cache answers are not counted, but their buyers' entries are.
+    let waiting = access.queue.as_ref().map(|queue| queue.waiting_count);
+    let entry_count = waiting.max(access.draw.as_ref().map(|draw| draw.entry_count)).unwrap_or(0);
+    let live = (page_count.max(entry_count.into()) / POLLS_PER_SEC).clamp(LIVE_SECS, CROWDED_LIVE_SECS_MAX);
     // A page opens by its own clock, and polls only to correct that clock and to notice a new time.
     let approaching = |time: UnixMillis| (time.since(now).0 / 3_000).clamp(live, QUIET_SECS);
     match (access.mode, &access.queue, &access.draw) {

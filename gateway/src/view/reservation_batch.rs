@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use engine::view::ReservationView;
 use serde::Serialize;
-use serde::ser::{SerializeMap, Serializer};
+use serde::ser::{Error, SerializeMap, SerializeSeq, Serializer};
 use utoipa::openapi::{RefOr, Schema};
 use utoipa::{PartialSchema, ToSchema};
 
@@ -19,7 +19,27 @@ use crate::stream_ticket::{ResponseAudience, StreamTicketKeys};
 #[schema(as = BatchResults)]
 pub(crate) struct BatchResultsJson<'a> {
     /// One result for each attempt, in the order of the request.
+    #[serde(serialize_with = "serialize_results")]
     pub(crate) results: Vec<AttemptResultJson<'a>>,
+}
+
+/// Serializes a run of equal `sold_out` results only once.
+fn serialize_results<S: Serializer>(
+    results: &[AttemptResultJson<'_>],
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
+    let mut list = serializer.serialize_seq(Some(results.len()))?;
+    for run in
+        results.chunk_by(|a, b| matches!((&a.result, &b.result), (Err(a), Err(b)) if a.is_same_sold_out(b)))
+    {
+        if let [result] = run {
+            list.serialize_element(result)?;
+        } else {
+            let json = serde_json::value::to_raw_value(&run[0]).map_err(S::Error::custom)?;
+            run.iter().try_for_each(|_| list.serialize_element(&json))?;
+        }
+    }
+    list.end()
 }
 
 /// A reservation that an attempt created, now or in an earlier request with the same idempotency key.

@@ -196,13 +196,16 @@ impl fmt::Display for LoadReport {
         self.browsers.iter().try_for_each(|browsers| write!(f, "{browsers}"))?;
         writeln!(f, "attempts   {} by {} buyers in {:.1} s", self.attempts, self.buyers, self.seconds)?;
         let (mean, peak) = (self.attempts_per_second, self.attempts_in_best_second);
-        write!(f, "           {mean} per second in the {:.2} s of arrivals", self.arrival_seconds)?;
-        // Omit the peak if it is unreliable. It is counted per whole second, so it is too low if buyers
-        // arrive for only a short time.
-        if self.arrival_seconds >= 1.0 && peak >= mean {
-            write!(f, " (peak {peak})")?;
+        // Browsers mostly wait, so their mean says nothing.
+        if self.browsers.is_none() {
+            write!(f, "           {mean} per second in the {:.2} s of arrivals", self.arrival_seconds)?;
+            // Omit the peak if it is unreliable. It is counted per whole second, so it is too low if buyers
+            // arrive for only a short time.
+            if self.arrival_seconds >= 1.0 && peak >= mean {
+                write!(f, " (peak {peak})")?;
+            }
+            writeln!(f)?;
         }
-        writeln!(f)?;
         if let Some(RateReport { offered, achieved, .. }) = self.rate {
             writeln!(f, "rate       {offered} per second offered, {achieved} achieved")?;
         }

@@ -45,10 +45,11 @@ impl BrowserArgs {
     }
 }
 
-/// Loads the page once, so that a mistake fails now instead of in every browser. The caller sets `opens_at`.
+/// Loads the page once, so that a mistake fails now instead of in every browser.
 pub(super) async fn plan(
     (count, signer): (u64, Option<JwtSigner>),
     group: &str,
+    opens_at: Instant,
     buyer_api: &ApiClient,
 ) -> Result<BrowserPlan, Error> {
     match buyer_api.call(ApiRequest::get(format!("/v1/shop/{group}"))).await {
@@ -57,5 +58,5 @@ pub(super) async fn plan(
     };
     let assets = loadgen::check_page(&buyer_api.endpoints().await?, group, signer.as_ref()).await;
     let assets = assets.map_err(|reason| Error::PageNotLoaded { reason })?;
-    Ok(BrowserPlan { count, opens_at: Instant::now(), assets, signer, stop: CancellationToken::new() })
+    Ok(BrowserPlan { count, opens_at, assets, signer, stop: CancellationToken::new() })
 }

@@ -33,10 +33,12 @@ pub enum Error {
     #[error("--jwt-key {}: {reason}", .path.display())]
     JwtKey { path: PathBuf, reason: String },
     #[error(
-        "the copy has no sale page; --browsers needs `shop.enabled = true`, no `shop.groups`, and the address of a \
-         buyer listener in --buyers-url or --url"
+        "the copy has no sale page; add --buyers-url if --url is an `admin` listener, and check that the nodes have \
+         `shop.enabled = true` and no `shop.groups`"
     )]
     NoSalePage,
+    #[error("--buyers-url {url}: {reason}; expected a URL such as https://shop.example.com")]
+    InvalidBuyersUrl { url: String, reason: String },
     #[error(
         "cannot load the sale page ({reason}); after a 401, check that `auth.jwt.keys` has the public key of \
          --jwt-key, and that --jwt-claims has the claims that `auth.jwt` requires"
@@ -64,6 +66,7 @@ impl Error {
             Error::NotPayable { .. }
             | Error::NoPaymentStep { .. }
             | Error::HasSinks { .. }
+            | Error::InvalidBuyersUrl { .. }
             | Error::JwtKey { .. } => true,
             Error::Client(error) => error.is_usage_error(),
             Error::LoadGenerator(error) => error.is_usage_error(),

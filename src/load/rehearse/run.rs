@@ -91,6 +91,7 @@ pub async fn run(args: &Args) -> Result<(), Error> {
     let crowd = args.page.browsers.map(|count| Ok::<_, Error>((count, args.page.signer()?))).transpose()?;
     let mut signals = ShutdownSignals::install()?;
     let api = args.connection.api_client()?;
+    buyer_api(args)?;
     if !args.allow_sinks {
         tokio::select! {
             checked = check_no_sinks(&api) => checked?,
@@ -166,12 +167,14 @@ async fn check_no_sinks(api: &ApiClient) -> Result<(), Error> {
     if names.is_empty() { Ok(()) } else { Err(Error::HasSinks { names: names.join(", ") }) }
 }
 
-fn buyer_api(args: &Args) -> Result<ApiClient, admin_client::Error> {
+fn buyer_api(args: &Args) -> Result<ApiClient, Error> {
     if args.buyers_urls.is_empty() {
-        args.connection.api_client()
-    } else {
-        args.connection.api_client_for(&args.buyers_urls)
+        return Ok(args.connection.api_client()?);
     }
+    args.connection.api_client_for(&args.buyers_urls).map_err(|error| match error {
+        admin_client::Error::InvalidUrl { url, reason } => Error::InvalidBuyersUrl { url, reason },
+        other => other.into(),
+    })
 }
 
 async fn run_browsers(
@@ -184,10 +187,10 @@ async fn run_browsers(
     let (buyer_api, countdown) = (buyer_api(args)?, Duration::from_secs(args.duration));
     let prepare = async {
         let workload = prepare_workload(args, &copy.id, api, &buyer_api).await?;
-        let mut plan = browsers::plan(crowd, &copy.id, &buyer_api).await?;
-        plan.opens_at = Instant::now() + countdown;
+        // Nodes cache the page, so it must not be loaded before the copy has its queue.
+        let opens_at = Instant::now() + countdown;
         copy.schedule(api, &args.product, SystemTime::now() + countdown).await?;
-        Ok::<_, Error>((workload, plan))
+        Ok::<_, Error>((workload, browsers::plan(crowd, &copy.id, opens_at, &buyer_api).await?))
     };
     let (workload, plan) = tokio::select! {
         prepared = prepare => prepared?,

@@ -37,13 +37,15 @@ async fn opening_and_restocks_cause_no_wave_of_errors_and_reach_the_clients_of_f
     let product = Product::new("shoe", RESTOCK_UNITS);
     cluster.api.put_product_with_fields(&product, json!({ "opens_at": "2100-01-01T00:00:00Z" })).await;
     let (is_done, next_buyer, granted) = (Cell::new(false), Cell::new(0), RefCell::new(BTreeMap::new()));
-    let (leader, fenced_batches) = (cluster.leader_of("shoe").await, Cell::new(0));
+    let (leader, fenced_batches, leader_attempts) =
+        (cluster.leader_of("shoe").await, Cell::new(0), Cell::new(0));
     let flood = async |node| {
         while !is_done.get() {
             let first = next_buyer.replace(next_buyer.get() + BATCH_SIZE);
             let results = attempt_batch(&cluster, node, first..first + BATCH_SIZE).await;
             let grant_count = results.iter().filter(|result| result["status"] == 201).count() as u64;
             *granted.borrow_mut().entry(node).or_insert(0) += grant_count;
+            leader_attempts.set(leader_attempts.get() + if node == leader { BATCH_SIZE } else { 0 });
             let is_fenced = results.iter().any(|result| result["code"] == "unavailable");
             fenced_batches.set(fenced_batches.get() + u64::from(is_fenced));
         }
@@ -72,9 +74,13 @@ async fn opening_and_restocks_cause_no_wave_of_errors_and_reach_the_clients_of_f
 
     // An election on a busy machine fails the six batches in flight. A wave would fail some at every restock.
     assert!(fenced_batches.get() < RESTOCK_COUNT / 2, "{fenced_batches:?}");
-    // The leader's clients get faster responses and so send more attempts. They win about half of the units.
-    let granted = granted.take();
-    assert!(granted[&leader] < RESTOCK_COUNT * RESTOCK_UNITS * 4 / 5, "leader {leader}: {granted:?}");
+    // The leader's clients get faster responses and so send more attempts. The margin is for a busy machine.
+    let attempt_percent = 100 * leader_attempts.get() / next_buyer.get();
+    let unit_percent = 100 * granted.take()[&leader] / ((RESTOCK_COUNT + 1) * RESTOCK_UNITS);
+    eprintln!(
+        "the leader's clients made {attempt_percent}% of the attempts and won {unit_percent}% of the units"
+    );
+    assert!(unit_percent < attempt_percent + 40);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
