@@ -1,9 +1,9 @@
-//! Reads buyer ids from a list with one id per line, or from one column of a CSV file.
+//! Reads buyer ids or access codes from a list with one per line, or from one column of a CSV file.
 
 use std::collections::HashSet;
 
-use engine::BuyerId;
 use engine::limits::ACCESS_ENTRIES_MAX;
+use engine::{BuyerId, access_code};
 
 use crate::sheet::{self, HEADER_SEARCH_ROWS_MAX, delimited};
 use crate::{FILE_BYTES_MAX, column_layout, column_mapping, text};
@@ -28,15 +28,42 @@ const SINGLE_COLUMN_HEADERS: [&str; 12] = [
     "emailaddress",
 ];
 
-/// Why a file of buyer ids was rejected.
+/// What a list contains.
+pub struct ListKind {
+    /// An item in messages, such as "buyer id".
+    noun: &'static str,
+    /// The header that messages suggest.
+    column: &'static str,
+    headers: &'static [&'static str],
+    single_column_headers: &'static [&'static str],
+    parse: fn(&str) -> Result<String, String>,
+}
+
+pub const BUYER_IDS: ListKind = ListKind {
+    noun: "buyer id",
+    column: "buyer_id",
+    headers: &BUYER_ID_HEADERS,
+    single_column_headers: &SINGLE_COLUMN_HEADERS,
+    parse: parse_id,
+};
+
+pub const ACCESS_CODES: ListKind = ListKind {
+    noun: "code",
+    column: "code",
+    headers: &["code", "codes", "accesscode", "accesscodes", "vouchercode", "promocode", "presalecode"],
+    single_column_headers: &["voucher", "vouchers", "coupon", "couponcode", "discountcode", "gutscheincode"],
+    parse: parse_code,
+};
+
+/// Why a file was rejected.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    #[error("the file has more than {} MiB or {ACCESS_ENTRIES_MAX} ids; split it", FILE_BYTES_MAX >> 20)]
+    #[error("the file has more than {} MiB or {ACCESS_ENTRIES_MAX} entries; split it", FILE_BYTES_MAX >> 20)]
     TooLarge,
     #[error("the file is not a list or a CSV file in a known encoding; save it as CSV (UTF-8)")]
     UnknownFormat,
-    #[error("the file has no buyer ids")]
-    Empty,
+    #[error("the file has no {0}s")]
+    Empty(&'static str),
     #[error("no header row has the column {0:?}; check --column")]
     NoColumn(String),
     /// The row's number as a spreadsheet shows it, and a message with the cause and the remedy.
@@ -44,9 +71,9 @@ pub enum Error {
     InvalidRow(usize, String),
 }
 
-/// Returns the buyer ids in a file, in order and without duplicates. If `column_name` is given, reads them
+/// Returns the items of a file, in order and without duplicates. If `column_name` is given, reads them
 /// from the column with that header.
-pub fn parse_file(bytes: &[u8], column_name: Option<&str>) -> Result<Vec<String>, Error> {
+pub fn parse_file(bytes: &[u8], kind: &ListKind, column_name: Option<&str>) -> Result<Vec<String>, Error> {
     if bytes.len() > FILE_BYTES_MAX {
         return Err(Error::TooLarge);
     }
@@ -56,7 +83,7 @@ pub fn parse_file(bytes: &[u8], column_name: Option<&str>) -> Result<Vec<String>
         return Err(Error::UnknownFormat);
     }
     let text = delimited::unify_line_breaks(&text);
-    let (separator, header) = detect_layout(&text, column_name);
+    let (separator, header) = detect_layout(&text, kind, column_name);
     let (bytes, unclosed_row) = delimited::normalize_csv(&text, separator);
     if let Some(row) = unclosed_row {
         return Err(Error::InvalidRow(row, "a quote is not closed; close it".to_owned()));
@@ -67,16 +94,16 @@ pub fn parse_file(bytes: &[u8], column_name: Option<&str>) -> Result<Vec<String>
     let mut ids = Vec::new();
     for row in non_blank_rows(&bytes, separator) {
         let id = match &header {
-            Some(header) => header.read_id(&row),
-            None => row.only_cell().map(Some).ok_or(SEVERAL_VALUES_MESSAGE),
+            Some(header) => header.read_id(&row, kind),
+            None => row.only_cell().map(Some).ok_or_else(|| several_values_message(kind)),
         };
-        let id = id.map_err(str::to_owned).and_then(|id| id.map(parse_cell).transpose());
+        let id = id.and_then(|id| id.map(|id| parse_cell(id, kind)).transpose());
         ids.extend(id.map_err(|message| Error::InvalidRow(row.number, message))?);
         if ids.len() > ACCESS_ENTRIES_MAX as usize {
             return Err(Error::TooLarge);
         }
     }
-    if ids.is_empty() { Err(Error::Empty) } else { Ok(without_duplicates(ids)) }
+    if ids.is_empty() { Err(Error::Empty(kind.noun)) } else { Ok(without_duplicates(ids)) }
 }
 
 /// Validates a buyer id as the server does.
@@ -86,6 +113,11 @@ pub fn parse_id(text: &str) -> Result<String, String> {
         Ok(_) => Ok(text.to_owned()),
         Err(expected) => Err(format!("{:?} is not a buyer id, which has {expected}", text::abbreviate(text))),
     }
+}
+
+/// Validates an access code as the server does.
+pub fn parse_code(text: &str) -> Result<String, String> {
+    access_code::normalize(text).ok_or_else(|| format!("expected {}", access_code::EXPECTED_CODE))
 }
 
 /// Returns a warning if `ids` has whole numbers that a spreadsheet or pandas has written as decimals.
@@ -111,17 +143,21 @@ pub fn without_duplicates(mut ids: Vec<String>) -> Vec<String> {
     ids
 }
 
-fn parse_cell(text: &str) -> Result<String, String> {
+fn parse_cell(text: &str, ListKind { noun, parse, .. }: &ListKind) -> Result<String, String> {
     if column_mapping::FORMULA_ERRORS.contains(&text) || column_mapping::is_rounded_number(text) {
         return Err(format!(
-            "a spreadsheet has replaced the id with {text}; format the column as text and enter the id again"
+            "a spreadsheet has replaced the {noun} with {text}; format the column as text and enter it again"
         ));
     }
-    parse_id(column_mapping::without_text_marker(text))
+    parse(column_mapping::without_text_marker(text))
 }
 
-const SEVERAL_VALUES_MESSAGE: &str = "expected one id, found several values; name the column of ids buyer_id or pass \
-    --column, or put quotes around an id that contains the separator";
+fn several_values_message(ListKind { noun, column, .. }: &ListKind) -> String {
+    format!(
+        "expected one {noun}, found several values; name their column {column} or pass --column, or put quotes around \
+         a {noun} that contains the separator"
+    )
+}
 
 /// A row that is not blank.
 struct Row {
@@ -160,14 +196,14 @@ struct Header {
 }
 
 impl Header {
-    fn find(row: Row, column_name: Option<&str>) -> Option<Header> {
+    fn find(row: Row, kind: &ListKind, column_name: Option<&str>) -> Option<Header> {
         let is_id_header = |cell: &String| {
             let name = column_layout::normalize_header(cell);
             match column_name {
                 Some(wanted) => !name.is_empty() && name == column_layout::normalize_header(wanted),
                 None => {
-                    BUYER_ID_HEADERS.contains(&&*name)
-                        || (row.only_cell().is_some() && SINGLE_COLUMN_HEADERS.contains(&&*name))
+                    kind.headers.contains(&&*name)
+                        || (row.only_cell().is_some() && kind.single_column_headers.contains(&&*name))
                 }
             }
         };
@@ -175,14 +211,16 @@ impl Header {
     }
 
     /// Returns the id in `row`. Returns `None` for the header row, a repeat of it, or a title row above it.
-    fn read_id<'r>(&self, row: &'r Row) -> Result<Option<&'r str>, &'static str> {
+    fn read_id<'r>(&self, row: &'r Row, kind: &ListKind) -> Result<Option<&'r str>, String> {
+        let ListKind { noun, column, parse, .. } = kind;
         if row.number < self.row.number {
             // In a single-column list, a supposed header such as `user` could really be a buyer's id. The
             // rows above it could then be ids too, so report an error instead of skipping them.
-            let could_be_id = row.only_cell().is_some_and(|cell| parse_id(cell).is_ok());
+            let could_be_id = row.only_cell().is_some_and(|cell| !cell.contains(' ') && parse(cell).is_ok());
             let is_ambiguous = could_be_id && self.row.only_cell().is_some();
-            let message =
-                "it could be an id, but is above the header; remove it, or start the file with buyer_id";
+            let message = format!(
+                "it could be a {noun}, but is above the header; remove it, or start the file with {column}"
+            );
             return if is_ambiguous { Err(message) } else { Ok(None) };
         }
         if row.cells == self.row.cells {
@@ -190,21 +228,23 @@ impl Header {
         }
         if row.cells.iter().skip(self.row.cells.len()).any(|cell| !cell.is_empty()) {
             return Err(
-                "it has more cells than the header; put quotes around values that contain the separator",
+                "it has more cells than the header; put quotes around values that contain the separator"
+                    .to_owned(),
             );
         }
         let id = row.cells.get(self.id_column_index).filter(|id| !id.is_empty());
-        id.map(|id| Some(id.as_str())).ok_or("the buyer id is empty; fill it in or remove the row")
+        id.map(|id| Some(id.as_str()))
+            .ok_or_else(|| format!("the {noun} is empty; fill it in or remove the row"))
     }
 }
 
 /// Detects the separator and the header row. Prefers the separator that gives the widest header, and then the
 /// separator that gives the most cells.
-fn detect_layout(text: &str, column_name: Option<&str>) -> (u8, Option<Header>) {
+fn detect_layout(text: &str, kind: &ListKind, column_name: Option<&str>) -> (u8, Option<Header>) {
     let candidates = b"|\t;,".iter().filter_map(|&separator| {
         let (bytes, _) = delimited::normalize_csv(text, separator);
         let first_rows = || non_blank_rows(&bytes, separator).take(HEADER_SEARCH_ROWS_MAX);
-        let header = first_rows().find_map(|row| Header::find(row, column_name));
+        let header = first_rows().find_map(|row| Header::find(row, kind, column_name));
         let header_width = header.as_ref().map_or(0, |header| header.row.cells.len());
         let width = first_rows().map(|row| row.cells.len()).max();
         // Ids such as `auth0|123` contain a pipe, so accept the pipe as separator only if it splits a header.
@@ -218,7 +258,7 @@ mod tests {
     use super::*;
 
     fn parse(text: &str) -> Result<Vec<String>, Error> {
-        parse_file(text.as_bytes(), None)
+        parse_file(text.as_bytes(), &BUYER_IDS, None)
     }
 
     #[test]
@@ -234,17 +274,23 @@ mod tests {
         ] {
             assert_eq!(parse(text), Ok(vec!["auth0|1".to_owned(), "007".to_owned()]), "{text:?}");
         }
-        assert_eq!(parse_file(b"id|Email\n1|a@b.c", Some("email")), Ok(vec!["a@b.c".to_owned()]));
+        assert_eq!(parse_file(b"id|Email\n1|a@b.c", &BUYER_IDS, Some("email")), Ok(vec!["a@b.c".to_owned()]));
         assert_eq!(parse("\"a,b\""), Ok(vec!["a,b".to_owned()]));
+    }
+
+    #[test]
+    fn codes_are_normalized_before_duplicates_are_dropped() {
+        let codes = parse_file(b"Name;Voucher code\nJo;fan-club 1\nAl;FANCLUB1\nEd;007", &ACCESS_CODES, None);
+        assert_eq!(codes, Ok(vec!["FANCLUB1".to_owned(), "007".to_owned()]));
     }
 
     #[test]
     fn ambiguous_or_damaged_files_are_rejected() {
         for (text, expected) in [
-            ("id,email\n1,a@b.c", "row 1: expected one id"),
-            ("a\nb;Jo", "row 2: expected one id"),
+            ("id,email\n1,a@b.c", "row 1: expected one buyer id"),
+            ("a\nb;Jo", "row 2: expected one buyer id"),
             ("a\n\nJo Doe", "row 3: \"Jo Doe\" is not a buyer id"),
-            ("a\nuser\nb", "row 1: it could be an id"),
+            ("a\nuser\nb", "row 1: it could be a buyer id"),
             ("buyer_id,name\n,Jo", "row 2: the buyer id is empty"),
             ("name,buyer_id\nDoe,Jo,a", "row 2: it has more cells"),
             ("a\n\"b\nc", "a quote is not closed"),
@@ -257,6 +303,6 @@ mod tests {
             let result = parse(text).map_err(|error| error.to_string());
             assert!(result.as_ref().is_err_and(|error| error.contains(expected)), "{text:?}: {result:?}");
         }
-        assert_eq!(parse_file(b"a\nb", Some("email")), Err(Error::NoColumn("email".to_owned())));
+        assert_eq!(parse_file(b"a\nb", &BUYER_IDS, Some("email")), Err(Error::NoColumn("email".to_owned())));
     }
 }

@@ -107,6 +107,8 @@ const SHARED_ALIASES: HeaderAliases = &[
     ("buyer_can_edit", "buyercanedit"),
     ("require_charges", "requirecharges"),
     ("waitlist", "waitlist"),
+    ("requires_code", "requirescode"),
+    ("article", "articletitle"),
     ("offer_seconds", "offerseconds"),
     ("lanes", "lanes"),
     ("expected_sold", "expectedsold"),

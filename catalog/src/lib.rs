@@ -102,6 +102,8 @@ pub struct ParseOptions {
     pub ignored_columns: Vec<String>,
     /// The locations whose stock is sold; needed only if the file has a product at several.
     pub locations: Vec<String>,
+    /// The group for all products. Without it, each article is a group.
+    pub group: Option<String>,
     pub limits: SizeLimits,
 }
 
@@ -138,6 +140,11 @@ impl Catalog {
             .map(parsed_product::parse_payment_mode)
             .transpose()
             .map_err(|error| Error::InvalidOption(error.into()))?;
+        options
+            .group
+            .as_deref()
+            .map_or(Ok(()), product_id::check_group)
+            .map_err(|it| Error::InvalidOption(it.into()))?;
         let mut report = ImportReport::default();
         let sheet = sheet::read_sheet(bytes, &options, &mut report)?;
         let parsed_products = product_rows::read_products(&sheet, &options, &mut report)?;

@@ -15,7 +15,7 @@ use crate::price::{Discount, PriceText};
 use crate::record::ProductRecord;
 use crate::report::FieldError;
 use crate::row::CellKind;
-use crate::{ColumnLayout, Message, column_mapping, html, money, number, stock, text, time};
+use crate::{ColumnLayout, Message, column_mapping, html, money, number, product_id, stock, text, time};
 
 /// One product as parsed from a file.
 #[derive(Debug)]
@@ -94,7 +94,10 @@ impl ParsedProduct {
         if record.cell_kind("sku") == Some(CellKind::Number) {
             warnings.push("the SKU is stored as a number, so it has no leading zeros; store it as text if it needs them".into());
         }
+        let (id, article) = place_in_group(record, id)?;
         let fields = [
+            ("article", json!(article)),
+            ("requires_code", json!(record.parse("requires_code", parse_bool)?)),
             ("sku", json!(sku)),
             ("name", json!(name)),
             ("description", json!(read_description(record, &mut warnings)?)),
@@ -135,9 +138,36 @@ impl ParsedProduct {
     }
 }
 
+/// Returns the product's id and article. If the import names a group, the article replaces the file's own group.
+fn place_in_group(record: &ProductRecord<'_>, id: String) -> Result<(String, Option<String>), FieldError> {
+    let validate = |title: &str| validate_as::<engine::ProductName>(&text::to_single_line(title));
+    let article = record.parse("article", validate)?;
+    let Some(group) = record.options.group.as_deref() else { return Ok((id, article)) };
+    if record.text("id").is_some() {
+        let error =
+            format!("the id {id:?} is not in the group {group}; remove it, or start it with \"{group}.\"");
+        return if product_id::group_of(&id) == group {
+            Ok((id, article))
+        } else {
+            Err(("id", error.into()))
+        };
+    }
+    let parent_name = record.parent_row.and_then(|_| record.parent_record().text("name"));
+    let title = parent_name.or(record.text("group")).filter(|_| article.is_none());
+    let title = title.map(validate).transpose().map_err(|error| ("name", error.into()))?;
+    Ok((product_id::move_to_group(&id, group), article.or(title)))
+}
+
 /// The fields that a JSON `null` clears.
-const CLEARABLE_FIELDS: [&str; 6] =
-    ["description", "image_url", "opens_at", "closes_at", "max_per_buyer_in_group", "offer_seconds"];
+const CLEARABLE_FIELDS: [&str; 7] = [
+    "article",
+    "description",
+    "image_url",
+    "opens_at",
+    "closes_at",
+    "max_per_buyer_in_group",
+    "offer_seconds",
+];
 
 /// Validates `text` by parsing it as `T`, the type that the server uses for the field.
 pub(crate) fn validate_as<T: FromStr<Err: Display>>(text: &str) -> Result<String, String> {

@@ -156,8 +156,21 @@ impl<'a> Planner<'a> {
             .as_deref()
             .and_then(|sku| self.products_by_sku.get(sku))
             .map_or(&[][..], Vec::as_slice);
+        let group = self.options.group.as_deref();
+        let (by_sku, in_other_groups): (Vec<_>, Vec<_>) = by_sku
+            .iter()
+            .partition(|product| group.is_none_or(|group| product_id::group_of(&product.id) == group));
+        // Both products would sell the same units.
+        if let Some(Product { id, .. }) =
+            in_other_groups.into_iter().find(|it: &&Product| it.status != "archived")
+        {
+            return Err((
+                "sku",
+                format!("the product {id} of another group has this SKU; use another SKU, or archive that product if its sale is over").into(),
+            ));
+        }
         let unarchived: Vec<_> =
-            by_sku.iter().copied().filter(|product| product.status != "archived").collect();
+            by_sku.iter().copied().filter(|product: &&Product| product.status != "archived").collect();
         match unarchived[..] {
             _ if parsed.id_is_explicit && by_id.is_some_and(|product| product.sku == parsed.sku) => Ok(by_id),
             [product, ..] if parsed.id_is_explicit => Err((
@@ -484,6 +497,11 @@ impl<'a> Planner<'a> {
         if lane_count > 1 && (product["waitlist"] == true || !product["max_per_buyer_in_group"].is_null()) {
             let message = "a product with lanes cannot have a waitlist or a group limit; remove one of them";
             return Err(("lanes", message.into()));
+        }
+        if product["requires_code"] == true && (lane_count > 1 || product["waitlist"] == true) {
+            let message =
+                "a product that requires a code cannot have lanes or a waitlist; remove one of them";
+            return Err(("requires_code", message.into()));
         }
         let hold_seconds_max = limits::HOLD_DURATION_MAX.0 / 1_000;
         for field in ["hold_seconds", "offer_seconds"] {

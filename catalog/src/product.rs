@@ -30,6 +30,9 @@ pub struct Product {
     pub require_charges: bool,
     #[serde(default)]
     pub waitlist: bool,
+    pub article: Option<String>,
+    #[serde(default)]
+    pub requires_code: bool,
     /// How long units are held for a buyer whose turn on the waitlist has come.
     pub offer_seconds: Option<u64>,
     /// The number of shards over which the stock is split. Each shard's share is a lane.
@@ -67,6 +70,9 @@ pub struct Stock {
     pub available: u64,
     pub held: u64,
     pub sold: u64,
+    /// The available units for which the product's quotas have room, if it has any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub buyable: Option<u64>,
 }
 
 /// A field that differs between two versions of a product.

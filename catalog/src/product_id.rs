@@ -20,6 +20,21 @@ pub(crate) fn derive_product_id(article: &str, variant_parts: &[&str]) -> String
     format!("{group}.{}", encode_segment(variant_parts, ID_LEN_MAX - 1 - group.len(), 4))
 }
 
+/// Returns the id in `group` of the product whose id would otherwise be `id`.
+pub(crate) fn move_to_group(id: &str, group: &str) -> String {
+    derive_product_id(group, &id.split('.').collect::<Vec<_>>())
+}
+
+/// Checks that `name` is a group with room for the rest of an id.
+pub(crate) fn check_group(name: &str) -> Result<(), String> {
+    if !name.is_empty() && derive_product_id(name, &[]) == name {
+        return Ok(());
+    }
+    Err(format!(
+        "the group must have 1 to {GROUP_LEN_MAX} characters of A-Z a-z 0-9 _ -, and not start with -"
+    ))
+}
+
 /// Returns the product's group: the part of its id before the first dot.
 pub(crate) fn group_of(id: &str) -> &str {
     id.split_once('.').map_or(id, |(group, _)| group)

@@ -14,7 +14,9 @@ use crate::{ColumnLayout, Message, ParseOptions, text, time};
 const SHORT_CELL_BYTES_MAX: usize = 8 << 10;
 
 /// Fields that a product variant inherits from its parent product's row if the variant's own cell is empty.
-const INHERITED_FIELDS: [&str; 16] = [
+const INHERITED_FIELDS: [&str; 18] = [
+    "article",
+    "requires_code",
     "name",
     "description",
     "summary",

@@ -16,20 +16,23 @@ pub use codec::OmittedIfDefault;
 pub use primitives::codec;
 #[cfg(feature = "injected-bugs")]
 pub use primitives::injected_bugs;
-pub use shard::{Availability, DrawSnapshot, PREFETCH_LOOKUP_COUNT, Shard, UncommittedStockClaim};
+pub use shard::{
+    Availability, DrawSnapshot, LimitClaim, PREFETCH_LOOKUP_COUNT, Shard, UncommittedStockClaim,
+};
 pub use snapshot::{PaymentAudit, PaymentTotals, ProductAudit, SnapshotLoader, StateSnapshot};
 pub use state::archive::ArchiveManifest;
 pub use state::buyer_erasures::ErasedBuyers;
 pub use types::{
-    AccountName, AdjustmentId, AdjustmentReason, AmountLimits, ApplyOutcome, Batch, BuyerId, Command,
-    CommandResult, CommandSuccess, ConflictingStatus, ConsumerName, Country, Currency, CustomerId,
+    AccountName, AdjustmentId, AdjustmentReason, AmountLimits, ApplyOutcome, Batch, BuyerId, CodeSetName,
+    Command, CommandResult, CommandSuccess, ConflictingStatus, ConsumerName, Country, Currency, CustomerId,
     DisputeCode, DisputeId, DurationMillis, EditReservation, EmailAddress, Event, EventBlock, EventId,
-    EventPayload, ExtraChargeKind, ExtraChargeLine, GroupId, INITIAL_STATE_MACHINE_VERSION,
-    IdempotencyFingerprint, ImageUrl, IntentId, InvalidField, InvalidMetadata, Language, LongText,
-    MAX_STATE_MACHINE_VERSION, MerchantReference, MessageToBuyers, Metadata, MetadataPatch, Money,
+    EventPayload, ExtraChargeKind, ExtraChargeLine, GroupFeature, GroupId, INITIAL_STATE_MACHINE_VERSION,
+    IdempotencyFingerprint, ImageUrl, IntentId, InvalidField, InvalidMetadata, Language, LineRefusal,
+    LongText, MAX_STATE_MACHINE_VERSION, MerchantReference, MessageToBuyers, Metadata, MetadataPatch, Money,
     NextAction, OrderId, PaymentMethod, PaymentMode, PaymentReference, ProductDetails, ProductFilter,
     ProductId, ProductName, ProductStatus, Proposal, ProviderErrorCode, ProviderEventId, ProviderRefundId,
-    Query, Recovery, RefundId, Refusal, ReservationId, ReturnId, ReturnUrl, Revenue, SaleTerms, SalesStats,
-    ScopedIdempotencyKey, ShardId, ShardResponse, SignInId, SignInSecret, Sku, Stock, SubmitError,
-    UnixMillis, access, archive, command, command_policy, lane, limits, saga, sale, sign_in, view,
+    Query, QuotaName, Recovery, RefundId, Refusal, ReservationId, ReturnId, ReturnUrl, Revenue, SaleTerms,
+    SalesStats, ScopedIdempotencyKey, ShardId, ShardResponse, SignInId, SignInSecret, Sku, Stock,
+    SubmitError, UnixMillis, access, access_code, archive, cart, command, command_policy, lane, limits,
+    quota, saga, sale, sign_in, view,
 };

@@ -1,15 +1,19 @@
 //! The state machine of one shard. A shard is a partition of the products, replicated as one Raft group.
 
 mod access;
+mod access_codes;
 mod admission;
 mod advance_time;
 mod apply;
 mod archive_reads;
 mod commands;
 mod context;
+mod group_features;
 mod holds;
+mod lines;
 mod outbox;
 mod prefetch;
+mod quotas;
 mod records;
 mod recovery;
 mod responses;
@@ -23,9 +27,10 @@ mod views;
 use std::collections::BTreeMap;
 
 pub use access::DrawSnapshot;
-pub use commands::reservation_checks::{Availability, UncommittedStockClaim};
+pub use commands::claims::{Availability, LimitClaim, UncommittedStockClaim};
 pub use prefetch::PREFETCH_LOOKUP_COUNT;
 
+use crate::state::access_codes::AccessCodes;
 use crate::state::access_store::Access;
 use crate::state::archive::{ArchiveManifest, ArchivedUnitsTable};
 use crate::state::buyer::Buyers;
@@ -35,6 +40,7 @@ use crate::state::order::Orders;
 use crate::state::outbox::Outbox;
 use crate::state::pending_tasks::PendingTaskIndex;
 use crate::state::product::Products;
+use crate::state::quotas::Quotas;
 use crate::state::refund::Refunds;
 use crate::state::reservation::Reservations;
 use crate::state::saga::Sagas;
@@ -95,6 +101,8 @@ pub struct Shard {
     pub(crate) cas_register: CasRegister,
     pub(crate) recovery: Recovery,
     pub(crate) sales: Sales,
+    pub(crate) quotas: Quotas,
+    pub(crate) codes: AccessCodes,
     pub(crate) sign_ins: SignIns,
     pub(crate) stats: StatsByProduct,
     /// The sum of the hashes of all stored objects, used in the state hash. When a product changes, its hash
@@ -132,6 +140,8 @@ impl Shard {
             cas_register: CasRegister::default(),
             recovery: Recovery::default(),
             sales: Sales::default(),
+            quotas: Quotas::default(),
+            codes: AccessCodes::default(),
             sign_ins: SignIns::default(),
             stats: StatsByProduct::default(),
             digest: DigestSum::default(),

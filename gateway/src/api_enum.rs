@@ -1,6 +1,7 @@
 //! The strings that represent enum variants in the HTTP API.
 
 use engine::access::{AccessModeKind, DrawPhase, QueueState};
+use engine::access_code::CodeProblem;
 use engine::view::{CaptureStatus, OrderStatus, PaymentStatus, RefundStatus, ReservationStatus};
 use engine::{ExtraChargeKind, PaymentMode, ProductStatus};
 
@@ -132,4 +133,12 @@ api_enum!(DrawPhase {
     Allocating => "allocating",
     Done => "done",
     Purged => "purged",
+});
+
+api_enum!(CodeProblem {
+    Unknown => "unknown",
+    Revoked => "revoked",
+    NotYetValid => "not_yet_valid",
+    Expired => "expired",
+    UsedUp => "used_up",
 });

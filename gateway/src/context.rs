@@ -21,7 +21,7 @@ use crate::backend::Backend;
 use crate::backend_api::{BatchSubmission, CommandResult, CommandSubmission, SubmitError};
 use crate::bot_challenge::ChallengeEnforcer;
 use crate::identity::{Authenticator, Role};
-use crate::limits::{BatchCapacity, Limiter, SignInLimit};
+use crate::limits::{BatchCapacity, Limiter, SignInLimit, WrongCodeLimit};
 use crate::metrics::Metrics;
 use crate::problem::Problem;
 use crate::product_group_status_cache::GroupStatusCache;
@@ -51,6 +51,7 @@ pub(crate) struct HandlerState {
     pub(crate) languages: Vec<Language>,
     pub(crate) limiter: Arc<Limiter>,
     pub(crate) sign_in_limit: Option<SignInLimit>,
+    pub(crate) wrong_code_limit: Option<WrongCodeLimit>,
     pub(crate) batch_capacity: BatchCapacity,
     pub(crate) challenge_enforcer: ChallengeEnforcer,
     pub(crate) metrics: Metrics,

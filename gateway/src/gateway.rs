@@ -12,7 +12,7 @@ use crate::config::{Config, OperatorListener};
 use crate::context::{DrainFlag, HandlerContext, HandlerState};
 use crate::cors::CorsPolicy;
 use crate::identity::{Authenticator, BuyerAuth};
-use crate::limits::{AdaptiveBackoff, BatchCapacity, Limiter, SignInLimit};
+use crate::limits::{AdaptiveBackoff, BatchCapacity, Limiter, SignInLimit, WrongCodeLimit};
 use crate::metrics::Metrics;
 use crate::product_group_status_cache::GroupStatusCache;
 use crate::reservation_attempt_counters::ReservationAttemptCounters;
@@ -37,6 +37,8 @@ impl Gateway {
     pub fn new(config: Config, backend: Backend, metrics_registry: Arc<Mutex<Registry>>) -> Gateway {
         let metrics = Metrics::register(&mut metrics_registry.lock().unwrap_or_else(PoisonError::into_inner));
         let api_tokens = config.api_tokens.for_cluster(&config.cluster_name);
+        let wrong_code_limit =
+            config.limiter_config.wrong_codes.map(|rate| WrongCodeLimit::new(rate, &metrics));
         let limiter = Arc::new(Limiter::new(
             config.limiter_config,
             config.challenges.suspicious_rate,
@@ -54,6 +56,7 @@ impl Gateway {
             assets: config.assets,
             is_tls: config.connection_config.tls.is_some(),
             limiter,
+            wrong_code_limit,
             batch_capacity: BatchCapacity::new(config.in_flight_max, config.memory_limit_bytes, &metrics),
             challenge_enforcer: ChallengeEnforcer::new(config.challenges, metrics.clone()),
             sign_in_limit: config

@@ -40,6 +40,10 @@ impl Serialize for Timestamp {
     }
 }
 
+pub(crate) fn serialize_text<S: Serializer>(text: &str, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_str(text)
+}
+
 /// Serializes `value` into a reused thread-local buffer and returns a copy of exactly the right size.
 pub(crate) fn to_json_bytes(value: &impl Serialize) -> serde_json::Result<Bytes> {
     /// Largest buffer that is kept for reuse. Most responses are far smaller, but lists can be a hundred

@@ -4,6 +4,7 @@
 //! and [`serve`] runs an app on a listener. The gateway does not allocate stock. It calls
 //! [`backend_api::ShardClient`], and the replicated state machine (the `engine` crate) does the allocation.
 
+mod access_code;
 mod api_enum;
 mod api_request;
 mod app;

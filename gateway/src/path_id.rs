@@ -5,7 +5,9 @@ use std::str::FromStr;
 
 use axum::extract::{FromRequestParts, RawPathParams};
 use axum::http::request::Parts;
-use engine::{BuyerId, ConsumerName, GroupId, OrderId, ProductId, RefundId, ReservationId};
+use engine::{
+    BuyerId, CodeSetName, ConsumerName, GroupId, OrderId, ProductId, QuotaName, RefundId, ReservationId,
+};
 
 use crate::problem::Problem;
 
@@ -40,6 +42,16 @@ impl PathParam for ProductId {
 impl PathParam for GroupId {
     const NAME: &'static str = "group";
     const EXPECTED: &'static str = GroupId::EXPECTED;
+}
+
+impl PathParam for QuotaName {
+    const NAME: &'static str = "quota name";
+    const EXPECTED: &'static str = QuotaName::EXPECTED;
+}
+
+impl PathParam for CodeSetName {
+    const NAME: &'static str = "set name";
+    const EXPECTED: &'static str = CodeSetName::EXPECTED;
 }
 
 impl PathParam for BuyerId {

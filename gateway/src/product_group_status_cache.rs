@@ -40,6 +40,7 @@ pub(crate) struct PublicGroupStatus {
     pub(crate) access: AccessView,
     /// The defaults if the sale page is off.
     pub(crate) sale: SaleView,
+    pub(crate) has_codes: bool,
     pub(crate) queue_status_json: Bytes,
     pub(crate) draw_view_and_json: Option<(DrawView, Bytes)>,
 }
@@ -110,14 +111,21 @@ impl CachedGroup {
 }
 
 impl PublicGroupStatus {
-    fn render(view: AccessView, sale: SaleView, context: &HandlerContext) -> ReadResult {
+    fn render(view: AccessView, sale: Option<(SaleView, bool)>, context: &HandlerContext) -> ReadResult {
+        let (sale, has_codes) = sale.unwrap_or_else(|| (SaleView::unset(&view.group), false));
         let units = if view.queue.is_some() { context.unsold_units(&view.group) } else { 0 };
         let queue_status_json =
             to_json_bytes(&QueueStatusJson::new(&view, units)).map_err(|_| Problem::internal())?;
         let draw =
             view.draw.clone().map(|draw| to_json_bytes(&DrawJson::from(&draw)).map(|body| (draw, body)));
         let draw_view_and_json = draw.transpose().map_err(|_| Problem::internal())?;
-        Ok(Arc::new(PublicGroupStatus { access: view, sale, queue_status_json, draw_view_and_json }))
+        Ok(Arc::new(PublicGroupStatus {
+            access: view,
+            sale,
+            has_codes,
+            queue_status_json,
+            draw_view_and_json,
+        }))
     }
 }
 
@@ -156,8 +164,7 @@ impl HandlerContext {
     pub(crate) async fn group_status_from_leader(&self, group: &GroupId, deadline: Instant) -> ReadResult {
         self.group_status_cache.leader_read_limiter.check().map_err(|_| Problem::not_found())?;
         let view = self.access_from_leader(group, deadline).await?;
-        let sale = self.read_sale(group, deadline).await.unwrap_or_else(|| SaleView::unset(group));
-        PublicGroupStatus::render(view, sale, self)
+        PublicGroupStatus::render(view, self.read_sale(group, deadline).await, self)
     }
 
     pub(crate) async fn access_from_leader(
@@ -169,7 +176,7 @@ impl HandlerContext {
         Ok(*expect_access(self.query(shard, Query::Access(group.clone()), deadline).await?)?)
     }
 
-    /// Returns a recent count of the available and held units that the group's sale can still hand out, or
+    /// Returns a recent upper bound on the available and held units that the group's sale can still hand out, or
     /// `u64::MAX` if this node cannot tell.
     pub(crate) fn unsold_units(&self, group: &GroupId) -> u64 {
         let cached =
@@ -180,11 +187,11 @@ impl HandlerContext {
         }
         let filter = ProductFilter { sku: None, group: Some(group.clone()) };
         let products = self.backend.shard_client.cached_products(&filter, None, COUNTED_PRODUCTS_MAX);
-        let on_sale = products
-            .iter()
-            .filter(|it| !matches!(it.status, ProductStatus::Closed | ProductStatus::Archived));
-        let units =
-            on_sale.map(|product| product.stock.available + product.stock.held).fold(0, u64::saturating_add);
+        let on_sale = products.iter().filter(|it| {
+            !*it.details.requires_code
+                && !matches!(it.status, ProductStatus::Closed | ProductStatus::Archived)
+        });
+        let units = on_sale.map(|product| product.room().unsold).fold(0, u64::saturating_add);
         let is_complete = (1..COUNTED_PRODUCTS_MAX).contains(&products.len());
         last.insert((tokio::time::Instant::now(), if is_complete { units } else { u64::MAX })).1
     }
@@ -202,16 +209,23 @@ impl HandlerContext {
     ) -> ReadResult {
         let shard = self.shard_of(&ProductId::from(group));
         let view = expect_access(self.query_nearest(shard, Query::Access(group.clone()), deadline).await?)?;
-        let sale = self.read_sale(group, deadline).await.or_else(|| Some(previous?.sale.clone()));
-        PublicGroupStatus::render(*view, sale.unwrap_or_else(|| SaleView::unset(group)), self)
+        let sale = self.read_sale(group, deadline).await;
+        PublicGroupStatus::render(
+            *view,
+            sale.or_else(|| previous.map(|it| (it.sale.clone(), it.has_codes))),
+            self,
+        )
     }
 
-    /// Returns `None` on any failure, because a shard has no settings during a rolling upgrade, and its sale
-    /// must go on.
-    async fn read_sale(&self, group: &GroupId, deadline: Instant) -> Option<SaleView> {
+    /// Returns the settings, and whether the group has access codes. Returns `None` on any failure, because a shard
+    /// has neither during a rolling upgrade, and its sale must go on.
+    async fn read_sale(&self, group: &GroupId, deadline: Instant) -> Option<(SaleView, bool)> {
         self.sale_page.config().ok()?;
         let shard = self.shard_of(&ProductId::from(group));
-        expect_sale(self.query_nearest(shard, Query::Sale(group.clone()), deadline).await.ok()?).ok()
+        let sale =
+            expect_sale(self.query_nearest(shard, Query::Sale(group.clone()), deadline).await.ok()?).ok()?;
+        let sets = self.query_nearest(shard, Query::CodeSets(group.clone()), deadline).await.ok()?;
+        Some((sale, sets != ShardResponse::CodeSets(Vec::new())))
     }
 
     /// Answers `query` from this node's replica, which may lag, or else from the leader.

@@ -97,6 +97,34 @@ pub(crate) fn product_group_id() -> Object {
     bounded_string("^[A-Za-z0-9_-]*$", 64).examples(["sneaker"]).build()
 }
 
+pub(crate) fn name_in_group() -> Object {
+    bounded_string("^[A-Za-z0-9_-]*$", 64).examples(["early"]).build()
+}
+
+pub(crate) fn product_ids() -> Array {
+    ArrayBuilder::new()
+        .items(product_id())
+        .max_items(Some(limits::LISTED_PRODUCTS_PER_GROUP))
+        .unique_items(true)
+        .build()
+}
+
+pub(crate) fn product_id_or_null() -> Object {
+    or_null(product_id())
+}
+
+pub(crate) fn access_code() -> Object {
+    string().min_length(Some(1)).examples(["K7QM-2XWD-9HTB"]).build()
+}
+
+pub(crate) fn access_codes() -> Array {
+    ArrayBuilder::new()
+        .items(access_code())
+        .min_items(Some(1))
+        .max_items(Some(limits::CODES_PER_COMMAND))
+        .build()
+}
+
 pub(crate) fn product_group_id_or_null() -> Object {
     or_null(product_group_id())
 }

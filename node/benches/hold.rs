@@ -213,6 +213,7 @@ fn reserve_command(number: u64) -> Command {
         metadata: Default::default(),
         reference: None,
         order_immediately: false,
+        extras: Default::default(),
     })
 }
 

@@ -157,6 +157,7 @@ mod tests {
             let view = ReservationView {
                 id: reservation_id(number),
                 product: "x".parse().expect("valid id"),
+                more_lines: Default::default(),
                 buyer: "b".parse().expect("valid id"),
                 charges: Default::default(),
                 tax: Default::default(),

@@ -17,10 +17,11 @@ const COMMAND_OVERHEAD_BYTES: usize = 72;
 /// Returns the size of a command in units of [`BYTES_PER_WEIGHT_UNIT`]. Batches are split by weight so that
 /// each entry fits in the log.
 pub(crate) fn command_weight(command: &Command) -> usize {
-    // A `Reserve` command without `reference` or `metadata` always has weight 1, so skip measuring it.
+    // A `Reserve` command without optional fields always has weight 1, so skip measuring it.
     if let Command::Reserve(reserve) = command
         && reserve.reference.is_none()
         && reserve.metadata.is_empty()
+        && reserve.extras.is_none()
     {
         return 1;
     }
@@ -172,6 +173,7 @@ mod tests {
             metadata: Default::default(),
             reference: Some("語".repeat(255).parse().expect("the longest reference")),
             order_immediately: true,
+            extras: Default::default(),
         };
         let confirm = Confirm {
             reservation: ReservationId([255; 16]),

@@ -111,6 +111,8 @@ struct GatewayLimits {
     #[serde(deserialize_with = "rate")]
     per_buyer: Option<Rate>,
     #[serde(deserialize_with = "rate")]
+    wrong_codes: Option<Rate>,
+    #[serde(deserialize_with = "rate")]
     global: Option<Rate>,
     #[serde(deserialize_with = "number::<_, _, 1, 1_000_000>")]
     connections_per_ip: usize,
@@ -133,6 +135,7 @@ pub(super) fn read(settings: &RawSettings) -> Result<LimitsConfig, Error> {
     let GatewayLimits {
         per_ip,
         per_buyer,
+        wrong_codes,
         global,
         connections_per_ip,
         queue_delay,
@@ -153,6 +156,7 @@ pub(super) fn read(settings: &RawSettings) -> Result<LimitsConfig, Error> {
         rate_limits: LimiterConfig {
             per_ip,
             per_buyer,
+            wrong_codes,
             global,
             connections_per_ip,
             exempt_networks,

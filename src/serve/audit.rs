@@ -141,6 +141,9 @@ fn audit_product(
     if counted_sold != sold {
         add_violation(&format!("orders have {counted_sold} units, but the stock counter is {sold}"));
     }
+    if *product_audit.is_over_quota {
+        add_violation("the held and sold units of one of its quotas exceed the capacity");
+    }
     if frozen {
         add_violation("frozen after an invariant violation");
     }

@@ -73,6 +73,7 @@ fn parse_options(options: ImportOptions) -> Result<ParseOptions, String> {
         mapped_columns: mappings.collect::<Result<_, _>>().map_err(|error| format!("`map`: {error}"))?,
         ignored_columns: options.ignored_columns,
         locations: options.locations,
+        group: options.group,
         limits: IMPORT_LIMITS,
     })
 }

@@ -174,4 +174,8 @@ impl ShardClient for NodeShardClient {
         // Event cursors derive from this key too, and must not outlive a restore.
         self.node.derive_key(shard, &self.node.with_restore_id(shard, "tickets to streams")?)
     }
+
+    fn access_code_key(&self, shard: ShardId) -> Option<[u8; 32]> {
+        self.node.derive_key(shard, "access codes")
+    }
 }

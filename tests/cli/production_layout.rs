@@ -90,7 +90,12 @@ async fn every_client_command_works_against_the_admin_listeners() {
     fs::write(cluster.config_path(), production_config(&settings, cluster.ports, &NODE_IDS))
         .expect("file is written");
     let catalog = "id,name,price,stock\nshoe,Shoe,10,2\ncap,Cap,5,1\n";
-    fs::write(cluster.file_path("catalog.csv"), catalog).expect("file is written");
+    let tickets = "sku,name,price,stock,requires_code\nADULT,Adult,10,5,\nVIP,VIP,50,5,true\n";
+    for (name, text) in
+        [("catalog.csv", catalog), ("tickets.csv", tickets), ("codes.csv", "Code\nFan Club 24\n")]
+    {
+        fs::write(cluster.file_path(name), text).expect("file is written");
+    }
     let _provider = PaymentProviderSimulator::start(&cluster, "").await;
     cluster.start_all().await;
     let buyers_url = format!("https://{}", cluster.ports.http_address(1 + BUYER_PORT_OFFSET));
@@ -108,6 +113,18 @@ async fn every_client_command_works_against_the_admin_listeners() {
         ("product show shoe", "provider"),
         ("group set hat --title Hats --shipping DE=490 --tax de=7,7 --tax-included", "7.7% included: DE"),
         ("group show hat", "4.90 USD: DE"),
+        ("product import tickets.csv --group gig --currency usd --json", r#""created":2"#),
+        ("group set gig --carts", "must read their `lines`"),
+        ("quota set gig room --capacity 3 --products gig.ADULT,gig.VIP", "gig.VIP"),
+        ("quota set gig room --capacity 7", "gig.VIP"),
+        ("quota list gig --json", r#""capacity":7"#),
+        ("quota delete gig room", "deleted"),
+        ("code create gig fans --count 2 --unlock gig.VIP", "-"),
+        ("code import gig fans --file codes.csv", "1 of 1 added"),
+        ("code revoke gig FANCLUB24", "1 of 1 revoked"),
+        ("code check gig fanclub-24", "revoked"),
+        ("code list gig --json", r#"{"codes":3,"revoked":1,"uses":0}"#),
+        ("code revoke gig --set fans", "deleted"),
         ("order withdrawals", ""),
         ("buyer sign-out-all", ""),
         ("access queue hat --max-active 5 --opens-at now", "queue"),
@@ -139,6 +156,13 @@ async fn every_client_command_works_against_the_admin_listeners() {
     ] {
         operator.run(command_line, expected).await;
     }
+
+    operator.run("code import gig late FIRSTCODE --skip-queue", "added").await;
+    let output = operator.cluster.run_cli(&NODE_IDS, "code import gig late SECONDCODE --max-uses 50").await;
+    output.assert_fails(2, "late has other terms (max_uses)");
+    let output =
+        operator.cluster.run_cli(&NODE_IDS, "code create gig late --count 0 --unlock gig.ADULT").await;
+    output.assert_last_stderr_line(0, &["anyone can buy gig.ADULT"]);
 
     let orders: serde_json::Value = operator.run("order list --json", "").await.parse().expect("JSON");
     let order = orders["data"][0]["id"].as_str().expect("an order");

@@ -51,9 +51,23 @@ fn postgres_columns(migrations: &str) -> Vec<String> {
             }
         } else if let Some(rest) = statement.strip_prefix("CREATE OR REPLACE VIEW ") {
             let (view, query) = rest.split_once(" AS\nSELECT ").expect("a query");
-            let columns = query.split_once("\nFROM ").expect("a FROM clause").0.split(',');
+            // Commas in parentheses separate arguments.
+            let mut depth = 0;
+            let columns = query.split_once("\nFROM ").expect("a FROM clause").0.split(|c| {
+                depth += i32::from(c == '(') - i32::from(c == ')');
+                c == ',' && depth == 0
+            });
             let columns = columns.filter_map(|column| column.split_whitespace().last());
             names.extend(columns.map(|column| format!("postgres {view}.{column}")));
+        } else if let Some(rest) = statement.strip_prefix("ALTER TABLE ") {
+            let (table, changes) = rest.split_once(char::is_whitespace).expect("changes");
+            for change in changes.split(",\n") {
+                let column = change.strip_prefix("ADD COLUMN IF NOT EXISTS ").expect("only additions");
+                names.push(format!(
+                    "postgres {table}.{}",
+                    Vec::from_iter(column.split(' ').take(2)).join(": ")
+                ));
+            }
         } else {
             assert!(statement.starts_with("CREATE INDEX "), "extend this function to read: {statement}");
         }

@@ -76,8 +76,11 @@ impl Server {
     pub(crate) fn put_product(&self, id: &str, stock: u64) {
         let price = json!({ "amount": 1_999, "currency": "usd" });
         let terms = json!({ "name": id, "price": price, "stock": stock, "payment": "provider", "hold_seconds": 3_600 });
-        let request =
-            ApiRequest::new(Method::PUT, format!("/v1/products/{id}")).with_admin_token().body(terms);
+        self.call_as_admin(Method::PUT, &format!("/v1/products/{id}"), terms);
+    }
+
+    pub(crate) fn call_as_admin(&self, method: Method, path: &str, body: serde_json::Value) {
+        let request = ApiRequest::new(method, path).with_admin_token().body(body);
         let response = RUNTIME.block_on(self.cluster().api.call(1, &request));
         assert!(response.is_success(), "{response:?}");
     }

@@ -41,6 +41,11 @@ pub(super) fn read_sheet(text: &str, limits: SizeLimits) -> Result<Sheet, Error>
     if column_by_key.is_empty() {
         return Err(Error::Unreadable("no line is a valid JSON object; write one object per line".into()));
     }
+    // Only in the API's own products is `article` known to be a title.
+    if column_by_key.contains_key("requires_code") && !column_by_key.contains_key("article_title") {
+        let column = column_by_key.remove("article");
+        column_by_key.extend(column.map(|column| ("article_title".to_owned(), column)));
+    }
     let mut cells: Vec<_> = column_by_key
         .into_iter()
         .map(|(key, column)| Cell { column, kind: CellKind::Text, text: key.into() })

@@ -196,3 +196,19 @@ fn lanes_of_an_existing_product_cannot_change() {
     assert_first_invalid_row(&plan(2), 2, "lanes", "cannot be changed");
     assert_eq!(plan(1)["invalid"], json!([]));
 }
+
+#[test]
+fn import_into_one_group_keeps_articles() {
+    let options = || ParseOptions { group: Some("drop".to_owned()), ..euro_parse_options() };
+    let file = "sku,name,price,stock,group\nS,Tee S,20,1,Tee\nM,Tee M,20,1,Tee\nCAP,Cap,9,1,\n";
+    let plan = try_plan_import(file, options(), &[]).expect("a readable file");
+    assert_eq!(planned_values(&plan, "/id"), json!(["drop.Tee_S", "drop.Tee_M", "drop.CAP"]));
+    assert_eq!(planned_values(&plan, "/product/article"), json!(["Tee", "Tee", null]));
+    let plan =
+        try_plan_import("id,name,price,stock\ntee.s,Tee,20,1\n", options(), &[]).expect("a readable file");
+    assert_first_invalid_row(&plan, 2, "id", "is not in the group drop");
+    let exported =
+        r#"{"id": "a.b", "name": "A", "price": 1, "stock": 1, "article": "T", "requires_code": true}"#;
+    let product = &plan_import(exported)["products"][0]["product"];
+    assert_eq!(json!([product["article"], product["requires_code"]]), json!(["T", true]));
+}

@@ -122,6 +122,7 @@ impl ShardFixture {
             metadata: Default::default(),
             reference: None,
             order_immediately: false,
+            extras: Default::default(),
         })
     }
 
@@ -204,7 +205,7 @@ pub(crate) fn splitmix64(number: u64) -> u64 {
     c ^ (c >> 31)
 }
 
-fn put_product_command(
+pub(crate) fn put_product_command(
     product: ProductId,
     stock: u64,
     hold_duration: DurationMillis,

@@ -4,6 +4,7 @@
 //! with every batch.
 
 mod access;
+mod carts;
 mod commands;
 mod expiry;
 mod fixture;
@@ -28,8 +29,9 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 type Benchmark = fn(&Reporter, Options);
 
-const BENCHMARKS: [(&str, Benchmark); 9] = [
+const BENCHMARKS: [(&str, Benchmark); 10] = [
     ("access", access::run),
+    ("carts", carts::run),
     ("commands", commands::run),
     ("expiry", expiry::run),
     ("footprint", footprint::run),

@@ -43,10 +43,16 @@ pub enum Bug {
     StaleRefusal,
     /// A leader does not fence the keys of the refusals that it confirms.
     UnfencedRound,
+    /// Each line of a cart is checked against a quota without the other lines.
+    QuotaPerLine,
+    /// When a cart is paid or ends, only the units of its first line move.
+    PartialCart,
+    /// A hold takes no use of its access code.
+    CodeUseUncounted,
 }
 
 impl Bug {
-    pub const ALL: [Bug; 17] = [
+    pub const ALL: [Bug; 20] = [
         Bug::AckBeforeSync,
         Bug::VoteNotPersisted,
         Bug::ReplyBeforeReady,
@@ -64,6 +70,9 @@ impl Bug {
         Bug::LaneGainsIgnored,
         Bug::StaleRefusal,
         Bug::UnfencedRound,
+        Bug::QuotaPerLine,
+        Bug::PartialCart,
+        Bug::CodeUseUncounted,
     ];
 
     pub fn name(self) -> &'static str {
@@ -85,6 +94,9 @@ impl Bug {
             Bug::LaneGainsIgnored => "lane-gains-ignored",
             Bug::StaleRefusal => "stale-refusal",
             Bug::UnfencedRound => "unfenced-round",
+            Bug::QuotaPerLine => "quota-per-line",
+            Bug::PartialCart => "partial-cart",
+            Bug::CodeUseUncounted => "code-use-uncounted",
         }
     }
 

@@ -12,6 +12,8 @@ use crate::types::ProductId;
 /// Indexes each record by product, by buyer and by its optional reference (an id that the merchant assigns).
 pub(super) struct RecordIndex {
     by_product: BTreeSet<IndexEntry>,
+    /// Carts, by the hash of each product after the first.
+    by_line: BTreeSet<IndexEntry>,
     by_buyer: BTreeSet<IndexEntry>,
     by_reference: BTreeSet<IndexEntry>,
 }
@@ -21,6 +23,7 @@ impl RecordIndex {
         let records = || T::records_in(state).enumerate();
         RecordIndex {
             by_product: records().map(|(slot, record)| product_entry(state, slot, record)).collect(),
+            by_line: records().flat_map(|(slot, record)| line_entries(state, slot, record)).collect(),
             by_buyer: records().map(|(slot, record)| buyer_entry(state, slot, record)).collect(),
             by_reference: records()
                 .filter_map(|(slot, record)| reference_entry(state, slot, record))
@@ -38,6 +41,10 @@ impl RecordIndex {
                 )
             };
             replace_entry(&mut self.by_product, old_and_new_entries(product_entry));
+            for entry in before.into_iter().flat_map(|record| line_entries(old, slot, record)) {
+                self.by_line.remove(&entry);
+            }
+            self.by_line.extend(after.into_iter().flat_map(|record| line_entries(new, slot, record)));
             replace_entry(&mut self.by_buyer, old_and_new_entries(buyer_entry));
             let reference_entry_in = |state, record: Option<&T>| reference_entry(state, slot, record?);
             replace_entry(
@@ -73,10 +80,16 @@ impl RecordIndex {
             _ => (&self.by_product, self.products_with_records()),
         };
         let status = filter.status.map(T::status_code);
-        let buckets = indexed_values
-            .into_iter()
-            .flat_map(move |indexed_value| BucketKey::for_value_and_status(indexed_value, status));
-        buckets.map(move |bucket| scan_bucket(entries, bucket, after))
+        let line_product =
+            filter.product.as_ref().filter(|_| filter.buyer.is_none() && filter.reference.is_none());
+        let line_values = line_product.map(|id| hash_as_indexed_values(id)).unwrap_or_default();
+        [(entries, indexed_values), (&self.by_line, line_values)].into_iter().flat_map(
+            move |(entries, values)| {
+                let buckets =
+                    values.into_iter().flat_map(move |value| BucketKey::for_value_and_status(value, status));
+                buckets.map(move |bucket| scan_bucket(entries, bucket, after))
+            },
+        )
     }
 
     /// Returns the products that have records. This is cheaper than scanning every product, because most
@@ -95,6 +108,18 @@ fn product_entry<T: ListedRecord>(_: &StateSnapshot, slot: StorageSlot, record: 
     IndexEntry { bucket: BucketKey::new(product_slot, status_code), cursor, slot }
 }
 
+fn line_entries<T: ListedRecord>(
+    state: &StateSnapshot,
+    slot: StorageSlot,
+    record: &T,
+) -> impl Iterator<Item = IndexEntry> {
+    record.annotations().more_lines().iter().map(move |line| {
+        let IndexKeys { status_code, cursor, .. } = record.index_keys();
+        let hash = hashing::hash_text(&state.hash_key_or_zero(), &line.product);
+        IndexEntry { bucket: BucketKey::new(short_hash(hash), status_code), cursor, slot }
+    })
+}
+
 fn buyer_entry<T: ListedRecord>(state: &StateSnapshot, slot: StorageSlot, record: &T) -> IndexEntry {
     let IndexKeys { buyer_slot, status_code, cursor, .. } = record.index_keys();
     IndexEntry {
@@ -109,7 +134,7 @@ fn reference_entry<T: ListedRecord>(
     slot: StorageSlot,
     record: &T,
 ) -> Option<IndexEntry> {
-    let hash = hashing::hash_text(&state.hash_key_or_zero(), record.reference()?);
+    let hash = hashing::hash_text(&state.hash_key_or_zero(), record.annotations().reference()?);
     let IndexKeys { status_code, cursor, .. } = record.index_keys();
     Some(IndexEntry { bucket: BucketKey::new(short_hash(hash), status_code), cursor, slot })
 }

@@ -5,9 +5,11 @@ use bincode::{Decode, Encode};
 use super::cursor::ListCursor;
 use crate::snapshot::StateSnapshot;
 use crate::state::StorageSlot;
+use crate::state::optional_fields::Annotations;
 use crate::state::order::Order;
 use crate::state::paged_slab::SlabSnapshot;
 use crate::state::reservation::Reservation;
+use crate::types::cart::Line;
 use crate::types::view::{OrderStatus, OrderView, ReservationStatus};
 use crate::types::{BuyerId, GroupId, MerchantReference, ProductId};
 
@@ -29,7 +31,7 @@ pub(super) trait ListedRecord: Clone {
     fn records_in(state: &StateSnapshot) -> &SlabSnapshot<Self>;
     fn status_code(status: Self::Status) -> u8;
     fn index_keys(&self) -> IndexKeys;
-    fn reference(&self) -> Option<&MerchantReference>;
+    fn annotations(&self) -> &Annotations;
 }
 
 impl ListedRecord for Reservation {
@@ -43,8 +45,8 @@ impl ListedRecord for Reservation {
         status as u8
     }
 
-    fn reference(&self) -> Option<&MerchantReference> {
-        self.annotations.reference()
+    fn annotations(&self) -> &Annotations {
+        &self.annotations
     }
 
     fn index_keys(&self) -> IndexKeys {
@@ -69,8 +71,8 @@ impl ListedRecord for Order {
         status as u8
     }
 
-    fn reference(&self) -> Option<&MerchantReference> {
-        self.annotations.reference()
+    fn annotations(&self) -> &Annotations {
+        &self.annotations
     }
 
     fn index_keys(&self) -> IndexKeys {
@@ -106,12 +108,17 @@ impl<S: Copy> ListFilter<S> {
     /// records by status, through the list's index.
     pub(super) fn matches_ignoring_status<T: ListedRecord>(&self, state: &StateSnapshot, record: &T) -> bool {
         let keys = record.index_keys();
-        self.product.as_ref().is_none_or(|product| state.products.at(keys.product_slot).id == *product)
+        self.product.as_ref().is_none_or(|product| {
+            state.products.at(keys.product_slot).id == *product
+                || has_line(record.annotations().more_lines(), product)
+        }) && self
+            .group
+            .as_deref()
+            .is_none_or(|group| state.products.at(keys.product_slot).id.group() == group)
             && self
-                .group
-                .as_deref()
-                .is_none_or(|group| state.products.at(keys.product_slot).id.group() == group)
-            && self.reference.as_ref().is_none_or(|reference| record.reference() == Some(reference))
+                .reference
+                .as_ref()
+                .is_none_or(|reference| record.annotations().reference() == Some(reference))
             && self.buyer.as_ref().is_none_or(|buyer| state.buyers.at(keys.buyer_slot) == buyer)
     }
 }
@@ -120,10 +127,16 @@ impl ListFilter<OrderStatus> {
     /// Returns whether `order` matches every condition, including the status. Use it for orders that were not
     /// selected through an index.
     pub fn matches_order(&self, order: &OrderView) -> bool {
-        self.product.as_ref().is_none_or(|product| order.product == *product)
+        self.product
+            .as_ref()
+            .is_none_or(|product| order.product == *product || has_line(&order.more_lines, product))
             && self.group.as_deref().is_none_or(|group| order.product.group() == group)
             && (self.reference.is_none() || order.reference == self.reference)
             && self.buyer.as_ref().is_none_or(|buyer| order.buyer == *buyer)
             && self.status.is_none_or(|status| order.status == status)
     }
+}
+
+fn has_line(lines: &[Line], product: &ProductId) -> bool {
+    lines.iter().any(|line| line.product == *product)
 }

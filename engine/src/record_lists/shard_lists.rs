@@ -141,6 +141,8 @@ fn read_page<'a, T: ListedRecord + 'a, View>(
         scans.map(move |scan| scan.map(move |entry| (entry, lists)))
     });
     let rows = scans.kmerge_by(|(a, _), (b, _)| a.cursor < b.cursor);
+    // A hash collision can put a cart into two scans.
+    let rows = rows.dedup_by(|(a, _), (b, _)| (a.cursor, a.slot) == (b.cursor, b.slot));
     let rows = rows.map(|(entry, lists)| (lists, T::records_in(&lists.state).at(entry.slot)));
     let mut rows = rows.filter(|(lists, record)| filter.matches_ignoring_status(&lists.state, *record));
     let items = rows.by_ref().take(limit).map(|(lists, record)| make_view(lists, record)).collect();

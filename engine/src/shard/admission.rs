@@ -2,7 +2,8 @@
 //! [`Shard::apply`].
 
 use super::Shard;
-use super::commands::reservation_checks::{self, Availability};
+use super::commands::claims::Availability;
+use super::commands::reservation_checks;
 use crate::state::StorageSlot;
 use crate::state::idempotency::{IdempotencyRecord, ResultKind};
 use crate::state::product::Product;
@@ -44,16 +45,14 @@ impl Shard {
         reservation_checks::check_reservable(self, &attempt, product, buyer)
     }
 
-    /// Returns the refusal that is true for every buyer, if the product's sale has not opened or has no free unit.
+    /// Returns the refusal that is true for every buyer, if the product's sale has not opened or has no room for a unit.
     /// A product with lanes has none, because another lane may have units.
     pub fn refusal_for_everyone(&self, product: &str) -> Option<Refusal> {
         let slot = self.products.find(self.hash_key.as_ref()?, product)?;
-        let Product { stock, lane: None, .. } = self.products.at(slot) else { return None };
+        let product @ Product { lane: None, .. } = self.products.at(slot) else { return None };
         match reservation_checks::check_sale_open(self, slot) {
             Err(refusal @ Refusal::SaleNotStarted { .. }) => Some(refusal),
-            Ok(()) if stock.available == 0 => {
-                Some(Refusal::SoldOut { available: 0, may_become_available: stock.held > 0 })
-            }
+            Ok(()) => reservation_checks::check_room(product.room(), 1).err(),
             _ => None,
         }
     }

@@ -226,6 +226,8 @@ fn result_kind(success: &CommandSuccess) -> ResultKind {
         | CommandSuccess::Sale(_)
         | CommandSuccess::WithdrawalRequested(_)
         | CommandSuccess::SignIn(_)
+        | CommandSuccess::Quota(_)
+        | CommandSuccess::CodeChange(_)
         | CommandSuccess::Entry(_) => ResultKind::StoredInFull,
         CommandSuccess::Reserved(_) => ResultKind::Reserved,
         CommandSuccess::Ordered(_) => ResultKind::Ordered,

@@ -16,10 +16,16 @@ impl ApplyContext<'_> {
     ) -> Result<(), Refusal> {
         let reservation = self.shard.reservations.at(slot);
         match reservation.status {
-            status if allowed.contains(&status) => self.check_not_frozen(reservation.product_slot),
+            status if allowed.contains(&status) => {
+                self.check_none_frozen(&self.shard.held_lines(reservation))
+            }
             ReservationStatus::Expired => Err(Refusal::ReservationExpired),
             status => Err(Refusal::Conflict(ConflictingStatus::Reservation(status))),
         }
+    }
+
+    pub(crate) fn check_none_frozen(&self, lines: &[(StorageSlot, u32)]) -> Result<(), Refusal> {
+        lines.iter().try_for_each(|&(product, _)| self.check_not_frozen(product))
     }
 
     /// Checks that a hold has no order and that its expiry timer is armed.
@@ -45,24 +51,22 @@ impl ApplyContext<'_> {
         &mut self,
         order_slot: StorageSlot,
     ) -> Result<(), InvariantViolation> {
+        let order = self.shard.orders.at(order_slot);
         #[cfg(feature = "injected-bugs")]
         if crate::injected_bugs::is_active(crate::injected_bugs::Bug::RestockReturned) {
-            return self.restock_units(order_slot, self.shard.orders.at(order_slot).quantity);
+            return self.restock_units(order.buyer, &[(order.product, order.quantity)]);
         }
-        self.restock_units(order_slot, self.shard.orders.at(order_slot).sold_units())
+        self.restock_units(order.buyer, &self.shard.sold_lines(order))
     }
 
-    /// Puts `quantity` units of an order back on sale, and stops counting them against the buyer's limits.
+    /// Puts sold units back on sale, and stops counting them against the buyer's limits.
     pub(crate) fn restock_units(
         &mut self,
-        order_slot: StorageSlot,
-        quantity: u32,
+        buyer: StorageSlot,
+        lines: &[(StorageSlot, u32)],
     ) -> Result<(), InvariantViolation> {
-        let order = self.shard.orders.at(order_slot);
-        let (product, buyer) = (order.product, order.buyer);
-        self.shard.products.move_units(product, StockCounter::Sold, StockCounter::Available, quantity)?;
-        let purchase_limit_key = self.shard.purchase_limit_key(product);
-        self.shard.buyers.remove_units(buyer, purchase_limit_key, quantity);
+        self.move_units(lines, StockCounter::Sold, StockCounter::Available)?;
+        self.shard.remove_buyer_units(buyer, lines);
         Ok(())
     }
 
@@ -117,15 +121,16 @@ impl ApplyContext<'_> {
     pub(crate) fn end_hold(&mut self, slot: StorageSlot, status: ReservationStatus) {
         let shard = &mut *self.shard;
         let reservation = shard.reservations.at(slot);
-        let (product, buyer, quantity) =
-            (reservation.product_slot, reservation.buyer_slot, reservation.quantity);
+        let (product, buyer) = (reservation.product_slot, reservation.buyer_slot);
+        let (lines, code) = (shard.held_lines(reservation), reservation.annotations.sale().code);
         if let Some(deadline) = shard.reservation_deadline(slot) {
             shard.timers.disarm(deadline, slot);
         }
         let purchase_limit_key = shard.purchase_limit_key(product);
         shard.buyers.unlink_live_reservation(buyer, purchase_limit_key, slot);
         if status != ReservationStatus::Paid {
-            shard.buyers.remove_units(buyer, purchase_limit_key, quantity);
+            shard.remove_buyer_units(buyer, &lines);
+            shard.return_code_use(code);
         }
         let retained_until = shard.now.after(RECORD_RETENTION);
         shard.change_reservation(slot, |reservation| {
@@ -144,12 +149,11 @@ impl ApplyContext<'_> {
         slot: StorageSlot,
         target_counter: StockCounter,
     ) -> Result<(), InvariantViolation> {
-        let reservation = self.shard.reservations.at(slot);
-        self.shard.products.move_units(
-            reservation.product_slot,
-            StockCounter::Held,
-            target_counter,
-            reservation.quantity,
-        )
+        let lines = self.shard.held_lines(self.shard.reservations.at(slot));
+        #[cfg(feature = "injected-bugs")]
+        if crate::injected_bugs::is_active(crate::injected_bugs::Bug::PartialCart) {
+            return self.move_units(&lines[..1], StockCounter::Held, target_counter);
+        }
+        self.move_units(&lines, StockCounter::Held, target_counter)
     }
 }

@@ -58,6 +58,8 @@ impl Shard {
         );
         self.orders.prefetch(commands.clone().filter_map(created_order_id));
         self.idempotency.prefetch(scoped_key_hashes);
+        self.codes
+            .prefetch(commands.clone().filter_map(|command| command.reservation_attempt()?.reserve.code()));
         let buyer_slots: StorageSlots =
             present_buyer_hashes.filter_map(|hash| self.buyers.prefetch_record(hash)).collect();
         let reservation_slots: StorageSlots = commands

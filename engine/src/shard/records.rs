@@ -130,16 +130,16 @@ impl Shard {
     pub(crate) fn add_order(&mut self, order: Order) -> StorageSlot {
         self.buyers.add_ref(order.buyer);
         self.digest.add(self.order_digest(&order));
-        self.stats.add_order(&order);
+        self.stats.add_order(&order, &self.products);
         self.orders.add(order)
     }
 
     pub(crate) fn change_order(&mut self, slot: StorageSlot, change: impl FnOnce(&mut Order)) {
         let old_digest = self.order_digest(self.orders.at(slot));
         let old_sync_request = self.orders.at(slot).pending_sync_request();
-        self.stats.remove_order(self.orders.at(slot));
+        self.stats.remove_order(self.orders.at(slot), &self.products);
         self.orders.change(slot, change);
-        self.stats.add_order(self.orders.at(slot));
+        self.stats.add_order(self.orders.at(slot), &self.products);
         let new_digest = self.order_digest(self.orders.at(slot));
         self.digest.replace(old_digest, new_digest);
         let order = self.orders.at(slot);

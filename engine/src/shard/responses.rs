@@ -30,6 +30,8 @@ impl Shard {
             }
             CommandSuccess::Sale(view) => ShardResponse::Sale(view.clone()),
             CommandSuccess::SignIn(outcome) => ShardResponse::SignIn(outcome.clone()),
+            CommandSuccess::Quota(view) => ShardResponse::Quotas(vec![(**view).clone()]),
+            CommandSuccess::CodeChange(change) => ShardResponse::CodeChange(change.clone()),
             CommandSuccess::Access(view) => ShardResponse::Access(view.clone()),
             CommandSuccess::Entry(view) => ShardResponse::Entry(view.clone()),
             CommandSuccess::Reserved(id) | CommandSuccess::CheckoutAbandoned(id) => {
@@ -133,6 +135,9 @@ impl Shard {
                 let until = self.sign_ins.revoked_until();
                 Some(ShardResponse::SignIn(Box::new(SignInOutcome::Revoked { until })))
             }
+            Query::Quotas(group) => self.quota_views(group).map(ShardResponse::Quotas),
+            Query::CodeSets(group) => self.code_set_views(group).map(ShardResponse::CodeSets),
+            Query::Code(group, hash) => Some(ShardResponse::Code(Box::new(self.code_view(group, hash)?))),
             Query::Lane(product) => self.lane_view(product).map(Box::new).map(ShardResponse::Lane),
             Query::LaneTerms(product) => self.lane_terms(product).map(Box::new).map(ShardResponse::LaneTerms),
             Query::CanErase(buyer) => {

@@ -8,8 +8,8 @@ use crate::types::idempotency::keyed_hash;
 use crate::types::limits::LISTED_SALES_MAX;
 use crate::types::sale::{AddressProblem, CardHash, Quote, SaleSettings, SaleView, SetSale};
 use crate::types::{
-    BuyerId, CommandSuccess, ConflictingStatus, GroupId, InvalidField, Metadata, ProductId, Refusal,
-    SaleTerms,
+    BuyerId, CommandSuccess, ConflictingStatus, GroupFeature, GroupId, InvalidField, Metadata, ProductId,
+    Refusal, SaleTerms,
 };
 
 pub(super) fn set(ctx: &mut ApplyContext<'_>, command: &SetSale) -> HandlerResult {
@@ -27,6 +27,9 @@ pub(super) fn set(ctx: &mut ApplyContext<'_>, command: &SetSale) -> HandlerResul
     products
         .filter(|product| !product.archived)
         .try_for_each(|product| check_terms(settings, &product.terms))?;
+    if settings.allows_carts {
+        ctx.shard.check_feature_allowed(group, GroupFeature::Carts)?;
+    }
     if sale.settings != *settings {
         (sale.revision, sale.settings) = (sale.revision + 1, settings.clone());
         ctx.shard.sales.put(sale.clone(), &mut ctx.shard.digest);

@@ -65,6 +65,7 @@ fn reserve(number: u64) -> Command {
         metadata: Default::default(),
         reference: None,
         order_immediately: false,
+        extras: Default::default(),
     })
 }
 

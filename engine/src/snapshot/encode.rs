@@ -61,6 +61,7 @@ impl StateSnapshot {
         );
         let payment_event_cursors: Vec<_> = self.provider_event_cursors.clone().into_iter().collect();
         let sales: Vec<_> = self.sales.iter().cloned().collect();
+        let code_sets = self.codes.sets.iter().map(|(&id, set)| (id, (**set).clone())).collect();
         let (header, footer) =
             (SnapshotSection::Header(self.header()), SnapshotSection::Footer(self.footer()));
         let stored_results =
@@ -130,6 +131,12 @@ impl StateSnapshot {
                 (self.sign_ins_revoked_until.0 > 0)
                     .then_some(SnapshotSection::SignInRevocation(self.sign_ins_revoked_until)),
             )
+            .chain(record_sections(self.quotas, 1, &ranks, SnapshotSection::Quotas, |_, quota| quota.clone()))
+            .chain(
+                (self.codes.next_set_id > 0).then_some(SnapshotSection::NextCodeSet(self.codes.next_set_id)),
+            )
+            .chain(split_rows(code_sets, 16).map(SnapshotSection::CodeSets))
+            .chain(record_sections(self.codes.codes, 96, &ranks, SnapshotSection::Codes, |_, code| *code))
             .chain(iter::once(footer))
             .map(|section| codec::encode_with_capacity(&section, CHUNK_CAPACITY_BYTES))
     }

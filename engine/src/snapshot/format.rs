@@ -13,17 +13,20 @@
 use bincode::{Decode, Encode};
 
 use crate::codec::OmittedIfDefault;
+use crate::state::access_codes::{Code, CodeSetId};
 use crate::state::access_list::{AccessEntry, AccessList};
 use crate::state::buyer_erasures::Tombstone;
 use crate::state::idempotency::ResultKind;
 use crate::state::optional_fields::ReservationEdits;
 use crate::state::order::ProviderPayment;
 use crate::state::outbox::{JournalState, OutboxPage};
+use crate::state::quotas::Quota;
 use crate::state::refund::ProviderRefund;
 use crate::state::saga::Saga;
 use crate::state::sign_ins::SignIn;
 use crate::state::stock_lane::Lane;
 use crate::types::access::AccessListId;
+use crate::types::access_code::CodeSetView;
 use crate::types::archive::ArchiveFile;
 use crate::types::command::CasRegister;
 use crate::types::sale::SaleView;
@@ -79,6 +82,10 @@ pub(super) enum SnapshotSection {
     Sale(Box<SaleView>),
     SignIns(Vec<SignIn>),
     SignInRevocation(UnixMillis),
+    Quotas(Vec<Quota>),
+    NextCodeSet(CodeSetId),
+    CodeSets(Vec<(CodeSetId, CodeSetView)>),
+    Codes(Vec<Code>),
 }
 
 /// The shard's scalar fields.
@@ -245,6 +252,10 @@ impl SnapshotSection {
             SnapshotSection::Sale(_) => 2400,
             SnapshotSection::SignIns(_) => 2500,
             SnapshotSection::SignInRevocation(_) => 2600,
+            SnapshotSection::Quotas(_) => 2700,
+            SnapshotSection::NextCodeSet(_) => 2800,
+            SnapshotSection::CodeSets(_) => 2900,
+            SnapshotSection::Codes(_) => 3000,
             SnapshotSection::Footer(_) => u16::MAX,
         }
     }

@@ -140,6 +140,15 @@ impl SnapshotLoader {
                 self.shard.sign_ins.revoke_until(time, &mut self.shard.digest);
                 Ok(())
             }
+            SnapshotSection::Quotas(rows) => rows.into_iter().try_for_each(|row| self.restore_quota(row)),
+            SnapshotSection::NextCodeSet(id) => {
+                self.shard.codes.set_next_set_id(id, &mut self.shard.digest);
+                Ok(())
+            }
+            SnapshotSection::CodeSets(rows) => {
+                rows.into_iter().try_for_each(|row| self.restore_code_set(row))
+            }
+            SnapshotSection::Codes(rows) => rows.into_iter().try_for_each(|row| self.restore_code(row)),
             SnapshotSection::Footer(footer) => {
                 self.footer = Some(footer);
                 Ok(())

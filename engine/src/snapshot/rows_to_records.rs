@@ -12,6 +12,8 @@ use super::format::{
     RefundRow, ReservationRow,
 };
 use super::load::SnapshotLoader;
+use crate::shard::Shard;
+use crate::state::access_codes::{Code, CodeSetId};
 use crate::state::access_list::{AccessEntry, AccessList};
 use crate::state::buyer_erasures::Tombstone;
 use crate::state::hash_index::PREFETCH_LOOKUP_COUNT;
@@ -20,12 +22,15 @@ use crate::state::optional_fields::Annotations;
 use crate::state::order::Order;
 use crate::state::outbox::{JournalState, OutboxPage};
 use crate::state::product::Product;
+use crate::state::quotas::Quota;
 use crate::state::refund::Refund;
 use crate::state::reservation::Reservation;
 use crate::state::saga::Saga;
 use crate::state::{NO_SLOT, StorageSlot, hashing};
 use crate::types::access::EntryStatus;
+use crate::types::access_code::CodeSetView;
 use crate::types::archive::ArchiveFile;
+use crate::types::cart::Line;
 use crate::types::limits::EVENT_CONSUMERS_MAX;
 use crate::types::view::ReservationStatus;
 use crate::types::{AccountName, BuyerId, ConsumerName, EventBlock, ReservationId, UnixMillis};
@@ -69,6 +74,7 @@ impl SnapshotLoader {
     pub(super) fn restore_reservation(&mut self, row: ReservationRow) -> Result<(), Error> {
         check_in_range(row.product, self.shard.products.len())?;
         check_in_range(row.buyer, self.shard.buyers.len())?;
+        self.check_products_exist(&row.edits.more_lines)?;
         let reservation = Reservation {
             id: row.id,
             sequence_or_purge_time: row.sequence_or_purge_time,
@@ -91,8 +97,8 @@ impl SnapshotLoader {
             Some(deadline) => {
                 self.live_reservations.push((row.sequence_or_purge_time, slot));
                 self.shard.timers.arm(deadline, slot);
-                let usage_key = self.shard.purchase_limit_key(row.product);
-                self.shard.buyers.add_units(row.buyer, usage_key, row.quantity);
+                self.shard
+                    .add_buyer_units(row.buyer, &self.shard.held_lines(self.shard.reservations.at(slot)));
             }
         }
         Ok(())
@@ -112,6 +118,7 @@ impl SnapshotLoader {
     fn restore_order(&mut self, row: OrderRow) -> Result<(), Error> {
         check_in_range(row.product, self.shard.products.len())?;
         check_in_range(row.buyer, self.shard.buyers.len())?;
+        self.check_products_exist(&row.edits.more_lines)?;
         // Reuse the product's SKU string if it is equal, to avoid one allocation per order.
         let product_sku = &self.shard.products.at(row.product).details.sku;
         let sku = if *row.sku == *product_sku { product_sku.clone() } else { row.sku.0 };
@@ -133,11 +140,7 @@ impl SnapshotLoader {
             restocked: row.restocked,
             provider_payment: None,
         });
-        let sold_units = self.shard.orders.at(order_slot).sold_units();
-        if sold_units > 0 {
-            let usage_key = self.shard.purchase_limit_key(row.product);
-            self.shard.buyers.add_units(row.buyer, usage_key, sold_units);
-        }
+        self.shard.add_buyer_units(row.buyer, &self.shard.sold_lines(self.shard.orders.at(order_slot)));
         self.link_order(row.reservation, order_slot);
         Ok(())
     }
@@ -237,7 +240,7 @@ impl SnapshotLoader {
         check_absent(self.shard.archive_manifest.file(file.id.number))?;
         let product =
             self.shard.products.find(&self.hash_key(), &file.product).ok_or(Error::DanglingReference)?;
-        self.shard.stats.add_archive_file(product, &file);
+        self.shard.stats.add_archive_file(product, &file, &self.shard.products);
         self.shard.archive_manifest.put(file, &mut self.shard.digest);
         Ok(())
     }
@@ -307,6 +310,42 @@ impl SnapshotLoader {
         };
         self.shard.add_idempotency_record(record);
         Ok(())
+    }
+
+    pub(super) fn restore_quota(&mut self, quota: Quota) -> Result<(), Error> {
+        let Shard { quotas, products, digest, .. } = &mut self.shard;
+        quota.products.iter().try_for_each(|&product| check_in_range(product, products.len()))?;
+        check_absent(quotas.get(&quota.group, &quota.name))?;
+        let members = quota.products.clone();
+        quotas.add(quota, products, digest);
+        members
+            .into_iter()
+            .for_each(|slot| products.mark_digest_stale_mut(slot).quota_room = quotas.room_for(slot));
+        Ok(())
+    }
+
+    pub(super) fn restore_code_set(&mut self, (id, set): (CodeSetId, CodeSetView)) -> Result<(), Error> {
+        let Shard { codes, digest, .. } = &mut self.shard;
+        if id >= codes.next_set_id() {
+            return Err(Error::DanglingReference);
+        }
+        check_absent(codes.set(id))?;
+        check_absent(codes.set_id(&set.group, &set.name))?;
+        codes.add_set(id, set, digest);
+        Ok(())
+    }
+
+    pub(super) fn restore_code(&mut self, code: Code) -> Result<(), Error> {
+        self.shard.codes.set(code.set).ok_or(Error::DanglingReference)?;
+        check_absent(self.shard.codes.code(&code.hash))?;
+        self.shard.codes.add_code(code, &mut self.shard.digest);
+        Ok(())
+    }
+
+    #[inline]
+    fn check_products_exist(&self, lines: &[Line]) -> Result<(), Error> {
+        let all_exist = lines.iter().all(|line| self.shard.products.slot_of(&line.product).is_some());
+        if all_exist { Ok(()) } else { Err(Error::DanglingReference) }
     }
 
     /// Returns the shard's hash key. The default is never used: an uninitialized shard has nothing to hash.

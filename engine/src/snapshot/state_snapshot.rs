@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::shard::{Shard, scalar_fields_digest};
+use crate::state::access_codes::CodesSnapshot;
 use crate::state::access_store::AccessSnapshot;
 use crate::state::archive::{ArchiveManifest, ArchivedPurchaseUnits};
 use crate::state::buyer_erasures::Tombstones;
@@ -13,6 +14,7 @@ use crate::state::outbox::{Outbox, digest_of_consumer};
 use crate::state::paged_slab::SlabSnapshot;
 use crate::state::payment_provider_events::digest_of_cursor;
 use crate::state::product::{Product, digest_of_catalog_data};
+use crate::state::quotas::Quota;
 use crate::state::refund::Refund;
 use crate::state::reservation::Reservation;
 use crate::state::saga::Saga;
@@ -54,6 +56,8 @@ pub struct StateSnapshot {
     pub(super) cas_value: CasRegister,
     pub(super) recovery: Recovery,
     pub(super) sales: Sales,
+    pub(super) quotas: SlabSnapshot<Quota>,
+    pub(super) codes: CodesSnapshot,
     pub(super) sign_ins: SlabSnapshot<SignIn>,
     pub(super) sign_ins_revoked_until: UnixMillis,
 }
@@ -86,6 +90,8 @@ impl Shard {
             cas_value: self.cas_register.clone(),
             recovery: self.recovery.clone(),
             sales: self.sales.clone(),
+            quotas: self.quotas.snapshot(),
+            codes: self.codes.snapshot(),
             sign_ins: self.sign_ins.snapshot(),
             sign_ins_revoked_until: self.sign_ins.revoked_until(),
         }
@@ -108,6 +114,7 @@ impl StateSnapshot {
             stored_results,
             outbox: Outbox::default(),
             access: AccessSnapshot::default(),
+            codes: CodesSnapshot::default(),
             sign_ins: SlabSnapshot::default(),
             ..self
         }
@@ -142,6 +149,8 @@ impl StateSnapshot {
         digest.add(state_hash::cas_value_digest(&self.cas_value));
         digest.add(state_hash::recovery_digest(&self.recovery));
         self.sales.iter().for_each(|sale| digest.add(sale_settings::digest(sale)));
+        self.quotas.iter().for_each(|quota| digest.add(quota.digest()));
+        digest.add(self.codes.digest());
         self.sign_ins.iter().for_each(|sign_in| digest.add(sign_in.digest()));
         digest.add(sign_ins::revocation_digest(self.sign_ins_revoked_until));
         for units in self.archived_units.iter() {

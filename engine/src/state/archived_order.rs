@@ -10,6 +10,7 @@ use super::refund::{ProviderRefund, Refund};
 use super::state_hash::{DigestKind, DigestMixer};
 use super::{NO_SLOT, StorageSlot};
 use crate::types::archive::ArchiveTotals;
+use crate::types::cart::LineTotals;
 use crate::types::limits::{ARCHIVED_REFUNDS_MAX, RECORD_RETENTION};
 use crate::types::view::{CaptureStatus, OrderStatus, OrderView, RefundStatus, RefundView};
 use crate::types::{
@@ -168,11 +169,18 @@ impl ArchivedOrder {
 
     pub(crate) fn erase_buyer(&mut self) {
         (self.buyer, self.metadata) = (BuyerId::erased(), Metadata::default());
-        self.edits.sale.0.card = None;
+        (self.edits.sale.0.card, self.edits.sale.0.code) = (None, None);
     }
 
     pub(crate) fn digest(&self) -> u64 {
         DigestMixer::new(DigestKind::Order).mix_encoded(self).finish()
+    }
+
+    pub(crate) fn line_totals(&self) -> Vec<(ProductId, LineTotals)> {
+        if self.edits.more_lines.is_empty() {
+            return Vec::new();
+        }
+        self.to_order(NO_SLOT, NO_SLOT).line_totals().collect()
     }
 
     /// Returns this order's contribution to the totals of its archive file.

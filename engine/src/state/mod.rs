@@ -5,6 +5,7 @@
 //! counters are derived from the records and are not part of snapshots. All structures grow in small steps,
 //! so that a large reallocation never stalls the shard.
 
+pub(crate) mod access_codes;
 pub(crate) mod access_list;
 pub(crate) mod access_store;
 pub(crate) mod archive;
@@ -26,6 +27,7 @@ pub(crate) mod payment_provider_events;
 pub(crate) mod pending_tasks;
 pub(crate) mod product;
 pub(crate) mod purchase_limit_usage;
+pub(crate) mod quotas;
 pub(crate) mod refund;
 pub(crate) mod reservation;
 pub(crate) mod saga;

@@ -2,8 +2,10 @@
 
 use bincode::{Decode, Encode};
 
+use super::access_codes::CodeUse;
 use super::state_hash::DigestMixer;
 use crate::codec::OmittedIfDefault;
+use crate::types::cart::Line;
 use crate::types::sale::{CardHash, Tax};
 use crate::types::{ExtraChargeLine, MerchantReference, Metadata, UnixMillis};
 
@@ -27,12 +29,13 @@ struct FullAnnotations {
 
 const _: () = assert!(size_of::<StoredAnnotations>() == size_of::<MerchantReference>());
 
-/// The data that edits add to a reservation. When the reservation becomes an order, the order keeps only
-/// `sale` and `charges`.
+/// The data that edits, carts and settings add to a reservation. When the reservation becomes an order, the order keeps only
+/// `sale`, `charges` and `more_lines`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct ReservationEdits {
     pub(crate) sale: OmittedIfDefault<SaleRecord>,
     pub(crate) charges: Option<Vec<ExtraChargeLine>>,
+    pub(crate) more_lines: OmittedIfDefault<Vec<Line>>,
     pub(crate) original: Option<OriginalHold>,
     pub(crate) buyer_edit_count: u8,
 }
@@ -44,6 +47,7 @@ pub(crate) struct SaleRecord {
     /// The card that paid the order, hashed with the group. Set only if the group had a limit per card.
     pub(crate) card: Option<CardHash>,
     pub(crate) withdrawal_requested_at: Option<UnixMillis>,
+    pub(crate) code: Option<CodeUse>,
 }
 
 /// The values of a reservation before its first edit. If a client retries a request that it sent before the
@@ -76,6 +80,7 @@ impl Annotations {
         let edits = ReservationEdits {
             sale: OmittedIfDefault(self.sale()),
             charges: self.charges().map(<[_]>::to_vec),
+            more_lines: OmittedIfDefault(self.more_lines().to_vec()),
             ..ReservationEdits::default()
         };
         Annotations::new(self.reference().cloned(), self.metadata(), edits)
@@ -86,16 +91,20 @@ impl Annotations {
     }
 
     pub(crate) fn change_sale(&mut self, change: impl FnOnce(&mut SaleRecord)) {
+        self.change_edits(|edits| change(&mut edits.sale.0));
+    }
+
+    pub(crate) fn change_edits(&mut self, change: impl FnOnce(&mut ReservationEdits)) {
         let mut edits = self.edits().cloned().unwrap_or_default();
-        change(&mut edits.sale.0);
+        change(&mut edits);
         *self = Annotations::new(self.reference().cloned(), self.metadata(), edits);
     }
 
-    /// Returns the annotations without the buyer's card and their current and original metadata.
+    /// Returns the annotations without the buyer's card, their code, and their current and original metadata.
     pub(crate) fn without_metadata(&self) -> Annotations {
         let mut edits = self.edits().cloned().unwrap_or_default();
         edits.original.iter_mut().for_each(|original| original.metadata = Metadata::default());
-        edits.sale.0.card = None;
+        (edits.sale.0.card, edits.sale.0.code) = (None, None);
         Annotations::new(self.reference().cloned(), Metadata::default(), edits)
     }
 
@@ -112,6 +121,11 @@ impl Annotations {
 
     pub(crate) fn edits(&self) -> Option<&ReservationEdits> {
         self.as_full()?.edits.as_deref()
+    }
+
+    #[inline]
+    pub(crate) fn more_lines(&self) -> &[Line] {
+        self.edits().map_or(&[], |edits| &edits.more_lines)
     }
 
     pub(crate) fn buyer_edit_count(&self) -> u8 {

@@ -16,6 +16,7 @@ use super::slot_lists::SlotLists;
 use super::state_hash::{DigestKind, DigestMixer};
 use super::{NO_SLOT, StorageSlot, hashing};
 use crate::codec::OmittedIfDefault;
+use crate::types::cart::{self, Line, LineTotals};
 use crate::types::sale::CardHash;
 use crate::types::view::{CaptureStatus, Dispute, OrderStatus, OrderView};
 use crate::types::{
@@ -98,9 +99,37 @@ impl Order {
         Money { amount: self.amount, currency: self.currency }
     }
 
-    /// Returns the units that the buyer still has. They count as sold, and against the buyer's limits.
+    /// Returns the units of the first line that the buyer still has. They count as sold, and against the buyer's
+    /// limits.
     pub(crate) fn sold_units(&self) -> u32 {
         if self.restocked { 0 } else { self.quantity.saturating_sub(self.returned_units) }
+    }
+
+    /// Iterates over the lines after the first. Restocked units count as returned.
+    pub(crate) fn more_lines(&self) -> impl Iterator<Item = Line> {
+        self.annotations.more_lines().iter().map(|line| Line {
+            returned_units: if self.restocked { line.quantity } else { line.returned_units },
+            ..line.clone()
+        })
+    }
+
+    /// Iterates over the part that each line after the first has in the order. The first has the rest.
+    pub(crate) fn line_totals(&self) -> impl Iterator<Item = (ProductId, LineTotals)> {
+        self.more_lines().map(|line| {
+            let subtotal = cart::subtotal(self.amount, self.annotations.charges());
+            let part = if self.status == OrderStatus::Cancelled { 0 } else { line.amount() };
+            let share = |amount: u64| {
+                u64::try_from(u128::from(amount) * u128::from(part) / u128::from(subtotal.max(1)))
+                    .unwrap_or(amount)
+            };
+            let (ordered_amount, refunded_amount) = (share(self.paid_amount()), share(self.refunded_amount));
+            let sold_units = line.sold_units().into();
+            (line.product, LineTotals { sold_units, ordered_amount, refunded_amount })
+        })
+    }
+
+    fn has_sold_units(&self) -> bool {
+        self.sold_units() > 0 || self.more_lines().any(|line| line.sold_units() > 0)
     }
 
     pub(crate) fn can_be_withdrawn(&self) -> bool {
@@ -188,6 +217,7 @@ impl Order {
             reservation: self.reservation,
             sku: OmittedIfDefault(self.sku.as_ref().or(product_sku).cloned()),
             product: product.clone(),
+            more_lines: OmittedIfDefault(self.more_lines().collect()),
             buyer: buyer.clone(),
             charges: OmittedIfDefault(self.annotations.charges().map(<[_]>::to_vec)),
             quantity: self.quantity,
@@ -280,7 +310,7 @@ impl SaleIndex {
     fn add(&mut self, order: &Order) {
         let sale = order.annotations.sale();
         if let Some(card) =
-            sale.card.filter(|_| order.sold_units() > 0 && order.status != OrderStatus::Cancelled)
+            sale.card.filter(|_| order.has_sold_units() && order.status != OrderStatus::Cancelled)
         {
             self.by_card.insert((card, order.id));
         }

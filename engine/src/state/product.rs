@@ -10,6 +10,7 @@ use super::stock_lane::Lane;
 use super::{InvariantViolation, StorageSlot, hashing};
 use crate::codec::OmittedIfDefault;
 use crate::lanes::whole_product_view;
+use crate::types::quota::QuotaRoom;
 use crate::types::view::ProductView;
 use crate::types::{
     ConflictingStatus, GroupId, ProductDetails, ProductId, ProductStatus, Refusal, SaleTerms, Stock,
@@ -40,6 +41,8 @@ pub(crate) struct Product {
     pub(crate) catalog_digest: u64,
     /// This shard's share of the stock, if the stock is split across shards. Boxed because that is rare.
     pub(crate) lane: Option<Box<Lane>>,
+    /// Set if the product is in a quota. Derived from [`Quotas`](super::quotas::Quotas).
+    pub(crate) quota_room: Option<QuotaRoom>,
     pub(crate) tracking: ChangeTracking,
 }
 
@@ -68,6 +71,7 @@ impl Product {
             id,
             terms,
             lane: None,
+            quota_room: None,
             revision: 1,
             created_at: now,
             paused: false,
@@ -108,6 +112,12 @@ impl Product {
         self.stock = Stock { version: self.stock.version, ..stock };
     }
 
+    /// Returns the room in both the stock and the quotas.
+    #[inline]
+    pub(crate) fn room(&self) -> QuotaRoom {
+        QuotaRoom::of_product(&self.stock, self.quota_room)
+    }
+
     pub(crate) fn status(&self, now: UnixMillis) -> ProductStatus {
         if self.archived {
             ProductStatus::Archived
@@ -119,7 +129,7 @@ impl Product {
             ProductStatus::Closed
         } else if now < self.terms.opens_at {
             ProductStatus::Scheduled
-        } else if self.stock.available == 0 {
+        } else if self.room().available == 0 {
             ProductStatus::SoldOut
         } else {
             ProductStatus::Open
@@ -145,6 +155,7 @@ impl Product {
             revision: self.revision,
             lane: OmittedIfDefault(self.lane.as_deref().map(Lane::to_product_view_lane)),
             status: self.status(now),
+            quota_room: OmittedIfDefault(self.quota_room),
             stock: self.stock,
             created_at: self.created_at,
         }
@@ -218,6 +229,11 @@ impl Products {
         self.last_changed
             .filter(|&slot| is_match(slot))
             .or_else(|| self.id_hash_index.find(hashing::hash_text(hash_key, id), is_match))
+    }
+
+    /// Finds a product without the shard's hash key.
+    pub(crate) fn slot_of(&self, id: &str) -> Option<StorageSlot> {
+        self.by_id.get(id).copied()
     }
 
     pub(crate) fn at(&self, slot: StorageSlot) -> &Product {

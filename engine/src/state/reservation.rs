@@ -66,6 +66,7 @@ impl Reservation {
         ReservationView {
             id: self.id,
             product: product.clone(),
+            more_lines: OmittedIfDefault(self.annotations.more_lines().to_vec()),
             buyer: buyer.clone(),
             charges: OmittedIfDefault(self.annotations.charges().map(<[_]>::to_vec)),
             quantity: self.quantity,
@@ -86,8 +87,9 @@ impl Reservation {
     pub(crate) fn before_edits(&self) -> Cow<'_, Reservation> {
         let Some(original) = self.original_hold() else { return Cow::Borrowed(self) };
         let OriginalHold { quantity, amount, hold_ms, metadata } = original.clone();
-        let annotations =
-            Annotations::new(self.annotations.reference().cloned(), metadata, ReservationEdits::default());
+        let more_lines = OmittedIfDefault(self.annotations.more_lines().to_vec());
+        let edits = ReservationEdits { more_lines, ..ReservationEdits::default() };
+        let annotations = Annotations::new(self.annotations.reference().cloned(), metadata, edits);
         Cow::Owned(Reservation { quantity, amount, hold_ms, annotations, ..*self })
     }
 

@@ -4,8 +4,11 @@
 use super::StorageSlot;
 use super::order::Order;
 use super::paged_slab::PagedSlab;
+use super::product::Products;
+use crate::types::Currency;
 use crate::types::SalesStats;
 use crate::types::archive::ArchiveFile;
+use crate::types::cart::LineTotals;
 use crate::types::view::{OrderStatus, ReservationStatus};
 
 #[derive(Default)]
@@ -37,22 +40,55 @@ impl StatsByProduct {
         to.into_iter().for_each(|status| *stats.reservation_count_mut(status) += 1);
     }
 
-    /// Adds the order's status and amounts to its product's statistics.
-    pub(crate) fn add_order(&mut self, order: &Order) {
-        let stats = self.stats_to_update(order.product);
-        *stats.order_count_mut(order.status) += 1;
+    /// Adds the order's status to the statistics of its first product, and its amounts to those of all.
+    pub(crate) fn add_order(&mut self, order: &Order, products: &Products) {
+        self.count_order(order, products, u64::saturating_add);
+    }
+
+    pub(crate) fn remove_order(&mut self, order: &Order, products: &Products) {
+        self.count_order(order, products, u64::saturating_sub);
+    }
+
+    fn count_order(&mut self, order: &Order, products: &Products, op: fn(u64, u64) -> u64) {
+        let count = self.stats_to_update(order.product).order_count_mut(order.status);
+        *count = op(*count, 1);
         if order.status != OrderStatus::Cancelled {
-            let revenue = stats.revenue_mut(order.currency);
-            revenue.ordered_amount = revenue.ordered_amount.saturating_add(order.paid_amount());
-            revenue.refunded_amount = revenue.refunded_amount.saturating_add(order.refunded_amount);
+            let whole = LineTotals {
+                sold_units: 0,
+                ordered_amount: order.paid_amount(),
+                refunded_amount: order.refunded_amount,
+            };
+            let more = order.line_totals().filter_map(|(id, totals)| Some((products.slot_of(&id)?, totals)));
+            self.count_revenue(order.currency, (order.product, whole), more, op);
         }
+    }
+
+    /// Gives each product in `more` its part of `rest`, and the `first` product what remains.
+    fn count_revenue(
+        &mut self,
+        currency: Currency,
+        (first, mut rest): (StorageSlot, LineTotals),
+        more: impl Iterator<Item = (StorageSlot, LineTotals)>,
+        op: fn(u64, u64) -> u64,
+    ) {
+        let mut count = |product, totals: LineTotals| {
+            let revenue = self.stats_to_update(product).revenue_mut(currency);
+            revenue.ordered_amount = op(revenue.ordered_amount, totals.ordered_amount);
+            revenue.refunded_amount = op(revenue.refunded_amount, totals.refunded_amount);
+        };
+        for (product, totals) in more.filter(|(_, totals)| totals.ordered_amount > 0) {
+            rest.combine(totals, u64::saturating_sub);
+            count(product, totals);
+        }
+        count(first, rest);
     }
 
     /// Adds the totals of a file of archived orders to the statistics of `product`.
     pub(crate) fn add_archive_file(
         &mut self,
         product: StorageSlot,
-        ArchiveFile { totals, currency, .. }: &ArchiveFile,
+        ArchiveFile { totals, currency, line_totals, .. }: &ArchiveFile,
+        products: &Products,
     ) {
         use OrderStatus::{Cancelled, Confirmed, PartiallyRefunded, Refunded};
         let stats = self.stats_to_update(product);
@@ -61,19 +97,13 @@ impl StatsByProduct {
                 stats.order_count(status).saturating_add(totals.order_count(Some(status)));
         }
         if totals.order_count(None) > totals.order_count(Some(Cancelled)) {
-            let revenue = stats.revenue_mut(*currency);
-            revenue.ordered_amount = revenue.ordered_amount.saturating_add(totals.ordered_amount);
-            revenue.refunded_amount = revenue.refunded_amount.saturating_add(totals.refunded_amount);
-        }
-    }
-
-    pub(crate) fn remove_order(&mut self, order: &Order) {
-        let stats = self.stats_to_update(order.product);
-        subtract_saturating(stats.order_count_mut(order.status), 1);
-        if order.status != OrderStatus::Cancelled {
-            let revenue = stats.revenue_mut(order.currency);
-            subtract_saturating(&mut revenue.ordered_amount, order.paid_amount());
-            subtract_saturating(&mut revenue.refunded_amount, order.refunded_amount);
+            let whole = LineTotals {
+                sold_units: 0,
+                ordered_amount: totals.ordered_amount,
+                refunded_amount: totals.refunded_amount,
+            };
+            let more = line_totals.iter().filter_map(|(id, &totals)| Some((products.slot_of(id)?, totals)));
+            self.count_revenue(*currency, (product, whole), more, u64::saturating_add);
         }
     }
 

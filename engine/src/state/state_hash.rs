@@ -45,6 +45,10 @@ pub(crate) enum DigestKind {
     Sale,
     SignIn,
     SignInRevocation,
+    Quota,
+    CodeSetCount,
+    CodeSet,
+    Code,
 }
 
 /// Returns the digest of the shard's compare-and-set value (opaque bytes that the server stores in the

@@ -5,15 +5,17 @@
 //! order data that it needs. Each command that changes the archive increments a counter, the generation. A
 //! command that was prepared from an older state of the archive can thus be refused.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bincode::{Decode, Encode};
 
+use super::cart::LineTotals;
 use super::id::OrderId;
 use super::money::Currency;
 use super::text::ProductId;
 use super::time::UnixMillis;
 use super::view::OrderStatus;
+use crate::codec::OmittedIfDefault;
 pub use crate::state::archived_order::ArchivedOrder;
 
 /// Identifies one version of an archive file.
@@ -28,13 +30,15 @@ pub struct ArchiveFileId {
     pub checksum: [u8; 16],
 }
 
-/// The replicated description of an archive file. The file holds orders of one product and currency, sorted
+/// The replicated description of an archive file. Its orders have the same first product and currency, and are sorted
 /// as the API lists them.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ArchiveFile {
     pub id: ArchiveFileId,
     pub product: ProductId,
     pub currency: Currency,
+    /// The part of other products in the file's carts, excluding those in `restored_positions`.
+    pub line_totals: OmittedIfDefault<BTreeMap<ProductId, LineTotals>>,
     /// The number of positions (indexes) for orders in the file. An order keeps its position in every version
     /// of the file, so the count includes the positions of removed orders.
     pub position_count: u16,
@@ -46,6 +50,19 @@ pub struct ArchiveFile {
     pub oldest_at: UnixMillis,
     /// The totals of the file's orders, excluding those in `restored_positions`.
     pub totals: ArchiveTotals,
+}
+
+impl ArchiveFile {
+    /// Returns whether any order of the file may have a line of `product`.
+    pub fn has_product(&self, product: &ProductId) -> bool {
+        self.product == *product || self.line_totals.contains_key(product)
+    }
+
+    pub(crate) fn combine_line_totals(&mut self, order: &ArchivedOrder, op: fn(u64, u64) -> u64) {
+        for (product, totals) in order.line_totals() {
+            self.line_totals.0.entry(product).or_default().combine(totals, op);
+        }
+    }
 }
 
 /// The sums that statistics and audits need from archived orders. Amounts are in minor units.

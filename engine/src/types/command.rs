@@ -3,12 +3,15 @@
 use bincode::{Decode, Encode};
 
 use super::access::AccessCommand;
+use super::access_code::{CodeCommand, CodeHash};
 use super::archive::{ArchiveFileId, ArchiveOrders, RestoreOrder};
+use super::cart::ReserveExtras;
 use super::id::{AdjustmentId, OrderId, RefundId, ReservationId, ReturnId};
 use super::lane::{LaneTransfer, LaneUsage, SyncLane};
 use super::metadata::Metadata;
 use super::money::Money;
 use super::product::{ProductDetails, SaleTerms};
+use super::quota::SetQuota;
 use super::reservation_edit::EditReservation;
 use super::saga::{PaymentParams, PaymentTaskReport};
 use super::sale::SetSale;
@@ -101,6 +104,8 @@ pub enum Command {
     /// Records that the buyer wants to withdraw from an order. If a buyer is given, the order must be theirs.
     RequestWithdrawal(OrderId, Option<BuyerId>),
     SignIn(Box<SignInCommand>),
+    SetQuota(Box<SetQuota>),
+    Code(Box<CodeCommand>),
 }
 
 /// A request to reserve units, either on its own or as the first half of a [`Purchase`].
@@ -263,13 +268,35 @@ pub struct Reserve {
     pub metadata: OmittedIfDefault<Metadata>,
     /// The merchant's own id for the reservation.
     pub reference: Option<MerchantReference>,
+    pub extras: OmittedIfDefault<Option<Box<ReserveExtras>>>,
     /// Whether the buyer requests an immediate order without a payment method. Only products with payment
     /// mode `None` allow this.
     pub order_immediately: bool,
 }
 
 impl Reserve {
+    pub fn is_cart(&self) -> bool {
+        self.extras.as_ref().is_some_and(|extras| extras.more_lines.is_some())
+    }
+
+    /// Iterates over the product and quantity of each line.
+    pub fn lines(&self) -> impl Iterator<Item = (&ProductId, u32)> {
+        let more = self.more_lines().iter().map(|(product, quantity)| (product, *quantity));
+        std::iter::once((&self.product, self.quantity)).chain(more)
+    }
+
+    pub(crate) fn more_lines(&self) -> &[(ProductId, u32)] {
+        self.extras.as_ref().and_then(|extras| extras.more_lines.as_deref()).unwrap_or_default()
+    }
+
+    pub fn code(&self) -> Option<&CodeHash> {
+        self.extras.as_ref()?.code.as_ref()
+    }
+
     pub(super) fn required_state_machine_version(&self) -> u16 {
+        if self.extras.is_some() {
+            return 3;
+        }
         if !self.metadata.is_empty() {
             return 2;
         }
@@ -384,6 +411,8 @@ pub struct AbandonPayment {
 pub struct ReturnUnits {
     pub id: ReturnId,
     pub order: OrderId,
+    /// The line to return from. An order with several lines requires it.
+    pub product: OmittedIfDefault<Option<ProductId>>,
     pub quantity: u32,
 }
 

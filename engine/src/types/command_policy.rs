@@ -80,6 +80,9 @@ impl Command {
                 .max(pay.params.required_state_machine_version()),
             Command::ReportTask(report) => report.result.required_state_machine_version(),
             Command::PutProduct(put) => state_machine_version_for_terms(&put.terms),
+            Command::SaveProduct(save) if save.details.needs_rules_3() => 3,
+            Command::SyncLane(sync) if sync.shared_state.details.needs_rules_3() => 3,
+            Command::ReturnUnits(unit_return) if unit_return.product.is_some() => 3,
             Command::SaveProduct(_)
             | Command::SyncLane(_)
             | Command::ReportLanes(..)
@@ -105,6 +108,8 @@ impl Command {
             Command::ResumeShard
             | Command::SetSale(_)
             | Command::RequestWithdrawal(..)
+            | Command::SetQuota(_)
+            | Command::Code(_)
             | Command::SignIn(_) => 3,
             Command::AcknowledgeEvents(acknowledge) => {
                 if *acknowledge.replay_count == 0 {
@@ -212,6 +217,8 @@ impl Command {
             | Command::ChangeStatus(_)
             | Command::ChangeGroup(_)
             | Command::ChangeStock(_)
+            | Command::SetQuota(_)
+            | Command::Code(_)
             | Command::ReplayEvents(_) => default_policy,
         }
     }
@@ -296,6 +303,8 @@ impl Command {
             | Command::SetSale(_)
             | Command::RequestWithdrawal(..)
             | Command::SignIn(_)
+            | Command::SetQuota(_)
+            | Command::Code(_)
             | Command::EraseBuyer(_) => {}
         }
         command

@@ -139,3 +139,12 @@ pub const SIGN_INS_PER_ADDRESS: usize = 5;
 pub const GUESSES_PER_SIGN_IN: u8 = 5;
 /// Maximum wrong codes for all pending sign-ins of one address.
 pub const GUESSES_PER_ADDRESS: u8 = 10;
+/// Maximum lines of a cart. Their quantities add up to at most [`QUANTITY_MAX`].
+pub const CART_LINES_MAX: usize = 20;
+pub const QUOTAS_PER_GROUP: usize = 200;
+pub const CODE_SETS_PER_GROUP: usize = 400;
+/// Maximum products that a group's quotas list in total, and likewise its sets of codes. It bounds the work
+/// for a hold, and keeps all of them within one reply.
+pub const LISTED_PRODUCTS_PER_GROUP: usize = 1_000;
+pub const CODES_PER_COMMAND: usize = 1_000;
+pub const CODES_PER_SHARD: usize = 5_000_000;

@@ -1,8 +1,10 @@
 //! Domain types: ids, products, money, commands, refusals, events and views.
 
 pub mod access;
+pub mod access_code;
 pub mod archive;
 pub mod batch;
+pub mod cart;
 pub mod command;
 pub mod command_policy;
 pub(crate) mod decode;
@@ -17,6 +19,7 @@ pub mod money;
 pub mod outcome;
 pub mod product;
 pub mod query;
+pub mod quota;
 pub mod recovery;
 pub mod refusal;
 pub mod reservation_edit;
@@ -40,13 +43,13 @@ pub use outcome::{ApplyOutcome, CommandResult, CommandSuccess, SubmitError};
 pub use product::{PaymentMode, ProductDetails, ProductFilter, ProductStatus, SaleTerms, Stock};
 pub use query::{Query, ShardResponse};
 pub use recovery::Recovery;
-pub use refusal::{ConflictingStatus, InvalidField, Refusal};
+pub use refusal::{ConflictingStatus, GroupFeature, InvalidField, LineRefusal, Refusal};
 pub use reservation_edit::{EditReservation, ExtraChargeKind, ExtraChargeLine, MetadataPatch};
 pub use stats::{Revenue, SalesStats};
 pub use text::{
-    AccountName, AdjustmentReason, BuyerId, ConsumerName, Country, CustomerId, DisputeCode, DisputeId,
-    EmailAddress, GroupId, ImageUrl, IntentId, Language, LongText, MerchantReference, MessageToBuyers,
-    NextAction, PaymentMethod, PaymentReference, ProductId, ProductName, ProviderErrorCode, ProviderEventId,
-    ProviderRefundId, ReturnUrl, SignInSecret, Sku,
+    AccountName, AdjustmentReason, BuyerId, CodeSetName, ConsumerName, Country, CustomerId, DisputeCode,
+    DisputeId, EmailAddress, GroupId, ImageUrl, IntentId, Language, LongText, MerchantReference,
+    MessageToBuyers, NextAction, PaymentMethod, PaymentReference, ProductId, ProductName, ProviderErrorCode,
+    ProviderEventId, ProviderRefundId, QuotaName, ReturnUrl, SignInSecret, Sku,
 };
 pub use time::{DurationMillis, UnixMillis};

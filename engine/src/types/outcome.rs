@@ -3,8 +3,10 @@
 use bincode::{Decode, Encode};
 
 use super::access::{AccessView, EntryView};
+use super::access_code::CodeChange;
 use super::id::{RefundId, ReservationId};
 use super::query::ShardResponse;
+use super::quota::QuotaView;
 use super::refusal::Refusal;
 use super::sale::SaleView;
 use super::sign_in::SignInOutcome;
@@ -79,6 +81,9 @@ pub enum CommandSuccess {
     /// The buyer asked to withdraw from this order, by this command or an earlier one.
     WithdrawalRequested(Box<OrderView>),
     SignIn(Box<SignInOutcome>),
+    /// A quota after it was set, or before it was deleted.
+    Quota(Box<QuotaView>),
+    CodeChange(Box<CodeChange>),
 }
 
 /// The known result of a command or query: it either succeeded or was refused.

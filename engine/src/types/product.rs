@@ -7,6 +7,7 @@ use super::metadata::Metadata;
 use super::money::Money;
 use super::text::{GroupId, ImageUrl, LongText, ProductId, ProductName, Sku};
 use super::time::{DurationMillis, UnixMillis};
+use crate::codec::OmittedIfDefault;
 
 /// The way a hold becomes an order. Variant order is persisted: add new variants at the end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
@@ -56,10 +57,14 @@ pub struct ProductDetails {
     pub sku: Option<Sku>,
     /// The text shown to buyers.
     pub description: Option<LongText>,
+    /// The title of the article of which the product is a variant, if its group has several articles.
+    pub article: OmittedIfDefault<Option<ProductName>>,
     /// The image shown to buyers.
     pub image_url: Option<ImageUrl>,
     /// The merchant's own data.
     pub metadata: Metadata,
+    /// Whether the product is hidden from buyers who have no access code that unlocks it.
+    pub requires_code: OmittedIfDefault<bool>,
     /// Whether buyers can change the quantity and metadata of their own holds.
     pub buyer_can_edit: bool,
     /// Whether the merchant must set a hold's extra charges, such as shipping, before the hold can be paid.
@@ -70,6 +75,12 @@ pub struct ProductDetails {
     /// How long the waitlist holds units for a buyer whose turn has come. `None` means the product's normal
     /// hold duration.
     pub offer_duration: Option<DurationMillis>,
+}
+
+impl ProductDetails {
+    pub(super) fn needs_rules_3(&self) -> bool {
+        self.article.is_some() || *self.requires_code
+    }
 }
 
 /// Selects products for a list. A field that is `None` matches every product.
@@ -94,7 +105,7 @@ pub enum ProductStatus {
     Scheduled,
     /// Accepting reservation requests.
     Open,
-    /// No units are currently available.
+    /// No units are currently available, or a quota is full.
     SoldOut,
     /// Paused by an operator.
     Paused,

@@ -3,9 +3,11 @@
 use bincode::{Decode, Encode};
 
 use super::access::{AccessListName, AccessView, EntryView};
+use super::access_code::{CodeChange, CodeHash, CodeSetView, CodeView};
 use super::command::CasRegister;
 use super::id::{OrderId, RefundId, ReservationId};
 use super::lane::{LaneView, SharedProductState};
+use super::quota::QuotaView;
 use super::recovery::Recovery;
 use super::sale::SaleView;
 use super::sign_in::SignInOutcome;
@@ -61,6 +63,11 @@ pub enum Query {
     },
     /// The time until which the tokens from sign-ins are revoked.
     SignInRevocation,
+    /// A group's quotas, by name.
+    Quotas(GroupId),
+    /// A group's sets of access codes, by name.
+    CodeSets(GroupId),
+    Code(GroupId, CodeHash),
 }
 
 impl Query {
@@ -85,6 +92,9 @@ impl Query {
             | Query::Sale(_)
             | Query::ListedSales
             | Query::Withdrawals { .. }
+            | Query::Quotas(_)
+            | Query::CodeSets(_)
+            | Query::Code(..)
             | Query::SignInRevocation => 3,
         }
     }
@@ -117,4 +127,8 @@ pub enum ShardResponse {
     Sales(Vec<SaleView>),
     Orders(Vec<OrderView>),
     SignIn(Box<SignInOutcome>),
+    Quotas(Vec<QuotaView>),
+    CodeSets(Vec<CodeSetView>),
+    Code(Box<CodeView>),
+    CodeChange(Box<CodeChange>),
 }

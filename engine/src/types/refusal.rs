@@ -3,11 +3,13 @@
 use bincode::{Decode, Encode};
 
 use super::access::{AccessConflict, AccessField, AccessModeKind};
+use super::access_code::CodeProblem;
 use super::id::ReservationId;
 use super::money::{AmountLimits, Currency};
 use super::product::{PaymentMode, ProductStatus};
 use super::sale::AddressProblem;
 use super::sign_in::SignInConflict;
+use super::text::ProductId;
 use super::time::UnixMillis;
 use super::view::{OrderStatus, ReservationStatus};
 
@@ -96,6 +98,28 @@ pub enum Refusal {
         /// The product's number of lanes.
         lane_count: u16,
     },
+    /// The request needs its access code, which cannot be used. This is checked with `NotAdmitted`.
+    Code(CodeProblem),
+    /// A line of a cart was refused. Lines are checked in order.
+    Line(Box<LineRefusal>),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct LineRefusal {
+    /// The line's position, from 0.
+    pub index: u8,
+    pub product: ProductId,
+    pub refusal: Refusal,
+}
+
+/// A feature that needs all units of a group on one shard, and that a draw does not support.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum GroupFeature {
+    Quotas,
+    Carts,
+    HiddenProducts,
+    /// Only lanes exclude these.
+    Codes,
 }
 
 /// The state that caused a [`Refusal::Conflict`].
@@ -155,6 +179,17 @@ pub enum ConflictingStatus {
     /// The group has shipping or tax, which the reservation's metadata does not allow to compute.
     Address(AddressProblem),
     SignIn(SignInConflict),
+    LanesWith(GroupFeature),
+    DrawWith(GroupFeature),
+    /// A product would both be hidden and have a waitlist, whose offers use no code.
+    HiddenWithWaitlist,
+    CartsDisabled,
+    /// A line differs from the first in currency or payment mode.
+    MixedCart,
+    /// An edit would change the quantity of a reservation with several lines.
+    LinesFixed,
+    /// The code at this position of the command is in another set.
+    CodeInOtherSet(u16),
 }
 
 /// The invalid field in a [`Refusal::Invalid`].
@@ -224,4 +259,18 @@ pub enum InvalidField {
     CasRegister,
     /// A rate or limit of a sale's settings.
     SaleSettings,
+    /// A cart has too many lines or units, a product twice, or products of several groups.
+    Lines,
+    /// A return names no line of an order with several, or a product that the order does not have.
+    ReturnLine,
+    /// The product at this position of a list is repeated, or is not in the group.
+    ListedProduct(u16),
+    /// A quota has no products or too large a capacity, or the group's quotas exceed their limits.
+    Quota,
+    /// A set's codes would do nothing or never be valid, or the group's sets exceed their limits.
+    CodeSet,
+    /// The command or the shard would have too many codes.
+    Codes,
+    /// The code at this position of the command is not in the group.
+    UnknownCode(u16),
 }

@@ -33,6 +33,7 @@ pub struct SaleSettings {
     pub language: Option<Language>,
     pub rates: Option<Rates>,
     pub max_orders_per_card: Option<u32>,
+    pub allows_carts: bool,
 }
 
 /// Shipping and tax. In both maps, [`Country::ANY`] stands for the countries without an entry.

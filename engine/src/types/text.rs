@@ -143,6 +143,22 @@ validated_string!(
 );
 
 validated_string!(
+    /// A quota's name, which is unique in its group.
+    QuotaName,
+    1..=64,
+    |c| c.is_ascii_alphanumeric() || matches!(c, '_' | '-'),
+    "1 to 64 characters of A-Z a-z 0-9 _ -"
+);
+
+validated_string!(
+    /// The name of a set of access codes, which is unique in its group.
+    CodeSetName,
+    1..=64,
+    |c| c.is_ascii_alphanumeric() || matches!(c, '_' | '-'),
+    "1 to 64 characters of A-Z a-z 0-9 _ -"
+);
+
+validated_string!(
     /// The merchant's stock keeping unit. Several products may have the same SKU.
     Sku,
     1..=255,
@@ -381,7 +397,8 @@ impl ProductId {
     /// Returns the id of the product's group, which is the part before the first dot. The products of a group
     /// share a shard and an optional per-buyer limit.
     pub fn group(&self) -> &str {
-        self.split('.').next().unwrap_or(self)
+        // Ids are too short for `split` to pay off.
+        self.bytes().position(|byte| byte == b'.').map_or(self, |dot| &self[..dot])
     }
 }
 

@@ -2,11 +2,13 @@
 
 use bincode::{Decode, Encode};
 
+use super::cart::Line;
 use super::id::{AdjustmentId, OrderId, RefundId, ReservationId, ReturnId};
 use super::lane::ProductViewLane;
 use super::metadata::Metadata;
 use super::money::Money;
 use super::product::{ProductDetails, ProductStatus, SaleTerms, Stock};
+use super::quota::QuotaRoom;
 use super::reservation_edit::ExtraChargeLine;
 use super::sale::Tax;
 use super::text::{
@@ -29,11 +31,18 @@ pub struct ProductView {
     /// whole product.
     pub lane: OmittedIfDefault<Option<ProductViewLane>>,
     pub status: ProductStatus,
+    /// Set if the product is in a quota.
+    pub quota_room: OmittedIfDefault<Option<QuotaRoom>>,
     pub stock: Stock,
     pub created_at: UnixMillis,
 }
 
 impl ProductView {
+    /// Returns the room in both the product's stock and its quotas.
+    pub fn room(&self) -> QuotaRoom {
+        QuotaRoom::of_product(&self.stock, *self.quota_room)
+    }
+
     /// Returns the index of the stock lane that this view shows, or 0 for a view of the whole product.
     pub fn lane_index(&self) -> u16 {
         self.lane.0.map_or(0, |lane| lane.index)
@@ -80,13 +89,15 @@ impl ReservationStatus {
 pub struct ReservationView {
     pub id: ReservationId,
     pub product: ProductId,
+    /// A cart's lines after the first, which is `product` and `quantity`.
+    pub more_lines: OmittedIfDefault<Vec<Line>>,
     pub buyer: BuyerId,
     /// The amounts that the merchant added, such as shipping or tax, or `None` if none were set.
     pub charges: OmittedIfDefault<Option<Vec<ExtraChargeLine>>>,
     pub quantity: u32,
     /// Set if the group's rates determined `charges`.
     pub tax: OmittedIfDefault<Option<Tax>>,
-    /// The total: the unit price at the time of the reservation times `quantity`, plus `charges`.
+    /// The total: the price of all lines at the time of the reservation, plus `charges`.
     pub price: Money,
     /// Contact and shipping data supplied with the reservation.
     pub metadata: OmittedIfDefault<Metadata>,
@@ -102,6 +113,14 @@ pub struct ReservationView {
     pub pay_by: Option<UnixMillis>,
     /// The latest attempt to pay through the payment provider. Boxed because most reservations have none.
     pub payment: Option<Box<PaymentView>>,
+}
+
+impl ReservationView {
+    pub fn lines(&self) -> Vec<Line> {
+        let (product, quantity) = (self.product.clone(), self.quantity);
+        let first = Line { product, sku: None, quantity, unit_amount: 0, returned_units: 0 };
+        Line::all(first, &self.more_lines, self.price.amount, self.charges.as_deref())
+    }
 }
 
 /// An attempt to pay through the payment provider.
@@ -183,6 +202,8 @@ pub struct OrderView {
     /// The product's SKU when the order was created or, if it had none then, its current SKU.
     pub sku: OmittedIfDefault<Option<Sku>>,
     pub product: ProductId,
+    /// A cart's lines after the first, which is `product` and `quantity`.
+    pub more_lines: OmittedIfDefault<Vec<Line>>,
     pub buyer: BuyerId,
     /// The amounts that the merchant added, such as shipping or tax, or `None` if none were set.
     pub charges: OmittedIfDefault<Option<Vec<ExtraChargeLine>>>,
@@ -209,6 +230,14 @@ pub struct OrderView {
     /// The refunded amount, in the smallest currency unit.
     pub refunded_amount: u64,
     pub created_at: UnixMillis,
+}
+
+impl OrderView {
+    pub fn lines(&self) -> Vec<Line> {
+        let (product, sku, returned_units) = (self.product.clone(), self.sku.0.clone(), *self.returned_units);
+        let first = Line { product, sku, quantity: self.quantity, unit_amount: 0, returned_units };
+        Line::all(first, &self.more_lines, self.price.amount, self.charges.as_deref())
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -271,9 +300,17 @@ pub struct DisputeView {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ReturnView {
     pub id: ReturnId,
+    /// Set unless the units are of the order's first line.
+    pub other_product: OmittedIfDefault<Option<ProductId>>,
     pub quantity: u32,
     pub created_at: UnixMillis,
     pub order: OrderView,
+}
+
+impl ReturnView {
+    pub fn product(&self) -> &ProductId {
+        self.other_product.as_ref().unwrap_or(&self.order.product)
+    }
 }
 
 /// Counts of unresolved payment problems that need an operator's attention.

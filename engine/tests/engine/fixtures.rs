@@ -133,6 +133,7 @@ pub(crate) fn reserve_one_unit(number: u64, product: &str, buyer: &str) -> Reser
         metadata: Default::default(),
         reference: None,
         order_immediately: false,
+        extras: Default::default(),
     }
 }
 

@@ -10,18 +10,20 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use allocation_counter::measure;
 use engine::archive::RestoreOrder;
+use engine::cart::ReserveExtras;
 use engine::command::{
-    AdjustStock, ChangeGroup, ChangeStatus, ChangeStock, GroupChange, Refund, Reserve, ReturnUnits,
+    AdjustStock, ChangeGroup, ChangeStatus, ChangeStock, Confirm, GroupChange, Refund, Reserve, ReturnUnits,
     SaveProduct, StatusChange, StockChange, UpgradeStateMachine,
 };
+use engine::quota::{QuotaTerms, SetQuota};
 use engine::{
     ApplyOutcome, Batch, Command, DurationMillis, MAX_STATE_MACHINE_VERSION, Metadata, OmittedIfDefault,
-    ProductDetails, Proposal, Shard, UnixMillis, codec,
+    OrderId, ProductDetails, Proposal, ReservationId, Shard, UnixMillis, codec,
 };
 
 use crate::fixtures::{
-    INIT_SHARD, START_TIME, UPGRADE_STATE_MACHINE_TO_V2, apply, env_number, load_snapshot, parse_valid,
-    refund_id, return_id,
+    ApplyOutput, INIT_SHARD, START_TIME, UPGRADE_STATE_MACHINE_TO_V2, apply, env_number, load_snapshot,
+    parse_valid, refund_id, reserve_one_unit, return_id, usd,
 };
 use crate::{sample_access, sample_shards};
 
@@ -75,8 +77,64 @@ fn access_commands_with_arbitrary_values_never_panic() {
 }
 
 #[test]
+fn cart_commands_with_arbitrary_values_never_panic() {
+    let batch = Batch {
+        now: START_TIME,
+        state_machine_version: MAX_STATE_MACHINE_VERSION,
+        proposals: cart_proposals(),
+    };
+    fuzz_decoder(&[codec::encode(&batch)], |bytes| {
+        let Some(batch) = harness::decode_batch(bytes) else { return false };
+        let mut shard = shard_with_rules_3(batch.proposals).0;
+        apply(&mut shard, UnixMillis::NEVER, []);
+        harness::check_state_hash(&shard);
+        true
+    });
+}
+
+/// Returns commands that leave a quota, used codes, a held cart and a partly returned one.
+fn cart_proposals() -> Vec<Proposal> {
+    let terms = Some(QuotaTerms { capacity: 9, products: ["x.a", "x.vip"].map(parse_valid).into() });
+    let id = |number| ReservationId::new(sample_shards::SHARD, 0, number);
+    let cart = |number| {
+        let extras = ReserveExtras { more_lines: Some(vec![(parse_valid("x.vip"), 2)]), code: Some([2; 16]) };
+        Command::Reserve(Reserve {
+            extras: OmittedIfDefault(Some(Box::new(extras))),
+            reservation: id(number),
+            ..reserve_one_unit(number, "x.a", "ann")
+        })
+    };
+    let (order, product) = (OrderId(id(1).0), OmittedIfDefault(Some(parse_valid("x.vip"))));
+    let commands = [
+        Command::SetQuota(Box::new(SetQuota { group: parse_valid("x"), name: parse_valid("q"), terms })),
+        cart(1),
+        cart(2),
+        Command::Confirm(Confirm {
+            reservation: id(1),
+            buyer: None,
+            order,
+            payment: parse_valid("p"),
+            paid: usd(360),
+        }),
+        Command::ReturnUnits(ReturnUnits { id: return_id(1), order, product, quantity: 1 }),
+    ];
+    crate::model::carts::set_up_commands().into_iter().chain(commands).map(Proposal::new).collect()
+}
+
+fn shard_with_rules_3(proposals: Vec<Proposal>) -> (Shard, ApplyOutput) {
+    let (mut shard, upgrade) =
+        (Shard::new(sample_shards::SHARD), Command::UpgradeStateMachine(UpgradeStateMachine { version: 3 }));
+    apply(&mut shard, START_TIME, [INIT_SHARD, upgrade].map(Proposal::new));
+    let output = apply(&mut shard, START_TIME, proposals);
+    (shard, output)
+}
+
+#[test]
 fn snapshot_loader_never_panics() {
+    let (shard_with_carts, output) = shard_with_rules_3(cart_proposals());
+    output.assert_all_succeeded();
     let samples = [
+        shard_with_carts,
         sample_shards::base_shard(),
         sample_shards::shard_with_payments(),
         sample_shards::shard_with_checkout(),
@@ -125,7 +183,12 @@ fn restoring_an_arbitrary_order_never_panics() {
             .unwrap_or(&archived_orders[0]);
         let commands = [
             Command::RestoreOrder(Box::new(RestoreOrder { order, ..*template_command })),
-            Command::ReturnUnits(ReturnUnits { id: return_id(1), order: view.id, quantity: 1 }),
+            Command::ReturnUnits(ReturnUnits {
+                id: return_id(1),
+                order: view.id,
+                quantity: 1,
+                product: Default::default(),
+            }),
             Command::EraseBuyer(view.buyer),
             Command::Refund(Refund { id: refund_id(1), order: view.id, amount: None, restock: true }),
         ];
@@ -224,6 +287,7 @@ fn catalog_commands() -> Vec<Command> {
         require_charges: false,
         has_waitlist: true,
         offer_duration: Some(DurationMillis::from_secs(60)),
+        ..ProductDetails::default()
     };
     let to_version_2 = |command| match command {
         Command::PutProduct(put) => {

@@ -141,7 +141,12 @@ pub(crate) fn checkout_commands() -> Vec<Command> {
         report_provider_result(20, ProviderResult::PaymentObserved(Box::new(observed_payment(order)))),
         Command::PaymentChanged(Box::new(payment_changed)),
         Command::SyncOrder(order),
-        Command::ReturnUnits(ReturnUnits { id: ReturnId::new(SHARD, START_TIME.0, 1), order, quantity: 1 }),
+        Command::ReturnUnits(ReturnUnits {
+            id: ReturnId::new(SHARD, START_TIME.0, 1),
+            order,
+            quantity: 1,
+            product: Default::default(),
+        }),
         report_provider_result(21, ProviderResult::ActionRequired(parse_valid("{}"))),
         Command::AbandonPayment(AbandonPayment { reservation: reservation_id(21), buyer: None }),
         report_provider_result(22, ProviderResult::RequestFailed(parse_valid("account_invalid"))),
@@ -256,7 +261,12 @@ fn sales_to_archive() -> Vec<Command> {
         report_provider_result(31, ProviderResult::RefundSucceeded(refund_id)),
         Command::SyncOrder(order),
         report_provider_result(31, ProviderResult::PaymentObserved(Box::new(payment))),
-        Command::ReturnUnits(ReturnUnits { id: ReturnId::new(SHARD, START_TIME.0, 1), order, quantity: 1 }),
+        Command::ReturnUnits(ReturnUnits {
+            id: ReturnId::new(SHARD, START_TIME.0, 1),
+            order,
+            quantity: 1,
+            product: Default::default(),
+        }),
     ]);
     commands.extend(["card", "shoe.43", "slot"].map(|product| Command::ArchiveProduct(parse_valid(product))));
     commands

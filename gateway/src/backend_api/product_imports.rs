@@ -80,6 +80,7 @@ pub struct ImportOptions {
     pub mapped_columns: Vec<String>,
     pub ignored_columns: Vec<String>,
     pub locations: Vec<String>,
+    pub group: Option<String>,
 }
 
 /// The cluster that an import is planned against.

@@ -142,6 +142,10 @@ pub trait ShardClient: Send + Sync + 'static {
     /// Returns the key that signs the URLs of a shard's server-sent event streams. The key is the same on
     /// every node and never changes. Returns `None` if this node does not know it yet.
     async fn stream_url_key(&self, shard: ShardId) -> Option<[u8; 32]>;
+
+    /// Returns the key that hashes the access codes of a shard's groups. It is the same on every node and after
+    /// a restore. Returns `None` if this node does not know it yet.
+    fn access_code_key(&self, shard: ShardId) -> Option<[u8; 32]>;
 }
 
 /// The objects that changed on this node since the previous notification.

@@ -15,7 +15,7 @@ use utoipa::ToSchema;
 
 use super::json_body::{FieldSpec, JsonBody, parse_str};
 use super::reader::payload_too_large;
-use super::reservation::{REFERENCE_FIELD, ReservationBody, ReservationFields};
+use super::reservation::{ACCESS_CODE_FIELD, REFERENCE_FIELD, ReservationBody, ReservationFields};
 use super::shared_fields::{METADATA_FIELD, MetadataInput, QUANTITY_FIELD, deserialize_integer};
 use crate::idempotency::IdempotencyKey;
 use crate::identity::parse_buyer_id_field;
@@ -91,6 +91,7 @@ struct AttemptBody<'a> {
     reference: Option<String>,
     #[schema(schema_with = schemas::metadata_input)]
     metadata: Option<MetadataInput>,
+    access_code: Option<String>,
     /// The solution to the `challenge` from a `challenge_required` result.
     #[schema(value_type = Option<String>)]
     #[serde(borrow)]
@@ -160,6 +161,7 @@ impl JsonBody for AttemptBody<'_> {
         QUANTITY_FIELD,
         REFERENCE_FIELD,
         METADATA_FIELD,
+        ACCESS_CODE_FIELD,
         ("challenge_solution", "a solved challenge, or null"),
     ];
 }
@@ -188,14 +190,14 @@ impl<'a> BatchAttempt<'a> {
         let body: AttemptBody<'a> = parse_str(json)?;
         check_size(body.non_body_bytes_min())?;
         let challenge_solution = body.challenge_solution.map(|solution| solution.0);
-        let AttemptBody { quantity, reference, metadata, .. } = body;
+        let AttemptBody { quantity, reference, metadata, access_code, .. } = body;
         Ok(BatchAttempt {
             product: AttemptBody::parse_field("product_id", &body.product_id.0)?,
             buyer: parse_buyer_id_field(body.buyer_id.as_ref().map(|buyer| &*buyer.0)),
             idempotency_key: IdempotencyKey::from_batch_field(
                 body.idempotency_key.as_ref().map(|key| &*key.0),
             ),
-            fields: ReservationBody { quantity, reference, metadata }.validate(),
+            fields: ReservationBody { quantity, reference, metadata, access_code }.validate(),
             challenge_solution,
         })
     }

@@ -1,8 +1,10 @@
 //! Reads HTTP request bodies within size and time limits, parses them as strict JSON, and validates them.
 
+mod access_codes;
 mod access_entry;
 mod access_mode;
 mod batch;
+mod cart;
 mod cluster_change;
 mod contact_details;
 mod drain;
@@ -13,6 +15,7 @@ mod payment;
 mod payment_details;
 mod product;
 mod product_patch;
+mod quota;
 mod reader;
 mod replay_and_erasure;
 mod reservation;
@@ -22,9 +25,11 @@ mod shared_fields;
 mod sign_in;
 mod stock_adjustment;
 
+pub(crate) use access_codes::{CodeCheckBody, CodeListBody, CodeSetBody};
 pub(crate) use access_entry::{DrawEntryBody, WaitlistBody};
 pub(crate) use access_mode::{AccessModeBody, AdmissionBody, DRAW_DELAY_SECONDS_MAX, QueuePatchBody};
 pub(crate) use batch::{BatchAttempt, BatchBody};
+pub(crate) use cart::CartBody;
 pub(crate) use cluster_change::ClusterChangeBody;
 pub(crate) use contact_details::{Contact, ContactBody};
 pub(crate) use drain::{BodyDrainer, RequestBody};
@@ -35,6 +40,7 @@ pub(crate) use payment::{PaymentConfirmationBody, RefundBody, ReturnBody};
 pub(crate) use payment_details::{PaymentDetails, PaymentDetailsBody};
 pub(crate) use product::{ProductBody, ScheduleBody, ValidatedProduct};
 pub(crate) use product_patch::ProductPatch;
+pub(crate) use quota::QuotaBody;
 pub(crate) use replay_and_erasure::{ErasureBody, EventReplayBody};
 pub(crate) use reservation::{PurchaseBody, ReservationBody, ReservationFields};
 pub(crate) use reservation_patch::ReservationPatch;

@@ -1,6 +1,6 @@
 //! The request bodies for confirming a payment, refunding an order and returning units of an order.
 
-use engine::{Currency, Money, PaymentReference, limits};
+use engine::{Currency, Money, PaymentReference, ProductId, limits};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
@@ -79,16 +79,21 @@ pub(crate) struct ReturnBody {
     #[schema(minimum = 1, maximum = 1_000_000)]
     #[serde(deserialize_with = "deserialize_integer")]
     quantity: u32,
+    #[schema(schema_with = schemas::product_id_or_null)]
+    product_id: Option<String>,
 }
 
 impl JsonBody for ReturnBody {
-    const FIELDS: &'static [FieldSpec] = &[QUANTITY_FIELD];
+    const FIELDS: &'static [FieldSpec] = &[
+        QUANTITY_FIELD,
+        ("product_id", "the product of one of the order's `lines`, or null if it has only one"),
+    ];
 }
 
 impl ReturnBody {
-    /// Validates and returns the quantity.
-    pub(crate) fn validate(self) -> Result<u32, Problem> {
+    /// Returns the quantity and the product.
+    pub(crate) fn validate(self) -> Result<(u32, Option<ProductId>), Problem> {
         Self::check_field("quantity", (1..=limits::QUANTITY_MAX).contains(&self.quantity))?;
-        Ok(self.quantity)
+        Ok((self.quantity, Self::parse_optional_field("product_id", self.product_id.as_deref())?))
     }
 }

@@ -4,8 +4,8 @@ use std::str::FromStr;
 
 use engine::command::GroupChange;
 use engine::{
-    Currency, DurationMillis, ImageUrl, LongText, Metadata, Money, PaymentMode, ProductDetails, ProductName,
-    SaleTerms, Sku, UnixMillis, limits,
+    Currency, DurationMillis, ImageUrl, LongText, Metadata, Money, OmittedIfDefault, PaymentMode,
+    ProductDetails, ProductName, SaleTerms, Sku, UnixMillis, limits,
 };
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -83,6 +83,11 @@ pub(crate) struct ProductBody {
     #[schema(minimum = 1, maximum = 1_209_600)]
     #[serde(default, deserialize_with = "deserialize_some_integer")]
     offer_seconds: Option<Option<u64>>,
+    #[schema(schema_with = schemas::title_or_null)]
+    #[serde(default, deserialize_with = "deserialize_some")]
+    article: Option<Option<String>>,
+    #[serde(default, deserialize_with = "deserialize_some")]
+    requires_code: Option<Option<bool>>,
     // Read-only fields, accepted so that a client can send back a product that it retrieved.
     #[schema(ignore, value_type = Option<String>)]
     id: Option<String>,
@@ -111,6 +116,8 @@ pub(crate) struct ValidatedProduct {
     require_charges: Option<bool>,
     has_waitlist: Option<bool>,
     offer_duration: Option<Option<DurationMillis>>,
+    article: Option<Option<ProductName>>,
+    requires_code: Option<bool>,
 }
 
 impl ValidatedProduct {
@@ -130,6 +137,8 @@ impl ValidatedProduct {
                 require_charges: None,
                 has_waitlist: None,
                 offer_duration: None,
+                article: None,
+                requires_code: None,
             }
         )
     }
@@ -145,6 +154,8 @@ impl ValidatedProduct {
             require_charges: self.require_charges.unwrap_or(stored.require_charges),
             has_waitlist: self.has_waitlist.unwrap_or(stored.has_waitlist),
             offer_duration: self.offer_duration.unwrap_or(stored.offer_duration),
+            article: OmittedIfDefault(self.article.clone().unwrap_or(stored.article.0)),
+            requires_code: self.requires_code.map_or(stored.requires_code, OmittedIfDefault),
         }
     }
 }
@@ -192,6 +203,8 @@ impl JsonBody for ProductBody {
             "offer_seconds",
             "an integer from 1 to 86400 (1209600 if `payment` is \"external\"), or null to use `hold_seconds`",
         ),
+        ("article", "up to 200 characters of text without control characters, or null"),
+        ("requires_code", "true to hide the product from buyers without an access code, or false"),
     ];
 }
 
@@ -229,6 +242,8 @@ impl ProductBody {
             require_charges: self.require_charges.map(Option::unwrap_or_default),
             has_waitlist: self.waitlist.map(Option::unwrap_or_default),
             offer_duration: self.offer_seconds.map(|seconds| seconds.map(DurationMillis::from_secs)),
+            article: parse_clearable("article", &self.article)?,
+            requires_code: self.requires_code.map(Option::unwrap_or_default),
         })
     }
 

@@ -1,5 +1,6 @@
 //! The request bodies of `POST /v1/products/{id}/reservations` and `POST /v1/products/{id}/purchases`.
 
+use engine::cart::ReserveExtras;
 use engine::{MerchantReference, Metadata, limits};
 use serde::Deserialize;
 use utoipa::ToSchema;
@@ -10,17 +11,24 @@ use super::shared_fields::{
     METADATA_FIELD, MetadataInput, QUANTITY_FIELD, deserialize_integer, deserialize_integer_or_null,
     validate_metadata,
 };
+use crate::access_code::AccessCode;
 use crate::problem::Problem;
 use crate::schemas;
 
 pub(super) const REFERENCE_FIELD: FieldSpec =
     ("reference", "1 to 255 characters of text without control characters, or null");
 
+pub(super) const ACCESS_CODE_FIELD: FieldSpec =
+    ("access_code", "a code of up to 64 characters, not counting spaces and hyphens, or null");
+
 /// The validated fields that reservations and purchases share.
 pub(crate) struct ReservationFields {
     pub(crate) quantity: u32,
     pub(crate) reference: Option<MerchantReference>,
     pub(crate) metadata: Metadata,
+    /// It has no `code` until `access_code` is hashed.
+    pub(crate) extras: Option<Box<ReserveExtras>>,
+    pub(crate) access_code: Option<AccessCode>,
 }
 
 /// Parameters for creating a reservation.
@@ -35,10 +43,12 @@ pub(crate) struct ReservationBody {
     pub(super) reference: Option<String>,
     #[schema(schema_with = schemas::metadata_input)]
     pub(super) metadata: Option<MetadataInput>,
+    pub(super) access_code: Option<String>,
 }
 
 impl JsonBody for ReservationBody {
-    const FIELDS: &'static [FieldSpec] = &[QUANTITY_FIELD, REFERENCE_FIELD, METADATA_FIELD];
+    const FIELDS: &'static [FieldSpec] =
+        &[QUANTITY_FIELD, REFERENCE_FIELD, METADATA_FIELD, ACCESS_CODE_FIELD];
 }
 
 impl ReservationBody {
@@ -49,6 +59,12 @@ impl ReservationBody {
             quantity: self.quantity,
             reference,
             metadata: validate_metadata(self.metadata)?,
+            extras: None,
+            // A form sends a field that was left blank.
+            access_code: Self::parse_optional_field(
+                "access_code",
+                self.access_code.as_deref().filter(|it| !it.trim().is_empty()),
+            )?,
         })
     }
 }
@@ -65,6 +81,7 @@ pub(crate) struct PurchaseBody {
     reference: Option<String>,
     #[schema(schema_with = schemas::metadata_input)]
     metadata: Option<MetadataInput>,
+    access_code: Option<String>,
     #[schema(schema_with = schemas::payment_method_or_null)]
     payment_method: Option<String>,
     #[schema(schema_with = schemas::provider_object_id_or_null)]
@@ -85,6 +102,7 @@ impl JsonBody for PurchaseBody {
         QUANTITY_FIELD,
         REFERENCE_FIELD,
         METADATA_FIELD,
+        ACCESS_CODE_FIELD,
         payment_details::PAYMENT_METHOD_FIELD,
         payment_details::CONFIRMATION_TOKEN_FIELD,
         payment_details::RETURN_URL_FIELD,
@@ -99,8 +117,12 @@ impl PurchaseBody {
     pub(crate) fn validate(self) -> Result<(ReservationFields, Option<PaymentDetails>), Problem> {
         // `PurchaseBody` repeats the fields of `ReservationBody` and `PaymentDetailsBody`. Embedding them
         // with serde's `flatten` would stop unknown fields from being rejected.
-        let reservation =
-            ReservationBody { quantity: self.quantity, reference: self.reference, metadata: self.metadata };
+        let reservation = ReservationBody {
+            quantity: self.quantity,
+            reference: self.reference,
+            metadata: self.metadata,
+            access_code: self.access_code,
+        };
         let payment = PaymentDetailsBody {
             payment_method: self.payment_method,
             confirmation_token: self.confirmation_token,

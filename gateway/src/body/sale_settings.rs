@@ -59,6 +59,8 @@ pub(crate) struct SalePatch {
     #[schema(minimum = 1, maximum = 4_294_967_295_u64, format = Int64)]
     #[serde(default, deserialize_with = "deserialize_some_integer")]
     max_orders_per_card: Option<Option<u32>>,
+    #[serde(default, deserialize_with = "deserialize_some")]
+    carts: Option<Option<bool>>,
 }
 
 /// Where buyers can collect an order.
@@ -90,6 +92,10 @@ impl JsonBody for SalePatch {
         ("tax_rates", "an object of percentages by country, like {\"DE\": 19, \"AT\": 20}, or null"),
         ("tax_included", "true if prices and shipping include the tax, or false if it is added"),
         ("max_orders_per_card", "an integer from 1 to 4294967295, or null for no limit"),
+        (
+            "carts",
+            "true to allow several products in one order, once everything that ships orders reads `lines`; or false",
+        ),
     ];
 }
 
@@ -112,6 +118,7 @@ impl SalePatch {
         set_text("image_url", &self.image_url, &mut settings.image_url)?;
         Self::check_field("image_url", settings.image_url.as_ref().is_none_or(is_image_url))?;
         settings.is_listed = self.listed.map_or(settings.is_listed, Option::unwrap_or_default);
+        settings.allows_carts = self.carts.map_or(settings.allows_carts, Option::unwrap_or_default);
         if let Some(tag) = &self.language {
             let tag = tag.as_deref().map(str::trim).filter(|tag| !tag.is_empty());
             settings.language = tag.map(|tag| find_language(tag, context.languages)).transpose()?;

@@ -149,13 +149,14 @@ impl Authenticator {
         }
     }
 
-    /// Authorizes reading products and stock. Requires credentials, except with [`BuyerAuth::Open`].
-    pub(crate) fn authorize_catalog_read(&self, headers: &HeaderMap) -> Result<(), Problem> {
+    /// Authorizes reading products and stock. Requires credentials, except with [`BuyerAuth::Open`]. Returns
+    /// whether the caller has an API token, and so sees hidden products.
+    pub(crate) fn authorize_catalog_read(&self, headers: &HeaderMap) -> Result<bool, Problem> {
         match (&self.buyer_auth, self.authenticate(headers)?) {
             (BuyerAuth::Service | BuyerAuth::Jwt(_), Caller { role: None, buyer: None }) => {
                 Err(self.missing_credentials_problem())
             }
-            _ => Ok(()),
+            (_, caller) => Ok(caller.role.is_some()),
         }
     }
 

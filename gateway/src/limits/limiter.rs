@@ -38,6 +38,8 @@ pub struct LimiterConfig {
     pub per_ip: Option<Rate>,
     /// Rate of reservation requests per buyer.
     pub per_buyer: Option<Rate>,
+    /// Rate of wrong access codes per buyer.
+    pub wrong_codes: Option<Rate>,
     /// Total request rate of this node.
     pub global: Option<Rate>,
     /// Maximum open connections per client address.
@@ -56,6 +58,7 @@ impl Default for LimiterConfig {
         LimiterConfig {
             per_ip: None,
             per_buyer: None,
+            wrong_codes: None,
             global: None,
             connections_per_ip: usize::MAX,
             exempt_networks: Vec::new(),

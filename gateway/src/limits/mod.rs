@@ -32,6 +32,7 @@ mod sign_in_limit;
 mod suspicion_levels;
 mod token_buckets;
 mod trusted_proxies;
+mod wrong_codes;
 
 pub(crate) use backoff::AdaptiveBackoff;
 pub(crate) use batch_capacity::{BatchCapacity, SMALL_BODY_BYTES_MAX};
@@ -47,3 +48,4 @@ pub(crate) use rate_limit_headers::RateLimitPolicy;
 pub(crate) use sign_in_limit::SignInLimit;
 pub(crate) use token_buckets::RemainingQuota;
 pub use trusted_proxies::TrustedProxies;
+pub(crate) use wrong_codes::{Guesser, WrongCodeLimit};

@@ -21,6 +21,8 @@ use crate::problem::{ErrorCode, Problem, ProblemExtension};
 /// lookup.
 pub(super) struct TokenBuckets<C: Clock<Instant = Nanos> = UptimeClock> {
     limiter: RateLimiter<HashedKey, BucketStore<C>, C, StateInformationMiddleware>,
+    full_at: Arc<ExpiryTable>,
+    refill_period: Duration,
     hasher: KeyHasher,
     policy: Arc<RateLimitPolicy>,
     refusal_detail: &'static str,
@@ -29,7 +31,7 @@ pub(super) struct TokenBuckets<C: Clock<Instant = Nanos> = UptimeClock> {
 
 /// The time at which each bucket is full again, counted from `started_at` like all times in governor.
 struct BucketStore<C> {
-    full_at: ExpiryTable,
+    full_at: Arc<ExpiryTable>,
     clock: C,
     started_at: Nanos,
 }
@@ -77,11 +79,20 @@ impl<C: Clock<Instant = Nanos> + Clone> TokenBuckets<C> {
         refusal_detail: &'static str,
         refusal_counter: Counter,
     ) -> TokenBuckets<C> {
+        let (full_at, refill_period) = (Arc::default(), rate.token_refill_period());
         let store =
-            BucketStore { full_at: ExpiryTable::default(), clock: clock.clone(), started_at: clock.now() };
+            BucketStore { full_at: Arc::clone(&full_at), clock: clock.clone(), started_at: clock.now() };
         let limiter = RateLimiter::new(rate.quota(), store, clock);
         let policy = Arc::new(RateLimitPolicy::new(name, rate));
-        TokenBuckets { limiter, hasher: KeyHasher::default(), policy, refusal_detail, refusal_counter }
+        TokenBuckets {
+            limiter,
+            full_at,
+            refill_period,
+            hasher: KeyHasher::default(),
+            policy,
+            refusal_detail,
+            refusal_counter,
+        }
     }
 
     pub(super) fn take_token(&self, key: &impl Hash) -> Result<RemainingQuota<'_>, Problem> {
@@ -92,6 +103,14 @@ impl<C: Clock<Instant = Nanos> + Clone> TokenBuckets<C> {
             }),
             Err(not_until) => Err(self.refusal_problem(not_until.wait_time_from(self.limiter.clock().now()))),
         }
+    }
+
+    /// Puts back a token that [`TokenBuckets::take_token`] took.
+    pub(super) fn return_token(&self, key: &impl Hash) {
+        let earlier =
+            |full_at: Option<Nanos>| full_at.unwrap_or_default().saturating_sub(self.refill_period.into());
+        self.full_at
+            .update(self.hasher.hash_key(key), self.limiter.clock().now(), |full_at| ((), earlier(full_at)));
     }
 
     fn refusal_problem(&self, wait: Duration) -> Problem {

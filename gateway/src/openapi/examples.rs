@@ -87,6 +87,11 @@ fn request_examples() -> Vec<(&'static str, Value)> {
         ("AccessDescription", json!({"mode": "queue", "max_active": 200, "admission_seconds": 120})),
         ("QueuePatch", json!({"max_active": 400})),
         ("AdmissionRequest", json!({"buyer_ids": ["alice", "bob"]})),
+        ("QuotaDescription", json!({"capacity": 400, "products": [PRODUCT_ID]})),
+        ("Cart", json!({"lines": [{"product_id": PRODUCT_ID, "quantity": 1}], "reference": "cart-77"})),
+        ("CodeSetDescription", json!({"skips_queue": true, "max_uses": 1})),
+        ("CodeList", json!({"codes": ["K7QM-2XWD-9HTB"]})),
+        ("CodeCheckRequest", json!({"access_code": "K7QM-2XWD-9HTB"})),
         ("WaitlistRequest", json!({"quantity": 1})),
         ("DrawEntryRequest", json!({"product_id": PRODUCT_ID, "quantity": 1})),
     ]
@@ -100,6 +105,7 @@ fn response_examples() -> Vec<(&'static str, Value)> {
         "max_per_buyer": 2, "max_per_buyer_in_group": null, "hold_seconds": 600, "opens_at": null,
         "closes_at": null, "payment": "provider", "lanes": 1, "metadata": {}, "buyer_can_edit": false,
         "require_charges": false, "waitlist": true, "offer_seconds": null, "revision": 1,
+        "article": null, "requires_code": false,
         "stream_url": format!("/v1/products/{PRODUCT_ID}/stock/stream?ticket=AAAAAaKyR9ib4CUloSxKGNaOSnFTYT70Ow"),
         "created_at": "2026-11-20T09:30:00.000Z",
     });
@@ -112,6 +118,7 @@ fn response_examples() -> Vec<(&'static str, Value)> {
         "id": RESERVATION_ID, "product_id": PRODUCT_ID, "buyer_id": "alice", "quantity": 1, "amount": 12900,
         "currency": "usd", "reference": "cart-77", "status": "held", "order_id": null, "payment": null,
         "metadata": {}, "charges": null, "created_at": CREATED_AT, "expires_at": "2026-11-27T18:10:02.711Z",
+        "lines": [{"product_id": PRODUCT_ID, "quantity": 1, "unit_amount": 12900}],
         "stream_url": format!("/v1/reservations/{RESERVATION_ID}/stream?ticket=AQAAAaKyR9i3tOudyFmVHHut6zdVDB9kSA"),
     });
     let order = json!({
@@ -119,6 +126,7 @@ fn response_examples() -> Vec<(&'static str, Value)> {
         "quantity": 1, "amount": 12900, "currency": "usd", "reference": "cart-77", "status": "confirmed",
         "payment_id": "pi_3QPk2mFx4cDDolQy0AIoTNE1", "capture": "captured", "captured_amount": 12900,
         "refunded_amount": 0, "returned_quantity": 0, "dispute": null, "metadata": {}, "charges": null,
+        "lines": [{"product_id": PRODUCT_ID, "sku": "SNK-42", "quantity": 1, "unit_amount": 12900, "returned_quantity": 0}],
         "created_at": "2026-11-27T18:01:15.204Z",
     });
     let event = json!({

@@ -53,9 +53,7 @@ pub(super) fn problem_schema() -> Object {
         ),
         (
             "reason",
-            string_schema(
-                "A name for the cause of some `invalid_request` errors, such as `no_payment_provider`.",
-            ),
+            string_schema("A name for the cause of some errors, such as `no_payment_provider` or `used_up`."),
         ),
         ("opens_at", schemas::time()),
         (
@@ -67,6 +65,8 @@ pub(super) fn problem_schema() -> Object {
         ("in_group", boolean()),
         ("available", count_schema("The number of units currently available.")),
         ("may_return", boolean()),
+        ("line", count_schema("The position of the cart's line that was refused, from 0.")),
+        ("product_id", string_schema("The product of that line.")),
         (
             "current_status",
             string_schema("The object's current status, which does not allow this operation."),

@@ -27,6 +27,8 @@ pub enum ErrorCode {
     ChallengeRequired,
     /// The product is sold through a waiting room or a draw, and the buyer has not been admitted.
     NotAdmitted,
+    /// The request needs its access code, which cannot be used.
+    AccessCodeRefused,
     /// The product's `opens_at` time is in the future.
     SaleNotStarted,
     /// The product was paused by an operator, or frozen because its stock counts are inconsistent.
@@ -66,7 +68,7 @@ pub enum ErrorCode {
 }
 
 impl ErrorCode {
-    pub const ALL: [ErrorCode; 30] = [
+    pub const ALL: [ErrorCode; 31] = [
         ErrorCode::RateLimited,
         ErrorCode::Overloaded,
         ErrorCode::InvalidRequest,
@@ -78,6 +80,7 @@ impl ErrorCode {
         ErrorCode::PreconditionFailed,
         ErrorCode::ChallengeRequired,
         ErrorCode::NotAdmitted,
+        ErrorCode::AccessCodeRefused,
         ErrorCode::SaleNotStarted,
         ErrorCode::SalePaused,
         ErrorCode::SaleEnded,
@@ -125,6 +128,7 @@ impl ErrorCode {
             ErrorCode::PreconditionFailed => "/problems/precondition_failed",
             ErrorCode::ChallengeRequired => "/problems/challenge_required",
             ErrorCode::NotAdmitted => "/problems/not_admitted",
+            ErrorCode::AccessCodeRefused => "/problems/access_code_refused",
             ErrorCode::SaleNotStarted => "/problems/sale_not_started",
             ErrorCode::SalePaused => "/problems/sale_paused",
             ErrorCode::SaleEnded => "/problems/sale_ended",
@@ -169,6 +173,7 @@ impl ErrorCode {
             ErrorCode::Forbidden
             | ErrorCode::ChallengeRequired
             | ErrorCode::NotAdmitted
+            | ErrorCode::AccessCodeRefused
             | ErrorCode::SaleNotStarted
             | ErrorCode::SalePaused
             | ErrorCode::LimitReached => StatusCode::FORBIDDEN,

@@ -97,6 +97,12 @@ impl ErrorCode {
                 "For a queue, join it and retry when the place's status is admitted. For a draw, enter it: a \
                  winner gets a reservation without requesting one.",
             ),
+            ErrorCode::AccessCodeRefused => explain(
+                "Access code refused",
+                "The access code cannot be used. The reason field is unknown, revoked, not_yet_valid, expired or \
+                 used_up.",
+                "Check the code. A use returns if its hold ends unpaid, so a used-up code may work again.",
+            ),
             ErrorCode::SaleNotStarted => explain(
                 "Sale not started",
                 "The opens_at time of the product or the draw is in the future.",

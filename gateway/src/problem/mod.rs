@@ -1,6 +1,7 @@
 //! Error responses in the problem details format (RFC 9457).
 
 mod access;
+mod carts_and_codes;
 mod code;
 mod explanation;
 pub(crate) mod help_page;

@@ -12,6 +12,7 @@ use engine::{
 };
 
 use super::access;
+use super::carts_and_codes;
 use super::code::ErrorCode;
 use super::response::{Problem, ProblemExtension};
 use crate::api_enum::ApiEnum;
@@ -79,6 +80,8 @@ impl From<Refusal> for Problem {
                 Problem::new(ErrorCode::ReservationExpired, "the reservation has expired")
             }
             Refusal::NotAdmitted(mode) => access::not_admitted_problem(mode),
+            Refusal::Code(problem) => carts_and_codes::code_problem(problem),
+            Refusal::Line(line) => Problem::from(line.refusal).for_line(line.index, line.product),
             Refusal::ListFull { limit } => access::list_full_problem(limit),
             // The request reached the wrong one of the shards that share the product's stock. The backend
             // resends it to the right shard, so clients should never see this refusal.
@@ -250,6 +253,30 @@ fn conflict_problem(state: ConflictingStatus) -> Problem {
             );
             return Problem::new(ErrorCode::Conflict, detail);
         }
+        ConflictingStatus::LanesWith(feature) => return carts_and_codes::lanes_conflict(feature),
+        ConflictingStatus::DrawWith(feature) => return carts_and_codes::draw_conflict(feature),
+        ConflictingStatus::HiddenWithWaitlist => {
+            let detail = "a product cannot have both `requires_code` and a `waitlist`, whose offers use no code; set \
+                 one of them to false";
+            return Problem::new(ErrorCode::Conflict, detail);
+        }
+        ConflictingStatus::CartsDisabled => {
+            let detail = "this group does not allow carts; set `carts` to true in its settings, or reserve one product";
+            return Problem::new(ErrorCode::Conflict, detail);
+        }
+        ConflictingStatus::MixedCart => {
+            let detail =
+                "all lines must have the same currency and `payment`; reserve this product separately";
+            return Problem::new(ErrorCode::Conflict, detail);
+        }
+        ConflictingStatus::LinesFixed => {
+            let detail = "the lines of a cart cannot be changed; cancel the reservation and create a new one";
+            return conflict_with_status(ReservationStatus::Held, detail);
+        }
+        ConflictingStatus::CodeInOtherSet(index) => {
+            let detail = format!("`codes[{index}]` is in another set of this group; leave it out");
+            return Problem::new(ErrorCode::Conflict, detail);
+        }
         ConflictingStatus::Address(problem) => return address_problem(problem),
         ConflictingStatus::SignIn(conflict) => return sign_in_problem(conflict),
         ConflictingStatus::Access(conflict) => return access::conflict_problem(conflict),
@@ -410,11 +437,11 @@ fn invalid_field_problem(field: InvalidField) -> Problem {
             "`metadata` would have too many keys or bytes after merging; delete keys by setting them to null",
         ),
         InvalidField::ReturnQuantity { returnable: 0 } => Problem::invalid_request(
-            "`quantity` cannot be returned: all units of this order are already back on sale",
+            "`quantity` cannot be returned: all units of this line are already back on sale",
         ),
         InvalidField::ReturnQuantity { returnable } => Problem::invalid_field(
             "quantity",
-            &format!("an integer from 1 to {returnable}, the units of this order that are not back on sale"),
+            &format!("an integer from 1 to {returnable}, the units of this line that are not back on sale"),
         ),
         InvalidField::ProviderCursors => {
             Problem::invalid_field("account", "one of at most 10000 provider accounts")
@@ -426,6 +453,34 @@ fn invalid_field_problem(field: InvalidField) -> Problem {
         // The cluster layout is stored in a compare-and-set (CAS) register, whose size is limited.
         InvalidField::CasRegister => Problem::invalid_field("nodes", "a cluster layout of at most 256 KiB"),
         InvalidField::SaleSettings => Problem::invalid_request("a setting of the group is out of range"),
+        InvalidField::Lines => Problem::invalid_field(
+            "lines",
+            "1 to 20 different products of the group, with at most 1000000 units in total",
+        ),
+        InvalidField::ReturnLine => Problem::invalid_field(
+            "product_id",
+            "the product of one of the order's `lines`; only an order with one line does not need it",
+        ),
+        InvalidField::ListedProduct(index) => Problem::invalid_request(format!(
+            "the product at position {index} of the list, counting from 0, does not exist; check its id, or create it first"
+        )),
+        InvalidField::Quota => Problem::invalid_request(format!(
+            "a group can have {} quotas, which list at most {} products in total; delete one first",
+            limits::QUOTAS_PER_GROUP,
+            limits::LISTED_PRODUCTS_PER_GROUP
+        )),
+        InvalidField::CodeSet => Problem::invalid_request(format!(
+            "a group can have {} sets of codes, which unlock at most {} products in total; delete one first",
+            limits::CODE_SETS_PER_GROUP,
+            limits::LISTED_PRODUCTS_PER_GROUP
+        )),
+        InvalidField::Codes => Problem::invalid_request(format!(
+            "this group's shard would have more than {} codes; delete the sets of past sales",
+            limits::CODES_PER_SHARD
+        )),
+        InvalidField::UnknownCode(index) => Problem::invalid_request(format!(
+            "`codes[{index}]` is not a code of this group; correct it or leave it out"
+        )),
         InvalidField::Access(field) => access::invalid_field_problem(field),
     }
 }

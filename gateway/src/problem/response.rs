@@ -8,7 +8,7 @@ use axum::body::Body;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use engine::{ReservationId, UnixMillis};
+use engine::{ProductId, ReservationId, UnixMillis};
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
 use super::code::ErrorCode;
@@ -24,6 +24,8 @@ pub(crate) struct Problem {
     detail: Cow<'static, str>,
     extension: ProblemExtension,
     retry_after_secs: Option<u64>,
+    /// The position and product of the cart's line that was refused.
+    line: Option<Box<(u8, ProductId)>>,
 }
 
 /// Selects the fields to serialize when a problem is one of the results in a batch response.
@@ -91,7 +93,7 @@ pub(crate) enum ProblemExtension {
     /// The name of an exceeded limit that has no `RateLimit` headers, such as the connection limit.
     NamedLimit(&'static str),
     Challenge(BotChallenge),
-    /// A name for the cause of an `invalid_request`, and the columns of a file that must be mapped.
+    /// A name for the cause of an error, and the columns of a file that must be mapped.
     Reason(Box<(String, Vec<ImportColumn>)>),
 }
 
@@ -104,6 +106,7 @@ impl Problem {
             detail: detail.into(),
             extension: ProblemExtension::None,
             retry_after_secs: None,
+            line: None,
         }
     }
 
@@ -143,6 +146,11 @@ impl Problem {
         self
     }
 
+    pub(super) fn for_line(self, index: u8, product: ProductId) -> Problem {
+        let detail = format!("`lines[{index}]` ({product}): {}", self.detail).into();
+        Problem { detail, line: Some(Box::new((index, product))), ..self }
+    }
+
     pub(crate) fn with_retry_after(mut self, seconds: u64) -> Problem {
         self.retry_after_secs = Some(seconds);
         self
@@ -159,6 +167,14 @@ impl Problem {
 
     pub(crate) fn code(&self) -> ErrorCode {
         self.code
+    }
+
+    pub(crate) fn detail(&self) -> &str {
+        &self.detail
+    }
+
+    pub(crate) fn has_reason(&self, name: &str) -> bool {
+        matches!(&self.extension, ProblemExtension::Reason(reason) if reason.0 == name)
     }
 
     pub(crate) fn has_current_status(&self) -> bool {
@@ -181,8 +197,8 @@ impl Problem {
     }
 
     fn sold_out_key(&self) -> Option<SoldOutKey> {
-        // `retry_after_secs` is sent as a header and does not affect the body.
-        let &Problem { code, status, ref detail, ref extension, retry_after_secs: _ } = self;
+        // `retry_after_secs` is sent as a header and does not affect the body. A line's `detail` is never borrowed.
+        let &Problem { code, status, ref detail, ref extension, retry_after_secs: _, line: _ } = self;
         match (detail, extension) {
             (&Cow::Borrowed(detail), &ProblemExtension::SoldOut { available, may_become_available }) => {
                 Some(SoldOutKey { code, status, detail, available, may_become_available })
@@ -253,6 +269,10 @@ impl Serialize for Problem {
         map.serialize_entry("detail", &self.detail)?;
         map.serialize_entry("code", self.code.as_str())?;
         self.extension.serialize_members(&mut map)?;
+        if let Some((index, product)) = self.line.as_deref() {
+            map.serialize_entry("line", index)?;
+            map.serialize_entry("product_id", &**product)?;
+        }
         map.end()
     }
 }

@@ -10,12 +10,11 @@ use engine::{BuyerId, Command, GroupId, ProductFilter, ProductId, Query, ShardRe
 use utoipa::openapi::Response as OpenApiResponse;
 
 use super::access_entries;
-use super::product_groups::{explain_group_not_found, reject_preconditions};
+use super::product_groups::{explain_group_not_found, submit_group_command};
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
 use crate::body::{AccessModeBody, AdmissionBody, QueuePatchBody};
 use crate::context::HandlerContext;
-use crate::idempotency::IdempotencyKey;
 use crate::identity::Role;
 use crate::openapi::{AuthRequirement, delete, get, patch, post, put};
 use crate::path_id::{PathId, PathIds};
@@ -160,15 +159,8 @@ async fn submit_access_command(
     action: &str,
     command: AccessCommand,
 ) -> Result<Response, Problem> {
-    reject_preconditions(&request.headers)?;
-    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
-    let shard = context.shard_of(&ProductId::from(group));
-    let key = IdempotencyKey::scoped_from_optional_header(
-        &request.headers,
-        Role::Admin.idempotency_namespace(),
-        format_args!("{action} {group}"),
-    )?;
-    let result = context.submit(shard, Command::Access(Box::new(command)), key, request.deadline).await;
+    let result =
+        submit_group_command(context, group, request, action, Command::Access(Box::new(command))).await;
     let is_replayed = result.as_ref().is_ok_and(|output| output.replayed);
     Ok(responses::with_replayed_header(
         access_mode_response(context, result.map(|output| output.response))?,

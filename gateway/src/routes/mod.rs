@@ -1,11 +1,13 @@
 //! The API's routes. Each module's `declare_routes` function states a route's method, path, description and
 //! handler together, so the router and the OpenAPI document cannot disagree.
 
+mod access_codes;
 mod access_entries;
 mod access_mode;
 mod access_polls;
 mod assets;
 mod buyers;
+mod carts;
 mod cluster;
 mod compaction;
 mod docs;
@@ -25,6 +27,7 @@ mod products;
 mod purchases;
 mod queue;
 mod queue_status;
+mod quotas;
 mod requester;
 mod reservation_and_order_lists;
 mod reservation_batch;
@@ -54,7 +57,8 @@ pub(crate) use webhooks::{CONCURRENT_WEBHOOKS_MAX, PROVIDER_WEBHOOK_PATH};
 use crate::context::HandlerContext;
 
 /// The paths that accept requests to reserve or purchase units.
-pub(crate) const RESERVE_AND_PURCHASE_PATHS: [&str; 3] = [
+pub(crate) const RESERVE_AND_PURCHASE_PATHS: [&str; 4] = [
+    carts::CART_PATH,
     reservations::CREATE_RESERVATION_PATH,
     purchases::CREATE_PURCHASE_PATH,
     reservation_batch::BATCH_RESERVATION_PATH,
@@ -75,6 +79,7 @@ pub(crate) fn router(context: &HandlerContext, route_set: RouteSet) -> Router {
     reservation_and_order_lists::declare_routes(&mut table);
     product_groups::declare_routes(&mut table);
     sale_settings::declare_routes(&mut table);
+    quotas::declare_routes(&mut table);
     product_imports::declare_routes(&mut table);
 
     table.start_section(
@@ -83,6 +88,7 @@ pub(crate) fn router(context: &HandlerContext, route_set: RouteSet) -> Router {
          `paying` to `paid`, or ends as `expired` or `cancelled`.",
     );
     reservations::declare_routes(&mut table);
+    carts::declare_routes(&mut table);
     reservation_batch::declare_routes(&mut table);
     reservation_edits::declare_routes(&mut table);
     purchases::declare_routes(&mut table);
@@ -98,6 +104,7 @@ pub(crate) fn router(context: &HandlerContext, route_set: RouteSet) -> Router {
     waitlist::declare_routes(&mut table);
     draw_entries::declare_routes(&mut table);
     draw::declare_routes(&mut table);
+    access_codes::declare_routes(&mut table);
 
     table.start_section(
         "Sale page",

@@ -5,7 +5,7 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use engine::command::{Refund, ReturnUnits};
 use engine::view::{OrderStatus, OrderView};
-use engine::{Command, OrderId, Query, RefundId, ShardResponse};
+use engine::{Command, OmittedIfDefault, OrderId, Query, RefundId, ShardResponse};
 
 use super::reservation_and_order_lists;
 use super::route_table::{RouteCategory, RouteTable};
@@ -150,13 +150,18 @@ async fn create_return(
     PathId(order): PathId<OrderId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let quantity = request.parse_body::<ReturnBody>().await?.validate()?;
+    let (quantity, product) = request.parse_body::<ReturnBody>().await?.validate()?;
     let key = IdempotencyKey::from_required_header(&request.headers)?;
     let operator = context.authenticator.authorize_role(&request.headers, Role::Admin)?;
     let shard = context.check_shard_exists(order.shard())?;
     let scoped_key =
         key.into_scoped(operator.role.idempotency_namespace(), format!("POST /v1/orders/{order}/returns"));
-    let command = Command::ReturnUnits(ReturnUnits { id: ids::new_return_id(shard), order, quantity });
+    let command = Command::ReturnUnits(ReturnUnits {
+        id: ids::new_return_id(shard),
+        order,
+        product: OmittedIfDefault(product),
+        quantity,
+    });
     let output = context.submit_for_order(shard, command, Some(scoped_key), request.deadline).await?;
     let ShardResponse::Return(returned) = output.response else {
         return Err(Problem::unexpected_response(&output.response));

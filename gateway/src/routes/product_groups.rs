@@ -11,7 +11,7 @@ use engine::{Command, GroupId, ProductId, ShardResponse};
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
 use crate::body::ScheduleBody;
-use crate::context::HandlerContext;
+use crate::context::{CommandOutput, HandlerContext};
 use crate::etag_precondition::Precondition;
 use crate::idempotency::IdempotencyKey;
 use crate::identity::Role;
@@ -121,6 +121,24 @@ pub(super) fn explain_group_not_found(problem: Problem) -> Problem {
         ),
         _ => problem,
     }
+}
+
+/// Submits an admin's command for a group, with the request's idempotency key if it has one.
+pub(super) async fn submit_group_command(
+    context: &HandlerContext,
+    group: &GroupId,
+    request: ApiRequest,
+    action: &str,
+    command: Command,
+) -> Result<CommandOutput, Problem> {
+    reject_preconditions(&request.headers)?;
+    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
+    let key = IdempotencyKey::scoped_from_optional_header(
+        &request.headers,
+        Role::Admin.idempotency_namespace(),
+        format_args!("{action} {group}"),
+    )?;
+    context.submit(context.shard_of(&ProductId::from(group)), command, key, request.deadline).await
 }
 
 fn explain_group_change_error(problem: Problem) -> Problem {

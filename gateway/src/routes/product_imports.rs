@@ -48,7 +48,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
 
 impl ResponseObject for ImportPreview {}
 
-fn query_parameters() -> [Parameter; 12] {
+fn query_parameters() -> [Parameter; 13] {
     let text = || Object::with_type(Type::String);
     let one_of = |values: &[&str]| ObjectBuilder::from(text()).enum_values(Some(values.to_vec())).build();
     [
@@ -75,6 +75,7 @@ fn query_parameters() -> [Parameter; 12] {
         ("sheet", text(), "The worksheet to read, if several have products."),
         ("map", text(), "Columns to read as fields, such as `Unit cost=price`, one per line."),
         ("ignore", text(), "The headers of columns not to read, one per line."),
+        ("group", text(), "The group for all products of the file. Each keeps its `article`."),
         ("location", text(), "The locations whose stock is sold, one per line, if the file has several."),
     ]
     .map(|(name, schema, description)| parameters::optional_query_parameter(name, schema, description))
@@ -94,6 +95,7 @@ fn parse_options(request: &ApiRequest) -> Result<ImportOptions, Problem> {
         "map",
         "ignore",
         "location",
+        "group",
     ])?;
     // An HTML form also sends the fields that were left blank. Treat them as omitted.
     let text = |name| query.get(name).filter(|value| !value.trim().is_empty()).map(str::to_owned);
@@ -115,6 +117,7 @@ fn parse_options(request: &ApiRequest) -> Result<ImportOptions, Problem> {
         mapped_columns: lines("map"),
         ignored_columns: lines("ignore"),
         locations: lines("location"),
+        group: text("group"),
     })
 }
 

@@ -5,7 +5,8 @@ use std::time::Instant;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
-use engine::{ProductFilter, ProductId, Sku, Stock};
+use engine::view::ProductView;
+use engine::{ProductFilter, ProductId, Sku};
 
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
@@ -16,7 +17,7 @@ use crate::path_id::PathId;
 use crate::problem::Problem;
 use crate::responses::{self, json_response};
 use crate::schemas;
-use crate::view::ProductJson;
+use crate::view::{ProductJson, StockJson};
 
 /// The `ETag` response header and its description.
 pub(super) const ETAG_HEADER_DOC: (&str, &str) =
@@ -49,10 +50,10 @@ async fn list_products(
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     let query = request.parse_query(&["limit", "after", "sku", "group", "consistent"])?;
-    let (limit, after) = (query.limit()?, query.after_cursor::<ProductId>()?);
+    let (limit, mut after) = (query.limit()?, query.after_cursor::<ProductId>()?);
     let filter = ProductFilter { sku: query.parse_param("sku", Sku::EXPECTED)?, group: query.group()? };
     let consistent = query.wants_consistent_read()?;
-    context.authenticator.authorize_catalog_read(&request.headers)?;
+    let sees_hidden = context.authenticator.authorize_catalog_read(&request.headers)?;
     if consistent {
         context
             .catch_up_product_group(
@@ -63,7 +64,15 @@ async fn list_products(
             .await?;
     }
     // Fetch one extra product to learn whether there is another page.
-    let mut products = context.backend.shard_client.cached_products(&filter, after.as_ref(), limit + 1);
+    let mut products = Vec::new();
+    loop {
+        let page = context.backend.shard_client.cached_products(&filter, after.as_ref(), limit + 1);
+        after = page.get(limit).map(|last| last.id.clone());
+        products.extend(page.into_iter().filter(|product| check_visible(product, sees_hidden).is_ok()));
+        if products.len() > limit || after.is_none() {
+            break;
+        }
+    }
     let has_more = products.len() > limit;
     products.truncate(limit);
     for product in &products {
@@ -85,8 +94,9 @@ async fn get_product(
     PathId(id): PathId<ProductId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
-    context.authenticator.authorize_catalog_read(&request.headers)?;
+    let sees_hidden = context.authenticator.authorize_catalog_read(&request.headers)?;
     let product = context.read_product(&id, request.deadline).await?;
+    check_visible(&product, sees_hidden)?;
     Ok(responses::product_response(StatusCode::OK, &product, &context.stream_url_signer()))
 }
 
@@ -107,10 +117,16 @@ pub(super) async fn check_product_exists(
 pub(super) async fn read_stock(
     context: &HandlerContext,
     id: &ProductId,
+    sees_hidden: bool,
     deadline: Instant,
-) -> Result<Stock, Problem> {
+) -> Result<StockJson, Problem> {
+    let stock = |product: &ProductView| check_visible(product, sees_hidden).map(|()| product.into());
     match context.backend.shard_client.cached_product(id) {
-        Some(product) => Ok(product.stock),
-        None => Ok(context.read_product(id, deadline).await?.stock),
+        Some(product) => stock(&product),
+        None => stock(&context.read_product(id, deadline).await?),
     }
+}
+
+fn check_visible(product: &ProductView, sees_hidden: bool) -> Result<(), Problem> {
+    if sees_hidden || !*product.details.requires_code { Ok(()) } else { Err(Problem::not_found()) }
 }

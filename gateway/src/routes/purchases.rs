@@ -81,7 +81,7 @@ async fn submit_purchase(
         .await?;
     let attempt =
         ReservationAttempt { shard: admission.shard, product, buyer, fields: reservation_fields, kind };
-    submit_attempt(context, attempt, key, request.deadline).await
+    submit_attempt(context, attempt, key, request.client_ip, request.deadline).await
 }
 
 /// Decides whether the purchase starts a payment. The card is ignored if the product needs no payment or no

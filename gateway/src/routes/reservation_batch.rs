@@ -175,7 +175,7 @@ struct ValidAttempt<'a> {
     suspicion_level: u32,
 }
 
-/// The attempts that go to one shard and need no anti-bot challenge.
+/// The attempts that go to one shard and have neither an anti-bot challenge nor an access code.
 struct ShardAttempts<'c> {
     commands: Vec<(Command, ScopedIdempotencyKey)>,
     /// For each command, the position of its attempt in the request and its permit to use the shard.
@@ -209,7 +209,11 @@ impl BatchRunner<'_> {
                 continue;
             }
             let admitted = self.admit(attempt).and_then(|valid| {
-                if self.context.challenge_enforcer.is_required(&valid.attempt.product, valid.suspicion_level)
+                if valid.attempt.fields.access_code.is_some()
+                    || self
+                        .context
+                        .challenge_enforcer
+                        .is_required(&valid.attempt.product, valid.suspicion_level)
                 {
                     challenged_attempts.push((index, valid));
                     return Ok(());
@@ -287,7 +291,7 @@ impl BatchRunner<'_> {
             .challenge_enforcer
             .enforce(shard_client, &challenge_solution.as_deref(), scope, suspicion_level)
             .await?;
-        submit_attempt(self.context, attempt, key, self.deadline).await
+        submit_attempt(self.context, attempt, key, self.client_ip, self.deadline).await
     }
 
     async fn submit_all(&self, shard: ShardId, attempts: ShardAttempts<'_>) -> IndexedOutputs {

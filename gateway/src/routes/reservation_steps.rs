@@ -18,7 +18,7 @@ use utoipa::openapi::path::Parameter;
 use crate::body::ReservationFields;
 use crate::context::{CommandOutput, HandlerContext};
 use crate::idempotency::IdempotencyKey;
-use crate::limits::{RemainingQuota, ShardPermit};
+use crate::limits::{Guesser, RemainingQuota, ShardPermit};
 use crate::openapi::{ApiOperation, AuthRequirement, REPLAYED_HEADER_DOC, parameters, post};
 use crate::problem::{ErrorCode, Problem};
 use crate::stream_ticket::ResponseAudience;
@@ -29,6 +29,7 @@ pub(super) const SUCCESS_HEADER_DOCS: &[(&str, &str)] =
 pub(super) const ATTEMPT_ERROR_CODES: &[ErrorCode] = &[
     ErrorCode::ChallengeRequired,
     ErrorCode::NotAdmitted,
+    ErrorCode::AccessCodeRefused,
     ErrorCode::SaleNotStarted,
     ErrorCode::SalePaused,
     ErrorCode::SaleEnded,
@@ -136,6 +137,26 @@ impl AttemptKind {
 /// Submits an attempt to its shard and waits for the result until `deadline`.
 pub(super) fn submit_attempt(
     context: &HandlerContext,
+    mut attempt: ReservationAttempt,
+    key: IdempotencyKey,
+    client_ip: Option<IpAddr>,
+    deadline: Instant,
+) -> impl Future<Output = Result<CommandOutput, Problem>> {
+    let Some(code) = attempt.fields.access_code.take() else {
+        return Either::Left(submit_to_shard(context, attempt, key, deadline));
+    };
+    // Boxed so that it does not enlarge the future of an attempt without a code.
+    Either::Right(Box::pin(async move {
+        attempt.fields.extras.get_or_insert_default().code =
+            Some(context.code_hasher(&attempt.product)?(&code));
+        let buyer = attempt.buyer.clone();
+        let submission = async move { submit_to_shard(context, attempt, key, deadline).await };
+        context.guess_code(Guesser { buyer: Some(&buyer), client_ip }, submission).await
+    }))
+}
+
+fn submit_to_shard(
+    context: &HandlerContext,
     attempt: ReservationAttempt,
     key: IdempotencyKey,
     deadline: Instant,
@@ -150,16 +171,19 @@ pub(super) fn submit_attempt(
 }
 
 /// Builds an attempt's command and takes the shard's concurrency permit, which the caller must hold until the
-/// result arrives.
+/// result arrives. An attempt with an `access_code` must go through [`submit_attempt`].
 pub(super) fn prepare_attempt(
     context: &HandlerContext,
     attempt: ReservationAttempt,
     key: IdempotencyKey,
 ) -> Result<(Command, ScopedIdempotencyKey, ShardPermit<'_>), Problem> {
     let ReservationAttempt { shard, product, buyer, fields, kind } = attempt;
-    let ReservationFields { quantity, reference, metadata } = fields;
-    let scoped_key =
-        key.into_scoped(&buyer, ["POST /v1/products/", &product, "/", kind.path_segment()].concat());
+    let ReservationFields { quantity, reference, metadata, extras, .. } = fields;
+    let route = match extras.as_ref().and_then(|extras| extras.more_lines.as_ref()) {
+        None => ["POST /v1/products/", &product, "/", kind.path_segment()],
+        Some(_) => ["POST /v1/groups/", product.group(), "/", kind.path_segment()],
+    };
+    let scoped_key = key.into_scoped(&buyer, route.concat());
     let permit =
         context.limiter.acquire_shard_permit(shard, || context.backend.shard_client.queue_delay(shard))?;
     let (reservation, order) = ids::new_reservation_and_order_ids(shard);
@@ -172,6 +196,7 @@ pub(super) fn prepare_attempt(
         quantity,
         metadata: OmittedIfDefault(metadata),
         reference,
+        extras: OmittedIfDefault(extras),
         order_immediately,
     };
     let command = match kind {

@@ -129,7 +129,7 @@ async fn submit_reservation(
         fields: reservation_fields,
         kind: AttemptKind::Hold,
     };
-    submit_attempt(context, attempt, idempotency_key, request.deadline).await
+    submit_attempt(context, attempt, idempotency_key, request.client_ip, request.deadline).await
 }
 
 /// Returns a reservation, read linearizably.

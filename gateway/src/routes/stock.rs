@@ -56,9 +56,9 @@ async fn get_stock(
     PathId(id): PathId<ProductId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
-    context.authenticator.authorize_catalog_read(&request.headers)?;
-    let stock = products::read_stock(&context, &id, request.deadline).await?;
-    Ok(json_response(StatusCode::OK, &StockJson::from(stock)))
+    let sees_hidden = context.authenticator.authorize_catalog_read(&request.headers)?;
+    let stock = products::read_stock(&context, &id, sees_hidden, request.deadline).await?;
+    Ok(json_response(StatusCode::OK, &stock))
 }
 
 /// Adds units to the stock, removes units from it, or sets it to a given number.

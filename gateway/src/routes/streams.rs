@@ -25,14 +25,13 @@ pub(super) async fn stream_stock(
     let subject = StreamTicketSubject::Stock(&id);
     let ticket_audience =
         verify_tickets(&context, presented_tickets(&request)?, context.shard_of(&id), subject).await?;
-    if ticket_audience.is_none() {
-        context.authenticator.authorize_catalog_read(&request.headers)?;
-    }
-    let stock = products::read_stock(&context, &id, request.deadline).await?;
+    let sees_hidden =
+        ticket_audience.is_some() || context.authenticator.authorize_catalog_read(&request.headers)?;
+    let stock = products::read_stock(&context, &id, sees_hidden, request.deadline).await?;
     let shard_client = &*context.backend.shard_client;
     // Read the cached stock while subscribing, so that a change since `read_stock` is not lost.
     let mut event_source = context.streams.subscribe_stock(id.clone(), || {
-        shard_client.cached_product(&id).map_or(stock, |product| product.stock)
+        shard_client.cached_product(&id).map_or(stock, |product| (&*product).into())
     })?;
     let resume_ticket = ticket_audience
         .and_then(|audience| context.stream_ticket_keys.issue_resume_ticket(subject, audience));

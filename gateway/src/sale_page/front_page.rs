@@ -43,7 +43,7 @@ impl HandlerContext {
         sales.sort_by(|a, b| a.group.cmp(&b.group));
         let sales = sales
             .iter()
-            .filter_map(|sale| ListedSaleJson::new(sale, &self.products_on_page(&sale.group).ok()?));
+            .filter_map(|sale| ListedSaleJson::new(sale, &self.products_on_page(&sale.group).ok()?.0));
         let config = self.sale_page.config()?;
         let (language, messages) = config.messages(None);
         to_json_bytes(&FrontPageJson { shop: &config.profile, language, messages, sales: sales.collect() })

@@ -58,6 +58,8 @@ pub(crate) struct SalePageData {
     poll_after_secs: u64,
     /// The id and revision of each product in `catalog_json`.
     product_revisions: Vec<(ProductId, u64)>,
+    /// Whether any product is not archived. Hidden ones count, because the page asks for their code.
+    has_products: bool,
     read_at: tokio::time::Instant,
 }
 
@@ -139,7 +141,7 @@ impl HandlerContext {
         // A group whose products are all archived has no page. Its empty data is still cached, because
         // browsers that already show the page keep polling.
         let page_data = self.get_or_refresh_page_data(group, deadline).await?;
-        if page_data.product_revisions.is_empty() { Err(no_sale_page_problem()) } else { Ok(page_data) }
+        if page_data.has_products { Ok(page_data) } else { Err(no_sale_page_problem()) }
     }
 
     async fn get_or_refresh_page_data(
@@ -168,10 +170,10 @@ impl HandlerContext {
     fn build_page_data(
         &self,
         group: &GroupId,
-        PublicGroupStatus { access, sale, .. }: &PublicGroupStatus,
+        PublicGroupStatus { access, sale, has_codes, .. }: &PublicGroupStatus,
         previous_data: Option<&SalePageData>,
     ) -> Result<SalePageData, Problem> {
-        let products = self.products_on_page(group)?;
+        let (products, has_hidden_products) = self.products_on_page(group)?;
         let product_revisions: Vec<_> =
             products.iter().map(|product| (product.id.clone(), product.revision)).collect();
         // Reuse the serialized catalog if nothing in it has changed. Descriptions can be long, and they rarely
@@ -201,20 +203,23 @@ impl HandlerContext {
         let poll_after_secs =
             pace::poll_after_secs(access, &products, self.sale_page.crowd.page_count(now), now);
         let unsold_units = if access.queue.is_some() { self.unsold_units(group) } else { 0 };
-        let stock = SalePageStockJson::new((access, unsold_units), sale.revision, &products, poll_after_secs);
+        let mut stock =
+            SalePageStockJson::new((access, unsold_units), sale.revision, &products, poll_after_secs);
+        stock.has_codes = has_codes.then_some(true);
         Ok(SalePageData {
             poll_after_secs,
             page,
             sale_revision: sale.revision,
             catalog_json: catalog.map_err(|_| Problem::internal())?,
             stock_json: to_json_bytes(&stock).map_err(|_| Problem::internal())?,
+            has_products: has_hidden_products || !products.is_empty(),
             product_revisions,
             read_at: tokio::time::Instant::now(),
         })
     }
 
-    /// Returns the products of a group that is known to exist.
-    fn products_on_page(&self, group: &GroupId) -> Result<Vec<Arc<ProductView>>, Problem> {
+    /// Returns the public products of a group that is known to exist, and whether it has hidden ones.
+    fn products_on_page(&self, group: &GroupId) -> Result<(Vec<Arc<ProductView>>, bool), Problem> {
         let filter = ProductFilter { sku: None, group: Some(group.clone()) };
         let mut products = self.backend.shard_client.cached_products(&filter, None, PRODUCTS_READ_MAX);
         // The group exists on its shard's leader, so an empty result means that this node's product cache is
@@ -223,7 +228,8 @@ impl HandlerContext {
             return Err(SubmitError::Unavailable.into());
         }
         products.retain(|product| product.status != ProductStatus::Archived);
+        let hidden_count = products.extract_if(.., |product| *product.details.requires_code).count();
         products.truncate(PAGE_PRODUCTS_MAX);
-        Ok(products)
+        Ok((products, hidden_count > 0))
     }
 }

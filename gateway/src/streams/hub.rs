@@ -2,7 +2,7 @@
 //! their updates.
 
 use bytes::Bytes;
-use engine::{GroupId, ProductId, ReservationId, Stock};
+use engine::{GroupId, ProductId, ReservationId};
 use tokio::sync::{Mutex, Notify};
 
 use super::channels::{ChannelsClosed, WatchMap};
@@ -12,6 +12,7 @@ use super::stream_limit::{StreamSlot, StreamSlots};
 use crate::backend_api::SubmitError;
 use crate::limits::{AdaptiveBackoff, ClientPermit};
 use crate::problem::{ErrorCode, Problem};
+use crate::view::StockJson;
 
 pub(crate) struct StreamHub {
     pub(super) stock_channels: WatchMap<ProductId, EncodedStockEvent>,
@@ -61,7 +62,7 @@ impl StreamHub {
     pub(crate) fn subscribe_stock(
         &self,
         product: ProductId,
-        current_stock: impl FnOnce() -> Stock,
+        current_stock: impl FnOnce() -> StockJson,
     ) -> Result<StockEventSource, Problem> {
         Ok(StockEventSource(
             self.stock_channels.subscribe(product, || EncodedStockEvent::new(current_stock()))?,

@@ -53,6 +53,6 @@ fn publish(context: &HandlerContext, changes: &StateChanges) {
     if products_changed {
         let shard_client = &*context.backend.shard_client;
         stock_channels
-            .publish(|id, previous| previous.encode_if_newer(shard_client.cached_product(id)?.stock));
+            .publish(|id, previous| previous.encode_if_newer((&*shard_client.cached_product(id)?).into()));
     }
 }

@@ -1,7 +1,7 @@
 //! Source of server-sent events for a product's stock. Each event is encoded once for all subscribers.
 
 use bytes::Bytes;
-use engine::{ProductId, Stock};
+use engine::ProductId;
 
 use super::channels::Subscription;
 use super::metrics::StreamKind;
@@ -16,15 +16,15 @@ pub(crate) struct EncodedStockEvent {
 }
 
 impl EncodedStockEvent {
-    pub(super) fn new(stock: Stock) -> EncodedStockEvent {
+    pub(super) fn new(stock: StockJson) -> EncodedStockEvent {
         EncodedStockEvent {
             stock_version: stock.version,
-            event: encode_event(StreamKind::Stock.as_str(), &StockJson::from(stock)),
+            event: encode_event(StreamKind::Stock.as_str(), &stock),
         }
     }
 
     /// Encodes `stock` if it is newer than this event.
-    pub(super) fn encode_if_newer(&self, stock: Stock) -> Option<EncodedStockEvent> {
+    pub(super) fn encode_if_newer(&self, stock: StockJson) -> Option<EncodedStockEvent> {
         (stock.version > self.stock_version).then(|| EncodedStockEvent::new(stock))
     }
 }

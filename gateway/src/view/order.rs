@@ -1,5 +1,6 @@
 //! The JSON representations of orders and of their refunds, returns and disputes.
 
+use engine::cart::Line;
 use engine::view::{CaptureStatus, Dispute, OrderStatus, OrderView, RefundStatus, RefundView, ReturnView};
 use engine::{Currency, OrderId, RefundId, ReservationId, ReturnId};
 use serde::Serialize;
@@ -18,6 +19,7 @@ pub(crate) struct OrderJson<'a> {
     id: SerializeAsString<'a, OrderId>,
     #[schema(schema_with = schemas::uuid)]
     reservation_id: SerializeAsString<'a, ReservationId>,
+    /// The product of the first line. `quantity`, `sku` and `returned_quantity` describe that line too.
     product_id: &'a str,
     buyer_id: &'a str,
     quantity: u32,
@@ -52,6 +54,29 @@ pub(crate) struct OrderJson<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(schema_with = schemas::time)]
     withdrawal_requested_at: Option<Timestamp>,
+    /// The products to deliver. Only an order from a cart has several.
+    lines: Vec<OrderLineJson>,
+}
+
+/// The units of one product in an order.
+#[derive(Serialize, ToSchema)]
+#[schema(as = OrderLine)]
+struct OrderLineJson {
+    product_id: String,
+    #[schema(required)]
+    sku: Option<String>,
+    quantity: u32,
+    /// The price of one unit when it was reserved, in the smallest currency unit.
+    unit_amount: u64,
+    /// The units that are back on sale.
+    returned_quantity: u32,
+}
+
+impl From<Line> for OrderLineJson {
+    fn from(Line { product, sku, quantity, unit_amount, returned_units }: Line) -> OrderLineJson {
+        let (product_id, sku) = (product.to_string(), sku.map(|sku| sku.to_string()));
+        OrderLineJson { product_id, sku, quantity, unit_amount, returned_quantity: returned_units }
+    }
 }
 
 impl<'a> From<&'a OrderView> for OrderJson<'a> {
@@ -78,6 +103,7 @@ impl<'a> From<&'a OrderView> for OrderJson<'a> {
                 .then(|| order.price.amount.saturating_sub(*order.uncaptured_amount)),
             dispute: order.dispute.as_deref().map(|dispute| DisputeJson::new(dispute, order)),
             withdrawal_requested_at: order.withdrawal_requested_at.map(Timestamp),
+            lines: order.lines().into_iter().map(Into::into).collect(),
         }
     }
 }
@@ -131,7 +157,7 @@ pub(crate) struct ReturnJson<'a> {
     product_id: &'a str,
     /// The units in this return.
     quantity: u32,
-    /// The order's `returned_quantity` after this return.
+    /// The `returned_quantity` of the order's line after this return.
     returned_quantity: u32,
     #[schema(schema_with = schemas::time)]
     created_at: Timestamp,
@@ -139,12 +165,13 @@ pub(crate) struct ReturnJson<'a> {
 
 impl<'a> From<&'a ReturnView> for ReturnJson<'a> {
     fn from(unit_return: &'a ReturnView) -> ReturnJson<'a> {
+        let line = unit_return.order.lines().into_iter().find(|line| line.product == *unit_return.product());
         ReturnJson {
             id: SerializeAsString(&unit_return.id),
             order_id: SerializeAsString(&unit_return.order.id),
-            product_id: &unit_return.order.product,
+            product_id: unit_return.product(),
             quantity: unit_return.quantity,
-            returned_quantity: *unit_return.order.returned_units,
+            returned_quantity: line.map_or(0, |line| line.returned_units),
             created_at: Timestamp(unit_return.created_at),
         }
     }

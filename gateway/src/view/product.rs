@@ -55,6 +55,10 @@ pub(crate) struct ProductJson<'a> {
     /// The duration of the hold that a waitlisted buyer gets when units become free. Null means
     /// `hold_seconds`.
     offer_seconds: Option<u64>,
+    /// The title under which the sale page shows the product with its other variants.
+    article: Option<&'a str>,
+    /// Whether the product is hidden from buyers without an access code.
+    requires_code: bool,
 }
 
 /// The result of a change to all products of a product group.
@@ -100,7 +104,7 @@ impl<'a> ProductJson<'a> {
             payment: terms.payment_mode.api_name(),
             lanes: terms.lane_count,
             status: product.status.api_name(),
-            current_stock: product.stock.into(),
+            current_stock: product.into(),
             stream_url: signer.stock_url(product),
             revision: product.revision,
             created_at: Timestamp(product.created_at),
@@ -112,6 +116,8 @@ impl<'a> ProductJson<'a> {
             require_charges: product.details.require_charges,
             waitlist: product.details.has_waitlist,
             offer_seconds: product.details.offer_duration.map(|offer| offer.0 / 1_000),
+            article: product.details.article.as_deref(),
+            requires_code: *product.details.requires_code,
         }
     }
 }
@@ -123,7 +129,7 @@ pub(super) fn optional_opens_at(time: UnixMillis) -> Option<Timestamp> {
 }
 
 /// A product's stock levels. `available + held + sold` always equals `total`.
-#[derive(Serialize, ToSchema)]
+#[derive(Clone, Copy, Serialize, ToSchema)]
 #[schema(as = Stock)]
 pub(crate) struct StockJson {
     total: u64,
@@ -131,13 +137,24 @@ pub(crate) struct StockJson {
     held: u64,
     sold: u64,
     /// A counter that increases with every change to the product.
-    version: u64,
+    pub(crate) version: u64,
+    /// Present if the product is in a quota: the available units for which all its quotas have room. The result of
+    /// a stock adjustment omits it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    buyable: Option<u64>,
+}
+
+impl From<&ProductView> for StockJson {
+    fn from(product: &ProductView) -> StockJson {
+        StockJson { buyable: product.quota_room.map(|_| product.room().available), ..product.stock.into() }
+    }
 }
 
 impl From<Stock> for StockJson {
     fn from(stock: Stock) -> StockJson {
         let Stock { total, available, held, sold, version } = stock;
-        StockJson { total, available, held, sold, version }
+        StockJson { total, available, held, sold, version, buyable: None }
     }
 }
 

@@ -1,5 +1,8 @@
 //! The JSON form of a reservation and its payment.
 
+use crate::json::serialize_text;
+use engine::ProductId;
+use engine::cart::Line;
 use engine::sale::{Tax, percent};
 use engine::view::{PaymentError, PaymentStatus, PaymentView, ReservationStatus, ReservationView};
 use engine::{Currency, ExtraChargeKind, ExtraChargeLine, OrderId, ReservationId};
@@ -13,14 +16,16 @@ use crate::problem::ErrorCode;
 use crate::schemas;
 use crate::stream_ticket::{ResponseAudience, StreamUrlSigner};
 
-/// A temporary hold on units of a product for one buyer.
+/// A temporary hold on units for one buyer.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Reservation)]
 pub(crate) struct ReservationJson<'a> {
     #[schema(schema_with = schemas::uuid)]
     id: SerializeAsString<'a, ReservationId>,
+    /// The product of the first line.
     product_id: &'a str,
     buyer_id: &'a str,
+    /// The units of the first line.
     quantity: u32,
     /// The total to pay: the price of all units plus `charges`, in the smallest currency unit.
     amount: u64,
@@ -44,6 +49,26 @@ pub(crate) struct ReservationJson<'a> {
     metadata: MetadataJson<'a>,
     /// Amounts added to the price of the units. Null until you or the group's rates set them.
     charges: Option<Vec<ChargeJson>>,
+    /// The reserved products. Only a cart has several.
+    lines: Vec<ReservationLineJson>,
+}
+
+/// The units of one product in a reservation.
+#[derive(Serialize, ToSchema)]
+#[schema(as = ReservationLine)]
+struct ReservationLineJson {
+    #[serde(serialize_with = "serialize_text")]
+    #[schema(value_type = String)]
+    product_id: ProductId,
+    quantity: u32,
+    /// The price of one unit when it was reserved, in the smallest currency unit.
+    unit_amount: u64,
+}
+
+impl From<Line> for ReservationLineJson {
+    fn from(Line { product, quantity, unit_amount, .. }: Line) -> ReservationLineJson {
+        ReservationLineJson { product_id: product, quantity, unit_amount }
+    }
 }
 
 /// An amount added to the price of the units, such as shipping.
@@ -102,6 +127,7 @@ impl<'a> ReservationJson<'a> {
                 .charges
                 .as_deref()
                 .map(|lines| ChargeJson::from_lines(lines, *reservation.tax)),
+            lines: reservation.lines().into_iter().map(Into::into).collect(),
         }
     }
 }

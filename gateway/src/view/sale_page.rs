@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use engine::access::{AccessModeKind, AccessView};
+use engine::quota::QuotaRoom;
 use engine::sale::SaleView;
 use engine::view::ProductView;
 use engine::{PaymentMode, ProductStatus};
@@ -102,7 +103,7 @@ impl ListedSaleJson {
             currency: price.currency.to_string(),
             prices_vary: products.iter().any(|product| product.terms.price != price),
             status: lead.status.api_name(),
-            sold_out: products.iter().all(|product| product.stock.available + product.stock.held == 0),
+            sold_out: products.iter().all(|product| product.room().unsold == 0),
             opens_at: optional_opens_at(lead.terms.opens_at),
         })
     }
@@ -120,9 +121,11 @@ enum BuyerIdentityMode {
 /// The public fields of a product.
 #[derive(Serialize, ToSchema)]
 #[schema(as = SalePageProduct)]
-struct SalePageProductJson<'a> {
+pub(super) struct SalePageProductJson<'a> {
     id: &'a str,
     name: &'a str,
+    #[schema(required)]
+    article: Option<&'a str>,
     #[schema(required)]
     description: Option<&'a str>,
     #[schema(required)]
@@ -172,11 +175,12 @@ impl<'a> SalePageJson<'a> {
 }
 
 impl<'a> SalePageProductJson<'a> {
-    fn new(product: &'a ProductView) -> SalePageProductJson<'a> {
+    pub(super) fn new(product: &'a ProductView) -> SalePageProductJson<'a> {
         let (terms, details) = (&product.terms, &product.details);
         SalePageProductJson {
             id: &product.id,
             name: &terms.name,
+            article: details.article.as_deref(),
             description: details.description.as_deref(),
             image_url: details.image_url.as_deref(),
             price: PriceJson {
@@ -208,6 +212,10 @@ pub(crate) struct SalePageStockJson<'a> {
     products: Vec<ProductStockJson<'a>>,
     /// The `revision` of the group's settings.
     sale_revision: u64,
+    /// Present if the group has access codes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub(crate) has_codes: Option<bool>,
     /// The queue's status, if `mode` is `queue`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -224,13 +232,23 @@ pub(crate) struct SalePageStockJson<'a> {
 /// A product's status and stock.
 #[derive(Serialize, ToSchema)]
 #[schema(as = SalePageProductStock)]
-struct ProductStockJson<'a> {
+pub(super) struct ProductStockJson<'a> {
     id: &'a str,
     #[schema(schema_with = schemas::enum_of::<ProductStatus>)]
     status: &'static str,
+    /// The units for which both the stock and all quotas have room.
     available: u64,
+    /// The further units that become available if every hold ends unpaid.
     held: u64,
     revision: u64,
+}
+
+impl<'a> ProductStockJson<'a> {
+    pub(super) fn new(product: &'a ProductView) -> ProductStockJson<'a> {
+        let QuotaRoom { available, unsold } = product.room();
+        let (status, revision) = (product.status.api_name(), product.revision);
+        ProductStockJson { id: &product.id, status, available, held: unsold - available, revision }
+    }
 }
 
 impl<'a> SalePageStockJson<'a> {
@@ -240,18 +258,13 @@ impl<'a> SalePageStockJson<'a> {
         products: &'a [Arc<ProductView>],
         poll_after_seconds: u64,
     ) -> SalePageStockJson<'a> {
-        let products = products.iter().map(|product| ProductStockJson {
-            id: &product.id,
-            status: product.status.api_name(),
-            available: product.stock.available,
-            held: product.stock.held,
-            revision: product.revision,
-        });
+        let products = products.iter().map(|product| ProductStockJson::new(product));
         SalePageStockJson {
             now: Timestamp(time::now()),
             mode: access.mode.api_name(),
             products: products.collect(),
             sale_revision,
+            has_codes: None,
             queue: access.queue.is_some().then(|| QueueStatusJson::new(access, unsold_units)),
             draw: access.draw.as_ref().filter(|_| access.mode == AccessModeKind::Draw).map(DrawJson::from),
             poll_after_seconds,

@@ -44,6 +44,8 @@ pub(crate) struct SaleJson<'a> {
     tax_included: Option<bool>,
     #[schema(required, format = Int64)]
     max_orders_per_card: Option<u32>,
+    /// Whether a reservation can have several `lines`.
+    carts: bool,
 }
 
 /// Where buyers can collect an order.
@@ -82,6 +84,7 @@ impl<'a> From<&'a SaleView> for SaleJson<'a> {
                 .collect(),
             tax_included: rates.filter(|rates| !rates.tax.is_empty()).map(|rates| rates.is_tax_included),
             max_orders_per_card: settings.max_orders_per_card,
+            carts: settings.allows_carts,
         }
     }
 }

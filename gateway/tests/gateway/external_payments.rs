@@ -38,7 +38,9 @@ async fn checkout_then_confirm_creates_order() {
         "id": paid.string_field("order_id"), "reservation_id": id, "product_id": "phone", "buyer_id": "b-1", "quantity": 1,
         "amount": 99_900, "currency": "usd", "reference": null, "payment_id": "pay-1", "status": "confirmed",
         "capture": "external", "refunded_amount": 0, "created_at": created_at, "sku": null, "metadata": {},
-        "charges": null, "returned_quantity": 0, "captured_amount": null, "dispute": null,
+        "charges": null, "returned_quantity": 0,
+        "lines": [{ "product_id": "phone", "sku": null, "quantity": 1, "unit_amount": 99_900, "returned_quantity": 0 }],
+        "captured_amount": null, "dispute": null,
     });
     assert_eq!(order.assert_status(200), expected);
     assert_eq!(fixture.stock_counts("phone").await, [10, 9, 0, 1]);

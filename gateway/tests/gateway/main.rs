@@ -12,6 +12,7 @@ mod bad_input;
 mod batch_reservations;
 mod bot_challenges;
 mod buyer_erasure;
+mod carts_quotas_and_codes;
 mod catalog;
 mod client;
 mod connections;

@@ -123,7 +123,8 @@ async fn request_examples_are_accepted() {
             .replace("products/{id}", "products/sneaker.42")
             .replace("orders/{id}", &format!("orders/{order}"))
             .replace("{id}", &reservation)
-            .replace("{group}", "sneaker");
+            .replace("{group}", "sneaker")
+            .replace("{name}", "hall");
         let request = TestRequest::new(&fixture.app, method.parse().expect("valid method"), &path);
         let response =
             request.bearer_token(ADMIN_TOKEN).buyer(&buyer).idempotency_key(&route).json(example).await;

@@ -26,6 +26,7 @@ async fn reservation_is_created_read_and_cancelled() {
         "reference": "cart-77", "status": "held", "created_at": created_at, "expires_at": response.string_field("expires_at"),
         "order_id": null, "stream_url": response.string_field("stream_url"), "payment": null, "metadata": {},
         "charges": null,
+        "lines": [{ "product_id": "phone", "quantity": 2, "unit_amount": 99_900 }],
     });
     assert_eq!(response.assert_status(201), expected);
     assert_eq!(created_at.len(), "2026-11-27T18:00:00.000Z".len());

@@ -55,6 +55,10 @@ fn access_rules() -> Vec<AccessRule> {
     let card = Some(json!({ "payment_method": "pm_card_visa" }));
     let confirmation = Some(json!({ "payment_reference": "p", "amount": 1, "currency": "usd" }));
     let adjustment = Some(json!({ "delta": 1, "reason": "r" }));
+    let cart = Some(json!({ "lines": [{ "product_id": "phone", "quantity": 1 }] }));
+    let quota = Some(json!({ "capacity": 1_000, "products": ["phone"] }));
+    let [code_set, codes, code] =
+        [json!({ "skips_queue": true }), json!({ "codes": ["c"] }), json!({ "access_code": "c" })].map(Some);
     vec![
         access_rule("GET", "/v1/products", None, "++++++++", "11++++++"),
         access_rule("GET", "/v1/products/phone", None, "++++++++", "11++++++"),
@@ -98,6 +102,17 @@ fn access_rules() -> Vec<AccessRule> {
         access_rule("GET", "/v1/withdrawals", None, "11++++++", "11++++++"),
         access_rule("GET", "/v1/groups/phone", None, "11++++++", "11++++++"),
         access_rule("PATCH", "/v1/groups/phone", Some(json!({ "title": "t" })), "113333++", "113333++"),
+        access_rule("POST", "/v1/groups/phone/reservations", cart, "1+0+0+0+", "11330+0+"),
+        access_rule("GET", "/v1/groups/phone/quotas", None, "11++++++", "11++++++"),
+        access_rule("GET", "/v1/groups/phone/quotas/q", None, "11++++++", "11++++++"),
+        access_rule("PUT", "/v1/groups/phone/quotas/q", quota, "113333++", "113333++"),
+        access_rule("DELETE", "/v1/groups/phone/quotas/q", None, "113333++", "113333++"),
+        access_rule("GET", "/v1/groups/phone/code-sets", None, "11++++++", "11++++++"),
+        access_rule("PUT", "/v1/groups/phone/code-sets/s", code_set, "113333++", "113333++"),
+        access_rule("POST", "/v1/groups/phone/code-sets/s/codes", codes.clone(), "113333++", "113333++"),
+        access_rule("POST", "/v1/groups/phone/codes/revoke", codes, "113333++", "113333++"),
+        access_rule("DELETE", "/v1/groups/phone/code-sets/s", None, "113333++", "113333++"),
+        access_rule("POST", "/v1/groups/phone/codes/check", code, "++++++++", "11++++++"),
         access_rule("POST", "/v1/sign-in/revoke", None, "113333++", "113333++"),
         access_rule("GET", "/v1/refunds/{id}", None, "11++++++", "11++++++"),
         access_rule("GET", "/v1/audit", None, "11++++++", "11++++++"),

@@ -73,7 +73,7 @@ async fn sale_page_data_has_only_public_fields_and_reflects_changes() {
         "sale": fixture.get("/v1/groups/phone").bearer_token(VIEWER_TOKEN).await.assert_status(200),
         "email_sign_in": false, "mails": [], "language": "en", "messages": {},
         "products": [{
-            "id": "phone.red", "name": "Phone", "description": null, "image_url": null,
+            "id": "phone.red", "name": "Phone", "article": null, "description": null, "image_url": null,
             "price": { "amount": 99_900, "currency": "usd" }, "max_per_buyer": 1, "max_per_buyer_in_group": null,
             "hold_seconds": sale.json()["products"][0]["hold_seconds"], "payment": "external", "waitlist": false,
             "require_charges": false, "opens_at": null, "closes_at": null, "revision": 1,
@@ -285,7 +285,7 @@ async fn pace_follows_the_state_of_the_sale_and_the_crowd() {
         let stock = fixture.get(&format!("/v1/shop/{group}/stock")).await.assert_status(200);
         stock["poll_after_seconds"].as_u64().expect("a number")
     };
-    let soon = humantime::format_rfc3339_seconds(std::time::SystemTime::now() + Duration::from_secs(90));
+    let soon = humantime::format_rfc3339_seconds(std::time::SystemTime::now() + Duration::from_secs(120));
     for (id, fields) in [
         ("open.gone", json!({ "stock": 0 })),
         ("open.left", json!({})),
@@ -302,11 +302,11 @@ async fn pace_follows_the_state_of_the_sale_and_the_crowd() {
         [pace("open").await, pace("gone").await, pace("later").await, pace("queue").await],
         [2, 45, 45, 20]
     );
-    assert!((3..=30).contains(&pace("soon").await));
+    assert!((3..=40).contains(&pace("soon").await));
 
-    // These polls stand for 30,000 pages.
+    // These polls stand for about 25,000 pages.
     for _ in 0..20_000 {
-        fixture.get("/v1/shop/later/stock").await;
+        fixture.get("/v1/shop/soon/stock").await;
     }
     assert!(pace("open").await > 2);
 }

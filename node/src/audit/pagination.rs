@@ -152,6 +152,7 @@ mod tests {
             counted_sold: max,
             order_count: max,
             frozen: true,
+            is_over_quota: engine::OmittedIfDefault(true),
             payments: largest_payment_stats(),
         }
     }

@@ -90,7 +90,7 @@ impl OrderPageQuery {
 
     /// Returns whether `file` may have a matching order, judging by its metadata without reading it.
     fn may_match(&self, file: &ArchiveFile) -> bool {
-        self.filter.product.as_ref().is_none_or(|product| *product == file.product)
+        self.filter.product.as_ref().is_none_or(|product| file.has_product(product))
             && self.filter.group.as_deref().is_none_or(|group| file.product.group() == group)
             && file.totals.order_count(self.filter.status) > 0
             && self.after.is_none_or(|after| file.oldest_at <= after.created_at())

@@ -46,6 +46,7 @@ impl Fixture {
                 metadata: Default::default(),
                 reference: None,
                 order_immediately: true,
+                extras: Default::default(),
             })
         };
         let setup = [

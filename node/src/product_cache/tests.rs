@@ -27,6 +27,7 @@ fn product_view(id: &str, status: ProductStatus) -> ProductView {
         revision: 1,
         lane: Default::default(),
         status,
+        quota_room: Default::default(),
         stock: Stock::default(),
         created_at: UnixMillis(0),
     }

@@ -108,7 +108,9 @@ impl Refuser {
         let mut last: Option<(ProductId, bool)> = None;
         let mut is_candidate = |request: &T| {
             let ShardOp::Command(command, Some(_)) = &request.as_ref().op else { return false };
-            let Some(attempt) = command.reservation_attempt() else { return false };
+            let Some(attempt) = command.reservation_attempt().filter(|it| !it.reserve.is_cart()) else {
+                return false;
+            };
             let product = &attempt.reserve.product;
             match &last {
                 Some((last_product, is_candidate)) if last_product == product => *is_candidate,

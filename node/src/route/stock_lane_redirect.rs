@@ -76,6 +76,7 @@ mod tests {
             metadata,
             reference,
             order_immediately: false,
+            extras: Default::default(),
         };
         let mut op = ShardOp::Command(Command::Reserve(reserve), None);
         let mut refuse = |refusal| redirect_or_reply(&mut op, Ok(CommandResult::Refused(refusal)), 16);

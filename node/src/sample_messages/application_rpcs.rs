@@ -180,6 +180,7 @@ fn forwarded_requests() -> Vec<LeaderRequest> {
         metadata: Default::default(),
         reference: Some("cart-7".parse().unwrap()),
         order_immediately: false,
+        extras: Default::default(),
     };
     let scoped_key = ScopedIdempotencyKey {
         principal: "alice".to_owned(),
@@ -229,6 +230,7 @@ fn audit_result() -> AuditResult {
         counted_sold: 1,
         order_count: 1,
         frozen: false,
+        is_over_quota: Default::default(),
         payments: payment_stats(),
     };
     AuditResult {

@@ -210,13 +210,15 @@ impl<R> LeaderState<R> {
                 self.refuse(ctx, proposal.key_fingerprint.as_ref(), smallvec![waiter], &refusal);
             }
             Ok(availability)
-                if !self.parked_requests.has_product(product) && self.stock_claims.allows(&availability) =>
+                if (self.parked_requests.len() == 0
+                    || !self.parked_requests.has_product(engine.competing_product(product)))
+                    && self.stock_claims.allows(&availability) =>
             {
                 let pending = self.register_waiter(proposal, waiter, has_payment_slot);
                 self.enqueue(pending, Some(availability.claim));
             }
             Ok(_) | Err(_) => {
-                let product = product.clone();
+                let product = engine.competing_product(product).clone();
                 let pending = self.register_waiter(proposal, waiter, has_payment_slot);
                 self.parked_requests.park(product, pending);
             }

@@ -15,7 +15,7 @@ use super::stock_lane_shortage::UnitRequest;
 /// Maximum number of parked requests per shard.
 pub(super) const PARKED_REQUESTS_MAX: usize = 100_000;
 
-/// Per-product FIFO queues of parked requests. Only the first request of each queue is rechecked against the
+/// FIFO queues of parked requests, by [`engine::Shard::competing_product`]. Only the first request of each queue is rechecked against the
 /// available stock.
 #[derive(Debug)]
 pub(super) struct ParkedRequests<R> {
@@ -65,6 +65,10 @@ impl<R> ParkedRequests<R> {
 
     pub(super) fn has_product(&self, product: &ProductId) -> bool {
         self.queues.contains_key(product)
+    }
+
+    pub(super) fn has_group(&self, group: &str) -> bool {
+        self.queues.keys().any(|product| product.group() == group)
     }
 
     pub(super) fn is_full(&self) -> bool {

@@ -57,7 +57,7 @@ pub fn draft_refusals<T: AsRef<LeaderRequest>>(
         engine.prefetch(commands.clone().flatten().map(|(command, key)| (command, Some(key))));
         draft_indexes.extend(commands.map(|keyed_command| {
             let (command, key @ IdempotencyFingerprint { scope_hash, .. }) = keyed_command?;
-            let attempt = command.reservation_attempt()?;
+            let attempt = command.reservation_attempt().filter(|attempt| !attempt.reserve.is_cart())?;
             let product = &attempt.reserve.product;
             let index = (*index_by_product.entry(product).or_insert_with(|| {
                 let refusal = engine.refusal_for_everyone(product)?;
@@ -151,7 +151,7 @@ impl<R> LeaderState<R> {
         let since_index = match products.get(product) {
             Some(refused) => refused.since_index,
             None if products.len() >= PRODUCTS_MAX
-                || self.parked_requests.has_product(product)
+                || self.parked_requests.has_group(product.group())
                 || self.stock_claims.has_product(&engine.stock_availability(product, 0)?.claim) =>
             {
                 return None;

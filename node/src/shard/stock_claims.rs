@@ -7,8 +7,8 @@ use engine::{Availability, UncommittedStockClaim};
 
 use super::prehashed_map::PrehashedMap;
 
-/// Claimed units, keyed by a hash of the limit that they count against. That limit is a product's stock, or a
-/// buyer's purchase limit for a product or product group. A hash collision only makes a request wait
+/// Claimed units, keyed by a hash of the limit that they count against. That limit is a product's stock, a
+/// quota, the uses of an access code, or a buyer's purchase limit for a product or product group. A hash collision only makes a request wait
 /// unnecessarily.
 #[derive(Debug, Default)]
 pub(super) struct PendingClaims {
@@ -20,11 +20,13 @@ impl PendingClaims {
     /// counted.
     pub(super) fn allows(&self, availability: &Availability) -> bool {
         let claim = &availability.claim;
-        let fits = |key: u64, free_units: u64| {
+        let fits_units = |key: u64, units: u32, free_units: u64| {
             let claimed = self.claimed_units.get(&key).copied().unwrap_or(0);
-            claimed.saturating_add(u64::from(claim.units)) <= free_units
+            claimed.saturating_add(u64::from(units)) <= free_units
         };
+        let fits = |key, free_units| fits_units(key, claim.units, free_units);
         fits(claim.product_hash, availability.available)
+            && claim.more.iter().all(|claim| fits_units(claim.hash, claim.units, claim.room))
             && fits(claim.product_buyer_hash, availability.allowance)
             && claim
                 .group_buyer_hash
@@ -38,17 +40,17 @@ impl PendingClaims {
     }
 
     pub(super) fn acquire(&mut self, claim: &UncommittedStockClaim) {
-        for key in limit_keys(claim) {
-            *self.claimed_units.entry(key).or_default() += u64::from(claim.units);
+        for (key, units) in limit_keys(claim) {
+            *self.claimed_units.entry(key).or_default() += u64::from(units);
         }
     }
 
     pub(super) fn release(&mut self, claim: &UncommittedStockClaim) {
-        for key in limit_keys(claim) {
+        for (key, units) in limit_keys(claim) {
             let Entry::Occupied(mut entry) = self.claimed_units.entry(key) else {
                 panic!("claim released without being acquired");
             };
-            *entry.get_mut() -= u64::from(claim.units);
+            *entry.get_mut() -= u64::from(units);
             if *entry.get() == 0 {
                 entry.remove();
             }
@@ -56,6 +58,7 @@ impl PendingClaims {
     }
 }
 
-fn limit_keys(claim: &UncommittedStockClaim) -> impl Iterator<Item = u64> {
-    [claim.product_hash, claim.product_buyer_hash].into_iter().chain(claim.group_buyer_hash)
+fn limit_keys(claim: &UncommittedStockClaim) -> impl Iterator<Item = (u64, u32)> {
+    let keys = [claim.product_hash, claim.product_buyer_hash].into_iter().chain(claim.group_buyer_hash);
+    keys.map(|key| (key, claim.units)).chain(claim.more.iter().map(|claim| (claim.hash, claim.units)))
 }

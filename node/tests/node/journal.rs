@@ -346,6 +346,7 @@ async fn reads_hide_an_erased_buyer() {
         metadata: Default::default(),
         reference: None,
         order_immediately: false,
+        extras: Default::default(),
     };
     let key = ScopedIdempotencyKey { principal: "alice".into(), route: "POST".into(), key: "1".into() };
     cluster.submit_with_key(Command::Reserve(reserve), Some(key)).await;

@@ -98,6 +98,7 @@ impl UpgradeCluster {
             metadata: Default::default(),
             reference: None,
             order_immediately: false,
+            extras: Default::default(),
         };
         let scoped_key = ScopedIdempotencyKey { principal: buyer, route: "POST".into(), key: "1".into() };
         let op = ShardOp::Command(Command::Reserve(reserve), Some(scoped_key));

@@ -4,7 +4,8 @@ use super::Error;
 use super::connection::{Statement, Transaction};
 
 /// A migration's version is its position in this list, starting at 1. Never change a released migration.
-const MIGRATIONS: [&str; 1] = [include_str!("migrations/0001_tables.sql")];
+const MIGRATIONS: [&str; 2] =
+    [include_str!("migrations/0001_tables.sql"), include_str!("migrations/0002_carts.sql")];
 const TABLES: [&str; 6] = ["writer", "cursors", "products", "reservations", "orders", "refunds"];
 /// The key of the advisory lock that serializes access to the schema: "flashsal" in ASCII.
 const ADVISORY_LOCK_KEY: i64 = i64::from_be_bytes(*b"flashsal");
@@ -44,7 +45,7 @@ pub(super) async fn lock_and_migrate(
     }
     let mut version = check_version(transaction.execute(&Statement::new(SELECT_VERSION)).await?[0].get(0))?;
     let missing_table = TABLES.into_iter().find(|table| is_missing(table));
-    if let Some(table) = missing_table.filter(|_| version == MIGRATIONS.len()) {
+    if let Some(table) = missing_table.filter(|_| version > 0) {
         if !may_recreate_tables {
             return Err(Error::MissingTable(format!("flashsale.{table}")));
         }

@@ -1,6 +1,7 @@
 //! Maps products, reservations, orders and refunds to PostgreSQL columns. Column names and status values
 //! match the HTTP API.
 
+use engine::cart::Line;
 use engine::sale::{Tax, percent};
 use engine::view::{
     CaptureStatus, OrderStatus, OrderView, ProductView, RefundStatus, RefundView, ReservationStatus,
@@ -66,6 +67,8 @@ impl TableRow for ProductView {
         }),
         Number("revision", |product| Some(product.revision)),
         Cast("metadata", "jsonb", |product| Some(metadata_json(&product.details.metadata))),
+        Text("article", |product| product.details.article.as_deref()),
+        Cast("requires_code", "boolean", |product| Some(product.details.requires_code.to_string())),
         Time("created_at", |product| Some(product.created_at)),
     ];
 }
@@ -92,6 +95,9 @@ impl TableRow for ReservationView {
         Cast("order_id", "uuid", |hold| hold.order.map(|id| id.to_string())),
         Cast("metadata", "jsonb", |hold| Some(metadata_json(&hold.metadata))),
         Cast("charges", "jsonb", |hold| hold.charges.as_deref().map(|lines| charges_json(lines, *hold.tax))),
+        Cast("lines", "jsonb", |hold| {
+            Some(hold.lines().iter().map(held_line_json).collect::<Value>().to_string())
+        }),
         Time("created_at", |hold| Some(hold.created_at)),
         Time("expires_at", |hold| Some(hold.expires_at)),
     ];
@@ -141,6 +147,9 @@ impl TableRow for OrderView {
         Cast("charges", "jsonb", |order| {
             order.charges.as_deref().map(|lines| charges_json(lines, *order.tax))
         }),
+        Cast("lines", "jsonb", |order| {
+            Some(order.lines().iter().map(sold_line_json).collect::<Value>().to_string())
+        }),
         Time("created_at", |order| Some(order.created_at)),
     ];
 }
@@ -168,6 +177,16 @@ impl TableRow for RefundView {
 
 fn metadata_json(metadata: &Metadata) -> String {
     metadata.iter().collect::<Value>().to_string()
+}
+
+fn held_line_json(line: &Line) -> Value {
+    json!({ "product_id": *line.product, "quantity": line.quantity, "unit_amount": line.unit_amount })
+}
+
+fn sold_line_json(line: &Line) -> Value {
+    let mut json = held_line_json(line);
+    (json["sku"], json["returned_quantity"]) = (line.sku.as_deref().into(), line.returned_units.into());
+    json
 }
 
 fn charges_json(charges: &[ExtraChargeLine], tax: Option<Tax>) -> String {

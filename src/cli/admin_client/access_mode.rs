@@ -7,16 +7,15 @@ pub(super) mod queue;
 mod queue_admit;
 pub(super) mod waitlist;
 
-use std::time::Duration;
-
 use catalog::time::{parse_seconds, parse_zone};
 use clap::Subcommand;
 use jiff::tz::TimeZone;
 use serde_json::{Value, json};
 
 use super::product::fields::{now, object_without_empty_members, parse_time};
+use super::time_flags::parse_time_flag;
 use super::url_path::encode_segment;
-use super::{ApiRequest, ConnectionArgs, Error, ListPage, Product, time_flags};
+use super::{ApiRequest, ConnectionArgs, Error, ListPage, Product};
 use crate::output;
 
 /// Subcommands of `flashsale access`.
@@ -70,9 +69,9 @@ pub enum Command {
 pub struct GroupArgs {
     /// The group: the part of its products' ids before the first dot.
     #[arg(value_name = "GROUP")]
-    name: String,
+    pub(super) name: String,
     #[command(flatten)]
-    connection: ConnectionArgs,
+    pub(super) connection: ConnectionArgs,
 }
 
 #[derive(Debug, clap::Args)]
@@ -125,7 +124,7 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
 }
 
 impl GroupArgs {
-    fn api_path(&self, suffix: &str) -> String {
+    pub(super) fn api_path(&self, suffix: &str) -> String {
         format!("/v1/groups/{}{suffix}", encode_segment(&self.name))
     }
 
@@ -192,18 +191,4 @@ impl QueueOrDrawArgs {
         }
         Ok(())
     }
-}
-
-/// Converts the value of `flag` to UTC. Accepts the same time formats as the product commands, and relative
-/// times such as `in 10m`.
-fn parse_time_flag(flag: &str, text: &str, zone: Option<&TimeZone>) -> Result<Value, Error> {
-    time_flags::warn_if_surprising(flag, text, zone);
-    let time = match text.trim().to_lowercase().strip_prefix("in ") {
-        Some(delay) => parse_seconds(delay).and_then(|seconds| {
-            let time = now().checked_add(Duration::from_secs(seconds));
-            time.map_err(|_| catalog::time::Error::Invalid(text.to_owned()))
-        }),
-        None => parse_time(text, zone),
-    };
-    time.map(|time| format!("{time:.3}").into()).map_err(|error| Error::Usage(format!("{flag}: {error}")))
 }

@@ -47,6 +47,10 @@ pub enum Error {
     ImportIncomplete { remaining: usize, total: usize },
     #[error("{source}; {admitted} of {total} buyers are admitted; run the same command again to finish")]
     AdmissionIncomplete { admitted: usize, total: usize, source: Box<Error> },
+    #[error(
+        "{source}; that was in the request for codes {first} to {last}, which count from 1, and the earlier ones are done"
+    )]
+    CodesIncomplete { first: usize, last: usize, source: Box<Error> },
     #[error("cannot write to {path}: {source}", path = .path.display())]
     WriteFile { path: PathBuf, source: std::io::Error },
     #[error("cannot write to stdout: {source}")]

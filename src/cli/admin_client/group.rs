@@ -73,6 +73,10 @@ pub struct Changes {
     /// The most orders that one card can pay, or none.
     #[arg(long, value_name = "N", value_parser = parse_count)]
     max_orders_per_card: Option<Value>,
+    /// Whether one order can have several products. Whatever ships your orders must read their `lines`, or it
+    /// ships only the first.
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    carts: Option<bool>,
 }
 
 pub(super) async fn run(command: Command) -> Result<(), Error> {
@@ -110,6 +114,7 @@ impl Changes {
             ("tax_rates", by_country("--tax", &self.tax, |text| Ok(text.into()))?),
             ("tax_included", self.tax_included.map(Value::from)),
             ("max_orders_per_card", self.max_orders_per_card),
+            ("carts", self.carts.map(Value::from)),
         ];
         let patch: Map<_, _> =
             fields.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect();
@@ -186,6 +191,7 @@ struct Settings {
     tax_rates: BTreeMap<String, f64>,
     tax_included: Option<bool>,
     max_orders_per_card: Option<u32>,
+    carts: bool,
 }
 
 #[derive(Deserialize)]
@@ -216,6 +222,10 @@ fn format_settings(settings: Settings) -> String {
         ("description", settings.description.as_deref().map(catalog::text::abbreviate)),
         ("image", settings.image_url.clone()),
         ("listed", Some(settings.listed.to_string())),
+        (
+            "carts",
+            settings.carts.then(|| "allowed; whatever ships orders must read their `lines`".to_owned()),
+        ),
         ("language", settings.language.clone()),
         ("orders per card", settings.max_orders_per_card.map(|count| count.to_string())),
         (

@@ -8,6 +8,7 @@ mod backup;
 mod buyer;
 mod cluster;
 mod cluster_change;
+mod code;
 mod compact;
 mod connection_args;
 mod endpoint;
@@ -16,6 +17,7 @@ mod group;
 mod input_file;
 mod order;
 mod product;
+mod quota;
 mod reconcile;
 mod replace_node;
 mod response_bodies;
@@ -40,9 +42,15 @@ pub enum Command {
     /// Imports, creates, updates, shows and pauses products.
     #[command(subcommand)]
     Product(Box<product::Command>),
-    /// Shows or changes a product group's title, shipping, tax and limit per card.
+    /// Shows or changes a product group's title, shipping, tax, carts and limit per card.
     #[command(subcommand)]
     Group(Box<group::Command>),
+    /// Lists, sets and deletes the capacity that products of a group share.
+    #[command(subcommand)]
+    Quota(quota::Command),
+    /// Creates, imports, lists, checks and revokes access codes.
+    #[command(subcommand)]
+    Code(Box<code::Command>),
     /// Shows or sets how buyers get a product group's units: directly, through a queue or by a draw.
     #[command(subcommand)]
     Access(access_mode::Command),
@@ -75,6 +83,8 @@ pub fn run(command: Command) -> Result<(), Error> {
         match command {
             Command::Product(command) => product::run(*command).await,
             Command::Group(command) => group::run(*command).await,
+            Command::Quota(command) => quota::run(command).await,
+            Command::Code(command) => code::run(*command).await,
             Command::Access(command) => access_mode::run(command).await,
             Command::Queue(command) => access_mode::queue::run(command).await,
             Command::Waitlist(command) => access_mode::waitlist::run(command).await,

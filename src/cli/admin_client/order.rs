@@ -6,11 +6,11 @@ mod query;
 
 use catalog::money::format_with_currency;
 use clap::Subcommand;
-use query::{Dispute, OrderCharge, OrderDetails, OrderFilter, Paginator};
+use query::{Dispute, OrderCharge, OrderDetails, OrderFilter, OrderLine, Paginator};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::product::fields::parse_minor_units;
+use super::product::fields::{object_without_empty_members, parse_minor_units};
 use super::response_bodies::{ListPage, Order, Refund};
 use super::table::{self, Table};
 use super::{ApiClient, ApiRequest, ConnectionArgs, Error, url_path};
@@ -69,6 +69,9 @@ pub enum Command {
         /// The number of units that the buyer returned.
         #[arg(long, value_name = "UNITS")]
         quantity: u32,
+        /// The returned product, if the order has several.
+        #[arg(long, value_name = "ID")]
+        product: Option<String>,
         #[command(flatten)]
         connection: ConnectionArgs,
     },
@@ -107,9 +110,16 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
                 .call_and_print(ApiRequest::post(order_path(&id, "/refunds"), Some(body)), format_refund)
                 .await
         }
-        Command::Return { id, quantity, connection } => {
-            let request = ApiRequest::post(order_path(&id, "/returns"), Some(json!({"quantity": quantity})));
-            connection.call_and_print(request, format_return).await
+        Command::Return { id, quantity, product, connection } => {
+            let body =
+                object_without_empty_members([("quantity", json!(quantity)), ("product_id", json!(product))]);
+            let request = ApiRequest::post(order_path(&id, "/returns"), Some(body));
+            connection.call_and_print(request, format_return).await.map_err(|error| match error {
+                Error::Refused { detail, .. } if detail.starts_with("`product_id`") => Error::Usage(format!(
+                    "--product must name one of the lines that `flashsale order show {id}` lists"
+                )),
+                other => other,
+            })
         }
         Command::Sync { id, connection } => {
             let render =
@@ -129,7 +139,7 @@ fn format_list(orders: ListPage<OrderDetails>) -> String {
         "product", "sku",
     ];
     let mut table = Table::new(headings);
-    for OrderDetails { order, product_id, sku, returned_quantity, dispute, .. } in orders.data {
+    for OrderDetails { order, product_id, sku, returned_quantity, dispute, lines, .. } in orders.data {
         let Order { id, status, quantity, buyer_id, created_at, currency, .. } = order;
         let [amount, refunded] =
             [order.amount, order.refunded_amount].map(|amount| format_with_currency(amount, &currency));
@@ -149,6 +159,22 @@ fn format_list(orders: ListPage<OrderDetails>) -> String {
             &product_id,
             &sku,
         ]);
+        for OrderLine { product_id, sku, quantity, returned_quantity, .. } in lines.into_iter().skip(1) {
+            let sku = sku.unwrap_or_default();
+            table.push_row([
+                &"",
+                &"",
+                &quantity,
+                &returned_quantity,
+                &"",
+                &"",
+                &"",
+                &"",
+                &"",
+                &product_id,
+                &sku,
+            ]);
+        }
     }
     table::with_next_page_hint(table.render(), orders.next_cursor.filter(|_| orders.has_more))
 }
@@ -214,9 +240,19 @@ async fn list_refunds(api: &ApiClient, id: &str) -> Result<(Vec<RefundDetails>, 
 }
 
 fn format_details(details: OrderDetails) -> String {
-    let OrderDetails { order, product_id, sku, reference, metadata, charges, returned_quantity, dispute } =
-        details;
+    let OrderDetails {
+        order,
+        product_id,
+        sku,
+        reference,
+        metadata,
+        charges,
+        returned_quantity,
+        dispute,
+        lines,
+    } = details;
     let currency = &order.currency;
+    let is_cart = lines.len() > 1;
     let fields = [
         ("status", Some(order.status)),
         ("created", Some(order.created_at)),
@@ -236,11 +272,23 @@ fn format_details(details: OrderDetails) -> String {
         ("reference", reference),
         ("reservation", Some(order.reservation_id)),
     ];
-    let fields = fields.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)));
+    let fields = fields
+        .into_iter()
+        .filter(|(name, _)| !is_cart || !["product", "sku", "units", "returned"].contains(name));
+    let lines = lines.into_iter().filter(|_| is_cart).map(|line| ("line", Some(format_line(line, currency))));
+    let fields = fields.chain(lines).filter_map(|(name, value)| Some((name.to_owned(), value?)));
     let metadata = metadata.into_iter().map(|(key, value)| (format!("metadata.{key}"), value));
     let mut table = Table::new(["order", &order.id]);
     fields.chain(metadata).for_each(|(name, value)| table.push_row([&name, &value]));
     table.render()
+}
+
+fn format_line(
+    OrderLine { product_id, sku, quantity, unit_amount, returned_quantity }: OrderLine,
+    currency: &str,
+) -> String {
+    let (price, sku) = (format_with_currency(unit_amount, currency), sku.map(|sku| format!(", SKU {sku}")));
+    format!("{quantity} × {product_id} at {price}{}, {returned_quantity} returned", sku.unwrap_or_default())
 }
 
 fn format_charges(charges: &[OrderCharge], currency: &str) -> String {

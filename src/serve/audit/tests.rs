@@ -19,6 +19,7 @@ fn replica_report(node: u64, hash: u64) -> ReplicaReport {
         counted_sold: 0,
         order_count: 0,
         frozen: false,
+        is_over_quota: Default::default(),
         payments: PaymentStats::default(),
     };
     let audit = AuditResult {

@@ -299,6 +299,7 @@ mod tests {
             metadata: Default::default(),
             reference: None,
             order_immediately: false,
+            extras: Default::default(),
         })
     }
 

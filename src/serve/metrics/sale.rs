@@ -179,6 +179,7 @@ mod tests {
             revision: 1,
             lane: Default::default(),
             status,
+            quota_room: Default::default(),
             stock,
             created_at: UnixMillis(0),
         })

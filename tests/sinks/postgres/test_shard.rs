@@ -106,11 +106,29 @@ impl TestShard {
 
     /// Reserves two units, with `note` in the metadata.
     pub(crate) fn reserve(&mut self, product: &str, buyer: &str, note: &str) -> ReservationId {
+        self.reserve_with(product, buyer, note, |_| {})
+    }
+
+    /// Reserves one unit of each product.
+    pub(crate) fn reserve_cart(&mut self, first: &str, second: &str, buyer: &str) -> ReservationId {
+        self.reserve_with(first, buyer, "cart", |reserve| {
+            reserve.quantity = 1;
+            reserve.extras.0.get_or_insert_default().more_lines = Some(vec![(parse(second), 1)]);
+        })
+    }
+
+    fn reserve_with(
+        &mut self,
+        product: &str,
+        buyer: &str,
+        note: &str,
+        change: impl FnOnce(&mut Reserve),
+    ) -> ReservationId {
         self.reservation_count += 1;
         let reservation =
             ReservationId::new(self.delivery_position.shard, self.now.0, self.reservation_count);
         let metadata = Metadata::new([("note".to_owned(), note.to_owned())].into()).expect("valid metadata");
-        self.apply(Command::Reserve(Reserve {
+        let mut reserve = Reserve {
             reservation,
             order: OrderId(reservation.0),
             product: parse(product),
@@ -119,7 +137,10 @@ impl TestShard {
             metadata: OmittedIfDefault(metadata),
             reference: None,
             order_immediately: false,
-        }));
+            extras: Default::default(),
+        };
+        change(&mut reserve);
+        self.apply(Command::Reserve(reserve));
         reservation
     }
 

@@ -3,6 +3,7 @@
 use cluster::wait_until;
 use engine::access::{AccessCommand, AccessMode, JoinRequest, QueueSettings};
 use engine::command::{AdjustStock, Refund, ReturnUnits};
+use engine::sale::{SaleSettings, SetSale};
 use engine::view::{Dispute, DisputeView};
 use engine::{
     AdjustmentId, Command, DurationMillis, EditReservation, Event, EventPayload, ExtraChargeKind,
@@ -28,7 +29,12 @@ async fn events_of_every_type_update_their_rows() {
         ..Default::default()
     })));
     shard.apply(Command::Refund(Refund { id: RefundId(order.0), order, amount: Some(300), restock: false }));
-    shard.apply(Command::ReturnUnits(ReturnUnits { id: ReturnId(order.0), order, quantity: 1 }));
+    shard.apply(Command::ReturnUnits(ReturnUnits {
+        id: ReturnId(order.0),
+        order,
+        quantity: 1,
+        product: Default::default(),
+    }));
     let (id, product) = (AdjustmentId(order.0), parse("shoe"));
     shard.apply(Command::AdjustStock(AdjustStock { id, product, delta: -999_990, reason: parse("count") }));
     shard.deliver(&sink).await.expect("one batch is written");
@@ -103,6 +109,38 @@ async fn order_placed_without_a_sku_follows_its_product_as_in_the_api() {
     shard.deliver(&sink).await.expect_err("a backfill is needed");
     shard.resume_delivery(&sink).await.expect("the sink backfills");
     assert_eq!(skus().await, "ann|B\nbob|A");
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn lines_cover_carts_and_the_rows_of_schema_1() {
+    let server = PostgresServer::start().await;
+    let ((mut shard, sink), admin) = (start_shard_and_sink(&server).await, server.connect_as_admin().await);
+    shard.buy("shoe", "ann");
+    shard.deliver(&sink).await.expect("written");
+    let downgrade = "DROP VIEW flashsale.order_lines; DELETE FROM flashsale.migrations WHERE version = 2;
+        ALTER TABLE flashsale.orders DROP lines CASCADE; ALTER TABLE flashsale.reservations DROP lines CASCADE";
+    admin.batch_execute(downgrade).await.expect("the schema is that of 0.2.0");
+    shard.resume_delivery(&sink).await.expect("the sink migrates");
+
+    shard.put_product_with_sku("shoe.lace", Some("L"));
+    let settings = SaleSettings { allows_carts: true, ..SaleSettings::default() };
+    shard.apply(Command::SetSale(Box::new(SetSale { group: parse("shoe"), settings, if_revision: 0 })));
+    let (paid, _) =
+        (shard.reserve_cart("shoe", "shoe.lace", "bob"), shard.reserve_cart("shoe", "shoe.lace", "cy"));
+    let order = shard.confirm(paid);
+    let product = OmittedIfDefault(Some(parse("shoe.lace")));
+    shard.apply(Command::ReturnUnits(ReturnUnits { id: ReturnId(order.0), order, product, quantity: 1 }));
+    shard.deliver(&sink).await.expect("written");
+    let lines_sql =
+        "SELECT line, product_id, sku, quantity, returned_quantity, unit_amount FROM flashsale.order_lines
+        ORDER BY order_id, line";
+    assert_eq!(
+        query_as_text(&admin, lines_sql).await,
+        "0|shoe|NULL|2|0|1000\n0|shoe|NULL|1|0|1000\n1|shoe.lace|L|1|1|1000"
+    );
+    let stock_sql = "SELECT product_id, held, sold FROM flashsale.stock ORDER BY 1";
+    assert_eq!(query_as_text(&admin, stock_sql).await, "shoe|1|3\nshoe.lace|1|0");
 }
 
 #[tokio::test]

@@ -3,6 +3,7 @@ import { draws, queue, waitlist } from "./resources/access.js";
 import { buyers, cluster, events, session, signIn, sinks, stats } from "./resources/operation.js";
 import { orders, refunds, returns } from "./resources/orders.js";
 import { groups, products, shop } from "./resources/products.js";
+import { codes, quotas } from "./resources/quotas-and-codes.js";
 import { paymentConfig, reservations } from "./resources/reservations.js";
 import { newShared, type Shared, Transport } from "./transport.js";
 
@@ -17,6 +18,8 @@ import { newShared, type Shared, Transport } from "./transport.js";
 export class Flashsale {
     readonly products: ReturnType<typeof products>;
     readonly groups: ReturnType<typeof groups>;
+    readonly quotas: ReturnType<typeof quotas>;
+    readonly codes: ReturnType<typeof codes>;
     readonly shop: ReturnType<typeof shop>;
     readonly reservations: ReturnType<typeof reservations>;
     readonly paymentConfig: ReturnType<typeof paymentConfig>;
@@ -45,6 +48,8 @@ export class Flashsale {
         const transport = new Transport(options, shared);
         this.products = products(transport);
         this.groups = groups(transport);
+        this.quotas = quotas(transport);
+        this.codes = codes(transport);
         this.shop = shop(transport);
         this.reservations = reservations(transport);
         this.paymentConfig = paymentConfig(transport);

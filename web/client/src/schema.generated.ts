@@ -549,6 +549,8 @@ export interface components {
          *     }
          */
         Attempt: {
+            /** @description Must be a code of up to 64 characters, not counting spaces and hyphens, or null. */
+            access_code?: string | null;
             /** @description Must be an object with up to 50 keys and string values of up to 500 characters (quote numbers). */
             metadata?: {
                 [key: string]: string | null;
@@ -606,6 +608,7 @@ export interface components {
         };
         /** @description One attempt of a batch: the path, headers and body of a request to create a reservation. */
         BatchAttempt: {
+            access_code?: string | null;
             /** @example alice */
             buyer_id: string;
             /** @description The solution to the `challenge` from a `challenge_required` result. */
@@ -645,6 +648,7 @@ export interface components {
                 | "precondition_failed"
                 | "challenge_required"
                 | "not_admitted"
+                | "access_code_refused"
                 | "sale_not_started"
                 | "sale_paused"
                 | "sale_ended"
@@ -683,6 +687,8 @@ export interface components {
             in_group?: boolean;
             /** @description The maximum number of units per buyer, or of entries in a queue, waitlist or draw. */
             limit?: number;
+            /** @description The position of the cart's line that was refused, from 0. */
+            line?: number;
             may_return?: boolean;
             /** @description The group's access mode, which does not allow this operation. */
             mode?: string;
@@ -692,7 +698,9 @@ export interface components {
             order_id?: string;
             /** @description The name of the limit that rejected the request. */
             policy?: string;
-            /** @description A name for the cause of some `invalid_request` errors, such as `no_payment_provider`. */
+            /** @description The product of that line. */
+            product_id?: string;
+            /** @description A name for the cause of some errors, such as `no_payment_provider` or `used_up`. */
             reason?: string;
             /** @description `true` if an earlier attempt with the same idempotency key created the reservation. */
             replayed?: boolean;
@@ -728,6 +736,13 @@ export interface components {
          *             "currency": "usd",
          *             "expires_at": "2026-11-27T18:10:02.711Z",
          *             "id": "01a2b246-ee57-7001-b742-9993a652a0b3",
+         *             "lines": [
+         *               {
+         *                 "product_id": "sneaker.42",
+         *                 "quantity": 1,
+         *                 "unit_amount": 12900
+         *               }
+         *             ],
          *             "metadata": {},
          *             "order_id": null,
          *             "payment": null,
@@ -816,6 +831,39 @@ export interface components {
              * @example https://shop.example/back
              */
             return_url?: string | null;
+        };
+        /**
+         * @description Parameters for reserving several products of a group.
+         * @example {
+         *       "lines": [
+         *         {
+         *           "product_id": "sneaker.42",
+         *           "quantity": 1
+         *         }
+         *       ],
+         *       "reference": "cart-77"
+         *     }
+         */
+        Cart: {
+            /** @description Must be a code of up to 64 characters, not counting spaces and hyphens, or null. */
+            access_code?: string | null;
+            lines: components["schemas"]["CartLine"][];
+            /** @description Must be an object with up to 50 keys and string values of up to 500 characters (quote numbers). */
+            metadata?: {
+                [key: string]: string | null;
+            } | null;
+            /**
+             * @description Must be 1 to 255 characters of text without control characters, or null.
+             * @example cart-77
+             */
+            reference?: string | null;
+        };
+        /** @description A product and the units to reserve. */
+        CartLine: {
+            /** @example sneaker.42 */
+            product_id: string;
+            /** Format: int32 */
+            quantity: number;
         };
         /**
          * CatchingUpReplacementShard
@@ -980,6 +1028,120 @@ export interface components {
             shards: components["schemas"]["ShardStatus"][];
             /** @description The IDs of the old and the new node of a replacement that has started and not finished, if any. */
             unfinished_replacement?: number[] | null;
+        };
+        /** @description The result of adding or revoking codes. */
+        CodeChange: {
+            /**
+             * Format: int32
+             * @description The number of codes that were added or revoked. The others already were.
+             */
+            changed: number;
+        };
+        /** @description What an access code allows. */
+        CodeCheck: {
+            problem: ("unknown" | "revoked" | "not_yet_valid" | "expired" | "used_up") | null;
+            /** @description The hidden products that the code unlocks. Empty if it is revoked. */
+            products: components["schemas"]["SalePageProduct"][];
+            /** @description The name of the code's set. Null without an API token. */
+            set: string | null;
+            skips_queue: boolean;
+            /** @description Their stock, which can be about a second out of date. */
+            stock: components["schemas"]["SalePageProductStock"][];
+            /**
+             * Format: int64
+             * @description Null for no limit.
+             */
+            uses_left: number | null;
+            /** Format: date-time */
+            valid_from: string | null;
+            /** Format: date-time */
+            valid_until: string | null;
+        };
+        /**
+         * @description The access code to check.
+         * @example {
+         *       "access_code": "K7QM-2XWD-9HTB"
+         *     }
+         */
+        CodeCheckRequest: {
+            /**
+             * @description Must be a code of 1 to 64 characters, not counting spaces and hyphens.
+             * @example K7QM-2XWD-9HTB
+             */
+            access_code: string;
+        };
+        /** @description The size and use of a set of codes. */
+        CodeCounts: {
+            /**
+             * Format: int32
+             * @description Includes the revoked codes.
+             */
+            codes: number;
+            /** Format: int32 */
+            revoked: number;
+            /**
+             * Format: int64
+             * @description The holds and orders that were made with the codes.
+             */
+            uses: number;
+        };
+        /**
+         * @description Access codes. Case, spaces and hyphens do not matter.
+         * @example {
+         *       "codes": [
+         *         "K7QM-2XWD-9HTB"
+         *       ]
+         *     }
+         */
+        CodeList: {
+            codes: string[];
+        };
+        /** @description Access codes with the same terms. The codes themselves are not stored. */
+        CodeSet: {
+            counts: components["schemas"]["CodeCounts"];
+            /**
+             * Format: int64
+             * @description The holds and orders that each code allows. Null for no limit.
+             */
+            max_uses: number | null;
+            name: string;
+            skips_queue: boolean;
+            unlocks: string[];
+            /** Format: date-time */
+            valid_from: string | null;
+            /** Format: date-time */
+            valid_until: string | null;
+        };
+        /**
+         * @description The terms of a set of codes. It needs `skips_queue` or `unlocks`.
+         * @example {
+         *       "max_uses": 1,
+         *       "skips_queue": true
+         *     }
+         */
+        CodeSetDescription: {
+            /**
+             * Format: int64
+             * @description Must be an integer from 1 to 4294967295, or null for no limit; the default is 1.
+             */
+            max_uses?: number | null;
+            /** @description Must be true to admit a code's holder ahead of the queue, or false. */
+            skips_queue?: boolean | null;
+            unlocks?: string[];
+            /**
+             * @description Must be an RFC 3339 time with `Z` or an offset, or null.
+             * @example 2026-11-27T18:00:00Z
+             */
+            valid_from?: string | null;
+            /**
+             * @description Must be an RFC 3339 time with `Z` or an offset, after `valid_from`, or null.
+             * @example 2026-11-29T18:00:00Z
+             */
+            valid_until?: string | null;
+        };
+        /** @description All sets of codes of a group. */
+        CodeSets: {
+            data: components["schemas"]["CodeSet"][];
         };
         /** @description The result of compacting the logs. */
         Compaction: {
@@ -1289,6 +1451,15 @@ export interface components {
          *         "currency": "usd",
          *         "dispute": null,
          *         "id": "01a2b246-ee72-7001-9893-dd1f1ec90792",
+         *         "lines": [
+         *           {
+         *             "product_id": "sneaker.42",
+         *             "quantity": 1,
+         *             "returned_quantity": 0,
+         *             "sku": "SNK-42",
+         *             "unit_amount": 12900
+         *           }
+         *         ],
          *         "metadata": {},
          *         "payment_id": "pi_3QPk2mFx4cDDolQy0AIoTNE1",
          *         "product_id": "sneaker.42",
@@ -1333,6 +1504,15 @@ export interface components {
          *             "currency": "usd",
          *             "dispute": null,
          *             "id": "01a2b246-ee72-7001-9893-dd1f1ec90792",
+         *             "lines": [
+         *               {
+         *                 "product_id": "sneaker.42",
+         *                 "quantity": 1,
+         *                 "returned_quantity": 0,
+         *                 "sku": "SNK-42",
+         *                 "unit_amount": 12900
+         *               }
+         *             ],
          *             "metadata": {},
          *             "payment_id": "pi_3QPk2mFx4cDDolQy0AIoTNE1",
          *             "product_id": "sneaker.42",
@@ -1384,6 +1564,8 @@ export interface components {
         };
         /** @description The settings of a group's sale. */
         Group: {
+            /** @description Whether a reservation can have several `lines`. */
+            carts: boolean;
             /** @description The currency of the amounts. Null without shipping, pickup or tax. */
             currency: string | null;
             description: string | null;
@@ -1455,6 +1637,8 @@ export interface components {
          *     }
          */
         GroupPatch: {
+            /** @description Must be true to allow several products in one order, once everything that ships orders reads `lines`; or false. */
+            carts?: boolean | null;
             /** @description Must be up to 20000 characters of plain text, or null. */
             description?: string | null;
             /**
@@ -1763,6 +1947,15 @@ export interface components {
          *       "currency": "usd",
          *       "dispute": null,
          *       "id": "01a2b246-ee72-7001-9893-dd1f1ec90792",
+         *       "lines": [
+         *         {
+         *           "product_id": "sneaker.42",
+         *           "quantity": 1,
+         *           "returned_quantity": 0,
+         *           "sku": "SNK-42",
+         *           "unit_amount": 12900
+         *         }
+         *       ],
          *       "metadata": {},
          *       "payment_id": "pi_3QPk2mFx4cDDolQy0AIoTNE1",
          *       "product_id": "sneaker.42",
@@ -1799,11 +1992,14 @@ export interface components {
             dispute?: components["schemas"]["Dispute"] | null;
             /** Format: uuid */
             id: string;
+            /** @description The products to deliver. Only an order from a cart has several. */
+            lines: components["schemas"]["OrderLine"][];
             metadata: {
                 [key: string]: string;
             };
             /** @description The ID of the payment at the payment provider, or your reference for an external payment. */
             payment_id?: string | null;
+            /** @description The product of the first line. `quantity`, `sku` and `returned_quantity` describe that line too. */
             product_id: string;
             /** Format: int32 */
             quantity: number;
@@ -1848,6 +2044,23 @@ export interface components {
              */
             type: "order";
         };
+        /** @description The units of one product in an order. */
+        OrderLine: {
+            product_id: string;
+            /** Format: int32 */
+            quantity: number;
+            /**
+             * Format: int32
+             * @description The units that are back on sale.
+             */
+            returned_quantity: number;
+            sku: string | null;
+            /**
+             * Format: int64
+             * @description The price of one unit when it was reserved, in the smallest currency unit.
+             */
+            unit_amount: number;
+        };
         /**
          * @description A page of `Order` objects.
          * @example {
@@ -1862,6 +2075,15 @@ export interface components {
          *           "currency": "usd",
          *           "dispute": null,
          *           "id": "01a2b246-ee72-7001-9893-dd1f1ec90792",
+         *           "lines": [
+         *             {
+         *               "product_id": "sneaker.42",
+         *               "quantity": 1,
+         *               "returned_quantity": 0,
+         *               "sku": "SNK-42",
+         *               "unit_amount": 12900
+         *             }
+         *           ],
          *           "metadata": {},
          *           "payment_id": "pi_3QPk2mFx4cDDolQy0AIoTNE1",
          *           "product_id": "sneaker.42",
@@ -2074,6 +2296,7 @@ export interface components {
                 | "precondition_failed"
                 | "challenge_required"
                 | "not_admitted"
+                | "access_code_refused"
                 | "sale_not_started"
                 | "sale_paused"
                 | "sale_ended"
@@ -2110,6 +2333,8 @@ export interface components {
             in_group?: boolean;
             /** @description The maximum number of units per buyer, or of entries in a queue, waitlist or draw. */
             limit?: number;
+            /** @description The position of the cart's line that was refused, from 0. */
+            line?: number;
             may_return?: boolean;
             /** @description The group's access mode, which does not allow this operation. */
             mode?: string;
@@ -2117,7 +2342,9 @@ export interface components {
             opens_at?: string;
             /** @description The name of the limit that rejected the request. */
             policy?: string;
-            /** @description A name for the cause of some `invalid_request` errors, such as `no_payment_provider`. */
+            /** @description The product of that line. */
+            product_id?: string;
+            /** @description A name for the cause of some errors, such as `no_payment_provider` or `used_up`. */
             reason?: string;
             /** @description IDs of the buyer's active reservations. */
             reservations?: string[];
@@ -2135,6 +2362,7 @@ export interface components {
         /**
          * @description An item for sale.
          * @example {
+         *       "article": null,
          *       "buyer_can_edit": false,
          *       "closes_at": null,
          *       "created_at": "2026-11-20T09:30:00.000Z",
@@ -2162,6 +2390,7 @@ export interface components {
          *         "currency": "usd"
          *       },
          *       "require_charges": false,
+         *       "requires_code": false,
          *       "revision": 1,
          *       "sku": "SNK-42",
          *       "status": "open",
@@ -2171,6 +2400,8 @@ export interface components {
          *     }
          */
         Product: {
+            /** @description The title under which the sale page shows the product with its other variants. */
+            article?: string | null;
             /** @description Whether buyers can change the quantity and metadata of their own reservations. */
             buyer_can_edit: boolean;
             /** Format: date-time */
@@ -2210,6 +2441,8 @@ export interface components {
             price: components["schemas"]["Price"];
             /** @description Whether you must set a reservation's `charges` before it can be paid. */
             require_charges: boolean;
+            /** @description Whether the product is hidden from buyers without an access code. */
+            requires_code: boolean;
             /**
              * Format: int64
              * @description A counter that increases with each edit of the product's fields. Also returned as the `ETag`.
@@ -2298,6 +2531,8 @@ export interface components {
          *     }
          */
         ProductDescription: {
+            /** @description Must be up to 200 characters of text without control characters, or null. */
+            article?: string | null;
             /** @description Must be true to let buyers change their own reservations, or false. */
             buyer_can_edit?: boolean | null;
             /**
@@ -2353,6 +2588,8 @@ export interface components {
             price: components["schemas"]["PriceDescription"];
             /** @description Must be true to refuse payment until a reservation's `charges` are set, or false. */
             require_charges?: boolean | null;
+            /** @description Must be true to hide the product from buyers without an access code, or false. */
+            requires_code?: boolean | null;
             /** @description Must be 1 to 255 characters of text without control characters. */
             sku?: string | null;
             /**
@@ -2381,6 +2618,7 @@ export interface components {
          * @example {
          *       "data": [
          *         {
+         *           "article": null,
          *           "buyer_can_edit": false,
          *           "closes_at": null,
          *           "created_at": "2026-11-20T09:30:00.000Z",
@@ -2408,6 +2646,7 @@ export interface components {
          *             "currency": "usd"
          *           },
          *           "require_charges": false,
+         *           "requires_code": false,
          *           "revision": 1,
          *           "sku": "SNK-42",
          *           "status": "open",
@@ -2433,6 +2672,8 @@ export interface components {
          *     }
          */
         ProductPatch: {
+            /** @description Must be up to 200 characters of text without control characters, or null. */
+            article?: string | null;
             /** @description Must be true to let buyers change their own reservations, or false. */
             buyer_can_edit?: boolean | null;
             /**
@@ -2488,6 +2729,8 @@ export interface components {
             };
             /** @description Must be true to refuse payment until a reservation's `charges` are set, or false. */
             require_charges?: boolean | null;
+            /** @description Must be true to hide the product from buyers without an access code, or false. */
+            requires_code?: boolean | null;
             /** @description Must be 1 to 255 characters of text without control characters. */
             sku?: string | null;
             /** @description Must be true to let buyers join a waitlist, or false. */
@@ -2502,6 +2745,8 @@ export interface components {
          *     }
          */
         Purchase: {
+            /** @description Must be a code of up to 64 characters, not counting spaces and hyphens, or null. */
+            access_code?: string | null;
             /** @description Must be the name of the configured provider account that owns `customer`, or null for the buyer's. */
             account?: string | null;
             /** @description Must be the ID of a confirmation token from Stripe.js, or null with `payment_method`. */
@@ -2703,6 +2948,44 @@ export interface components {
              */
             waiting: number;
         };
+        /** @description Capacity that several products of a group share. */
+        Quota: {
+            /** Format: int64 */
+            capacity: number;
+            name: string;
+            products: string[];
+            usage: components["schemas"]["QuotaUsage"];
+        };
+        /**
+         * @description Parameters for creating or replacing a quota.
+         * @example {
+         *       "capacity": 400,
+         *       "products": [
+         *         "sneaker.42"
+         *       ]
+         *     }
+         */
+        QuotaDescription: {
+            /**
+             * Format: int64
+             * @description Must be an integer from 0 to 1000000000.
+             */
+            capacity: number;
+            products: string[];
+        };
+        /** @description The units of all products of a quota. They add up to its `capacity`. */
+        QuotaUsage: {
+            /** Format: int64 */
+            available: number;
+            /** Format: int64 */
+            held: number;
+            /** Format: int64 */
+            sold: number;
+        };
+        /** @description All quotas of a group. */
+        Quotas: {
+            data: components["schemas"]["Quota"][];
+        };
         /**
          * @description A full or partial refund of an order.
          * @example {
@@ -2901,7 +3184,7 @@ export interface components {
             snapshot_index: number;
         };
         /**
-         * @description A temporary hold on units of a product for one buyer.
+         * @description A temporary hold on units for one buyer.
          * @example {
          *       "amount": 12900,
          *       "buyer_id": "alice",
@@ -2910,6 +3193,13 @@ export interface components {
          *       "currency": "usd",
          *       "expires_at": "2026-11-27T18:10:02.711Z",
          *       "id": "01a2b246-ee57-7001-b742-9993a652a0b3",
+         *       "lines": [
+         *         {
+         *           "product_id": "sneaker.42",
+         *           "quantity": 1,
+         *           "unit_amount": 12900
+         *         }
+         *       ],
          *       "metadata": {},
          *       "order_id": null,
          *       "payment": null,
@@ -2937,14 +3227,20 @@ export interface components {
             expires_at: string;
             /** Format: uuid */
             id: string;
+            /** @description The reserved products. Only a cart has several. */
+            lines: components["schemas"]["ReservationLine"][];
             metadata: {
                 [key: string]: string;
             };
             /** Format: uuid */
             order_id?: string | null;
             payment?: components["schemas"]["Payment"] | null;
+            /** @description The product of the first line. */
             product_id: string;
-            /** Format: int32 */
+            /**
+             * Format: int32
+             * @description The units of the first line.
+             */
             quantity: number;
             /** @description Your own identifier for the reservation, such as a cart ID. */
             reference?: string | null;
@@ -2979,6 +3275,17 @@ export interface components {
              */
             type: "reservation";
         };
+        /** @description The units of one product in a reservation. */
+        ReservationLine: {
+            product_id: string;
+            /** Format: int32 */
+            quantity: number;
+            /**
+             * Format: int64
+             * @description The price of one unit when it was reserved, in the smallest currency unit.
+             */
+            unit_amount: number;
+        };
         /**
          * @description A page of `Reservation` objects.
          * @example {
@@ -2991,6 +3298,13 @@ export interface components {
          *           "currency": "usd",
          *           "expires_at": "2026-11-27T18:10:02.711Z",
          *           "id": "01a2b246-ee57-7001-b742-9993a652a0b3",
+         *           "lines": [
+         *             {
+         *               "product_id": "sneaker.42",
+         *               "quantity": 1,
+         *               "unit_amount": 12900
+         *             }
+         *           ],
          *           "metadata": {},
          *           "order_id": null,
          *           "payment": null,
@@ -3066,7 +3380,7 @@ export interface components {
             quantity: number;
             /**
              * Format: int32
-             * @description The order's `returned_quantity` after this return.
+             * @description The `returned_quantity` of the order's line after this return.
              */
             returned_quantity: number;
         };
@@ -3090,6 +3404,11 @@ export interface components {
          *     }
          */
         ReturnRequest: {
+            /**
+             * @description Must be the product of one of the order's `lines`, or null if it has only one.
+             * @example sneaker.42
+             */
+            product_id?: string | null;
             /**
              * Format: int32
              * @description Must be an integer from 1 to 1000000.
@@ -3137,6 +3456,7 @@ export interface components {
         };
         /** @description The public fields of a product. */
         SalePageProduct: {
+            article: string | null;
             /** Format: date-time */
             closes_at: string | null;
             description: string | null;
@@ -3161,9 +3481,15 @@ export interface components {
         };
         /** @description A product's status and stock. */
         SalePageProductStock: {
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The units for which both the stock and all quotas have room.
+             */
             available: number;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The further units that become available if every hold ends unpaid.
+             */
             held: number;
             id: string;
             /** Format: int64 */
@@ -3175,6 +3501,8 @@ export interface components {
         SalePageStock: {
             /** @description The draw, if `mode` is `draw`. */
             draw?: components["schemas"]["Draw"];
+            /** @description Present if the group has access codes. */
+            has_codes?: boolean;
             /** @enum {string} */
             mode: "open" | "queue" | "draw";
             /** Format: date-time */
@@ -3491,6 +3819,12 @@ export interface components {
         Stock: {
             /** Format: int64 */
             available: number;
+            /**
+             * Format: int64
+             * @description Present if the product is in a quota: the available units for which all its quotas have room. The result of
+             *     a stock adjustment omits it.
+             */
+            buyable?: number;
             /** Format: int64 */
             held: number;
             /** Format: int64 */
@@ -3820,6 +4154,8 @@ export interface operations {
                 map?: string;
                 /** @description The headers of columns not to read, one per line. */
                 ignore?: string;
+                /** @description The group for all products of the file. Each keeps its `article`. */
+                group?: string;
                 /** @description The locations whose stock is sold, one per line, if the file has several. */
                 location?: string;
             };

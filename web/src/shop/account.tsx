@@ -4,6 +4,7 @@ import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { Button, Field } from "../shared/controls";
 import { count } from "../shared/format";
+import { linesOf } from "./basket";
 import type { Buyer } from "./buyer";
 import { setTestIdentity, signOut } from "./identity";
 import { t } from "./messages";
@@ -80,9 +81,11 @@ export function History({ buyer, shownId }: { buyer: Buyer; shownId?: string }):
                         </span>
                     </li>
                 ))}
-                {buyer.orders.map(({ id, product_id, quantity, status }) => (
+                {buyer.orders.map(({ id, status, ...order }) => (
                     <li key={id}>
-                        {count(quantity)} × {name(product_id)}
+                        {linesOf(order)
+                            .map((line) => `${count(line.quantity)} × ${name(line.product_id)}`)
+                            .join(", ")}
                         <span class="muted">
                             {t(`order.status.${status}`)} ·{" "}
                             <button type="button" class="link" onClick={() => selection.showOrder(id)}>

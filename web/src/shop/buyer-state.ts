@@ -2,6 +2,8 @@
 
 import {
     type Attempt,
+    type Cart,
+    type CartLine,
     type DrawEntry,
     Flashsale,
     FlashsaleError,
@@ -10,6 +12,7 @@ import {
     type Reservation,
     type WaitlistEntry,
 } from "@flashsale/client";
+import { linesOf } from "./basket";
 import { solveCaptcha } from "./captcha";
 import { now, until } from "./clock";
 import { hasCode, optional } from "./errors";
@@ -31,7 +34,7 @@ type Saved = {
     /** The reservation that the page shows. A list may not have it yet. */
     reservation?: string;
     /** A reservation request whose outcome is not known yet. */
-    pending?: { key: string; productId: string; body: Attempt; sentAt: number };
+    pending?: { key: string; productId: string; body: Attempt | Cart; sentAt: number };
     /** Ended reservations from which the buyer has moved on. */
     dismissed?: string[];
     /** The last reservation that the buyer cancelled, which needs no explanation. */
@@ -152,15 +155,19 @@ export class BuyerState {
         return pending && now() - pending.sentAt < PENDING_MS ? pending : undefined;
     }
 
-    /** Returns how many more units of the item the buyer's limits allow. */
-    allowance(item: Item): number {
+    /** Returns how many more units of the item the buyer's limits allow, beside the `other` lines of a cart. */
+    allowance(item: Item, other: CartLine[] = []): number {
         const unlisted = this.newestFirst.filter(
             ({ order_id }) => order_id && !this.orders.some(({ id }) => id === order_id),
         );
+        const lines: (CartLine & { returned_quantity?: number })[] = [
+            ...other,
+            ...[...this.orders, ...unlisted].flatMap((purchase) => linesOf<Order | Reservation>(purchase)),
+        ];
         const owned = (isCounted: (productId: string) => boolean) =>
-            [...this.orders, ...unlisted.map((paid) => ({ ...paid, returned_quantity: 0 }))]
+            lines
                 .filter(({ product_id }) => isCounted(product_id))
-                .reduce((sum, order) => sum + order.quantity - order.returned_quantity, 0);
+                .reduce((sum, line) => sum + line.quantity - (line.returned_quantity ?? 0), 0);
         return Math.min(
             item.max_per_buyer - owned((id) => id === item.id),
             (item.max_per_buyer_in_group ?? Infinity) - owned(() => true),
@@ -306,7 +313,9 @@ export class BuyerState {
             unread.map((id) => optional(client.reservations.retrieve(id, POLL))),
         );
         const shown = [this.reservation, ...ended, ...current, ...(orders?.data ?? [])];
-        await this.readArchived(shown.flatMap((it) => it?.product_id ?? []));
+        await this.readArchived(
+            shown.flatMap((it) => (it ? linesOf(it).map((line) => line.product_id) : [])),
+        );
         if (version !== this.version) return;
 
         Object.assign(this, { place, entry, isLoaded: true, orders: orders?.data ?? this.orders });

@@ -3,17 +3,25 @@
 import {
     type Attempt,
     type Card,
+    type CartLine,
     type Contact,
     FlashsaleError,
     type Order,
     type Reservation,
 } from "@flashsale/client";
+import { basket, linesOf } from "./basket";
 import { BuyerState, isActive, REPLICA_LAG_MS, SAVED_IDS_MAX } from "./buyer-state";
 import { now } from "./clock";
 import { explain, hasCode, optional } from "./errors";
 import { sale } from "./sale";
 import { type Details, loadDraft, storeDraft } from "./storage";
 import { notify } from "./updates";
+
+/** A cart cannot be edited, so a buyer who wants to change it starts from its lines. */
+function refillBasket(reservation: Reservation): void {
+    const lines = linesOf(reservation);
+    if (lines.length > 1) basket.replace(lines);
+}
 
 export class Buyer extends BuyerState {
     /** The kind of action in progress. Only one runs at a time. */
@@ -35,7 +43,9 @@ export class Buyer extends BuyerState {
             sale.expectChange();
             return true;
         } catch (error) {
+            const line = error instanceof FlashsaleError && sale.item(error.problem.product_id);
             this.error = explain(error);
+            if (line && this.error) this.error = `${line.name}: ${this.error}`;
             this.progressAtError = this.progress;
             // A refusal usually means that the page is out of date. These two, which a whole crowd gets, concern only the stock.
             if (hasCode(error, "sold_out", "sale_not_started")) {
@@ -71,7 +81,7 @@ export class Buyer extends BuyerState {
         if (this.pending && !document.hidden) void this.act("resend", () => this.sendPending());
     }
 
-    reserve(productId: string, body: Attempt): Promise<boolean> {
+    reserve([first, ...more]: CartLine[], metadata: Attempt["metadata"]): Promise<boolean> {
         return this.act("continue", async () => {
             // A turn is shown before the lists have loaded, but the key depends on the buyer's reservations.
             if (!this.isListed) {
@@ -86,7 +96,17 @@ export class Buyer extends BuyerState {
                 this.learn(unseen);
                 if (unseen.status === "paid" || isActive(unseen)) return;
             }
-            if (!this.pending) this.save({ pending: { key: this.nextKey, productId, body, sentAt: now() } });
+            if (first && !this.pending) {
+                const lines = [first, ...more].map(({ product_id, quantity }) => ({ product_id, quantity }));
+                const needsCode =
+                    lines.some(({ product_id }) => sale.item(product_id)?.isHidden) ||
+                    (sale.mode === "queue" && sale.code.skipsQueue);
+                const units = more.length > 0 ? { lines } : { quantity: first.quantity };
+                const body = { ...units, metadata, ...(needsCode && { access_code: sale.code.text }) };
+                this.save({
+                    pending: { key: this.nextKey, productId: first.product_id, body, sentAt: now() },
+                });
+            }
             await this.sendPending();
         });
     }
@@ -96,12 +116,16 @@ export class Buyer extends BuyerState {
         const { key, productId, body } = this.pending;
         let id;
         try {
-            ({ id } = await this.client.reservations.create(productId, body, { idempotencyKey: key }));
+            const [{ reservations }, options] = [this.client, { idempotencyKey: key }];
+            ({ id } = await ("lines" in body
+                ? reservations.createCart(sale.group, body, options)
+                : reservations.create(productId, body, options)));
         } catch (error) {
             if (!(error instanceof FlashsaleError && error.outcomeUnknown)) this.save({ pending: undefined });
             throw error;
         }
         this.save({ reservation: id });
+        basket.replace("lines" in body ? [] : basket.without(productId));
         // The response can be a replay, which shows the reservation as it was then.
         this.learn(await this.client.reservations.retrieve(id));
     }
@@ -118,16 +142,20 @@ export class Buyer extends BuyerState {
         );
     }
 
-    cancel({ id }: Reservation): Promise<boolean> {
+    cancel(reservation: Reservation): Promise<boolean> {
+        const { id } = reservation;
         return this.act("give-up", async () => {
             this.save({ cancelled: id });
             this.learn(await this.client.reservations.cancel(id));
+            refillBasket(reservation);
             this.refresh();
         });
     }
 
     /** Moves on from an ended reservation. */
-    dismiss({ id }: Reservation): void {
+    dismiss(reservation: Reservation): void {
+        const { id, status } = reservation;
+        if (status !== "paid") refillBasket(reservation);
         this.save({ dismissed: [...(this.saved.dismissed ?? []), id].slice(-SAVED_IDS_MAX) });
         this.learn();
         this.refresh();

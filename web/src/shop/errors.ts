@@ -46,7 +46,11 @@ export function explain(error: unknown): string | null {
         const { available } = error.problem;
         return available ? t("error.only_left", { count: available }) : t("error.taken");
     }
-    if (error.problem.reason === "country_not_served") return t("error.country");
+    const { reason, policy } = error.problem;
+    if (error.code === "access_code_refused")
+        return t(reason === "used_up" ? "code.used_up" : "code.refused");
+    if (policy === "wrong_codes") return t("code.too_many");
+    if (reason === "country_not_served") return t("error.country");
     return t(ERRORS[error.code] ?? "error.offline");
 }
 

@@ -11,6 +11,7 @@ import { Button } from "../shared/controls";
 import { Account, History, Legal } from "./account";
 import { Buyer } from "./buyer";
 import { Captcha, isChallenged } from "./captcha";
+import { CodeEntry } from "./code-entry";
 import { signInLink, signInProblem, testIdentity, tokenIdentity, watchIdentity } from "./identity";
 import { t } from "./messages";
 import { Step } from "./parts";
@@ -85,8 +86,11 @@ function Browse({ buyer, item }: { buyer: Buyer | null; item: Item | undefined }
     if (buyer?.pending && buyer.busy !== "continue") {
         return <Step icon="spinner" title={t("choose.checking.title")} lead={t("choose.checking.lead")} />;
     }
+    if (!item && sale.hasCodes && sale.page?.products.length === 0)
+        return <Step icon="lock" title={t("code.needed.title")} lead={t("code.needed.lead")} />;
     if (!item) return <Step icon="info" title={t("choose.ended.title")} lead={t("choose.ended.lead")} />;
-    if (sale.mode === "queue") return <Queue buyer={buyer} item={item} />;
+    if (sale.mode === "queue" && !item.isHidden && !sale.code.skipsQueue)
+        return <Queue buyer={buyer} item={item} />;
     if (sale.mode === "draw" && sale.draw) return <Draw buyer={buyer} item={item} draw={sale.draw} />;
     return <Choose buyer={buyer} item={item} />;
 }
@@ -152,8 +156,10 @@ function App(): JSX.Element {
                             purchase={order}
                             isPaid={order.capture === "captured" || order.capture === "external"}
                         />
+                    ) : item ? (
+                        <Product item={item} />
                     ) : (
-                        item && <Product item={item} />
+                        isLoaded && <h1>{sale.settings?.title ?? t("page.sale")}</h1>
                     )}
                     {!isLoaded && <Skeleton />}
                 </div>
@@ -167,7 +173,10 @@ function App(): JSX.Element {
                     ) : buyer && reservation ? (
                         <Current key={reservation.id} buyer={buyer} reservation={reservation} />
                     ) : (
-                        <Browse buyer={buyer} item={item} />
+                        <>
+                            <Browse buyer={buyer} item={item} />
+                            <CodeEntry item={item} />
+                        </>
                     )}
                     {buyer && !reservation && !order && <History buyer={buyer} shownId={item?.id} />}
                     {buyer && <Account buyer={buyer} />}
@@ -203,6 +212,6 @@ function ignoreRepeatedClicks(): void {
 }
 
 ignoreRepeatedClicks();
-watchIdentity();
 sale.start();
+watchIdentity();
 render(<App />, document.getElementById("app") ?? document.body);

@@ -10,17 +10,23 @@ import {
     type ShopProduct,
     type ShopStock,
 } from "@flashsale/client";
+import { AccessCode } from "./access-code";
 import { observe, until } from "./clock";
 import { hasCode, optional } from "./errors";
 import { setMessages } from "./messages";
 import { applyColor } from "./theme";
 import { Backoff, jitter, onResume, Poller, SLOW_POLL_MS } from "./updates";
-import { variants } from "./variants";
+import { articles } from "./variants";
 
 /** A product with its stock. `status` follows the server's clock between polls. */
 export type Item = ShopProduct & {
+    /** The title of the article, and the label of this variant within it. */
     title: string;
     label: string;
+    /** The same for all variants of an article. */
+    articleKey: string;
+    /** Whether only the buyer's access code shows it. */
+    isHidden: boolean;
     status: "scheduled" | "open" | "sold_out" | "paused" | "closed";
     available: number;
     held: number;
@@ -51,6 +57,7 @@ class Sale {
     mode: ShopStock["mode"] = "open";
     queue: QueueStatus | null = null;
     draw: Draw | null = null;
+    hasCodes = false;
     /** Set while the buyer is in a queue, draw or waitlist. Most of a crowd is, and needs no live stock. */
     isWaiting = false;
     /** Set while the queue has admitted the buyer, who then needs live stock. */
@@ -59,14 +66,18 @@ class Sale {
     private changedAt = -Infinity;
     readonly poller = new Poller(() => this.poll());
     private readonly client = new Flashsale(POLL);
+    readonly code = new AccessCode(this.group, this.client);
     /** The products are rate limited, unlike the other reads. */
     private readonly refetch = new Backoff();
     /** Archived products that the buyer has reserved. They are no longer public. */
     readonly archived = new Map<string, Product | null>();
-    private products: ReturnType<typeof variants<ShopProduct>> = [];
+    private products: ReturnType<typeof articles<ShopProduct & { isHidden: boolean }>> = [];
+    private shownCheck: AccessCode["check"] = null;
     private stock = new Map<string, ShopStock["products"][number]>();
 
     start(): void {
+        this.code.takeFromLink();
+        addEventListener("hashchange", () => this.code.takeFromLink() && this.expectChange());
         this.poller.wake();
         onResume(() => this.expectChange());
     }
@@ -85,6 +96,10 @@ class Sale {
         return settings(this.page);
     }
 
+    get allowsCarts(): boolean {
+        return !!this.settings?.carts && this.items.length > 1;
+    }
+
     /** The group's settings, if they have shipping, pickup or tax. */
     get rates(): Shop["sale"] | undefined {
         return this.settings?.currency ? this.settings : undefined;
@@ -93,7 +108,7 @@ class Sale {
     get items(): Item[] {
         return this.products.flatMap((product) => {
             const stock = this.stock.get(product.id);
-            if (!stock) return [];
+            if (!stock || (product.isHidden && !this.code.check)) return [];
             const { available, held } = stock;
             let status: Item["status"] = available > 0 ? "open" : "sold_out";
             if (product.opens_at && until(product.opens_at) > 0) status = "scheduled";
@@ -128,7 +143,7 @@ class Sale {
         }
         const mayBeOutdated = performance.now() - this.changedAt < CACHE_AGE_MS_MAX;
         try {
-            await this.read();
+            await this.read(mayBeOutdated);
             this.isMissing = false;
         } catch (error) {
             if (!hasCode(error, "not_found", "invalid_request")) throw error;
@@ -149,11 +164,12 @@ class Sale {
         return ms * (1 - Math.random() / 4);
     }
 
-    private async read(): Promise<void> {
-        const { client, group } = this;
+    private async read(mayBeOutdated: boolean): Promise<void> {
+        const { client, group, code } = this;
         const [stock, known] = await Promise.all([
             client.shop.stock(group).then((stock) => (observe(Date.parse(stock.now)), stock)),
             this.page ?? client.shop.retrieve(group),
+            code.refresh(mayBeOutdated),
         ]);
         const revisions = ({ products }: Shop | ShopStock) =>
             products
@@ -168,15 +184,22 @@ class Sale {
             stock.queue ?? (stock.mode === "queue" ? client.queue.status(group) : null),
             stock.draw ?? (stock.mode === "draw" ? optional(client.draws.retrieve(group)) : null),
         ]);
-        if (page !== this.page) {
-            this.products = variants(page.products);
-            applySettings(page);
+        const { products: unlocked = [], stock: unlockedStock = [] } = code.check ?? {};
+        if (page !== this.page || code.check !== this.shownCheck) {
+            this.shownCheck = code.check;
+            const all = [...page.products, ...unlocked].map((it) => ({
+                ...it,
+                isHidden: unlocked.includes(it),
+            }));
+            this.products = articles([...new Map(all.map((it) => [it.id, it])).values()]);
         }
-        Object.assign(this, { page, queue, draw, mode: stock.mode });
+        if (page !== this.page) applySettings(page);
+        Object.assign(this, { page, queue, draw, mode: stock.mode, hasCodes: !!stock.has_codes });
         this.pollMs = stock.poll_after_seconds ? stock.poll_after_seconds * 1000 : LIVE_POLL_MS;
-        // The products could not be read again, so the page is out of date.
-        if (this.refetch.failures > 0) this.pollMs = Math.min(this.pollMs, SLOW_POLL_MS);
-        this.stock = new Map(stock.products.map((product) => [product.id, product]));
+        // The node's pace covers neither hidden products, nor reads that failed.
+        if (this.refetch.failures > 0 || unlocked.length > 0 || (code.text && !code.check))
+            this.pollMs = Math.min(this.pollMs, SLOW_POLL_MS);
+        this.stock = new Map([...stock.products, ...unlockedStock].map((product) => [product.id, product]));
     }
 }
 

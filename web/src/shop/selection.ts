@@ -9,7 +9,7 @@ const storageKey = `${sale.group}:`;
 let productId = new URLSearchParams(location.search).get("product") ?? load<string>(storageKey);
 
 /** Returns what can be bought now, or else soonest. */
-function bestOf(items: Item[]): Item | undefined {
+export function bestOf(items: Item[]): Item | undefined {
     const rank = ({ status }: Item) => ["open", "scheduled", "paused", "sold_out", "closed"].indexOf(status);
     const opening = ({ status, opens_at }: Item) => (status === "scheduled" && opens_at) || "";
     return [...items].sort((a, b) => rank(a) - rank(b) || opening(a).localeCompare(opening(b)))[0];

@@ -5,6 +5,7 @@ import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { Badge } from "../shared/controls";
 import { count, dateTime, money } from "../shared/format";
+import { linesOf } from "./basket";
 import { language, t } from "./messages";
 import { Icon } from "./parts";
 import { type Item, sale } from "./sale";
@@ -114,7 +115,7 @@ export function Product({ item }: { item: Item }): JSX.Element {
 }
 
 /** A reservation or an order. */
-type Purchase = Pick<Reservation, "amount" | "currency" | "quantity" | "product_id" | "charges">;
+type Purchase = Pick<Reservation, "amount" | "currency" | "quantity" | "product_id" | "charges" | "lines">;
 type PurchaseProps = { purchase: Purchase; isPaid?: boolean };
 
 export function Totals({ purchase, isPaid }: PurchaseProps): JSX.Element {
@@ -147,31 +148,34 @@ export function Totals({ purchase, isPaid }: PurchaseProps): JSX.Element {
 }
 
 export function Order({ purchase, isPaid }: PurchaseProps): JSX.Element {
-    const { amount, currency, quantity, product_id } = purchase;
-    const item = sale.reserved(product_id);
-    const subtotal = (purchase.charges ?? []).reduce((rest, charge) => rest - charge.amount, amount);
+    const { amount, currency } = purchase;
     return (
         <div class="order stack">
             <div>
                 <h1>{t("order.title")}</h1>
                 <p class="amount number">{money(amount, currency)}</p>
             </div>
-            <div class="line">
-                <Picture
-                    class="thumbnail"
-                    url={item?.image_url ?? sale.settings?.image_url}
-                    fallback={<Bag class="thumbnail" />}
-                />
-                <p>
-                    <b>{item?.name ?? product_id}</b>
-                    <span class="muted">
-                        {t("order.quantity", { count: count(quantity) })}
-                        {quantity > 1 &&
-                            ` · ${t("order.each", { price: money(subtotal / quantity, currency) })}`}
-                    </span>
-                </p>
-                <span class="number">{money(subtotal, currency)}</span>
-            </div>
+            {linesOf(purchase).map(({ product_id, quantity, unit_amount }) => {
+                const item = sale.reserved(product_id);
+                return (
+                    <div class="line" key={product_id}>
+                        <Picture
+                            class="thumbnail"
+                            url={item?.image_url ?? sale.settings?.image_url}
+                            fallback={<Bag class="thumbnail" />}
+                        />
+                        <p>
+                            <b>{item?.name ?? product_id}</b>
+                            <span class="muted">
+                                {t("order.quantity", { count: count(quantity) })}
+                                {quantity > 1 &&
+                                    ` · ${t("order.each", { price: money(unit_amount, currency) })}`}
+                            </span>
+                        </p>
+                        <span class="number">{money(unit_amount * quantity, currency)}</span>
+                    </div>
+                );
+            })}
             <Totals purchase={purchase} isPaid={isPaid} />
         </div>
     );

@@ -1,12 +1,32 @@
 // Splits product names such as "Trail runner, size 42" into a common title and a label for each variant.
 
-type Named = { id: string; name: string };
+type Named = { id: string; name: string; article?: string | null };
+type Labelled<T> = T & { title: string; label: string };
 
 const SEPARATORS = /\s+[-–—/|·]\s+|[,:]\s+/g;
 const SIZES = ["XXS", "XS", "S", "M", "L", "XL", "XXL", "2XL", "XXXL", "3XL", "4XL"];
 
-/** Returns the products in display order. `title` is the product's own name if the names have no common part. */
-export function variants<T extends Named>(products: T[]): (T & { title: string; label: string })[] {
+/** Returns the products in display order. Without any `article`, they are all variants of one. */
+export function articles<T extends Named>(products: T[]): (Labelled<T> & { articleKey: string })[] {
+    const hasArticles = products.some(({ article }) => article);
+    const groups = new Map<string, T[]>();
+    for (const product of products) {
+        const key = hasArticles ? (product.article ?? product.name) : "";
+        groups.set(key, [...(groups.get(key) ?? []), product]);
+    }
+    return [...groups]
+        .sort(([a], [b]) => a.localeCompare(b, undefined, { numeric: true }))
+        .flatMap(([articleKey, members]) =>
+            variants(members).map((variant) => ({
+                ...variant,
+                articleKey,
+                title: articleKey || variant.title,
+            })),
+        );
+}
+
+/** `title` is the product's own name if the names have no common part. */
+function variants<T extends Named>(products: T[]): Labelled<T>[] {
     const first = products[0]?.name ?? "";
     const cut = [...first.matchAll(SEPARATORS)]
         .map((match) => ({ title: first.slice(0, match.index), end: match.index + match[0].length }))

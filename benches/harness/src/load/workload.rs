@@ -13,6 +13,7 @@ pub(crate) const ID_DIGITS: usize = 12;
 /// Placeholders for the numbers in buyer ids and idempotency keys.
 const BUYER_PLACEHOLDER: &str = "############";
 const KEY_PLACEHOLDER: &str = "%%%%%%%%%%%%";
+const CODE_PLACEHOLDER: &str = "@@@@@@@@@@@@";
 
 /// Sequence number that makes buyers and idempotency keys unique.
 static NEXT_ID_NUMBER: AtomicU64 = AtomicU64::new(0);
@@ -26,6 +27,10 @@ pub(crate) struct Workload {
     pub(crate) products: Vec<String>,
     /// Attempts per request to the batch endpoint, or `None` for the non-batch endpoint.
     pub(crate) batch_size: Option<usize>,
+    /// Whether a single attempt is a cart of all `products`, which must be in the group `sample`.
+    pub(crate) is_cart: bool,
+    /// If set, a single attempt has an access code: a number below this one, with [`ID_DIGITS`] digits.
+    pub(crate) code_count: Option<u64>,
     /// Whether batches have `Prefer: return=minimal`.
     pub(crate) prefers_minimal: bool,
     /// Whether all attempts of a client are by the same buyer.
@@ -52,6 +57,7 @@ pub(crate) struct RequestTemplate {
     key_offsets: Vec<usize>,
     buyer_offsets: Vec<usize>,
     token_offset: Option<usize>,
+    code_offset: Option<usize>,
 }
 
 impl RequestTemplate {
@@ -87,15 +93,35 @@ impl RequestTemplate {
                 headers += &format!("buyer-id: b{BUYER_PLACEHOLDER}\r\n");
             }
             headers += &format!("idempotency-key: k{KEY_PLACEHOLDER}\r\n");
-            (format!("/v1/products/{}/reservations", products[0]), r#"{"quantity":1}"#.to_owned())
+            if workload.is_cart {
+                let lines =
+                    workload.products.iter().map(|id| format!(r#"{{"product_id":"{id}","quantity":1}}"#));
+                (
+                    "/v1/groups/sample/reservations".to_owned(),
+                    format!(r#"{{"lines":[{}]}}"#, Vec::from_iter(lines).join(",")),
+                )
+            } else {
+                let code = workload.code_count.map(|_| format!(r#","access_code":"{CODE_PLACEHOLDER}""#));
+                (
+                    format!("/v1/products/{}/reservations", products[0]),
+                    format!(r#"{{"quantity":1{}}}"#, code.unwrap_or_default()),
+                )
+            }
         };
         let text = raw_request("POST", &path, &headers, &body);
         let [key_offsets, buyer_offsets] = [KEY_PLACEHOLDER, BUYER_PLACEHOLDER]
             .map(|placeholder| memmem::find_iter(text.as_bytes(), placeholder).collect());
         let token_offset = token.filter(|_| is_jwt).and_then(|token| text.find(&token));
-        let mut request =
-            RequestTemplate { bytes: text.into_bytes(), key_offsets, buyer_offsets, token_offset };
+        let code_offset = text.find(CODE_PLACEHOLDER);
+        let mut request = RequestTemplate {
+            bytes: text.into_bytes(),
+            key_offsets,
+            buyer_offsets,
+            token_offset,
+            code_offset,
+        };
         request.write_next_ids(true);
+        request.write_next_code(workload);
         request
     }
 
@@ -107,7 +133,16 @@ impl RequestTemplate {
             self.bytes[offset..offset + token.len()].copy_from_slice(token.as_bytes());
         }
         self.write_next_ids(!workload.repeats_buyer);
+        self.write_next_code(workload);
         true
+    }
+
+    fn write_next_code(&mut self, workload: &Workload) {
+        if let Some((offset, count)) = self.code_offset.zip(workload.code_count) {
+            // The prime keeps consecutive attempts away from neighbouring records.
+            let code = zero_padded_digits(next_id_number() * 7_919 % count);
+            self.bytes[offset..offset + ID_DIGITS].copy_from_slice(&code);
+        }
     }
 
     fn write_next_ids(&mut self, should_change_buyers: bool) {

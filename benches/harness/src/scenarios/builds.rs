@@ -55,7 +55,7 @@ pub(crate) fn run(Options { common, buyers }: &Options, binary: &Path) -> Scenar
 }
 
 /// Grants at least `buyer_count` holds, and returns their number.
-fn fill(server: &Server, buyer_count: u64) -> u64 {
+pub(super) fn fill(server: &Server, buyer_count: u64) -> u64 {
     let workload = Workload { batch_size: Some(DEFAULT_BATCH_SIZE.into()), ..Workload::default() };
     let mut clients =
         HttpClients::with_workload(&server.addresses, DEFAULT_BATCH_CONNECTION_COUNT.into(), &workload);

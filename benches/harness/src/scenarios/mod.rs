@@ -2,6 +2,7 @@
 
 mod batch_reservations;
 mod builds;
+mod carts;
 mod fair_access;
 mod follower_refusals;
 mod granted_reservations;
@@ -46,6 +47,8 @@ pub(crate) enum Scenario {
     Restart(restart::Options),
     /// Compares the CPU time of two binaries per refusal and per hold, among a million buyers.
     Builds(builds::Options),
+    /// Carts, quotas and access codes against plain attempts.
+    Carts(carts::Options),
     /// Measures the CPU time to join and to poll a queue, and the memory per waiting buyer.
     Queue(fair_access::cpu::Options),
     /// Compares a queue poll among a million buyers with ES256 tokens and among 3,000.
@@ -84,6 +87,7 @@ pub(crate) fn run(scenario: &Scenario, binary: &Path) -> ExitCode {
         Scenario::Connections(options) => overload::connections::run(options, binary).print(&options.run),
         Scenario::Overload(options) => overload::run(options, binary).print(&options.run),
         Scenario::Restart(options) => restart::run(options, binary).print(&options.run),
+        Scenario::Carts(options) => carts::run(options, binary).print(&options.common.http.run),
         Scenario::Builds(options) => builds::run(options, binary).print(&options.common.http.run),
         Scenario::Queue(options) => current_thread_runtime().block_on(fair_access::cpu::run(options, binary)),
         Scenario::Crowd(options) => {

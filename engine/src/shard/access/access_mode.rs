@@ -16,7 +16,7 @@ use crate::types::limits::{
     ACCESS_ENTRIES_MAX, DRAW_CANCEL_DELAY, DRAW_POSTPONEMENTS_MAX, EXTERNAL_HOLD_DURATION_MAX,
     HOLD_DURATION_MAX, HOLD_DURATION_MIN,
 };
-use crate::types::{GroupId, InvalidField, Refusal, UnixMillis};
+use crate::types::{ConflictingStatus, GroupFeature, GroupId, InvalidField, Refusal, UnixMillis};
 
 pub(super) fn set_access_mode(
     shard: &mut Shard,
@@ -135,6 +135,12 @@ fn check_access_mode_replaceable(
         && shard.products.iter_same_group(product).any(sells_in_lanes)
     {
         return Err(conflict_refusal(AccessConflict::Lanes));
+    }
+    if matches!(mode, AccessMode::Draw(_))
+        && let Some(feature) = shard.feature_in_use(shard.products.at(product).id.group())
+        && feature != GroupFeature::Codes
+    {
+        return Err(Refusal::Conflict(ConflictingStatus::DrawWith(feature)));
     }
     let waiting_count = |id| u64::from(shard.access.index(id).waiting.len());
     let mut discarded_entry_count = 0;

@@ -150,9 +150,11 @@ impl Shard {
         let is_on_sale = self.now >= product.terms.opens_at && !product.paused && !product.frozen;
         let supply = if self.sale_ended_at(slot).is_some() {
             StockSupply::SaleEnded
-        } else if is_on_sale && !self.is_paused() && self.unclaimed_units(slot) > 0 {
+        } else if *product.details.requires_code {
+            StockSupply::SoldOut
+        } else if is_on_sale && !self.is_paused() && product.room().available > self.units_owed(slot) {
             StockSupply::Available
-        } else if self.now < product.terms.opens_at || product.stock.available > 0 || product.stock.held > 0 {
+        } else if self.now < product.terms.opens_at || product.room().unsold > 0 {
             StockSupply::AvailableLater
         } else {
             StockSupply::SoldOut
@@ -219,6 +221,10 @@ impl Shard {
         }
     }
 
+    pub(super) fn is_sold_by_draw(&self, product: StorageSlot) -> bool {
+        self.access_mode_of(product) == AccessModeKind::Draw
+    }
+
     fn any_product_of_group(&self, group: &GroupId) -> Result<StorageSlot, Refusal> {
         self.products.oldest_in_group(group).ok_or(Refusal::NotFound)
     }
@@ -235,7 +241,7 @@ impl Shard {
     fn check_entry_capacity(&self, list: Option<AccessListId>, count: u32) -> Result<(), Refusal> {
         let is_full = |id| {
             self.access.index(id).len() + count as usize > ACCESS_ENTRIES_MAX as usize
-                || self.access.list(id).next_entry_number > u32::MAX - count
+                || self.next_entry_number(id) > u32::MAX - count
         };
         if list.is_some_and(is_full) {
             Err(Refusal::ListFull { limit: ACCESS_ENTRIES_MAX })
@@ -270,10 +276,18 @@ impl Shard {
         self.update_supply(product);
     }
 
+    /// From rules 3, a group's waitlists share their numbers, so that entries of a quota's products have an order.
+    fn next_entry_number(&self, id: AccessListId) -> u32 {
+        let list = self.access.list(id);
+        let is_shared = self.state_machine_version >= 3 && matches!(list.kind, AccessKind::Waitlist);
+        let others = is_shared.then(|| self.group_lists_of(list.product)).flatten();
+        let others = others.into_iter().flat_map(|lists| lists.waitlists.values());
+        others.map(|&id| self.access.list(id).next_entry_number).fold(list.next_entry_number, u32::max)
+    }
+
     fn take_entry_number(&mut self, list: AccessListId) -> u64 {
-        let list = self.access.change_list(list);
-        let number = list.next_entry_number;
-        list.next_entry_number = number.wrapping_add(1);
+        let number = self.next_entry_number(list);
+        self.access.change_list(list).next_entry_number = number.saturating_add(1);
         number.into()
     }
 

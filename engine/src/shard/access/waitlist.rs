@@ -27,10 +27,36 @@ impl Shard {
     /// equals the available stock, because free units are offered at once. It is lower only while offers are
     /// backlogged, since one batch of commands makes a limited number of them.
     pub(in crate::shard) fn unclaimed_units(&self, product: StorageSlot) -> u64 {
-        let available = self.products.at(product).stock.available;
+        let record = self.products.at(product);
+        let mut available = record.room().available;
+        if let Some(quotas) = record.quota_room.filter(|_| available > 0) {
+            available = available.min(quotas.available.saturating_sub(self.quota_units_owed(product)));
+        }
+        available.saturating_sub(self.units_owed(product))
+    }
+
+    /// Returns the units that the product's own waitlist is about to be offered.
+    pub(super) fn units_owed(&self, product: StorageSlot) -> u64 {
+        let available = self.products.at(product).room().available;
         let waiters = self.waitlist_of(product).map(|id| &self.access.index(id).waiting);
-        let claiming_waiters = waiters.filter(|waiting| waiting.first_that_fits(available).is_some());
-        available.saturating_sub(claiming_waiters.map_or(0, |waiting| waiting.total_units()))
+        waiters
+            .filter(|waiting| waiting.first_that_fits(available).is_some())
+            .map_or(0, |it| it.total_units())
+    }
+
+    /// Returns the units that the waitlists of the other products in the product's quotas are about to be offered.
+    pub(in crate::shard) fn quota_units_owed(&self, product: StorageSlot) -> u64 {
+        let others = self.quota_offers(product).map(|(_, other)| other);
+        let others = others.filter(|&other| other != product && self.quotas.share_any(product, other));
+        others.map(|other| self.units_owed(other).min(self.products.at(other).room().available)).sum()
+    }
+
+    /// Iterates over the next offer of each product of the group that is in a quota.
+    fn quota_offers(&self, product: StorageSlot) -> impl Iterator<Item = (Waiter, StorageSlot)> {
+        let lists = self.group_lists_of(product).into_iter().flat_map(|lists| &lists.waitlists);
+        lists
+            .filter(|&(&product, _)| self.products.at(product).quota_room.is_some())
+            .filter_map(|(&product, &id)| Some((next_waiter_to_offer(self, self.access.list(id))?, product)))
     }
 
     pub(super) fn waitlists_of_group(&self, product: StorageSlot) -> Vec<AccessListId> {
@@ -53,7 +79,8 @@ impl Shard {
         if !(1..=QUANTITY_MAX).contains(&quantity) {
             return Err(Refusal::Invalid(InvalidField::Quantity));
         }
-        self.find_product(product)
+        let slot = self.find_product(product)?;
+        if *self.products.at(slot).details.requires_code { Err(Refusal::NotFound) } else { Ok(slot) }
     }
 
     pub(super) fn find_product(&self, product: &ProductId) -> Result<StorageSlot, Refusal> {
@@ -187,7 +214,7 @@ pub(super) fn offer_to_cancel(shard: &Shard, entry: StorageSlot) -> Result<Optio
 fn next_waiter_to_offer(shard: &Shard, list: &AccessList) -> Option<Waiter> {
     let can_offer = reservation_checks::check_sale_open(shard, list.product).is_ok()
         && shard.undecided_draw_phase(list.product).is_none();
-    let available = if can_offer { shard.products.at(list.product).stock.available } else { 0 };
+    let available = if can_offer { shard.products.at(list.product).room().available } else { 0 };
     shard.access.index(list.id).waiting.first_that_fits(available)
 }
 
@@ -206,11 +233,15 @@ pub(super) fn compute_schedule(shard: &Shard, list: &AccessList) -> ListSchedule
 
 pub(super) fn run_due_step(ctx: &mut ApplyContext<'_>, id: AccessListId) -> bool {
     let list = ctx.shard.access.list(id);
-    let product = list.product;
-    let Some(Waiter { entry_slot, quantity, .. }) = next_waiter_to_offer(ctx.shard, list) else {
+    let Some(waiter) = next_waiter_to_offer(ctx.shard, list) else {
         let is_due = purge_time(ctx.shard, list).is_some_and(|time| time <= ctx.now());
         return is_due && ctx.shard.remove_any_entry(id);
     };
+    // Room in a quota goes to the earliest entry among its products.
+    let is_shared = ctx.shard.products.at(list.product).quota_room.is_some();
+    let earliest =
+        is_shared.then(|| ctx.shard.quota_offers(list.product).min_by_key(|(waiter, _)| waiter.sort_key));
+    let (Waiter { entry_slot, quantity, .. }, product) = earliest.flatten().unwrap_or((waiter, list.product));
     let buyer = ctx.shard.access.entry(entry_slot).buyer.clone();
     if ctx.shard.check_can_buy(product, &buyer, quantity).is_err() {
         ctx.shard.end_entry(entry_slot, EntryStatus::LimitReached);

@@ -62,16 +62,19 @@ fn build_file_metadata(id: ArchiveFileId, orders: &[ArchivedOrder]) -> Option<Ar
     let (product, currency) =
         orders.iter().map(|order| (&order.product, order.price.currency)).all_equal_value().ok()?;
     let (oldest_at, newest_at) = orders.iter().map(|order| order.created_at).minmax().into_option()?;
-    Some(ArchiveFile {
+    let mut file = ArchiveFile {
         id,
         product: product.clone(),
         currency,
+        line_totals: Default::default(),
         position_count: u16::try_from(orders.len()).ok()?,
         restored_positions: BTreeSet::new(),
         newest_at,
         oldest_at,
         totals: ArchiveTotals::from_orders(orders),
-    })
+    };
+    orders.iter().for_each(|order| file.combine_line_totals(order, u64::saturating_add));
+    Some(file)
 }
 
 /// Returns whether a per-buyer limit on the whole product group may still need to count this product's
@@ -85,14 +88,16 @@ fn may_count_against_group_limit(shard: &Shard, product_slot: StorageSlot) -> bo
 
 fn remove_order(shard: &mut Shard, slot: StorageSlot, keeps_buyer_unit_count: bool) {
     let order = shard.orders.at(slot);
-    let (buyer, product, units) = (order.buyer, order.product, order.sold_units());
-    shard.buyers.remove_units(buyer, shard.purchase_limit_key(product), units);
+    let (buyer, lines) = (order.buyer, shard.sold_lines(order));
+    shard.remove_buyer_units(buyer, &lines);
     if keeps_buyer_unit_count && !shard.buyers.id(buyer).is_erased() {
-        shard.set_archived_units(
-            buyer,
-            product,
-            shard.archived_units.get(buyer, product).saturating_add(units),
-        );
+        for (product, units) in lines {
+            shard.set_archived_units(
+                buyer,
+                product,
+                shard.archived_units.get(buyer, product).saturating_add(units),
+            );
+        }
     }
     shard.remove_order_and_refunds(slot);
 }
@@ -117,6 +122,7 @@ pub(super) fn restore_order(ctx: &mut ApplyContext<'_>, command: &RestoreOrder) 
             && !file.restored_positions.contains(&command.position)
             && (&file.product, file.currency) == (&order.product, order.price.currency)
             && file.totals.is_at_least(&order.totals())
+            && order.line_totals().iter().all(|(product, _)| file.line_totals.contains_key(product))
             && order.is_archivable(shard.now)
     });
     let mut file = ArchiveFile::clone(file.ok_or(STALE_ARCHIVE_REFUSAL)?);
@@ -132,6 +138,7 @@ pub(super) fn restore_order(ctx: &mut ApplyContext<'_>, command: &RestoreOrder) 
     add_restored_order(shard, &hash_key, product, &order);
     file.restored_positions.insert(command.position);
     file.totals = file.totals.minus(&order.totals());
+    file.combine_line_totals(&order, u64::saturating_sub);
     shard.archive_manifest.put(file, &mut shard.digest);
     shard.archive_manifest.advance_generation(&mut shard.digest);
     OK_NO_RESPONSE
@@ -145,16 +152,16 @@ fn add_restored_order(
 ) {
     let buyer = shard.buyers.find_or_add(hash_key, archived_order.buyer());
     let order = archived_order.to_order(product, buyer);
-    let units = order.sold_units();
+    let lines = shard.sold_lines(&order);
     let slot = shard.add_order(order);
     // The statistics kept counting the order while it was archived, so undo the second count that
     // `shard.add_order` just made.
-    shard.stats.remove_order(shard.orders.at(slot));
+    shard.stats.remove_order(shard.orders.at(slot), &shard.products);
     for refund in archived_order.to_refunds(slot) {
         shard.add_refund(refund);
     }
-    if units > 0 {
-        shard.buyers.add_units(buyer, shard.purchase_limit_key(product), units);
+    shard.add_buyer_units(buyer, &lines);
+    for (product, units) in lines {
         shard.set_archived_units(
             buyer,
             product,

@@ -8,7 +8,7 @@ use super::{
     upgrade_state_machine,
 };
 use crate::shard::context::{ApplyContext, HandlerResult};
-use crate::shard::{access, recovery, sale_settings, sign_in};
+use crate::shard::{access, access_codes, quotas, recovery, sale_settings, sign_in};
 use crate::types::command::{Command, StatusChange};
 
 /// Executes or refuses a command. A refusal changes nothing, with one exception: a product whose stock
@@ -65,5 +65,7 @@ pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &Command) -> Ha
         Command::SetSale(command) => sale_settings::set(ctx, command),
         Command::RequestWithdrawal(order, buyer) => request_withdrawal::run(ctx, *order, buyer.as_ref()),
         Command::SignIn(command) => sign_in::run(ctx, command),
+        Command::SetQuota(command) => quotas::set(ctx, command),
+        Command::Code(command) => access_codes::run(ctx, command),
     }
 }

@@ -26,9 +26,10 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &EditReservation) -> Hand
     let hold = ctx.shard.reservations.at(hold_slot);
     let (product, buyer) = (hold.product_slot, hold.buyer_slot);
     let is_contact_only = command.is_contact_details && command.quantity.is_none();
+    let can_edit = |&(slot, _): &(StorageSlot, u32)| ctx.shard.products.at(slot).details.buyer_can_edit;
     let is_shop_only_edit = command.expires_at.is_some()
         || command.charges.is_some()
-        || !(is_contact_only || ctx.shard.products.at(product).details.buyer_can_edit);
+        || !(is_contact_only || ctx.shard.held_lines(hold).iter().all(can_edit));
     if command.is_from_buyer && is_shop_only_edit {
         return Err(Refusal::EditForbidden);
     }
@@ -42,19 +43,23 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &EditReservation) -> Hand
     if command.is_from_buyer && hold.annotations.buyer_edit_count() >= BUYER_EDITS_MAX {
         return Err(Refusal::Conflict(ConflictingStatus::BuyerEditsExhausted));
     }
+    if command.quantity.is_some() && !hold.annotations.more_lines().is_empty() {
+        return Err(Refusal::Conflict(ConflictingStatus::LinesFixed));
+    }
     let edited = build_edited_hold(ctx.shard, hold, command)?;
     if edited.quantity > hold.quantity {
+        ctx.shard.check_may_add_units(product, ctx.shard.buyers.id(buyer), hold.annotations.sale().code)?;
         reservation_checks::check_can_take_units(
             ctx.shard,
             product,
-            (ctx.shard.buyers.id(buyer), Some(buyer)),
+            Some(buyer),
             edited.quantity - hold.quantity,
         )?;
     }
     if has_changes(hold, &edited) {
         let move_result = ctx
             .check_hold_invariants(hold_slot)
-            .and_then(|()| move_units_for_quantity(ctx.shard, hold_slot, edited.quantity));
+            .and_then(|()| move_units_for_quantity(ctx, hold_slot, edited.quantity));
         ctx.freeze_on_violation(product, move_result)?;
         store_edited_hold(ctx.shard, hold_slot, edited);
         ctx.emit_reservation_event(hold_slot);
@@ -85,8 +90,10 @@ fn build_edited_hold(
 ) -> Result<Reservation, Refusal> {
     let quantity = command.quantity.unwrap_or(hold.quantity);
     let original = hold.to_original();
-    let subtotal =
-        (original.amount / u64::from(original.quantity.max(1))).saturating_mul(u64::from(quantity));
+    let subtotal = match hold.annotations.more_lines() {
+        [] => (original.amount / u64::from(original.quantity.max(1))).saturating_mul(u64::from(quantity)),
+        _ => original.amount,
+    };
     let old_metadata = hold.annotations.metadata();
     let metadata =
         command.metadata.as_ref().map_or(Ok(old_metadata.clone()), |patch| patch.apply(&old_metadata));
@@ -105,8 +112,9 @@ fn build_edited_hold(
         .map_or(Ok(hold.hold_ms), |expires_at| hold_duration_ms(shard, hold, expires_at))?;
     let metadata = metadata.map_err(|_| Refusal::Invalid(InvalidField::Metadata))?;
     let edits = ReservationEdits {
-        sale: OmittedIfDefault(SaleRecord { tax, ..SaleRecord::default() }),
+        sale: OmittedIfDefault(SaleRecord { tax, ..hold.annotations.sale() }),
         charges,
+        more_lines: OmittedIfDefault(hold.annotations.more_lines().to_vec()),
         original: Some(original),
         buyer_edit_count: hold.annotations.buyer_edit_count() + u8::from(command.is_from_buyer),
     };
@@ -157,28 +165,18 @@ fn has_changes(hold: &Reservation, edited: &Reservation) -> bool {
 /// Changes the number of held units to `quantity`. Updates the product's stock and the units that count
 /// against the buyer's purchase limits.
 fn move_units_for_quantity(
-    shard: &mut Shard,
+    ctx: &mut ApplyContext<'_>,
     hold_slot: StorageSlot,
     quantity: u32,
 ) -> Result<(), InvariantViolation> {
-    let Reservation { product_slot, buyer_slot, quantity: held, .. } = *shard.reservations.at(hold_slot);
-    let buyer_limit_key = shard.purchase_limit_key(product_slot);
+    let Reservation { product_slot, buyer_slot, quantity: held, .. } = *ctx.shard.reservations.at(hold_slot);
+    let difference = [(product_slot, quantity.abs_diff(held))];
     if quantity > held {
-        shard.products.move_units(
-            product_slot,
-            StockCounter::Available,
-            StockCounter::Held,
-            quantity - held,
-        )?;
-        shard.buyers.add_units(buyer_slot, buyer_limit_key, quantity - held);
+        ctx.move_units(&difference, StockCounter::Available, StockCounter::Held)?;
+        ctx.shard.add_buyer_units(buyer_slot, &difference);
     } else if quantity < held {
-        shard.products.move_units(
-            product_slot,
-            StockCounter::Held,
-            StockCounter::Available,
-            held - quantity,
-        )?;
-        shard.buyers.remove_units(buyer_slot, buyer_limit_key, held - quantity);
+        ctx.move_units(&difference, StockCounter::Held, StockCounter::Available)?;
+        ctx.shard.remove_buyer_units(buyer_slot, &difference);
     }
     Ok(())
 }

@@ -123,14 +123,7 @@ fn move_records(shard: &mut Shard, buyer_slot: StorageSlot, placeholder_slot: St
         shard.change_order(slot, |order| {
             (order.buyer, order.annotations) = (placeholder_slot, order.annotations.without_metadata())
         });
-        let order = shard.orders.at(slot);
-        if order.sold_units() > 0 {
-            shard.buyers.add_units(
-                placeholder_slot,
-                shard.purchase_limit_key(order.product),
-                order.sold_units(),
-            );
-        }
+        shard.add_buyer_units(placeholder_slot, &shard.sold_lines(shard.orders.at(slot)));
         shard.buyers.add_ref(placeholder_slot);
         shard.buyers.remove_ref(buyer_slot);
     }

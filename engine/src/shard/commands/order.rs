@@ -44,7 +44,9 @@ pub(super) fn check_required_extra_charges_set(shard: &Shard, slot: StorageSlot)
     {
         return Err(AddressProblem::Missing.into());
     }
-    if shard.products.at(hold.product_slot).details.require_charges && !has_charges {
+    if !has_charges
+        && shard.held_lines(hold).iter().any(|&(slot, _)| shard.products.at(slot).details.require_charges)
+    {
         return Err(Refusal::Conflict(ConflictingStatus::ChargesRequired));
     }
     Ok(())
@@ -68,6 +70,12 @@ pub(in crate::shard) fn create(
 ) {
     let reservation = ctx.shard.reservations.at(slot);
     let mut annotations = reservation.annotations.for_order();
+    if !annotations.more_lines().is_empty() {
+        let products = &ctx.shard.products;
+        let sku_of = |id: &str| products.at(products.slot_of(id)?).details.sku.clone();
+        annotations
+            .change_edits(|edits| edits.more_lines.0.iter_mut().for_each(|it| it.sku = sku_of(&it.product)));
+    }
     let (payment_reference, provider_payment) = match payment {
         OrderPayment::Free => (None, None),
         OrderPayment::External(payment_reference) => (Some(payment_reference), None),

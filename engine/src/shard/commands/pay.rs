@@ -3,9 +3,12 @@
 
 use super::{order, reservation_checks};
 use crate::codec::OmittedIfDefault;
+use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
 use crate::state::StorageSlot;
+use crate::state::reservation::Reservation;
 use crate::state::saga::{AttemptSettings, PaymentAttempt};
+use crate::types::ProductName;
 use crate::types::command::Pay;
 
 use crate::types::saga::{IntentOptions, PaymentParams};
@@ -43,12 +46,14 @@ pub(super) fn start_payment_attempt(
     params: &PaymentParams,
 ) -> (CommandSuccess, IdempotencyTarget) {
     let hold = ctx.shard.reservations.at(slot);
-    let (reservation_id, name) = (hold.id, &ctx.shard.products.at(hold.product_slot).terms.name);
+    let reservation_id = hold.id;
     let terms = ctx.is_state_machine_v2().then(|| {
         let intent_options = IntentOptions {
             payment: params.options.0.clone(),
             reference: hold.annotations.reference().cloned(),
-            item: OmittedIfDefault(ctx.is_state_machine_v3().then(|| (hold.quantity, name.clone()))),
+            item: OmittedIfDefault(
+                ctx.is_state_machine_v3().then(|| (hold.quantity, item_name(ctx.shard, hold))),
+            ),
             has_return_url: params.return_url.is_some(),
         };
         AttemptSettings {
@@ -62,4 +67,17 @@ pub(super) fn start_payment_attempt(
         .add_payment_attempt(slot, PaymentAttempt::new(order, params, terms.unwrap_or_default(), ctx.now()));
     ctx.set_hold_status(slot, ReservationStatus::Paying);
     ctx.result_for_hold_retries(slot, CommandSuccess::PaymentStarted { reservation: reservation_id, attempt })
+}
+
+/// Returns the name of the first product, followed by the other lines for as long as they fit.
+fn item_name(shard: &Shard, hold: &Reservation) -> ProductName {
+    let name_of = |slot| &shard.products.at(slot).terms.name;
+    let mut name = name_of(hold.product_slot).clone();
+    for &(slot, quantity) in &shard.held_lines(hold)[1..] {
+        match ProductName::new(&format!("{name}, {quantity} × {}", name_of(slot))) {
+            Ok(longer) => name = longer,
+            Err(_) => return ProductName::new(&format!("{name}, …")).unwrap_or(name),
+        }
+    }
+    name
 }

@@ -10,7 +10,7 @@ use crate::state::stock_lane::Lane;
 use crate::types::access::AccessField;
 use crate::types::command::{PutProduct, SaveProduct};
 use crate::types::limits::{HOLD_DURATION_MIN, LANES_MAX, PRODUCTS_PER_SHARD, STOCK_MAX, UNIT_PRICE_MAX};
-use crate::types::{ConflictingStatus, InvalidField, ProductDetails, Refusal, SaleTerms};
+use crate::types::{ConflictingStatus, GroupFeature, InvalidField, ProductDetails, Refusal, SaleTerms};
 
 /// The fields that [`SaveProduct`] adds to [`PutProduct`].
 #[derive(Clone, Copy, Default)]
@@ -52,6 +52,7 @@ fn create(ctx: &mut ApplyContext<'_>, command: &PutProduct, options: SaveOptions
         return Err(Refusal::RevisionMismatch { revision: 0 });
     }
     check_lane_conflicts(ctx.shard, command, options)?;
+    check_can_hide(ctx.shard, command, options)?;
     ctx.shard.check_terms_fit_sale(&command.product, &command.terms)?;
     let hash_key = ctx.shard.hash_key.ok_or(Refusal::NotReady)?;
     let now = ctx.now();
@@ -80,6 +81,7 @@ fn update(
         return product_edit::refuse_with_status_conflict(ctx, slot);
     }
     check_lane_conflicts(ctx.shard, command, options)?;
+    check_can_hide(ctx.shard, command, options)?;
     ctx.shard.check_terms_fit_sale(&command.product, &command.terms)?;
     let draw_terms = |terms: &SaleTerms| (terms.price, terms.max_per_buyer, terms.max_per_buyer_in_group);
     if draw_terms(old) != draw_terms(new) {
@@ -118,7 +120,21 @@ fn check_lane_conflicts(
     if options.details.is_some_and(|details| details.has_waitlist) {
         return Err(Refusal::Conflict(ConflictingStatus::LanesWithWaitlist));
     }
+    if !group_has_lanes && let Some(feature) = shard.feature_in_use(command.product.group()) {
+        return Err(Refusal::Conflict(ConflictingStatus::LanesWith(feature)));
+    }
     shard.check_lanes_allowed(command.product.group())
+}
+
+fn check_can_hide(shard: &Shard, command: &PutProduct, options: SaveOptions<'_>) -> Result<(), Refusal> {
+    let Some(details) = options.details.filter(|details| *details.requires_code) else { return Ok(()) };
+    if command.terms.lane_count > 1 {
+        return Err(Refusal::Conflict(ConflictingStatus::LanesWith(GroupFeature::HiddenProducts)));
+    }
+    if details.has_waitlist {
+        return Err(Refusal::Conflict(ConflictingStatus::HiddenWithWaitlist));
+    }
+    shard.check_feature_allowed(command.product.group(), GroupFeature::HiddenProducts)
 }
 
 /// If several fields are invalid, reports the one declared first in [`InvalidField`].

@@ -19,7 +19,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Refund) -> HandlerResult
     let amount = validated_amount(order, command)?;
     ctx.check_idempotency_key_unused()?;
     if command.restock {
-        ctx.check_not_frozen(product)?;
+        ctx.check_none_frozen(&ctx.shard.sold_lines(order))?;
     }
     let is_duplicate = ctx.shard.refunds.find(command.id).is_some();
     if is_duplicate || is_unrefundable {

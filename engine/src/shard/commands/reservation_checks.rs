@@ -1,16 +1,17 @@
 //! Decides whether a reservation request ([`ReservationAttempt`]) can be granted. The leader runs these
 //! checks before it proposes the request, and every replica runs them when it applies the request.
 
+use super::cart_checks;
+use super::claims::{Availability, UncommittedStockClaim, quota_claims};
 use crate::lanes::home_lane;
 use crate::shard::Shard;
 use crate::state::product::Product;
 use crate::state::{StorageSlot, hashing};
 use crate::types::command::{ReservationAttempt, Reserve};
 use crate::types::limits::{LISTED_HOLDS_MAX, QUANTITY_MAX};
+use crate::types::quota::QuotaRoom;
 use crate::types::sale::AddressProblem;
-use crate::types::{
-    BuyerId, ConflictingStatus, ExtraChargeLine, InvalidField, PaymentMode, Refusal, ReservationId,
-};
+use crate::types::{ConflictingStatus, ExtraChargeLine, InvalidField, PaymentMode, Refusal, ReservationId};
 
 /// The keyed hash of a buyer's id, and the index of the buyer's record if the shard already stores one.
 #[derive(Clone, Copy)]
@@ -43,11 +44,17 @@ pub(in crate::shard) fn find_product(
     attempt: &ReservationAttempt<'_>,
 ) -> Result<StorageSlot, Refusal> {
     let command = attempt.reserve;
+    if command.is_cart() {
+        return cart_checks::validate(shard, command);
+    }
     if !(1..=QUANTITY_MAX).contains(&command.quantity) {
         return Err(Refusal::Invalid(InvalidField::Quantity));
     }
     let slot = shard.products.find(hash_key, &command.product).ok_or(Refusal::NotFound)?;
-    let Product { terms, lane, .. } = shard.products.at(slot);
+    let Product { terms, lane, details, .. } = shard.products.at(slot);
+    if *details.requires_code && !cart_checks::is_unlocked(shard, command, &command.product) {
+        return Err(Refusal::NotFound);
+    }
     // A product's stock can be split into lanes, each on a different shard. Each buyer may use only one lane,
     // the home lane, so that a single shard counts all of the buyer's units against the purchase limits.
     if lane
@@ -71,10 +78,36 @@ pub(in crate::shard) fn check_reservable(
     product: StorageSlot,
     buyer: BuyerLookup,
 ) -> Result<Availability, Refusal> {
+    if attempt.reserve.extras.is_some() {
+        return cart_checks::check_reservable(shard, attempt, product, buyer);
+    }
     let quantity = attempt.reserve.quantity;
-    let terms = &shard.products.at(product).terms;
-    let subtotal = terms.price.amount.saturating_mul(u64::from(quantity));
-    let is_free = terms.payment_mode == PaymentMode::None;
+    let Product { terms, stock, tracking, quota_room, .. } = shard.products.at(product);
+    let has_charges =
+        check_total(shard, attempt, product, terms.price.amount.saturating_mul(quantity.into()))?;
+    if tracking.has_access_lists {
+        shard.check_admitted(product, &attempt.reserve.buyer)?;
+    }
+    let (allowance, group_allowance) = check_can_take_units(shard, product, buyer.slot, quantity)?;
+    check_conflicts(shard, attempt, product, has_charges)?;
+    let group = group_allowance.map(|_| shard.purchase_limit_key(product).group);
+    let mut claim = UncommittedStockClaim::new(quantity, product, group, buyer.hash);
+    if quota_room.is_some() {
+        claim.more = quota_claims(shard, product, quantity).collect();
+    }
+    Ok(Availability { available: stock.available, allowance, group_allowance, claim })
+}
+
+/// Checks the address and the expected total of units that cost `subtotal`. Returns whether the group's rates
+/// give them charges.
+#[inline]
+pub(super) fn check_total(
+    shard: &Shard,
+    attempt: &ReservationAttempt<'_>,
+    product: StorageSlot,
+    subtotal: u64,
+) -> Result<bool, Refusal> {
+    let is_free = shard.products.at(product).terms.payment_mode == PaymentMode::None;
     // A hold can get its address later.
     let quote = match shard.quote(product, subtotal, &attempt.reserve.metadata) {
         Some(Err(AddressProblem::Missing)) if !is_free && !attempt.has_payment_params => None,
@@ -84,43 +117,45 @@ pub(in crate::shard) fn check_reservable(
         let charges = quote.as_ref().filter(|_| !is_free).map(|quote| &quote.charges[..]);
         check_expected_amount(expected, subtotal.saturating_add_signed(ExtraChargeLine::sum(charges)))?;
     }
-    let (allowance, group_allowance) =
-        check_can_take_units(shard, product, (&attempt.reserve.buyer, buyer.slot), quantity)?;
-    check_conflicts(shard, attempt, product, quote.is_some())?;
-    let group = group_allowance.map(|_| shard.purchase_limit_key(product).group);
-    let claim = UncommittedStockClaim::new(quantity, product, group, buyer.hash);
-    Ok(Availability {
-        available: shard.products.at(product).stock.available,
-        allowance,
-        group_allowance,
-        claim,
-    })
+    Ok(quote.is_some())
 }
 
-/// Checks that the buyer can take `quantity` more units of the product now. Returns the buyer's allowances
+/// Checks that an admitted buyer can take `quantity` more units of the product now. Returns the buyer's allowances
 /// (units left under the purchase limits) for the product and for its product group.
 #[inline]
 pub(super) fn check_can_take_units(
     shard: &Shard,
     product: StorageSlot,
-    (buyer_id, buyer): (&BuyerId, Option<StorageSlot>),
+    buyer: Option<StorageSlot>,
     quantity: u32,
 ) -> Result<(u64, Option<u64>), Refusal> {
-    let Product { stock, tracking, .. } = shard.products.at(product);
-    let mut available = stock.available;
-    if tracking.has_access_lists {
-        shard.check_admitted(product, buyer_id)?;
-        available = shard.unclaimed_units(product);
-    }
     check_sale_open(shard, product)?;
     let allowances = check_limits(shard, product, buyer, quantity)?;
-    if available < u64::from(quantity) {
-        return Err(Refusal::SoldOut {
-            available,
-            may_become_available: stock.held > 0 || available < stock.available,
-        });
-    }
+    check_room(free_room(shard, product), quantity)?;
     Ok(allowances)
+}
+
+/// Returns the room in a product's stock and quotas, without the units that are owed to a waitlist.
+#[inline]
+pub(super) fn free_room(shard: &Shard, slot: StorageSlot) -> QuotaRoom {
+    let product = shard.products.at(slot);
+    let room = product.room();
+    if product.tracking.has_access_lists {
+        QuotaRoom { available: shard.unclaimed_units(slot), ..room }
+    } else {
+        room
+    }
+}
+
+#[inline]
+pub(in crate::shard) fn check_room(
+    QuotaRoom { available, unsold }: QuotaRoom,
+    quantity: u32,
+) -> Result<(), Refusal> {
+    if available < u64::from(quantity) {
+        return Err(Refusal::SoldOut { available, may_become_available: unsold > available });
+    }
+    Ok(())
 }
 
 /// Checks the buyer's limits for the product and for its group, and returns both allowances.
@@ -159,7 +194,7 @@ pub(in crate::shard) fn check_sale_open(shard: &Shard, product: StorageSlot) -> 
 }
 
 /// Returns how many more units of the product the buyer may reserve, or refuses if the request exceeds that.
-fn check_product_allowance(
+pub(super) fn check_product_allowance(
     shard: &Shard,
     quantity: u32,
     product: StorageSlot,
@@ -172,8 +207,19 @@ fn check_product_allowance(
     if allowance >= u64::from(quantity) {
         return Ok(allowance);
     }
-    let holds =
-        buyer.into_iter().flat_map(|buyer| shard.buyers.live_reservations_of_product(buyer, usage_key));
+    let id = &shard.products.at(product).id;
+    let has_line =
+        |&hold: &_| shard.reservations.at(hold).annotations.more_lines().iter().any(|it| it.product == *id);
+    // A cart is listed under its first product only.
+    let holds = buyer.into_iter().flat_map(|buyer| {
+        let carts = shard
+            .allows_carts(id.group())
+            .then(|| shard.buyers.live_reservations_of_group(buyer, usage_key.group));
+        shard
+            .buyers
+            .live_reservations_of_product(buyer, usage_key)
+            .chain(carts.into_iter().flatten().filter(has_line))
+    });
     Err(Refusal::LimitReached {
         limit,
         is_group_limit: false,
@@ -183,7 +229,7 @@ fn check_product_allowance(
 
 /// Like [`check_product_allowance`], but for the product group's limit. Returns `None` if there is no such
 /// limit.
-fn check_group_allowance(
+pub(super) fn check_group_allowance(
     shard: &Shard,
     quantity: u32,
     product: StorageSlot,
@@ -211,7 +257,7 @@ fn hold_ids_for_refusal(shard: &Shard, holds: impl Iterator<Item = StorageSlot>)
 /// Checks that the request's reservation id and order id are unused. If the request asks for an immediate
 /// order, also checks that the product needs no payment, or that the payment provider can charge a payment
 /// method given in the request.
-fn check_conflicts(
+pub(super) fn check_conflicts(
     shard: &Shard,
     attempt: &ReservationAttempt<'_>,
     product: StorageSlot,
@@ -238,64 +284,4 @@ fn check_conflicts(
         return Err(Refusal::Conflict(ConflictingStatus::Reservation(shard.reservations.at(slot).status)));
     }
     if becomes_order { super::order::check_order_id_unused(shard, command.order) } else { Ok(()) }
-}
-
-impl Shard {
-    /// Returns the availability for a command that takes `units` of a product's stock. Unlike
-    /// [`Shard::check_reservation_attempt`], it checks nothing and applies no buyer limit. Returns `None` if
-    /// the product is unknown.
-    pub fn stock_availability(&self, product: &str, units: u32) -> Option<Availability> {
-        let slot = self.products.find(self.hash_key.as_ref()?, product)?;
-        Some(Availability {
-            available: self.products.at(slot).stock.available,
-            allowance: u64::MAX,
-            group_allowance: None,
-            claim: UncommittedStockClaim::new(units, slot, None, 0),
-        })
-    }
-}
-
-/// The stock and the buyer's allowances in the applied state, before the reservation request is counted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Availability {
-    pub available: u64,
-    /// The units of the product that the buyer may still reserve.
-    pub allowance: u64,
-    /// The units that the buyer may still reserve across the group, if the group is limited.
-    pub group_allowance: Option<u64>,
-    pub claim: UncommittedStockClaim,
-}
-
-/// The units that a reservation request takes from the product's stock and from the buyer's allowances. The
-/// leader sums the claims of uncommitted requests, so that it does not propose more than the stock and the
-/// limits allow.
-///
-/// The hashes are the keys of those sums, and are valid until the shard is reloaded from a snapshot. Clients
-/// cannot make the hashes of two buyers collide.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct UncommittedStockClaim {
-    pub units: u32,
-    /// The hash of the product.
-    pub product_hash: u64,
-    /// The hash of the product and the buyer.
-    pub product_buyer_hash: u64,
-    /// The hash of the product group and the buyer, or `None` if the product has no group limit. With `None`,
-    /// the units still count towards any group limit that other products of the group set, but the leader's
-    /// sums omit them. A request that the leader proposed may therefore still be refused when it is applied.
-    pub group_buyer_hash: Option<u64>,
-}
-
-impl UncommittedStockClaim {
-    /// `group` is the product group's number, or `None` if the product sets no per-buyer limit for its group.
-    fn new(units: u32, product: StorageSlot, group: Option<u32>, buyer_hash: u64) -> UncommittedStockClaim {
-        let hash_of = |kind: u64, number: u32| hashing::hash_random_bits(kind << 32 | u64::from(number));
-        let mix_with_buyer = |hash: u64| hashing::hash_random_bits(buyer_hash ^ hash);
-        let product_hash = hash_of(1, product);
-        UncommittedStockClaim {
-            units,
-            product_hash,
-            product_buyer_hash: mix_with_buyer(product_hash),
-            group_buyer_hash: group.map(|group| mix_with_buyer(hash_of(2, group))),
-        }
-    }
 }

@@ -1,13 +1,21 @@
 //! Reserves units for a buyer. If the product needs no payment, the reservation becomes an order immediately.
 
+use smallvec::smallvec;
+
+use super::cart_checks;
 use super::order::{self, OrderPayment};
 use super::reservation_checks::{self, BuyerLookup};
 use crate::codec::OmittedIfDefault;
+use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
-use crate::state::optional_fields::{Annotations, ReservationEdits, SaleRecord};
+use crate::shard::lines::Lines;
+use crate::state::access_codes::CodeUse;
+use crate::state::optional_fields::{Annotations, ReservationEdits};
+use crate::state::product::Product;
 use crate::state::reservation::Reservation;
 use crate::state::stock::StockCounter;
 use crate::state::{NO_SLOT, StorageSlot};
+use crate::types::cart::Line;
 use crate::types::command::{ReservationAttempt, Reserve};
 use crate::types::idempotency::keyed_hash;
 use crate::types::sale::Quote;
@@ -84,6 +92,7 @@ pub(in crate::shard) fn reserve_on_behalf(
         quantity,
         metadata: OmittedIfDefault::default(),
         reference: None,
+        extras: OmittedIfDefault::default(),
         order_immediately: false,
     };
     let buyer_lookup = reservation_checks::find_buyer(shard, &hash_key, &command, None);
@@ -108,12 +117,14 @@ pub(super) fn insert_reservation(
     buyer_lookup: BuyerLookup,
     target_counter: StockCounter,
 ) -> Result<StorageSlot, Refusal> {
-    let move_result = ctx.shard.products.move_units(
-        product_slot,
-        StockCounter::Available,
-        target_counter,
-        command.quantity,
-    );
+    let (lines, code): (Lines, _) = if command.extras.is_some() {
+        let lines = cart_checks::lines_of(ctx.shard, command, product_slot);
+        let code = cart_checks::check_access(ctx.shard, command, &lines)?;
+        (lines, code.map(|(code, _)| code))
+    } else {
+        (smallvec![(product_slot, command.quantity)], None)
+    };
+    let move_result = ctx.move_units(&lines, StockCounter::Available, target_counter);
     ctx.freeze_on_violation(product_slot, move_result)?;
     let shard = &mut *ctx.shard;
     let buyer_slot = buyer_lookup.slot.unwrap_or_else(|| shard.buyers.add(buyer_lookup.hash, &command.buyer));
@@ -138,6 +149,9 @@ pub(super) fn insert_reservation(
         currency: price.currency,
         status: ReservationStatus::Held,
     };
+    if command.extras.is_some() {
+        add_extras(shard, &mut reservation, &lines, code);
+    }
     if target_counter == StockCounter::Held
         && let Some(Ok(quote)) = shard.quote(product_slot, reservation.amount, &command.metadata)
     {
@@ -145,20 +159,39 @@ pub(super) fn insert_reservation(
     }
     let usage_key = shard.purchase_limit_key(product_slot);
     let slot = shard.add_reservation(reservation);
-    shard.buyers.add_units(buyer_slot, usage_key, command.quantity);
+    shard.add_buyer_units(buyer_slot, &lines);
     shard.buyers.link_live_reservation(buyer_slot, usage_key, slot);
     Ok(slot)
 }
 
+/// Adds the lines after the first, and takes a use of the code. The shortest hold duration applies.
+fn add_extras(
+    shard: &mut Shard,
+    hold: &mut Reservation,
+    lines: &[(StorageSlot, u32)],
+    code: Option<CodeUse>,
+) {
+    let mut more_lines = Vec::with_capacity(lines.len() - 1);
+    for &(slot, quantity) in &lines[1..] {
+        let Product { id, terms, .. } = shard.products.at(slot);
+        hold.hold_ms = hold.hold_ms.min(u32::try_from(terms.hold_duration.0).unwrap_or(u32::MAX));
+        let unit_amount = terms.price.amount;
+        more_lines.push(Line { product: id.clone(), sku: None, quantity, unit_amount, returned_units: 0 });
+    }
+    hold.amount = cart_checks::subtotal(shard, lines);
+    hold.annotations.change_edits(|edits| (edits.more_lines.0, edits.sale.0.code) = (more_lines, code));
+    #[cfg(feature = "injected-bugs")]
+    if crate::injected_bugs::is_active(crate::injected_bugs::Bug::CodeUseUncounted) {
+        return;
+    }
+    code.into_iter().for_each(|code| shard.codes.count_use(code, 1, &mut shard.digest));
+}
+
 /// Adds the charges as an edit would, because later edits derive the unit price from the original amount.
 fn add_charges(hold: &mut Reservation, Quote { charges, tax }: Quote) {
-    let (original, metadata) = (hold.to_original(), hold.annotations.metadata());
+    let original = hold.to_original();
     hold.amount = hold.amount.saturating_add_signed(ExtraChargeLine::sum(Some(&charges)));
-    let edits = ReservationEdits {
-        sale: OmittedIfDefault(SaleRecord { tax: Some(tax), ..SaleRecord::default() }),
-        charges: Some(charges),
-        original: Some(original),
-        buyer_edit_count: 0,
-    };
-    hold.annotations = Annotations::new(hold.annotations.reference().cloned(), metadata, edits);
+    hold.annotations.change_edits(|edits| {
+        (edits.sale.0.tax, edits.charges, edits.original) = (Some(tax), Some(charges), Some(original));
+    });
 }

@@ -1,6 +1,7 @@
 //! Puts returned units of an order back on sale and stops counting them against the buyer's purchase limits.
 //! Does not refund any money.
 
+use crate::codec::OmittedIfDefault;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
 use crate::types::command::ReturnUnits;
 use crate::types::view::{CaptureStatus, ReturnView};
@@ -10,7 +11,13 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ReturnUnits) -> HandlerR
     ctx.check_operator_idempotency_key_limit()?;
     let order_slot = ctx.shard.orders.find(command.order).ok_or(Refusal::NotFound)?;
     let order = ctx.shard.orders.at(order_slot);
-    let (product, returnable, quantity) = (order.product, order.sold_units(), command.quantity);
+    let (lines, quantity) = (ctx.shard.sold_lines(order), command.quantity);
+    let index = match &*command.product {
+        Some(id) => lines.iter().position(|&(slot, _)| ctx.shard.products.at(slot).id == *id),
+        None => (lines.len() == 1).then_some(0),
+    };
+    let index = index.ok_or(Refusal::Invalid(InvalidField::ReturnLine))?;
+    let (product, returnable) = lines[index];
     if !(1..=returnable).contains(&quantity) {
         return Err(Refusal::Invalid(InvalidField::ReturnQuantity { returnable }));
     }
@@ -21,11 +28,15 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ReturnUnits) -> HandlerR
     if order.capture_status() == CaptureStatus::Pending {
         return Err(Refusal::Conflict(ConflictingStatus::CapturePending(order.status)));
     }
-    let restock_result = ctx.restock_units(order_slot, quantity);
+    let restock_result = ctx.restock_units(order.buyer, &[(product, quantity)]);
     ctx.freeze_on_violation(product, restock_result)?;
-    ctx.shard.change_order(order_slot, |order| order.returned_units += quantity);
+    ctx.shard.change_order(order_slot, |order| match index {
+        0 => order.returned_units += quantity,
+        _ => order.annotations.change_edits(|edits| edits.more_lines.0[index - 1].returned_units += quantity),
+    });
     let view = Box::new(ReturnView {
         id: command.id,
+        other_product: OmittedIfDefault(command.product.0.clone().filter(|_| index > 0)),
         quantity,
         created_at: ctx.now(),
         order: ctx.shard.order_view(order_slot),

@@ -1,5 +1,7 @@
 //! Checks each product's stock counters against a recount of its reservations and orders.
 
+use std::collections::BTreeMap;
+
 use bincode::{Decode, Encode};
 
 use super::PaymentStats;
@@ -22,6 +24,8 @@ pub struct ProductAudit {
     /// Units in orders, excluding the units that were put back on sale by a return or a refund.
     pub counted_sold: u64,
     pub order_count: u64,
+    /// Whether the recounted units exceed the capacity of one of the product's quotas.
+    pub is_over_quota: OmittedIfDefault<bool>,
     pub frozen: bool,
     pub payments: PaymentStats,
 }
@@ -32,6 +36,7 @@ impl ProductAudit {
         crate::state::stock::check_invariant(&self.stock).is_ok()
             && self.counted_held == self.stock.held
             && self.counted_sold == self.stock.sold
+            && !*self.is_over_quota
             && !self.frozen
     }
 }
@@ -47,29 +52,44 @@ impl StateSnapshot {
             counted_held: 0,
             counted_sold: 0,
             order_count: 0,
+            is_over_quota: OmittedIfDefault(false),
             frozen: product.frozen,
             payments: PaymentStats::default(),
         });
         let mut audits = audits.collect::<Vec<_>>();
-        self.recount_units(&mut audits);
+        let indexes: BTreeMap<&str, usize> =
+            self.products.iter().map(|product| &*product.id).zip(0..).collect();
+        self.recount_units(&mut audits, &indexes);
         audits
             .iter_mut()
             .zip(self.recount_payments())
             .for_each(|(audit, payments)| audit.payments = payments);
+        self.add_archived_totals(&mut audits, &indexes);
+        self.check_quotas(&mut audits);
         audits.retain(|audit| product.is_none_or(|product| audit.product == *product));
         audits.sort_by(|a, b| a.product.cmp(&b.product));
-        self.add_archived_totals(&mut audits);
         audits
     }
 
-    /// Adds the orders of finished sales to `audits`, which must be in id order. Those orders are in archive
-    /// files, so this uses the totals recorded for each file. The node verifies the files against those
-    /// totals separately.
-    fn add_archived_totals(&self, audits: &mut [ProductAudit]) {
+    fn check_quotas(&self, audits: &mut [ProductAudit]) {
+        for quota in self.quotas.iter() {
+            let members = quota.products.iter().map(|&slot| slot as usize);
+            let units =
+                members.clone().flat_map(|index| [audits[index].counted_held, audits[index].counted_sold]);
+            if units.fold(0, u64::saturating_add) > quota.capacity {
+                members.for_each(|index| audits[index].is_over_quota.0 = true);
+            }
+        }
+    }
+
+    /// Adds the orders of finished sales. Those orders are in archive files, so this uses the totals recorded for
+    /// each file. The node verifies the files against those totals separately.
+    fn add_archived_totals(&self, audits: &mut [ProductAudit], indexes: &BTreeMap<&str, usize>) {
         for file in self.archive.files() {
-            let Ok(index) = audits.binary_search_by(|audit| audit.product.cmp(&file.product)) else {
-                continue;
-            };
+            for (product, totals) in file.line_totals.iter() {
+                add_units(audits, indexes.get(&**product), 0, totals.sold_units);
+            }
+            let Some(&index) = indexes.get(&*file.product) else { continue };
             let audit = &mut audits[index];
             audit.order_count = audit.order_count.saturating_add(file.totals.order_count(None));
             audit.counted_sold = audit.counted_sold.saturating_add(file.totals.sold_units);
@@ -79,15 +99,26 @@ impl StateSnapshot {
 
     /// Adds each active reservation and each order to its product's audit. `audits[i]` must belong to the
     /// product stored at index `i`. Products are never removed, so the indexes have no gaps.
-    fn recount_units(&self, audits: &mut [ProductAudit]) {
-        for reservation in self.reservations.iter().filter(|reservation| reservation.status.is_live()) {
-            let audit = &mut audits[reservation.product_slot as usize];
-            audit.counted_held = audit.counted_held.saturating_add(u64::from(reservation.quantity));
+    fn recount_units(&self, audits: &mut [ProductAudit], indexes: &BTreeMap<&str, usize>) {
+        for hold in self.reservations.iter().filter(|reservation| reservation.status.is_live()) {
+            add_units(audits, Some(&(hold.product_slot as usize)), hold.quantity.into(), 0);
+            for line in hold.annotations.more_lines() {
+                add_units(audits, indexes.get(&*line.product), line.quantity.into(), 0);
+            }
         }
         for order in self.orders.iter() {
-            let audit = &mut audits[order.product as usize];
-            audit.order_count += 1;
-            audit.counted_sold = audit.counted_sold.saturating_add(u64::from(order.sold_units()));
+            audits[order.product as usize].order_count += 1;
+            add_units(audits, Some(&(order.product as usize)), 0, order.sold_units().into());
+            for line in order.more_lines() {
+                add_units(audits, indexes.get(&*line.product), 0, line.sold_units().into());
+            }
         }
+    }
+}
+
+fn add_units(audits: &mut [ProductAudit], index: Option<&usize>, held: u64, sold: u64) {
+    if let Some(audit) = index.map(|&index| &mut audits[index]) {
+        audit.counted_held = audit.counted_held.saturating_add(held);
+        audit.counted_sold = audit.counted_sold.saturating_add(sold);
     }
 }

@@ -17,7 +17,8 @@
 //! A fourth test restores the shard from a backup at random points of all these sequences, mostly with a pause
 //! that the operator ends some steps later.
 //!
-//! Sale settings, withdrawals and sign-ins have small models of their own, in `sale`.
+//! Sale settings, withdrawals and sign-ins have small models of their own, in `sale`. Carts, quotas and access codes
+//! share one in `carts`.
 //!
 //! Runs are deterministic. `MODEL_SEED=7` runs one seed, `MODEL_CASES=10000` sets the number of seeds, and
 //! both together run that many from the given seed. A failure prints its seed and a trace of the shrunk
@@ -27,6 +28,7 @@
 mod access_compare;
 mod access_steps;
 mod archiving;
+pub(crate) mod carts;
 mod compare;
 mod coverage;
 mod fixtures;

@@ -19,7 +19,7 @@ use crate::fixtures::*;
 
 const MINUTE: u64 = 60_000;
 
-fn check<S: Strategy>(step: S, run: fn(Vec<(S::Value, bool)>)) {
+pub(super) fn check<S: Strategy>(step: S, run: fn(Vec<(S::Value, bool)>)) {
     let cases = if env_number("FLASHSALE_FULL") == Some(1) { 3_000 } else { 60 };
     let config = ProptestConfig { cases, failure_persistence: None, ..ProptestConfig::default() };
     let steps = prop::collection::vec((step, prop::bool::weighted(0.1)), 1..80);
@@ -31,34 +31,34 @@ fn check<S: Strategy>(step: S, run: fn(Vec<(S::Value, bool)>)) {
     result.unwrap_or_else(|failure| panic!("{failure}"));
 }
 
-struct Subject {
-    shard: Shard,
-    now: UnixMillis,
+pub(super) struct Subject {
+    pub(super) shard: Shard,
+    pub(super) now: UnixMillis,
 }
 
 impl Subject {
-    fn new() -> Subject {
+    pub(super) fn new() -> Subject {
         let mut subject = Subject { shard: Shard::new(ShardId(0)), now: START_TIME };
         subject.send(INIT_SHARD).expect("accepted");
         subject.send(Command::UpgradeStateMachine(UpgradeStateMachine { version: 3 })).expect("accepted");
         subject
     }
 
-    fn send(&mut self, command: Command) -> Result<ShardResponse, Refusal> {
+    pub(super) fn send(&mut self, command: Command) -> Result<ShardResponse, Refusal> {
         match apply(&mut self.shard, self.now, [Proposal::new(command)]).outcomes.remove(0) {
             ApplyOutcome::Done(done) | ApplyOutcome::Replayed(done) => Ok(self.shard.response(&done)),
             ApplyOutcome::Refused(refusal) => Err(refusal),
         }
     }
 
-    fn end_step(&mut self, reloads: bool) {
+    pub(super) fn end_step(&mut self, reloads: bool) {
         assert_eq!(self.shard.state_hash(), self.shard.recompute_state_hash());
         if reloads {
             self.shard = reload_from_snapshot(&self.shard);
         }
     }
 
-    fn order(&self, number: u64) -> Option<OrderView> {
+    pub(super) fn order(&self, number: u64) -> Option<OrderView> {
         match self.shard.query(&Query::Order(order_id(number), None)) {
             Ok(ShardResponse::Order(order)) => Some(*order),
             _ => None,
@@ -140,7 +140,12 @@ fn run_sale(steps: Vec<(SaleStep, bool)>) {
             }
             SaleStep::Return(choice) => {
                 let Some(order) = existing(choice) else { continue };
-                let units = ReturnUnits { id: return_id(number), order: order_id(order), quantity: 1 };
+                let units = ReturnUnits {
+                    id: return_id(number),
+                    order: order_id(order),
+                    quantity: 1,
+                    product: Default::default(),
+                };
                 let kept_units = &mut orders.get_mut(&order).expect("a known order").kept_units;
                 assert_eq!(subject.send(Command::ReturnUnits(units)).is_ok(), *kept_units > 0);
                 *kept_units = kept_units.saturating_sub(1);

@@ -164,6 +164,7 @@ impl ActionResolver {
                 id: return_id(self.sent_requests.len() as u64),
                 order: pick_order(*pick, model, |order| order.kept_units() > 0),
                 quantity: *quantity,
+                product: Default::default(),
             }),
             Action::SyncOrderPayment(pick) => {
                 Command::SyncOrder(pick_order(*pick, model, payment_syncs::is_provider_paid))
@@ -250,6 +251,7 @@ impl ActionResolver {
             metadata: OmittedIfDefault(fixtures::metadata(spec.metadata_key_count)),
             reference: spec.has_shop_reference.then(|| parse_valid("cart-7")),
             order_immediately: spec.order_immediately,
+            extras: Default::default(),
         };
         let payment_mode = model.products.get(&reserve.product).map(|product| product.terms.payment_mode);
         let skips_card = payment_mode == Some(PaymentMode::External) && !spec.has_shop_reference;

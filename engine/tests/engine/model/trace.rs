@@ -60,7 +60,11 @@ fn format_success(success: &CommandSuccess) -> String {
         }
         CommandSuccess::Returned(view) => format!("{} returned in all", *view.order.returned_units),
         CommandSuccess::SyncRequested(view) => format!("sync of {} requested", order_name(view.id)),
-        CommandSuccess::Sale(_) | CommandSuccess::WithdrawalRequested(_) | CommandSuccess::SignIn(_) => {
+        CommandSuccess::Sale(_)
+        | CommandSuccess::Quota(_)
+        | CommandSuccess::CodeChange(_)
+        | CommandSuccess::WithdrawalRequested(_)
+        | CommandSuccess::SignIn(_) => {
             format!("{success:?}")
         }
         CommandSuccess::Access(view) => {

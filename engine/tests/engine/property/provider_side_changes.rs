@@ -127,7 +127,12 @@ impl OrderSimulation {
             Step::SetDisputeStatus(status) => self.payment_provider.open_or_update_dispute(status),
             Step::RequestRefund(amount, restock) => _ = self.request_refund(*amount, *restock),
             Step::ReturnUnit => {
-                let units = ReturnUnits { id: return_id(1), order: order_id(1), quantity: 1 };
+                let units = ReturnUnits {
+                    id: return_id(1),
+                    order: order_id(1),
+                    quantity: 1,
+                    product: Default::default(),
+                };
                 self.returned_units += u32::from(self.send(Command::ReturnUnits(units)));
             }
             Step::SyncOrderPayment => _ = self.send(Command::SyncOrder(order_id(1))),

@@ -129,6 +129,7 @@ impl SagaSimulation {
                 id: return_id(1),
                 order: order_id(number),
                 quantity: 1,
+                product: Default::default(),
             })),
             Action::ExecuteTask(index, result_choice, is_delivered) => {
                 let pending_tasks = self.pending_tasks();

@@ -3,6 +3,7 @@
 
 mod access;
 mod archive;
+mod carts;
 mod clock;
 mod id_names;
 mod parse;

@@ -14,7 +14,7 @@ use engine::{
 
 use super::archive::ArchiveStepRunner;
 use super::tokenizer::Tokenizer;
-use super::{access, id_names, payment_provider, reservation_edit, sale};
+use super::{access, carts, id_names, payment_provider, reservation_edit, sale};
 use crate::fixtures::{parse_valid, reserve_one_unit, sale_terms, usd};
 
 /// A parsed command and its options.
@@ -124,6 +124,8 @@ fn parse_command(verb: &str, words: &mut Tokenizer<'_>, shard: &Shard, now: Unix
         "confirm" => Command::Confirm(parse_confirm(words)),
         "refund" => Command::Refund(parse_refund(words)),
         "sale" => sale::parse_settings(words, shard),
+        "quota" => carts::parse_quota(words),
+        "codes" => carts::parse_codes(words),
         "withdraw" => {
             let (order, mut buyer) = (words.parse_order_id(), None);
             while let Some(word) = words.next_word() {
@@ -169,6 +171,8 @@ fn parse_put_product(words: &mut Tokenizer<'_>, shard: &Shard, now: UnixMillis) 
             "editable" => details.get_or_insert_default().buyer_can_edit = true,
             "needs-charges" => details.get_or_insert_default().require_charges = true,
             "waitlist" => details.get_or_insert_default().has_waitlist = true,
+            "hidden" => details.get_or_insert_default().requires_code.0 = true,
+            "article" => details.get_or_insert_default().article.0 = Some(words.parse("a title")),
             "offer" => details.get_or_insert_default().offer_duration = Some(words.parse_duration()),
             "no-details" => details = Some(ProductDetails::default()),
             "paused" => paused = Some(words.parse("true or false")),
@@ -242,6 +246,14 @@ pub(crate) fn parse_reserve(words: &mut Tokenizer<'_>) -> (Reserve, Option<Payme
             "reference" => reserve.reference = Some(words.parse("a reference")),
             "order" => reserve.order = words.parse_order_id(),
             "metadata" => reserve.metadata.0 = parse_metadata(words),
+            "code" => reserve.extras.0.get_or_insert_default().code = Some(carts::parse_hash(words)),
+            "cart" | "and" => {
+                let lines = reserve.extras.0.get_or_insert_default().more_lines.get_or_insert_default();
+                if word == "and" {
+                    let quantity = words.parse("units");
+                    lines.push((words.parse("a product"), quantity));
+                }
+            }
             "purchase" => reserve.order_immediately = true,
             "with" => params = Some(parse_payment_params(words)),
             "as" => {
@@ -331,10 +343,12 @@ fn parse_payment_option(word: &str, words: &mut Tokenizer<'_>, options: &mut Pay
 
 fn parse_return_units(words: &mut Tokenizer<'_>) -> ReturnUnits {
     let id = id_names::parse_return_id("t1").expect("a name");
-    let mut command = ReturnUnits { id, order: words.parse_order_id(), quantity: 1 };
+    let mut command =
+        ReturnUnits { id, order: words.parse_order_id(), quantity: 1, product: Default::default() };
     while let Some(word) = words.next_word() {
         match word {
             "quantity" => command.quantity = words.parse("units"),
+            "of" => command.product.0 = Some(words.parse("a product")),
             "as" => command.id = words.parse_with("a name like t1", id_names::parse_return_id),
             _ => words.parse_option(word),
         }

@@ -15,7 +15,7 @@ use engine::{
     PaymentTotals, ProductAudit, Refusal, SalesStats, ShardResponse, Stock, UnixMillis, limits,
 };
 
-use super::{access, clock, id_names, sale};
+use super::{access, carts, clock, id_names, sale};
 
 pub(crate) fn format_response(response: &ShardResponse) -> String {
     match response {
@@ -33,9 +33,7 @@ pub(crate) fn format_response(response: &ShardResponse) -> String {
                 group.product_count, group.changed_count, group.skipped_count
             )
         }
-        ShardResponse::Refunds(views) => {
-            format!("[{}]", views.iter().map(format_refund).collect::<Vec<_>>().join("; "))
-        }
+        ShardResponse::Refunds(views) => format_list(views, format_refund),
         ShardResponse::EventSequence(sequence) => format!("event {sequence}"),
         ShardResponse::Return(view) => format_unit_return(view),
         ShardResponse::ArchiveGeneration(generation) => format!("generation {generation}"),
@@ -55,14 +53,18 @@ pub(crate) fn format_response(response: &ShardResponse) -> String {
         ShardResponse::Access(view) => access::format_access(view),
         ShardResponse::Entry(view) => access::format_entry(view),
         ShardResponse::Sale(view) => sale::format_settings(view),
-        ShardResponse::Sales(views) => {
-            format!("[{}]", views.iter().map(sale::format_settings).collect::<Vec<_>>().join("; "))
-        }
-        ShardResponse::Orders(views) => {
-            format!("[{}]", views.iter().map(format_order).collect::<Vec<_>>().join("; "))
-        }
+        ShardResponse::Sales(views) => format_list(views, sale::format_settings),
+        ShardResponse::Orders(views) => format_list(views, format_order),
         ShardResponse::SignIn(outcome) => sale::format_sign_in(outcome),
+        ShardResponse::Quotas(views) => format_list(views, carts::format_quota),
+        ShardResponse::CodeSets(views) => format_list(views, carts::format_set),
+        ShardResponse::Code(view) => carts::format_code(view),
+        ShardResponse::CodeChange(change) => carts::format_change(change),
     }
+}
+
+fn format_list<T>(items: &[T], format: fn(&T) -> String) -> String {
+    format!("[{}]", items.iter().map(format).collect::<Vec<_>>().join("; "))
 }
 
 pub(crate) fn format_event(event: &Event) -> String {
@@ -102,6 +104,9 @@ pub(crate) fn format_product(view: &ProductView) -> String {
     text += if view.details.buyer_can_edit { ", editable" } else { "" };
     text += if view.details.require_charges { ", needs charges" } else { "" };
     text += if view.details.has_waitlist { ", with waitlist" } else { "" };
+    text += if *view.details.requires_code { ", hidden" } else { "" };
+    text += &format_optional(", article ", view.details.article.as_ref());
+    text += &format_optional(", room in quotas ", view.quota_room.map(|room| room.available));
     text.push_str(&format!(", revision {}", view.revision));
     match (terms.lane_count, *view.lane) {
         (1, _) => {}
@@ -115,6 +120,7 @@ pub(crate) fn format_reservation(view: &ReservationView) -> String {
     let status = variant_to_words(view.status);
     let mut text =
         format!("{} {status}: {} x {}", id_names::reservation_name(view.id), view.quantity, view.product);
+    text += &carts::format_more_lines(&view.more_lines);
     text.push_str(&format!(" for {} at {}", view.buyer, format_money(view.price)));
     text += &format_charges(view.charges.as_deref());
     text += &format_optional(", ", view.tax.map(sale::format_tax));
@@ -280,6 +286,7 @@ pub(crate) fn format_order(view: &OrderView) -> String {
     let status = variant_to_words(view.status);
     let mut text =
         format!("{} {status}: {} x {}", id_names::order_name(view.id), view.quantity, view.product);
+    text += &carts::format_more_lines(&view.more_lines);
     text.push_str(&format!(" for {} at {}", view.buyer, format_money(view.price)));
     text += &format_charges(view.charges.as_deref());
     text += &format_optional(", ", view.tax.map(sale::format_tax));
@@ -312,9 +319,10 @@ fn format_dispute(dispute: &Dispute) -> String {
 
 fn format_unit_return(view: &ReturnView) -> String {
     format!(
-        "{}: return of {} from {}",
+        "{}: return of {}{} from {}",
         id_names::return_name(view.id),
         view.quantity,
+        format_optional(" x ", view.other_product.as_ref()),
         format_order(&view.order)
     )
 }
@@ -368,6 +376,10 @@ pub(crate) fn format_refusal(refusal: &Refusal) -> String {
         Refusal::StockCommitted { held, sold } => format!("stock committed, {held} held and {sold} sold"),
         Refusal::NotAdmitted(mode) => format!("not admitted by the {}", variant_to_words(mode)),
         Refusal::ListFull { limit } => format!("list full, the limit is {limit}"),
+        Refusal::Code(problem) => format!("the code is {}", variant_to_words(problem)),
+        Refusal::Line(line) => {
+            format!("line {} ({}): {}", line.index, line.product, format_refusal(&line.refusal))
+        }
         Refusal::WrongLane { lane_count } => format!("wrong lane of {lane_count}"),
         other => variant_to_words(other),
     }
@@ -399,9 +411,20 @@ fn format_conflict(conflict_state: &ConflictingStatus) -> String {
         | ConflictingStatus::LanesWithGroupLimit
         | ConflictingStatus::LanesWithWaitlist
         | ConflictingStatus::LanesWithSaleSettings
+        | ConflictingStatus::HiddenWithWaitlist
+        | ConflictingStatus::CartsDisabled
+        | ConflictingStatus::MixedCart
+        | ConflictingStatus::LinesFixed
         | ConflictingStatus::BuyerCountsAgainstLimit => {
             format!("conflict, {}", variant_to_words(conflict_state))
         }
+        ConflictingStatus::LanesWith(feature) => {
+            format!("conflict, lanes with {}", variant_to_words(feature))
+        }
+        ConflictingStatus::DrawWith(feature) => {
+            format!("conflict, a draw with {}", variant_to_words(feature))
+        }
+        ConflictingStatus::CodeInOtherSet(index) => format!("conflict, another set has the code at {index}"),
         ConflictingStatus::NoPendingAction(status) => {
             format!("conflict, no pending action, it is {}", variant_to_words(status))
         }
@@ -435,6 +458,8 @@ fn format_invalid_field(field: &InvalidField) -> String {
         InvalidField::ExpiresAt { latest } => {
             format!("the latest deadline is {}", clock::format_time(*latest))
         }
+        InvalidField::ListedProduct(index) => format!("the product at {index}"),
+        InvalidField::UnknownCode(index) => format!("the code at {index}"),
         InvalidField::Access(field) => variant_to_words(field),
         InvalidField::ReturnQuantity { returnable } => format!("the buyer has {returnable} to return"),
         other => variant_to_words(other),

@@ -12,7 +12,7 @@ use super::archive::{ArchiveStepRunner, lines_or_fallback};
 use super::id_names::SHARD;
 use super::parse::{self, ParsedCommand};
 use super::tokenizer::Tokenizer;
-use super::{access, clock, id_names, print, sale};
+use super::{access, carts, clock, id_names, print, sale};
 use crate::fixtures::{
     ApplyOutput, INIT_SHARD, apply_batch, reload_from_snapshot, snapshot_contains, take_decoded_events,
 };
@@ -162,6 +162,11 @@ impl ScriptSession {
             "access" => vec![self.format_query_result(&Query::Access(words.parse("a group")))],
             "entry" => vec![self.format_query_result(&access::parse_entry_query(words))],
             "settings" => vec![self.format_query_result(&Query::Sale(words.parse("a group")))],
+            "quotas" => vec![self.format_query_result(&Query::Quotas(words.parse("a group")))],
+            "code-sets" => vec![self.format_query_result(&Query::CodeSets(words.parse("a group")))],
+            "code" => {
+                vec![self.format_query_result(&Query::Code(words.parse("a group"), carts::parse_hash(words)))]
+            }
             "listed-sales" => vec![self.format_query_result(&Query::ListedSales)],
             "withdrawals" => vec![self.format_query_result(&Query::Withdrawals {
                 limit: words.parse("a page size"),

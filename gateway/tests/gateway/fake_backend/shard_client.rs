@@ -183,6 +183,10 @@ impl ShardClient for FakeBackend {
     async fn stream_url_key(&self, shard: ShardId) -> Option<[u8; 32]> {
         Some([u8::try_from(shard.0).expect("shard id fits in u8"); 32])
     }
+
+    fn access_code_key(&self, _: ShardId) -> Option<[u8; 32]> {
+        Some([9; 32])
+    }
 }
 
 impl FakeBackend {

@@ -315,6 +315,7 @@ impl ShardHarness {
             metadata: Default::default(),
             reference: None,
             order_immediately: false,
+            extras: Default::default(),
         };
         let scoped_key = ScopedIdempotencyKey {
             principal: buyer.into(),

@@ -87,5 +87,5 @@ fn read_ids(path: &Path, column: Option<&str>) -> Result<Vec<String>, Error> {
     let invalid = |reason: String| Error::Usage(format!("--file {}: {reason}", path.display()));
     let bytes = input_file::read_file_or_stdin(path, catalog::FILE_BYTES_MAX)
         .map_err(|error| invalid(error.to_string()))?;
-    buyers::parse_file(&bytes, column).map_err(|error| invalid(error.to_string()))
+    buyers::parse_file(&bytes, &buyers::BUYER_IDS, column).map_err(|error| invalid(error.to_string()))
 }

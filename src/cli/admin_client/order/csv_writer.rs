@@ -8,7 +8,7 @@ use catalog::money::format_major_units;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
-use super::query::OrderDetails;
+use super::query::{OrderDetails, OrderLine};
 use crate::output;
 
 const COLUMNS: [&str; 22] = [
@@ -36,7 +36,8 @@ const COLUMNS: [&str; 22] = [
     "metadata",
 ];
 /// These follow the metadata columns, which keep the positions that they had in earlier releases.
-const LAST_COLUMNS: [&str; 3] = ["tax_rate", "included_tax_amount", "withdrawal_requested_at"];
+const LAST_COLUMNS: [&str; 5] =
+    ["tax_rate", "included_tax_amount", "withdrawal_requested_at", "lines", "unit_amount"];
 const METADATA_COLUMNS_MAX: usize = 100;
 /// Maximum number of distinct metadata keys that `MetadataKeyCounts` tracks at a time.
 const COUNTED_KEYS_MAX: usize = 5_000;
@@ -52,6 +53,9 @@ pub(super) struct CsvOptions {
     /// Start the CSV with a byte order mark, so that Excel reads it as UTF-8.
     #[arg(long)]
     bom: bool,
+    /// Write a CSV row for each line of a cart. The order's amounts are in its first row only.
+    #[arg(long)]
+    per_line: bool,
 }
 
 fn parse_metadata_key(text: &str) -> Result<String, &'static str> {
@@ -92,10 +96,11 @@ impl MetadataKeyCounts {
     }
 }
 
-/// A CSV writer with one row per order.
+/// A CSV writer with one row per order, or per line.
 pub(super) struct OrderCsvWriter<W: Write> {
     writer: csv::Writer<W>,
     is_terminal: bool,
+    per_line: bool,
     metadata_keys: Vec<String>,
     time_zone: Option<TimeZone>,
 }
@@ -117,8 +122,13 @@ impl<W: Write> OrderCsvWriter<W> {
             .quote_style(csv::QuoteStyle::Always)
             .delimiter(options.delimiter.unwrap_or(b','))
             .from_writer(out);
-        let mut order_writer =
-            OrderCsvWriter { writer, is_terminal, metadata_keys: options.metadata_keys, time_zone };
+        let mut order_writer = OrderCsvWriter {
+            writer,
+            is_terminal,
+            per_line: options.per_line,
+            metadata_keys: options.metadata_keys,
+            time_zone,
+        };
         // Buyers choose the keys. The `metadata.` prefix keeps a key from being read as a formula or
         // colliding with a column such as `sku`.
         let key_headings =
@@ -130,8 +140,17 @@ impl<W: Write> OrderCsvWriter<W> {
     }
 
     pub(super) fn write_order(&mut self, details: &OrderDetails, created_at: Timestamp) -> io::Result<()> {
-        let OrderDetails { order, product_id, sku, reference, metadata, charges, returned_quantity, dispute } =
-            details;
+        let OrderDetails {
+            order,
+            product_id,
+            sku,
+            reference,
+            metadata,
+            charges,
+            returned_quantity,
+            dispute,
+            lines,
+        } = details;
         // A discount is written without its minus sign, because `escape_cell` would turn a negative number
         // into text.
         let charge_total = |kind: &str| {
@@ -172,17 +191,33 @@ impl<W: Write> OrderCsvWriter<W> {
         let metadata_cells =
             self.metadata_keys.iter().map(|key| metadata.get(key).map_or("", String::as_str));
         let tax = charges.iter().flatten().find_map(|charge| charge.rate.zip(charge.included_amount));
+        let unit_amount = |line: &OrderLine| format_major_units(line.unit_amount, &order.currency);
         let last_cells: [&str; LAST_COLUMNS.len()] = [
             &tax.map(|(rate, _)| rate.to_string()).unwrap_or_default(),
             &format_major_units(tax.map_or(0, |(_, amount)| amount), &order.currency),
             order.withdrawal_requested_at.as_deref().unwrap_or_default(),
+            &Vec::from_iter(lines.iter().map(|line| format!("{} x {}", line.quantity, line.product_id)))
+                .join(", "),
+            &lines.first().map(unit_amount).unwrap_or_default(),
         ];
-        let cells = fixed_cells
-            .into_iter()
-            .chain(metadata_cells)
-            .chain(last_cells)
-            .map(|text| escape_cell(text, self.is_terminal));
-        Ok(self.writer.write_record(cells)?)
+        let headings = COLUMNS.into_iter().chain(self.metadata_keys.iter().map(|_| "")).chain(LAST_COLUMNS);
+        let cells = fixed_cells.into_iter().chain(metadata_cells).chain(last_cells);
+        self.writer.write_record(cells.clone().map(|text| escape_cell(text, self.is_terminal)))?;
+        for line in lines.iter().skip(1).filter(|_| self.per_line) {
+            let cell = |(heading, text): (&str, &str)| match heading {
+                "product_id" => line.product_id.clone(),
+                "sku" => line.sku.clone().unwrap_or_default(),
+                "quantity" => line.quantity.to_string(),
+                "returned_quantity" => line.returned_quantity.to_string(),
+                "unit_amount" => unit_amount(line),
+                // So that a column's sum counts each order once.
+                _ if heading.ends_with("amount") => String::new(),
+                _ => text.to_owned(),
+            };
+            let row = headings.clone().zip(cells.clone()).map(cell);
+            self.writer.write_record(row.map(|text| escape_cell(&text, self.is_terminal)))?;
+        }
+        Ok(())
     }
 
     pub(super) fn finish(mut self) -> io::Result<()> {

@@ -28,6 +28,18 @@ pub(super) struct OrderDetails {
     /// Older servers omit it.
     pub(super) returned_quantity: Option<u64>,
     pub(super) dispute: Option<Dispute>,
+    /// Older servers omit it.
+    #[serde(default)]
+    pub(super) lines: Vec<OrderLine>,
+}
+
+#[derive(Deserialize)]
+pub(super) struct OrderLine {
+    pub(super) product_id: String,
+    pub(super) sku: Option<String>,
+    pub(super) quantity: u64,
+    pub(super) unit_amount: u64,
+    pub(super) returned_quantity: u64,
 }
 
 /// An amount that the shop added to an order's price, such as shipping, tax, a fee or a discount.

@@ -60,6 +60,12 @@ pub(super) struct ProductFieldArgs {
     /// unset.
     #[arg(long, value_name = "DURATION", value_parser = catalog::time::parse_seconds)]
     offer_seconds: Option<u64>,
+    /// The title under which the sale page shows the product with its other variants.
+    #[arg(long, value_name = "TITLE")]
+    article: Option<String>,
+    /// Hide the product from buyers without an access code; `false` turns it off.
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", value_parser = BoolishValueParser::new())]
+    requires_code: Option<bool>,
     #[command(flatten)]
     pub(super) schedule: SaleScheduleArgs,
     /// Unset a field; repeat for more.
@@ -82,6 +88,7 @@ enum ClearableField {
     ClosesAt,
     #[value(alias = "offer_seconds")]
     OfferSeconds,
+    Article,
 }
 
 /// The opening and closing times of a sale.
@@ -122,6 +129,8 @@ impl ProductFieldArgs {
             ("require_charges", json!(self.require_charges)),
             ("waitlist", json!(self.waitlist)),
             ("offer_seconds", json!(self.offer_seconds)),
+            ("article", json!(self.article)),
+            ("requires_code", json!(self.requires_code)),
         ]);
         self.schedule.apply_to_body(&mut body)?;
         for field in self.clear.iter().filter_map(ClearableField::to_possible_value) {

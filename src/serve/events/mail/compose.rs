@@ -94,15 +94,25 @@ impl Composer {
             Notice::Step { buyer, product_or_group, .. } => (product_or_group, self.verified_address(buyer)?),
         };
         let mut draft = self.draft(node, kind, product.group().parse().ok().as_ref()).await;
-        let name = node.product_cache().product(product).map(|product| product.terms.name.to_string());
-        draft.content.product = name.unwrap_or_else(|| product.to_string());
+        let name_of = |id: &ProductId| {
+            node.product_cache()
+                .product(id)
+                .map_or_else(|| id.to_string(), |product| product.terms.name.to_string())
+        };
+        let names = match notice {
+            Notice::Order(order) | Notice::Refund(order, _) => {
+                order.lines().iter().map(|it| name_of(&it.product)).collect()
+            }
+            Notice::Step { .. } => vec![name_of(product)],
+        };
+        draft.content.product = names.join(", ");
         match notice {
             Notice::Order(order) => {
-                draft.add_order(order);
+                draft.add_order(order, &names);
                 draft.finish(address, &order.id.to_string(), None)
             }
             Notice::Refund(order, refund) => {
-                draft.add_order(order);
+                draft.add_order(order, &names);
                 draft.content.amount = draft.money(refund.price.amount, refund.price.currency);
                 draft.finish(address, &refund.id.to_string(), None)
             }
@@ -196,7 +206,7 @@ impl Draft<'_> {
             .unwrap_or_else(|_| time.to_string())
     }
 
-    fn add_order(&mut self, order: &OrderView) {
+    fn add_order(&mut self, order: &OrderView, names: &[String]) {
         self.content.order = order.id.to_string();
         self.content.amount = self.money(order.price.amount, order.price.currency);
         self.content.link += &format!("?order={}", order.id);
@@ -208,22 +218,19 @@ impl Draft<'_> {
         );
         self.content.facts.push(self.row("order.number", order.id.to_string()));
         if self.content.kind != Kind::Refund {
-            self.content.lines = self.price_lines(order);
+            self.content.lines = self.price_lines(order, names);
         }
         if self.content.kind == Kind::Confirmation {
             self.content.facts.extend(self.destination(order));
         }
     }
 
-    fn price_lines(&self, order: &OrderView) -> Vec<Row> {
+    fn price_lines(&self, order: &OrderView, names: &[String]) -> Vec<Row> {
         let (currency, charges) = (order.price.currency, order.charges.as_deref().unwrap_or_default());
-        let subtotal = charges
-            .iter()
-            .fold(order.price.amount, |rest, charge| rest.saturating_add_signed(-charge.amount));
-        let units = Row {
-            label: format!("{} × {}", order.quantity, self.content.product),
-            value: self.money(subtotal, currency),
-        };
+        let units = order.lines().into_iter().zip(names).map(|(line, name)| Row {
+            label: format!("{} × {name}", line.quantity),
+            value: self.money(line.amount(), currency),
+        });
         let charges = charges.iter().map(|charge| {
             let (key, amount) = match (charge.kind, *order.tax) {
                 (ExtraChargeKind::Tax, Some(tax)) if charge.amount == 0 => {
@@ -242,11 +249,7 @@ impl Draft<'_> {
                 value: format!("{sign}{}", self.money(amount, currency)),
             }
         });
-        [units]
-            .into_iter()
-            .chain(charges)
-            .chain([self.row("order.total", self.content.amount.clone())])
-            .collect()
+        units.chain(charges).chain([self.row("order.total", self.content.amount.clone())]).collect()
     }
 
     fn destination(&self, order: &OrderView) -> Option<Row> {

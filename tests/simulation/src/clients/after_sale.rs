@@ -33,8 +33,9 @@ impl FinishedSale {
 pub(super) async fn archive_products(client: SimClient) {
     let access_products = client.env.access_sales.iter().flat_map(|sale| &sale.products);
     let products_with_stock_lanes = client.env.lane_sales.iter().map(|sale| &sale.product);
-    for product in client.env.catalog.products.iter().chain(access_products).chain(products_with_stock_lanes)
-    {
+    let cart_products = client.env.cart_sale.iter().flat_map(|sale| &sale.products);
+    let others = access_products.chain(products_with_stock_lanes).chain(cart_products);
+    for product in client.env.catalog.products.iter().chain(others) {
         let command = Command::ArchiveProduct(product.id.clone());
         client.submit(product.shard, command, None).await;
         if client.rng.percent_chance(30) {

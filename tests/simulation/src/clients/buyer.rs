@@ -190,6 +190,7 @@ impl Buyer {
             ),
             reference: None,
             order_immediately: false,
+            extras: Default::default(),
         };
         match payment_params {
             Some(params) => Command::Purchase(Box::new(Purchase { reserve, params: params.clone() })),

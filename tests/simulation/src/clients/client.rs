@@ -19,6 +19,7 @@ use payment::webhook::VerifiedEvent;
 use tokio::time::{Instant, sleep};
 
 use super::access::AccessSale;
+use super::carts::CartSale;
 use super::catalog::SimCatalog;
 use super::stock_lanes::LaneSale;
 use crate::clock::SimClock;
@@ -52,6 +53,7 @@ pub(crate) struct ClientEnv {
     pub(crate) access_sales: Vec<Rc<AccessSale>>,
     /// Empty in runs in which no product's stock is split into lanes.
     pub(crate) lane_sales: Vec<Rc<LaneSale>>,
+    pub(crate) cart_sale: Option<Rc<CartSale>>,
     pub(crate) layout: Rc<RefCell<ClusterLayout>>,
     pub(crate) shard_count: u16,
     /// The name under which the cluster tracks event delivery to the simulated event receiver.

@@ -4,6 +4,7 @@
 mod access;
 mod after_sale;
 mod buyer;
+mod carts;
 mod catalog;
 mod client;
 mod cluster_operator;
@@ -21,6 +22,7 @@ use std::rc::Rc;
 
 pub(crate) use access::AccessSale;
 pub(crate) use after_sale::FinishedSale;
+pub(crate) use carts::{CART_GROUP, CartSale, HIDDEN_PRODUCT};
 pub(crate) use catalog::{SimCatalog, unit_price};
 pub(crate) use client::ClientEnv;
 use client::SimClient;
@@ -74,6 +76,12 @@ impl ClientDriver {
             driver.spawn("lane operator", |client| stock_lanes::run_operator(client, Rc::clone(sale)));
             for number in 0..stock_lanes::BUYERS_PER_PRODUCT {
                 driver.spawn("lane buyer", |client| stock_lanes::run_buyer(client, Rc::clone(sale), number));
+            }
+        }
+        if let Some(sale) = &driver.env.cart_sale {
+            driver.spawn("cart operator", |client| carts::run_operator(client, Rc::clone(sale)));
+            for number in 0..carts::BUYER_COUNT {
+                driver.spawn("cart buyer", |client| carts::run_buyer(client, Rc::clone(sale), number));
             }
         }
         driver

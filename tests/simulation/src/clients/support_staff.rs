@@ -2,7 +2,7 @@
 //! payment to be read again from the payment provider.
 
 use engine::command::{Refund, ReturnUnits};
-use engine::{Command, OrderId, RefundId, ReturnId};
+use engine::{Command, OmittedIfDefault, OrderId, RefundId, ReturnId};
 use node::shard::request::ShardOp;
 
 use super::catalog::unit_price;
@@ -50,9 +50,12 @@ async fn refund(client: &SimClient, order: OrderId, change_number: u64) {
 
 async fn return_units(client: &SimClient, order: OrderId, change_number: u64) {
     let quantity = *client.rng.choose(&[1, 1, 2]);
+    // Only the order's id is known here, so the line is a guess.
+    let sale = client.env.cart_sale.as_ref().filter(|_| client.rng.percent_chance(60));
+    let product = OmittedIfDefault(sale.map(|sale| client.rng.choose(&sale.products).id.clone()));
     submit(client, order, "returns", change_number, || {
         let id = ReturnId::new(order.shard(), client.unix_millis(), client.rng.next_u64());
-        Command::ReturnUnits(ReturnUnits { id, order, quantity })
+        Command::ReturnUnits(ReturnUnits { id, order, quantity, product: product.clone() })
     })
     .await;
 }

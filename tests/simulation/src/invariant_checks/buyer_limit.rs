@@ -14,7 +14,7 @@ use super::value_history::ValueHistory;
 pub(crate) struct BuyerLimitCheck {
     units_by_buyer: BTreeMap<(ProductId, BuyerId), ValueHistory<u64>>,
     /// The units that each reservation has added to `units_by_buyer`.
-    units_by_reservation: BTreeMap<ReservationId, u32>,
+    units_by_reservation: BTreeMap<(ReservationId, ProductId), u32>,
     restock_tracker: RestockTracker,
     /// Entries of `units_by_buyer` that changed since the last check.
     changed_keys: BTreeSet<(ProductId, BuyerId)>,
@@ -25,12 +25,17 @@ impl BuyerLimitCheck {
     pub(super) fn on_event(&mut self, log_index: u64, event: &Event) {
         if let EventPayload::Reservation(view) = &event.payload {
             let has_ended = matches!(view.status, ReservationStatus::Expired | ReservationStatus::Cancelled);
-            let units = if has_ended { 0 } else { view.quantity };
-            let before = self.units_by_reservation.insert(view.id, units).unwrap_or(0);
-            self.add_units(log_index, &view.product, &view.buyer, i64::from(units) - i64::from(before));
+            for line in view.lines() {
+                let units = if has_ended { 0 } else { line.quantity };
+                let before =
+                    self.units_by_reservation.insert((view.id, line.product.clone()), units).unwrap_or(0);
+                self.add_units(log_index, &line.product, &view.buyer, i64::from(units) - i64::from(before));
+            }
         }
-        if let Some((order, units)) = self.restock_tracker.restocked_by_event(event) {
-            self.add_units(log_index, &order.product, &order.buyer, -i64::from(units));
+        if let Some((order, lines)) = self.restock_tracker.restocked_by_event(event) {
+            for (product, units) in lines {
+                self.add_units(log_index, &product, &order.buyer, -i64::from(units));
+            }
         }
     }
 
@@ -85,6 +90,7 @@ mod tests {
             revision: 1,
             lane: Default::default(),
             status: engine::ProductStatus::Open,
+            quota_room: Default::default(),
             stock: engine::Stock { total: 9, available: 5, held: 4, sold: 0, version: 1 },
             created_at: UnixMillis(1),
         };

@@ -15,6 +15,7 @@ use raft::members::Members;
 use raft::types::LogId;
 
 use super::access::AccessCheck;
+use super::carts::CartCheck;
 use super::delivery::DeliveryCheck;
 use super::expiry::ExpiryCheck;
 use super::fairness::FairnessCheck;
@@ -39,6 +40,7 @@ pub(crate) struct InvariantChecker {
     inventory_checks: BTreeMap<ShardId, InventoryCheck>,
     delivery_checks: BTreeMap<ShardId, DeliveryCheck>,
     fairness_check: FairnessCheck,
+    cart_checks: BTreeMap<ShardId, CartCheck>,
     pub(crate) expiry_check: ExpiryCheck,
     pub(crate) payment_check: PaymentCheck,
     pub(crate) membership_check: MembershipCheck,
@@ -68,6 +70,7 @@ impl InvariantChecker {
             stock_lane_check: LaneCheck::default(),
             inventory_checks: shards.map(|shard| (shard, InventoryCheck::default())).collect(),
             fairness_check: FairnessCheck::default(),
+            cart_checks: BTreeMap::new(),
             expiry_check: ExpiryCheck::default(),
             payment_check: PaymentCheck::default(),
             last_applied: BTreeMap::new(),
@@ -247,6 +250,7 @@ impl InvariantChecker {
                 violations.extend(
                     inventory.process_and_find_violations(&effects.events, &effects.changed_products),
                 );
+                violations.extend(self.cart_checks.entry(shard).or_default().violations(&effects, inventory));
                 violations.extend(self.fairness_check.violations(shard, &effects));
                 violations.extend(self.expiry_check.check_pause(now, shard, &effects, &self.timeline));
                 violations.extend(self.expiry_check.check_events(now, &effects.events));

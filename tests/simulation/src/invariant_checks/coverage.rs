@@ -9,10 +9,11 @@ use engine::view::RefundStatus;
 use engine::{ApplyOutcome, Command, Event, EventPayload};
 
 use super::reference_shard::LogEntryEffects;
+use crate::clients::HIDDEN_PRODUCT;
 
 /// Counters that must be incremented at least once per 50 runs. They cover replica placement, cluster changes,
 /// restores and stock lanes. A lane is one shard's share of a product's stock.
-const COMMON_COUNTERS: [&str; 24] = [
+const COMMON_COUNTERS: [&str; 28] = [
     "refusal rounds",
     "responses from nodes without a replica",
     "responses from gateways",
@@ -26,6 +27,10 @@ const COMMON_COUNTERS: [&str; 24] = [
     "holds expired by a resume",
     "sale settings changed",
     "sign-in commands",
+    "carts reserved",
+    "hidden products reserved",
+    "quotas set",
+    "code commands",
     "withdrawals requested",
     "lanes: purchases",
     "lanes: holds expired",
@@ -81,6 +86,10 @@ fn counter_for_command(command: &Command, state_machine_version: u16) -> Option<
         Command::ReturnUnits(_) => "returns",
         Command::SyncOrder(_) => "syncs requested",
         Command::SetSale(_) => "sale settings changed",
+        Command::Reserve(reserve) if &*reserve.product == HIDDEN_PRODUCT => "hidden products reserved",
+        Command::Reserve(reserve) if reserve.is_cart() => "carts reserved",
+        Command::SetQuota(_) => "quotas set",
+        Command::Code(_) => "code commands",
         Command::SignIn(_) => "sign-in commands",
         Command::RequestWithdrawal(..) => "withdrawals requested",
         Command::AdvanceProviderCursor(..) => "event polls with new events",

@@ -7,11 +7,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use engine::{ApplyOutcome, ProductId, Refusal, ReservationId, ShardId};
+use engine::{ApplyOutcome, Refusal, ReservationId, ShardId};
 use node::shard::request::{LeaderRequest, LeaderTerm};
 
 use super::reference_shard::LogEntryEffects;
 use super::write_id::{reservation_request_of, reservation_request_of_op};
+use crate::clients::CART_GROUP;
 
 /// Numbers the reservation requests as they arrive at each leader, and remembers for each product the number
 /// of the last request granted.
@@ -19,7 +20,7 @@ use super::write_id::{reservation_request_of, reservation_request_of_op};
 pub(crate) struct FairnessCheck {
     arrival_count: u64,
     arrival_numbers: BTreeMap<(ShardId, LeaderTerm, ReservationId), Vec<u64>>,
-    last_granted_arrival: BTreeMap<(ShardId, LeaderTerm, ProductId), u64>,
+    last_granted_arrival: BTreeMap<(ShardId, LeaderTerm, String), u64>,
     /// The requests that were refused as sold out when they were applied.
     sold_out_requests: BTreeSet<(LeaderTerm, ReservationId)>,
 }
@@ -72,8 +73,10 @@ impl FairnessCheck {
                 ));
                 continue;
             };
+            // Products that share a quota have one order.
+            let competing = if reserve.product.group() == CART_GROUP { CART_GROUP } else { &reserve.product };
             let last_granted =
-                self.last_granted_arrival.entry((shard, leader_term, reserve.product.clone())).or_default();
+                self.last_granted_arrival.entry((shard, leader_term, competing.to_owned())).or_default();
             match arrivals.iter().find(|arrival| **arrival > *last_granted) {
                 Some(arrival) => *last_granted = *arrival,
                 None => violations.push(format!(

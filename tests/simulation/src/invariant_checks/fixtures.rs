@@ -10,6 +10,7 @@ pub(super) fn sample_reservation(number: u64, status: ReservationStatus) -> Rese
     ReservationView {
         id: ReservationId::new(ShardId(0), 1, number),
         product: "thing0.a".parse().expect("valid product id"),
+        more_lines: Default::default(),
         buyer: "ann".parse().expect("valid buyer id"),
         charges: Default::default(),
         tax: Default::default(),

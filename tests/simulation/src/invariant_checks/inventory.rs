@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use engine::cart::Line;
 use engine::view::{ProductView, ReservationStatus, ReservationView};
 use engine::{Event, EventPayload, ProductId, ProductStatus, ReservationId};
 
@@ -11,8 +12,8 @@ use super::restock::RestockTracker;
 /// Held and sold units per product, derived from events.
 #[derive(Debug, Default)]
 pub(crate) struct InventoryCheck {
-    /// The latest status and quantity of each reservation.
-    reservations: BTreeMap<ReservationId, (ReservationStatus, u64)>,
+    /// The latest status and lines of each reservation.
+    reservations: BTreeMap<ReservationId, (ReservationStatus, Vec<Line>)>,
     restocks: RestockTracker,
     unit_counts_by_product: BTreeMap<ProductId, UnitCounts>,
 }
@@ -35,9 +36,8 @@ impl InventoryCheck {
             if let EventPayload::Reservation(view) = &event.payload {
                 violations.extend(self.on_reservation(view));
             }
-            if let Some((order, units)) = self.restocks.restocked_by_event(event) {
-                self.unit_counts_by_product.entry(order.product.clone()).or_default().sold -=
-                    u64::from(units);
+            for (product, units) in self.restocks.restocked_by_event(event).into_iter().flat_map(|it| it.1) {
+                self.unit_counts_by_product.entry(product).or_default().sold -= u64::from(units);
             }
         }
         violations.extend(changed_products.iter().filter_map(|view| self.check_product(view)));
@@ -45,20 +45,23 @@ impl InventoryCheck {
     }
 
     fn on_reservation(&mut self, view: &ReservationView) -> Option<String> {
-        let counts = self.unit_counts_by_product.entry(view.product.clone()).or_default();
-        let units = u64::from(view.quantity);
-        let previous = self.reservations.insert(view.id, (view.status, units));
-        match previous {
-            Some((ReservationStatus::Held | ReservationStatus::Paying, units)) => counts.held -= units,
+        let previous = self.reservations.insert(view.id, (view.status, view.lines()));
+        match &previous {
+            Some((ReservationStatus::Held | ReservationStatus::Paying, lines)) => {
+                lines.iter().for_each(|line| self.counts_of(line).held -= u64::from(line.quantity));
+            }
             // Another event for a reservation that is already paid changes no counts. Its units were counted
             // as sold before, and a refund or return may have restocked them since.
             Some((ReservationStatus::Paid, _)) if view.status == ReservationStatus::Paid => return None,
             _ => {}
         }
-        match view.status {
-            ReservationStatus::Held | ReservationStatus::Paying => counts.held += units,
-            ReservationStatus::Paid => counts.sold += units,
-            ReservationStatus::Expired | ReservationStatus::Cancelled => {}
+        for line in view.lines() {
+            let (counts, units) = (self.counts_of(&line), u64::from(line.quantity));
+            match view.status {
+                ReservationStatus::Held | ReservationStatus::Paying => counts.held += units,
+                ReservationStatus::Paid => counts.sold += units,
+                ReservationStatus::Expired | ReservationStatus::Cancelled => {}
+            }
         }
         let previous_final_status = previous
             .map(|(status, _)| status)
@@ -69,6 +72,15 @@ impl InventoryCheck {
                 view.id, view.status
             )
         })
+    }
+
+    fn counts_of(&mut self, line: &Line) -> &mut UnitCounts {
+        self.unit_counts_by_product.entry(line.product.clone()).or_default()
+    }
+
+    /// Returns a product's held and sold units.
+    pub(super) fn taken_units(&self, product: &ProductId) -> u64 {
+        self.unit_counts_by_product.get(product).map_or(0, |counts| counts.held + counts.sold)
     }
 
     fn check_product(&self, view: &ProductView) -> Option<String> {

@@ -91,43 +91,43 @@ fn linearization_index(
 ) -> Result<Option<u64>, String> {
     let access_match =
         reference.access_check.as_ref().and_then(|check| check.history.first_match(record, from, to));
-    let matching_index =
-        match access_match.map_or_else(|| observation(reference, record), Observation::Access) {
-            Observation::Access(index) => index,
-            Observation::Unchecked => return Ok(None),
-            // The index may be below `from`, because a retried request gets the result of an earlier write
-            // with the same idempotency key.
-            Observation::Write(index) => (index <= to).then_some(index),
-            Observation::SoldOut(product, quantity) => {
-                reference.stock_history.get(product).and_then(|versions| {
-                    versions.first_matching_index(from, to, |stock| stock.available < u64::from(quantity))
-                })
+    let matching_index = match access_match
+        .map_or_else(|| observation(reference, record), Observation::Access)
+    {
+        Observation::Access(index) => index,
+        Observation::Unchecked => return Ok(None),
+        // The index may be below `from`, because a retried request gets the result of an earlier write
+        // with the same idempotency key.
+        Observation::Write(index) => (index <= to).then_some(index),
+        Observation::SoldOut(product, quantity) => reference
+            .room_history
+            .get(product)
+            .and_then(|versions| versions.first_matching_index(from, to, |&room| room < u64::from(quantity))),
+        Observation::LimitReached(reserve, limit) => {
+            let exceeds_limit = |units: &u64| units + u64::from(reserve.quantity) > u64::from(limit);
+            match reference.buyer_limit_check.units_of(&reserve.product, &reserve.buyer) {
+                Some(versions) => versions.first_matching_index(from, to, exceeds_limit),
+                None => exceeds_limit(&0).then_some(from),
             }
-            Observation::LimitReached(reserve, limit) => {
-                let exceeds_limit = |units: &u64| units + u64::from(reserve.quantity) > u64::from(limit);
-                match reference.buyer_limit_check.units_of(&reserve.product, &reserve.buyer) {
-                    Some(versions) => versions.first_matching_index(from, to, exceeds_limit),
-                    None => exceeds_limit(&0).then_some(from),
-                }
-            }
-            Observation::NotFound(created_at) => {
-                created_at.is_none_or(|created_at| from < created_at).then_some(from)
-            }
-            Observation::Stock(product, observed) => reference
-                .stock_history
-                .get(product)
-                .and_then(|versions| versions.first_matching_index(from, to, |stock| *stock == observed)),
-            Observation::Reservation(id, observed) => reference
-                .reservation_status_history
-                .get(&id)
-                .and_then(|versions| versions.first_matching_index(from, to, |status| *status == observed)),
-            Observation::Order(versions, observed) => {
-                versions.first_matching_index(from, to, |order| order == observed)
-            }
-            Observation::Refund(versions, observed) => {
-                versions.first_matching_index(from, to, |refund| refund == observed)
-            }
-        };
+        }
+        Observation::NotFound(created_at) => {
+            created_at.is_none_or(|created_at| from < created_at).then_some(from)
+        }
+        Observation::Stock(product, observed) => reference
+            .stock_history
+            .get(product)
+            .and_then(|versions| versions.first_matching_index(from, to, |stock| *stock == observed)),
+        Observation::Reservation(id, observed) => reference
+            .reservation_status_history
+            .get(&id)
+            .and_then(|versions| versions.first_matching_index(from, to, |status| *status == observed)),
+        Observation::Order(versions, observed) => {
+            versions.first_matching_index(from, to, |order| order == observed)
+        }
+        Observation::Refund(versions, observed) => {
+            versions.first_matching_index(from, to, |refund| refund == observed)
+        }
+    };
     // Also accept the index of a log entry in which this request was refused. An entry holds a batch of
     // commands, so the refusal may reflect a state partway through the batch, which has no index.
     let refusal_index = record
@@ -168,6 +168,13 @@ fn observation<'a>(reference: &'a ReferenceShard, record: &'a OpRecord) -> Obser
     let Some(refusal) = record.refusal() else { return Observation::Unchecked };
     match (refusal, reservation_request_of_op(&record.op)) {
         (Refusal::SoldOut { .. }, Some(reserve)) => Observation::SoldOut(&reserve.product, reserve.quantity),
+        // At worst, all earlier lines took room in the same quota.
+        (Refusal::Line(line), Some(cart)) if matches!(line.refusal, Refusal::SoldOut { .. }) => {
+            Observation::SoldOut(
+                &line.product,
+                cart.lines().take(usize::from(line.index) + 1).map(|it| it.1).sum(),
+            )
+        }
         (Refusal::LimitReached { limit, is_group_limit: false, .. }, Some(reserve)) => {
             Observation::LimitReached(reserve, *limit)
         }
@@ -189,7 +196,8 @@ fn creation_index(reference: &ReferenceShard, op: &ShardOp) -> Option<Option<u64
         |id| reference.reservation_status_history.get(id).and_then(ValueHistory::creation_index);
     let order_creation_index = |id| reference.order_creation_indexes.get(id).copied();
     if let Some(reserve) = reservation_request_of_op(op) {
-        return Some(product_creation_index(&reserve.product));
+        // A wrong code does not find a hidden product.
+        return reserve.code().is_none().then(|| product_creation_index(&reserve.product));
     }
     match op {
         ShardOp::Query(Query::Product(id)) => Some(product_creation_index(id)),
@@ -216,6 +224,7 @@ fn creation_index(reference: &ReferenceShard, op: &ShardOp) -> Option<Option<u64
         ShardOp::Query(Query::Lane(_) | Query::LaneTerms(_) | Query::Recovery) => None,
         ShardOp::Query(Query::CasRegister | Query::Access(_) | Query::Entry(..)) => None,
         ShardOp::Query(Query::Sale(_) | Query::ListedSales) => None,
+        ShardOp::Query(Query::Quotas(_) | Query::CodeSets(_) | Query::Code(..)) => None,
         ShardOp::Query(Query::Withdrawals { .. } | Query::SignInRevocation) => None,
     }
 }
@@ -246,6 +255,7 @@ mod tests {
             metadata: Default::default(),
             reference: None,
             order_immediately: false,
+            extras: Default::default(),
         })
     }
 

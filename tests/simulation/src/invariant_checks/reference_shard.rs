@@ -44,6 +44,8 @@ pub(crate) struct ReferenceShard {
     /// The log index of each write that can be acknowledged to a client.
     pub(crate) write_indexes: BTreeMap<WriteId, u64>,
     pub(crate) stock_history: BTreeMap<ProductId, ValueHistory<Stock>>,
+    /// The units for which each product's stock and quotas had room.
+    pub(crate) room_history: BTreeMap<ProductId, ValueHistory<u64>>,
     pub(crate) reservation_status_history: BTreeMap<ReservationId, ValueHistory<ReservationStatus>>,
     /// The log index at which each order was created.
     pub(crate) order_creation_indexes: BTreeMap<OrderId, u64>,
@@ -77,6 +79,7 @@ impl ReferenceShard {
             reserve_requests: BTreeMap::new(),
             write_indexes: BTreeMap::new(),
             stock_history: BTreeMap::new(),
+            room_history: BTreeMap::new(),
             reservation_status_history: BTreeMap::new(),
             order_creation_indexes: BTreeMap::new(),
             buyer_limit_check: BuyerLimitCheck::default(),
@@ -237,6 +240,7 @@ impl ReferenceShard {
         }
         for view in changed_products {
             self.stock_history.entry(view.id.clone()).or_default().push(log_index, view.stock);
+            self.room_history.entry(view.id.clone()).or_default().push(log_index, view.room().available);
         }
         for event in events {
             match &event.payload {

@@ -22,8 +22,8 @@ pub(super) fn violations(effects: &LogEntryEffects<'_>) -> impl Iterator<Item = 
 
 fn view_reflects_edit(edit: &EditReservation, view: &ReservationView) -> bool {
     let extra_charges_total = view.charges.iter().flatten().map(|charge| charge.amount).sum();
-    let expected_total =
-        (unit_price().amount * u64::from(view.quantity)).checked_add_signed(extra_charges_total);
+    let units: u32 = view.lines().iter().map(|line| line.quantity).sum();
+    let expected_total = (unit_price().amount * u64::from(units)).checked_add_signed(extra_charges_total);
     view.status == ReservationStatus::Held
         && expected_total == Some(view.price.amount)
         && edit.quantity.is_none_or(|quantity| quantity == view.quantity)

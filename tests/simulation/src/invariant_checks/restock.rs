@@ -5,12 +5,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use engine::view::{OrderStatus, OrderView, RefundStatus};
-use engine::{Event, EventPayload, OrderId};
+use engine::{Event, EventPayload, OrderId, ProductId};
 
 #[derive(Debug, Default)]
 pub(super) struct RestockTracker {
-    /// The number of units of each order that are back on sale.
-    restocked_units: BTreeMap<OrderId, u32>,
+    /// The number of units of each line that are back on sale.
+    restocked_units: BTreeMap<(OrderId, ProductId), u32>,
     /// Orders that are restocked once they are fully refunded.
     restock_requested_orders: BTreeSet<OrderId>,
     /// Orders whose refund had `restock` set but failed, because the payment was already fully refunded. A
@@ -20,10 +20,13 @@ pub(super) struct RestockTracker {
 }
 
 impl RestockTracker {
-    /// Returns the order and the number of its units that `event` puts back on sale, or `None` if the event
+    /// Returns the order and the units of each line that `event` puts back on sale, or `None` if the event
     /// restocks no order.
-    pub(super) fn restocked_by_event<'a>(&mut self, event: &'a Event) -> Option<(&'a OrderView, u32)> {
-        let (order, units_max) = match &event.payload {
+    pub(super) fn restocked_by_event<'a>(
+        &mut self,
+        event: &'a Event,
+    ) -> Option<(&'a OrderView, Vec<(ProductId, u32)>)> {
+        let (order, returned) = match &event.payload {
             EventPayload::Refund(refund) if refund.restock && refund.status == RefundStatus::Succeeded => {
                 self.restock_requested_orders.insert(refund.order);
                 return None;
@@ -34,22 +37,28 @@ impl RestockTracker {
                 self.restock_optional_orders.insert(refund.order);
                 return None;
             }
-            EventPayload::Return(view) => (&view.order, view.quantity),
-            EventPayload::Order(order) if self.is_restock_due(order) => (&**order, order.quantity),
+            EventPayload::Return(view) => (&view.order, Some(view)),
+            EventPayload::Order(order) if self.is_restock_due(order) => (&**order, None),
             _ => return None,
         };
-        let restocked = self.restocked_units.entry(order.id).or_default();
-        // Count at most the order's units that are not restocked yet. If the shard restocks more, the
-        // simulation's stock checks report the difference.
-        let units = units_max.min(order.quantity - *restocked);
-        *restocked += units;
-        Some((order, units))
+        let lines =
+            order.lines().into_iter().filter(|line| returned.is_none_or(|it| *it.product() == line.product));
+        let lines = lines.map(|line| {
+            let restocked = self.restocked_units.entry((order.id, line.product.clone())).or_default();
+            // Count at most the line's units that are not restocked yet. If the shard restocks more, the
+            // simulation's stock checks report the difference.
+            let units = returned.map_or(u32::MAX, |it| it.quantity).min(line.quantity - *restocked);
+            *restocked += units;
+            (line.product, units)
+        });
+        Some((order, lines.collect()))
     }
 
     fn is_restock_due(&self, order: &OrderView) -> bool {
         let is_refunded = order.refunded_amount + *order.uncaptured_amount >= order.price.amount;
         let is_restock_requested = self.restock_requested_orders.contains(&order.id)
-            || (self.restock_optional_orders.contains(&order.id) && *order.returned_units == order.quantity);
+            || (self.restock_optional_orders.contains(&order.id)
+                && order.lines().iter().all(|line| line.sold_units() == 0));
         order.status == OrderStatus::Cancelled || (is_refunded && is_restock_requested)
     }
 }

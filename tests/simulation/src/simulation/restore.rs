@@ -42,6 +42,7 @@ pub(super) fn backup_batches(catalog: &SimCatalog, shard_count: u16, version: u1
                 metadata: OmittedIfDefault::default(),
                 reference: None,
                 order_immediately: false,
+                extras: Default::default(),
             }));
         }
         commands.push(Command::UpgradeStateMachine(UpgradeStateMachine { version }));

@@ -10,7 +10,7 @@ use node::event_journal::JournalRetention;
 use super::plan::RunPlan;
 use super::restore;
 use super::scaling_plan::{RunFocus, ScalePlan};
-use crate::clients::{AccessSale, ClientDriver, ClientEnv, LaneSale, SimCatalog};
+use crate::clients::{AccessSale, CartSale, ClientDriver, ClientEnv, LaneSale, SimCatalog};
 use crate::clock::SimClock;
 use crate::cluster_layout::{ClusterLayout, MachineRequest};
 use crate::event_receiver::SimEventReceiver;
@@ -94,6 +94,9 @@ impl NodeSlot {
     }
 }
 
+/// Among the runs without access sales, the percentage with carts, quotas and access codes.
+const CART_SALE_PERCENT: u64 = 35;
+
 /// All simulated components of one run.
 pub(crate) struct Simulation {
     pub(crate) plan: RunPlan,
@@ -176,6 +179,10 @@ impl Simulation {
         let lane_sales = scale_plan
             .has_lanes
             .then(|| LaneSale::random(&scale_rng, plan.shard_count, payment_provider.is_some()));
+        let cart_rng = SimRng::new(seed).fork("carts");
+        // The checks of access lists do not model quotas.
+        let cart_sale = (!plan.has_access_sales && cart_rng.percent_chance(CART_SALE_PERCENT))
+            .then(|| CartSale::random(&cart_rng, plan.shard_count, payment_provider.is_some()));
         let client_env = ClientEnv {
             clock: clock.clone(),
             link: ClientLink(Rc::clone(&client_network)),
@@ -185,6 +192,7 @@ impl Simulation {
             catalog: SimCatalog::random(&rng.fork("shelf"), plan.shard_count, payment_provider.is_some()),
             access_sales,
             lane_sales: lane_sales.unwrap_or_default(),
+            cart_sale,
             layout: Rc::clone(&layout),
             shard_count: plan.shard_count,
             event_consumer: plan.event_receiver.consumer_name(),

@@ -155,6 +155,14 @@ fn detects_sold_out_while_another_lane_has_units() {
 }
 
 #[test]
+#[ignore = "run by .ci/slow-tests"]
+fn detects_bugs_of_quotas_carts_and_codes() {
+    assert_detected(3, "quota-per-line", 100, &["quota (I21)"]);
+    assert_detected(3, "partial-cart", 40, &["stock counts", "unit conservation"]);
+    assert_detected(3, "code-use-uncounted", 40, &["access codes (I22)", "failed to start: "]);
+}
+
+#[test]
 fn detects_ack_before_sync_with_one_node() {
     assert_detected(1, "ack-before-sync", 40, &["log conflict", "durability", "failed to start: "]);
 }

@@ -13,6 +13,10 @@ export const reservations = (transport: Transport) => ({
             options,
         ),
 
+    /** Holds all lines or none, as one reservation. The group must have `carts` set. */
+    createCart: (group: string, body: api.Cart, options?: IdempotentOptions): Promise<api.Reservation> =>
+        transport.post(v1`/groups/${group}/reservations`, body, options),
+
     /**
      * Sends up to 1,000 attempts for any buyers, and returns their results in order. It retries the whole request
      * as it does any other call, but not an attempt that fails alone. It needs a `service` token.

@@ -174,3 +174,13 @@ export function StatusBadge({ status }: { status: string }): JSX.Element {
     const tone = STATUSES.find(([, names]) => names.split(" ").includes(status))?.[0];
     return <Badge tone={tone}>{label(status)}</Badge>;
 }
+
+/** Saves a CSV file. */
+export function download(name: string, parts: string[]): void {
+    const link = document.createElement("a");
+    link.href = URL.createObjectURL(new Blob(parts, { type: "text/csv;charset=utf-8" }));
+    link.download = name;
+    link.click();
+    // Safari reads the URL after the click has returned.
+    setTimeout(() => URL.revokeObjectURL(link.href), 60_000);
+}

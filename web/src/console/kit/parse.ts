@@ -31,6 +31,14 @@ export function parseProductId(text: string): string {
     throw new InputError("Use 1 to 64 letters, digits, dots, hyphens or underscores, such as sneaker.42.");
 }
 
+/** Parses the name of a new quota or set of codes. Saving under a `taken` name would replace the other one. */
+export function parseName(text: string, taken: string[]): string {
+    const name = text.trim();
+    if (taken.includes(name)) throw new InputError("This name is in use. Choose another.");
+    if (/^[\w-]{1,64}$/.test(name)) return name;
+    throw new InputError("Use 1 to 64 letters, digits, hyphens or underscores.");
+}
+
 export function parseCurrency(text: string): string {
     const code = text.trim().toUpperCase();
     if (Intl.supportedValuesOf("currency").includes(code)) return code.toLowerCase();

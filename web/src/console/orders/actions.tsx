@@ -2,11 +2,11 @@
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import type { Order, Refund } from "@flashsale/client";
+import type { Order, OrderLine, Refund } from "@flashsale/client";
 import { Notice } from "../../shared/controls";
 import { money, plural } from "../../shared/format";
 import { client, FormDialog, toast } from "../kit";
-import { Checkbox, DialogButton, TextField, useForm } from "../kit/form";
+import { Checkbox, DialogButton, SelectField, TextField, useForm } from "../kit/form";
 import { sendOnce } from "../kit/once";
 import { InputError, majorUnits, parseAmount, parseCount, tryParse } from "../kit/parse";
 
@@ -23,7 +23,7 @@ export function OrderActions(props: Props): JSX.Element {
                     {(close) => <SyncDialog {...props} onClose={close} />}
                 </DialogButton>
             )}
-            {order.returned_quantity < order.quantity && order.capture !== "pending" && (
+            {keptUnits(order.lines) > 0 && order.capture !== "pending" && (
                 <DialogButton label="Return">
                     {(close) => <ReturnDialog {...props} onClose={close} />}
                 </DialogButton>
@@ -37,6 +37,10 @@ export function OrderActions(props: Props): JSX.Element {
     );
 }
 
+function keptUnits(lines: OrderLine[]): number {
+    return lines.reduce((sum, line) => sum + line.quantity - line.returned_quantity, 0);
+}
+
 function refundable({ order, refunds }: Props): number {
     const pending = refunds.reduce((sum, { status, amount }) => sum + (status === "pending" ? amount : 0), 0);
     return (order.captured_amount ?? order.amount) - order.refunded_amount - pending;
@@ -47,7 +51,7 @@ function RefundDialog(props: DialogProps): JSX.Element {
     const { currency } = order;
     // Fixed while the dialog is open, so that a second submission repeats the first one exactly.
     const [remaining] = useState(refundable(props));
-    const [units] = useState(order.quantity - order.returned_quantity);
+    const [units] = useState(keptUnits(order.lines));
     const form = useForm({ amount: majorUnits(remaining, currency), restock: false });
 
     function parseRefund(text: string): number {
@@ -106,12 +110,19 @@ function RefundDialog(props: DialogProps): JSX.Element {
 }
 
 function ReturnDialog({ order, onChange, onClose }: DialogProps): JSX.Element {
-    const [units] = useState(order.quantity - order.returned_quantity);
-    const form = useForm({ quantity: String(units) });
+    const [lines] = useState(order.lines.filter((line) => keptUnits([line]) > 0));
+    const unitsOf = (id: string) => keptUnits(lines.filter(({ product_id }) => product_id === id));
+    const valuesFor = (id: string) => ({ product_id: id, quantity: String(unitsOf(id)) });
+    const form = useForm(valuesFor(lines[0]?.product_id ?? ""));
+    const units = unitsOf(form.values.product_id);
+    const isCart = order.lines.length > 1;
     const parseQuantity = (text: string): number => parseCount(text, 1, units);
 
     async function submit(): Promise<void> {
-        const body = form.parse({ quantity: parseQuantity });
+        const body = {
+            ...form.parse({ quantity: parseQuantity }),
+            ...(isCart && { product_id: form.values.product_id }),
+        };
         await sendOnce(`return:${order.id}`, `Returned ${plural(body.quantity, "unit")}`, (options) =>
             client.returns.create(order.id, body, options),
         );
@@ -127,6 +138,14 @@ function ReturnDialog({ order, onChange, onClose }: DialogProps): JSX.Element {
             onSubmit={submit}
             onClose={onClose}
         >
+            {isCart && (
+                <SelectField
+                    label="Product"
+                    options={Object.fromEntries(lines.map(({ product_id }) => [product_id, product_id]))}
+                    value={form.values.product_id}
+                    onChange={(id) => form.reset(valuesFor(id))}
+                />
+            )}
             <TextField
                 label="Units"
                 inputMode="numeric"

@@ -5,7 +5,7 @@ import { useEffect, useState } from "preact/hooks";
 import type { Order } from "@flashsale/client";
 import { Notice } from "../../shared/controls";
 import { count, plural } from "../../shared/format";
-import { checkSession, errorMessage, FormDialog, toast } from "../kit";
+import { download, checkSession, errorMessage, FormDialog, toast } from "../kit";
 import { Checkbox, SelectField, useForm } from "../kit/form";
 import { localTime } from "../kit/parse";
 import { type Filter, findOrders, newestFirst } from "./filter";
@@ -30,7 +30,10 @@ export function ExportDialog({ filter, onClose }: { filter: Filter; onClose: () 
         setProgress(0);
         try {
             const orders = await readAll(filter, controller.signal, setProgress);
-            download([form.values.bom ? "\ufeff" : "", ...csvLines(orders, form.values.delimiter)]);
+            download(`orders-${localTime(Date.now()).slice(0, 10)}.csv`, [
+                form.values.bom ? "\ufeff" : "",
+                ...csvLines(orders, form.values.delimiter),
+            ]);
             toast(`Exported ${plural(orders.length, "order")}`);
         } catch (error) {
             checkSession(error);
@@ -93,13 +96,4 @@ async function readAll(
     } while (after);
     signal.throwIfAborted();
     return [...orders.values()].sort(newestFirst);
-}
-
-function download(parts: string[]): void {
-    const link = document.createElement("a");
-    link.href = URL.createObjectURL(new Blob(parts, { type: "text/csv;charset=utf-8" }));
-    link.download = `orders-${localTime(Date.now()).slice(0, 10)}.csv`;
-    link.click();
-    // Safari reads the URL after the click has returned.
-    setTimeout(() => URL.revokeObjectURL(link.href), 60_000);
 }

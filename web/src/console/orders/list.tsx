@@ -26,8 +26,12 @@ const COLUMNS: Column<Order>[] = [
     { header: "Status", cell: (order) => <OrderBadges order={order} /> },
     {
         header: "Product",
-        cell: ({ product_id, quantity }) =>
-            quantity > 1 ? `${count(quantity)} × ${product_id}` : product_id,
+        cell: ({ lines }) =>
+            lines
+                .map(({ product_id, quantity }) =>
+                    quantity > 1 ? `${count(quantity)} × ${product_id}` : product_id,
+                )
+                .join(", "),
     },
     { header: "Buyer", cell: (order) => order.buyer_id },
     { header: "Reference", cell: (order) => order.reference },

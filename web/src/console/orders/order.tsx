@@ -1,7 +1,7 @@
 // One order: its amounts, payment, dispute, refunds and actions.
 
-import type { JSX } from "preact";
-import type { Dispute, Order, Refund } from "@flashsale/client";
+import type { ComponentChildren, JSX } from "preact";
+import type { Dispute, Order, OrderLine, Refund } from "@flashsale/client";
 import { Badge, Notice } from "../../shared/controls";
 import { count, dateTime, label, money, plural } from "../../shared/format";
 import {
@@ -84,8 +84,25 @@ const REFUND_COLUMNS: Column<Refund>[] = [
     { header: "Date", cell: (refund) => dateTime(refund.created_at), numeric: true },
 ];
 
+function lineDetails(
+    line: OrderLine,
+    index: number,
+    lines: OrderLine[],
+): ([string, ComponentChildren] | false)[] {
+    const { product_id, sku, quantity, returned_quantity } = line;
+    const suffix = lines.length > 1 ? ` ${index + 1}` : "";
+    return [
+        [`Product${suffix}`, <a href={href(["products", "items", product_id])}>{product_id}</a>],
+        [`SKU${suffix}`, sku],
+        returned_quantity > 0 && [
+            `Returned${suffix}`,
+            `${count(returned_quantity)} of ${plural(quantity, "unit")}`,
+        ],
+    ];
+}
+
 function OrderDetails({ order, refunds }: { order: Order; refunds: Refund[] }): JSX.Element {
-    const { product_id, buyer_id, payment_id, returned_quantity } = order;
+    const { buyer_id, payment_id } = order;
     const metadata = Object.entries(order.metadata);
     return (
         <>
@@ -110,12 +127,7 @@ function OrderDetails({ order, refunds }: { order: Order; refunds: Refund[] }): 
                         items={[
                             ["Buyer", <a href={href(["orders"], { q: buyer_id })}>{buyer_id}</a>],
                             ["Reference", order.reference],
-                            ["Product", <a href={href(["products", "items", product_id])}>{product_id}</a>],
-                            ["SKU", order.sku],
-                            returned_quantity > 0 && [
-                                "Returned",
-                                `${count(returned_quantity)} of ${plural(order.quantity, "unit")}`,
-                            ],
+                            ...order.lines.flatMap(lineDetails),
                             ["Payment", CAPTURES[order.capture]],
                             ["Payment id", payment_id && <code>{payment_id}</code>],
                             ["Order id", <code>{order.id}</code>],
@@ -144,9 +156,8 @@ function OrderDetails({ order, refunds }: { order: Order; refunds: Refund[] }): 
 }
 
 function Amounts({ order }: { order: Order }): JSX.Element {
-    const { amount, currency, quantity, refunded_amount, captured_amount } = order;
+    const { amount, currency, refunded_amount, captured_amount } = order;
     const charges = order.charges ?? [];
-    const subtotal = charges.reduce((rest, charge) => rest - charge.amount, amount);
     const paid = order.capture === "failed" ? 0 : (captured_amount ?? amount);
     const line = (term: string, value: number, isTotal = false): JSX.Element => (
         <div class={isTotal ? "total" : undefined}>
@@ -156,7 +167,9 @@ function Amounts({ order }: { order: Order }): JSX.Element {
     );
     return (
         <dl class="amounts">
-            {line(`${count(quantity)} × ${order.product_id}`, subtotal)}
+            {order.lines.map(({ quantity, product_id, unit_amount }) =>
+                line(`${count(quantity)} × ${product_id}`, quantity * unit_amount),
+            )}
             {charges.map(({ type, amount, rate, included_amount }) =>
                 line(
                     rate === undefined

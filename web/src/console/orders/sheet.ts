@@ -39,6 +39,8 @@ const LAST_COLUMNS: Columns = {
     included_tax_amount: ({ charges, currency }) =>
         majorUnits(charges?.find((charge) => charge.included_amount)?.included_amount ?? 0, currency),
     withdrawal_requested_at: (order) => order.withdrawal_requested_at,
+    lines: ({ lines }) => lines.map(({ quantity, product_id }) => `${quantity} x ${product_id}`).join(", "),
+    unit_amount: ({ lines, currency }) => majorUnits(lines[0]?.unit_amount ?? 0, currency),
 };
 
 /** Returns the lines of the file, each with its line break. */

@@ -20,6 +20,7 @@ export const LABELS = {
     price: "Price",
     sku: "SKU",
     description: "Description",
+    article: "Article",
     image_url: "Image URL",
     payment: "Payment",
     max_per_buyer: "Limit per buyer",
@@ -29,6 +30,7 @@ export const LABELS = {
     waitlist: "Offer a waitlist",
     buyer_can_edit: "Let buyers edit their holds",
     require_charges: "Require charges before payment",
+    requires_code: "Require an access code",
     metadata: "Metadata",
 };
 
@@ -42,7 +44,7 @@ export type MetadataRow = [key: string, value: string];
 export type Draft = Record<Exclude<keyof Settings, "payment" | "metadata" | Flag> | "currency", string> &
     Pick<Settings, "payment" | Flag> & { metadata: MetadataRow[] };
 
-type Flag = "waitlist" | "buyer_can_edit" | "require_charges";
+type Flag = "waitlist" | "buyer_can_edit" | "require_charges" | "requires_code";
 
 /** Returns the form's values for a product, or the defaults of a new one. */
 export function toDraft(product: Partial<Settings>): Draft {
@@ -53,6 +55,7 @@ export function toDraft(product: Partial<Settings>): Draft {
         currency: price?.currency.toUpperCase() ?? "",
         sku: product.sku ?? "",
         description: product.description ?? "",
+        article: product.article ?? "",
         image_url: product.image_url ?? "",
         payment: product.payment ?? "provider",
         max_per_buyer: String(product.max_per_buyer ?? 1),
@@ -62,6 +65,7 @@ export function toDraft(product: Partial<Settings>): Draft {
         waitlist: product.waitlist ?? false,
         buyer_can_edit: product.buyer_can_edit ?? false,
         require_charges: product.require_charges ?? false,
+        requires_code: product.requires_code ?? false,
         metadata: Object.entries(product.metadata ?? {}),
     };
 }
@@ -80,6 +84,7 @@ export function draftParsers(draft: Draft, storedCurrency?: string) {
         },
         sku: optional(parseText),
         description: optional(parseText),
+        article: optional(parseText),
         image_url: optional(parseUrl),
         payment: (mode: Draft["payment"]) => mode,
         max_per_buyer: parseCount,
@@ -89,6 +94,7 @@ export function draftParsers(draft: Draft, storedCurrency?: string) {
         waitlist: Boolean,
         buyer_can_edit: Boolean,
         require_charges: Boolean,
+        requires_code: Boolean,
         metadata: parseMetadata,
     };
 }

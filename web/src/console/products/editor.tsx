@@ -89,7 +89,7 @@ export function CreateDialog({ currency = "", onCancel }: CreateProps): JSX.Elem
         <TextField
             label="Lanes"
             inputMode="numeric"
-            hint="Permanent. The number of shards that share the stock. More than 1 rules out queues, draws, waitlists and group limits."
+            hint="Permanent. The number of shards that share the stock. More than 1 rules out queues, draws, waitlists, group limits, carts, quotas and codes."
             {...inputs.lanes}
         />
     );
@@ -204,6 +204,10 @@ function Fields({ values, inputs, children, moreOptions }: FieldsProps): JSX.Ele
             {children}
             <MoreOptions>
                 <TextField {...field("description")} rows={3} />
+                <TextField
+                    {...field("article")}
+                    hint="The sale page shows the products of one article as its variants."
+                />
                 <TextField {...field("image_url")} inputMode="url" placeholder="https://" />
                 <div class="columns">
                     <TextField
@@ -218,6 +222,7 @@ function Fields({ values, inputs, children, moreOptions }: FieldsProps): JSX.Ele
                     {...field("waitlist")}
                     hint="Units that become free go to the buyers who waited longest."
                 />
+                <Checkbox {...field("requires_code")} hint="Hides the product from buyers who have none." />
                 <Checkbox
                     {...field("buyer_can_edit")}
                     hint="They can change the quantity and the metadata."

@@ -23,6 +23,7 @@ import { AccessDialog, MODES } from "./access";
 import { DrawPanel } from "./draw";
 import { LIST_POLL_MS, ProductTable } from "./list";
 import { QueuePanel } from "./queue";
+import { QuotaPanel } from "./quotas";
 import { ScheduleDialog } from "./schedule";
 import { SettingsPanel } from "./settings";
 
@@ -67,6 +68,7 @@ export function GroupPage({ group }: { group: string }): JSX.Element {
                             />
                         )}
                         <SettingsPanel group={group} currency={example?.price.currency} />
+                        <QuotaPanel group={group} />
                         <Section
                             title="Products"
                             actions={<a href={href(["orders"], { group })}>View orders</a>}
@@ -156,6 +158,7 @@ function AccessPanel({ access, products, onChange }: PanelProps): JSX.Element {
                 items={[
                     ["Mode", `${name}. ${summary}`],
                     ["On waitlists", count(access.waitlisted)],
+                    ["Access codes", <a href={href(["products", "codes", access.group])}>View codes</a>],
                     ["Sale page", <SalePage group={access.group} />],
                 ]}
             />

@@ -25,6 +25,7 @@ export const OPTION_LABELS = {
     encoding: "Encoding",
     sheet: "Worksheet",
     location: "Locations",
+    group: "One group",
     map: "Columns",
     ignore: "Ignore",
 };

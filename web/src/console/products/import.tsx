@@ -42,6 +42,7 @@ const DEFAULTS = {
     encoding: "",
     sheet: "",
     location: "",
+    group: "",
 };
 
 export function ImportPage(): JSX.Element {
@@ -113,6 +114,7 @@ function Options({ form, hidden, onPreview }: OptionsProps): JSX.Element {
             encoding: optional(parseText),
             sheet: optional(parseText),
             location: optional(parseText),
+            group: optional(parseText),
         });
         const query = {
             ...parsed,
@@ -190,6 +192,11 @@ function Options({ form, hidden, onPreview }: OptionsProps): JSX.Element {
                         inputMode="numeric"
                         hint="For new products that have none."
                         {...inputs.stock}
+                    />
+                    <TextField
+                        label={OPTION_LABELS.group}
+                        hint="Puts all products into this group, as the articles of one sale."
+                        {...inputs.group}
                     />
                     <TextField label={OPTION_LABELS.timezone} {...inputs.timezone} />
                     <SelectField

@@ -81,7 +81,7 @@ function Actions(props: { product: Product; onChange: () => void }): JSX.Element
 }
 
 function ProductDetails({ product }: { product: Product }): JSX.Element {
-    const { available, held, sold, total } = product.current_stock;
+    const { available, held, sold, total, buyable } = product.current_stock;
     const { opens_at, closes_at, max_per_buyer_in_group, offer_seconds, hold_seconds } = product;
     const group = groupOf(product.id);
     const metadata = Object.entries(product.metadata);
@@ -92,6 +92,9 @@ function ProductDetails({ product }: { product: Product }): JSX.Element {
                     This product is frozen because its stock counts are inconsistent. Run the audit on the
                     Cluster page.
                 </Notice>
+            )}
+            {buyable !== undefined && buyable < available && (
+                <Notice tone="info">A quota leaves room for {count(buyable)} of the available units.</Notice>
             )}
             <Tiles
                 items={[
@@ -107,6 +110,7 @@ function ProductDetails({ product }: { product: Product }): JSX.Element {
                         items={[
                             ["Id", <code>{product.id}</code>],
                             ["SKU", product.sku],
+                            !!product.article && ["Article", product.article],
                             ["Group", <a href={href(["products", "groups", group])}>{group}</a>],
                             ["Orders", <a href={href(["orders"], { product: product.id })}>View orders</a>],
                             ["Created", dateTime(product.created_at)],
@@ -139,6 +143,7 @@ function ProductDetails({ product }: { product: Product }): JSX.Element {
                                     ? `On, with offers of ${formatDuration(offer_seconds ?? hold_seconds)}`
                                     : "Off",
                             ],
+                            product.requires_code && ["Access code", "Required"],
                             ["Buyers can edit holds", product.buyer_can_edit ? "Yes" : "No"],
                             ["Charges required", product.require_charges ? "Yes" : "No"],
                         ]}

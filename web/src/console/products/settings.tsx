@@ -89,6 +89,7 @@ function Summary({ settings }: { settings: Group }): JSX.Element {
                     lines(byValue(tax_rates, (rate) => `${rate}% ${tax_included ? "included" : "added"}`)) ||
                         "None",
                 ],
+                ["Carts", settings.carts ? "Allowed" : "Off"],
                 ["Orders per card", max_orders_per_card ?? "No limit"],
             ]}
         />
@@ -105,6 +106,7 @@ function SettingsDialog({ settings, currency, onChange, onClose }: DialogProps):
         description: settings.description ?? "",
         image_url: settings.image_url ?? "",
         listed: settings.listed,
+        carts: settings.carts,
         language: settings.language ?? "",
         shipping: byValue(shipping, (value) => majorUnits(value, currency)),
         free_shipping_from: free_shipping_from === null ? "" : majorUnits(free_shipping_from, currency),
@@ -132,6 +134,7 @@ function SettingsDialog({ settings, currency, onChange, onClose }: DialogProps):
             description,
             image_url: image_url.trim(),
             listed,
+            carts: form.values.carts,
             language,
             pickup: instructions.trim() ? { country, instructions } : null,
             tax_included: mode === "included",
@@ -153,6 +156,11 @@ function SettingsDialog({ settings, currency, onChange, onClose }: DialogProps):
                 <TextField label="Language" placeholder="The shop's language" {...inputs.language} />
             </div>
             <Checkbox label="List on the front page" {...inputs.listed} />
+            <Checkbox
+                label="Allow carts"
+                hint="One order can have several products. Whatever ships your orders must read their lines, or it ships only the first."
+                {...inputs.carts}
+            />
             <div class="columns">
                 <TextField
                     label={`Shipping (${currency.toUpperCase()})`}

@@ -1,10 +1,11 @@
 // Choosing a variant and a quantity, and the states in which a product cannot be bought.
 
-import type { WaitlistEntry } from "@flashsale/client";
+import type { CartLine, WaitlistEntry } from "@flashsale/client";
 import type { ComponentChildren, JSX } from "preact";
 import { useEffect } from "preact/hooks";
-import { Button, Field, Notice } from "../../shared/controls";
+import { Badge, Button, Field, Notice } from "../../shared/controls";
 import { count, money } from "../../shared/format";
+import { basket } from "../basket";
 import type { Buyer } from "../buyer";
 import { t } from "../messages";
 import { Countdown, Figure, Form, GiveUp, Step, type Heading } from "../parts";
@@ -12,67 +13,19 @@ import { type Item, sale } from "../sale";
 import { selection } from "../selection";
 import { SignIn } from "../sign-in";
 import { consent, ContactFields, enteredContact } from "./contact";
+import { Variants } from "./options";
 
-const TILES_MAX = 24;
 const QUANTITY_MAX = 100;
 
 export type ChoiceProps = { buyer: Buyer | null; item: Item };
-
-export function Variants({ item }: { item: Item }): JSX.Element | null {
-    const { items } = sale;
-    if (items.length < 2) return null;
-    const price = ({ price }: Item) => money(price.amount, price.currency);
-    const hasOnePrice = items.every((other) => price(other) === price(item));
-    const note = (other: Item) =>
-        ({ sold_out: t("product.sold_out"), closed: t("product.unavailable") })[other.status as string] ??
-        (hasOnePrice ? "" : price(other));
-    if (items.length > TILES_MAX) {
-        return (
-            <div class="variants">
-                <Field label={t("product.option")}>
-                    {(attributes) => (
-                        <select
-                            {...attributes}
-                            value={item.id}
-                            onInput={(event) => selection.select(event.currentTarget.value)}
-                        >
-                            {items.map((other) => (
-                                <option key={other.id} value={other.id} disabled={other.status === "closed"}>
-                                    {[other.label, note(other)].filter(Boolean).join(" – ")}
-                                </option>
-                            ))}
-                        </select>
-                    )}
-                </Field>
-            </div>
-        );
-    }
-    return (
-        <fieldset class="variants">
-            <legend>{t("product.option")}</legend>
-            <div class={items.some(({ label }) => label.length > 12) ? "options" : "options tiles"}>
-                {items.map((other) => (
-                    <label key={other.id} data-status={other.status}>
-                        <input
-                            type="radio"
-                            name="variant"
-                            checked={other.id === item.id}
-                            disabled={other.status === "closed"}
-                            onChange={() => selection.select(other.id)}
-                        />
-                        <span>{other.label}</span> <small>{note(other)}</small>
-                    </label>
-                ))}
-            </div>
-        </fieldset>
-    );
-}
 
 type OrderFormProps = ChoiceProps & {
     /** The most that can be had, apart from the buyer's limit. */
     available?: number;
     label: string;
     onSubmit: (buyer: Buyer, quantity: number) => unknown;
+    /** Offers to add the units to the basket. */
+    hasBasket?: boolean;
     children?: ComponentChildren;
 };
 
@@ -83,14 +36,19 @@ export function OrderForm({
     available = Infinity,
     label,
     onSubmit,
+    hasBasket,
     children,
 }: OrderFormProps): JSX.Element {
     if (!buyer) return <SignIn label="sign_in.to_continue" />;
-    const max = Math.min(buyer.allowance(item), available, QUANTITY_MAX);
+    const others = hasBasket ? basket.without(item.id) : [];
+    const max = Math.min(buyer.allowance(item, others), available, QUANTITY_MAX);
     if (max < 1) return <Notice>{t("choose.limit_reached")}</Notice>;
     const quantity = Math.min(selection.quantity, max);
+    const add = () => basket.replace([...others, { product_id: item.id, quantity }]);
+    // Once the basket has a line, it has the only button that buys.
+    const canBuy = !hasBasket || basket.lines.length === 0;
     return (
-        <Form onSubmit={() => onSubmit(buyer, quantity)}>
+        <Form onSubmit={() => (canBuy ? onSubmit(buyer, quantity) : add())}>
             {max > 1 && (
                 <Field label={t("product.quantity")}>
                     {(attributes) => (
@@ -108,16 +66,27 @@ export function OrderForm({
                     )}
                 </Field>
             )}
-            {children}
-            <Button type="submit" variant="primary" busy={buyer.busy === "continue"}>
-                {label}
-            </Button>
+            {canBuy && children}
+            {canBuy && (
+                <Button type="submit" variant="primary" busy={buyer.busy === "continue"}>
+                    {label}
+                </Button>
+            )}
+            {hasBasket && (
+                <Button onClick={add}>
+                    {t(others.length < basket.lines.length ? "basket.update" : "basket.add")}
+                </Button>
+            )}
         </Form>
     );
 }
 
-function Buy({ buyer, item }: ChoiceProps): JSX.Element {
+function reserve(buyer: Buyer, { payment }: Item, lines: CartLine[]): Promise<boolean> {
     // Without a payment, the reservation is the order, so it must carry the contact details.
+    return buyer.reserve(lines, payment === "none" ? { ...enteredContact(buyer), ...consent() } : {});
+}
+
+function Buy({ buyer, item }: ChoiceProps): JSX.Element {
     const isOrder = item.payment === "none";
     return (
         <OrderForm
@@ -125,15 +94,48 @@ function Buy({ buyer, item }: ChoiceProps): JSX.Element {
             item={item}
             available={item.available}
             label={isOrder ? t("choose.place_order") : t("choose.buy")}
-            onSubmit={(buyer, quantity) =>
-                buyer.reserve(item.id, {
-                    quantity,
-                    metadata: isOrder ? { ...enteredContact(buyer), ...consent() } : {},
-                })
-            }
+            hasBasket={basket.accepts(item)}
+            onSubmit={(buyer, quantity) => reserve(buyer, item, [{ product_id: item.id, quantity }])}
         >
             {isOrder && buyer && <ContactFields buyer={buyer} />}
         </OrderForm>
+    );
+}
+
+function Basket({ buyer }: { buyer: Buyer }): JSX.Element | null {
+    const { lines } = basket;
+    const first = lines[0]?.item;
+    if (!first) return null;
+    const isOrder = first.payment === "none";
+    return (
+        <section class="basket">
+            <Form onSubmit={() => reserve(buyer, first, lines)}>
+                <h3>{t("basket.title")}</h3>
+                <ul>
+                    {lines.map(({ quantity, item: { id, name, price, status } }) => (
+                        <li key={id}>
+                            <span>
+                                {count(quantity)} × {name}{" "}
+                                {status === "sold_out" && <Badge>{t("product.sold_out")}</Badge>}
+                            </span>
+                            <span class="number">{money(price.amount * quantity, price.currency)}</span>
+                            <button
+                                type="button"
+                                class="link"
+                                onClick={() => basket.replace(basket.without(id))}
+                            >
+                                {t("basket.remove")} <span class="visually-hidden">{name}</span>
+                            </button>
+                        </li>
+                    ))}
+                </ul>
+                <p class="muted">{t("basket.not_held")}</p>
+                {isOrder && <ContactFields buyer={buyer} />}
+                <Button type="submit" variant="primary" busy={buyer.busy === "continue"}>
+                    {isOrder ? t("choose.place_order") : t("basket.check_out")}
+                </Button>
+            </Form>
+        </section>
     );
 }
 
@@ -236,6 +238,7 @@ export function Choose({ buyer, item, heading, canBuy = true, above, children }:
                     onSubmit={(buyer, quantity) => buyer.joinWaitlist(item.id, quantity)}
                 />
             )}
+            {buyer && canBuy && <Basket buyer={buyer} />}
             {!buyer && !hasWaitlist && item.status === "scheduled" && <SignIn label="sign_in.to_be_ready" />}
             {children}
         </Step>

@@ -9,7 +9,8 @@ import { t } from "../messages";
 import { Countdown, Facts, GiveUp, Message, Step } from "../parts";
 import { sale } from "../sale";
 import { SignIn } from "../sign-in";
-import { type ChoiceProps, Choose, OrderForm, Variants, WaitlistPlace } from "./choose";
+import { type ChoiceProps, Choose, OrderForm, WaitlistPlace } from "./choose";
+import { Variants } from "./options";
 
 export function ProofLink(): JSX.Element | null {
     return sale.draw?.status === "done" ? (

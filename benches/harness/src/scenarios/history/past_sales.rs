@@ -116,6 +116,7 @@ fn purchase_proposals(
         metadata: Default::default(),
         reference: None,
         order_immediately: false,
+        extras: Default::default(),
     });
     let key_fingerprint =
         Some(IdempotencyFingerprint { scope_hash: bits.to_le_bytes(), request_hash: bits.to_be_bytes() });

@@ -84,6 +84,8 @@ pub(crate) fn reservation_id_of(success: &CommandSuccess) -> Option<engine::Rese
         | CommandSuccess::Sale(_)
         | CommandSuccess::WithdrawalRequested(_)
         | CommandSuccess::SignIn(_)
+        | CommandSuccess::Quota(_)
+        | CommandSuccess::CodeChange(_)
         | CommandSuccess::Product { .. }
         | CommandSuccess::Group(_)
         | CommandSuccess::Access(_)

@@ -37,7 +37,7 @@ fn precedence_rank(refusal: &Refusal) -> usize {
         Refusal::EditForbidden | Refusal::WrongLane { .. } => 5,
         Refusal::KeyReused => 6,
         Refusal::RevisionMismatch { .. } | Refusal::SoldMismatch { .. } | Refusal::AmountMismatch { .. } => 7,
-        Refusal::NotAdmitted(_) => 8,
+        Refusal::NotAdmitted(_) | Refusal::Code(_) => 8,
         Refusal::SaleNotStarted { .. } => 9,
         Refusal::SalePaused => 10,
         Refusal::SaleEnded => 11,
@@ -46,5 +46,6 @@ fn precedence_rank(refusal: &Refusal) -> usize {
         Refusal::Conflict(_) => 14,
         Refusal::StockCommitted { .. } => 15,
         Refusal::ReservationExpired => 16,
+        Refusal::Line(line) => precedence_rank(&line.refusal),
     }
 }

@@ -19,10 +19,11 @@ impl ModelShard {
     }
 
     pub(crate) fn return_units(&mut self, command: &ReturnUnits) -> CommandSuccess {
-        let &ReturnUnits { id, order, quantity } = command;
+        let &ReturnUnits { id, order, quantity, .. } = command;
         self.order_mut(order).return_quantities.push(quantity);
         CommandSuccess::Returned(Box::new(ReturnView {
             id,
+            other_product: Default::default(),
             quantity,
             created_at: self.now,
             order: self.order_view(order),

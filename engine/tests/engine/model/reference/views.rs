@@ -31,6 +31,7 @@ impl ModelShard {
             revision: product.revision,
             lane: OmittedIfDefault(None),
             status: self.product_status(id),
+            quota_room: Default::default(),
             stock: self.stock(id),
             created_at: product.created_at,
         }
@@ -54,6 +55,7 @@ impl ModelShard {
         ReservationView {
             id,
             product: reservation.product.clone(),
+            more_lines: Default::default(),
             buyer: reservation.buyer.clone(),
             charges: OmittedIfDefault(reservation.extra_charges.clone()),
             tax: Default::default(),
@@ -83,6 +85,7 @@ impl ModelShard {
             id,
             reservation: order.reservation,
             product: order.product.clone(),
+            more_lines: Default::default(),
             buyer: order.buyer.clone(),
             charges: OmittedIfDefault(order.extra_charges.clone()),
             tax: Default::default(),

@@ -22,6 +22,9 @@ use crate::output;
 pub struct Args {
     /// A CSV, XLSX or JSON Lines file of up to 128 MiB and 250,000 rows, or - for stdin.
     file: PathBuf,
+    /// Put all products into this group, to sell them on one page. Each keeps its article.
+    #[arg(long, value_name = "NAME")]
+    group: Option<String>,
     /// The currency of prices, if the file has none.
     #[arg(long, value_name = "CODE")]
     currency: Option<String>,
@@ -88,6 +91,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
         mapped_columns: args.map,
         ignored_columns: args.ignore,
         locations: args.location,
+        group: args.group,
         limits: SizeLimits::default(),
     };
     let file = args.file;

@@ -1,0 +1,169 @@
+//! Changes, reads and checks a group's access codes.
+
+use super::Shard;
+use super::context::{ApplyContext, HandlerResult, IdempotencyTarget};
+use crate::state::StorageSlot;
+use crate::state::access_codes::{Code, CodeSetId, CodeUse};
+use crate::state::product::Product;
+use crate::types::access_code::{
+    CodeAction, CodeChange, CodeCommand, CodeHash, CodeProblem, CodeSetView, CodeTerms, CodeView,
+};
+use crate::types::limits::{
+    CODE_SETS_PER_GROUP, CODES_PER_COMMAND, CODES_PER_SHARD, LISTED_PRODUCTS_PER_GROUP,
+};
+use crate::types::{
+    BuyerId, CodeSetName, CommandSuccess, ConflictingStatus, GroupFeature, GroupId, InvalidField, Refusal,
+};
+
+pub(super) fn run(ctx: &mut ApplyContext<'_>, CodeCommand { group, action }: &CodeCommand) -> HandlerResult {
+    ctx.check_operator_idempotency_key_limit()?;
+    ctx.shard.products.oldest_in_group(group).ok_or(Refusal::NotFound)?;
+    ctx.check_idempotency_key_unused()?;
+    let shard = &mut *ctx.shard;
+    let find_set = |shard: &Shard, name| shard.codes.set_id(group, name).ok_or(Refusal::NotFound);
+    let (set, changed_count) = match action {
+        CodeAction::PutSet(name, terms) => {
+            let id = put_set(shard, group, name, terms)?;
+            (shard.codes.set(id).cloned(), 0)
+        }
+        CodeAction::DeleteSet(name) => {
+            let id = find_set(shard, name)?;
+            let set = shard.codes.set(id).cloned();
+            shard.codes.remove_set(id, &mut shard.digest);
+            (set, 0)
+        }
+        CodeAction::Add(name, hashes) => {
+            let id = find_set(shard, name)?;
+            let added_count = add(shard, id, hashes)?;
+            (shard.codes.set(id).cloned(), added_count)
+        }
+        CodeAction::Revoke(hashes) => (None, revoke(shard, group, hashes)?),
+    };
+    Ok((CommandSuccess::CodeChange(Box::new(CodeChange { set, changed_count })), IdempotencyTarget::Admin))
+}
+
+fn put_set(
+    shard: &mut Shard,
+    group: &GroupId,
+    name: &CodeSetName,
+    terms: &CodeTerms,
+) -> Result<CodeSetId, Refusal> {
+    let others = || shard.codes.sets_of_group(group).filter(|set| set.name != *name);
+    let listed_count = terms.unlocks.len() + others().map(|set| set.terms.unlocks.len()).sum::<usize>();
+    if terms.max_uses == Some(0)
+        || (!terms.skips_queue && terms.unlocks.is_empty())
+        || terms.valid_until.is_some_and(|until| Some(until) <= terms.valid_from)
+        || others().count() >= CODE_SETS_PER_GROUP
+        || listed_count > LISTED_PRODUCTS_PER_GROUP
+    {
+        return Err(Refusal::Invalid(InvalidField::CodeSet));
+    }
+    shard.find_listed_products(group, &terms.unlocks)?;
+    shard.check_feature_allowed(group, GroupFeature::Codes)?;
+    let Shard { codes, digest, .. } = shard;
+    if let Some(id) = codes.set_id(group, name) {
+        codes.change_set(id, digest, |set| set.terms = terms.clone());
+        return Ok(id);
+    }
+    let (id, group, name, terms) = (codes.next_set_id(), group.clone(), name.clone(), terms.clone());
+    codes.set_next_set_id(id.saturating_add(1), digest);
+    codes.add_set(
+        id,
+        CodeSetView { group, name, terms, code_count: 0, revoked_count: 0, use_count: 0 },
+        digest,
+    );
+    Ok(id)
+}
+
+fn add(Shard { codes, digest, .. }: &mut Shard, set: CodeSetId, hashes: &[CodeHash]) -> Result<u32, Refusal> {
+    let new_count = hashes.iter().filter(|hash| codes.code(hash).is_none()).count();
+    if hashes.len() > CODES_PER_COMMAND || codes.len() + new_count > CODES_PER_SHARD {
+        return Err(Refusal::Invalid(InvalidField::Codes));
+    }
+    if let Some((index, _)) =
+        (0..).zip(hashes).find(|(_, hash)| codes.code(hash).is_some_and(|it| it.set != set))
+    {
+        return Err(Refusal::Conflict(ConflictingStatus::CodeInOtherSet(index)));
+    }
+    let mut added_count = 0;
+    for &hash in hashes {
+        if codes.code(&hash).is_none() {
+            codes.add_code(Code { hash, set, use_count: 0, is_revoked: false }, digest);
+            added_count += 1;
+        }
+    }
+    codes.change_set(set, digest, |set| set.code_count = set.code_count.saturating_add(added_count));
+    Ok(added_count)
+}
+
+fn revoke(shard: &mut Shard, group: &GroupId, hashes: &[CodeHash]) -> Result<u32, Refusal> {
+    if hashes.len() > CODES_PER_COMMAND {
+        return Err(Refusal::Invalid(InvalidField::Codes));
+    }
+    if let Some((index, _)) = (0..).zip(hashes).find(|(_, hash)| shard.find_code(group, hash).is_none()) {
+        return Err(Refusal::Invalid(InvalidField::UnknownCode(index)));
+    }
+    let (Shard { codes, digest, .. }, mut revoked_count) = (shard, 0);
+    for hash in hashes {
+        if let Some(&Code { set, is_revoked: false, .. }) = codes.code(hash) {
+            codes.change_code(hash, digest, |code| code.is_revoked = true);
+            codes.change_set(set, digest, |set| set.revoked_count = set.revoked_count.saturating_add(1));
+            revoked_count += 1;
+        }
+    }
+    Ok(revoked_count)
+}
+
+impl Shard {
+    pub(super) fn find_code(&self, group: &str, hash: &CodeHash) -> Option<(&Code, &CodeSetView)> {
+        let code = self.codes.code(hash)?;
+        Some((code, self.codes.set(code.set).filter(|set| &*set.group == group)?))
+    }
+
+    pub(super) fn code_problem(&self, code: &Code, terms: &CodeTerms) -> Option<CodeProblem> {
+        let problems = [
+            (code.is_revoked, CodeProblem::Revoked),
+            (Some(self.now) < terms.valid_from, CodeProblem::NotYetValid),
+            (terms.valid_until.is_some_and(|until| until <= self.now), CodeProblem::Expired),
+            (terms.max_uses.is_some_and(|max| code.use_count >= max), CodeProblem::UsedUp),
+        ];
+        problems.into_iter().find_map(|(applies, problem)| applies.then_some(problem))
+    }
+
+    /// Checks that a buyer may add units of `product` to a hold, which already has its use of `code_use`.
+    pub(super) fn check_may_add_units(
+        &self,
+        product: StorageSlot,
+        buyer: &BuyerId,
+        code_use: Option<CodeUse>,
+    ) -> Result<(), Refusal> {
+        let Product { id, details, .. } = self.products.at(product);
+        if code_use.is_none() && !*details.requires_code {
+            return self.check_admitted(product, buyer);
+        }
+        let code = code_use.and_then(|it| self.codes.code(&it.hash).zip(self.codes.set(it.set)));
+        let code = code.filter(|(_, set)| !*details.requires_code || set.terms.unlocks.contains(id));
+        let problem =
+            code.map_or(Some(CodeProblem::Unknown), |(code, set)| self.code_problem(code, &set.terms));
+        problem.filter(|&it| it != CodeProblem::UsedUp).map_or(Ok(()), |problem| Err(Refusal::Code(problem)))
+    }
+
+    /// Returns the use that a reservation or an order took, because it was not paid.
+    pub(crate) fn return_code_use(&mut self, code_use: Option<CodeUse>) {
+        code_use.into_iter().for_each(|code_use| self.codes.count_use(code_use, -1, &mut self.digest));
+    }
+
+    pub(super) fn code_set_views(&self, group: &GroupId) -> Option<Vec<CodeSetView>> {
+        self.products.oldest_in_group(group)?;
+        Some(self.codes.sets_of_group(group).cloned().collect())
+    }
+
+    pub(super) fn code_view(&self, group: &GroupId, hash: &CodeHash) -> Result<CodeView, Refusal> {
+        let (code, set) = self.find_code(group, hash).ok_or(Refusal::Code(CodeProblem::Unknown))?;
+        Ok(CodeView {
+            set: set.clone(),
+            use_count: code.use_count,
+            problem: self.code_problem(code, &set.terms),
+        })
+    }
+}

@@ -1,0 +1,174 @@
+//! The checks of [`super::reservation_checks`] for a request that is a cart or has an access code.
+
+use smallvec::smallvec;
+
+use super::claims::{Availability, Claims, LimitClaim, UncommittedStockClaim, add_claim, quota_claims};
+use super::reservation_checks::{self as checks, BuyerLookup};
+use crate::shard::Shard;
+use crate::shard::lines::Lines;
+use crate::state::StorageSlot;
+use crate::state::access_codes::{CodeUse, index_hash};
+use crate::types::access::AccessModeKind;
+use crate::types::access_code::CodeProblem;
+use crate::types::command::{ReservationAttempt, Reserve};
+use crate::types::limits::{CART_LINES_MAX, QUANTITY_MAX};
+use crate::types::{ConflictingStatus, InvalidField, LineRefusal, ProductId, Refusal};
+
+/// Checks a cart's shape and that the buyer can see its products. Returns the first.
+pub(super) fn validate(shard: &Shard, cart: &Reserve) -> Result<StorageSlot, Refusal> {
+    let (group, more) = (cart.product.group(), cart.more_lines());
+    let is_repeated =
+        |index: usize, id: &ProductId| *id == cart.product || more[..index].iter().any(|line| line.0 == *id);
+    if more.len() >= CART_LINES_MAX
+        || more.iter().enumerate().any(|(index, (id, _))| id.group() != group || is_repeated(index, id))
+        || cart.lines().any(|(_, quantity)| quantity == 0)
+        || cart.lines().map(|(_, quantity)| u64::from(quantity)).sum::<u64>() > QUANTITY_MAX.into()
+    {
+        return Err(Refusal::Invalid(InvalidField::Lines));
+    }
+    if !shard.allows_carts(group) {
+        shard.products.oldest_in_group(group).ok_or(Refusal::NotFound)?;
+        return Err(Refusal::Conflict(ConflictingStatus::CartsDisabled));
+    }
+    let find = |index, id: &ProductId| {
+        let is_visible =
+            |&slot: &_| !*shard.products.at(slot).details.requires_code || is_unlocked(shard, cart, id);
+        shard.products.slot_of(id).filter(is_visible).ok_or_else(|| name_line(cart, index, Refusal::NotFound))
+    };
+    let first = find(0, &cart.product)?;
+    (1..).zip(more).try_for_each(|(index, (id, _))| find(index, id).map(drop))?;
+    Ok(first)
+}
+
+/// Returns whether the request's code is for `product`, even if it cannot be used now.
+pub(super) fn is_unlocked(shard: &Shard, request: &Reserve, product: &ProductId) -> bool {
+    let code = request.code().and_then(|hash| shard.find_code(product.group(), hash));
+    code.is_some_and(|(_, set)| set.terms.unlocks.contains(product))
+}
+
+/// Returns the lines of a request whose products exist.
+pub(super) fn lines_of(shard: &Shard, request: &Reserve, first: StorageSlot) -> Lines {
+    let mut lines: Lines = smallvec![(first, request.quantity)];
+    for (id, quantity) in request.more_lines() {
+        lines.extend(shard.products.slot_of(id).map(|slot| (slot, *quantity)));
+    }
+    lines
+}
+
+/// Returns the price of `lines`.
+pub(super) fn subtotal(shard: &Shard, lines: &[(StorageSlot, u32)]) -> u64 {
+    let amount = |&(slot, quantity): &(_, u32)| {
+        shard.products.at(slot).terms.price.amount.saturating_mul(quantity.into())
+    };
+    lines.iter().map(amount).fold(0, u64::saturating_add)
+}
+
+pub(super) fn check_reservable(
+    shard: &Shard,
+    attempt: &ReservationAttempt<'_>,
+    first: StorageSlot,
+    buyer: BuyerLookup,
+) -> Result<Availability, Refusal> {
+    let (request, lines) = (attempt.reserve, lines_of(shard, attempt.reserve, first));
+    let payment_terms = |slot| {
+        let terms = &shard.products.at(slot).terms;
+        (terms.price.currency, terms.payment_mode)
+    };
+    if let Some(index) = lines.iter().position(|&(slot, _)| payment_terms(slot) != payment_terms(first)) {
+        return Err(name_line(request, index, Refusal::Conflict(ConflictingStatus::MixedCart)));
+    }
+    let has_charges = checks::check_total(shard, attempt, first, subtotal(shard, &lines))?;
+    let code = check_access(shard, request, &lines)?;
+    let mut claims = Claims::new();
+    claims.extend(code.map(|(code, room)| LimitClaim { hash: index_hash(&code.hash), units: 1, room }));
+    let total_units = lines.iter().map(|&(_, quantity)| quantity).sum();
+    for (index, &line) in lines.iter().enumerate() {
+        claim_line(shard, line, total_units, buyer, &mut claims)
+            .map_err(|it| name_line(request, index, it))?;
+    }
+    lines.iter().try_for_each(|&(slot, _)| checks::check_conflicts(shard, attempt, slot, has_charges))?;
+    // The first line's claims go where a request without extras has them.
+    let mut claim = UncommittedStockClaim::new(request.quantity, first, None, buyer.hash);
+    let mut take =
+        |hash| claims.iter().position(|it| it.hash == hash).map_or(0, |index| claims.swap_remove(index).room);
+    let (available, allowance) = (take(claim.product_hash), take(claim.product_buyer_hash));
+    claim.more = claims[..].into();
+    Ok(Availability { available, allowance, group_allowance: None, claim })
+}
+
+/// Checks that the buyer may reserve `lines` now. If that takes the request's code, returns it and its uses left.
+pub(super) fn check_access(
+    shard: &Shard,
+    request: &Reserve,
+    lines: &[(StorageSlot, u32)],
+) -> Result<Option<(CodeUse, u64)>, Refusal> {
+    let code = request.code().map(|hash| shard.find_code(request.product.group(), hash));
+    let is_hidden = |&(slot, _): &(StorageSlot, u32)| *shard.products.at(slot).details.requires_code;
+    // A hidden product is not sold through the queue, which admits nobody once the others are sold out.
+    let admission = lines
+        .iter()
+        .find(|line| !is_hidden(line))
+        .map(|&(slot, _)| shard.check_admitted(slot, &request.buyer));
+    let skips_queue = match (admission, code) {
+        (None | Some(Ok(())), _) => false,
+        (Some(Err(Refusal::NotAdmitted(AccessModeKind::Queue))), Some(None)) => {
+            return Err(Refusal::Code(CodeProblem::Unknown));
+        }
+        (Some(Err(Refusal::NotAdmitted(AccessModeKind::Queue))), Some(Some((_, set))))
+            if set.terms.skips_queue =>
+        {
+            true
+        }
+        (Some(Err(refusal)), _) => return Err(refusal),
+    };
+    let Some((code, set)) = code.flatten().filter(|_| skips_queue || lines.iter().any(is_hidden)) else {
+        return Ok(None);
+    };
+    if let Some(problem) = shard.code_problem(code, &set.terms) {
+        return Err(Refusal::Code(problem));
+    }
+    let uses_left = set.terms.max_uses.map_or(u64::MAX, |max| (max - code.use_count).into());
+    Ok(Some((CodeUse { hash: code.hash, set: code.set }, uses_left)))
+}
+
+/// Checks a line beside the earlier ones, whose `claims` it extends.
+fn claim_line(
+    shard: &Shard,
+    (product, units): (StorageSlot, u32),
+    total_units: u32,
+    buyer: BuyerLookup,
+    claims: &mut Claims,
+) -> Result<(), Refusal> {
+    checks::check_sale_open(shard, product)?;
+    let allowance = checks::check_product_allowance(shard, units, product, buyer.slot)?;
+    let group_allowance = checks::check_group_allowance(shard, total_units, product, buyer.slot)?;
+    let (mut room, record) = (checks::free_room(shard, product), shard.products.at(product));
+    for (claim, (_, quota)) in quota_claims(shard, product, units).zip(shard.quotas.of_product(product)) {
+        #[cfg(feature = "injected-bugs")]
+        if crate::injected_bugs::is_active(crate::injected_bugs::Bug::QuotaPerLine) {
+            continue;
+        }
+        let earlier_units = u64::from(add_claim(claims, claim));
+        let owed_units = if record.tracking.has_access_lists { shard.quota_units_owed(product) } else { 0 };
+        room.available =
+            room.available.min(quota.available.saturating_sub(earlier_units.saturating_add(owed_units)));
+        room.unsold = room.unsold.min(quota.unsold.saturating_sub(earlier_units));
+    }
+    checks::check_room(room, units)?;
+    let hashes = UncommittedStockClaim::new(units, product, Some(record.group_number), buyer.hash);
+    claims.push(LimitClaim { hash: hashes.product_hash, units, room: record.stock.available });
+    claims.push(LimitClaim { hash: hashes.product_buyer_hash, units, room: allowance });
+    if let Some((hash, room)) = hashes.group_buyer_hash.zip(group_allowance) {
+        add_claim(claims, LimitClaim { hash, units, room });
+    }
+    Ok(())
+}
+
+fn name_line(request: &Reserve, index: usize, refusal: Refusal) -> Refusal {
+    match request.lines().nth(index).zip(u8::try_from(index).ok()).filter(|_| request.is_cart()) {
+        Some(((product, _), index)) => {
+            Refusal::Line(Box::new(LineRefusal { index, product: product.clone(), refusal }))
+        }
+        None => refusal,
+    }
+}

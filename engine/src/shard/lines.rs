@@ -1,0 +1,71 @@
+//! Takes and frees the units of all lines of a reservation or an order. Most have one line.
+
+use smallvec::{SmallVec, smallvec};
+
+use super::Shard;
+use super::context::ApplyContext;
+use crate::state::order::Order;
+use crate::state::reservation::Reservation;
+use crate::state::stock::{self, StockCounter};
+use crate::state::{InvariantViolation, StorageSlot};
+
+/// The product and the units of each line.
+pub(crate) type Lines = SmallVec<[(StorageSlot, u32); 4]>;
+
+impl Shard {
+    #[inline]
+    pub(crate) fn held_lines(&self, hold: &Reservation) -> Lines {
+        let mut lines: Lines = smallvec![(hold.product_slot, hold.quantity)];
+        for line in hold.annotations.more_lines() {
+            lines.extend(self.products.slot_of(&line.product).map(|product| (product, line.quantity)));
+        }
+        lines
+    }
+
+    /// Returns the units that the buyer still has, which may be none.
+    pub(crate) fn sold_lines(&self, order: &Order) -> Lines {
+        let mut lines: Lines = smallvec![(order.product, order.sold_units())];
+        for line in order.more_lines() {
+            lines.extend(self.products.slot_of(&line.product).map(|product| (product, line.sold_units())));
+        }
+        lines
+    }
+
+    /// Counts units against the buyer's limits.
+    #[inline]
+    pub(crate) fn add_buyer_units(&mut self, buyer: StorageSlot, lines: &[(StorageSlot, u32)]) {
+        for &(product, units) in lines.iter().filter(|(_, units)| *units > 0) {
+            self.buyers.add_units(buyer, self.purchase_limit_key(product), units);
+        }
+    }
+
+    pub(crate) fn remove_buyer_units(&mut self, buyer: StorageSlot, lines: &[(StorageSlot, u32)]) {
+        for &(product, units) in lines {
+            self.buyers.remove_units(buyer, self.purchase_limit_key(product), units);
+        }
+    }
+}
+
+impl ApplyContext<'_> {
+    /// Moves the units of all lines, or of none. The caller must freeze the first product on an error.
+    #[inline]
+    pub(crate) fn move_units(
+        &mut self,
+        lines: &[(StorageSlot, u32)],
+        from: StockCounter,
+        to: StockCounter,
+    ) -> Result<(), InvariantViolation> {
+        for &(product, units) in lines.iter().skip(1) {
+            let mut copy = self.shard.products.at(product).stock;
+            stock::move_units(&mut copy, from, to, units).inspect_err(|_| self.freeze_product(product))?;
+        }
+        let shard = &mut *self.shard;
+        for &(product, units) in lines {
+            shard.products.move_units(product, from, to, units)?;
+            if shard.products.at(product).quota_room.is_some() {
+                shard.quotas.on_stock_changed(product, &mut shard.products);
+            }
+        }
+        Ok(())
+    }
+}

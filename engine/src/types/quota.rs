@@ -1,0 +1,52 @@
+//! Quotas: capacity that several products of a group share.
+
+use bincode::{Decode, Encode};
+
+use super::product::Stock;
+use super::text::{GroupId, ProductId, QuotaName};
+
+/// Creates, replaces or deletes a quota.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct SetQuota {
+    pub group: GroupId,
+    pub name: QuotaName,
+    /// `None` deletes the quota.
+    pub terms: Option<QuotaTerms>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct QuotaTerms {
+    /// The limit on the held and sold units of all `products` together.
+    pub capacity: u64,
+    pub products: Vec<ProductId>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct QuotaView {
+    pub name: QuotaName,
+    pub terms: QuotaTerms,
+    pub held: u64,
+    pub sold: u64,
+}
+
+/// The units for which a quota has room. For a product, each field is the least among its quotas.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct QuotaRoom {
+    pub available: u64,
+    /// The room if every hold ended unpaid.
+    pub unsold: u64,
+}
+
+impl QuotaRoom {
+    pub(crate) fn least(self, other: QuotaRoom) -> QuotaRoom {
+        QuotaRoom { available: self.available.min(other.available), unsold: self.unsold.min(other.unsold) }
+    }
+
+    /// Returns the room in both a product's stock and its quotas.
+    #[inline]
+    pub fn of_product(stock: &Stock, quotas: Option<QuotaRoom>) -> QuotaRoom {
+        let own =
+            QuotaRoom { available: stock.available, unsold: stock.available.saturating_add(stock.held) };
+        quotas.map_or(own, |quotas| own.least(quotas))
+    }
+}

@@ -1,0 +1,290 @@
+// A group's access codes. They are generated here, because the cluster stores only their hashes.
+
+import type { CodeSet } from "@flashsale/client";
+import type { JSX } from "preact";
+import { useRef } from "preact/hooks";
+import { Notice } from "../../shared/controls";
+import { count, dateTime, plural } from "../../shared/format";
+import {
+    client,
+    type Column,
+    download,
+    Empty,
+    FormDialog,
+    href,
+    Loaded,
+    PageHeader,
+    Table,
+    toast,
+    useLoad,
+    useSession,
+} from "../kit";
+import { Checkbox, ChoiceField, DialogButton, TextField, TimeField, useForm } from "../kit/form";
+import {
+    closingParser,
+    InputError,
+    localTime,
+    optional,
+    parseCount,
+    parseName,
+    timeParser,
+} from "../kit/parse";
+import { LIST_POLL_MS } from "./list";
+import { ProductPicker } from "./picker";
+
+// As in src/cli/admin_client/code.rs.
+const ALPHABET = "23456789ABCDEFGHJKLMNPQRSTUVWXYZ";
+const CODES_PER_REQUEST = 1000;
+const CODES_MAX = 100_000;
+
+type Props = { group: string; onChange: () => void; onClose: () => void };
+
+function generate(): string {
+    const block = () =>
+        Array.from(crypto.getRandomValues(new Uint8Array(4)), (byte) => ALPHABET[byte % 32]).join("");
+    return [block(), block(), block()].join("-");
+}
+
+/** A code can contain spaces, so only line breaks and list separators end one. */
+function parseCodes(text: string): string[] {
+    const codes = text
+        .split(/[\n\t,;]/)
+        .map((code) => code.trim())
+        .filter(Boolean);
+    if (codes.length === 0 || codes.length > CODES_MAX)
+        throw new InputError(`Enter 1 to ${count(CODES_MAX)} codes, one per line.`);
+    return codes;
+}
+
+/** Returns the number of changed codes. Repeating it after a failure is safe. */
+async function inChunks(
+    codes: string[],
+    send: (body: { codes: string[] }) => Promise<{ changed: number }>,
+): Promise<number> {
+    let changed = 0;
+    for (let start = 0; start < codes.length; start += CODES_PER_REQUEST)
+        changed += (await send({ codes: codes.slice(start, start + CODES_PER_REQUEST) })).changed;
+    return changed;
+}
+
+export function CodesPage({ group }: { group: string }): JSX.Element {
+    const { canEdit } = useSession();
+    const load = useLoad(group, (signal) => client.codes.listSets(group, { signal }), {
+        pollMs: LIST_POLL_MS,
+    });
+    const props = { group, onChange: load.reload };
+    const names = load.data?.data.map(({ name }) => name) ?? [];
+    const columns: Column<CodeSet>[] = [
+        { header: "Set", cell: ({ name }) => name },
+        {
+            header: "Allows",
+            cell: ({ skips_queue, unlocks }) =>
+                [...(skips_queue ? ["Skipping the queue"] : []), ...unlocks].join(", "),
+        },
+        {
+            header: "Valid",
+            cell: ({ valid_from, valid_until }) =>
+                [
+                    valid_from && `From ${dateTime(valid_from)}`,
+                    valid_until && `Until ${dateTime(valid_until)}`,
+                ]
+                    .filter(Boolean)
+                    .join(". ") || "Always",
+        },
+        { header: "Uses per code", cell: ({ max_uses }) => max_uses ?? "No limit", numeric: true },
+        { header: "Codes", cell: ({ counts }) => count(counts.codes), numeric: true },
+        { header: "Revoked", cell: ({ counts }) => count(counts.revoked), numeric: true },
+        { header: "Uses", cell: ({ counts }) => count(counts.uses), numeric: true },
+    ];
+    const actions = (set: CodeSet) => (
+        <div class="row">
+            <DialogButton label="Add codes">
+                {(close) => <AddDialog {...props} set={set} onClose={close} />}
+            </DialogButton>
+            <DialogButton label="Change">
+                {(close) => <SetDialog {...props} set={set} names={[]} onClose={close} />}
+            </DialogButton>
+            <DialogButton label="Delete">
+                {(close) => <DeleteDialog {...props} set={set} onClose={close} />}
+            </DialogButton>
+        </div>
+    );
+    if (canEdit) columns.push({ header: "Actions", cell: actions });
+    return (
+        <>
+            <PageHeader
+                title="Access codes"
+                back={{ href: href(["products", "groups", group]), label: group }}
+                description={`A link can carry a code: /shop/${group}#code=CODE`}
+            >
+                {canEdit && names.length > 0 && (
+                    <DialogButton label="Revoke codes">
+                        {(close) => <RevokeDialog {...props} onClose={close} />}
+                    </DialogButton>
+                )}
+                {canEdit && (
+                    <DialogButton label="New set" variant="primary">
+                        {(close) => <SetDialog {...props} names={names} onClose={close} />}
+                    </DialogButton>
+                )}
+            </PageHeader>
+            <Loaded load={load}>
+                {({ data }) =>
+                    data.length > 0 ? (
+                        <Table
+                            label="Sets of codes"
+                            columns={columns}
+                            rows={data}
+                            rowKey={({ name }) => name}
+                        />
+                    ) : (
+                        <Empty title="No access codes">
+                            A code admits its holder ahead of the queue, or unlocks hidden products. Codes
+                            with the same terms form a set.
+                        </Empty>
+                    )
+                }
+            </Loaded>
+        </>
+    );
+}
+
+function SetDialog({
+    group,
+    set,
+    names,
+    onChange,
+    onClose,
+}: Props & { set?: CodeSet; names: string[] }): JSX.Element {
+    const form = useForm({
+        name: set?.name ?? "",
+        skips_queue: set?.skips_queue ?? false,
+        unlocks: set?.unlocks ?? [],
+        max_uses: String(set ? (set.max_uses ?? "") : 1),
+        valid_from: localTime(set?.valid_from),
+        valid_until: localTime(set?.valid_until),
+    });
+    const { inputs, values } = form;
+    async function submit(idempotencyKey: string): Promise<void> {
+        const { name, ...terms } = form.parse({
+            name: (text) => parseName(text, names),
+            skips_queue: Boolean,
+            unlocks: (ids) => {
+                if (ids.length === 0 && !values.skips_queue)
+                    throw new InputError("Choose a product, or let the codes skip the queue.");
+                return ids;
+            },
+            max_uses: optional(parseCount),
+            valid_from: timeParser(set?.valid_from),
+            valid_until: closingParser(values.valid_from, set?.valid_until),
+        });
+        await client.codes.putSet(group, name, terms, { idempotencyKey });
+        toast("Set saved");
+        onChange();
+    }
+    return (
+        <FormDialog
+            title={set ? `Terms of ${set.name}` : "New set of codes"}
+            submitLabel="Save"
+            onSubmit={submit}
+            onClose={onClose}
+        >
+            {!set && <TextField label="Name" placeholder="fan-club" {...inputs.name} />}
+            <Checkbox label="Skip the queue" {...inputs.skips_queue} />
+            <ProductPicker label="Unlock" group={group} onlyHidden {...inputs.unlocks} />
+            <TextField
+                label="Uses per code"
+                inputMode="numeric"
+                placeholder="No limit"
+                {...inputs.max_uses}
+            />
+            <TimeField label="Valid from" {...inputs.valid_from} />
+            <TimeField label="Valid until" {...inputs.valid_until} />
+        </FormDialog>
+    );
+}
+
+function AddDialog({ group, set, onChange, onClose }: Props & { set: CodeSet }): JSX.Element {
+    const form = useForm({ source: "generate", count: "100", codes: "" });
+    const generated = useRef<string[]>([]);
+    const isGenerating = form.values.source === "generate";
+    function generateOnce(): string[] {
+        const length = form.parse({ count: (text) => parseCount(text, 1, CODES_MAX) }).count;
+        // A second submission sends the same codes. They are saved first, so that a failure loses none that work.
+        if (generated.current.length !== length) {
+            generated.current = Array.from({ length }, generate);
+            download(
+                `codes-${group}-${set.name}.csv`,
+                generated.current.map((code) => `${code}\n`),
+            );
+        }
+        return generated.current;
+    }
+    async function submit(): Promise<void> {
+        const codes = isGenerating ? generateOnce() : form.parse({ codes: parseCodes }).codes;
+        toast(
+            `Added ${plural(await inChunks(codes, (body) => client.codes.add(group, set.name, body)), "code")}`,
+        );
+        onChange();
+    }
+    return (
+        <FormDialog
+            title={`Add codes to ${set.name}`}
+            submitLabel={isGenerating ? "Generate and download" : "Add"}
+            onSubmit={submit}
+            onClose={onClose}
+        >
+            <ChoiceField
+                label="Source"
+                options={{ generate: "Generate", own: "Enter my own" }}
+                {...form.inputs.source}
+            />
+            {isGenerating ? (
+                <TextField label="Number of codes" inputMode="numeric" {...form.inputs.count} />
+            ) : (
+                <TextField
+                    label="Codes"
+                    rows={6}
+                    hint="One per line. Short codes are easy to guess."
+                    {...form.inputs.codes}
+                />
+            )}
+            <Notice tone="warning">Keep the codes. The cluster cannot show them again.</Notice>
+        </FormDialog>
+    );
+}
+
+function RevokeDialog({ group, onChange, onClose }: Props): JSX.Element {
+    const form = useForm({ codes: "" });
+    async function submit(): Promise<void> {
+        const { codes } = form.parse({ codes: parseCodes });
+        toast(`Revoked ${plural(await inChunks(codes, (body) => client.codes.revoke(group, body)), "code")}`);
+        onChange();
+    }
+    return (
+        <FormDialog title="Revoke codes?" submitLabel="Revoke" danger onSubmit={submit} onClose={onClose}>
+            <TextField
+                label="Codes"
+                rows={6}
+                hint="One per line. Holds and orders stay."
+                {...form.inputs.codes}
+            />
+        </FormDialog>
+    );
+}
+
+function DeleteDialog({ group, set, onChange, onClose }: Props & { set: CodeSet }): JSX.Element {
+    const submit = (idempotencyKey: string) =>
+        client.codes.deleteSet(group, set.name, { idempotencyKey }).then(onChange);
+    return (
+        <FormDialog
+            title={`Delete the set ${set.name}?`}
+            submitLabel="Delete set"
+            danger
+            onSubmit={submit}
+            onClose={onClose}
+        >
+            <p>Its codes stop working, and their uses are forgotten. Holds and orders stay.</p>
+        </FormDialog>
+    );
+}

@@ -1,0 +1,50 @@
+// The lines that the buyer has collected for a cart. They hold nothing.
+
+import type { CartLine, Reservation } from "@flashsale/client";
+import { type Item, sale } from "./sale";
+import { load, store, watch } from "./storage";
+import { notify } from "./updates";
+
+const LINES_MAX = 20;
+const storageKey = `${sale.group} basket`;
+watch(storageKey, notify);
+
+export const basket = {
+    /** Omits the products that have left the page. */
+    get lines(): (CartLine & { item: Item })[] {
+        const stored = sale.allowsCarts ? (load<CartLine[]>(storageKey) ?? []) : [];
+        return stored.flatMap((line) => {
+            const item = sale.item(line.product_id);
+            return item ? { ...line, item } : [];
+        });
+    },
+
+    replace(lines: CartLine[]): void {
+        store(
+            storageKey,
+            lines.length > 0 ? lines.map(({ product_id, quantity }) => ({ product_id, quantity })) : null,
+        );
+        notify();
+    },
+
+    without(id: string): CartLine[] {
+        return basket.lines.filter(({ product_id }) => product_id !== id);
+    },
+
+    /** Returns whether one cart can have the item and the other lines. */
+    accepts({ id, payment, price }: Item): boolean {
+        const others = basket.lines.filter(({ product_id }) => product_id !== id);
+        const matches = others.every(
+            ({ item }) => item.payment === payment && item.price.currency === price.currency,
+        );
+        return sale.allowsCarts && others.length < LINES_MAX && matches;
+    },
+};
+
+type Purchase = Pick<Reservation, "amount" | "quantity" | "product_id" | "charges">;
+
+/** Returns the lines of a reservation or an order. A node of an earlier release sends none. */
+export function linesOf<T extends Purchase & Pick<Reservation, "lines">>(purchase: T): T["lines"] {
+    const subtotal = (purchase.charges ?? []).reduce((rest, charge) => rest - charge.amount, purchase.amount);
+    return (purchase as Partial<T>).lines ?? [{ ...purchase, unit_amount: subtotal / purchase.quantity }];
+}
