@@ -29,8 +29,12 @@ pub(super) struct Crowd {
 }
 
 impl Crowd {
+    /// Ignores the polls of quiet sales. Each would stand for a page for so long that a single eager client could
+    /// slow the sales that are live.
     pub(super) fn record_poll(&self, interval_secs: u64) {
-        self.new_secs.fetch_add(interval_secs, Ordering::Relaxed);
+        if interval_secs < QUIET_SECS {
+            self.new_secs.fetch_add(interval_secs, Ordering::Relaxed);
+        }
     }
 
     pub(super) fn page_count(&self, now: UnixMillis) -> u64 {
@@ -84,11 +88,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn crowd_estimate_is_the_same_at_any_pace_and_decays() {
+    fn crowd_estimate_is_the_same_at_any_pace_ignores_quiet_sales_and_decays() {
         for interval_secs in [2, 40] {
             let (crowd, mut pages) = (Crowd::default(), 0);
             for tenth in 0..2_000 {
-                (0..400 / interval_secs / 10).for_each(|_| crowd.record_poll(interval_secs * 250));
+                (0..10_000 / interval_secs).for_each(|_| crowd.record_poll(interval_secs));
+                (0..1_000).for_each(|_| crowd.record_poll(QUIET_SECS));
                 pages = crowd.page_count(UnixMillis(tenth * 100));
             }
             assert!((98_000..=100_000).contains(&pages), "{pages}");
