@@ -55,7 +55,12 @@ async fn own_requests_wait_for_the_followers_round_trip_after_a_restock() {
         let result = cluster.leader.request(SHARD, op, deadline).await;
         assert!(matches!(result, Ok(CommandResult::Done { .. })), "{result:?}");
     };
-    run(adjust_stock_op(-7)).await;
+    // A leader rejects requests with a key just after its election.
+    wait_until("the product is sold out", async || {
+        let result = cluster.leader.request(SHARD, adjust_stock_op(-7), deadline).await;
+        matches!(result, Ok(CommandResult::Done { .. }))
+    })
+    .await;
     let call = async |kind, body: Vec<u8>| {
         let leader = cluster.leader.config().node;
         cluster.followers[0].peers().call(leader, SHARD.0, kind, body.into(), deadline).await.unwrap()
