@@ -144,6 +144,10 @@ async fn charges_and_returns_are_shown_and_exported() {
         fixture.exported_columns(["quantity", "returned_quantity", "dispute_status"]).await,
         ["3", "2", ""]
     );
+    let packing_list = "order export --preset packing-list --columns product_name,quantity_to_ship";
+    fixture.run_expecting(packing_list, 0, "\"product_name\",\"quantity_to_ship\"\n\"shoe\",\"1\"\n").await;
+    fixture.run_expecting("order export --columns id,colour", 2, "use metadata.KEY or one of id,").await;
+    fixture.run_expecting("order export --format xlsx --bom", 2, "need --format csv").await;
     fixture.run_expecting("order list", 0, "3         2  33.15 USD").await;
     fixture.run_expecting(RECONCILE_COMMAND, 0, "no differences: 1 orders").await;
 }

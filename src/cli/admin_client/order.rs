@@ -1,8 +1,10 @@
 //! `flashsale order`: lists, shows, exports, refunds and syncs orders, and records returns.
 
+mod columns;
 mod csv_writer;
 mod export;
 mod query;
+mod xlsx_writer;
 
 use catalog::money::format_with_currency;
 use clap::Subcommand;

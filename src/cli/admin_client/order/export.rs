@@ -6,12 +6,14 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use serde_json::Value;
 
-use super::csv_writer::{self, MetadataKeyCounts, OrderCsvWriter};
+use super::columns::{Cell, ColumnOptions, Layout, MetadataKeyCounts};
+use super::csv_writer::{CsvOptions, CsvWriter};
 use super::query::{OrderDetails, OrderFilter, Paginator};
-use crate::admin_client::{ApiClient, ApiRequest, ConnectionArgs, Error, cluster};
+use super::xlsx_writer::XlsxWriter;
+use crate::admin_client::{ApiClient, ApiRequest, ConnectionArgs, Error, Product, cluster};
 use crate::output;
 
-/// Writes orders to stdout as CSV or JSON Lines, newest first.
+/// Writes orders to stdout as CSV, an Excel workbook or JSON Lines, newest first.
 ///
 /// The export contains every matching order that was acknowledged before it started, including refunded and
 /// cancelled ones. If a node fails, the export continues on the next --url. The exit status is 0 only if the
@@ -24,7 +26,7 @@ pub struct Args {
     /// Only orders created at or after this time, such as 2030-11-27T10:00:00+01:00.
     #[arg(long, value_name = "TIME")]
     since: Option<String>,
-    /// Time zone of the CSV's times and of a --since without an offset, such as Europe/Berlin.
+    /// Time zone of the file's times and of a --since without an offset, such as Europe/Berlin.
     #[arg(long, value_name = "ZONE", value_parser = catalog::time::parse_zone)]
     timezone: Option<TimeZone>,
     /// Export the shards that have a quorum, and name the others on stderr.
@@ -34,7 +36,9 @@ pub struct Args {
     #[arg(long, value_enum, default_value = "csv", ignore_case = true, conflicts_with = "json")]
     format: ExportFormat,
     #[command(flatten)]
-    csv: csv_writer::CsvOptions,
+    columns: ColumnOptions,
+    #[command(flatten)]
+    csv: CsvOptions,
     #[command(flatten)]
     connection: ConnectionArgs,
 }
@@ -44,12 +48,26 @@ enum ExportFormat {
     Csv,
     #[value(alias = "ndjson")]
     Jsonl,
+    #[value(alias = "excel")]
+    Xlsx,
 }
 
 pub(super) async fn run(args: Args) -> Result<(), Error> {
-    let is_jsonl = args.connection.json || args.format == ExportFormat::Jsonl;
-    if is_jsonl && args.csv != csv_writer::CsvOptions::default() {
-        return Err(Error::Usage("--metadata-keys, --delimiter and --bom need --format csv".to_owned()));
+    let format = if args.connection.json { ExportFormat::Jsonl } else { args.format };
+    let misuse = match format {
+        ExportFormat::Jsonl | ExportFormat::Xlsx if args.csv != CsvOptions::default() => {
+            Some("--delimiter and --bom need --format csv")
+        }
+        ExportFormat::Jsonl if args.columns != ColumnOptions::default() => {
+            Some("--columns, --preset, --metadata-keys and --per-line need --format csv or xlsx")
+        }
+        ExportFormat::Xlsx if io::stdout().is_terminal() => {
+            Some("a workbook is not text; add `> orders.xlsx`")
+        }
+        _ => None,
+    };
+    if let Some(message) = misuse {
+        return Err(Error::Usage(message.to_owned()));
     }
     args.since.iter().for_each(|text| {
         crate::admin_client::time_flags::warn_if_surprising("--since", text, args.timezone.as_ref())
@@ -63,8 +81,11 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     if export.skipped_shards.is_none() {
         export.check_group_has_products().await?;
     }
-    let result =
-        if is_jsonl { export.write_jsonl().await } else { export.write_csv(args.csv, args.timezone).await };
+    let result = match format {
+        ExportFormat::Jsonl => export.write_jsonl().await,
+        ExportFormat::Csv => export.write_csv(args.columns, &args.csv, args.timezone).await,
+        ExportFormat::Xlsx => export.write_xlsx(args.columns, args.timezone).await,
+    };
     let count = result.inspect_err(|error| {
         output::print_error(&"the export is incomplete; discard its output");
         if !args.partial && matches!(error, Error::Unavailable { .. }) {
@@ -92,6 +113,10 @@ async fn unavailable_shards(connection: &ConnectionArgs) -> Result<Option<String
     Ok((!ids.is_empty()).then(|| ids.join(",")))
 }
 
+fn output_error(source: io::Error) -> Error {
+    Error::WriteStdout { source }
+}
+
 struct OrderExport {
     api: ApiClient,
     filter: OrderFilter,
@@ -116,41 +141,76 @@ impl OrderExport {
     async fn write_jsonl(&self) -> Result<u64, Error> {
         let mut out = BufWriter::new(io::stdout());
         let count = self
-            .for_each_order(|_, _, json| writeln!(out, "{}", output::escape_for_terminal(&json.to_string())))
+            .for_each_order(|_, json| writeln!(out, "{}", output::escape_for_terminal(&json.to_string())))
             .await?;
-        out.flush().map_err(|source| Error::WriteStdout { source })?;
+        out.flush().map_err(output_error)?;
         Ok(count)
     }
 
     async fn write_csv(
         &self,
-        mut options: csv_writer::CsvOptions,
+        columns: ColumnOptions,
+        options: &CsvOptions,
         zone: Option<TimeZone>,
     ) -> Result<u64, Error> {
+        let layout = self.layout(columns).await?;
+        let mut writer =
+            CsvWriter::start(io::stdout(), io::stdout().is_terminal(), &layout.headings, options, zone)
+                .map_err(output_error)?;
+        let count = self.for_each_row(&layout, |cells| writer.write_row(cells)).await?;
+        writer.finish().map(|()| count).map_err(output_error)
+    }
+
+    async fn write_xlsx(&self, columns: ColumnOptions, zone: Option<TimeZone>) -> Result<u64, Error> {
+        let layout = self.layout(columns).await?;
+        let mut writer = XlsxWriter::start(layout.headings.clone(), zone.unwrap_or(TimeZone::UTC))
+            .map_err(output_error)?;
+        let count = self.for_each_row(&layout, |cells| writer.write_row(cells)).await?;
+        writer.finish(BufWriter::new(io::stdout())).map(|()| count).map_err(output_error)
+    }
+
+    async fn layout(&self, options: ColumnOptions) -> Result<Layout, Error> {
         // The header row needs a column for each common metadata key, so a first pass over the orders counts
         // the keys. Reading the orders twice avoids holding them in memory.
-        if options.metadata_keys.is_empty() {
-            let mut key_counts = MetadataKeyCounts::default();
-            self.for_each_order(|order, _, _| {
+        let mut key_counts = MetadataKeyCounts::default();
+        if options.needs_frequent_keys() {
+            self.for_each_order(|order, _| {
                 order.metadata.into_keys().for_each(|key| key_counts.add(key));
                 Ok(())
             })
             .await?;
-            options.metadata_keys = key_counts.most_frequent_keys();
         }
-        let output_error = |source| Error::WriteStdout { source };
-        let mut writer = OrderCsvWriter::start(io::stdout(), io::stdout().is_terminal(), options, zone)
-            .map_err(output_error)?;
-        let count =
-            self.for_each_order(|order, created_at, _| writer.write_order(&order, created_at)).await?;
-        writer.finish().map_err(output_error)?;
+        let mut layout = options.into_layout(key_counts.most_frequent_keys());
+        if layout.needs_product_names() {
+            let request = ApiRequest::get("/v1/products").query("group", self.filter.group.as_ref());
+            let mut paginator = Paginator::new(&self.api, request);
+            while let Some(page) = paginator.next_page::<Product>().await? {
+                layout.product_names.extend(page.into_iter().map(|(product, _)| (product.id, product.name)));
+            }
+        }
+        Ok(layout)
+    }
+
+    /// Returns the number of orders that have a row.
+    async fn for_each_row(
+        &self,
+        layout: &Layout,
+        mut write: impl FnMut(Vec<Cell>) -> io::Result<()>,
+    ) -> Result<u64, Error> {
+        let mut count = 0;
+        self.for_each_order(|order, _| {
+            let rows = layout.rows(&order);
+            count += u64::from(!rows.is_empty());
+            rows.into_iter().try_for_each(&mut write)
+        })
+        .await?;
         Ok(count)
     }
 
-    /// Visits each selected order with its creation time and its JSON. Returns the number of orders.
+    /// Visits each selected order with its JSON. Returns the number of orders.
     async fn for_each_order(
         &self,
-        mut visit: impl FnMut(OrderDetails, Timestamp, Value) -> io::Result<()>,
+        mut visit: impl FnMut(OrderDetails, Value) -> io::Result<()>,
     ) -> Result<u64, Error> {
         // Request a consistent read for every page, because the export may switch to a lagging node if its
         // current node fails.
@@ -169,7 +229,7 @@ impl OrderExport {
                 if self.created_since.is_some_and(|since| created_at < since) {
                     return Ok(count);
                 }
-                visit(details, created_at, json).map_err(|source| Error::WriteStdout { source })?;
+                visit(details, json).map_err(output_error)?;
                 count += 1;
             }
         }

@@ -1,0 +1,319 @@
+//! Turns orders into the rows of a CSV file or a workbook.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use catalog::money::format_major_units;
+use jiff::Timestamp;
+
+use super::query::{OrderDetails, OrderLine};
+
+const METADATA_COLUMNS_MAX: usize = 100;
+/// Maximum number of distinct metadata keys that `MetadataKeyCounts` tracks at a time.
+const COUNTED_KEYS_MAX: usize = 5_000;
+/// Buyers choose the keys. The prefix keeps one from being read as a formula, or colliding with `sku`.
+const METADATA_PREFIX: &str = "metadata.";
+/// The default columns before and after the metadata keys. Programs rely on their positions.
+const DEFAULT_COLUMNS: [&str; 2] = [
+    "id created_at status product_id sku quantity amount refunded_amount currency capture buyer_id reference \
+     reservation_id payment_id returned_quantity captured_amount shipping_amount tax_amount fee_amount \
+     discount_amount dispute_status metadata",
+    "tax_rate included_tax_amount withdrawal_requested_at lines unit_amount",
+];
+const PACKING_COLUMNS: [&str; 2] = [
+    "id product_name sku quantity_to_ship",
+    "reference created_at status capture dispute_status withdrawal_requested_at",
+];
+/// The sale page's contact details, in the order of a label.
+const ADDRESS_KEYS: [&str; 8] =
+    ["delivery", "name", "line1", "line2", "postal_code", "city", "state", "country"];
+
+#[derive(Debug, Default, PartialEq, clap::Args)]
+pub(super) struct ColumnOptions {
+    /// The columns to write, separated by commas, such as id,product_name,metadata.city.
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = parse_column, conflicts_with = "metadata_keys")]
+    columns: Vec<String>,
+    /// A ready-made choice of rows and columns.
+    #[arg(long, value_enum, ignore_case = true)]
+    preset: Option<Preset>,
+    /// Metadata keys that get a column, separated by commas [default: the 100 most frequent].
+    #[arg(long, value_name = "KEYS", value_delimiter = ',', value_parser = parse_metadata_key)]
+    metadata_keys: Vec<String>,
+    /// Write a row for each line of a cart. The order's amounts are in its first row only.
+    #[arg(long)]
+    per_line: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, clap::ValueEnum)]
+enum Preset {
+    /// A row for each line that has units to ship, with the product's name and the address.
+    PackingList,
+}
+
+fn parse_metadata_key(text: &str) -> Result<String, &'static str> {
+    Some(text.trim().to_owned()).filter(|key| !key.is_empty()).ok_or("a key cannot be empty")
+}
+
+fn parse_column(text: &str) -> Result<String, String> {
+    let text = text.trim();
+    if let Some((prefix, key)) = text.split_at_checked(METADATA_PREFIX.len())
+        && prefix.eq_ignore_ascii_case(METADATA_PREFIX)
+    {
+        return Ok(format!("{METADATA_PREFIX}{}", parse_metadata_key(key)?));
+    }
+    let name = text.to_ascii_lowercase().replace([' ', '-'], "_");
+    let names = COLUMNS.map(|(name, _)| name);
+    if names.contains(&&*name) {
+        Ok(name)
+    } else {
+        Err(format!("use metadata.KEY or one of {}", names.join(", ")))
+    }
+}
+
+#[derive(Debug, PartialEq)]
+pub(super) enum Cell {
+    Text(String),
+    /// Digits, with a point before any decimals.
+    Number(String),
+    Time(Timestamp),
+}
+
+fn text(value: Option<impl ToString>) -> Cell {
+    Cell::Text(value.map(|value| value.to_string()).unwrap_or_default())
+}
+
+fn number(value: Option<impl ToString>) -> Cell {
+    value.map_or(Cell::Text(String::new()), |value| Cell::Number(value.to_string()))
+}
+
+fn time(value: Option<&String>) -> Cell {
+    value.and_then(|value| value.parse().ok()).map_or_else(|| text(value), Cell::Time)
+}
+
+struct Row<'a> {
+    details: &'a OrderDetails,
+    /// `None` if the server is too old to send lines.
+    line: Option<&'a OrderLine>,
+    is_first: bool,
+    product_names: &'a BTreeMap<String, String>,
+}
+
+impl Row<'_> {
+    fn product_id(&self) -> &String {
+        self.line.map_or(&self.details.product_id, |line| &line.product_id)
+    }
+
+    fn quantity(&self) -> u64 {
+        self.line.map_or(self.details.order.quantity, |line| line.quantity)
+    }
+
+    fn returned_quantity(&self) -> Option<u64> {
+        self.line.map(|line| line.returned_quantity).or(self.details.returned_quantity)
+    }
+
+    fn quantity_to_ship(&self) -> u64 {
+        match &*self.details.order.status {
+            "refunded" | "cancelled" => 0,
+            _ => self.quantity().saturating_sub(self.returned_quantity().unwrap_or(0)),
+        }
+    }
+
+    fn amount(&self, amount: Option<u64>) -> Cell {
+        number(amount.map(|amount| format_major_units(amount, &self.details.order.currency)))
+    }
+
+    /// Only an order's first row has its amounts, so that a column's sum counts them once.
+    fn order_amount(&self, amount: impl Into<Option<u64>>) -> Cell {
+        self.amount(amount.into().filter(|_| self.is_first))
+    }
+
+    /// A discount has no minus sign, because a CSV file would have to escape it as text.
+    fn charge_total(&self, kind: &str) -> Cell {
+        let charges = self.details.charges.iter().flatten().filter(|charge| charge.kind == kind);
+        self.order_amount(charges.map(|charge| charge.amount.unsigned_abs()).sum::<u64>())
+    }
+
+    fn tax(&self) -> Option<(f64, u64)> {
+        self.details.charges.iter().flatten().find_map(|charge| charge.rate.zip(charge.included_amount))
+    }
+}
+
+type ReadCell = fn(&Row<'_>) -> Cell;
+
+const COLUMNS: [(&str, ReadCell); 29] = [
+    ("id", |row| text(Some(&row.details.order.id))),
+    ("created_at", |row| time(Some(&row.details.order.created_at))),
+    ("status", |row| text(Some(&row.details.order.status))),
+    ("product_id", |row| text(Some(row.product_id()))),
+    ("product_name", |row| text(row.product_names.get(row.product_id()).or(Some(row.product_id())))),
+    ("sku", |row| text(row.line.map_or(&row.details.sku, |line| &line.sku).as_ref())),
+    ("quantity", |row| number(Some(row.quantity()))),
+    ("returned_quantity", |row| number(row.returned_quantity())),
+    ("quantity_to_ship", |row| number(Some(row.quantity_to_ship()))),
+    ("unit_amount", |row| row.amount(row.line.map(|line| line.unit_amount))),
+    ("lines", |row| {
+        let lines = row.details.lines.iter().map(|line| format!("{} x {}", line.quantity, line.product_id));
+        Cell::Text(Vec::from_iter(lines).join(", "))
+    }),
+    ("amount", |row| row.order_amount(row.details.order.amount)),
+    ("refunded_amount", |row| row.order_amount(row.details.order.refunded_amount)),
+    ("captured_amount", |row| row.order_amount(row.details.order.captured_amount)),
+    ("shipping_amount", |row| row.charge_total("shipping")),
+    ("tax_amount", |row| row.charge_total("tax")),
+    ("fee_amount", |row| row.charge_total("fee")),
+    ("discount_amount", |row| row.charge_total("discount")),
+    ("tax_rate", |row| number(row.tax().map(|(rate, _)| rate))),
+    ("included_tax_amount", |row| row.order_amount(row.tax().map_or(0, |(_, amount)| amount))),
+    ("currency", |row| Cell::Text(row.details.order.currency.to_ascii_uppercase())),
+    ("capture", |row| text(Some(&row.details.order.capture))),
+    ("buyer_id", |row| text(Some(&row.details.order.buyer_id))),
+    ("reference", |row| text(row.details.reference.as_ref())),
+    ("reservation_id", |row| text(Some(&row.details.order.reservation_id))),
+    ("payment_id", |row| text(row.details.order.payment_id.as_ref())),
+    ("dispute_status", |row| text(row.details.dispute.as_ref().map(|dispute| &dispute.status))),
+    ("withdrawal_requested_at", |row| time(row.details.order.withdrawal_requested_at.as_ref())),
+    ("metadata", |row| text(serde_json::to_string(&row.details.metadata).ok())),
+];
+
+impl ColumnOptions {
+    pub(super) fn needs_frequent_keys(&self) -> bool {
+        self.columns.is_empty() && self.metadata_keys.is_empty()
+    }
+
+    /// `frequent_keys` apply if the options name no keys.
+    pub(super) fn into_layout(self, mut frequent_keys: Vec<String>) -> Layout {
+        let is_packing_list = self.preset == Some(Preset::PackingList);
+        if is_packing_list {
+            frequent_keys
+                .sort_by_key(|key| ADDRESS_KEYS.iter().position(|it| it == key).unwrap_or(usize::MAX));
+        }
+        let mut headings = self.columns;
+        if headings.is_empty() {
+            let columns = if is_packing_list { PACKING_COLUMNS } else { DEFAULT_COLUMNS };
+            let [first, last] = columns.map(|names| names.split(' ').map(String::from));
+            let keys =
+                self.metadata_keys.iter().chain(&frequent_keys).map(|key| format!("{METADATA_PREFIX}{key}"));
+            headings.extend(first.chain(keys).chain(last));
+        }
+        Layout {
+            headings,
+            per_line: self.per_line || is_packing_list,
+            is_packing_list,
+            product_names: BTreeMap::new(),
+        }
+    }
+}
+
+pub(super) struct Layout {
+    pub(super) headings: Vec<String>,
+    /// By id. The caller fills it if [`Layout::needs_product_names`].
+    pub(super) product_names: BTreeMap<String, String>,
+    per_line: bool,
+    is_packing_list: bool,
+}
+
+impl Layout {
+    pub(super) fn needs_product_names(&self) -> bool {
+        self.headings.iter().any(|name| name == "product_name")
+    }
+
+    pub(super) fn rows(&self, details: &OrderDetails) -> Vec<Vec<Cell>> {
+        let line_count = if self.per_line { details.lines.len().max(1) } else { 1 };
+        let mut rows = Vec::new();
+        for index in 0..line_count {
+            let (line, product_names) = (details.lines.get(index), &self.product_names);
+            let row = Row { details, line, is_first: rows.is_empty(), product_names };
+            let cell = |heading: &String| match COLUMNS.iter().find(|(name, _)| name == heading) {
+                Some((_, read)) => read(&row),
+                None => text(heading.strip_prefix(METADATA_PREFIX).and_then(|key| details.metadata.get(key))),
+            };
+            if !self.is_packing_list || row.quantity_to_ship() > 0 {
+                rows.push(self.headings.iter().map(cell).collect());
+            }
+        }
+        rows
+    }
+}
+
+/// Counts metadata keys approximately, with the Misra-Gries algorithm. Memory must be bounded, because buyers
+/// can send any number of distinct keys. With `COUNTED_KEYS_MAX` counters and at most 50 keys per order, each
+/// count is too low by less than 1% of the number of orders.
+#[derive(Default)]
+pub(super) struct MetadataKeyCounts(BTreeMap<String, u64>);
+
+impl MetadataKeyCounts {
+    pub(super) fn add(&mut self, key: String) {
+        *self.0.entry(key).or_default() += 1;
+        if self.0.len() > COUNTED_KEYS_MAX {
+            self.0.retain(|_, count| {
+                *count -= 1;
+                *count > 0
+            });
+        }
+    }
+
+    /// Returns up to `METADATA_COLUMNS_MAX` keys, the most frequent first. Keys with equal counts are sorted
+    /// by name.
+    pub(super) fn most_frequent_keys(self) -> Vec<String> {
+        let mut counts: Vec<_> = self.0.into_iter().collect();
+        counts.sort_by_key(|&(_, count)| Reverse(count));
+        counts.into_iter().take(METADATA_COLUMNS_MAX).map(|(key, _)| key).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn cart(status: &str) -> OrderDetails {
+        let line = |id, returned| json!({ "product_id": id, "quantity": 2, "unit_amount": 250, "returned_quantity": returned });
+        let order = json!({
+            "id": "o", "reservation_id": "r", "buyer_id": "ann", "product_id": "a", "quantity": 2, "amount": 1_500,
+            "currency": "eur", "status": status, "capture": "captured", "refunded_amount": 0,
+            "created_at": "2030-01-01T00:00:00.000Z", "lines": [line("a", 2), line("b", 1), line("c", 0)],
+        });
+        serde_json::from_value(order).expect("an order")
+    }
+
+    #[test]
+    fn packing_list_has_only_units_to_ship_and_counts_an_amount_once() {
+        let columns =
+            ["Product name", "quantity-to-ship", "amount"].map(|name| parse_column(name).expect("a column"));
+        let options = ColumnOptions {
+            columns: columns.into(),
+            preset: Some(Preset::PackingList),
+            ..ColumnOptions::default()
+        };
+        let mut layout = options.into_layout(Vec::new());
+        layout.product_names.insert("b".to_owned(), "Boot".to_owned());
+        let expected = [
+            [text(Some("Boot")), number(Some(1)), number(Some("15.00"))],
+            [text(Some("c")), number(Some(2)), text(Some(""))],
+        ];
+        assert_eq!(layout.rows(&cart("partially_refunded")), expected);
+        assert!(layout.rows(&cart("refunded")).is_empty());
+    }
+
+    #[test]
+    fn presets_name_only_known_columns() {
+        for name in DEFAULT_COLUMNS.iter().chain(&PACKING_COLUMNS).flat_map(|names| names.split(' ')) {
+            assert_eq!(parse_column(name).as_deref(), Ok(name));
+        }
+    }
+
+    #[test]
+    fn a_flood_of_keys_does_not_displace_a_common_one() {
+        let mut counts = MetadataKeyCounts::default();
+        for number in 0..22_000 {
+            counts.add(format!("key-{number}"));
+            if number > 10_000 && number % 1_000 == 0 {
+                counts.add("street".to_owned());
+            }
+            assert!(counts.0.len() <= COUNTED_KEYS_MAX);
+        }
+        let keys = counts.most_frequent_keys();
+        assert_eq!((keys[0].as_str(), keys.len()), ("street", METADATA_COLUMNS_MAX));
+    }
+}
