@@ -272,6 +272,7 @@ async fn signed_in_browsers_load_the_page_and_buy_directly_or_through_the_queue(
         assert_eq!(names.join(" "), kinds, "{report}");
         assert!(requests["assets"]["count"].as_u64() >= Some(60), "{report}");
         assert_eq!([&report["granted"], &report["browsers"]["count"]], [5, 20], "{report}");
+        assert!(report["refused"]["not_admitted"].is_null(), "{report}");
         assert_eq!(report["audit"]["ok"], true);
     }
     let place = ApiRequest::get("/v1/groups/boot/access").with_admin_token();

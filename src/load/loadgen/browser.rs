@@ -148,11 +148,12 @@ impl BrowserPlan {
 pub(crate) async fn check_page(
     nodes: &[NodeEndpoint],
     group: &str,
+    has_queue: bool,
     signer: Option<&JwtSigner>,
 ) -> Result<Vec<String>, String> {
-    let get = async |path: String, headers: String| {
+    let get = async |node, path: String, headers: String| {
         let no_response = |_| format!("GET {path} got no response");
-        let mut connection = Connection::open(&nodes[0]).await.map_err(no_response)?;
+        let mut connection = Connection::open(node).await.map_err(no_response)?;
         let request = RawRequest::from_browser("GET", &path, &headers, "");
         let response = connection.send(&request).await.map_err(no_response)?;
         if response.status == 200 {
@@ -166,9 +167,19 @@ pub(crate) async fn check_page(
     };
     if let Some(signer) = signer {
         let headers = format!("authorization: Bearer {}\r\n", signer.sign("rehearsal-check"));
-        get(format!("/v1/orders?group={group}"), headers).await?;
+        get(&nodes[0], format!("/v1/orders?group={group}"), headers).await?;
     }
-    let html = get(format!("/shop/{group}"), String::new()).await?;
+    // A node can show the earlier mode for a moment, and a browser that saw it would never join the queue.
+    for node in nodes.iter().filter(|_| has_queue) {
+        for _ in 0..50 {
+            let stock = get(node, format!("/v1/shop/{group}/stock"), String::new()).await;
+            if !stock.is_ok_and(|stock| !stock.contains(r#""mode":"queue""#)) {
+                break;
+            }
+            sleep(Duration::from_millis(50)).await;
+        }
+    }
+    let html = get(&nodes[0], format!("/shop/{group}"), String::new()).await?;
     Ok(html.split('"').filter(|text| text.starts_with("/assets/")).map(str::to_owned).collect())
 }
 

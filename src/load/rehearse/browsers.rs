@@ -49,14 +49,14 @@ impl BrowserArgs {
 pub(super) async fn plan(
     (count, signer): (u64, Option<JwtSigner>),
     group: &str,
-    opens_at: Instant,
+    (opens_at, has_queue): (Instant, bool),
     buyer_api: &ApiClient,
 ) -> Result<BrowserPlan, Error> {
     match buyer_api.call(ApiRequest::get(format!("/v1/shop/{group}"))).await {
         Err(admin_client::Error::Refused { status: 404, .. }) => return Err(Error::NoSalePage),
         result => result?,
     };
-    let assets = loadgen::check_page(&buyer_api.endpoints().await?, group, signer.as_ref()).await;
+    let assets = loadgen::check_page(&buyer_api.endpoints().await?, group, has_queue, signer.as_ref()).await;
     let assets = assets.map_err(|reason| Error::PageNotLoaded { reason })?;
     Ok(BrowserPlan { count, opens_at, assets, signer, stop: CancellationToken::new() })
 }

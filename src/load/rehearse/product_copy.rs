@@ -61,13 +61,13 @@ impl ProductCopy {
             .map(drop)
     }
 
-    /// Delays the copy's opening, and gives it the queue of `original` if that has one.
+    /// Delays the copy's opening, and gives it the queue of `original` if that has one. Returns whether it has.
     pub(super) async fn schedule(
         &self,
         api: &ApiClient,
         original: &str,
         opens_at: SystemTime,
-    ) -> Result<(), admin_client::Error> {
+    ) -> Result<bool, admin_client::Error> {
         let access_path =
             |product: &str| format!("/v1/groups/{}/access", product.split('.').next().unwrap_or(product));
         let access: Value = api.call(ApiRequest::get(access_path(original))).await?.json()?;
@@ -78,7 +78,7 @@ impl ProductCopy {
             return api
                 .call(ApiRequest::patch(admin_client::product_path(&self.id, ""), change))
                 .await
-                .map(drop);
+                .map(|_| false);
         }
         // A buyer who does not pay keeps their slot, so every unit then needs one.
         let slots_min = body["stock"].as_u64().filter(|_| body["payment"] != "provider").min(Some(1_000_000));
@@ -89,7 +89,7 @@ impl ProductCopy {
             "admit_per_minute": queue["admit_per_minute"],
             "admission_seconds": queue["admission_seconds"],
         });
-        api.call(ApiRequest::put(access_path(&self.id), settings)).await.map(drop)
+        api.call(ApiRequest::put(access_path(&self.id), settings)).await.map(|_| true)
     }
 
     /// Archives the copy, if it was created.

@@ -187,10 +187,9 @@ async fn run_browsers(
     let (buyer_api, countdown) = (buyer_api(args)?, Duration::from_secs(args.duration));
     let prepare = async {
         let workload = prepare_workload(args, &copy.id, api, &buyer_api).await?;
-        // Nodes cache the page, so it must not be loaded before the copy has its queue.
         let opens_at = Instant::now() + countdown;
-        copy.schedule(api, &args.product, SystemTime::now() + countdown).await?;
-        Ok::<_, Error>((workload, browsers::plan(crowd, &copy.id, opens_at, &buyer_api).await?))
+        let has_queue = copy.schedule(api, &args.product, SystemTime::now() + countdown).await?;
+        Ok::<_, Error>((workload, browsers::plan(crowd, &copy.id, (opens_at, has_queue), &buyer_api).await?))
     };
     let (workload, plan) = tokio::select! {
         prepared = prepare => prepared?,
