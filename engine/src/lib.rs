@@ -23,16 +23,16 @@ pub use snapshot::{PaymentAudit, PaymentTotals, ProductAudit, SnapshotLoader, St
 pub use state::archive::ArchiveManifest;
 pub use state::buyer_erasures::ErasedBuyers;
 pub use types::{
-    AccountName, AdjustmentId, AdjustmentReason, AmountLimits, ApplyOutcome, Batch, BuyerId, CodeSetName,
-    Command, CommandResult, CommandSuccess, ConflictingStatus, ConsumerName, Country, Currency, CustomerId,
-    DisputeCode, DisputeId, DurationMillis, EditReservation, EmailAddress, Event, EventBlock, EventId,
-    EventPayload, ExtraChargeKind, ExtraChargeLine, GroupFeature, GroupId, INITIAL_STATE_MACHINE_VERSION,
-    IdempotencyFingerprint, ImageUrl, IntentId, InvalidField, InvalidMetadata, Language, LineRefusal,
-    LongText, MAX_STATE_MACHINE_VERSION, MerchantReference, MessageToBuyers, Metadata, MetadataPatch, Money,
-    NextAction, OrderId, PaymentMethod, PaymentMode, PaymentReference, ProductDetails, ProductFilter,
-    ProductId, ProductName, ProductStatus, Proposal, ProviderErrorCode, ProviderEventId, ProviderRefundId,
-    Query, QuotaName, Recovery, RefundId, Refusal, ReservationId, ReturnId, ReturnUrl, Revenue, SaleTerms,
-    SalesStats, ScopedIdempotencyKey, ShardId, ShardResponse, SignInId, SignInSecret, Sku, Stock,
-    SubmitError, UnixMillis, access, access_code, archive, cart, command, command_policy, lane, limits,
-    quota, saga, sale, sign_in, view,
+    AccountName, ActivityId, ActivityText, AdjustmentId, AdjustmentReason, AmountLimits, ApplyOutcome, Batch,
+    BuyerId, CodeSetName, Command, CommandResult, CommandSuccess, ConflictingStatus, ConsumerName, Country,
+    Currency, CustomerId, DisputeCode, DisputeId, DurationMillis, EditReservation, EmailAddress, Event,
+    EventBlock, EventId, EventPayload, ExtraChargeKind, ExtraChargeLine, GroupFeature, GroupId,
+    INITIAL_STATE_MACHINE_VERSION, IdempotencyFingerprint, ImageUrl, IntentId, InvalidField, InvalidMetadata,
+    Language, LineRefusal, LongText, MAX_STATE_MACHINE_VERSION, MerchantReference, MessageToBuyers, Metadata,
+    MetadataPatch, Money, NextAction, OrderId, PaymentMethod, PaymentMode, PaymentReference, ProductDetails,
+    ProductFilter, ProductId, ProductName, ProductStatus, Proposal, ProviderErrorCode, ProviderEventId,
+    ProviderRefundId, Query, QuotaName, Recovery, RefundId, Refusal, ReservationId, ReturnId, ReturnUrl,
+    Revenue, SaleTerms, SalesStats, ScopedIdempotencyKey, ShardId, ShardResponse, SignInId, SignInSecret,
+    Sku, Stock, SubmitError, UnixMillis, access, access_code, archive, cancellation, cart, command,
+    command_policy, lane, limits, operator, quota, report, saga, sale, sign_in, view,
 };

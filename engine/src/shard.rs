@@ -6,16 +6,19 @@ mod admission;
 mod advance_time;
 mod apply;
 mod archive_reads;
+mod cancellation;
 mod commands;
 mod context;
 mod group_features;
 mod holds;
 mod lines;
+mod operators;
 mod outbox;
 mod prefetch;
 mod quotas;
 mod records;
 mod recovery;
+mod reports;
 mod responses;
 mod saga;
 mod sale_settings;
@@ -32,9 +35,11 @@ pub use prefetch::PREFETCH_LOOKUP_COUNT;
 
 use crate::state::access_codes::AccessCodes;
 use crate::state::access_store::Access;
+use crate::state::activity::ActivityLog;
 use crate::state::archive::{ArchiveManifest, ArchivedUnitsTable};
 use crate::state::buyer::Buyers;
 use crate::state::buyer_erasures::Tombstones;
+use crate::state::cancellations::Cancellations;
 use crate::state::idempotency::IdempotencyStore;
 use crate::state::order::Orders;
 use crate::state::outbox::Outbox;
@@ -42,7 +47,9 @@ use crate::state::pending_tasks::PendingTaskIndex;
 use crate::state::product::Products;
 use crate::state::quotas::Quotas;
 use crate::state::refund::Refunds;
+use crate::state::reports::Reports;
 use crate::state::reservation::Reservations;
+use crate::state::revocations::Revocations;
 use crate::state::saga::Sagas;
 use crate::state::sale_settings::Sales;
 use crate::state::sales_stats::StatsByProduct;
@@ -104,6 +111,10 @@ pub struct Shard {
     pub(crate) quotas: Quotas,
     pub(crate) codes: AccessCodes,
     pub(crate) sign_ins: SignIns,
+    pub(crate) cancellations: Cancellations,
+    pub(crate) activity: ActivityLog,
+    pub(crate) revocations: Revocations,
+    pub(crate) reports: Reports,
     pub(crate) stats: StatsByProduct,
     /// The sum of the hashes of all stored objects, used in the state hash. When a product changes, its hash
     /// is updated only at the end of the batch.
@@ -143,6 +154,10 @@ impl Shard {
             quotas: Quotas::default(),
             codes: AccessCodes::default(),
             sign_ins: SignIns::default(),
+            cancellations: Cancellations::default(),
+            activity: ActivityLog::default(),
+            revocations: Revocations::default(),
+            reports: Reports::default(),
             stats: StatsByProduct::default(),
             digest: DigestSum::default(),
         }

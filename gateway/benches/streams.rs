@@ -112,7 +112,7 @@ const RESERVATION_BODY: &str = r#"{"quantity":1}"#;
 
 fn build_app() -> App {
     let mut api_tokens = ApiTokens::default();
-    api_tokens.add(Role::Admin, "admin").unwrap();
+    api_tokens.add(Role::Admin, None, "admin").unwrap();
     let connection_config = ConnectionConfig { connections_max: 1 << 20, ..ConnectionConfig::default() };
     let config = Config {
         buyer_auth: BuyerAuth::Open,

@@ -2,6 +2,7 @@
 
 use engine::access::{AccessModeKind, DrawPhase, QueueState};
 use engine::access_code::CodeProblem;
+use engine::cancellation::AttentionReason;
 use engine::view::{CaptureStatus, OrderStatus, PaymentStatus, RefundStatus, ReservationStatus};
 use engine::{ExtraChargeKind, PaymentMode, ProductStatus};
 
@@ -51,6 +52,25 @@ api_enum!(ProductStatus {
     Frozen => "frozen",
     Closed => "closed",
     Archived => "archived",
+});
+
+#[derive(Clone, Copy)]
+pub(crate) enum CancellationStatus {
+    NotCancelled,
+    Running,
+    Finished,
+}
+
+api_enum!(CancellationStatus {
+    NotCancelled => "not_cancelled",
+    Running => "running",
+    Finished => "finished",
+});
+
+api_enum!(AttentionReason {
+    Disputed => "disputed",
+    PaidExternally => "paid_externally",
+    RefundFailed => "refund_failed",
 });
 
 api_enum!(ReservationStatus {

@@ -98,6 +98,12 @@ impl ApiRequest {
         QueryParams::parse(self.uri.query().unwrap_or_default(), allowed_names)
     }
 
+    /// Returns one parameter, for a route that was released as ignoring its query string.
+    pub(crate) fn query_param(&self, name: &str) -> Option<String> {
+        let mut params = form_urlencoded::parse(self.uri.query()?.as_bytes());
+        params.find(|(key, _)| key == name).map(|(_, value)| value.into_owned())
+    }
+
     fn body_limits(&self) -> BodyLimits {
         BodyLimits { bytes_max: self.body_bytes_max, deadline: self.deadline }
     }

@@ -9,7 +9,7 @@ use axum::http::HeaderMap;
 use engine::lanes::lane_shard;
 use engine::limits::PRODUCTS_PER_SHARD;
 use engine::{
-    Command, Language, ProductFilter, ProductId, Query, ScopedIdempotencyKey, ShardId, ShardResponse,
+    Command, Language, ProductFilter, ProductId, Query, Refusal, ScopedIdempotencyKey, ShardId, ShardResponse,
 };
 use futures_util::FutureExt;
 use futures_util::future::try_join_all;
@@ -29,7 +29,7 @@ use crate::sale_page::SalePageState;
 use crate::server::request_date_us;
 use crate::stream_ticket::{StreamTicketKeys, StreamUrlSigner};
 use crate::streams::StreamHub;
-use crate::time;
+use crate::{operator_change, time};
 
 /// Extra time that a backend call gets after its deadline. Backends enforce deadlines themselves; this
 /// catches one that hangs.
@@ -146,6 +146,21 @@ impl HandlerContext {
         self.await_command_output(shard, deadline, self.backend.shard_client.submit(submission))
     }
 
+    /// Like [`HandlerContext::submit`], for a caller that needs no response but must tell refusals apart.
+    pub(crate) async fn submit_or_refusal(
+        &self,
+        shard: ShardId,
+        command: Command,
+        deadline: Instant,
+    ) -> Result<Result<(), Refusal>, Problem> {
+        let submission =
+            self.backend.shard_client.submit(self.build_submission(shard, command, None, deadline));
+        match with_deadline(deadline, submission).await.unwrap_or(Err(SubmitError::OutcomeUnknown)) {
+            Ok(CommandResult::Refused(refusal)) => Ok(Err(refusal)),
+            result => self.to_output(shard, result).map(|_| Ok(())),
+        }
+    }
+
     /// Like [`HandlerContext::submit`], for several commands of one shard. Returns one result per command.
     pub(crate) async fn submit_all(
         &self,
@@ -193,7 +208,7 @@ impl HandlerContext {
     ) -> CommandSubmission {
         CommandSubmission {
             shard,
-            command,
+            command: operator_change::record(command),
             scoped_key,
             date_us: request_date_us(),
             arrived_at: self.arrival_time(deadline),
@@ -238,13 +253,23 @@ impl HandlerContext {
         query: Query,
         deadline: Instant,
     ) -> Result<ShardResponse, Problem> {
+        Ok(self.query_or_refusal(shard, query, deadline).await??)
+    }
+
+    /// Like [`HandlerContext::query`], for a caller that must tell refusals apart.
+    pub(crate) async fn query_or_refusal(
+        &self,
+        shard: ShardId,
+        query: Query,
+        deadline: Instant,
+    ) -> Result<Result<ShardResponse, Refusal>, Problem> {
         match with_deadline(deadline, self.backend.shard_client.query(shard, query, deadline)).await {
             None | Some(Err(SubmitError::OutcomeUnknown)) => Err(SubmitError::Unavailable.into()),
             Some(Err(error)) => Err(self.limiter.submit_error_problem(shard, error)),
-            Some(Ok(Err(refusal))) => Err(refusal.into()),
+            Some(Ok(Err(refusal))) => Ok(Err(refusal)),
             Some(Ok(Ok(response))) => {
                 self.load_stream_url_key(shard).await;
-                Ok(response)
+                Ok(Ok(response))
             }
         }
     }

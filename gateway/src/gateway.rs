@@ -11,7 +11,7 @@ use crate::bot_challenge::ChallengeEnforcer;
 use crate::config::{Config, OperatorListener};
 use crate::context::{DrainFlag, HandlerContext, HandlerState};
 use crate::cors::CorsPolicy;
-use crate::identity::{Authenticator, BuyerAuth};
+use crate::identity::{ApiTokens, Authenticator, BuyerAuth};
 use crate::limits::{AdaptiveBackoff, BatchCapacity, Limiter, SignInLimit, WrongCodeLimit};
 use crate::metrics::Metrics;
 use crate::product_group_status_cache::GroupStatusCache;
@@ -103,6 +103,10 @@ impl Gateway {
     /// Returns a handle to the counters of reservation and purchase requests.
     pub fn attempt_counters(&self) -> ReservationAttemptCounters {
         ReservationAttemptCounters(self.context.metrics.clone())
+    }
+
+    pub fn api_tokens(&self) -> &ApiTokens {
+        self.context.authenticator.api_tokens()
     }
 
     /// Returns the buyer authentication mode, including the JWT verifier if one is configured.

@@ -137,6 +137,29 @@ impl HandlerContext {
         result.and_then(Result::ok).ok_or_else(lanes_behind_problem)
     }
 
+    /// Runs `query` on each shard that has a lane of the group, starting with that of lane 0.
+    pub(crate) async fn query_group_lanes(
+        &self,
+        group: &GroupId,
+        query: Query,
+        deadline: Instant,
+    ) -> Result<Vec<ShardResponse>, Problem> {
+        let (id, shard_count) = (ProductId::from(group), self.backend.shard_client.shard_count());
+        self.catch_up_shards(vec![self.shard_of(&id)], deadline).await?;
+        let filter = ProductFilter { sku: None, group: Some(group.clone()) };
+        let products = self.backend.shard_client.cached_products(&filter, None, usize::MAX);
+        let lane_count = products.iter().map(|product| product.terms.lane_count).max().unwrap_or(1);
+        let (id, query) = (&id, &query);
+        let reads = (0..lane_count.min(shard_count)).map(|lane| async move {
+            match self.query(lane_shard(id, lane, shard_count), query.clone(), deadline).await {
+                // A new lane may not exist yet.
+                Err(problem) if lane > 0 && problem.code() == ErrorCode::NotFound => Ok(None),
+                result => result.map(Some),
+            }
+        });
+        Ok(try_join_all(reads).await?.into_iter().flatten().collect())
+    }
+
     /// Waits until the last change to a product group has reached every lane of the group's products.
     pub(crate) async fn sync_group_lanes(
         &self,

@@ -31,6 +31,7 @@ mod limits;
 mod list_query;
 mod metrics;
 mod openapi;
+mod operator_change;
 mod path_id;
 mod price_limits;
 mod problem;

@@ -6,7 +6,8 @@ use std::str::FromStr;
 use axum::extract::{FromRequestParts, RawPathParams};
 use axum::http::request::Parts;
 use engine::{
-    BuyerId, CodeSetName, ConsumerName, GroupId, OrderId, ProductId, QuotaName, RefundId, ReservationId,
+    ActivityText, BuyerId, CodeSetName, ConsumerName, GroupId, OrderId, ProductId, QuotaName, RefundId,
+    ReservationId,
 };
 
 use crate::problem::Problem;
@@ -62,6 +63,11 @@ impl PathParam for BuyerId {
 impl PathParam for ConsumerName {
     const NAME: &'static str = "name";
     const EXPECTED: &'static str = "the name of a webhook or sink";
+}
+
+impl PathParam for ActivityText {
+    const NAME: &'static str = "token name";
+    const EXPECTED: &'static str = ActivityText::EXPECTED;
 }
 
 impl PathParam for ReservationId {

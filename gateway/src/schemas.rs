@@ -193,6 +193,10 @@ pub(crate) fn metadata_input() -> Object {
 }
 
 /// One line of text, such as a product name or the reason for a stock adjustment.
+pub(crate) fn activity_text() -> Object {
+    bounded_string(SINGLE_LINE_PATTERN, 100).build()
+}
+
 pub(crate) fn single_line_text() -> Object {
     bounded_string(SINGLE_LINE_PATTERN, 200).build()
 }

@@ -154,6 +154,7 @@ mod tests {
             lane_count: u16::MAX,
         };
         let shared_state = SharedProductState {
+            cancellation_round: engine::OmittedIfDefault(u32::MAX),
             product: product(),
             sync_version: u64::MAX,
             terms: terms.clone(),

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use engine::ActivityText;
 use gateway::{EmailSignInConfig, Rate, SignInTokens};
 use serde::{Deserialize, Deserializer};
 
@@ -19,11 +20,28 @@ pub struct AuthConfig {
     #[serde(skip)]
     pub email: Option<EmailSignInConfig>,
     /// Tokens with read access.
-    pub viewer: Vec<Secret>,
+    pub viewer: Vec<TokenConfig>,
+    /// Tokens that can also correct and refund orders.
+    pub support: Vec<TokenConfig>,
     /// Tokens that can act on behalf of buyers.
-    pub service: Vec<Secret>,
+    pub service: Vec<TokenConfig>,
     /// Tokens with full access.
-    pub admin: Vec<Secret>,
+    pub admin: Vec<TokenConfig>,
+}
+
+/// An API token, and the name under which its changes are recorded.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct TokenConfig {
+    #[serde(default, deserialize_with = "token_name")]
+    pub name: Option<ActivityText>,
+    pub token: Secret,
+}
+
+fn token_name<'de, D: Deserializer<'de>>(input: D) -> Result<Option<ActivityText>, D::Error> {
+    // Clients remove the segments `.` and `..` from the path that revokes a token.
+    let parse = |name: String| Some(name.trim()).filter(|name| !matches!(*name, "." | ".."))?.parse().ok();
+    deserialize_and_convert(input, parse).map(Some)
 }
 
 /// How a request identifies and authenticates its buyer.

@@ -230,7 +230,13 @@ fn to_json(value: &DeValue<'_>) -> Option<Json> {
         DeValue::Boolean(flag) => Some((*flag).into()),
         DeValue::Integer(number) => i64::from_str_radix(number.as_str(), number.radix()).ok().map(Json::from),
         DeValue::Float(number) => serde_json::Number::from_f64(number.as_str().parse().ok()?).map(Json::from),
-        DeValue::Array(items) => items.iter().map(|item| item.get_ref().as_str()).collect(),
+        DeValue::Array(items) => items.iter().map(|item| list_item_to_json(item.get_ref())).collect(),
         _ => None,
     }
+}
+
+/// Converts a string, or a table of strings.
+fn list_item_to_json(item: &DeValue<'_>) -> Option<Json> {
+    let Some(table) = item.as_table() else { return item.as_str().map(Json::from) };
+    table.iter().map(|(key, value)| Some((key.get_ref().to_string(), value.get_ref().as_str()?))).collect()
 }

@@ -40,7 +40,7 @@ mod validated_config;
 mod warnings;
 mod webhook;
 
-pub use auth::BuyerAuthConfig;
+pub use auth::{BuyerAuthConfig, TokenConfig};
 pub use error::Error;
 pub use event_sink::{SinkConfig, SinkKind};
 pub use jwt::{JwtConfig, JwtKeyLocation, JwtKeySource, is_loopback_url, parse_key_url};

@@ -6,7 +6,7 @@ use serde_json::Value as Json;
 use self::DefaultValue::{Derived, Fixed, Required};
 use self::SettingType::{
     AddressList, Boolean, ByteSize, Decimal, Integer, KeyValueList, PublicKey, Secret, SecretList,
-    SecretText, Text, TextList, Url,
+    SecretText, Text, TextList, TokenList, Url,
 };
 use super::deserializers::parse_size;
 
@@ -49,6 +49,8 @@ pub(super) enum SettingType {
     /// A secret that may be any line of text, such as a password or a connection string.
     SecretText,
     SecretList,
+    /// A list of secrets, each of which may be a table with a `name` and a `token`.
+    TokenList,
 }
 
 impl SettingType {
@@ -60,8 +62,11 @@ impl SettingType {
             Decimal => value.is_number(),
             ByteSize => value.is_i64() || value.is_string(),
             Boolean => value.is_boolean(),
-            AddressList => value.is_array() || value.is_string(),
-            TextList | KeyValueList | SecretList => value.is_array(),
+            AddressList => TextList.accepts(value) || value.is_string(),
+            TextList | KeyValueList | SecretList => {
+                value.as_array().is_some_and(|items| items.iter().all(Json::is_string))
+            }
+            TokenList => value.is_array(),
         }
     }
 
@@ -74,7 +79,7 @@ impl SettingType {
             Integer => text.trim().parse::<i64>().ok()?.into(),
             Decimal => text.trim().parse::<f64>().ok().filter(|number| number.is_finite())?.into(),
             Boolean => text.trim().parse::<bool>().ok()?.into(),
-            TextList | AddressList | KeyValueList | SecretList => {
+            TextList | AddressList | KeyValueList | SecretList | TokenList => {
                 text.split(',').map(str::trim).filter(|item| !item.is_empty()).collect()
             }
         })
@@ -161,8 +166,8 @@ const EXPECTED_PEM_FILE: &str =
     "a PEM file, relative to `tls.directory`; {node} is replaced with the node id";
 const EXPECTED_SINK_PEM_FILE: &str = "a PEM file, relative to the configuration file";
 const EXPECTED_SECRET: &str = "a secret: plain, \"file:PATH\" or \"env:NAME\"";
-const EXPECTED_PROVIDER_SECRETS: &str =
-    "a list of webhook signing secrets (whsec_..., no API keys), each plain, \"file:PATH\" or \"env:NAME\"";
+const EXPECTED_PROVIDER_SECRETS: &str = "a list of webhook signing secrets (whsec_..., no API keys), each plain, \"file:PATH\" or \"env:NAME\", or with a name \
+                               of up to 100 characters as { name = \"Ann\", token = \"env:ANN_TOKEN\" }";
 const EXPECTED_WEBHOOK_SECRETS: &str = "a list of signing secrets (`whsec_` followed by 24 to 64 bytes in base64), each plain, \"file:PATH\" \
      or \"env:NAME\"";
 const EXPECTED_TOKENS: &str = "a list of secrets, each plain, \"file:PATH\" or \"env:NAME\"";
@@ -219,9 +224,10 @@ pub(super) const SETTINGS: &[SettingSpec] = &[
     setting("tls.http", Boolean, Fixed("true"), "true or false"),
     setting("tls.http_certificate", Text, Derived("same as `tls.certificate`"), EXPECTED_PEM_FILE),
     setting("tls.http_key", Text, Derived("same as `tls.key`"), EXPECTED_PEM_FILE),
-    setting("auth.tokens.viewer", SecretList, EMPTY_LIST, EXPECTED_TOKENS),
-    setting("auth.tokens.service", SecretList, EMPTY_LIST, EXPECTED_TOKENS),
-    setting("auth.tokens.admin", SecretList, EMPTY_LIST, EXPECTED_TOKENS),
+    setting("auth.tokens.viewer", TokenList, EMPTY_LIST, EXPECTED_TOKENS),
+    setting("auth.tokens.support", TokenList, EMPTY_LIST, EXPECTED_TOKENS),
+    setting("auth.tokens.service", TokenList, EMPTY_LIST, EXPECTED_TOKENS),
+    setting("auth.tokens.admin", TokenList, EMPTY_LIST, EXPECTED_TOKENS),
     setting("auth.jwt.keys", Text, Derived("none"), "a JWKS or PEM file of public keys or certificates, relative to the configuration file"),
     setting("auth.jwt.keys_url", Url, Derived("none"), "the https:// URL of a JWKS or of certificates, without credentials; http:// only on loopback"),
     setting("auth.jwt.discovery_url", Url, Derived("none"), "the https:// URL of an OpenID Connect issuer or of its discovery document, without credentials; http:// only on loopback; a JWKS belongs in `auth.jwt.keys_url`"),
@@ -372,9 +378,9 @@ pub(super) fn may_hold_secrets(key: &str) -> bool {
     let is_within = |setting: &SettingSpec| {
         setting.key.strip_prefix(&pattern).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
     };
-    SETTINGS
-        .iter()
-        .any(|setting| matches!(setting.kind, Secret | SecretText | SecretList) && is_within(setting))
+    SETTINGS.iter().any(|setting| {
+        matches!(setting.kind, Secret | SecretText | SecretList | TokenList) && is_within(setting)
+    })
 }
 
 /// Returns the known section or setting with the smallest edit distance to `key`.

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use serde::de::DeserializeOwned;
 use serde::de::value::MapDeserializer;
-use serde_json::Value as Json;
+use serde_json::{Value as Json, json};
 
 use super::deserializers;
 use super::error::{Error, SettingOrigin};
@@ -93,6 +93,14 @@ impl RawSettings {
         match (setting.kind, value) {
             (SettingType::Secret | SettingType::SecretText, _) => resolve_secret(value),
             (SettingType::SecretList, Json::Array(items)) => items.iter().map(resolve_secret).collect(),
+            (SettingType::TokenList, Json::Array(items)) => {
+                let resolve_token = |item: &Json| {
+                    let mut table = if item.is_object() { item.clone() } else { json!({ "token": item }) };
+                    table["token"] = resolve_secret(&table["token"])?;
+                    Ok(table)
+                };
+                items.iter().map(resolve_token).collect()
+            }
             (kind, _) => Ok(kind.normalize(value.clone())),
         }
     }
@@ -137,10 +145,13 @@ impl RawSettings {
                 "a list with credentials".to_owned()
             }
             SettingType::PublicKey => SECRET_PLACEHOLDER.to_owned(),
-            SettingType::SecretList if value.as_array()?.is_empty() => "an empty list".to_owned(),
-            SettingType::Secret | SettingType::SecretText | SettingType::SecretList => {
-                format_for_display(&mask_secrets(kind, value))
+            SettingType::SecretList | SettingType::TokenList if value.as_array()?.is_empty() => {
+                "an empty list".to_owned()
             }
+            SettingType::Secret
+            | SettingType::SecretText
+            | SettingType::SecretList
+            | SettingType::TokenList => format_for_display(&mask_secrets(kind, value)),
             _ => format_quoted(value),
         })
     }
@@ -173,7 +184,11 @@ impl RawSettings {
 pub(super) fn mask_secrets(kind: SettingType, value: &Json) -> Json {
     match (kind, value) {
         (SettingType::Secret | SettingType::SecretText, Json::String(text)) => Secret::mask(text).into(),
-        (SettingType::SecretList, Json::Array(items)) => {
+        (SettingType::Secret, Json::Object(table)) => {
+            let token = table.get("token").map(|token| mask_secrets(kind, token));
+            json!({ "name": table.get("name"), "token": token })
+        }
+        (SettingType::SecretList | SettingType::TokenList, Json::Array(items)) => {
             items.iter().map(|item| mask_secrets(SettingType::Secret, item)).collect()
         }
         (SettingType::Url, Json::String(url))
@@ -197,5 +212,6 @@ pub(super) fn format_quoted(value: &Json) -> String {
 /// Formats a value without quotes around list items.
 pub(super) fn format_for_display(value: &Json) -> String {
     let Json::Array(items) = value else { return value.to_string() };
-    format!("[{}]", items.iter().filter_map(Json::as_str).collect::<Vec<_>>().join(", "))
+    let format_item = |item: &Json| item.as_str().map_or_else(|| item.to_string(), str::to_owned);
+    format!("[{}]", items.iter().map(format_item).collect::<Vec<_>>().join(", "))
 }

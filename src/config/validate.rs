@@ -1,8 +1,8 @@
 //! Validation across settings: distinct addresses, consistent timeouts and secured listeners.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use super::auth::{AuthConfig, BuyerAuthConfig};
+use super::auth::{AuthConfig, BuyerAuthConfig, TokenConfig};
 use super::error::Error;
 use super::nodes::NodeSection;
 use super::untyped_settings::RawSettings;
@@ -88,9 +88,13 @@ fn check_peer_listeners_secured(config: &Config, settings: &RawSettings) -> Resu
 
 /// Checks that each API token has only one role, and that at least one client is authorized to buy.
 fn check_tokens(config: &Config, settings: &RawSettings) -> Result<(), Error> {
-    let mut keys_by_token = BTreeMap::new();
-    for (key, token) in api_tokens(config) {
-        if let Some(other_key) = keys_by_token.insert(token, key) {
+    let (mut keys_by_token, mut names) = (BTreeMap::new(), BTreeSet::new());
+    for (key, TokenConfig { name, token }) in api_tokens(config) {
+        if let Some(name) = name.as_ref().filter(|name| !names.insert(name.to_lowercase())) {
+            let message = format!("`{key}` has a second token named {name:?}; give each token its own name");
+            return Err(settings.error_at(key, message));
+        }
+        if let Some(other_key) = keys_by_token.insert(token.expose(), key) {
             let message =
                 format!("`{key}` has a token that is also in `{other_key}`; each token may appear only once");
             return Err(settings.error_at(key, message));
@@ -126,14 +130,21 @@ fn check_exposed_listeners(node: &NodeSection, config: &Config, settings: &RawSe
 }
 
 /// Returns every token with the key of its setting.
-pub(super) fn api_tokens(config: &Config) -> impl Iterator<Item = (&'static str, &str)> {
-    let AuthConfig { viewer, service, admin, .. } = &config.auth;
-    [("auth.tokens.viewer", viewer), ("auth.tokens.service", service), ("auth.tokens.admin", admin)]
-        .into_iter()
-        .flat_map(|(key, tokens)| tokens.iter().map(move |token| (key, token.expose())))
+pub(super) fn api_tokens(config: &Config) -> impl Iterator<Item = (&'static str, &TokenConfig)> {
+    let AuthConfig { viewer, support, service, admin, .. } = &config.auth;
+    [
+        ("auth.tokens.viewer", viewer),
+        ("auth.tokens.support", support),
+        ("auth.tokens.service", service),
+        ("auth.tokens.admin", admin),
+    ]
+    .into_iter()
+    .flat_map(|(key, tokens)| tokens.iter().map(move |token| (key, token)))
 }
 
 /// Returns the key and length of every token that is too short for a non-loopback listener.
 pub(super) fn short_tokens(config: &Config) -> impl Iterator<Item = (&'static str, usize)> {
-    api_tokens(config).map(|(key, token)| (key, token.len())).filter(|&(_, length)| length < TOKEN_LENGTH_MIN)
+    api_tokens(config)
+        .map(|(key, token)| (key, token.token.expose().len()))
+        .filter(|&(_, length)| length < TOKEN_LENGTH_MIN)
 }

@@ -74,14 +74,15 @@ pub(super) fn build(
 fn build_api_tokens(config: &Config) -> ApiTokens {
     let secrets_by_role = [
         (Role::Viewer, &config.auth.viewer),
+        (Role::Support, &config.auth.support),
         (Role::Service, &config.auth.service),
         (Role::Admin, &config.auth.admin),
     ];
     let mut tokens = ApiTokens::default();
     for (role, secrets) in secrets_by_role {
-        for secret in secrets {
+        for config::TokenConfig { name, token } in secrets {
             tokens
-                .add(role, secret.expose())
+                .add(role, name.clone(), token.expose())
                 .expect("configuration validation rejects malformed and duplicate tokens");
         }
     }

@@ -9,6 +9,7 @@ mod cluster_status;
 mod error;
 mod events;
 mod gateway_config;
+mod gateway_sync;
 pub mod import_process;
 mod jwt_fetcher;
 mod jwt_keys;
@@ -202,7 +203,10 @@ async fn serve(config: &Config, id: u64, http_runtimes: Vec<Handle>) -> Result<(
     let memory_monitor = shutdown.run_until_cancelled(memory_monitor.run(&node));
     let remote_read_server = shutdown.run_until_cancelled(Box::pin(node.serve_remote_reads(&list_cache)));
     let backups = shutdown.run_until_cancelled(Box::pin(backups.run(&node, &shutdown)));
-    let (_drained, (), (), (), _, _, _, eviction_reason) = tokio::join!(
+    let revocations =
+        shutdown.run_until_cancelled(Box::pin(gateway_sync::follow_revocations(&node, gateway.api_tokens())));
+    let refusal_counts = Box::pin(gateway_sync::submit_refusal_counts(&node, &shutdown));
+    let (_drained, (), (), (), _, _, _, _, (), eviction_reason) = tokio::join!(
         public_server,
         admin_server,
         jwt_key_watcher,
@@ -210,6 +214,8 @@ async fn serve(config: &Config, id: u64, http_runtimes: Vec<Handle>) -> Result<(
         memory_monitor,
         remote_read_server,
         backups,
+        revocations,
+        refusal_counts,
         drain
     );
     drop((gateway, list_cache));

@@ -5,13 +5,15 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
+use engine::operator::Revocation;
 use engine::view::ProductView;
 use engine::{
     BuyerId, CommandResult, ProductFilter, ProductId, Query, Refusal, ShardId, ShardResponse, SubmitError,
 };
 use futures_util::future::BoxFuture;
 use gateway::backend_api::{
-    BatchSubmission, CommandSubmission, EventPage, EventPosition, ReadEventsError, ShardClient, StateChanges,
+    BatchSubmission, CommandSubmission, EventPage, EventPosition, OPERATOR_SHARD, ReadEventsError,
+    ShardClient, StateChanges,
 };
 use node::event_journal::JournalReadError;
 use node::shard::request::ShardOp;
@@ -56,9 +58,10 @@ impl ShardClient for NodeShardClient {
     async fn erase_buyer(
         &self,
         buyer: &BuyerId,
+        gives_up_limit: bool,
         deadline: Instant,
     ) -> Result<Result<(), Refusal>, SubmitError> {
-        let result = self.node.erase_buyer(buyer, deadline.into()).await;
+        let result = self.node.erase_buyer(buyer, gives_up_limit, deadline.into()).await;
         self.list_cache.invalidate();
         result
     }
@@ -69,7 +72,10 @@ impl ShardClient for NodeShardClient {
         query: Query,
         deadline: Instant,
     ) -> Result<Result<ShardResponse, Refusal>, SubmitError> {
-        let result = if matches!(query, Query::Order(..) | Query::Refund(_) | Query::Refunds { .. }) {
+        let result = if matches!(
+            query,
+            Query::Order(..) | Query::Refund(_) | Query::Refunds { .. } | Query::OrderActivity(_)
+        ) {
             // Boxed to keep this function's future small.
             self.node.request_with_archive(shard, ShardOp::Query(query), None, deadline.into()).await?
         } else {
@@ -79,6 +85,18 @@ impl ShardClient for NodeShardClient {
             CommandResult::Done { response, .. } => Ok(response),
             CommandResult::Refused(refusal) => Err(refusal),
         })
+    }
+
+    async fn revocations(&self, deadline: Instant) -> Option<Vec<Revocation>> {
+        // The router would wait for an upgrade, which would delay every change during a rolling upgrade.
+        let (_, stats) = self.node.shard_stats().nth(usize::from(OPERATOR_SHARD.0))?;
+        if stats.active_state_machine_version() < Query::Revocations.required_state_machine_version() {
+            return None;
+        }
+        match self.query(OPERATOR_SHARD, Query::Revocations, deadline).await {
+            Ok(Ok(ShardResponse::Revocations(revocations))) => Some(revocations),
+            _ => None,
+        }
     }
 
     async fn sync_lanes(&self, product: &ProductId, deadline: Instant) -> Result<(), SubmitError> {

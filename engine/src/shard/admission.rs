@@ -83,7 +83,7 @@ impl Shard {
     /// deletion of old records does not count: it can wait for the next batch of commands, so an idle shard
     /// need not wake up.
     pub fn next_deadline(&self) -> Option<UnixMillis> {
-        if self.recovery.is_resuming {
+        if self.recovery.is_resuming || self.has_due_cancellation_step() {
             return Some(self.now);
         }
         self.next_timer_deadline().into_iter().chain(self.access.next_step_time()).min()

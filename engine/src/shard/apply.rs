@@ -45,6 +45,12 @@ impl Shard {
             };
             outcomes.extend(proposals.iter().zip(buyer_hashes).map(execute));
         }
+        if !self.cancellations.records.is_empty() {
+            let mut ctx = ApplyContext::new(self, events);
+            ctx.run_cancellation_steps();
+            ctx.shard.update_access_schedules();
+        }
+        self.reports.flush(&self.products, self.now, &mut self.digest);
         self.products.flush_digests(&mut self.digest);
         self.access.flush_digests(&mut self.digest);
     }
@@ -67,7 +73,7 @@ impl Shard {
         if proposal.not_after < self.now {
             return ApplyOutcome::Refused(Refusal::TooLate);
         }
-        if self.is_paused() && recovery::waits_for_resume(&proposal.command) {
+        if self.is_paused() && recovery::waits_for_resume(proposal.command.unrecorded()) {
             return ApplyOutcome::Refused(Refusal::SalePaused);
         }
         let is_key_reused = recorded_result.is_some();

@@ -224,7 +224,7 @@ fn result_kind(success: &CommandSuccess) -> ResultKind {
         | CommandSuccess::SyncRequested(_)
         | CommandSuccess::Access(_)
         | CommandSuccess::Sale(_)
-        | CommandSuccess::WithdrawalRequested(_)
+        | CommandSuccess::Order(_)
         | CommandSuccess::SignIn(_)
         | CommandSuccess::Quota(_)
         | CommandSuccess::CodeChange(_)

@@ -110,6 +110,7 @@ impl ApplyContext<'_> {
             shard.timers.disarm(deadline, slot);
         }
         shard.change_reservation(slot, |reservation| reservation.status = status);
+        shard.count_status_change(slot);
         if let Some(deadline) = shard.reservation_deadline(slot) {
             shard.timers.arm(deadline, slot);
         }
@@ -137,6 +138,7 @@ impl ApplyContext<'_> {
             reservation.status = status;
             reservation.sequence_or_purge_time = retained_until.0;
         });
+        shard.count_status_change(slot);
         shard.timers.start_retention(slot);
         self.emit_reservation_event(slot);
         if self.shard.products.at(product).tracking.has_access_lists {

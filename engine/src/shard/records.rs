@@ -3,6 +3,7 @@
 
 use super::Shard;
 use crate::state::archive::ArchivedPurchaseUnits;
+use crate::state::cancellations::RecordId;
 use crate::state::idempotency::{IdempotencyRecord, ResultKind, ResultObjectKind, digest_of_result};
 use crate::state::order::{Order, ProviderPayment};
 use crate::state::payment_provider_events::{RecentEventHashes, digest_of_cursor};
@@ -25,6 +26,7 @@ impl Shard {
         self.buyers.add_ref(reservation.buyer_slot);
         self.digest.add(self.reservation_digest(&reservation));
         self.stats.record_reservation_transition(reservation.product_slot, None, Some(reservation.status));
+        self.note_change(reservation.product_slot, RecordId::Hold(reservation.id));
         self.reservations.add(reservation)
     }
 
@@ -35,6 +37,7 @@ impl Shard {
         let after = self.reservations.at(slot);
         self.digest.replace(old_digest, self.reservation_digest(after));
         self.stats.record_reservation_transition(after.product_slot, Some(old_status), Some(after.status));
+        self.note_change(after.product_slot, RecordId::Hold(after.id));
     }
 
     /// Adds a payment attempt to the saga of a held reservation, and returns the attempt's number.
@@ -67,6 +70,7 @@ impl Shard {
             self.digest.replace(before.digest(), saga.digest());
         }
         self.index_saga_tasks(id);
+        self.note_change(self.reservations.at(slot).product_slot, RecordId::Hold(id));
         let new_deadline = self.reservation_deadline(slot);
         if new_deadline != old_deadline {
             old_deadline.into_iter().for_each(|deadline| self.timers.disarm(deadline, slot));
@@ -131,6 +135,7 @@ impl Shard {
         self.buyers.add_ref(order.buyer);
         self.digest.add(self.order_digest(&order));
         self.stats.add_order(&order, &self.products);
+        self.note_change(order.product, RecordId::Order(order.id));
         self.orders.add(order)
     }
 
@@ -138,7 +143,10 @@ impl Shard {
         let old_digest = self.order_digest(self.orders.at(slot));
         let old_sync_request = self.orders.at(slot).pending_sync_request();
         self.stats.remove_order(self.orders.at(slot), &self.products);
+        let old_tax = self.orders.at(slot).tax_total();
         self.orders.change(slot, change);
+        self.count_tax_change(slot, old_tax);
+        self.note_order_change(slot);
         self.stats.add_order(self.orders.at(slot), &self.products);
         let new_digest = self.order_digest(self.orders.at(slot));
         self.digest.replace(old_digest, new_digest);
@@ -212,6 +220,7 @@ impl Shard {
         let order = self.orders.at(refund.order);
         self.digest.add(refund.digest(order.id));
         let is_provider_refund = refund.provider_refund.is_some();
+        self.note_order_change(refund.order);
         let slot = self.refunds.add(refund);
         if is_provider_refund {
             self.index_refund_task(slot);
@@ -224,6 +233,7 @@ impl Shard {
         let old_digest = self.refunds.at(slot).digest(order_id);
         change(self.refunds.at_mut(slot));
         self.digest.replace(old_digest, self.refunds.at(slot).digest(order_id));
+        self.note_order_change(self.refunds.at(slot).order);
         self.index_refund_task(slot);
     }
 

@@ -25,7 +25,7 @@ impl Shard {
             CommandSuccess::Group(summary) => ShardResponse::Group(*summary),
             CommandSuccess::Reservation(view) => ShardResponse::Reservation(view.clone()),
             CommandSuccess::Returned(view) => ShardResponse::Return(view.clone()),
-            CommandSuccess::SyncRequested(view) | CommandSuccess::WithdrawalRequested(view) => {
+            CommandSuccess::SyncRequested(view) | CommandSuccess::Order(view) => {
                 ShardResponse::Order(view.clone())
             }
             CommandSuccess::Sale(view) => ShardResponse::Sale(view.clone()),
@@ -138,6 +138,21 @@ impl Shard {
             Query::Quotas(group) => self.quota_views(group).map(ShardResponse::Quotas),
             Query::CodeSets(group) => self.code_set_views(group).map(ShardResponse::CodeSets),
             Query::Code(group, hash) => Some(ShardResponse::Code(Box::new(self.code_view(group, hash)?))),
+            Query::Cancellation(group) => {
+                self.cancellation_view(group).map(Box::new).map(ShardResponse::Cancellation)
+            }
+            Query::OrdersNeedingAttention { group, after, limit } => self
+                .orders_needing_attention(group, *after, *limit)
+                .map(ShardResponse::OrdersNeedingAttention),
+            Query::Activity(query) => Some(ShardResponse::Activity(self.activity.page(query))),
+            Query::OrderActivity(id) => self.orders.find(*id).map(|slot| {
+                let history = self.orders.at(slot).annotations.history();
+                ShardResponse::Activity(history.map(|history| history.activity.clone()).unwrap_or_default())
+            }),
+            Query::Revocations => Some(ShardResponse::Revocations(self.revocations.to_vec())),
+            Query::Report(group, after) => {
+                self.report_view(group, after.as_ref()).map(Box::new).map(ShardResponse::Report)
+            }
             Query::Lane(product) => self.lane_view(product).map(Box::new).map(ShardResponse::Lane),
             Query::LaneTerms(product) => self.lane_terms(product).map(Box::new).map(ShardResponse::LaneTerms),
             Query::CanErase(buyer) => {

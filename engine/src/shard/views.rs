@@ -63,6 +63,9 @@ impl Shard {
             revision: product.revision,
             paused: product.paused,
             archived: product.archived,
+            cancellation_round: crate::OmittedIfDefault(
+                self.cancellations.get(product.group_number).map_or(0, |cancellation| cancellation.round),
+            ),
             created_at: product.created_at,
         })
     }

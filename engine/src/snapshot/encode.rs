@@ -61,6 +61,10 @@ impl StateSnapshot {
         );
         let payment_event_cursors: Vec<_> = self.provider_event_cursors.clone().into_iter().collect();
         let sales: Vec<_> = self.sales.iter().cloned().collect();
+        let mut cancellations: Vec<_> = self.cancellations.values().cloned().collect();
+        cancellations.sort_unstable_by(|a, b| a.group.cmp(&b.group));
+        let (revocations, reports) =
+            (self.revocations.to_vec(), Vec::from_iter(self.reports.iter().cloned()));
         let code_sets = self.codes.sets.iter().map(|(&id, set)| (id, (**set).clone())).collect();
         let (header, footer) =
             (SnapshotSection::Header(self.header()), SnapshotSection::Footer(self.footer()));
@@ -137,6 +141,16 @@ impl StateSnapshot {
             )
             .chain(split_rows(code_sets, 16).map(SnapshotSection::CodeSets))
             .chain(record_sections(self.codes.codes, 96, &ranks, SnapshotSection::Codes, |_, code| *code))
+            .chain(split_rows(cancellations, 128).map(SnapshotSection::Cancellations))
+            .chain(record_sections(self.activity, 8, &ranks, SnapshotSection::Activity, |_, entry| {
+                entry.clone()
+            }))
+            .chain((!revocations.is_empty()).then_some(SnapshotSection::Revocations(revocations)))
+            .chain(
+                reports
+                    .into_iter()
+                    .map(|report| SnapshotSection::Report(Box::new(Arc::unwrap_or_clone(report)))),
+            )
             .chain(iter::once(footer))
             .map(|section| codec::encode_with_capacity(&section, CHUNK_CAPACITY_BYTES))
     }

@@ -16,12 +16,14 @@ use crate::codec::OmittedIfDefault;
 use crate::state::access_codes::{Code, CodeSetId};
 use crate::state::access_list::{AccessEntry, AccessList};
 use crate::state::buyer_erasures::Tombstone;
+use crate::state::cancellations::Cancellation;
 use crate::state::idempotency::ResultKind;
 use crate::state::optional_fields::ReservationEdits;
 use crate::state::order::ProviderPayment;
 use crate::state::outbox::{JournalState, OutboxPage};
 use crate::state::quotas::Quota;
 use crate::state::refund::ProviderRefund;
+use crate::state::reports::{Demand, Report};
 use crate::state::saga::Saga;
 use crate::state::sign_ins::SignIn;
 use crate::state::stock_lane::Lane;
@@ -29,6 +31,7 @@ use crate::types::access::AccessListId;
 use crate::types::access_code::CodeSetView;
 use crate::types::archive::ArchiveFile;
 use crate::types::command::CasRegister;
+use crate::types::operator::{Activity, Revocation};
 use crate::types::sale::SaleView;
 use crate::types::view::{OrderStatus, ReservationStatus};
 use crate::types::{
@@ -86,6 +89,11 @@ pub(super) enum SnapshotSection {
     NextCodeSet(CodeSetId),
     CodeSets(Vec<(CodeSetId, CodeSetView)>),
     Codes(Vec<Code>),
+    Cancellations(Vec<Cancellation>),
+    Activity(Vec<Activity>),
+    Revocations(Vec<Revocation>),
+    /// Follows the orders, so that loading them counts no tax.
+    Report(Box<Report>),
 }
 
 /// The shard's scalar fields.
@@ -106,6 +114,7 @@ pub(super) struct ProductRow {
     pub(super) revision: u64,
     pub(super) archived_at: OmittedIfDefault<Option<UnixMillis>>,
     pub(super) stock: Stock,
+    pub(super) demand: OmittedIfDefault<Demand>,
     pub(super) created_at: UnixMillis,
     pub(super) paused: bool,
     pub(super) frozen: bool,
@@ -256,6 +265,10 @@ impl SnapshotSection {
             SnapshotSection::NextCodeSet(_) => 2800,
             SnapshotSection::CodeSets(_) => 2900,
             SnapshotSection::Codes(_) => 3000,
+            SnapshotSection::Cancellations(_) => 3100,
+            SnapshotSection::Activity(_) => 3200,
+            SnapshotSection::Revocations(_) => 3300,
+            SnapshotSection::Report(_) => 3400,
             SnapshotSection::Footer(_) => u16::MAX,
         }
     }

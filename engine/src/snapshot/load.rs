@@ -149,6 +149,29 @@ impl SnapshotLoader {
                 rows.into_iter().try_for_each(|row| self.restore_code_set(row))
             }
             SnapshotSection::Codes(rows) => rows.into_iter().try_for_each(|row| self.restore_code(row)),
+            SnapshotSection::Cancellations(rows) => rows.into_iter().try_for_each(|row| {
+                let shard = &mut self.shard;
+                let product = shard.products.oldest_in_group(&row.group).ok_or(Error::DanglingReference)?;
+                let is_duplicate =
+                    shard.cancellations.put(shard.products.at(product).group_number, row, &mut shard.digest);
+                if is_duplicate { Err(Error::DuplicateId) } else { Ok(()) }
+            }),
+            SnapshotSection::Activity(rows) => {
+                let are_new =
+                    rows.into_iter().all(|row| self.shard.activity.add(row, &mut self.shard.digest));
+                if are_new { Ok(()) } else { Err(Error::DuplicateId) }
+            }
+            SnapshotSection::Revocations(rows) => {
+                self.shard.revocations.set(rows, &mut self.shard.digest);
+                Ok(())
+            }
+            SnapshotSection::Report(report) => {
+                if self.shard.reports.add(*report, &mut self.shard.digest) {
+                    Err(Error::DuplicateId)
+                } else {
+                    Ok(())
+                }
+            }
             SnapshotSection::Footer(footer) => {
                 self.footer = Some(footer);
                 Ok(())
@@ -187,6 +210,7 @@ impl SnapshotLoader {
         shard.products.flush_digests(&mut shard.digest);
         shard.access.flush_digests(&mut shard.digest);
         shard.update_access_schedules();
+        shard.index_cancellations(|_| true);
         let actual_hash = shard.state_hash();
         if actual_hash == footer.hash {
             Ok(shard)

@@ -129,6 +129,7 @@ pub(super) fn product_row(record: &Product) -> ProductRow {
         details: record.details.clone(),
         revision: record.revision,
         stock: record.stock,
+        demand: OmittedIfDefault(record.demand),
         created_at: record.created_at,
         paused: record.paused,
         frozen: record.frozen,

@@ -42,6 +42,7 @@ impl SnapshotLoader {
         let product = Product {
             revision: row.revision,
             stock: row.stock,
+            demand: *row.demand,
             paused: row.paused,
             frozen: row.frozen,
             archived: row.archived,

@@ -8,6 +8,7 @@ use crate::state::access_codes::CodesSnapshot;
 use crate::state::access_store::AccessSnapshot;
 use crate::state::archive::{ArchiveManifest, ArchivedPurchaseUnits};
 use crate::state::buyer_erasures::Tombstones;
+use crate::state::cancellations::CancellationRecords;
 use crate::state::idempotency::{IdempotencyRecord, ResultObjectKind, digest_of_result};
 use crate::state::order::Order;
 use crate::state::outbox::{Outbox, digest_of_consumer};
@@ -16,13 +17,16 @@ use crate::state::payment_provider_events::digest_of_cursor;
 use crate::state::product::{Product, digest_of_catalog_data};
 use crate::state::quotas::Quota;
 use crate::state::refund::Refund;
+use crate::state::reports::Report;
 use crate::state::reservation::Reservation;
+use crate::state::revocations::Revocations;
 use crate::state::saga::Saga;
 use crate::state::sale_settings::{self, Sales};
 use crate::state::sign_ins::{self, SignIn};
 use crate::state::state_hash::{self, DigestSum};
-use crate::state::{NO_SLOT, StorageSlot, hashing};
+use crate::state::{NO_SLOT, StorageSlot, activity, hashing};
 use crate::types::command::CasRegister;
+use crate::types::operator::Activity;
 use crate::types::view::{OrderView, ReservationStatus, ReservationView};
 use crate::types::{AccountName, BuyerId, CommandSuccess, Recovery, ReservationId, ShardId, UnixMillis};
 
@@ -60,6 +64,10 @@ pub struct StateSnapshot {
     pub(super) codes: CodesSnapshot,
     pub(super) sign_ins: SlabSnapshot<SignIn>,
     pub(super) sign_ins_revoked_until: UnixMillis,
+    pub(super) cancellations: CancellationRecords,
+    pub(super) activity: SlabSnapshot<Activity>,
+    pub(super) revocations: Revocations,
+    pub(super) reports: SlabSnapshot<Arc<Report>>,
 }
 
 impl Shard {
@@ -94,6 +102,10 @@ impl Shard {
             codes: self.codes.snapshot(),
             sign_ins: self.sign_ins.snapshot(),
             sign_ins_revoked_until: self.sign_ins.revoked_until(),
+            cancellations: Arc::clone(&self.cancellations.records),
+            activity: self.activity.snapshot(),
+            revocations: self.revocations.clone(),
+            reports: self.reports.snapshot(),
         }
     }
 }
@@ -116,6 +128,8 @@ impl StateSnapshot {
             access: AccessSnapshot::default(),
             codes: CodesSnapshot::default(),
             sign_ins: SlabSnapshot::default(),
+            activity: SlabSnapshot::default(),
+            reports: SlabSnapshot::default(),
             ..self
         }
     }
@@ -153,6 +167,10 @@ impl StateSnapshot {
         digest.add(self.codes.digest());
         self.sign_ins.iter().for_each(|sign_in| digest.add(sign_in.digest()));
         digest.add(sign_ins::revocation_digest(self.sign_ins_revoked_until));
+        self.cancellations.values().for_each(|cancellation| digest.add(cancellation.digest()));
+        self.activity.iter().for_each(|entry| digest.add(activity::digest(entry)));
+        digest.add(self.revocations.digest());
+        self.reports.iter().for_each(|report| digest.add(report.digest()));
         for units in self.archived_units.iter() {
             digest.add(units.digest(self.product_id_hash(units.product), self.buyer_id_hash(units.buyer)));
         }

@@ -12,6 +12,7 @@ use super::{NO_SLOT, StorageSlot};
 use crate::types::archive::ArchiveTotals;
 use crate::types::cart::LineTotals;
 use crate::types::limits::{ARCHIVED_REFUNDS_MAX, RECORD_RETENTION};
+use crate::types::operator::Activity;
 use crate::types::view::{CaptureStatus, OrderStatus, OrderView, RefundStatus, RefundView};
 use crate::types::{
     BuyerId, IntentId, MAX_STATE_MACHINE_VERSION, MerchantReference, Metadata, Money, OrderId,
@@ -117,6 +118,11 @@ impl ArchivedOrder {
             &self.buyer,
             MAX_STATE_MACHINE_VERSION,
         )
+    }
+
+    /// Returns the operators' changes, newest first.
+    pub fn activity(&self) -> Vec<Activity> {
+        self.edits.history.as_ref().map(|history| history.activity.clone()).unwrap_or_default()
     }
 
     /// Returns the order's refunds, newest first.

@@ -85,9 +85,10 @@ impl ErasedBuyers {
     pub fn redact_event(&self, event: &mut Event) {
         let (buyer, metadata) = match &mut event.payload {
             EventPayload::Reservation(view) => (&mut view.buyer, &mut view.metadata.0),
-            EventPayload::Order(view) | EventPayload::Withdrawal(view) => {
-                (&mut view.buyer, &mut view.metadata.0)
-            }
+            EventPayload::Order(view)
+            | EventPayload::Withdrawal(view)
+            | EventPayload::OrderCorrection(view)
+            | EventPayload::SaleCancellation(view) => (&mut view.buyer, &mut view.metadata.0),
             EventPayload::Dispute(view) => (&mut view.order.buyer, &mut view.order.metadata.0),
             EventPayload::Return(view) => (&mut view.order.buyer, &mut view.order.metadata.0),
             EventPayload::Access(list_event) => (&mut list_event.buyer, &mut Metadata::default()),
@@ -124,9 +125,7 @@ pub(crate) fn redacted_result(result: &CommandSuccess, buyer: &BuyerId) -> Optio
     let mut redacted = match result {
         CommandSuccess::Reservation(view) if view.buyer == *buyer => result.clone(),
         CommandSuccess::Returned(view) if view.order.buyer == *buyer => result.clone(),
-        CommandSuccess::SyncRequested(view) | CommandSuccess::WithdrawalRequested(view)
-            if view.buyer == *buyer =>
-        {
+        CommandSuccess::SyncRequested(view) | CommandSuccess::Order(view) if view.buyer == *buyer => {
             result.clone()
         }
         _ => return None,
@@ -134,7 +133,7 @@ pub(crate) fn redacted_result(result: &CommandSuccess, buyer: &BuyerId) -> Optio
     let (buyer, metadata) = match &mut redacted {
         CommandSuccess::Reservation(view) => (&mut view.buyer, &mut view.metadata.0),
         CommandSuccess::Returned(view) => (&mut view.order.buyer, &mut view.order.metadata.0),
-        CommandSuccess::SyncRequested(view) | CommandSuccess::WithdrawalRequested(view) => {
+        CommandSuccess::SyncRequested(view) | CommandSuccess::Order(view) => {
             (&mut view.buyer, &mut view.metadata.0)
         }
         _ => return None,

@@ -6,6 +6,8 @@ use super::access_codes::CodeUse;
 use super::state_hash::DigestMixer;
 use crate::codec::OmittedIfDefault;
 use crate::types::cart::Line;
+use crate::types::limits::ACTIVITIES_PER_ORDER;
+use crate::types::operator::Activity;
 use crate::types::sale::{CardHash, Tax};
 use crate::types::{ExtraChargeLine, MerchantReference, Metadata, UnixMillis};
 
@@ -30,13 +32,14 @@ struct FullAnnotations {
 const _: () = assert!(size_of::<StoredAnnotations>() == size_of::<MerchantReference>());
 
 /// The data that edits, carts and settings add to a reservation. When the reservation becomes an order, the order keeps only
-/// `sale`, `charges` and `more_lines`.
+/// `sale`, `charges` and `more_lines`. Only an order has `history`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct ReservationEdits {
     pub(crate) sale: OmittedIfDefault<SaleRecord>,
     pub(crate) charges: Option<Vec<ExtraChargeLine>>,
     pub(crate) more_lines: OmittedIfDefault<Vec<Line>>,
     pub(crate) original: Option<OriginalHold>,
+    pub(crate) history: OmittedIfDefault<Option<Box<OrderHistory>>>,
     pub(crate) buyer_edit_count: u8,
 }
 
@@ -48,6 +51,24 @@ pub(crate) struct SaleRecord {
     pub(crate) card: Option<CardHash>,
     pub(crate) withdrawal_requested_at: Option<UnixMillis>,
     pub(crate) code: Option<CodeUse>,
+}
+
+/// What operators have done to an order.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct OrderHistory {
+    /// Newest first.
+    pub(crate) activity: Vec<Activity>,
+    /// Whether the cancellation of the order's sale was announced.
+    pub(crate) is_cancellation_announced: bool,
+    /// The round of that cancellation that last started a refund.
+    pub(crate) refund_round: u32,
+}
+
+impl OrderHistory {
+    pub(crate) fn record(&mut self, activity: Activity) {
+        self.activity.insert(0, activity);
+        self.activity.truncate(ACTIVITIES_PER_ORDER);
+    }
 }
 
 /// The values of a reservation before its first edit. If a client retries a request that it sent before the
@@ -98,6 +119,14 @@ impl Annotations {
         let mut edits = self.edits().cloned().unwrap_or_default();
         change(&mut edits);
         *self = Annotations::new(self.reference().cloned(), self.metadata(), edits);
+    }
+
+    pub(crate) fn history(&self) -> Option<&OrderHistory> {
+        self.edits()?.history.as_deref()
+    }
+
+    pub(crate) fn change_history(&mut self, change: impl FnOnce(&mut OrderHistory)) {
+        self.change_edits(|edits| change(edits.history.0.get_or_insert_default()));
     }
 
     /// Returns the annotations without the buyer's card, their code, and their current and original metadata.

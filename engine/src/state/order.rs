@@ -17,10 +17,11 @@ use super::state_hash::{DigestKind, DigestMixer};
 use super::{NO_SLOT, StorageSlot, hashing};
 use crate::codec::OmittedIfDefault;
 use crate::types::cart::{self, Line, LineTotals};
+use crate::types::report::TaxTotal;
 use crate::types::sale::CardHash;
 use crate::types::view::{CaptureStatus, Dispute, OrderStatus, OrderView};
 use crate::types::{
-    AccountName, BuyerId, Currency, INITIAL_STATE_MACHINE_VERSION, IntentId, Money, OrderId,
+    AccountName, BuyerId, Currency, ExtraChargeKind, INITIAL_STATE_MACHINE_VERSION, IntentId, Money, OrderId,
     PaymentReference, ProductId, ReservationId, Sku, UnixMillis,
 };
 
@@ -126,6 +127,25 @@ impl Order {
             let sold_units = line.sold_units().into();
             (line.product, LineTotals { sold_units, ordered_amount, refunded_amount })
         })
+    }
+
+    /// Returns the tax within the total, and the part of it that refunds have returned.
+    pub(crate) fn tax_total(&self) -> TaxTotal {
+        let charges = self.annotations.charges().unwrap_or_default();
+        let added = charges.iter().filter(|charge| charge.kind == ExtraChargeKind::Tax);
+        let included = self.annotations.sale().tax.map_or(0, |tax| tax.included_amount);
+        let tax = added.fold(included, |sum, charge| sum.saturating_add(charge.amount.unsigned_abs()));
+        let share = |part: u64| match self.status {
+            _ if tax == 0 => 0,
+            OrderStatus::Cancelled => 0,
+            _ => u64::try_from(u128::from(tax) * u128::from(part) / u128::from(self.amount.max(1)))
+                .unwrap_or(tax),
+        };
+        TaxTotal {
+            currency: self.currency,
+            amount: share(self.paid_amount()),
+            refunded_amount: share(self.refunded_amount),
+        }
     }
 
     fn has_sold_units(&self) -> bool {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::hash_index::HashIndex;
 use super::paged_slab::{PagedSlab, SlabSnapshot};
+use super::reports::Demand;
 use super::state_hash::{DigestKind, DigestMixer, DigestSum};
 use super::stock::{self, StockCounter};
 use super::stock_lane::Lane;
@@ -43,6 +44,7 @@ pub(crate) struct Product {
     pub(crate) lane: Option<Box<Lane>>,
     /// Set if the product is in a quota. Derived from [`Quotas`](super::quotas::Quotas).
     pub(crate) quota_room: Option<QuotaRoom>,
+    pub(crate) demand: Demand,
     pub(crate) tracking: ChangeTracking,
 }
 
@@ -72,6 +74,7 @@ impl Product {
             terms,
             lane: None,
             quota_room: None,
+            demand: Demand::default(),
             revision: 1,
             created_at: now,
             paused: false,
@@ -183,6 +186,9 @@ impl Product {
         ];
         let mixer = numbers.into_iter().fold(DigestMixer::new(DigestKind::Product), DigestMixer::mix_u64);
         let mixer = self.archived_at.map_or(mixer, |time| mixer.mix_u64(time.0));
+        let Demand { refused, sold_out } = self.demand;
+        let mixer = if refused > 0 { mixer.mix_u64(refused) } else { mixer };
+        let mixer = sold_out.map_or(mixer, |(time, sold)| mixer.mix_u64(time.0).mix_u64(sold));
         self.lane.as_ref().map_or(mixer, |lane| lane.mix_into(mixer)).finish()
     }
 }

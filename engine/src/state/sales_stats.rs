@@ -107,6 +107,15 @@ impl StatsByProduct {
         }
     }
 
+    pub(crate) fn sum(&self, products: &[StorageSlot]) -> SalesStats {
+        let mut sum = SalesStats::default();
+        products
+            .iter()
+            .filter_map(|&slot| self.stats_by_slot.get(slot))
+            .for_each(|entry| sum.add(&entry.stats));
+        sum
+    }
+
     /// Returns the statistics that changed since the last call.
     pub(crate) fn take_changed(&mut self) -> Vec<(StorageSlot, SalesStats)> {
         let changed = std::mem::take(&mut self.changed_products);

@@ -49,6 +49,10 @@ pub(crate) enum DigestKind {
     CodeSetCount,
     CodeSet,
     Code,
+    Activity,
+    Revocation,
+    Cancellation,
+    Report,
 }
 
 /// Returns the digest of the shard's compare-and-set value (opaque bytes that the server stores in the

@@ -10,9 +10,10 @@ use super::id::{AdjustmentId, OrderId, RefundId, ReservationId, ReturnId};
 use super::lane::{LaneTransfer, LaneUsage, SyncLane};
 use super::metadata::Metadata;
 use super::money::Money;
+use super::operator::{Activity, CredentialHash, RecordedCommand};
 use super::product::{ProductDetails, SaleTerms};
 use super::quota::SetQuota;
-use super::reservation_edit::EditReservation;
+use super::reservation_edit::{EditReservation, MetadataPatch};
 use super::saga::{PaymentParams, PaymentTaskReport};
 use super::sale::SetSale;
 use super::sign_in::SignInCommand;
@@ -106,6 +107,21 @@ pub enum Command {
     SignIn(Box<SignInCommand>),
     SetQuota(Box<SetQuota>),
     Code(Box<CodeCommand>),
+    /// Corrects an order's metadata.
+    EditOrder(OrderId, MetadataPatch),
+    CancelFreeOrder(Box<CancelFreeOrder>),
+    /// Takes a group off sale for good, ends its holds and lists, and refunds its orders. Repeating it tries
+    /// failed refunds again.
+    CancelSale(GroupId),
+    /// Like `EraseBuyer`, even if the buyer's orders count against a limit.
+    ForceEraseBuyer(BuyerId),
+    Recorded(Box<RecordedCommand>),
+    /// Records a change that was not a command.
+    RecordActivity(Box<Activity>),
+    /// Revokes a token or, with its expiry time, a session.
+    Revoke(CredentialHash, Option<UnixMillis>),
+    /// Adds attempts that a node has seen refused as sold out to the reports. Unknown products are skipped.
+    CountRefusals(Vec<(ProductId, u64)>),
 }
 
 /// A request to reserve units, either on its own or as the first half of a [`Purchase`].
@@ -353,6 +369,15 @@ pub struct Refund {
     /// Whether the order's units go back on sale. Allowed only if this refund covers the whole remaining
     /// amount.
     pub restock: bool,
+}
+
+/// Refunds a free order and puts its units back on sale, if its group allows that.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct CancelFreeOrder {
+    pub order: OrderId,
+    /// If set, the order must belong to this buyer.
+    pub buyer: Option<BuyerId>,
+    pub refund: RefundId,
 }
 
 /// Starts a payment through the payment provider.

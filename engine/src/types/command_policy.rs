@@ -81,7 +81,11 @@ impl Command {
             Command::ReportTask(report) => report.result.required_state_machine_version(),
             Command::PutProduct(put) => state_machine_version_for_terms(&put.terms),
             Command::SaveProduct(save) if save.details.needs_rules_3() => 3,
-            Command::SyncLane(sync) if sync.shared_state.details.needs_rules_3() => 3,
+            Command::SyncLane(sync)
+                if sync.shared_state.details.needs_rules_3() || *sync.shared_state.cancellation_round > 0 =>
+            {
+                3
+            }
             Command::ReturnUnits(unit_return) if unit_return.product.is_some() => 3,
             Command::SaveProduct(_)
             | Command::SyncLane(_)
@@ -110,6 +114,14 @@ impl Command {
             | Command::RequestWithdrawal(..)
             | Command::SetQuota(_)
             | Command::Code(_)
+            | Command::EditOrder(..)
+            | Command::CancelFreeOrder(_)
+            | Command::CancelSale(_)
+            | Command::ForceEraseBuyer(_)
+            | Command::Recorded(_)
+            | Command::RecordActivity(_)
+            | Command::Revoke(..)
+            | Command::CountRefusals(_)
             | Command::SignIn(_) => 3,
             Command::AcknowledgeEvents(acknowledge) => {
                 if *acknowledge.replay_count == 0 {
@@ -181,6 +193,15 @@ impl Command {
                 is_idempotent: true,
                 ..default_policy
             },
+            Command::CancelFreeOrder(cancel) => CommandPolicy {
+                required_object: Some(RequiredObject::Order(cancel.order)),
+                is_idempotent: true,
+                ..default_policy
+            },
+            Command::EditOrder(order, _) => {
+                CommandPolicy { required_object: Some(RequiredObject::Order(*order)), ..default_policy }
+            }
+            Command::Recorded(recorded) => recorded.command.policy(),
             Command::Refund(refund) => {
                 CommandPolicy { required_object: Some(RequiredObject::Order(refund.order)), ..default_policy }
             }
@@ -202,6 +223,10 @@ impl Command {
             | Command::SetCasRegister(_)
             | Command::ResumeShard
             | Command::SetSale(_)
+            | Command::CancelSale(_)
+            | Command::ForceEraseBuyer(_)
+            | Command::RecordActivity(_)
+            | Command::Revoke(..)
             | Command::EraseBuyer(_) => CommandPolicy { is_idempotent: true, ..default_policy },
             Command::InitShard(_)
             | Command::UpgradeStateMachine(_)
@@ -219,6 +244,7 @@ impl Command {
             | Command::ChangeStock(_)
             | Command::SetQuota(_)
             | Command::Code(_)
+            | Command::CountRefusals(_)
             | Command::ReplayEvents(_) => default_policy,
         }
     }
@@ -228,6 +254,15 @@ impl Command {
     #[inline]
     pub fn accepts_idempotency_key(&self, state_machine_version: u16) -> bool {
         state_machine_version >= 3 || !matches!(self, Command::Access(command) if command.buyer().is_some())
+    }
+
+    /// Returns the order that this command changes.
+    pub fn order(&self) -> Option<OrderId> {
+        if let Some(RequiredObject::Order(order)) = self.policy().required_object {
+            Some(order)
+        } else {
+            None
+        }
     }
 
     /// Returns the reservation request in this command, if any.
@@ -242,7 +277,7 @@ impl Command {
     pub(super) fn normalized_for_fingerprint(&self) -> Command {
         // This name is hashed into stored fingerprints, so it must never change.
         let placeholder_account = || AccountName::new("main").expect("valid account name");
-        let mut command = self.clone();
+        let mut command = self.unrecorded().clone();
         match &mut command {
             Command::Reserve(reserve) => {
                 reserve.reservation = ReservationId::default();
@@ -252,6 +287,7 @@ impl Command {
             Command::AdjustStock(adjust) => adjust.id = AdjustmentId::default(),
             Command::ChangeStock(change) => change.id = AdjustmentId::default(),
             Command::Refund(refund) => refund.id = RefundId::default(),
+            Command::CancelFreeOrder(cancel) => cancel.refund = RefundId::default(),
             Command::ReturnUnits(return_units) => return_units.id = ReturnId::default(),
             Command::EditReservation(edit) => edit.provider_limits = None,
             Command::Access(command) => {
@@ -305,6 +341,13 @@ impl Command {
             | Command::SignIn(_)
             | Command::SetQuota(_)
             | Command::Code(_)
+            | Command::EditOrder(..)
+            | Command::CancelSale(_)
+            | Command::ForceEraseBuyer(_)
+            | Command::Recorded(_)
+            | Command::RecordActivity(_)
+            | Command::Revoke(..)
+            | Command::CountRefusals(_)
             | Command::EraseBuyer(_) => {}
         }
         command

@@ -124,6 +124,10 @@ id!(
     SignInId
 );
 id!(
+    /// The id of an entry in the activity log.
+    ActivityId
+);
+id!(
     /// An event's id.
     EventId
 );

@@ -18,6 +18,7 @@ use bincode::{Decode, Encode};
 use super::product::{ProductDetails, SaleTerms, Stock};
 use super::text::ProductId;
 use super::time::UnixMillis;
+use crate::codec::OmittedIfDefault;
 
 /// The part of a product that the other lanes copy from lane 0.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -31,6 +32,8 @@ pub struct SharedProductState {
     pub revision: u64,
     pub paused: bool,
     pub archived: bool,
+    /// How often the cancellation of the group's sale was requested.
+    pub cancellation_round: OmittedIfDefault<u32>,
     pub created_at: UnixMillis,
 }
 

@@ -148,3 +148,18 @@ pub const CODE_SETS_PER_GROUP: usize = 400;
 pub const LISTED_PRODUCTS_PER_GROUP: usize = 1_000;
 pub const CODES_PER_COMMAND: usize = 1_000;
 pub const CODES_PER_SHARD: usize = 5_000_000;
+/// Entries that a shard's activity log keeps. A further one replaces the oldest.
+pub const ACTIVITIES_PER_SHARD: usize = 100_000;
+/// Entries that an order keeps, so that it fits in the command that restores it from the archive.
+pub const ACTIVITIES_PER_ORDER: usize = 50;
+/// Maximum revoked tokens, and separately sessions that were signed out and have not expired.
+pub const REVOCATIONS_MAX: usize = 2_000;
+/// Maximum refunds of one cancelled sale that a shard has waiting for their first call to the provider. An
+/// operator's refund or a capture queues behind no more than these.
+pub const CANCELLATION_REFUNDS_MAX: usize = 100;
+/// Maximum holds and orders of cancelled sales that one batch handles.
+pub const CANCELLATION_STEPS_PER_BATCH: usize = 250;
+/// Maximum points in the timeline of a group's report.
+pub const TIMELINE_POINTS_MAX: usize = 200;
+/// Maximum products in one reply with a report.
+pub const REPORT_PRODUCTS_PER_PAGE: usize = 250;

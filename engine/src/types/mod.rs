@@ -4,6 +4,7 @@ pub mod access;
 pub mod access_code;
 pub mod archive;
 pub mod batch;
+pub mod cancellation;
 pub mod cart;
 pub mod command;
 pub mod command_policy;
@@ -16,12 +17,14 @@ pub mod lane;
 pub mod limits;
 pub mod metadata;
 pub mod money;
+pub mod operator;
 pub mod outcome;
 pub mod product;
 pub mod query;
 pub mod quota;
 pub mod recovery;
 pub mod refusal;
+pub mod report;
 pub mod reservation_edit;
 pub mod saga;
 pub mod sale;
@@ -35,7 +38,9 @@ pub use batch::{Batch, INITIAL_STATE_MACHINE_VERSION, MAX_STATE_MACHINE_VERSION,
 pub use command::Command;
 pub use event::{Event, EventPayload};
 pub use event_block::EventBlock;
-pub use id::{AdjustmentId, EventId, OrderId, RefundId, ReservationId, ReturnId, ShardId, SignInId};
+pub use id::{
+    ActivityId, AdjustmentId, EventId, OrderId, RefundId, ReservationId, ReturnId, ShardId, SignInId,
+};
 pub use idempotency::{IdempotencyFingerprint, ScopedIdempotencyKey};
 pub use metadata::{InvalidMetadata, Metadata};
 pub use money::{AmountLimits, Currency, Money};
@@ -47,8 +52,8 @@ pub use refusal::{ConflictingStatus, GroupFeature, InvalidField, LineRefusal, Re
 pub use reservation_edit::{EditReservation, ExtraChargeKind, ExtraChargeLine, MetadataPatch};
 pub use stats::{Revenue, SalesStats};
 pub use text::{
-    AccountName, AdjustmentReason, BuyerId, CodeSetName, ConsumerName, Country, CustomerId, DisputeCode,
-    DisputeId, EmailAddress, GroupId, ImageUrl, IntentId, Language, LongText, MerchantReference,
+    AccountName, ActivityText, AdjustmentReason, BuyerId, CodeSetName, ConsumerName, Country, CustomerId,
+    DisputeCode, DisputeId, EmailAddress, GroupId, ImageUrl, IntentId, Language, LongText, MerchantReference,
     MessageToBuyers, NextAction, PaymentMethod, PaymentReference, ProductId, ProductName, ProviderErrorCode,
     ProviderEventId, ProviderRefundId, QuotaName, ReturnUrl, SignInSecret, Sku,
 };

@@ -78,8 +78,8 @@ pub enum CommandSuccess {
     /// A buyer joined a queue, waitlist or draw, by this command or an earlier one.
     Entry(Box<EntryView>),
     Sale(Box<SaleView>),
-    /// The buyer asked to withdraw from this order, by this command or an earlier one.
-    WithdrawalRequested(Box<OrderView>),
+    /// An order after a request to withdraw, a correction or a cancellation.
+    Order(Box<OrderView>),
     SignIn(Box<SignInOutcome>),
     /// A quota after it was set, or before it was deleted.
     Quota(Box<QuotaView>),

@@ -4,11 +4,14 @@ use bincode::{Decode, Encode};
 
 use super::access::{AccessListName, AccessView, EntryView};
 use super::access_code::{CodeChange, CodeHash, CodeSetView, CodeView};
+use super::cancellation::{AttentionReason, CancellationView};
 use super::command::CasRegister;
 use super::id::{OrderId, RefundId, ReservationId};
 use super::lane::{LaneView, SharedProductState};
+use super::operator::{Activity, ActivityQuery, Revocation};
 use super::quota::QuotaView;
 use super::recovery::Recovery;
+use super::report::ReportView;
 use super::sale::SaleView;
 use super::sign_in::SignInOutcome;
 use super::text::{BuyerId, GroupId, ProductId, state_machine_version_for_id};
@@ -68,6 +71,19 @@ pub enum Query {
     /// A group's sets of access codes, by name.
     CodeSets(GroupId),
     Code(GroupId, CodeHash),
+    Cancellation(GroupId),
+    /// A page of the orders of a cancelled sale that need an operator, in id order.
+    OrdersNeedingAttention {
+        group: GroupId,
+        after: Option<OrderId>,
+        limit: u8,
+    },
+    Activity(Box<ActivityQuery>),
+    /// The operators' changes to an order, newest first.
+    OrderActivity(OrderId),
+    Revocations,
+    /// A group's report, with a page of the products after the given one.
+    Report(GroupId, Option<ProductId>),
 }
 
 impl Query {
@@ -95,6 +111,12 @@ impl Query {
             | Query::Quotas(_)
             | Query::CodeSets(_)
             | Query::Code(..)
+            | Query::Cancellation(_)
+            | Query::OrdersNeedingAttention { .. }
+            | Query::Activity(_)
+            | Query::OrderActivity(_)
+            | Query::Revocations
+            | Query::Report(..)
             | Query::SignInRevocation => 3,
         }
     }
@@ -131,4 +153,9 @@ pub enum ShardResponse {
     CodeSets(Vec<CodeSetView>),
     Code(Box<CodeView>),
     CodeChange(Box<CodeChange>),
+    Cancellation(Box<CancellationView>),
+    OrdersNeedingAttention(Vec<(AttentionReason, OrderView)>),
+    Activity(Vec<Activity>),
+    Revocations(Vec<Revocation>),
+    Report(Box<ReportView>),
 }

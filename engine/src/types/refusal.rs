@@ -190,6 +190,13 @@ pub enum ConflictingStatus {
     LinesFixed,
     /// The code at this position of the command is in another set.
     CodeInOtherSet(u16),
+    /// A product would be added to a group whose sale was cancelled.
+    SaleCancelled,
+    /// The order is not free, or its group does not let buyers cancel.
+    OrderNotCancellable,
+    /// Metadata would be added to the order of an erased buyer, where no erasure could find it.
+    BuyerErased,
+    TooManyRevocations,
 }
 
 /// The invalid field in a [`Refusal::Invalid`].

@@ -34,6 +34,7 @@ pub struct SaleSettings {
     pub rates: Option<Rates>,
     pub max_orders_per_card: Option<u32>,
     pub allows_carts: bool,
+    pub buyers_cancel_free_orders: bool,
 }
 
 /// Shipping and tax. In both maps, [`Country::ANY`] stands for the countries without an entry.
@@ -108,7 +109,7 @@ impl SaleView {
 impl SaleSettings {
     /// Returns whether a setting needs all units of the group on one shard.
     pub(crate) fn excludes_lanes(&self) -> bool {
-        self.rates.is_some() || self.max_orders_per_card.is_some()
+        self.rates.is_some() || self.max_orders_per_card.is_some() || self.buyers_cancel_free_orders
     }
 
     pub(crate) fn is_valid(&self) -> bool {

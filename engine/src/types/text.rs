@@ -207,6 +207,14 @@ validated_string!(
 );
 
 validated_string!(
+    /// A field of an entry in the activity log.
+    ActivityText,
+    1..=100,
+    |c| !c.is_control(),
+    "1 to 100 characters of text without control characters"
+);
+
+validated_string!(
     /// A product's display name.
     ProductName,
     1..=200,

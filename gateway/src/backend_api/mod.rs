@@ -43,7 +43,8 @@ pub use reservation_and_order_lists::{
     ListFilter, ListPage, ListQueryUnavailable, ReservationAndOrderLister,
 };
 pub use shard_client::{
-    BatchSubmission, CommandSubmission, EventPage, EventPosition, ReadEventsError, ShardClient, StateChanges,
+    BatchSubmission, CommandSubmission, EventPage, EventPosition, OPERATOR_SHARD, ReadEventsError,
+    ShardClient, StateChanges,
 };
 pub use stats::{
     AttemptCounts, ClusterAttemptCounts, DrawTotals, LiveStats, ProductGroupTotals, QueueTotals, SaleTotals,

@@ -7,12 +7,16 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
+use engine::operator::Revocation;
 use engine::view::ProductView;
 use engine::{
     BuyerId, Command, CommandResult, Event, ProductFilter, ProductId, Query, Refusal, ReservationId,
     ScopedIdempotencyKey, ShardId, ShardResponse, SubmitError,
 };
 use futures_util::future::BoxFuture;
+
+/// The shard that keeps revocations, and the activity that belongs to no other.
+pub const OPERATOR_SHARD: ShardId = ShardId(0);
 
 /// A command addressed to a shard.
 #[derive(Clone, Debug)]
@@ -69,8 +73,12 @@ pub trait ShardClient: Send + Sync + 'static {
     async fn erase_buyer(
         &self,
         buyer: &BuyerId,
+        gives_up_limit: bool,
         deadline: Instant,
     ) -> Result<Result<(), Refusal>, SubmitError>;
+
+    /// Reads the revoked tokens and sessions linearizably. Returns `None` if [`OPERATOR_SHARD`] cannot answer.
+    async fn revocations(&self, deadline: Instant) -> Option<Vec<Revocation>>;
 
     /// Runs a linearizable query, which sees every write acknowledged before it. It also finds archived
     /// orders.

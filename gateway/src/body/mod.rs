@@ -43,7 +43,7 @@ pub(crate) use product_patch::ProductPatch;
 pub(crate) use quota::QuotaBody;
 pub(crate) use replay_and_erasure::{ErasureBody, EventReplayBody};
 pub(crate) use reservation::{PurchaseBody, ReservationBody, ReservationFields};
-pub(crate) use reservation_patch::ReservationPatch;
+pub(crate) use reservation_patch::{OrderPatch, ReservationPatch};
 pub(crate) use sale_settings::{SaleContext, SalePatch};
 pub(crate) use sign_in::{EmailSignInBody, SignInBody, VerificationBody};
 pub(crate) use stock_adjustment::StockAdjustmentBody;

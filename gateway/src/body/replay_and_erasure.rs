@@ -49,14 +49,17 @@ impl EventReplayBody {
 pub(crate) struct ErasureBody {
     #[schema(schema_with = schemas::buyer_id)]
     buyer_id: String,
+    /// Also erases a buyer whose orders count against a limit, who can then buy again.
+    force: Option<bool>,
 }
 
 impl JsonBody for ErasureBody {
-    const FIELDS: &'static [FieldSpec] = &[("buyer_id", BuyerId::EXPECTED)];
+    const FIELDS: &'static [FieldSpec] = &[("buyer_id", BuyerId::EXPECTED), ("force", "true or false")];
 }
 
 impl ErasureBody {
-    pub(crate) fn validate(self) -> Result<BuyerId, Problem> {
-        Self::parse_field("buyer_id", &self.buyer_id)
+    /// Returns the buyer and `force`.
+    pub(crate) fn validate(self) -> Result<(BuyerId, bool), Problem> {
+        Ok((Self::parse_field("buyer_id", &self.buyer_id)?, self.force.unwrap_or(false)))
     }
 }

@@ -1,4 +1,4 @@
-//! The body of `PATCH /v1/reservations/{id}`.
+//! The bodies of `PATCH /v1/reservations/{id}` and `PATCH /v1/orders/{id}`.
 
 use engine::{EditReservation, ExtraChargeKind, ExtraChargeLine, MetadataPatch, limits};
 use serde::Deserialize;
@@ -85,6 +85,25 @@ impl ReservationPatch {
             ));
         }
         Ok(edit)
+    }
+}
+
+/// The metadata to correct. It is merged by key.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct OrderPatch {
+    #[schema(schema_with = schemas::metadata_input, required)]
+    #[serde(deserialize_with = "Option::deserialize")]
+    metadata: Option<MetadataInput>,
+}
+
+impl JsonBody for OrderPatch {
+    const FIELDS: &'static [FieldSpec] = &[METADATA_FIELD];
+}
+
+impl OrderPatch {
+    pub(crate) fn validate(self) -> Result<MetadataPatch, Problem> {
+        validate_metadata_patch(self.metadata)
     }
 }
 

@@ -61,6 +61,8 @@ pub(crate) struct SalePatch {
     max_orders_per_card: Option<Option<u32>>,
     #[serde(default, deserialize_with = "deserialize_some")]
     carts: Option<Option<bool>>,
+    #[serde(default, deserialize_with = "deserialize_some")]
+    buyers_cancel_free_orders: Option<Option<bool>>,
 }
 
 /// Where buyers can collect an order.
@@ -96,6 +98,7 @@ impl JsonBody for SalePatch {
             "carts",
             "true to allow several products in one order, once everything that ships orders reads `lines`; or false",
         ),
+        ("buyers_cancel_free_orders", "true to let buyers cancel their own free orders, or false"),
     ];
 }
 
@@ -119,6 +122,9 @@ impl SalePatch {
         Self::check_field("image_url", settings.image_url.as_ref().is_none_or(is_image_url))?;
         settings.is_listed = self.listed.map_or(settings.is_listed, Option::unwrap_or_default);
         settings.allows_carts = self.carts.map_or(settings.allows_carts, Option::unwrap_or_default);
+        settings.buyers_cancel_free_orders = self
+            .buyers_cancel_free_orders
+            .map_or(settings.buyers_cancel_free_orders, Option::unwrap_or_default);
         if let Some(tag) = &self.language {
             let tag = tag.as_deref().map(str::trim).filter(|tag| !tag.is_empty());
             settings.language = tag.map(|tag| find_language(tag, context.languages)).transpose()?;

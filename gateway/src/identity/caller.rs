@@ -119,10 +119,10 @@ impl Authenticator {
     pub(crate) fn authorize_read(&self, headers: &HeaderMap) -> Result<ReadPermission, Problem> {
         let Caller { role, buyer } = self.authenticate(headers)?;
         if buyer.as_ref().is_some_and(BuyerId::is_erased) {
-            // Erasing a buyer's data replaces their id with one shared placeholder. Viewers and admins may
+            // Erasing a buyer's data replaces their id with one shared placeholder. Operators may
             // filter by that placeholder. A service token may not, because it relays ids from the shop's
             // users, and a user with this id would see every erased buyer's records.
-            let is_operator = matches!(role, Some(Role::Viewer | Role::Admin));
+            let is_operator = matches!(role, Some(Role::Viewer | Role::Support | Role::Admin));
             return is_operator
                 .then_some(ReadPermission { buyer, audience: ResponseAudience::Observer })
                 .ok_or_else(erased_buyer_problem);
@@ -141,7 +141,7 @@ impl Authenticator {
         let Caller { role, buyer } = self.authenticate_rejecting_erased_buyer(headers)?;
         match (role, buyer) {
             (None, None) => Err(self.missing_credentials_problem()),
-            (Some(Role::Viewer), None) => Err(role_required_problem(Role::Service)),
+            (Some(Role::Viewer | Role::Support), None) => Err(role_required_problem(Role::Service)),
             (Some(role), Some(_)) if !self.can_act_as_buyer(role) => {
                 Err(role_required_problem(Role::Service))
             }
@@ -160,7 +160,7 @@ impl Authenticator {
         }
     }
 
-    /// Authorizes a caller whose role is at least `required_role`.
+    /// Authorizes a caller whose role includes `required_role`.
     pub(crate) fn authorize_role(
         &self,
         headers: &HeaderMap,
@@ -173,7 +173,7 @@ impl Authenticator {
             self.authenticate_rejecting_erased_buyer(headers)
         }?;
         match (role, &self.buyer_auth) {
-            (Some(role), _) if role >= required_role => Ok(ApiTokenCaller { role, buyer }),
+            (Some(role), _) if role.includes(required_role) => Ok(ApiTokenCaller { role, buyer }),
             (Some(_), _) => Err(role_required_problem(required_role)),
             (None, BuyerAuth::Jwt(_)) if buyer.is_some() => Err(role_required_problem(required_role)),
             (None, _) => Err(unauthenticated_problem("a token is required")),
@@ -222,7 +222,7 @@ impl Authenticator {
         let Some(value) = single_header_value(headers, &header::AUTHORIZATION, "Bearer and one token")?
         else {
             if let Some(session) = self.api_tokens.session_signer().verify(headers) {
-                return Ok(Caller { role: Some(session.role), buyer: claimed_buyer });
+                return Ok(Caller { role: Some(session.token.role), buyer: claimed_buyer });
             }
             // Only `BuyerAuth::Open` trusts a `Buyer-Id` without a token.
             let buyer = claimed_buyer.filter(|_| matches!(self.buyer_auth, BuyerAuth::Open));
@@ -236,7 +236,7 @@ impl Authenticator {
             (None, BuyerAuth::Jwt(jwt)) => {
                 authenticate_buyer_token(jwt, self.email_sign_in(), token, claimed_buyer)
             }
-            (None, _) => Err(unauthenticated_problem("unknown token")),
+            (None, _) => Err(unauthenticated_problem("unknown token, or it was revoked")),
         }
     }
 

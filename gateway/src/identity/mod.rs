@@ -15,4 +15,5 @@ pub(crate) use email_address::BuyerAddress;
 pub use email_address::{address_of_buyer, ascii_domain};
 pub(crate) use session::{Session, SetCookie, is_same_origin_script};
 pub use sign_in_token::{EmailSignInConfig, SignInTokens};
+pub(crate) use token::ApiToken;
 pub use token::{ApiTokens, Role, TokenError};

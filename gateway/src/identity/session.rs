@@ -1,15 +1,19 @@
 //! Browser sessions: a cookie that stands in for an API token, so that page scripts need not keep the token.
 //!
 //! The cookie is `EXPIRY.MAC`, where the MAC is keyed with the token and covers the cluster name and the
-//! expiry. Nodes store nothing, so every node that has the token accepts the cookie, even without a quorum.
-//! Removing the token from the configuration revokes its sessions.
+//! expiry. Signing in stores nothing, so every node that has the token accepts the cookie, even without a quorum.
+//! Signing out revokes the cookie, and revoking or removing the token ends all of its sessions.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use axum::http::{HeaderMap, HeaderName, header};
 use engine::UnixMillis;
+use engine::operator::{CredentialHash, Revocation};
 use ring::hmac;
 use subtle::ConstantTimeEq;
 
-use super::token::Role;
+use super::token::{ApiToken, credential_hash};
 use crate::time;
 
 /// A header that must be `1` on every request that uses a session. Only a same-origin script can send it,
@@ -23,12 +27,15 @@ const LIFETIME_SECS: u64 = 12 * 60 * 60;
 #[derive(Clone, Default)]
 pub(crate) struct SessionSigner {
     cluster_name: String,
-    token_keys: Vec<(Role, hmac::Key)>,
+    token_keys: Vec<(Arc<ApiToken>, hmac::Key)>,
+    /// With the time at which each would have expired.
+    revoked: Arc<Mutex<BTreeMap<CredentialHash, UnixMillis>>>,
 }
 
 #[derive(Clone, Copy)]
-pub(crate) struct Session {
-    pub(crate) role: Role,
+pub(crate) struct Session<'a> {
+    pub(crate) token: &'a ApiToken,
+    pub(crate) credential: CredentialHash,
     pub(crate) expires_at: UnixMillis,
 }
 
@@ -48,24 +55,40 @@ impl SetCookie {
 }
 
 impl SessionSigner {
-    pub(super) fn add_token(&mut self, role: Role, token: &str) {
-        self.token_keys.push((role, hmac_key_for_token(token)));
+    pub(super) fn add_token(&mut self, token: Arc<ApiToken>, secret: &str) {
+        self.token_keys.push((token, hmac_key_for_token(secret)));
+    }
+
+    pub(super) fn revoke(&self, revocations: &[Revocation]) {
+        let (mut revoked, now) = (self.revoked(), time::now());
+        revoked.extend(revocations.iter().filter_map(|it| Some((it.credential, it.expires_at?))));
+        revoked.retain(|_, expires_at| now < *expires_at);
+    }
+
+    fn revoked(&self) -> MutexGuard<'_, BTreeMap<CredentialHash, UnixMillis>> {
+        self.revoked.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn set_cluster_name(&mut self, name: &str) {
         name.clone_into(&mut self.cluster_name);
     }
 
-    /// Starts a session for `token`. The caller must have verified that the token has `role`. The returned
+    /// Starts a session for `token`. The caller must have verified `secret`. The returned
     /// cookies replace any session that the request has.
-    pub(super) fn start(&self, role: Role, token: &str, headers: &HeaderMap) -> (Session, Vec<SetCookie>) {
+    pub(super) fn start<'a>(
+        &self,
+        token: &'a ApiToken,
+        secret: &str,
+        headers: &HeaderMap,
+    ) -> (Session<'a>, Vec<SetCookie>) {
         let (key, expires_at) =
-            (hmac_key_for_token(token), UnixMillis(time::now().0 + LIFETIME_SECS * 1_000));
+            (hmac_key_for_token(secret), UnixMillis(time::now().0 + LIFETIME_SECS * 1_000));
         let (name, value) = (self.cookie_name(&key), self.cookie_value(&key, expires_at));
         let mut cookies = self.deletion_cookies(headers);
         cookies.retain(|cookie| cookie.name != name);
+        let credential = credential_hash(&value);
         cookies.push(SetCookie { name, value, max_age_secs: LIFETIME_SECS });
-        (Session { role, expires_at }, cookies)
+        (Session { token, credential, expires_at }, cookies)
     }
 
     /// Returns one deleting `SetCookie` for each session cookie of this cluster that the request carries.
@@ -75,21 +98,26 @@ impl SessionSigner {
         present.map(|name| SetCookie { name, value: String::new(), max_age_secs: 0 }).collect()
     }
 
-    /// Returns the request's session if its cookie is authentic and unexpired. Ignores the cookie if the
+    /// Returns the request's session if its cookie is authentic, unexpired and not revoked. Ignores the cookie if the
     /// request has an `Authorization` header or fails [`is_same_origin_script`].
-    pub(crate) fn verify(&self, headers: &HeaderMap) -> Option<Session> {
+    pub(crate) fn verify(&self, headers: &HeaderMap) -> Option<Session<'_>> {
         if !headers.contains_key(header::COOKIE)
             || headers.contains_key(header::AUTHORIZATION)
             || !is_same_origin_script(headers)
         {
             return None;
         }
-        self.token_keys.iter().find_map(|(role, key)| {
+        self.token_keys.iter().find_map(|(token, key)| {
             let value = find_cookie(headers, &self.cookie_name(key))?;
             let expires_at = UnixMillis(value.split_once('.')?.0.parse().ok()?);
             let is_authentic = self.cookie_value(key, expires_at).as_bytes().ct_eq(value.as_bytes());
-            (bool::from(is_authentic) && time::now() < expires_at)
-                .then_some(Session { role: *role, expires_at })
+            let credential = credential_hash(value);
+            let is_revoked = token.revoked_at().is_some() || self.revoked().contains_key(&credential);
+            (bool::from(is_authentic) && time::now() < expires_at && !is_revoked).then_some(Session {
+                token,
+                credential,
+                expires_at,
+            })
         })
     }
 

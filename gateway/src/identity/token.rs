@@ -1,9 +1,13 @@
 //! API tokens and their roles. Tokens are compared in constant time.
 
 use std::fmt;
+use std::sync::{Arc, OnceLock};
 
 use axum::http::HeaderMap;
 use axum::http::header::AUTHORIZATION;
+use engine::operator::{CredentialHash, Revocation};
+use engine::{ActivityText, UnixMillis};
+use sha2::{Digest, Sha256};
 use siphasher::sip128::SipHasher24;
 use subtle::ConstantTimeEq;
 
@@ -11,11 +15,13 @@ use super::session::{Session, SessionSigner, SetCookie};
 
 const TOKEN_BYTES_MAX: usize = 256;
 
-/// Permission level of an API token. Each role includes the permissions of the role before it.
+/// Permission level of an API token. Each role includes those before it, except that `Service` lacks `Support`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Role {
     /// Read access, including metrics.
     Viewer,
+    /// Corrects and refunds orders.
+    Support,
     /// Acts on behalf of buyers and confirms external payments.
     Service,
     /// Full access.
@@ -23,10 +29,17 @@ pub enum Role {
 }
 
 impl Role {
+    pub(crate) const ALL: [Role; 4] = [Role::Viewer, Role::Support, Role::Service, Role::Admin];
+
+    pub(crate) fn includes(self, other: Role) -> bool {
+        self >= other && (self, other) != (Role::Service, Role::Support)
+    }
+
     /// Returns the role's name in the configuration.
     pub fn as_str(self) -> &'static str {
         match self {
             Role::Viewer => "viewer",
+            Role::Support => "support",
             Role::Service => "service",
             Role::Admin => "admin",
         }
@@ -38,16 +51,37 @@ impl Role {
     pub(crate) fn idempotency_namespace(self) -> &'static str {
         match self {
             Role::Viewer => "role viewer",
+            Role::Support => "role support",
             Role::Service => "role service",
             Role::Admin => "role admin",
         }
     }
 }
 
-/// Configured API tokens and their roles. A role can have several tokens, to allow rotation.
+/// A configured token, without its secret.
+pub(crate) struct ApiToken {
+    pub(crate) role: Role,
+    pub(crate) name: ActivityText,
+    pub(crate) credential: CredentialHash,
+    revoked_at: OnceLock<UnixMillis>,
+}
+
+impl ApiToken {
+    pub(crate) fn revoked_at(&self) -> Option<UnixMillis> {
+        self.revoked_at.get().copied()
+    }
+}
+
+/// Returns the hash under which a token or a session's cookie is revoked. It is stored, so it must never change.
+pub(super) fn credential_hash(secret: &str) -> CredentialHash {
+    Sha256::new().chain_update("flashsale credential ").chain_update(secret).finalize().as_chunks().0[0]
+}
+
+/// Configured API tokens and their roles. A role can have several tokens, to allow rotation. Clones share their
+/// revocations.
 #[derive(Clone)]
 pub struct ApiTokens {
-    roles_and_token_hashes: Vec<(Role, [u8; 16])>,
+    tokens_and_hashes: Vec<(Arc<ApiToken>, [u8; 16])>,
     hash_key: [u8; 16],
     session_signer: SessionSigner,
 }
@@ -63,21 +97,40 @@ pub enum TokenError {
 }
 
 impl ApiTokens {
-    /// Adds a token.
+    /// Adds a token. Without a name, it is called by its role and the start of its hash.
     ///
     /// # Errors
     /// Returns [`TokenError`] if the token is malformed or a duplicate.
-    pub fn add(&mut self, role: Role, token: &str) -> Result<(), TokenError> {
-        let is_well_formed = !token.is_empty() && token.bytes().all(|byte| byte.is_ascii_graphic());
-        if !is_well_formed || token.len() > TOKEN_BYTES_MAX {
+    pub fn add(&mut self, role: Role, name: Option<ActivityText>, secret: &str) -> Result<(), TokenError> {
+        let is_well_formed = !secret.is_empty() && secret.bytes().all(|byte| byte.is_ascii_graphic());
+        if !is_well_formed || secret.len() > TOKEN_BYTES_MAX {
             return Err(TokenError::Malformed);
         }
-        if self.role_of(token.as_bytes()).is_some() {
+        if self.find(secret.as_bytes()).is_some() {
             return Err(TokenError::Duplicate);
         }
-        self.roles_and_token_hashes.push((role, self.hash(token.as_bytes())));
-        self.session_signer.add_token(role, token);
+        let credential = credential_hash(secret);
+        let default_name = || format!("{}-{}", role.as_str(), hex::encode(&credential[..3])).parse();
+        let name = name.unwrap_or_else(|| default_name().expect("a role and digits are valid text"));
+        let token = Arc::new(ApiToken { role, name, credential, revoked_at: OnceLock::new() });
+        self.session_signer.add_token(Arc::clone(&token), secret);
+        self.tokens_and_hashes.push((token, self.hash(secret.as_bytes())));
         Ok(())
+    }
+
+    /// Stops accepting these tokens and sessions. A list from a lagging replica cannot undo that.
+    pub fn revoke(&self, revocations: &[Revocation]) {
+        for Revocation { credential, revoked_at, .. } in
+            revocations.iter().filter(|it| it.expires_at.is_none())
+        {
+            let revoked = self.iter().filter(|token| token.credential == *credential);
+            revoked.for_each(|token| _ = token.revoked_at.set(*revoked_at));
+        }
+        self.session_signer.revoke(revocations);
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &ApiToken> {
+        self.tokens_and_hashes.iter().map(|(token, _)| &**token)
     }
 
     /// Limits session cookies to the cluster `cluster_name`, in case another cluster has the same tokens.
@@ -90,37 +143,45 @@ impl ApiTokens {
         &self.session_signer
     }
 
-    /// Starts a cookie-based login session, if `token` is known.
+    /// Starts a cookie-based login session, if `secret` is a valid token.
     pub(crate) fn start_session(
         &self,
-        token: &str,
+        secret: &str,
         headers: &HeaderMap,
-    ) -> Option<(Session, Vec<SetCookie>)> {
-        Some(self.session_signer.start(self.role_of(token.as_bytes())?, token, headers))
+    ) -> Option<(Session<'_>, Vec<SetCookie>)> {
+        Some(self.session_signer.start(self.find(secret.as_bytes())?, secret, headers))
     }
 
-    /// Returns the role of the request's bearer token or session, if it has a valid one.
-    pub(crate) fn role_from_headers(&self, headers: &HeaderMap) -> Option<Role> {
+    /// Returns the request's bearer token or that of its session, if it has a valid one.
+    pub(crate) fn token_from_headers(&self, headers: &HeaderMap) -> Option<&ApiToken> {
         match headers.get(AUTHORIZATION) {
-            Some(value) => self.role_of(bearer_token(value.as_bytes())?),
-            None => self.session_signer.verify(headers).map(|session| session.role),
+            Some(value) => self.find(bearer_token(value.as_bytes())?),
+            None => self.session_signer.verify(headers).map(|session| session.token),
         }
     }
 
-    /// Returns the role of `presented_token`. Always compares against every token, unless `presented_token`
-    /// is too long to be valid.
+    pub(crate) fn role_from_headers(&self, headers: &HeaderMap) -> Option<Role> {
+        self.token_from_headers(headers).map(|token| token.role)
+    }
+
     pub(crate) fn role_of(&self, presented_token: &[u8]) -> Option<Role> {
-        if self.roles_and_token_hashes.is_empty() || presented_token.len() > TOKEN_BYTES_MAX {
+        self.find(presented_token).map(|token| token.role)
+    }
+
+    /// Finds a token that is not revoked. Always compares against every token, unless `presented_token` is too
+    /// long to be valid.
+    fn find(&self, presented_token: &[u8]) -> Option<&ApiToken> {
+        if self.tokens_and_hashes.is_empty() || presented_token.len() > TOKEN_BYTES_MAX {
             return None;
         }
         let presented_hash = self.hash(presented_token);
-        let mut matched_role = None;
-        for (role, stored_hash) in &self.roles_and_token_hashes {
+        let mut matched = None;
+        for (token, stored_hash) in &self.tokens_and_hashes {
             if bool::from(stored_hash.ct_eq(&presented_hash)) {
-                matched_role = Some(*role);
+                matched = Some(&**token);
             }
         }
-        matched_role
+        matched.filter(|token| token.revoked_at().is_none())
     }
 
     /// Hashes a token under a random per-process key. An attacker cannot construct a collision, and the time
@@ -134,7 +195,7 @@ impl ApiTokens {
 impl Default for ApiTokens {
     fn default() -> ApiTokens {
         ApiTokens {
-            roles_and_token_hashes: Vec::new(),
+            tokens_and_hashes: Vec::new(),
             hash_key: rand::random(),
             session_signer: SessionSigner::default(),
         }
@@ -144,7 +205,7 @@ impl Default for ApiTokens {
 /// Shows only the roles.
 impl fmt::Debug for ApiTokens {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_list().entries(self.roles_and_token_hashes.iter().map(|(role, _)| role)).finish()
+        f.debug_list().entries(self.iter().map(|token| token.role)).finish()
     }
 }
 
@@ -160,7 +221,7 @@ mod tests {
     fn sample_tokens() -> ApiTokens {
         let mut tokens = ApiTokens::default();
         for (role, token) in [(Role::Viewer, "see"), (Role::Admin, "rule"), (Role::Admin, "rule-2")] {
-            assert_eq!(tokens.add(role, token), Ok(()));
+            assert_eq!(tokens.add(role, None, token), Ok(()));
         }
         tokens
     }
@@ -181,10 +242,10 @@ mod tests {
     fn malformed_or_duplicate_token_is_rejected() {
         let mut tokens = sample_tokens();
         for malformed in ["", "a b", "ä", &"a".repeat(257)] {
-            assert_eq!(tokens.add(Role::Admin, malformed), Err(TokenError::Malformed));
+            assert_eq!(tokens.add(Role::Admin, None, malformed), Err(TokenError::Malformed));
         }
-        assert_eq!(tokens.add(Role::Viewer, "rule"), Err(TokenError::Duplicate));
-        assert_eq!(tokens.add(Role::Viewer, &"a".repeat(256)), Ok(()));
+        assert_eq!(tokens.add(Role::Viewer, None, "rule"), Err(TokenError::Duplicate));
+        assert_eq!(tokens.add(Role::Viewer, None, &"a".repeat(256)), Ok(()));
     }
 
     #[test]

@@ -330,10 +330,10 @@ impl Limiter {
         }
     }
 
-    /// Returns whether the request has a viewer or admin token. Service tokens do not count, because a
+    /// Returns whether the request has a viewer, support or admin token. Service tokens do not count, because a
     /// merchant's backend uses them to send requests on behalf of buyers.
     pub(crate) fn has_operator_token(&self, headers: &HeaderMap) -> bool {
-        matches!(self.api_tokens.role_from_headers(headers), Some(Role::Viewer | Role::Admin))
+        matches!(self.api_tokens.role_from_headers(headers), Some(Role::Viewer | Role::Support | Role::Admin))
     }
 
     fn is_exempt_address(&self, address: IpAddr) -> bool {

@@ -21,7 +21,7 @@ fn new_limiter() -> Limiter {
     for (role, token) in
         [(Role::Viewer, "viewer-token-1"), (Role::Service, "service-token-1"), (Role::Admin, "admin-token-1")]
     {
-        tokens.add(role, token).expect("a well-formed token");
+        tokens.add(role, None, token).expect("a well-formed token");
     }
     Limiter::new(limits, "100/m".parse().ok(), tokens, 3, &Metrics::register(&mut Registry::default()))
 }

@@ -53,6 +53,9 @@ impl AuthRequirement {
                 "Requires a token with the `service` role or higher, unless `auth.buyers` is `open`."
                     .to_owned()
             }
+            AuthRequirement::Role(Role::Support) => {
+                "Requires a token with the `support` or `admin` role.".to_owned()
+            }
             AuthRequirement::Role(role) => {
                 format!("Requires a token with the `{}` role or higher.", role.as_str())
             }

@@ -84,6 +84,7 @@ fn request_examples() -> Vec<(&'static str, Value)> {
         ("Confirmation", json!({"amount": 12900, "currency": "usd", "payment_reference": "txn_8841"})),
         ("RefundRequest", json!({"amount": 2000, "restock": false})),
         ("ReturnRequest", json!({"quantity": 1})),
+        ("OrderPatch", json!({"metadata": {"city": "Dresden"}})),
         ("AccessDescription", json!({"mode": "queue", "max_active": 200, "admission_seconds": 120})),
         ("QueuePatch", json!({"max_active": 400})),
         ("AdmissionRequest", json!({"buyer_ids": ["alice", "bob"]})),

@@ -36,7 +36,7 @@ pub(crate) struct ApiOperation {
     schemas: Vec<(String, RefOr<Schema>)>,
     pub(crate) summary: &'static str,
     description: &'static str,
-    auth_requirement: AuthRequirement,
+    pub(crate) auth_requirement: AuthRequirement,
     /// Whether a short-lived signed token in the `ticket` query parameter can replace other credentials.
     accepts_stream_ticket: bool,
     parameters: Vec<Parameter>,

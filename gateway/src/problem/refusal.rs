@@ -213,8 +213,8 @@ fn conflict_problem(state: ConflictingStatus) -> Problem {
         ConflictingStatus::BuyerCountsAgainstLimit => {
             return Problem::new(
                 ErrorCode::Conflict,
-                "the buyer's orders count against the per-buyer limit of a running sale; list the buyer's orders to \
-                 find the product, and retry after its `closes_at`",
+                "the buyer's orders count against the per-buyer limit of a running sale; retry once that sale has \
+                 closed or is archived, or erase with `force` (`--force`), after which the buyer can buy again",
             );
         }
         ConflictingStatus::BuyerIsWaiting => {
@@ -242,8 +242,8 @@ fn conflict_problem(state: ConflictingStatus) -> Problem {
         ConflictingStatus::LanesWithSaleSettings => {
             return Problem::new(
                 ErrorCode::Conflict,
-                "a group with a product with `lanes` above 1 cannot have shipping, pickup, tax rates or \
-                 `max_orders_per_card`, because they are kept on one shard; use products with one lane",
+                "a group with a product with `lanes` above 1 cannot have shipping, pickup, tax rates, \
+                 `max_orders_per_card` or `buyers_cancel_free_orders`, because they are kept on one shard; use products with one lane",
             );
         }
         ConflictingStatus::SaleCurrency(currency) => {
@@ -275,6 +275,26 @@ fn conflict_problem(state: ConflictingStatus) -> Problem {
         }
         ConflictingStatus::CodeInOtherSet(index) => {
             let detail = format!("`codes[{index}]` is in another set of this group; leave it out");
+            return Problem::new(ErrorCode::Conflict, detail);
+        }
+        ConflictingStatus::SaleCancelled => {
+            let detail =
+                "the sale of this group was cancelled; use a product ID with another group before the dot";
+            return Problem::new(ErrorCode::Conflict, detail);
+        }
+        ConflictingStatus::OrderNotCancellable => {
+            let detail = "only a free order can be cancelled, in a group with `buyers_cancel_free_orders`; ask the \
+                          shop for a refund";
+            return Problem::new(ErrorCode::Conflict, detail);
+        }
+        ConflictingStatus::BuyerErased => {
+            let detail =
+                "the buyer of this order was erased, so it cannot have metadata; keep any note elsewhere";
+            return Problem::new(ErrorCode::Conflict, detail);
+        }
+        ConflictingStatus::TooManyRevocations => {
+            let detail =
+                "too many tokens or sessions are revoked; remove the token from the configuration instead";
             return Problem::new(ErrorCode::Conflict, detail);
         }
         ConflictingStatus::Address(problem) => return address_problem(problem),

@@ -6,6 +6,7 @@ use axum::response::Response;
 use engine::BuyerId;
 use serde::Serialize;
 use utoipa::ToSchema;
+use utoipa::openapi::{Object, Type};
 
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
@@ -13,7 +14,7 @@ use crate::backend_api::SubmitError;
 use crate::body::ErasureBody;
 use crate::context::{HandlerContext, with_deadline};
 use crate::identity::Role;
-use crate::openapi::{AuthRequirement, ResponseObject, post};
+use crate::openapi::{AuthRequirement, ResponseObject, parameters, post};
 use crate::path_id::PathId;
 use crate::problem::{ErrorCode, Problem};
 use crate::responses::json_response;
@@ -26,6 +27,11 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
              reservations and orders. Amounts are kept. The request also succeeds for an unknown buyer. \
              After a 503 or 504, the erasure may be incomplete, so repeat the request.",
         )
+        .parameters([parameters::optional_query_parameter(
+            "force",
+            Object::with_type(Type::Boolean),
+            "Also erases a buyer whose orders count against a limit, who can then buy again.",
+        )])
         .requires_empty_body()
         .json_response::<ErasureJson<'_>>(200, "The buyer is erased.")
         .error_codes(&[ErrorCode::Conflict])
@@ -60,25 +66,32 @@ async fn erase_by_path(
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     request.expect_empty_body().await?;
-    erase(&context, &buyer, request).await
+    let force = request.query_param("force").map(|text| text.parse()).transpose();
+    let force = force.map_err(|_| Problem::invalid_field("force", "true or false"))?.unwrap_or(false);
+    erase(&context, &buyer, force, request).await
 }
 
 async fn erase_by_body(
     State(context): State<HandlerContext>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let buyer = request.parse_body::<ErasureBody>().await?.validate()?;
-    erase(&context, &buyer, request).await
+    let (buyer, force) = request.parse_body::<ErasureBody>().await?.validate()?;
+    erase(&context, &buyer, force, request).await
 }
 
-async fn erase(context: &HandlerContext, buyer: &BuyerId, request: ApiRequest) -> Result<Response, Problem> {
+async fn erase(
+    context: &HandlerContext,
+    buyer: &BuyerId,
+    force: bool,
+    request: ApiRequest,
+) -> Result<Response, Problem> {
     context.authenticator.authorize_role(&request.headers, Role::Admin)?;
     let incomplete_erasure_problem = |error| {
         Problem::from(error).with_detail("the erasure has not finished on every shard; repeat the request")
     };
     let email_buyer = context.authenticator.named_buyer(buyer).filter(|other| other != buyer);
     for buyer in email_buyer.iter().chain([buyer]) {
-        let erasure = context.backend.shard_client.erase_buyer(buyer, request.deadline);
+        let erasure = context.backend.shard_client.erase_buyer(buyer, force, request.deadline);
         let result = with_deadline(request.deadline, erasure).await;
         result.unwrap_or(Err(SubmitError::OutcomeUnknown)).map_err(incomplete_erasure_problem)??;
     }

@@ -189,6 +189,9 @@ async fn change_cluster(
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     let (change, is_dry_run) = request.parse_body::<ClusterChangeBody>().await?.validate()?;
+    if is_dry_run {
+        crate::operator_change::skip_record();
+    }
     context.authenticator.authorize_role(&request.headers, Role::Admin)?;
     let unavailable = |reason: String| Problem::new(ErrorCode::Unavailable, reason).with_retry_after(1);
     let cluster_admin = &*context.backend.cluster_admin;

@@ -5,6 +5,7 @@ mod access_codes;
 mod access_entries;
 mod access_mode;
 mod access_polls;
+mod activity;
 mod assets;
 mod buyers;
 mod carts;
@@ -17,6 +18,7 @@ mod email_sign_in;
 mod events;
 mod external_payments;
 mod fast_path;
+mod order_changes;
 mod orders;
 mod payments;
 mod probes_and_error_pages;
@@ -35,13 +37,16 @@ mod reservation_edits;
 mod reservation_steps;
 mod reservations;
 mod route_table;
+mod sale_cancellation;
 mod sale_page;
+mod sale_report;
 mod sale_settings;
 mod session;
 mod sinks;
 mod stats;
 mod stock;
 mod streams;
+mod tokens;
 mod waitlist;
 mod webhooks;
 mod withdrawals;
@@ -79,6 +84,8 @@ pub(crate) fn router(context: &HandlerContext, route_set: RouteSet) -> Router {
     reservation_and_order_lists::declare_routes(&mut table);
     product_groups::declare_routes(&mut table);
     sale_settings::declare_routes(&mut table);
+    sale_report::declare_routes(&mut table);
+    sale_cancellation::declare_routes(&mut table);
     quotas::declare_routes(&mut table);
     product_imports::declare_routes(&mut table);
 
@@ -127,6 +134,7 @@ pub(crate) fn router(context: &HandlerContext, route_set: RouteSet) -> Router {
         "An order records a completed purchase. You can refund it and take back its units, fully or in part.",
     );
     orders::declare_routes(&mut table);
+    order_changes::declare_routes(&mut table);
     withdrawals::declare_routes(&mut table);
 
     table.start_section(
@@ -149,6 +157,8 @@ pub(crate) fn router(context: &HandlerContext, route_set: RouteSet) -> Router {
     cluster::declare_routes(&mut table);
     stats::declare_routes(&mut table);
     session::declare_routes(&mut table);
+    tokens::declare_routes(&mut table);
+    activity::declare_routes(&mut table);
 
     table.start_section("Pages", "Health checks and documentation.");
     probes_and_error_pages::declare_routes(&mut table);

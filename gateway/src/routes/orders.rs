@@ -43,7 +43,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
         .list_response::<RefundJson<'_>>(schemas::uuid())
         .register(table, RouteCategory::Operator, list_refunds);
     post("/v1/orders/{id}/refunds", "refund_order", "Create a refund")
-        .requires_auth(AuthRequirement::Role(Role::Admin))
+        .requires_auth(AuthRequirement::Role(Role::Support))
         .requires_idempotency_key()
         .request_body::<RefundBody>()
         .json_response::<RefundJson<'_>>(202, "Returns the refund, which may still be pending.")
@@ -55,7 +55,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
         .json_response::<RefundJson<'_>>(200, "Returns the refund.")
         .register(table, RouteCategory::Operator, get_refund);
     post("/v1/orders/{id}/returns", "return_units", "Return units of an order")
-        .requires_auth(AuthRequirement::Role(Role::Admin))
+        .requires_auth(AuthRequirement::Role(Role::Support))
         .requires_idempotency_key()
         .description("Puts units back on sale and frees the buyer's limit. It does not refund any money.")
         .request_body::<ReturnBody>()
@@ -64,7 +64,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
         .error_codes(&[ErrorCode::Conflict])
         .register(table, RouteCategory::Operator, create_return);
     post("/v1/orders/{id}/sync", "sync_order", "Sync an order with the payment provider")
-        .requires_auth(AuthRequirement::Role(Role::Admin))
+        .requires_auth(AuthRequirement::Role(Role::Support))
         .description(
             "Reads the order's captured amount, refunds and disputes from the payment provider. The \
              provider's events normally trigger this. The provider keeps events for 30 days, so use \
@@ -96,7 +96,7 @@ async fn create_refund(
 ) -> Result<Response, Problem> {
     let (amount, restock) = request.parse_body::<RefundBody>().await?.validate()?;
     let key = IdempotencyKey::from_required_header(&request.headers)?;
-    let operator = context.authenticator.authorize_role(&request.headers, Role::Admin)?;
+    let operator = context.authenticator.authorize_role(&request.headers, Role::Support)?;
     let shard = context.check_shard_exists(order.shard())?;
     let scoped_key =
         key.into_scoped(operator.role.idempotency_namespace(), format!("POST /v1/orders/{order}/refunds"));
@@ -152,7 +152,7 @@ async fn create_return(
 ) -> Result<Response, Problem> {
     let (quantity, product) = request.parse_body::<ReturnBody>().await?.validate()?;
     let key = IdempotencyKey::from_required_header(&request.headers)?;
-    let operator = context.authenticator.authorize_role(&request.headers, Role::Admin)?;
+    let operator = context.authenticator.authorize_role(&request.headers, Role::Support)?;
     let shard = context.check_shard_exists(order.shard())?;
     let scoped_key =
         key.into_scoped(operator.role.idempotency_namespace(), format!("POST /v1/orders/{order}/returns"));
@@ -180,7 +180,7 @@ async fn sync_order(
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     request.expect_empty_body().await?;
-    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
+    context.authenticator.authorize_role(&request.headers, Role::Support)?;
     let shard = context.check_shard_exists(id.shard())?;
     let response =
         context.submit_for_order(shard, Command::SyncOrder(id), None, request.deadline).await?.response;

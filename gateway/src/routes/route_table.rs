@@ -23,7 +23,8 @@ use crate::assets::Assets;
 use crate::context::HandlerContext;
 use crate::identity::BuyerAuth;
 use crate::metrics::RouteMetrics;
-use crate::openapi::{self, ApiOperation};
+use crate::openapi::{self, ApiOperation, AuthRequirement};
+use crate::operator_change::Action;
 use crate::problem::{ErrorCode, Problem};
 
 /// The routes that a listener serves. A node has either one listener, or a public and an admin listener.
@@ -103,8 +104,16 @@ impl RouteTable {
         self.current_tag = TagBuilder::new().name(name).description(Some(description)).build();
     }
 
-    fn add_timed(&mut self, operation: ApiOperation, category: RouteCategory, handler: DynHandler) {
+    fn add_timed(&mut self, operation: ApiOperation, category: RouteCategory, mut handler: DynHandler) {
         let (filter, method) = method_filter_and_name(&operation.method);
+        let needs_role = matches!(operation.auth_requirement, AuthRequirement::Role(_));
+        if category == RouteCategory::Operator && needs_role && filter != MethodFilter::GET {
+            let (action, inner) = (Action::of(&operation), handler);
+            handler = Arc::new(move |request, context| {
+                let inner = Arc::clone(&inner);
+                Box::pin(action.run(context, request, move |request, context| inner(request, context)))
+            });
+        }
         let route_metrics = self.context.metrics.route_metrics(method, operation.path);
         let handler = on(filter, TimedHandler { handler, route_metrics }).with_state(self.context.clone());
         self.add(operation, category, handler);

@@ -3,12 +3,15 @@
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{AppendHeaders, IntoResponse, Response};
+use engine::operator::Revocation;
+use engine::{Command, Refusal};
 use serde::Serialize;
 use utoipa::ToSchema;
 use utoipa::openapi::{self, Object, ObjectBuilder, Type};
 
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
+use crate::backend_api::OPERATOR_SHARD;
 use crate::body::SignInBody;
 use crate::context::HandlerContext;
 use crate::identity::{Role, Session, SetCookie, is_same_origin_script};
@@ -16,7 +19,7 @@ use crate::json::Timestamp;
 use crate::openapi::{ResponseObject, delete, get, parameters, post};
 use crate::problem::{ErrorCode, Problem};
 use crate::responses::{json_response, no_content_response};
-use crate::schemas;
+use crate::{schemas, time};
 
 const SESSION_PATH: &str = "/v1/session";
 
@@ -48,12 +51,12 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
         .register(table, RouteCategory::Operator, get_session);
     delete(SESSION_PATH, "delete_session", "Sign out")
         .description(
-            "Deletes the cookie from the browser. To revoke a copy of the cookie, remove its token from the \
-             configuration.",
+            "Ends the session on every node, and deletes the cookie. After an error, the session may still be valid, \
+             so repeat the request.",
         )
         .parameters(session_header())
         .response(204, openapi::Response::new("The browser has no session."))
-        .error_codes(&[ErrorCode::Forbidden])
+        .error_codes(&[ErrorCode::Forbidden, ErrorCode::Conflict, ErrorCode::Unavailable])
         .register(table, RouteCategory::Operator, sign_out);
 }
 
@@ -63,6 +66,8 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
 struct SessionJson<'a> {
     #[schema(schema_with = role_schema)]
     role: &'static str,
+    /// The name of that token.
+    name: &'a str,
     /// The name of the cluster.
     cluster: &'a str,
     #[schema(schema_with = schemas::time)]
@@ -71,11 +76,11 @@ struct SessionJson<'a> {
 
 impl ResponseObject for SessionJson<'_> {}
 
-fn role_schema() -> Object {
+pub(super) fn role_schema() -> Object {
     ObjectBuilder::new()
         .schema_type(Type::String)
-        .enum_values(Some([Role::Viewer, Role::Service, Role::Admin].map(Role::as_str)))
-        .description(Some("The role of the token that started the session."))
+        .enum_values(Some(Role::ALL.map(Role::as_str)))
+        .description(Some("The role of the token."))
         .build()
 }
 
@@ -88,7 +93,7 @@ async fn sign_in(
     let Some((session, cookies)) =
         context.authenticator.api_tokens().start_session(body.token(), &request.headers)
     else {
-        let detail = "unknown token; use a viewer, service or admin token from the cluster's configuration";
+        let detail = "unknown token, or it was revoked; use a token from the cluster's configuration";
         return Err(Problem::new(ErrorCode::Unauthenticated, detail));
     };
     Ok(with_cookies(session_response(&context, session), &cookies, context.is_tls, &request.headers))
@@ -108,7 +113,17 @@ async fn get_session(
 
 async fn sign_out(State(context): State<HandlerContext>, request: ApiRequest) -> Result<Response, Problem> {
     check_origin(&request.headers)?;
-    let cookies = context.authenticator.api_tokens().session_signer().deletion_cookies(&request.headers);
+    let tokens = context.authenticator.api_tokens();
+    if let Some(Session { credential, expires_at, .. }) = tokens.session_signer().verify(&request.headers) {
+        let command = Command::Revoke(credential, Some(expires_at));
+        match context.submit_or_refusal(OPERATOR_SHARD, command, request.deadline).await? {
+            // During a rolling upgrade, nodes of the earlier release accept the cookie whatever this one does.
+            Ok(()) | Err(Refusal::NotReady) => {}
+            Err(refusal) => return Err(refusal.into()),
+        }
+        tokens.revoke(&[Revocation { credential, revoked_at: time::now(), expires_at: Some(expires_at) }]);
+    }
+    let cookies = tokens.session_signer().deletion_cookies(&request.headers);
     Ok(with_cookies(no_content_response(), &cookies, context.is_tls, &request.headers))
 }
 
@@ -118,11 +133,16 @@ fn check_origin(headers: &HeaderMap) -> Result<(), Problem> {
     if is_same_origin_script(headers) { Ok(()) } else { Err(Problem::new(ErrorCode::Forbidden, detail)) }
 }
 
-fn session_response(context: &HandlerContext, Session { role, expires_at }: Session) -> Response {
+fn session_response(context: &HandlerContext, Session { token, expires_at, .. }: Session<'_>) -> Response {
     let cluster_name = &context.cluster_name;
     json_response(
         StatusCode::OK,
-        &SessionJson { role: role.as_str(), cluster: cluster_name, expires_at: Timestamp(expires_at) },
+        &SessionJson {
+            role: token.role.as_str(),
+            name: &token.name,
+            cluster: cluster_name,
+            expires_at: Timestamp(expires_at),
+        },
     )
 }
 

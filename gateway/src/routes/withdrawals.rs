@@ -6,6 +6,7 @@ use axum::response::Response;
 use engine::{Command, OrderId, Query, ShardId, ShardResponse};
 use futures_util::future::try_join_all;
 
+use super::order_changes::order_response;
 use super::requester::BuyerOrShop;
 use super::reservation_steps::AdmittedBuyerRequest;
 use super::route_table::{RouteCategory, RouteTable};
@@ -58,10 +59,7 @@ async fn request_withdrawal(
         request.client_ip,
     )?;
     let command = Command::RequestWithdrawal(id, requester.buyer.clone());
-    match context.submit_for_order(shard, command, None, request.deadline).await?.response {
-        ShardResponse::Order(order) => Ok(json_response(StatusCode::OK, &OrderJson::from(&*order))),
-        other => Err(Problem::unexpected_response(&other)),
-    }
+    order_response(context.submit_for_order(shard, command, None, request.deadline).await?)
 }
 
 async fn list_withdrawals(

@@ -45,6 +45,8 @@ enum EventPayloadJson<'a> {
     DrawWin(AccessEventJson<'a>),
     DrawLoss(AccessEventJson<'a>),
     Withdrawal(OrderJson<'a>),
+    OrderCorrection(OrderJson<'a>),
+    SaleCancellation(OrderJson<'a>),
 }
 
 /// A buyer was admitted from a queue, was offered units by a waitlist, or won or lost a draw. Fields that do
@@ -115,6 +117,8 @@ impl<'a> EventJson<'a> {
             )),
             EventPayload::Order(order) => EventPayloadJson::Order((&**order).into()),
             EventPayload::Withdrawal(order) => EventPayloadJson::Withdrawal((&**order).into()),
+            EventPayload::OrderCorrection(order) => EventPayloadJson::OrderCorrection((&**order).into()),
+            EventPayload::SaleCancellation(order) => EventPayloadJson::SaleCancellation((&**order).into()),
             EventPayload::Refund(refund) => EventPayloadJson::Refund((&**refund).into()),
             EventPayload::Dispute(view) => {
                 EventPayloadJson::Dispute(DisputeJson::new(&view.dispute, &view.order))
@@ -188,10 +192,14 @@ pub enum EventType {
     DrawLoss,
     /// A buyer asked to withdraw from an order.
     Withdrawal,
+    /// An order's metadata was corrected.
+    OrderCorrection,
+    /// An order's sale was cancelled.
+    SaleCancellation,
 }
 
 impl EventType {
-    pub const ALL: [EventType; 12] = [
+    pub const ALL: [EventType; 14] = [
         EventType::Product,
         EventType::Adjustment,
         EventType::Reservation,
@@ -204,6 +212,8 @@ impl EventType {
         EventType::DrawWin,
         EventType::DrawLoss,
         EventType::Withdrawal,
+        EventType::OrderCorrection,
+        EventType::SaleCancellation,
     ];
 
     /// The types that a consumer without a filter receives. Never extend this list: existing consumers may
@@ -231,6 +241,8 @@ impl EventType {
             EventType::DrawWin => "draw_win",
             EventType::DrawLoss => "draw_loss",
             EventType::Withdrawal => "withdrawal",
+            EventType::OrderCorrection => "order_correction",
+            EventType::SaleCancellation => "sale_cancellation",
         }
     }
 }
@@ -244,6 +256,8 @@ impl EventType {
             EventPayload::Reservation(_) => EventType::Reservation,
             EventPayload::Order(_) => EventType::Order,
             EventPayload::Withdrawal(_) => EventType::Withdrawal,
+            EventPayload::OrderCorrection(_) => EventType::OrderCorrection,
+            EventPayload::SaleCancellation(_) => EventType::SaleCancellation,
             EventPayload::Refund(_) => EventType::Refund,
             EventPayload::Dispute(_) => EventType::Dispute,
             EventPayload::Return(_) => EventType::Return,

@@ -46,6 +46,7 @@ pub(crate) struct SaleJson<'a> {
     max_orders_per_card: Option<u32>,
     /// Whether a reservation can have several `lines`.
     carts: bool,
+    buyers_cancel_free_orders: bool,
 }
 
 /// Where buyers can collect an order.
@@ -85,6 +86,7 @@ impl<'a> From<&'a SaleView> for SaleJson<'a> {
             tax_included: rates.filter(|rates| !rates.tax.is_empty()).map(|rates| rates.is_tax_included),
             max_orders_per_card: settings.max_orders_per_card,
             carts: settings.allows_carts,
+            buyers_cancel_free_orders: settings.buyers_cancel_free_orders,
         }
     }
 }

@@ -34,7 +34,7 @@ pub(crate) fn test_config(buyer_auth: BuyerAuth) -> Config {
         (Role::Admin, ADMIN_TOKEN),
         (Role::Admin, "second-admin-token"),
     ] {
-        api_tokens.add(role, token).expect("valid token");
+        api_tokens.add(role, None, token).expect("valid token");
     }
     Config { buyer_auth, api_tokens, request_timeout: Duration::from_secs(20), ..Config::default() }
 }

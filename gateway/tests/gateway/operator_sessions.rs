@@ -52,7 +52,7 @@ async fn only_nodes_with_the_token_and_cluster_name_accept_a_cookie() {
 
     let node_with_admin_token = |token| {
         let mut api_tokens = ApiTokens::default();
-        api_tokens.add(Role::Admin, token).expect("valid token");
+        api_tokens.add(Role::Admin, None, token).expect("valid token");
         GatewayFixture::new(Config { api_tokens, ..cluster_config("shop") })
     };
     let peer = node_with_admin_token(ADMIN_TOKEN);

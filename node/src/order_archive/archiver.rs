@@ -1,5 +1,5 @@
 //! Moves the orders of finished sales from memory into archive files. Also rewrites those files to drop
-//! restored orders (orders that were moved back into memory). Runs on each shard's leader.
+//! restored orders (orders that were moved back into memory), and restores the orders of cancelled sales. Runs on each shard's leader.
 //!
 //! A file is always stored on a quorum before the leader proposes the command that adds it to the shard's
 //! manifest (its replicated list of archive files).
@@ -10,13 +10,15 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use engine::archive::{ArchiveFileId, ArchiveOrders, ArchivedOrder};
+use engine::view::OrderStatus;
 use engine::{Command, CommandResult, UnixMillis};
-use futures_util::future::{OptionFuture, join};
+use futures_util::future::{OptionFuture, join_all, join3};
 use raft::blocking;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
 use tracing::info;
 
+use super::requests::{CONCURRENT_RESTORES_MAX, restore_order};
 use super::{ArchiveContext, ArchiveView, format, peer_calls};
 use crate::replica::Replica;
 use crate::shard::clock::ClockReading;
@@ -56,7 +58,7 @@ struct Archiver<'a> {
 pub(super) async fn run(context: &ArchiveContext, archive_after: Option<Duration>) {
     let archiver = Archiver { context, manifest_update_lock: Mutex::new(()) };
     let archiving = OptionFuture::from(archive_after.map(|after| archiver.run_archive_loop(after)));
-    join(archiving, archiver.run_rewrite_loop()).await;
+    join3(archiving, archiver.run_rewrite_loop(), archiver.run_cancellation_loop()).await;
 }
 
 impl Archiver<'_> {
@@ -169,6 +171,50 @@ impl Archiver<'_> {
             }
         }
         Ok(false)
+    }
+
+    async fn run_cancellation_loop(&self) {
+        loop {
+            sleep(POLL_INTERVAL).await;
+            for replica in &self.context.replicas.open_replicas() {
+                while log_time_if_leader(replica).is_some()
+                    && replica.while_open(self.restore_cancelled_orders(replica)).await == Some(Some(()))
+                {
+                }
+            }
+        }
+    }
+
+    /// Restores the orders of one file that a cancellation must refund. Returns `None` if there is none or it failed.
+    /// A damaged file is skipped until maintenance has replaced it.
+    async fn restore_cancelled_orders(&self, replica: &Replica) -> Option<()> {
+        // A rewrite would make the remaining commands stale.
+        let _publishing = self.manifest_update_lock.lock().await;
+        let inspection = replica.inbox.inspect(|core| {
+            let files = Vec::from_iter(core.engine().archive_files_to_refund().cloned());
+            (!files.is_empty()).then(|| (files, ArchiveView::from_shard(core.engine())))
+        });
+        let (files, view) = inspection.await??;
+        let store = &self.context.archive.shard(replica.shard).files;
+        let file = files.into_iter().find(|file| store.has_intact_file(file.id))?;
+        let commands = self.context.archive.run_blocking(replica.shard, move |shard, _| {
+            let content = shard.files.read_orders(&file)?;
+            let orders = format::unrestored_orders(&file, &content).filter(|(_, order)| {
+                matches!(order.view().status, OrderStatus::Confirmed | OrderStatus::PartiallyRefunded)
+            });
+            Ok(Vec::from_iter(
+                orders.map(|(position, order)| view.restore_command(&file, position, order.clone())),
+            ))
+        });
+        for commands in commands.await.ok()?.chunks(CONCURRENT_RESTORES_MAX) {
+            let deadline = Instant::now() + COMMAND_TIMEOUT;
+            let restore =
+                |order: &_| restore_order(&self.context.router, replica.shard, Clone::clone(order), deadline);
+            join_all(commands.iter().map(restore)).await.into_iter().collect::<Result<(), _>>().ok()?;
+        }
+        // Bounds the rate of retries if the commands were refused.
+        sleep(EMPTY_BATCH_INTERVAL).await;
+        Some(())
     }
 
     async fn run_rewrite_loop(&self) {

@@ -7,8 +7,8 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 use engine::archive::{ArchivedOrder, RestoreOrder};
 use engine::{
-    BuyerId, Command, CommandResult, IntentId, OrderId, Query, RefundId, Refusal, ReservationId, Shard,
-    ShardId, ShardResponse, SubmitError,
+    BuyerId, Command, CommandResult, ConflictingStatus, IntentId, OrderId, Query, RefundId, Refusal,
+    ReservationId, Shard, ShardId, ShardResponse, SubmitError,
 };
 use futures_util::future::{BoxFuture, join_all};
 use tokio::time::{Instant, sleep, timeout_at};
@@ -30,8 +30,8 @@ const RETRY_INTERVAL_MS: u64 = 20;
 /// How long before the deadline a lookup gives up. The client then learns that the request had no effect. At
 /// the deadline itself, the outcome would be reported as unknown.
 const DEADLINE_MARGIN: Duration = Duration::from_millis(50);
-/// Maximum number of archived orders that are restored at once while a buyer is erased.
-const CONCURRENT_RESTORES_MAX: usize = 64;
+/// Maximum number of archived orders that are restored at once while a buyer is erased or a sale is cancelled.
+pub(super) const CONCURRENT_RESTORES_MAX: usize = 64;
 /// Timeout for looking up an order on another node. It is short enough that the command can still run after a
 /// failed lookup.
 const REMOTE_LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -48,18 +48,16 @@ pub(crate) enum OrderRef {
 impl OrderRef {
     fn from_op(op: &ShardOp) -> Option<OrderRef> {
         match op {
-            ShardOp::Query(Query::Order(order, _) | Query::Refunds { order, .. })
-            | ShardOp::Command(Command::SyncOrder(order) | Command::RequestWithdrawal(order, _), _) => {
-                Some(OrderRef::Order(*order))
-            }
+            ShardOp::Query(
+                Query::Order(order, _) | Query::Refunds { order, .. } | Query::OrderActivity(order),
+            ) => Some(OrderRef::Order(*order)),
             ShardOp::Query(Query::Refund(refund)) => Some(OrderRef::Refund(*refund)),
-            ShardOp::Command(Command::Refund(refund), _) => Some(OrderRef::Order(refund.order)),
-            ShardOp::Command(Command::ReturnUnits(units), _) => Some(OrderRef::Order(units.order)),
             ShardOp::Command(Command::ProviderEvent(event), _) => event.refund.map(OrderRef::Refund),
             ShardOp::Command(Command::PaymentChanged(event), _) => {
                 Some(OrderRef::Payment(event.reservation, event.intent.clone()))
             }
-            _ => None,
+            ShardOp::Command(command, _) => command.order().map(OrderRef::Order),
+            ShardOp::Query(_) => None,
         }
     }
 
@@ -254,19 +252,24 @@ impl Node {
     pub async fn erase_buyer(
         &self,
         buyer: &BuyerId,
+        gives_up_limit: bool,
         deadline: Instant,
     ) -> Result<Result<(), Refusal>, SubmitError> {
         let shards = || (0..self.config.shard_count).map(ShardId);
         // Check all shards first, so that a refusal normally changes nothing.
         let can_erase_query = ShardOp::Query(Query::CanErase(buyer.clone()));
-        for op in [can_erase_query, ShardOp::Command(Command::EraseBuyer(buyer.clone()), None)] {
+        let erase = if gives_up_limit { Command::ForceEraseBuyer } else { Command::EraseBuyer };
+        for op in [can_erase_query, ShardOp::Command(erase(buyer.clone()), None)] {
             for result in join_all(shards().map(|shard| self.request(shard, op.clone(), deadline))).await {
                 // Other shards may have erased the buyer, so the error must not claim that nothing happened.
                 let is_command = matches!(op, ShardOp::Command(..));
                 let result =
                     result.map_err(|error| if is_command { SubmitError::OutcomeUnknown } else { error });
-                if let CommandResult::Refused(refusal) = result? {
-                    return Ok(Err(refusal));
+                match result? {
+                    CommandResult::Refused(Refusal::Conflict(ConflictingStatus::BuyerCountsAgainstLimit))
+                        if gives_up_limit => {}
+                    CommandResult::Refused(refusal) => return Ok(Err(refusal)),
+                    CommandResult::Done { .. } => {}
                 }
             }
         }
@@ -334,6 +337,7 @@ fn answer_from_archive(query: &Query, order: &ArchivedOrder) -> CommandResult {
         Query::Order(_, buyer) if buyer.as_ref().is_none_or(|buyer| buyer == order.buyer()) => {
             Some(ShardResponse::Order(Box::new(order.view())))
         }
+        Query::OrderActivity(_) => Some(ShardResponse::Activity(order.activity())),
         Query::Refund(id) => refunds.find(|refund| refund.id == *id).map(Box::new).map(ShardResponse::Refund),
         Query::Refunds { after, limit, .. } => {
             let has_cursor = after.is_none_or(|after| refunds.any(|refund| refund.id == after));

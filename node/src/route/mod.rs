@@ -4,6 +4,7 @@ mod forward;
 mod leader_cache;
 mod parkable;
 mod pause_detector;
+mod refusal_counts;
 pub(crate) mod refuser;
 mod router;
 mod send;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::{CommandResult, Refusal, ShardId, SubmitError};
+use engine::{Command, CommandResult, Refusal, ShardId, SubmitError};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use raft::fatal_exit::abort_on_panic;
@@ -16,6 +16,7 @@ use super::forward::{Forwarder, RESPONSE_GRACE};
 use super::leader_cache::LeaderCache;
 use super::parkable::ParkableCalls;
 use super::pause_detector::PauseDetector;
+use super::refusal_counts::RefusalCounts;
 use super::refuser::Refuser;
 use super::send::{SendOutcome, ShardRoute, classify_reply, time_left};
 use super::stock_lane_redirect::{self, NextStep};
@@ -37,6 +38,7 @@ pub struct ShardRouter {
     /// A second route to each shard, used by [`ShardRouter::for_lane_refills`].
     lane_refill_routes: Arc<[ShardRoute]>,
     pause_detector: Arc<PauseDetector>,
+    pub(super) refusal_counts: Arc<RefusalCounts>,
 }
 
 impl ShardRouter {
@@ -82,7 +84,12 @@ impl ShardRouter {
         };
         let (routes, lane_refill_routes): (Vec<ShardRoute>, Vec<ShardRoute>) =
             replicas.slots().iter().map(build_both_routes).unzip();
-        ShardRouter { routes: routes.into(), lane_refill_routes: lane_refill_routes.into(), pause_detector }
+        ShardRouter {
+            routes: routes.into(),
+            lane_refill_routes: lane_refill_routes.into(),
+            pause_detector,
+            refusal_counts: Arc::default(),
+        }
     }
 
     /// Returns a router for the reads and stock transfers that refill a stock lane.
@@ -196,6 +203,8 @@ impl ShardRouter {
                 (index, self.send_with_retries(shard, op, times, may_have_executed, deadline).await)
             });
         }
+        // A retry counts its own result.
+        self.refusal_counts.count(ops.iter().zip(&results));
         // At the timeout, still return the results that are known. The others remain `OutcomeUnknown`.
         while let Ok(Some((index, result))) =
             timeout_at(deadline + RESPONSE_GRACE, pending_retries.next()).await
@@ -246,17 +255,26 @@ impl ShardRouter {
                 sleep(BACKOFF_MAX).await;
                 send_time = ClockReading::now();
             }
-            if let ShardOp::Command(command, key) = &mut op
-                && !command.accepts_idempotency_key(route.stats.active_state_machine_version())
-            {
-                *key = None;
+            if let ShardOp::Command(command, key) = &mut op {
+                let version = route.stats.active_state_machine_version();
+                if matches!(command, Command::Recorded(_))
+                    && version < command.required_state_machine_version()
+                {
+                    *command = command.unrecorded().clone();
+                }
+                if !command.accepts_idempotency_key(version) {
+                    *key = None;
+                }
             }
             let mut backoff = BACKOFF_MIN;
             while let Some(timeout) = time_left(deadline) {
                 let outcome = route.send(&op, (arrived_at, send_time), (deadline, timeout)).await;
                 if let Some(result) = outcome.into_final_result(&op, &mut may_have_executed) {
                     match stock_lane_redirect::redirect_or_reply(&mut op, result, self.routes.len()) {
-                        NextStep::Reply(result) => return result,
+                        NextStep::Reply(result) => {
+                            self.refusal_counts.count([(&op, &result)]);
+                            return result;
+                        }
                         NextStep::Resend(shard) => route = &self.routes[usize::from(shard.0)],
                     }
                 }

@@ -103,7 +103,7 @@ impl<R> LeaderState<R> {
             ShardOp::Command(command, key_fingerprint) => {
                 // A command on a queue, waitlist or draw may change nothing, for example if the buyer has
                 // already joined. Such a command is answered like a query.
-                if let (Command::Access(access_command), None) = (&command, &key_fingerprint)
+                if let (Command::Access(access_command), None) = (command.unrecorded(), &key_fingerprint)
                     && let Some(result) = engine.answer_without_log_entry(access_command)
                 {
                     return self.reply_when_confirmed(ctx, waiter, query_reply(result));
@@ -186,12 +186,13 @@ impl<R> LeaderState<R> {
                     &Refusal::NotFound,
                 );
             }
-            if let (Command::Access(command), Some(key)) = (&proposal.command, &proposal.key_fingerprint)
+            if let (Command::Access(command), Some(key)) =
+                (proposal.command.unrecorded(), &proposal.key_fingerprint)
                 && let Some(Err(refusal)) = engine.answer_without_log_entry(command)
             {
                 return self.refuse(ctx, Some(key), smallvec![waiter], &refusal);
             }
-            if let Command::Access(command) = &proposal.command
+            if let Command::Access(command) = proposal.command.unrecorded()
                 && let Err(refusal) =
                     engine.check_postponement(command, UnixMillis(ctx.clock_reading.wall_ms))
             {

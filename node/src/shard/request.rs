@@ -51,10 +51,11 @@ impl ShardOp {
         }
     }
 
-    /// Returns the lowest state machine version that a leader needs to decode this operation.
+    /// Returns the lowest state machine version that a leader needs to decode this operation. The router drops a
+    /// command's activity if the version is too old for it.
     pub fn required_state_machine_version(&self) -> u16 {
         match self {
-            ShardOp::Command(command, _) => command.required_state_machine_version(),
+            ShardOp::Command(command, _) => command.unrecorded().required_state_machine_version(),
             ShardOp::Query(query) => query.required_state_machine_version(),
         }
     }

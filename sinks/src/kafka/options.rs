@@ -10,7 +10,7 @@ use std::str::FromStr;
 pub const INVENTORY_RESERVED: &str = "inventory-reserved";
 
 /// The keys of [`Options::topics`]: the event types and [`INVENTORY_RESERVED`].
-pub const EVENT_TYPES: [&str; 13] = [
+pub const EVENT_TYPES: [&str; 15] = [
     "product",
     "adjustment",
     "reservation",
@@ -24,11 +24,14 @@ pub const EVENT_TYPES: [&str; 13] = [
     "draw_win",
     "draw_loss",
     "withdrawal",
+    "order_correction",
+    "sale_cancellation",
 ];
 
 /// The event types that are sent only if a topic is configured for them. They have no default topic, because
 /// a missing topic stops the sink, and an operator who does not expect these events would not create one.
-const OPT_IN_EVENT_TYPES: [&str; 5] = ["admission", "offer", "draw_win", "draw_loss", "withdrawal"];
+const OPT_IN_EVENT_TYPES: [&str; 7] =
+    ["admission", "offer", "draw_win", "draw_loss", "withdrawal", "order_correction", "sale_cancellation"];
 
 /// Kafka's limit on the length of a topic name.
 const TOPIC_CHARS_MAX: usize = 249;

@@ -24,10 +24,11 @@ pub enum Kind {
     DrawLoss,
     Refund,
     Withdrawal,
+    SaleCancellation,
 }
 
 impl Kind {
-    pub const ALL: [Kind; 9] = [
+    pub const ALL: [Kind; 10] = [
         Kind::SignIn,
         Kind::Confirmation,
         Kind::Expired,
@@ -37,6 +38,7 @@ impl Kind {
         Kind::DrawLoss,
         Kind::Refund,
         Kind::Withdrawal,
+        Kind::SaleCancellation,
     ];
 
     pub fn name(self) -> &'static str {
@@ -50,6 +52,7 @@ impl Kind {
             Kind::DrawLoss => "draw_loss",
             Kind::Refund => "refund",
             Kind::Withdrawal => "withdrawal",
+            Kind::SaleCancellation => "sale_cancellation",
         }
     }
 }

@@ -32,9 +32,10 @@ pub(super) fn statements_for_events(cluster_name: &str, shard: ShardId, events: 
                 _ = stock_totals.insert(&view.product, (sequence, view.stock.total))
             }
             EventPayload::Reservation(view) => _ = reservations.insert(view.id, (sequence, &**view)),
-            EventPayload::Order(view) | EventPayload::Withdrawal(view) => {
-                _ = orders.insert(view.id, (sequence, &**view))
-            }
+            EventPayload::Order(view)
+            | EventPayload::Withdrawal(view)
+            | EventPayload::OrderCorrection(view)
+            | EventPayload::SaleCancellation(view) => _ = orders.insert(view.id, (sequence, &**view)),
             EventPayload::Dispute(view) => _ = orders.insert(view.order.id, (sequence, &view.order)),
             EventPayload::Return(view) => _ = orders.insert(view.order.id, (sequence, &view.order)),
             EventPayload::Refund(view) => _ = refunds.insert(view.id, (sequence, &**view)),

@@ -18,6 +18,9 @@ pub enum Command {
     Erase {
         /// The buyer's id or, with sign-in by email, their address. Put `--` before an id that starts with a hyphen.
         id: String,
+        /// Erase even if the buyer's purchases count against a limit. The buyer can then buy again.
+        #[arg(long)]
+        force: bool,
         #[command(flatten)]
         connection: ConnectionArgs,
     },
@@ -32,10 +35,13 @@ pub enum Command {
 
 pub(super) async fn run(command: Command) -> Result<(), Error> {
     match command {
-        Command::Erase { id, connection } => {
+        Command::Erase { id, force, connection } => {
             // Send the id in the body, not in the URL path. A path cannot carry the valid ids `.` and `..`, and
             // proxies would log the id.
-            let request = ApiRequest::post("/v1/buyers/erase", Some(json!({ "buyer_id": id })));
+            // Older servers reject `force`, so it is sent only if it is set.
+            let body =
+                if force { json!({ "buyer_id": id, "force": true }) } else { json!({ "buyer_id": id }) };
+            let request = ApiRequest::post("/v1/buyers/erase", Some(body));
             connection.call_and_print(request, |IgnoredAny| format!("buyer {id} is erased")).await
         }
         Command::SignOutAll { connection } => {

@@ -66,6 +66,8 @@ pub enum Error {
     CompactionIncomplete,
     #[error("delivery to {names} is failing; it resumes once the cause shown is removed")]
     DeliveryFailing { names: String },
+    #[error("{count} orders are not refunded and need your attention")]
+    OrdersNeedAttention { count: usize },
     #[error("the audit found {count} violations")]
     AuditViolations { count: usize },
     #[error(transparent)]

@@ -77,6 +77,9 @@ pub struct Changes {
     /// ships only the first.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
     carts: Option<bool>,
+    /// Whether buyers can cancel their own free orders, which puts the units back on sale.
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    buyers_cancel_free_orders: Option<bool>,
 }
 
 pub(super) async fn run(command: Command) -> Result<(), Error> {
@@ -115,6 +118,7 @@ impl Changes {
             ("tax_included", self.tax_included.map(Value::from)),
             ("max_orders_per_card", self.max_orders_per_card),
             ("carts", self.carts.map(Value::from)),
+            ("buyers_cancel_free_orders", self.buyers_cancel_free_orders.map(Value::from)),
         ];
         let patch: Map<_, _> =
             fields.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect();
@@ -192,6 +196,7 @@ struct Settings {
     tax_included: Option<bool>,
     max_orders_per_card: Option<u32>,
     carts: bool,
+    buyers_cancel_free_orders: bool,
 }
 
 #[derive(Deserialize)]
@@ -222,6 +227,7 @@ fn format_settings(settings: Settings) -> String {
         ("description", settings.description.as_deref().map(catalog::text::abbreviate)),
         ("image", settings.image_url.clone()),
         ("listed", Some(settings.listed.to_string())),
+        ("free orders", settings.buyers_cancel_free_orders.then(|| "buyers can cancel them".to_owned())),
         (
             "carts",
             settings.carts.then(|| "allowed; whatever ships orders must read their `lines`".to_owned()),

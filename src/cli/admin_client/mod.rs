@@ -1,6 +1,7 @@
 //! Admin commands: a command-line client for the cluster's HTTP API.
 
 mod access_mode;
+mod activity;
 mod api;
 mod api_response;
 mod audit;
@@ -21,10 +22,12 @@ mod quota;
 mod reconcile;
 mod replace_node;
 mod response_bodies;
+mod sale;
 mod sink;
 mod table;
 mod time_flags;
 mod tls_setup;
+mod token;
 mod url_path;
 
 pub use access_mode::draw::Command as DrawCommand;
@@ -60,16 +63,23 @@ pub enum Command {
     /// Clears a product's waitlist.
     #[command(subcommand)]
     Waitlist(access_mode::waitlist::Command),
-    /// Lists, shows, exports and refunds orders, and records returns.
+    /// Lists, shows, exports, corrects and refunds orders, and records returns.
     #[command(subcommand)]
     Order(order::Command),
+    /// Prints a sale's report, or cancels the sale.
+    #[command(subcommand)]
+    Sale(sale::Command),
     /// Erases a buyer's data, or signs out all buyers.
     #[command(subcommand)]
     Buyer(buyer::Command),
     /// Shows the status of webhooks and sinks, and replays events to them.
     #[command(subcommand)]
     Sink(sink::Command),
-    // The next three variants have no doc comment, because it would replace the help text of their `Args`.
+    /// Lists and revokes API tokens.
+    #[command(subcommand)]
+    Token(token::Command),
+    // The next four variants have no doc comment, because it would replace the help text of their `Args`.
+    Activity(activity::Args),
     Audit(audit::Args),
     Reconcile(reconcile::Args),
     Backup(backup::Args),
@@ -91,6 +101,9 @@ pub fn run(command: Command) -> Result<(), Error> {
             Command::Order(command) => order::run(command).await,
             Command::Buyer(command) => buyer::run(command).await,
             Command::Sink(command) => sink::run(command).await,
+            Command::Sale(command) => sale::run(command).await,
+            Command::Token(command) => token::run(command).await,
+            Command::Activity(args) => activity::run(args).await,
             Command::Audit(args) => audit::run(args).await,
             Command::Reconcile(args) => reconcile::run(args).await,
             Command::Backup(args) => backup::run(args).await,

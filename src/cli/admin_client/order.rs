@@ -8,10 +8,12 @@ mod xlsx_writer;
 
 use catalog::money::format_with_currency;
 use clap::Subcommand;
-use query::{Dispute, OrderCharge, OrderDetails, OrderFilter, OrderLine, Paginator};
+pub(super) use query::Paginator;
+use query::{Dispute, OrderCharge, OrderDetails, OrderFilter, OrderLine};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use super::activity::format_activity;
 use super::product::fields::{object_without_empty_members, parse_minor_units};
 use super::response_bodies::{ListPage, Order, Refund};
 use super::table::{self, Table};
@@ -42,7 +44,7 @@ pub enum Command {
         #[command(flatten)]
         connection: ConnectionArgs,
     },
-    /// Shows an order with its charges (such as shipping), dispute, metadata and refunds.
+    /// Shows an order with its charges (such as shipping), dispute, metadata, refunds and operators' changes.
     Show {
         /// The order's id.
         id: String,
@@ -50,6 +52,20 @@ pub enum Command {
         connection: ConnectionArgs,
     },
     Export(export::Args),
+    /// Corrects an order's metadata, such as its address. Its amounts do not change.
+    #[command(group(clap::ArgGroup::new("changes").required(true).multiple(true)))]
+    Edit {
+        /// The order's id.
+        id: String,
+        /// Set a key, such as city=Dresden. Can be repeated.
+        #[arg(long, value_name = "KEY=VALUE", group = "changes", value_parser = parse_entry)]
+        set: Vec<(String, String)>,
+        /// Remove a key. Can be repeated.
+        #[arg(long, value_name = "KEY", group = "changes")]
+        unset: Vec<String>,
+        #[command(flatten)]
+        connection: ConnectionArgs,
+    },
     /// Refunds an order through the payment provider. If the order was paid elsewhere, only records the
     /// refund.
     Refund {
@@ -106,6 +122,16 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
         }
         Command::Show { id, connection } => show(&id, &connection).await,
         Command::Export(args) => export::run(args).await,
+        Command::Edit { id, set, unset, connection } => {
+            let changes = set.into_iter().chain(unset.into_iter().map(|key| (key, String::new())));
+            // `order show` prints the keys with this prefix.
+            let metadata: Value = changes
+                .map(|(key, value)| (key.trim().trim_start_matches("metadata.").to_owned(), value))
+                .collect();
+            let request = ApiRequest::patch(order_path(&id, ""), json!({ "metadata": metadata }))
+                .header("Idempotency-Key", uuid::Uuid::now_v7().to_string());
+            connection.call_and_print(request, format_details).await
+        }
         Command::Refund { id, amount, restock, connection } => {
             let body = json!({"amount": amount, "restock": restock});
             connection
@@ -129,6 +155,11 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
             connection.call_and_print(ApiRequest::post(order_path(&id, "/sync"), None), render).await
         }
     }
+}
+
+fn parse_entry(text: &str) -> Result<(String, String), &'static str> {
+    let (key, value) = text.split_once('=').ok_or("expected KEY=VALUE, such as city=Dresden")?;
+    Ok((key.to_owned(), value.trim().to_owned()))
 }
 
 fn order_path(id: &str, suffix: &str) -> String {
@@ -220,13 +251,22 @@ async fn show(id: &str, connection_args: &ConnectionArgs) -> Result<(), Error> {
         result => Some(result?),
     }
     .unzip();
+    let activity = match api.call(ApiRequest::get(order_path(id, "/activity"))).await {
+        // Older servers record none.
+        Err(Error::Refused { status: 404, .. }) => json!([]),
+        result => result?.body["data"].take(),
+    };
     if connection_args.json {
         json["refunds"] = refunds_json.into();
+        json["activity"] = activity;
         output::print_json(&json);
     } else {
         output::print_line(format_details(order));
         let refunds = refunds.map_or("upgrade the nodes to list refunds".to_owned(), format_refunds);
         output::print_line(format_args!("\n{refunds}"));
+        if let Some(entries) = Vec::deserialize(activity).ok().filter(|entries| !entries.is_empty()) {
+            output::print_line(format_args!("\n{}", format_activity(entries)));
+        }
     }
     Ok(())
 }

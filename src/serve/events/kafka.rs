@@ -146,7 +146,10 @@ impl KafkaDestination {
             EventPayload::Product(product) => &product.id,
             EventPayload::Adjustment(adjustment) => &adjustment.product,
             EventPayload::Reservation(reservation) => &reservation.product,
-            EventPayload::Order(order) | EventPayload::Withdrawal(order) => &order.product,
+            EventPayload::Order(order)
+            | EventPayload::Withdrawal(order)
+            | EventPayload::OrderCorrection(order)
+            | EventPayload::SaleCancellation(order) => &order.product,
             EventPayload::Refund(refund) => &product_by_order[&refund.order],
             EventPayload::Dispute(dispute) => &dispute.order.product,
             EventPayload::Return(returned) => &returned.order.product,

@@ -75,6 +75,12 @@ impl Shard {
         }
     }
 
+    /// Drops the group's queue, its waitlists and a draw that has not finished.
+    pub(in crate::shard) fn drop_lists_of_group(&mut self, group: &GroupId, product: StorageSlot) {
+        replace_access_mode(self, group, product, &AccessMode::Open);
+        self.waitlists_of_group(product).into_iter().for_each(|id| self.drop_list(id));
+    }
+
     /// Returns the group's draw and its closing time, if the draw is open and `mode` moves that time later.
     fn draw_postponed_by(
         &self,

@@ -70,6 +70,10 @@ impl Shard {
         still_on_sale.map(|id| u64::from(self.access.index(id).waiting.len())).sum()
     }
 
+    pub(in crate::shard) fn waitlist_length(&self, product: StorageSlot) -> u64 {
+        self.waitlist_of(product).map_or(0, |id| self.access.index(id).waiting.len().into())
+    }
+
     /// Validates the product and quantity that a buyer asks to wait for, and returns the product.
     pub(super) fn find_product_to_join(
         &self,

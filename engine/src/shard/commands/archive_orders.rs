@@ -51,6 +51,7 @@ fn find_archivable_order(shard: &Shard, id: OrderId) -> Option<(StorageSlot, Arc
         shard.refunds.iter_for_order(slot, None).map(|slot| shard.refunds.at(slot)).collect();
     refunds.reverse();
     let is_archivable = product.archived
+        && !(order.can_be_withdrawn() && shard.cancellation_of(order.product).is_some())
         && shard.reservations.find(order.reservation).is_none()
         && can_archive_order(order, &refunds, shard.now);
     is_archivable.then(|| (slot, ArchivedOrder::new(order, product, shard.buyers.id(order.buyer), &refunds)))

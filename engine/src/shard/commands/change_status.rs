@@ -2,6 +2,7 @@
 
 use super::product_edit;
 use crate::shard::context::{ApplyContext, HandlerResult};
+use crate::state::StorageSlot;
 use crate::types::ProductId;
 use crate::types::command::StatusChange;
 
@@ -22,12 +23,7 @@ pub(super) fn run(
         // are not.
         if !product.archived {
             ctx.shard.check_no_draw_in_progress(slot)?;
-            ctx.shard.products.clear_sale_timers(slot);
-            ctx.shard.products.mark_for_lane_sync_mut(slot).archived = true;
-            if ctx.is_state_machine_v2() {
-                ctx.shard.products.record_archive_time(slot, ctx.shard.now);
-            }
-            ctx.emit_product_event(slot);
+            archive(ctx, slot);
         }
     } else if product.archived || product.frozen {
         return product_edit::refuse_with_status_conflict(ctx, slot);
@@ -36,4 +32,13 @@ pub(super) fn run(
         ctx.emit_product_event(slot);
     }
     product_edit::product_result(ctx, slot, false)
+}
+
+pub(in crate::shard) fn archive(ctx: &mut ApplyContext<'_>, slot: StorageSlot) {
+    ctx.shard.products.clear_sale_timers(slot);
+    ctx.shard.products.mark_for_lane_sync_mut(slot).archived = true;
+    if ctx.is_state_machine_v2() {
+        ctx.shard.products.record_archive_time(slot, ctx.shard.now);
+    }
+    ctx.emit_product_event(slot);
 }

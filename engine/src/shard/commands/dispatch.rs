@@ -1,14 +1,16 @@
 //! Routes each command to its handler.
 
 use super::{
-    abandon_checkout, abandon_payment, adjust_stock, archive_orders, cancel, change_product_group,
-    change_status, checkout, confirm, edit_reservation, erase_buyer, event_consumers, init_shard,
-    lane_transfer, pay, provider_event, purchase, put_product, refund, report_payment_task,
-    request_withdrawal, reserve, return_units, set_cas_value, stock_lanes, sync_order_payment,
-    upgrade_state_machine,
+    abandon_checkout, abandon_payment, adjust_stock, archive_orders, cancel, cancel_free_order,
+    change_product_group, change_status, checkout, confirm, edit_order, edit_reservation, erase_buyer,
+    event_consumers, init_shard, lane_transfer, pay, provider_event, purchase, put_product, refund,
+    report_payment_task, request_withdrawal, reserve, return_units, set_cas_value, stock_lanes,
+    sync_order_payment, upgrade_state_machine,
 };
 use crate::shard::context::{ApplyContext, HandlerResult};
-use crate::shard::{access, access_codes, quotas, recovery, sale_settings, sign_in};
+use crate::shard::{
+    access, access_codes, cancellation, operators, quotas, recovery, reports, sale_settings, sign_in,
+};
 use crate::types::command::{Command, StatusChange};
 
 /// Executes or refuses a command. A refusal changes nothing, with one exception: a product whose stock
@@ -58,7 +60,7 @@ pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &Command) -> Ha
         Command::ArchiveOrders(command) => archive_orders::archive_orders(ctx, command),
         Command::RestoreOrder(command) => archive_orders::restore_order(ctx, command),
         Command::RewriteArchiveFile(file) => archive_orders::rewrite_file(ctx, *file),
-        Command::EraseBuyer(buyer) => erase_buyer::run(ctx, buyer),
+        Command::EraseBuyer(buyer) => erase_buyer::run(ctx, buyer, false),
         Command::Access(command) => access::run_command(ctx, command),
         Command::SetCasRegister(cas_value) => set_cas_value::run(ctx, cas_value),
         Command::ResumeShard => recovery::resume(ctx),
@@ -67,5 +69,13 @@ pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &Command) -> Ha
         Command::SignIn(command) => sign_in::run(ctx, command),
         Command::SetQuota(command) => quotas::set(ctx, command),
         Command::Code(command) => access_codes::run(ctx, command),
+        Command::EditOrder(order, patch) => edit_order::run(ctx, *order, patch),
+        Command::CancelFreeOrder(command) => cancel_free_order::run(ctx, command),
+        Command::CancelSale(group) => cancellation::cancel_sale(ctx, group),
+        Command::ForceEraseBuyer(buyer) => erase_buyer::run(ctx, buyer, true),
+        Command::Recorded(recorded) => operators::run_recorded(ctx, recorded),
+        Command::RecordActivity(activity) => operators::record_activity(ctx, activity),
+        Command::Revoke(credential, expires_at) => operators::revoke(ctx, *credential, *expires_at),
+        Command::CountRefusals(counts) => reports::count_refusals(ctx, counts),
     }
 }

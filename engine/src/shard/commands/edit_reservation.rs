@@ -116,6 +116,7 @@ fn build_edited_hold(
         charges,
         more_lines: OmittedIfDefault(hold.annotations.more_lines().to_vec()),
         original: Some(original),
+        history: OmittedIfDefault(None),
         buyer_edit_count: hold.annotations.buyer_edit_count() + u8::from(command.is_from_buyer),
     };
     let annotations = Annotations::new(hold.annotations.reference().cloned(), metadata, edits);

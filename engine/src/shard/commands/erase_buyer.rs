@@ -16,11 +16,14 @@ use crate::types::{BuyerId, ConflictingStatus, EventPayload, InvalidField, Refus
 /// Erases the buyer. This costs a lookup in each access list, and a scan of the results stored for
 /// idempotency keys. If the shard knows the buyer, it also scans the reservations and the idempotency
 /// records.
-pub(super) fn run(ctx: &mut ApplyContext<'_>, buyer: &BuyerId) -> HandlerResult {
+pub(super) fn run(ctx: &mut ApplyContext<'_>, buyer: &BuyerId, gives_up_limit: bool) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     validate(ctx.shard, buyer)?;
     ctx.check_idempotency_key_unused()?;
-    check_buyer_inactive(ctx.shard, buyer)?;
+    match check_buyer_inactive(ctx.shard, buyer) {
+        Err(Refusal::Conflict(ConflictingStatus::BuyerCountsAgainstLimit)) if gives_up_limit => {}
+        result => result?,
+    }
     let shard = &mut *ctx.shard;
     let hash_key = shard.hash_key.ok_or(Refusal::NotReady)?;
     redact_stored_results(shard, buyer);
@@ -65,7 +68,8 @@ fn validate(shard: &Shard, buyer: &BuyerId) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Refuses while the shard still needs the buyer's id.
+/// Refuses while the shard still needs the buyer's id. The limit is checked last, so that a forced erasure can ignore
+/// that refusal.
 fn check_buyer_inactive(shard: &Shard, buyer: &BuyerId) -> Result<(), Refusal> {
     let hash_key = shard.hash_key.as_ref().ok_or(Refusal::NotReady)?;
     if shard.has_open_entry(buyer) {

@@ -105,6 +105,7 @@ pub(in crate::shard) fn create(
         provider_payment,
     };
     let order = ctx.shard.add_order(order);
+    ctx.shard.count_order(order);
     ctx.shard.reservations.at_mut(slot).order_slot = order;
     ctx.end_hold(slot, ReservationStatus::Paid);
     ctx.emit_order_event(order);

@@ -51,6 +51,10 @@ fn create(ctx: &mut ApplyContext<'_>, command: &PutProduct, options: SaveOptions
     if command.if_revision.is_some_and(|revision| revision != 0) {
         return Err(Refusal::RevisionMismatch { revision: 0 });
     }
+    let member = ctx.shard.products.oldest_in_group(command.product.group());
+    if member.is_some_and(|member| ctx.shard.cancellation_of(member).is_some()) {
+        return Err(Refusal::Conflict(ConflictingStatus::SaleCancelled));
+    }
     check_lane_conflicts(ctx.shard, command, options)?;
     check_can_hide(ctx.shard, command, options)?;
     ctx.shard.check_terms_fit_sale(&command.product, &command.terms)?;

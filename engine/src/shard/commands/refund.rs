@@ -11,7 +11,7 @@ use crate::types::command::Refund;
 use crate::types::view::OrderStatus;
 use crate::types::{CommandSuccess, ConflictingStatus, InvalidField, Refusal};
 
-pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Refund) -> HandlerResult {
+pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &Refund) -> HandlerResult {
     let order_slot = ctx.shard.orders.find(command.order).ok_or(Refusal::NotFound)?;
     let order = ctx.shard.orders.at(order_slot);
     let (status, product, is_unrefundable) = (order.status, order.product, has_nothing_to_refund(order));

@@ -17,5 +17,5 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, id: OrderId, buyer: Option<&BuyerI
         });
         ctx.emit(|shard| EventPayload::Withdrawal(Box::new(shard.order_view(slot))));
     }
-    Ok((CommandSuccess::WithdrawalRequested(Box::new(ctx.shard.order_view(slot))), IdempotencyTarget::Admin))
+    Ok((CommandSuccess::Order(Box::new(ctx.shard.order_view(slot))), IdempotencyTarget::Admin))
 }

@@ -159,6 +159,7 @@ pub(super) fn insert_reservation(
     }
     let usage_key = shard.purchase_limit_key(product_slot);
     let slot = shard.add_reservation(reservation);
+    shard.count_hold(product_slot);
     shard.add_buyer_units(buyer_slot, &lines);
     shard.buyers.link_live_reservation(buyer_slot, usage_key, slot);
     Ok(slot)

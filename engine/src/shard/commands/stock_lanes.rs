@@ -66,6 +66,7 @@ pub(in crate::shard) fn copy_terms(shard: &mut Shard, slot: StorageSlot, source:
     }
     products.record_archive_time(slot, now);
     products.set_sale_timers(slot, now);
+    shard.begin_cancellation_round(slot, *source.cancellation_round);
 }
 
 /// Records the other lanes' counts in lane 0, and ignores a report about lane 0 itself.

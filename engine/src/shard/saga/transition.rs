@@ -226,6 +226,22 @@ impl ApplyContext<'_> {
         reservation.status == ReservationStatus::Paying && last_attempt == Some(attempt_number)
     }
 
+    /// Stops a payment that is not authorized yet. The reservation reverts once nothing is left at the provider.
+    pub(in crate::shard) fn cancel_payment(&mut self, reservation_slot: StorageSlot, attempt_number: u8) {
+        let has_intent = self
+            .payment_attempt(reservation_slot, attempt_number)
+            .is_ok_and(|payment| payment.intent.is_some());
+        let stage = if has_intent { PaymentStage::Cancelling } else { PaymentStage::Closed };
+        self.change_payment_attempt(reservation_slot, attempt_number, |payment| {
+            payment.fail(stage, PaymentError::Cancelled)
+        });
+        if has_intent {
+            self.emit_reservation_event(reservation_slot);
+        } else {
+            self.revert_to_held_or_expire(reservation_slot, attempt_number);
+        }
+    }
+
     /// Handles a declined card or, if `is_rejection`, a request that the provider rejected.
     fn on_declined(
         &mut self,

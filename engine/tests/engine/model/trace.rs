@@ -63,7 +63,7 @@ fn format_success(success: &CommandSuccess) -> String {
         CommandSuccess::Sale(_)
         | CommandSuccess::Quota(_)
         | CommandSuccess::CodeChange(_)
-        | CommandSuccess::WithdrawalRequested(_)
+        | CommandSuccess::Order(_)
         | CommandSuccess::SignIn(_) => {
             format!("{success:?}")
         }

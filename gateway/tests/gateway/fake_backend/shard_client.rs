@@ -74,14 +74,27 @@ impl ShardClient for FakeBackend {
         })
     }
 
-    async fn erase_buyer(&self, buyer: &BuyerId, _: Instant) -> Result<Result<(), Refusal>, SubmitError> {
+    async fn erase_buyer(
+        &self,
+        buyer: &BuyerId,
+        gives_up_limit: bool,
+        _: Instant,
+    ) -> Result<Result<(), Refusal>, SubmitError> {
         self.inject_next_fault().await?;
         let check = |shard: &engine::Shard| shard.query(&Query::CanErase(buyer.clone())).map(drop);
-        let checked = self.state().shards.iter().try_for_each(check);
+        let checked = if gives_up_limit { Ok(()) } else { self.state().shards.iter().try_for_each(check) };
+        let erase = if gives_up_limit { Command::ForceEraseBuyer } else { Command::EraseBuyer };
         for shard in (0..SHARD_COUNT).filter(|_| checked.is_ok()) {
-            self.apply(ShardId(shard), vec![Proposal::new(Command::EraseBuyer(buyer.clone()))]);
+            self.apply(ShardId(shard), vec![Proposal::new(erase(buyer.clone()))]);
         }
         Ok(checked)
+    }
+
+    async fn revocations(&self, _: Instant) -> Option<Vec<engine::operator::Revocation>> {
+        match self.state().shards[0].query(&Query::Revocations) {
+            Ok(ShardResponse::Revocations(revocations)) => Some(revocations),
+            _ => None,
+        }
     }
 
     async fn query(

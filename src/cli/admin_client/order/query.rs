@@ -101,20 +101,22 @@ impl OrderFilter {
 
 /// Fetches an API list page by page. Page cursors are valid on every node, so paging can continue on another
 /// node after a failure.
-pub(super) struct Paginator<'a> {
+pub(in crate::admin_client) struct Paginator<'a> {
     api: &'a ApiClient,
     first_request: ApiRequest,
     next_request: Option<ApiRequest>,
 }
 
 impl Paginator<'_> {
-    pub(super) fn new(api: &ApiClient, list_request: ApiRequest) -> Paginator<'_> {
+    pub(in crate::admin_client) fn new(api: &ApiClient, list_request: ApiRequest) -> Paginator<'_> {
         let first_request = list_request.query("limit", Some("100"));
         Paginator { api, next_request: Some(first_request.clone()), first_request }
     }
 
     /// Returns the next page. Each item comes with its JSON, which may have fields that `T` lacks.
-    pub(super) async fn next_page<T: DeserializeOwned>(&mut self) -> Result<Option<Vec<(T, Value)>>, Error> {
+    pub(in crate::admin_client) async fn next_page<T: DeserializeOwned>(
+        &mut self,
+    ) -> Result<Option<Vec<(T, Value)>>, Error> {
         let Some(request) = self.next_request.take() else { return Ok(None) };
         let response = self.fetch(request).await?;
         let url = response.url.clone();

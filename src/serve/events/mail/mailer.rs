@@ -29,7 +29,7 @@ impl Channel {
         match kind {
             Kind::SignIn => Channel::SignIn,
             Kind::Turn | Kind::Offer | Kind::DrawWin => Channel::Urgent,
-            Kind::Confirmation | Kind::Refund | Kind::Withdrawal => Channel::Orders,
+            Kind::Confirmation | Kind::Refund | Kind::Withdrawal | Kind::SaleCancellation => Channel::Orders,
             Kind::Expired | Kind::DrawLoss => Channel::Bulk,
         }
     }

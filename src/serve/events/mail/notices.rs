@@ -45,8 +45,13 @@ impl Notifier {
                 let is_final = matches!(order.capture, CaptureStatus::External | CaptureStatus::Captured);
                 (is_final && order.status == OrderStatus::Confirmed).then_some(Kind::Confirmation)?
             }
-            EventPayload::Refund(refund) if refund.status == RefundStatus::Succeeded => Kind::Refund,
+            EventPayload::Refund(refund)
+                if refund.status == RefundStatus::Succeeded && refund.price.amount > 0 =>
+            {
+                Kind::Refund
+            }
             EventPayload::Withdrawal(_) => Kind::Withdrawal,
+            EventPayload::SaleCancellation(_) => Kind::SaleCancellation,
             EventPayload::Reservation(hold)
                 if hold.status == ReservationStatus::Expired && is_verified(&hold.buyer) =>
             {
@@ -223,7 +228,9 @@ impl ShardReader<'_> {
                 };
                 self.order(order.id).await?.filter(|order| is_due(order)).map(Notice::Order)
             }
-            EventPayload::Withdrawal(order) => self.order(order.id).await?.map(Notice::Order),
+            EventPayload::Withdrawal(order) | EventPayload::SaleCancellation(order) => {
+                self.order(order.id).await?.map(Notice::Order)
+            }
             EventPayload::Refund(refund) => match self.query(Query::Refund(refund.id)).await? {
                 Some(ShardResponse::Refund(refund)) if refund.status == RefundStatus::Succeeded => {
                     self.order(refund.order).await?.map(|order| Notice::Refund(order, refund))

@@ -128,7 +128,7 @@ impl ClientNetwork {
                     node.request_with_archive(shard, op, Some(date_us), deadline).await
                 }
                 ClientRequest::EraseBuyer(buyer) => {
-                    let result = node.erase_buyer(&buyer, deadline).await;
+                    let result = node.erase_buyer(&buyer, false, deadline).await;
                     result.map(|erased| erased.map_or_else(CommandResult::Refused, |()| EMPTY_SUCCESS))
                 }
                 ClientRequest::ReplayEvents(consumer, start) => {

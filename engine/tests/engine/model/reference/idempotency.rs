@@ -82,7 +82,7 @@ pub(crate) fn reservation_id_of(success: &CommandSuccess) -> Option<engine::Rese
         | CommandSuccess::Returned(_)
         | CommandSuccess::SyncRequested(_)
         | CommandSuccess::Sale(_)
-        | CommandSuccess::WithdrawalRequested(_)
+        | CommandSuccess::Order(_)
         | CommandSuccess::SignIn(_)
         | CommandSuccess::Quota(_)
         | CommandSuccess::CodeChange(_)

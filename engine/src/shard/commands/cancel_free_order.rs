@@ -1,0 +1,24 @@
+//! Lets a buyer give a free order back. It is a refund of nothing with a restock, which consumers already handle.
+
+use super::refund;
+use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
+use crate::types::command::{CancelFreeOrder, Refund};
+use crate::types::{CommandSuccess, ConflictingStatus, Refusal};
+
+pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &CancelFreeOrder) -> HandlerResult {
+    ctx.check_operator_idempotency_key_limit()?;
+    let slot = ctx.shard.find_order(command.order, command.buyer.as_ref()).ok_or(Refusal::NotFound)?;
+    ctx.check_idempotency_key_unused()?;
+    let order = ctx.shard.orders.at(slot);
+    let sale = ctx.shard.sales.get(ctx.shard.products.at(order.product).id.group());
+    if order.amount > 0 || !sale.is_some_and(|sale| sale.settings.buyers_cancel_free_orders) {
+        return Err(Refusal::Conflict(ConflictingStatus::OrderNotCancellable));
+    }
+    if order.can_be_withdrawn() {
+        let code = order.annotations.sale().code;
+        refund::run(ctx, &Refund { id: command.refund, order: command.order, amount: None, restock: true })?;
+        ctx.shard.return_code_use(code);
+        ctx.shard.change_order(slot, |order| order.annotations.change_sale(|sale| sale.code = None));
+    }
+    Ok((CommandSuccess::Order(Box::new(ctx.shard.order_view(slot))), IdempotencyTarget::Admin))
+}

@@ -1,0 +1,26 @@
+//! Corrects an order's metadata. Its charges stay as they were paid.
+
+use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
+use crate::state::optional_fields::Annotations;
+use crate::types::{
+    CommandSuccess, ConflictingStatus, EventPayload, InvalidField, MetadataPatch, OrderId, Refusal,
+};
+
+pub(super) fn run(ctx: &mut ApplyContext<'_>, id: OrderId, patch: &MetadataPatch) -> HandlerResult {
+    ctx.check_operator_idempotency_key_limit()?;
+    let slot = ctx.shard.orders.find(id).ok_or(Refusal::NotFound)?;
+    let order = ctx.shard.orders.at(slot);
+    let old = &order.annotations;
+    let metadata = patch.apply(&old.metadata()).map_err(|_| Refusal::Invalid(InvalidField::Metadata))?;
+    ctx.check_idempotency_key_unused()?;
+    if ctx.shard.buyers.id(order.buyer).is_erased() {
+        return Err(Refusal::Conflict(ConflictingStatus::BuyerErased));
+    }
+    if metadata != old.metadata() {
+        let new =
+            Annotations::new(old.reference().cloned(), metadata, old.edits().cloned().unwrap_or_default());
+        ctx.shard.change_order(slot, |order| order.annotations = new);
+        ctx.emit(|shard| EventPayload::OrderCorrection(Box::new(shard.order_view(slot))));
+    }
+    Ok((CommandSuccess::Order(Box::new(ctx.shard.order_view(slot))), IdempotencyTarget::Admin))
+}

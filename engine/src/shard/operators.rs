@@ -1,0 +1,52 @@
+//! Records operators' changes, and revokes their credentials.
+
+use super::commands;
+use super::context::{ApplyContext, HandlerResult, IdempotencyTarget, OK_NO_RESPONSE};
+use crate::types::limits::RECORD_RETENTION;
+use crate::types::operator::{Activity, CredentialHash, RecordedCommand, Revocation};
+use crate::types::{Command, ConflictingStatus, Money, Refusal, UnixMillis};
+
+/// Runs the command, and records its activity in the same step, so that neither exists without the other.
+pub(super) fn run_recorded(ctx: &mut ApplyContext<'_>, recorded: &RecordedCommand) -> HandlerResult {
+    let (success, target) = commands::run(ctx, &recorded.command)?;
+    let (shard, mut activity) = (&mut *ctx.shard, recorded.activity.clone());
+    if let IdempotencyTarget::Refund(slot) = target {
+        let refund = shard.refunds.at(slot);
+        activity.amount =
+            Some(Money { amount: refund.amount, currency: shard.orders.at(refund.order).currency });
+    }
+    if let Command::CancelSale(group) = &recorded.command {
+        shard.attribute_cancellation(group, &activity);
+    }
+    if shard.activity.add(activity.clone(), &mut shard.digest)
+        && let Some(order) = recorded.command.order().and_then(|id| shard.orders.find(id))
+    {
+        shard.change_order(order, |order| {
+            order.annotations.change_history(|history| history.record(activity))
+        });
+    }
+    Ok((success, target))
+}
+
+pub(super) fn record_activity(ctx: &mut ApplyContext<'_>, activity: &Activity) -> HandlerResult {
+    ctx.check_operator_idempotency_key_limit()?;
+    ctx.check_idempotency_key_unused()?;
+    ctx.shard.activity.add(activity.clone(), &mut ctx.shard.digest);
+    OK_NO_RESPONSE
+}
+
+pub(super) fn revoke(
+    ctx: &mut ApplyContext<'_>,
+    credential: CredentialHash,
+    expires_at: Option<UnixMillis>,
+) -> HandlerResult {
+    ctx.check_operator_idempotency_key_limit()?;
+    ctx.check_idempotency_key_unused()?;
+    // Nodes judge a session's expiry by their own clocks, which can be behind log time.
+    let cutoff = UnixMillis(ctx.now().0.saturating_sub(RECORD_RETENTION.0));
+    let list =
+        ctx.shard.revocations.with(Revocation { credential, revoked_at: ctx.now(), expires_at }, cutoff);
+    let list = list.ok_or(Refusal::Conflict(ConflictingStatus::TooManyRevocations))?;
+    ctx.shard.revocations.set(list, &mut ctx.shard.digest);
+    OK_NO_RESPONSE
+}

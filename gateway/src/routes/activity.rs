@@ -1,0 +1,143 @@
+//! Routes that read the activity log.
+
+use std::cmp::Reverse;
+
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::Response;
+use engine::operator::{Activity, ActivityQuery};
+use engine::{ActivityText, OrderId, Query, Refusal, ShardId, ShardResponse, UnixMillis};
+use futures_util::future::try_join_all;
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use super::route_table::{RouteCategory, RouteTable};
+use crate::api_request::ApiRequest;
+use crate::context::HandlerContext;
+use crate::identity::Role;
+use crate::json::Timestamp;
+use crate::list_query::ListPageJson;
+use crate::openapi::{AuthRequirement, ResponseObject, get, parameters};
+use crate::path_id::PathId;
+use crate::problem::Problem;
+use crate::responses::json_response;
+use crate::schemas;
+
+pub(super) fn declare_routes(table: &mut RouteTable) {
+    let filter =
+        |name, description| parameters::optional_query_parameter(name, schemas::activity_text(), description);
+    get("/v1/activity", "list_activity", "List operators' changes, newest first")
+        .requires_auth(AuthRequirement::Role(Role::Viewer))
+        .parameters([
+            filter("operator", "Only changes made with the token of this name."),
+            filter("object", "Only changes to this order, product, group, sink, node or token."),
+        ])
+        .list_response::<ActivityJson<'_>>(schemas::uuid())
+        .register(table, RouteCategory::Operator, list_activity);
+    get("/v1/orders/{id}/activity", "list_order_activity", "List operators' changes to an order")
+        .requires_auth(AuthRequirement::Role(Role::Viewer))
+        .json_response::<OrderActivityJson<'_>>(200, "Returns the latest 50 changes, newest first.")
+        .register(table, RouteCategory::Operator, list_order_activity);
+}
+
+/// A change by an operator.
+#[derive(Serialize, ToSchema)]
+#[schema(as = Activity)]
+struct ActivityJson<'a> {
+    #[schema(schema_with = schemas::uuid)]
+    id: String,
+    #[schema(schema_with = schemas::time)]
+    created_at: Timestamp,
+    /// The name of the operator's token.
+    operator: &'a str,
+    /// The `operationId` of the route, such as `refund_order`.
+    action: &'a str,
+    /// The action in English.
+    summary: &'a str,
+    /// The first ID in the route's path, unless that is a buyer's.
+    #[schema(required)]
+    object: Option<&'a str>,
+    /// English text, such as the corrected metadata keys.
+    #[schema(required)]
+    detail: Option<&'a str>,
+    /// The amount of a refund, in the smallest currency unit.
+    #[schema(required)]
+    amount: Option<u64>,
+    #[schema(required)]
+    currency: Option<String>,
+}
+
+/// The changes to an order.
+#[derive(Serialize, ToSchema)]
+#[schema(as = OrderActivity)]
+struct OrderActivityJson<'a> {
+    data: Vec<ActivityJson<'a>>,
+}
+
+impl ResponseObject for ActivityJson<'_> {}
+impl ResponseObject for OrderActivityJson<'_> {}
+
+impl<'a> From<&'a Activity> for ActivityJson<'a> {
+    fn from(activity: &'a Activity) -> ActivityJson<'a> {
+        ActivityJson {
+            id: activity.id.to_string(),
+            created_at: Timestamp(UnixMillis(activity.id.timestamp_ms())),
+            operator: &activity.operator,
+            action: &activity.action,
+            summary: &activity.summary,
+            object: activity.object.as_deref(),
+            detail: activity.detail.as_deref(),
+            amount: activity.amount.map(|money| money.amount),
+            currency: activity.amount.map(|money| money.currency.to_string()),
+        }
+    }
+}
+
+fn expect_activity(response: ShardResponse) -> Result<Vec<Activity>, Problem> {
+    match response {
+        ShardResponse::Activity(activity) => Ok(activity),
+        other => Err(Problem::unexpected_response(&other)),
+    }
+}
+
+async fn list_activity(
+    State(context): State<HandlerContext>,
+    request: ApiRequest,
+) -> Result<Response, Problem> {
+    let params = request.parse_query(&["operator", "object", "limit", "after"])?;
+    let limit = params.limit()?;
+    let query = Query::Activity(Box::new(ActivityQuery {
+        operator: params.parse_param("operator", ActivityText::EXPECTED)?,
+        object: params.parse_param("object", ActivityText::EXPECTED)?,
+        after: params.after_cursor()?,
+        // One more than the limit shows whether there is another page.
+        limit: u8::try_from(limit + 1).unwrap_or(u8::MAX),
+    }));
+    context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
+    let (context, query, deadline) = (&context, &query, request.deadline);
+    let reads = (0..context.backend.shard_client.shard_count()).map(|shard| async move {
+        expect_activity(context.query(ShardId(shard), query.clone(), deadline).await?)
+    });
+    let mut entries = try_join_all(reads).await?.concat();
+    entries.sort_by_key(|activity| Reverse(activity.id));
+    entries.dedup_by_key(|activity| activity.id);
+    let has_more = entries.len() > limit;
+    entries.truncate(limit);
+    let page = ListPageJson::new(&entries, has_more, |last| last.id.to_string(), ActivityJson::from);
+    Ok(json_response(StatusCode::OK, &page))
+}
+
+async fn list_order_activity(
+    State(context): State<HandlerContext>,
+    PathId(id): PathId<OrderId>,
+    request: ApiRequest,
+) -> Result<Response, Problem> {
+    context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
+    let shard = context.check_shard_exists(id.shard())?;
+    let entries = match context.query_or_refusal(shard, Query::OrderActivity(id), request.deadline).await? {
+        // Nothing is recorded until every node is upgraded.
+        Err(Refusal::NotReady) => Vec::new(),
+        result => expect_activity(result?)?,
+    };
+    Ok(json_response(StatusCode::OK, &OrderActivityJson { data: entries.iter().map(Into::into).collect() }))
+}

@@ -1,0 +1,90 @@
+//! Routes with which an operator corrects an order, and a buyer cancels a free one.
+
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::Response;
+use engine::command::CancelFreeOrder;
+use engine::{Command, OrderId, ShardResponse};
+
+use super::requester::BuyerOrShop;
+use super::reservation_steps::AdmittedBuyerRequest;
+use super::route_table::{RouteCategory, RouteTable};
+use crate::api_request::ApiRequest;
+use crate::body::OrderPatch;
+use crate::context::{CommandOutput, HandlerContext};
+use crate::idempotency::IdempotencyKey;
+use crate::identity::Role;
+use crate::ids;
+use crate::openapi::{AuthRequirement, REPLAYED_HEADER_DOC, patch, post};
+use crate::path_id::PathId;
+use crate::problem::{ErrorCode, Problem};
+use crate::responses::{json_response, with_replayed_header};
+use crate::view::OrderJson;
+
+/// Fits the largest metadata with every character escaped.
+const BODY_BYTES_MAX: usize = 256 * 1024;
+
+pub(super) fn declare_routes(table: &mut RouteTable) {
+    patch("/v1/orders/{id}", "update_order", "Correct an order")
+        .requires_auth(AuthRequirement::Role(Role::Support))
+        .description("Merges `metadata` by key. The amounts do not change, even if the country does.")
+        .accepts_idempotency_key()
+        .request_body::<OrderPatch>()
+        .json_response::<OrderJson<'_>>(200, "Returns the corrected order.")
+        .response_headers(&[REPLAYED_HEADER_DOC])
+        .error_codes(&[ErrorCode::Conflict])
+        .register(table, RouteCategory::Operator, update_order);
+    post("/v1/orders/{id}/cancel", "cancel_order", "Cancel a free order")
+        .requires_auth(AuthRequirement::BuyerOrService)
+        .description(
+            "Puts the units back on sale, if the group has `buyers_cancel_free_orders`. Repeating the request \
+             changes nothing.",
+        )
+        .requires_empty_body()
+        .json_response::<OrderJson<'_>>(200, "Returns the order, with the status `refunded`.")
+        .error_codes(&[ErrorCode::Conflict])
+        .register(table, RouteCategory::Shop, cancel_order);
+}
+
+async fn update_order(
+    State(context): State<HandlerContext>,
+    PathId(id): PathId<OrderId>,
+    mut request: ApiRequest,
+) -> Result<Response, Problem> {
+    let operator = context.authenticator.authorize_role(&request.headers, Role::Support);
+    if operator.is_ok() {
+        request.raise_body_limit(BODY_BYTES_MAX);
+    }
+    let patch = request.parse_body::<OrderPatch>().await?.validate()?;
+    let key = IdempotencyKey::scoped_from_optional_header(
+        &request.headers,
+        operator?.role.idempotency_namespace(),
+        format_args!("PATCH /v1/orders/{id}"),
+    )?;
+    let shard = context.check_shard_exists(id.shard())?;
+    order_response(
+        context.submit_for_order(shard, Command::EditOrder(id, patch), key, request.deadline).await?,
+    )
+}
+
+async fn cancel_order(
+    State(context): State<HandlerContext>,
+    PathId(order): PathId<OrderId>,
+    mut request: ApiRequest,
+) -> Result<Response, Problem> {
+    request.expect_empty_body().await?;
+    let requester = BuyerOrShop::authorize(&context, &request.headers)?;
+    let shard = context.check_shard_exists(order.shard())?;
+    let _admission =
+        AdmittedBuyerRequest::admit(&context, shard, requester.direct_buyer(), request.client_ip)?;
+    let cancel = CancelFreeOrder { order, buyer: requester.buyer.clone(), refund: ids::new_refund_id(shard) };
+    let command = Command::CancelFreeOrder(Box::new(cancel));
+    order_response(context.submit_for_order(shard, command, None, request.deadline).await?)
+}
+
+pub(super) fn order_response(
+    CommandOutput { response, replayed }: CommandOutput,
+) -> Result<Response, Problem> {
+    let ShardResponse::Order(order) = response else { return Err(Problem::unexpected_response(&response)) };
+    Ok(with_replayed_header(json_response(StatusCode::OK, &OrderJson::from(&*order)), replayed))
+}

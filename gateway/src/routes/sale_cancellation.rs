@@ -1,0 +1,217 @@
+//! Routes that cancel a group's sale and show the progress.
+
+use std::time::Instant;
+
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::Response;
+use engine::cancellation::{AttentionReason, CancellationView};
+use engine::view::{OrderStatus, OrderView, ReservationStatus};
+use engine::{Command, GroupId, Query, SalesStats, ShardResponse};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use super::product_groups::{explain_group_not_found, submit_group_command};
+use super::route_table::{RouteCategory, RouteTable};
+use crate::api_enum::{ApiEnum, CancellationStatus};
+use crate::api_request::ApiRequest;
+use crate::context::HandlerContext;
+use crate::identity::Role;
+use crate::json::Timestamp;
+use crate::list_query::ListPageJson;
+use crate::openapi::{AuthRequirement, ResponseObject, get, post};
+use crate::path_id::PathId;
+use crate::problem::Problem;
+use crate::responses::json_response;
+use crate::schemas;
+use crate::view::OrderJson;
+
+const PATH: &str = "/v1/groups/{group}/cancellation";
+
+pub(super) fn declare_routes(table: &mut RouteTable) {
+    get(PATH, "get_cancellation", "Retrieve a sale's cancellation")
+        .requires_auth(AuthRequirement::Role(Role::Viewer))
+        .json_response::<CancellationJson<'_>>(
+            200,
+            "Returns the progress, or what a cancellation would cover.",
+        )
+        .register(table, RouteCategory::Operator, get_cancellation);
+    post(PATH, "cancel_sale", "Cancel a sale")
+        .requires_auth(AuthRequirement::Role(Role::Admin))
+        .description(
+            "Archives the group's products, ends its holds and lists, and refunds its orders. This cannot be undone. \
+             Repeating the request tries failed refunds again.",
+        )
+        .accepts_idempotency_key()
+        .requires_empty_body()
+        .json_response::<CancellationJson<'_>>(202, "Returns the progress.")
+        .register(table, RouteCategory::Operator, cancel_sale);
+    get(
+        "/v1/groups/{group}/cancellation/orders",
+        "list_cancellation_orders",
+        "List orders that need attention",
+    )
+    .requires_auth(AuthRequirement::Role(Role::Viewer))
+    .description("Lists the orders of a cancelled sale that the cluster cannot refund, oldest first.")
+    .list_response::<AttentionJson<'_>>(schemas::uuid())
+    .register(table, RouteCategory::Operator, list_orders);
+}
+
+/// The cancellation of a group's sale.
+#[derive(Serialize, ToSchema)]
+#[schema(as = Cancellation)]
+struct CancellationJson<'a> {
+    #[schema(schema_with = schemas::product_group_id)]
+    group: &'a str,
+    #[schema(schema_with = schemas::enum_of::<CancellationStatus>)]
+    status: &'static str,
+    #[schema(schema_with = schemas::time_or_null, required)]
+    cancelled_at: Option<Timestamp>,
+    /// Reservations that are held or being paid.
+    holds: u64,
+    /// All orders, except those whose capture failed. It is the sum of the next three.
+    orders: u64,
+    orders_remaining: u64,
+    orders_refunded: u64,
+    /// Orders that the cluster cannot refund.
+    needs_attention: u64,
+    amounts: Vec<AmountsJson>,
+}
+
+/// A sale's money in one currency, in its smallest unit.
+#[derive(Serialize, ToSchema)]
+#[schema(as = CancellationAmounts)]
+struct AmountsJson {
+    #[schema(schema_with = schemas::currency)]
+    currency: String,
+    paid_amount: u64,
+    refunded_amount: u64,
+    remaining_amount: u64,
+}
+
+/// An order of a cancelled sale that the cluster cannot refund.
+#[derive(Serialize, ToSchema)]
+#[schema(as = UnrefundedOrder)]
+struct AttentionJson<'a> {
+    #[schema(schema_with = schemas::enum_of::<AttentionReason>)]
+    reason: &'static str,
+    order: OrderJson<'a>,
+}
+
+impl ResponseObject for CancellationJson<'_> {}
+impl ResponseObject for AttentionJson<'_> {}
+
+impl<'a> CancellationJson<'a> {
+    /// `lanes` starts with the shard of lane 0.
+    fn new(group: &'a GroupId, lanes: &[CancellationView]) -> CancellationJson<'a> {
+        let mut stats = SalesStats::default();
+        lanes.iter().for_each(|lane| stats.add(&lane.stats));
+        let holds = stats.reservation_count(ReservationStatus::Held)
+            + stats.reservation_count(ReservationStatus::Paying);
+        let unrefunded =
+            stats.order_count(OrderStatus::Confirmed) + stats.order_count(OrderStatus::PartiallyRefunded);
+        let (orders_refunded, cancelled_at) =
+            (stats.order_count(OrderStatus::Refunded), lanes[0].cancelled_at);
+        let needs_attention = lanes.iter().map(|lane| lane.attention_count).sum();
+        let orders_remaining = unrefunded.saturating_sub(needs_attention);
+        let status = if cancelled_at.is_none() {
+            CancellationStatus::NotCancelled
+        } else if holds + orders_remaining > 0 || lanes.iter().any(|lane| lane.cancelled_at.is_none()) {
+            CancellationStatus::Running
+        } else {
+            CancellationStatus::Finished
+        };
+        let amounts = stats.revenues().iter().map(|revenue| AmountsJson {
+            currency: revenue.currency.to_string(),
+            paid_amount: revenue.ordered_amount,
+            refunded_amount: revenue.refunded_amount,
+            remaining_amount: revenue.ordered_amount.saturating_sub(revenue.refunded_amount),
+        });
+        CancellationJson {
+            group,
+            status: status.api_name(),
+            cancelled_at: cancelled_at.map(Timestamp),
+            holds,
+            orders: unrefunded + orders_refunded,
+            orders_remaining,
+            orders_refunded,
+            needs_attention,
+            amounts: amounts.collect(),
+        }
+    }
+}
+
+async fn read_lanes(
+    context: &HandlerContext,
+    group: &GroupId,
+    deadline: Instant,
+) -> Result<Vec<CancellationView>, Problem> {
+    let responses = context.query_group_lanes(group, Query::Cancellation(group.clone()), deadline).await?;
+    let view = |response| match response {
+        ShardResponse::Cancellation(view) => Ok(*view),
+        other => Err(Problem::unexpected_response(&other)),
+    };
+    responses.into_iter().map(view).collect()
+}
+
+async fn get_cancellation(
+    State(context): State<HandlerContext>,
+    PathId(group): PathId<GroupId>,
+    request: ApiRequest,
+) -> Result<Response, Problem> {
+    context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
+    let lanes = read_lanes(&context, &group, request.deadline).await.map_err(explain_group_not_found)?;
+    Ok(json_response(StatusCode::OK, &CancellationJson::new(&group, &lanes)))
+}
+
+async fn cancel_sale(
+    State(context): State<HandlerContext>,
+    PathId(group): PathId<GroupId>,
+    mut request: ApiRequest,
+) -> Result<Response, Problem> {
+    request.expect_empty_body().await?;
+    let (headers, deadline) = (request.headers.clone(), request.deadline);
+    let command = Command::CancelSale(group.clone());
+    submit_group_command(&context, &group, request, "cancel", command)
+        .await
+        .map_err(explain_group_not_found)?;
+    context.sync_group_lanes(&headers, &group, deadline).await?;
+    // The sale is cancelled by now, so an error must not say that the request had no effect.
+    let lanes = read_lanes(&context, &group, deadline).await.or(Err(engine::SubmitError::OutcomeUnknown))?;
+    Ok(json_response(StatusCode::ACCEPTED, &CancellationJson::new(&group, &lanes)))
+}
+
+async fn list_orders(
+    State(context): State<HandlerContext>,
+    PathId(group): PathId<GroupId>,
+    request: ApiRequest,
+) -> Result<Response, Problem> {
+    let params = request.parse_query(&["limit", "after"])?;
+    let (limit, after) = (params.limit()?, params.after_cursor()?);
+    context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
+    // One more than the limit shows whether there is another page.
+    let query = Query::OrdersNeedingAttention {
+        group: group.clone(),
+        after,
+        limit: u8::try_from(limit + 1).unwrap_or(u8::MAX),
+    };
+    let mut orders: Vec<(AttentionReason, OrderView)> = Vec::new();
+    for response in
+        context.query_group_lanes(&group, query, request.deadline).await.map_err(explain_group_not_found)?
+    {
+        let ShardResponse::OrdersNeedingAttention(page) = response else {
+            return Err(Problem::unexpected_response(&response));
+        };
+        orders.extend(page);
+    }
+    orders.sort_by_key(|(_, order)| order.id);
+    let has_more = orders.len() > limit;
+    orders.truncate(limit);
+    let page = ListPageJson::new(
+        &orders,
+        has_more,
+        |(_, last)| last.id.to_string(),
+        |(reason, order)| AttentionJson { reason: reason.api_name(), order: order.into() },
+    );
+    Ok(json_response(StatusCode::OK, &page))
+}

@@ -1,0 +1,210 @@
+//! The JSON representation of a group's report, which merges the parts of all lanes.
+
+use std::collections::BTreeMap;
+
+use engine::report::{Funnel, ProductReport, ReportView, TaxTotal};
+use engine::view::OrderStatus;
+use engine::{GroupId, SalesStats, UnixMillis};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use crate::api_enum::ApiEnum;
+use crate::json::Timestamp;
+use crate::schemas;
+
+/// The results of a group's sale.
+#[derive(Serialize, ToSchema)]
+#[schema(as = Report)]
+pub(crate) struct ReportJson<'a> {
+    #[schema(schema_with = schemas::product_group_id)]
+    group: &'a str,
+    #[schema(schema_with = schemas::time_or_null, required)]
+    since: Option<Timestamp>,
+    /// False if the group has orders from a release without reports. The funnel, the timeline and the tax lack them.
+    is_complete: bool,
+    #[schema(schema_with = schemas::time_or_null, required)]
+    opened_at: Option<Timestamp>,
+    #[schema(schema_with = schemas::time_or_null, required)]
+    sold_out_at: Option<Timestamp>,
+    #[schema(required)]
+    seconds_to_sell_out: Option<f64>,
+    funnel: FunnelJson,
+    units_sold: u64,
+    revenue: Vec<RevenueJson>,
+    products: Vec<ProductReportJson>,
+    /// Totals over time, oldest first and unevenly spaced.
+    timeline: Vec<TimelinePointJson>,
+}
+
+/// The attempts and reservations since the report's `since`.
+#[derive(Serialize, ToSchema)]
+#[schema(as = ReportFunnel)]
+struct FunnelJson {
+    /// Attempts that were refused as sold out. A buyer who retries counts each time.
+    refused: u64,
+    /// Reservations. Each is one of `ordered`, `expired`, `cancelled` and `open`.
+    held: u64,
+    /// Payment attempts.
+    checkouts: u64,
+    ordered: u64,
+    expired: u64,
+    cancelled: u64,
+    open: u64,
+}
+
+/// A sale's money in one currency, in its smallest unit.
+#[derive(Serialize, ToSchema)]
+#[schema(as = ReportRevenue)]
+struct RevenueJson {
+    #[schema(schema_with = schemas::currency)]
+    currency: String,
+    /// What buyers paid, including shipping and tax.
+    amount: u64,
+    refunded_amount: u64,
+    tax_amount: u64,
+    /// Each refund counts in proportion to its order's tax.
+    refunded_tax_amount: u64,
+}
+
+/// The results of one product.
+#[derive(Serialize, ToSchema)]
+#[schema(as = ReportProduct)]
+struct ProductReportJson {
+    product_id: String,
+    name: String,
+    units_sold: u64,
+    /// The units that are not sold, including held ones.
+    units_available: u64,
+    #[schema(schema_with = schemas::time_or_null, required)]
+    sold_out_at: Option<Timestamp>,
+    refused: u64,
+    /// The buyers on the waitlist now.
+    waitlisted: u64,
+}
+
+/// The funnel's totals at one time.
+#[derive(Serialize, ToSchema)]
+#[schema(as = ReportPoint)]
+struct TimelinePointJson {
+    #[schema(schema_with = schemas::time)]
+    at: Timestamp,
+    refused: u64,
+    held: u64,
+    ordered: u64,
+    expired: u64,
+    cancelled: u64,
+}
+
+impl<'a> ReportJson<'a> {
+    /// `lane_products` has each product once for each of its lanes.
+    pub(crate) fn new(
+        group: &'a GroupId,
+        lanes: &[ReportView],
+        mut lane_products: Vec<ProductReport>,
+    ) -> ReportJson<'a> {
+        lane_products.sort_by(|a, b| a.id.cmp(&b.id));
+        let products = Vec::from_iter(lane_products.chunk_by(|a, b| a.id == b.id).map(merge_product));
+        let mut stats = SalesStats::default();
+        lanes.iter().for_each(|lane| stats.add(&lane.stats));
+        let timeline = merge_timelines(lanes);
+        let Funnel { refused, held, checkouts, ordered, expired, cancelled } =
+            timeline.last().map(|&(_, totals)| totals).unwrap_or_default();
+        let order_count: u64 = OrderStatus::ALL.iter().map(|&status| stats.order_count(status)).sum();
+        let is_complete = order_count <= ordered;
+
+        // A presale can start before the opening, and a product without an opening time starts with its first buyer.
+        let since = lanes.iter().filter_map(|lane| lane.since).min();
+        let opens_at = products.iter().map(|product| product.opens_at).min().filter(|time| time.0 > 0);
+        // A product whose quota was filled by others has no time of its own.
+        let is_sold_out =
+            products.iter().all(|product| product.sold_out_at.is_some() || product.unsold_units == 0);
+        let sold_out_at =
+            products.iter().filter_map(|product| product.sold_out_at).max().filter(|_| is_sold_out);
+        let opened_at = opens_at
+            .filter(|&time| sold_out_at.is_none_or(|end| time <= end))
+            .or(since.filter(|_| is_complete));
+
+        let revenue = stats.revenues().iter().map(|revenue| {
+            let taxes =
+                lanes.iter().flat_map(|lane| &lane.taxes).filter(|tax| tax.currency == revenue.currency);
+            let sum = |part: fn(&TaxTotal) -> u64| taxes.clone().map(part).fold(0, u64::saturating_add);
+            RevenueJson {
+                currency: revenue.currency.to_string(),
+                amount: revenue.ordered_amount,
+                refunded_amount: revenue.refunded_amount,
+                tax_amount: sum(|tax| tax.amount),
+                refunded_tax_amount: sum(|tax| tax.refunded_amount),
+            }
+        });
+        let point = |(at, Funnel { refused, held, ordered, expired, cancelled, .. })| TimelinePointJson {
+            at: Timestamp(at),
+            refused,
+            held,
+            ordered,
+            expired,
+            cancelled,
+        };
+        let open = held.saturating_sub(ordered + expired + cancelled);
+        ReportJson {
+            group,
+            since: since.map(Timestamp),
+            is_complete,
+            opened_at: opened_at.map(Timestamp),
+            sold_out_at: sold_out_at.map(Timestamp),
+            seconds_to_sell_out: sold_out_at
+                .zip(opened_at)
+                .map(|(end, start)| end.since(start).0 as f64 / 1e3),
+            funnel: FunnelJson { refused, held, checkouts, ordered, expired, cancelled, open },
+            units_sold: products.iter().map(|product| product.sold_units).sum(),
+            revenue: revenue.collect(),
+            products: products.into_iter().map(ProductReportJson::from).collect(),
+            timeline: timeline.into_iter().map(point).collect(),
+        }
+    }
+}
+
+impl From<ProductReport> for ProductReportJson {
+    fn from(product: ProductReport) -> ProductReportJson {
+        ProductReportJson {
+            product_id: product.id.to_string(),
+            name: product.name.to_string(),
+            units_sold: product.sold_units,
+            units_available: product.unsold_units,
+            sold_out_at: product.sold_out_at.map(Timestamp),
+            refused: product.refused,
+            waitlisted: product.waitlisted,
+        }
+    }
+}
+
+fn merge_product(lanes: &[ProductReport]) -> ProductReport {
+    let sum = |part: fn(&ProductReport) -> u64| lanes.iter().map(part).fold(0, u64::saturating_add);
+    let unsold_units = sum(|lane| lane.unsold_units);
+    // One lane can run out and be refilled, so its time proves nothing while the product has units.
+    let is_conclusive = lanes.len() == 1 || unsold_units == 0;
+    ProductReport {
+        sold_units: sum(|lane| lane.sold_units),
+        unsold_units,
+        sold_out_at: lanes.iter().filter_map(|lane| lane.sold_out_at).max().filter(|_| is_conclusive),
+        refused: sum(|lane| lane.refused),
+        ..lanes[0].clone()
+    }
+}
+
+/// Returns the totals of all lanes, with at most one point per second.
+fn merge_timelines(lanes: &[ReportView]) -> Vec<(UnixMillis, Funnel)> {
+    let mut added = BTreeMap::<u64, (UnixMillis, Funnel)>::new();
+    for lane in lanes {
+        let mut before = Funnel::default();
+        for point in &lane.timeline {
+            let (at, sum) = added.entry(point.at.0 / 1_000).or_default();
+            let growth = point.totals.combine(before, u64::saturating_sub);
+            (*at, *sum, before) = (point.at.max(*at), sum.combine(growth, u64::saturating_add), point.totals);
+        }
+    }
+    let accumulate = |totals: &mut Funnel, (at, added)| {
+        *totals = totals.combine(added, u64::saturating_add);
+        Some((at, *totals))
+    };
+    added.into_values().scan(Funnel::default(), accumulate).collect()
+}

@@ -1,0 +1,136 @@
+//! `flashsale sale cancel`: previews a cancellation, starts it and follows its progress.
+
+use std::time::Duration;
+
+use catalog::money::format_with_currency;
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::group_path;
+use crate::admin_client::order::Paginator;
+use crate::admin_client::table::Table;
+use crate::admin_client::{ApiClient, ApiRequest, ConnectionArgs, Error, Order};
+use crate::output;
+
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Stops a sale for good, ends its holds and lists, refunds every order and notifies the buyers.
+///
+/// Without --yes, it only shows what it would do, or how far it is. The cluster does the work, so you can interrupt
+/// the command. Repeating it tries failed refunds again. The exit status is 1 if some orders need your attention.
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// The group: the part of a product id before the first dot.
+    group: String,
+    /// Cancel the sale. This cannot be undone.
+    #[arg(long)]
+    yes: bool,
+    /// Return without waiting for the refunds.
+    #[arg(long)]
+    no_wait: bool,
+    #[command(flatten)]
+    connection: ConnectionArgs,
+}
+
+#[derive(Deserialize)]
+struct Cancellation {
+    status: String,
+    holds: u64,
+    orders: u64,
+    orders_remaining: u64,
+    orders_refunded: u64,
+    needs_attention: usize,
+    amounts: Vec<Amounts>,
+}
+
+#[derive(Deserialize)]
+struct Amounts {
+    currency: String,
+    remaining_amount: u64,
+}
+
+#[derive(Deserialize)]
+struct ListedOrder {
+    reason: String,
+    order: Order,
+}
+
+impl Cancellation {
+    fn describe(&self) -> String {
+        let Cancellation {
+            status, holds, orders, orders_remaining, orders_refunded, needs_attention, ..
+        } = self;
+        let amounts = self.amounts.iter().map(|it| format_with_currency(it.remaining_amount, &it.currency));
+        let total =
+            amounts.reduce(|sum, amount| format!("{sum} and {amount}")).unwrap_or("nothing".to_owned());
+        if status == "not_cancelled" {
+            format!("to cancel: {holds} holds and {orders_remaining} orders, with {total} to refund")
+        } else {
+            format!(
+                "{status}: {orders_refunded} of {orders} orders refunded, {needs_attention} need attention, \
+                 {holds} holds open, {total} not refunded"
+            )
+        }
+    }
+}
+
+pub(super) async fn run(Args { group, yes, no_wait, connection }: Args) -> Result<(), Error> {
+    let (api, path) = (connection.api_client()?, group_path(&group, "cancellation"));
+    let mut shown = String::new();
+    let mut call = async |request| {
+        let response = api.call_with_backoff(request).await?;
+        let (json, cancellation) = (response.body.clone(), response.json::<Cancellation>()?);
+        let line = cancellation.describe();
+        if !connection.json && line != shown {
+            output::print_line(&line);
+            shown = line;
+        }
+        Ok::<_, Error>((json, cancellation))
+    };
+    let (mut json, mut cancellation) = call(ApiRequest::get(&path)).await?;
+    if yes {
+        (json, cancellation) = call(ApiRequest::post(&path, None)).await?;
+        while !no_wait && cancellation.status == "running" {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            (json, cancellation) = call(ApiRequest::get(&path)).await?;
+        }
+    }
+    let (listed, listed_json) = list_orders(&api, &path).await?;
+    if connection.json {
+        json["listed_orders"] = listed_json.into();
+        output::print_json(&json);
+    } else if !listed.is_empty() {
+        output::print_line(format_args!("\n{}", format_orders(listed)));
+    }
+    match cancellation.needs_attention {
+        _ if cancellation.status == "not_cancelled" => Err(Error::Usage(
+            "nothing was changed; add --yes to cancel the sale, which cannot be undone".to_owned(),
+        )),
+        0 => Ok(()),
+        count => Err(Error::OrdersNeedAttention { count }),
+    }
+}
+
+async fn list_orders(api: &ApiClient, path: &str) -> Result<(Vec<ListedOrder>, Vec<Value>), Error> {
+    let (mut pages, mut orders) =
+        (Paginator::new(api, ApiRequest::get(format!("{path}/orders"))), Vec::new());
+    while let Some(page) = pages.next_page().await? {
+        orders.extend(page);
+    }
+    Ok(orders.into_iter().unzip())
+}
+
+fn format_orders(orders: Vec<ListedOrder>) -> String {
+    let mut table = Table::new(["order", "not refunded", "payment", "reason", "what to do"]);
+    for ListedOrder { reason, order } in orders {
+        let remedy = match reason.as_str() {
+            "disputed" => "wait for the dispute's outcome, then check this list again",
+            "paid_externally" => "refund it yourself, then record that with `flashsale order refund`",
+            _ => "see the cause with `flashsale order show`, then repeat this command with --yes",
+        };
+        let remaining = order.captured_amount.unwrap_or(order.amount).saturating_sub(order.refunded_amount);
+        let remaining = format_with_currency(remaining, &order.currency);
+        table.push_row([&order.id, &remaining, &order.payment_id.unwrap_or_default(), &reason, &remedy]);
+    }
+    table.render()
+}
