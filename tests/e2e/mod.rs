@@ -1,5 +1,6 @@
 //! End-to-end tests against clusters of real processes.
 
+mod after_sale;
 mod archive;
 mod captcha;
 mod event_streams;

@@ -36,7 +36,7 @@ async fn start_cluster(settings: ClusterSettings) -> Cluster {
     cluster
 }
 
-async fn wait_for_mail(cluster: &Cluster, parts: &[&str]) -> String {
+pub(super) async fn wait_for_mail(cluster: &Cluster, parts: &[&str]) -> String {
     wait_until_some(&format!("a mail has {parts:?}"), TIMEOUT, async || {
         let files = fs::read_dir(cluster.file_path("outbox")).ok()?.flatten().map(|entry| entry.path());
         let texts = files.filter(|path| path.extension().is_some_and(|extension| extension == "txt"));
@@ -62,7 +62,7 @@ async fn verify(cluster: &Cluster, node: u64, id: &str, code: &str) -> ApiRespon
     cluster.api.call(node, &request.idempotency_key(format!("from-{node}"))).await
 }
 
-async fn wait_for_status(cluster: &Cluster, token: &'static str, status: u16) {
+pub(super) async fn wait_for_status(cluster: &Cluster, token: &'static str, status: u16) {
     let request = ApiRequest::get("/v1/orders").bearer_token(token);
     for node in NODE_IDS {
         let has_status =

@@ -4,7 +4,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::command::{Refund, ReturnUnits};
-use engine::view::{OrderStatus, OrderView};
+use engine::view::{CaptureStatus, OrderStatus, OrderView};
 use engine::{Command, OmittedIfDefault, OrderId, Query, RefundId, ShardResponse};
 
 use super::reservation_and_order_lists;
@@ -57,12 +57,15 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
     post("/v1/orders/{id}/returns", "return_units", "Return units of an order")
         .requires_auth(AuthRequirement::Role(Role::Support))
         .requires_idempotency_key()
-        .description("Puts units back on sale and frees the buyer's limit. It does not refund any money.")
+        .description(
+            "Puts units back on sale and frees the buyer's limit. It does not refund any money. A `service` \
+ token is enough if the order's `capture` is `external`.",
+        )
         .request_body::<ReturnBody>()
         .json_response::<ReturnJson<'_>>(201, "Returns the record of the returned units.")
         .response_headers(&[REPLAYED_HEADER_DOC])
         .error_codes(&[ErrorCode::Conflict])
-        .register(table, RouteCategory::Operator, create_return);
+        .register(table, RouteCategory::SharedChange, create_return);
     post("/v1/orders/{id}/sync", "sync_order", "Sync an order with the payment provider")
         .requires_auth(AuthRequirement::Role(Role::Support))
         .description(
@@ -152,8 +155,19 @@ async fn create_return(
 ) -> Result<Response, Problem> {
     let (quantity, product) = request.parse_body::<ReturnBody>().await?.validate()?;
     let key = IdempotencyKey::from_required_header(&request.headers)?;
-    let operator = context.authenticator.authorize_role(&request.headers, Role::Support)?;
+    let authorize = |role| context.authenticator.authorize_role(&request.headers, role);
+    let operator = authorize(Role::Support).or_else(|problem| authorize(Role::Service).or(Err(problem)))?;
     let shard = context.check_shard_exists(order.shard())?;
+    if operator.role == Role::Service {
+        // Who collected an order's payment never changes, so it can be checked first.
+        let response =
+            context.query(shard, Query::Order(order, operator.buyer.clone()), request.deadline).await?;
+        if !matches!(response, ShardResponse::Order(order) if order.capture == CaptureStatus::External) {
+            let detail =
+                "this order was paid through the provider, so a token with the support role is required";
+            return Err(Problem::new(ErrorCode::Forbidden, detail));
+        }
+    }
     let scoped_key =
         key.into_scoped(operator.role.idempotency_namespace(), format!("POST /v1/orders/{order}/returns"));
     let command = Command::ReturnUnits(ReturnUnits {

@@ -47,6 +47,8 @@ pub(super) enum RouteCategory {
     /// Routes for buyers, the shop's backend and the payment provider.
     Shop,
     Operator,
+    /// Changes that both the shop's backend and operators make. Every listener serves them.
+    SharedChange,
     /// The listener's own documentation.
     Docs,
 }
@@ -107,7 +109,10 @@ impl RouteTable {
     fn add_timed(&mut self, operation: ApiOperation, category: RouteCategory, mut handler: DynHandler) {
         let (filter, method) = method_filter_and_name(&operation.method);
         let needs_role = matches!(operation.auth_requirement, AuthRequirement::Role(_));
-        if category == RouteCategory::Operator && needs_role && filter != MethodFilter::GET {
+        if matches!(category, RouteCategory::Operator | RouteCategory::SharedChange)
+            && needs_role
+            && filter != MethodFilter::GET
+        {
             let (action, inner) = (Action::of(&operation), handler);
             handler = Arc::new(move |request, context| {
                 let inner = Arc::clone(&inner);

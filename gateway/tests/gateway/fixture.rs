@@ -11,6 +11,7 @@ use crate::client::{TestRequest, TestResponse};
 use crate::fake_backend::FakeBackend;
 
 pub(crate) const VIEWER_TOKEN: &str = "viewer-token";
+pub(crate) const SUPPORT_TOKEN: &str = "support-token";
 pub(crate) const SERVICE_TOKEN: &str = "service-token";
 pub(crate) const ADMIN_TOKEN: &str = "admin-token";
 
@@ -36,6 +37,7 @@ pub(crate) fn test_config(buyer_auth: BuyerAuth) -> Config {
     ] {
         api_tokens.add(role, None, token).expect("valid token");
     }
+    api_tokens.add(Role::Support, "Ann Lee".parse().ok(), SUPPORT_TOKEN).expect("valid token");
     Config { buyer_auth, api_tokens, request_timeout: Duration::from_secs(20), ..Config::default() }
 }
 
@@ -54,6 +56,12 @@ impl GatewayFixture {
         let backend = FakeBackend::new();
         let gateway = backend.clone().into_gateway(config);
         GatewayFixture { app: gateway.public_app(), backend, gateway }
+    }
+
+    /// Returns another gateway in front of the same backend.
+    pub(crate) fn other_node(&self, config: Config) -> GatewayFixture {
+        let gateway = self.backend.clone().into_gateway(config);
+        GatewayFixture { app: gateway.public_app(), backend: self.backend.clone(), gateway }
     }
 
     /// Creates the product `phone` with the default fields of [`product_body`].

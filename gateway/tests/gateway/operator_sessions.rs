@@ -8,7 +8,8 @@ use ring::hmac;
 use serde_json::json;
 
 use crate::client::{TestRequest, TestResponse};
-use crate::fixture::{ADMIN_TOKEN, GatewayFixture, VIEWER_TOKEN, test_config};
+use crate::fake_backend::Fault;
+use crate::fixture::{ADMIN_TOKEN, GatewayFixture, SUPPORT_TOKEN, VIEWER_TOKEN, test_config};
 
 const SESSION_HEADER: &str = "Flashsale-Session";
 
@@ -208,4 +209,46 @@ async fn cookie_has_security_attributes_and_sign_in_or_out_deletes_the_old_cooki
             "{response:?}"
         );
     }
+}
+
+#[tokio::test]
+async fn a_copied_cookie_cannot_refund_on_any_node_after_signing_out() {
+    let node = GatewayFixture::new(cluster_config("shop")).with_phone_product().await;
+    let (other, order) = (node.other_node(cluster_config("shop")), node.buy("phone", "ann").await);
+    let cookie = cookie_of(&sign_in(&node.app, SUPPORT_TOKEN).await);
+    let refund = |key| {
+        let request = other.post(&format!("/v1/orders/{order}/refunds")).idempotency_key(key);
+        with_session(request.json(&json!({ "amount": 1 })), &cookie)
+    };
+
+    node.backend.inject_fault(Fault::Error(engine::SubmitError::Unavailable));
+    let failed = with_session(node.delete("/v1/session"), &cookie).await;
+    assert_eq!((failed.status, failed.header("set-cookie")), (503, None));
+    refund("first").await.assert_status(202);
+
+    assert_eq!(with_session(node.delete("/v1/session"), &cookie).await.status, 204);
+    assert_eq!(viewer_request_status(&node, &cookie).await, 401);
+    refund("second").await.assert_problem(401, "unauthenticated");
+    other.get("/v1/cluster").bearer_token(SUPPORT_TOKEN).await.assert_status(200);
+}
+
+#[tokio::test]
+async fn a_revoked_token_and_its_sessions_stop_working_but_the_last_admin_stays() {
+    let node = GatewayFixture::new(cluster_config("shop"));
+    let other = node.other_node(cluster_config("shop"));
+    let cookie = cookie_of(&sign_in(&other.app, SUPPORT_TOKEN).await);
+    let revoke = |name: &str| node.post(&format!("/v1/tokens/{name}/revoke")).bearer_token(ADMIN_TOKEN);
+    revoke("nobody").await.assert_problem_detail(404, "not_found", &["token list"]);
+    let revoked = revoke("ann%20lee").await.assert_status(200);
+    assert!(revoked["name"] == "Ann Lee" && revoked["revoked_at"].is_string(), "{revoked}");
+
+    let tokens = other.get("/v1/tokens").bearer_token(ADMIN_TOKEN).await.assert_status(200);
+    assert_eq!(tokens["data"][5], revoked);
+    assert_eq!(viewer_request_status(&other, &cookie).await, 401);
+    sign_in(&other.app, SUPPORT_TOKEN).await.assert_problem_detail(401, "unauthenticated", &["revoked"]);
+    other.get("/v1/cluster").bearer_token(SUPPORT_TOKEN).await.assert_problem(401, "unauthenticated");
+
+    let [first, second] = [3, 4].map(|index| tokens["data"][index]["name"].as_str().expect("a name"));
+    revoke(second).await.assert_status(200);
+    revoke(first).await.assert_problem_detail(409, "conflict", &["last admin"]);
 }

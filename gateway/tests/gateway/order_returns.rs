@@ -75,3 +75,17 @@ async fn return_requires_idempotency_key_and_captured_payment() {
     fixture.backend.report_provider_result(&reservation, ProviderResult::Captured);
     fixture.return_units(&order, "k", 1).await.assert_status(201);
 }
+
+#[tokio::test]
+async fn shop_can_return_units_only_of_an_order_that_it_collected() {
+    let as_shop = |fixture: &GatewayFixture, order: &str| {
+        let request = fixture.post(&format!("/v1/orders/{order}/returns")).bearer_token(SERVICE_TOKEN);
+        request.idempotency_key("k").json(&json!({ "quantity": 1 }))
+    };
+    let (fixture, order) = gateway_with_order().await;
+    as_shop(&fixture, &order).buyer("b-2").await.assert_problem(404, "not_found");
+    as_shop(&fixture, &order).await.assert_status(201);
+    let fixture = gateway_with_provider_product().await;
+    let (_, order) = authorize_payment(&fixture).await;
+    as_shop(&fixture, &order).await.assert_problem_detail(403, "forbidden", &["support"]);
+}

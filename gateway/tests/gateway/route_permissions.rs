@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 
 use crate::client::TestRequest;
 use crate::fixture::{
-    ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, VIEWER_TOKEN, gateway_without_buyer_auth, product_body,
-    service_auth_gateway,
+    ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, SUPPORT_TOKEN, VIEWER_TOKEN, gateway_without_buyer_auth,
+    product_body, service_auth_gateway,
 };
 use crate::jwt;
 
@@ -94,12 +94,22 @@ fn access_rules() -> Vec<AccessRule> {
             "POST",
             "/v1/orders/{id}/returns",
             Some(json!({ "quantity": 1 })),
-            "113333++",
-            "113333++",
+            "1133++++",
+            "1133++++",
         ),
         access_rule("POST", "/v1/orders/{id}/sync", None, "113333++", "113333++"),
         access_rule("POST", "/v1/orders/{id}/withdrawal", None, "1+3+++++", "1133++++"),
         access_rule("GET", "/v1/withdrawals", None, "11++++++", "11++++++"),
+        access_rule("PATCH", "/v1/orders/{id}", Some(json!({ "metadata": {} })), "113333++", "113333++"),
+        access_rule("POST", "/v1/orders/{id}/cancel", None, "1+3+++++", "1133++++"),
+        access_rule("GET", "/v1/orders/{id}/activity", None, "11++++++", "11++++++"),
+        access_rule("GET", "/v1/activity", None, "11++++++", "11++++++"),
+        access_rule("GET", "/v1/tokens", None, "113333++", "113333++"),
+        access_rule("POST", "/v1/tokens/nobody/revoke", None, "113333++", "113333++"),
+        access_rule("GET", "/v1/groups/phone/report", None, "11++++++", "11++++++"),
+        access_rule("GET", "/v1/groups/phone/cancellation", None, "11++++++", "11++++++"),
+        access_rule("GET", "/v1/groups/phone/cancellation/orders", None, "11++++++", "11++++++"),
+        access_rule("POST", "/v1/groups/other/cancellation", None, "113333++", "113333++"),
         access_rule("GET", "/v1/groups/phone", None, "11++++++", "11++++++"),
         access_rule("PATCH", "/v1/groups/phone", Some(json!({ "title": "t" })), "113333++", "113333++"),
         access_rule("POST", "/v1/groups/phone/reservations", cart, "1+0+0+0+", "11330+0+"),
@@ -176,6 +186,28 @@ async fn service_mode_enforces_access_matrix() {
 #[tokio::test]
 async fn operator_tokens_have_the_same_access_in_jwt_mode_as_in_service_mode() {
     assert_access_matrix(&jwt::jwt_auth_gateway(), |rule| rule.expected_in_service_mode).await;
+}
+
+#[tokio::test]
+async fn support_is_a_viewer_who_can_change_orders() {
+    let fixture = service_auth_gateway().with_phone_product().await;
+    let mut extra_routes = Vec::new();
+    for rule in access_rules() {
+        let request =
+            TestRequest::new(&fixture.app, rule.method.clone(), &rule.path.replace("{id}", UNKNOWN_ID));
+        let request = request.bearer_token(SUPPORT_TOKEN).idempotency_key("k");
+        let request = if let Some(body) = &rule.body { request.json(body) } else { request };
+        if (request.await.status == 403) != (rule.expected_in_service_mode.as_bytes()[2] == b'3') {
+            extra_routes.push(format!("{} {}", rule.method, rule.path));
+        }
+    }
+    let expected = [
+        "POST /v1/orders/{id}/refunds",
+        "POST /v1/orders/{id}/returns",
+        "POST /v1/orders/{id}/sync",
+        "PATCH /v1/orders/{id}",
+    ];
+    assert_eq!(extra_routes, expected);
 }
 
 /// A buyer's JWT grants access to the routes that the `Buyer-Id` header alone can use in the `open`

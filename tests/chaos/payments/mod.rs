@@ -8,6 +8,7 @@ mod combined_faults;
 mod forged_webhooks;
 mod order_changes;
 mod provider_faults;
+mod sale_cancellation;
 mod scenario_coverage;
 mod settlement;
 mod uncommitted_provider_result;

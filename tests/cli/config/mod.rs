@@ -257,6 +257,22 @@ fn errors_report_line_and_expected_value() {
             &["cluster.toml:5", "/none: No such file"],
         ),
         (
+            config_replacing(
+                "\"open\"",
+                &format!("\"open\"\ntokens.support = [{{ nmae = 'Ann', token = '{secret}' }}]"),
+            ),
+            &["cluster.toml:5", "`auth.tokens.support`", "name = \"Ann\""],
+        ),
+        (
+            config_replacing(
+                "\"open\"",
+                &format!(
+                    "\"open\"\ntokens.admin = [{{ name = 'Ann', token = '{secret}' }}, {{ name = 'ann', token = 'b' }}]"
+                ),
+            ),
+            &["`auth.tokens.admin`", "second token named \"ann\""],
+        ),
+        (
             config_replacing("\"open\"", "\"open\"\ntokens.admin = [\"env:NONE\"]"),
             &["cluster.toml:5", "NONE is not set"],
         ),

@@ -52,6 +52,34 @@ async fn refunds_and_disputes_bring_orders_back_from_the_archive() {
     sale.cluster.run_cli(&NODE_IDS, "reconcile --config cluster.toml").await.assert_success();
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn archived_sale_keeps_its_report_and_can_be_cancelled() {
+    let mut sale = BackdatedSale::prepare(ClusterSettings::with_payment_provider());
+    let provider = PaymentProviderSimulator::start(&sale.cluster, "").await;
+    sale.cluster.start_all().await;
+    sale.put_product("shoe", json!({ "payment": "provider" })).await;
+    let orders =
+        futures_util::future::join_all(["ann", "bob"].map(|buyer| buy_with_card(&sale, buyer))).await;
+    let edit = format!("order edit {} --set city=Bonn", orders[0].id);
+    sale.cluster.run_cli(&NODE_IDS, &edit).await.assert_success();
+    let report = sale.get("/v1/groups/shoe/report").await;
+    assert_eq!(report["funnel"]["ordered"], 2);
+    sale.archive_and_advance_clocks(&["shoe"], 2).await;
+    assert_eq!(sale.get("/v1/groups/shoe/report").await, report);
+    let shown = sale.cluster.run_cli(&NODE_IDS, &format!("order show {}", orders[0].id)).await;
+    assert!(shown.stdout.contains("changed city"), "{shown:?}");
+
+    let preview = sale.cluster.run_cli(&NODE_IDS, "sale cancel shoe").await;
+    preview.assert_fails(2, "--yes");
+    assert!(preview.stdout.contains("0 holds and 2 orders, with"), "{preview:?}");
+    let output = sale.cluster.run_cli(&NODE_IDS, "sale cancel shoe --yes").await;
+    assert!(output.status == 0 && output.stdout.contains("finished: 2 of 2 orders refunded"), "{output:?}");
+    assert!(
+        provider.ledger().iter().all(|intent| (intent.refund_count, intent.net_captured_amount()) == (1, 0))
+    );
+    sale.assert_clean_audit().await;
+}
+
 /// Returns a term of the shard of `shoe` that began before a successful keyed write through node 2. A new leader
 /// rejects keyed requests that are dated before its term.
 async fn wait_for_write_through_node_2(sale: &BackdatedSale) -> u64 {

@@ -179,9 +179,10 @@ impl FakeBackend {
                     state.changed_reservations.push(view.id);
                     state.reservations.insert(view.id, *view);
                 }
-                EventPayload::Order(view) | EventPayload::Withdrawal(view) => {
-                    drop(state.orders.insert(view.id, *view))
-                }
+                EventPayload::Order(view)
+                | EventPayload::Withdrawal(view)
+                | EventPayload::OrderCorrection(view)
+                | EventPayload::SaleCancellation(view) => drop(state.orders.insert(view.id, *view)),
                 EventPayload::Dispute(view) => drop(state.orders.insert(view.order.id, view.order)),
                 EventPayload::Return(view) => drop(state.orders.insert(view.order.id, view.order)),
                 EventPayload::Product(_)

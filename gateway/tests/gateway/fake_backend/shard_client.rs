@@ -28,13 +28,9 @@ impl ShardClient for FakeBackend {
     }
 
     fn submit(&self, submission: CommandSubmission) -> BoxFuture<'_, Result<CommandResult, SubmitError>> {
-        let is_for_order = matches!(
-            submission.command,
-            Command::Refund(_) | Command::ReturnUnits(_) | Command::SyncOrder(_)
-        );
-        assert!(!is_for_order, "`submit` does not find archived orders");
+        assert!(submission.command.order().is_none(), "`submit` does not find archived orders");
         self.state().last_date_us = submission.date_us;
-        if !matches!(submission.command, Command::AdjustStock(_) | Command::ChangeStock(_)) {
+        if !matches!(submission.command.unrecorded(), Command::AdjustStock(_) | Command::ChangeStock(_)) {
             return self.submit_for_order(submission);
         }
         Box::pin(async move {

@@ -1,0 +1,64 @@
+//! Tests what must hold on every node after a sale: revocations, counts of refusals, and a cancellation across lanes.
+
+use std::fs;
+use std::time::Duration;
+
+use cluster::{
+    ApiRequest, Cluster, ClusterSettings, NODE_IDS, Product, ReservationRequest, confirm_payment_request,
+    wait_until,
+};
+use serde_json::json;
+
+use super::sign_in::{wait_for_mail, wait_for_status, with_sign_in_by_email};
+
+const TIMEOUT: Duration = Duration::from_secs(30);
+const SUPPORT_TOKEN: &str = "support-token-of-a-test";
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn sale_in_lanes_is_reported_and_cancelled_and_a_token_is_revoked() {
+    let mut cluster = Cluster::prepare(ClusterSettings::light_load());
+    let support = format!("[auth.tokens]\nsupport = [{{ name = \"Ann\", token = \"{SUPPORT_TOKEN}\" }}]");
+    let config =
+        fs::read_to_string(cluster.config_path()).expect("a file").replace("[auth.tokens]", &support);
+    fs::write(cluster.config_path(), with_sign_in_by_email(&config)).expect("file is written");
+    cluster.start_all().await;
+    let api = &cluster.api.clone();
+    assert!(api.put_product_with_fields(&Product::new("shoe", 9), json!({ "lanes": 3 })).await.is_success());
+    for number in 0..15 {
+        let (buyer, node) = (format!("email:{number}@example.org"), NODE_IDS[number % 3]);
+        let hold = api
+            .call(node, &ReservationRequest::new("shoe", &buyer, "k").to_api_request().with_service_token())
+            .await;
+        assert_eq!(hold.status, if number < 9 { 201 } else { 409 }, "{hold:?}");
+        if number < 6 {
+            assert!(
+                api.call(node, &confirm_payment_request(hold.str_field("id"), &buyer)).await.is_success()
+            );
+        }
+    }
+    let report = async || cluster.run_cli(&NODE_IDS, "sale report shoe --json").await.json();
+    wait_until("every node's refusals are counted", TIMEOUT, async || {
+        report().await["products"][0]["refused"] == 6
+    })
+    .await;
+
+    let output = cluster.run_cli(&NODE_IDS, "sale cancel shoe --yes").await;
+    output.assert_fails(1, "6 orders");
+    assert_eq!(output.stdout.matches("paid_externally").count(), 6, "{output:?}");
+    let funnel = json!({ "refused": 6, "held": 9, "checkouts": 0, "ordered": 6, "expired": 0, "cancelled": 3, "open": 0 });
+    assert_eq!(report().await["funnel"], funnel);
+    assert!(cluster.run_cli(&NODE_IDS, "sale report shoe").await.stdout.contains("6 (66.7% of holds)"));
+    for number in 0..6 {
+        wait_for_mail(&cluster, &["has cancelled this sale", &format!("{number}@example.org")]).await;
+    }
+
+    wait_for_status(&cluster, SUPPORT_TOKEN, 200).await;
+    cluster.run_cli(&[1], "token revoke Ann").await.assert_success();
+    wait_for_status(&cluster, SUPPORT_TOKEN, 401).await;
+    cluster.kill(&[2]);
+    cluster.start_and_wait(&[2]).await;
+    wait_for_status(&cluster, SUPPORT_TOKEN, 401).await;
+    let activity = cluster.run_cli(&[2], "activity --object Ann").await;
+    assert_eq!(activity.stdout.matches("Revoke an API token").count(), 1, "{activity:?}");
+    assert_eq!(api.call(3, &ApiRequest::get("/v1/audit").with_admin_token()).await.body["ok"], true);
+}
