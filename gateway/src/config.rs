@@ -1,5 +1,6 @@
 //! Configuration of the HTTP gateway.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use engine::Language;
@@ -35,6 +36,8 @@ pub struct Config {
     pub body_bytes_max: usize,
     /// The memory that the process may use, if known. It limits the batch requests in progress.
     pub memory_limit_bytes: Option<u64>,
+    /// Where exports wait as unnamed files until they are downloaded.
+    pub export_dir: PathBuf,
     pub limiter_config: LimiterConfig,
     /// Conditions under which a reservation request requires a solved anti-bot challenge.
     pub challenges: BotChallengeConfig,
@@ -62,6 +65,7 @@ impl Default for Config {
             streams_max: 10_000,
             body_bytes_max: 16 * 1024,
             memory_limit_bytes: None,
+            export_dir: std::env::temp_dir(),
             limiter_config: LimiterConfig::default(),
             challenges: BotChallengeConfig::default(),
             operator_listener: OperatorListener::PublicListener,

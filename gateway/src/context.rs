@@ -20,6 +20,7 @@ use crate::assets::Assets;
 use crate::backend::Backend;
 use crate::backend_api::{BatchSubmission, CommandResult, CommandSubmission, SubmitError};
 use crate::bot_challenge::ChallengeEnforcer;
+use crate::download::Downloads;
 use crate::identity::{Authenticator, Role};
 use crate::limits::{BatchCapacity, Limiter, SignInLimit, WrongCodeLimit};
 use crate::metrics::Metrics;
@@ -58,6 +59,7 @@ pub(crate) struct HandlerState {
     pub(crate) metrics_registry: Arc<Mutex<Registry>>,
     pub(crate) drain_flag: DrainFlag,
     pub(crate) streams: StreamHub,
+    pub(crate) downloads: Downloads,
     /// The public state of each product group's queue or draw.
     pub(crate) group_status_cache: GroupStatusCache,
     /// The state of the sale page that this server hosts for buyers.

@@ -11,6 +11,7 @@ use crate::bot_challenge::ChallengeEnforcer;
 use crate::config::{Config, OperatorListener};
 use crate::context::{DrainFlag, HandlerContext, HandlerState};
 use crate::cors::CorsPolicy;
+use crate::download::Downloads;
 use crate::identity::{Authenticator, BuyerAuth};
 use crate::limits::{AdaptiveBackoff, BatchCapacity, Limiter, SignInLimit, WrongCodeLimit};
 use crate::metrics::Metrics;
@@ -69,6 +70,7 @@ impl Gateway {
             metrics,
             metrics_registry,
             drain_flag: DrainFlag::default(),
+            downloads: Downloads::new(config.export_dir),
             request_timeout: config.request_timeout,
             body_bytes_max: config.body_bytes_max,
             webhook_permits: Semaphore::new(CONCURRENT_WEBHOOKS_MAX),

@@ -16,6 +16,7 @@ mod bot_challenge;
 mod config;
 mod context;
 mod cors;
+mod download;
 mod etag_precondition;
 mod event_cursor;
 mod expiry_table;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use config::Config;
+use config::{Config, NodeSection};
 use gateway::backend_api::CaptchaVerifier;
 use gateway::{
     ApiTokens, BotChallengeConfig, BuyerAuth, Config as GatewayConfig, ConnectionConfig, HttpsAcceptor,
@@ -14,11 +14,11 @@ use super::{assets, jwt_keys, open_file_limit};
 
 /// Builds the gateway's configuration.
 ///
-/// If `has_admin_listener` is set, the routes for operators are served only on the separate admin listener.
+/// If `node` has an admin listener, the routes for operators are served only there.
 /// `worker_runtimes` serve connections in addition to the node's main thread.
 pub(super) fn build(
     config: &Config,
-    has_admin_listener: bool,
+    node: &NodeSection,
     tls: Option<HttpsAcceptor>,
     worker_runtimes: Vec<Handle>,
     captcha_verifier: Option<Arc<dyn CaptchaVerifier>>,
@@ -46,9 +46,11 @@ pub(super) fn build(
         streams_max: config.limits.streams,
         body_bytes_max: config.limits.body_bytes,
         memory_limit_bytes,
+        // A container may have no other writable directory, and `/tmp` is often in memory.
+        export_dir: node.data_dir.clone(),
         limiter_config: config.limits.rate_limits.clone(),
         challenges: BotChallengeConfig { captcha_verifier, ..config.limits.challenges.clone() },
-        operator_listener: if has_admin_listener {
+        operator_listener: if node.admin.is_some() {
             OperatorListener::AdminListener
         } else {
             OperatorListener::PublicListener

@@ -150,11 +150,10 @@ async fn serve(config: &Config, id: u64, http_runtimes: Vec<Handle>) -> Result<(
     let webhook_runtime = http_runtimes.first().cloned().unwrap_or_else(Handle::current);
     let delivery_tasks =
         EventDeliveryTasks::start(config, &node, &mut registry, webhook_runtime, webhook_client);
-    let (tls, has_admin_listener) =
-        (certificates.as_ref().and_then(NodeCertificates::https_acceptor), node_settings.admin.is_some());
+    let tls = certificates.as_ref().and_then(NodeCertificates::https_acceptor);
     let gateway_settings = gateway_config::build(
         config,
-        has_admin_listener,
+        node_settings,
         tls,
         http_runtimes,
         captcha_client,

@@ -72,6 +72,8 @@ async fn queue_commands_change_settings_and_remove_or_admit_buyers() {
     for buyer in ["a/b?c#100%", "stays"] {
         assert_eq!(call_queue_endpoint(Method::POST, buyer).await["status"], "waiting");
     }
+    fixture.run_expecting("queue list shoe --limit 1", 0, "more: --after 0-");
+    fixture.run_expecting("queue export shoe --delimiter ;", 0, r#""stays";"waiting""#);
     assert_eq!(fixture.run_json("queue remove shoe a/b?c#100%")["removed"], true);
     assert_eq!(call_queue_endpoint(Method::GET, "a/b?c#100%").await["code"], "not_found");
 
@@ -142,6 +144,15 @@ async fn operator_completes_a_draw_while_the_beacon_is_unreachable() {
         format!("draw verify '{proof}' --chain '{chain}' --commitment {commitment} --ticket {ticket}");
     assert_eq!(field_values(&fixture.run_json(&verify_command), &["entries", "winners"]), json!([2, 1]));
 
+    fixture.run_expecting("draw list shoe", 0, "won");
+    fixture.run_expecting("draw export shoe", 0, ticket);
+    fixture.run_expecting("waitlist list shoe", 0, "waiting         1  shoe");
+    assert_eq!(
+        field_values(&fixture.run_json("waitlist export shoe"), &["status", "position"]),
+        json!(["waiting", 1])
+    );
+    assert_eq!(fixture.run_json("product list --search HOE")["data"][0]["id"], "shoe");
+    assert_eq!(fixture.run_json("product list --search hat")["data"], json!([]));
     assert_eq!(fixture.run_json("access show shoe")["waitlisted"], 1);
     assert_eq!(fixture.run_json("waitlist clear shoe"), json!({ "product_id": "shoe", "cleared": true }));
     assert_eq!(fixture.run_json("access show shoe")["waitlisted"], 0);

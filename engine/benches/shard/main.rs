@@ -14,6 +14,7 @@ mod lists;
 mod refusal;
 mod report;
 mod reserve;
+mod search;
 mod snapshot;
 mod timing;
 
@@ -29,7 +30,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 type Benchmark = fn(&Reporter, Options);
 
-const BENCHMARKS: [(&str, Benchmark); 10] = [
+const BENCHMARKS: [(&str, Benchmark); 11] = [
     ("access", access::run),
     ("carts", carts::run),
     ("commands", commands::run),
@@ -39,6 +40,7 @@ const BENCHMARKS: [(&str, Benchmark); 10] = [
     ("lists", lists::run),
     ("refusal", refusal::run),
     ("reserve", reserve::run),
+    ("search", search::run),
     ("snapshot", snapshot::run),
 ];
 /// The number of repetitions of each measurement.

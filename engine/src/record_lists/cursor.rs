@@ -17,10 +17,6 @@ pub struct ListCursor {
 }
 
 impl ListCursor {
-    /// The cursor that sorts before every record.
-    pub(super) const FIRST: ListCursor =
-        ListCursor { created_at: Reverse(UnixMillis(u64::MAX)), id_random_bits: 0 };
-
     pub(crate) fn new(created_at: UnixMillis, id_random_bits: u64) -> ListCursor {
         ListCursor { created_at: Reverse(created_at), id_random_bits }
     }
@@ -35,6 +31,13 @@ impl ListCursor {
 
     pub fn created_at(self) -> UnixMillis {
         self.created_at.0
+    }
+
+    /// Returns the 48 bits of the time and the first 16 random bits. They sort like cursors, except for rare
+    /// ties, and take half the space in an index.
+    pub(super) fn sort_key(self) -> u64 {
+        let age = (u64::MAX >> 16).checked_sub(self.created_at().0);
+        age.map_or(0, |age| age << 16 | self.id_random_bits >> 48)
     }
 }
 
@@ -60,8 +63,13 @@ mod tests {
     #[test]
     fn cursor_of_newest_record_sorts_first() {
         let cursor = |millis, random| ListCursor::new(UnixMillis(millis), random);
-        assert!(
-            [ListCursor::FIRST, cursor(300, 1), cursor(200, 3), cursor(200, 9), cursor(0, 0)].is_sorted()
-        );
+        let cursors = [
+            cursor(u64::MAX, u64::MAX),
+            cursor(300, u64::MAX),
+            cursor(200, 3),
+            cursor(200, 9 << 48),
+            cursor(0, 0),
+        ];
+        assert!(cursors.is_sorted() && cursors.is_sorted_by(|a, b| a.sort_key() < b.sort_key()));
     }
 }

@@ -1,7 +1,6 @@
 //! Sorted indexes for listing a shard's reservations or orders.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound;
 
 use super::cursor::ListCursor;
 use super::record::{IndexKeys, ListFilter, ListedRecord};
@@ -54,7 +53,7 @@ impl RecordIndex {
         }
     }
 
-    /// Returns sorted scans that start after the cursor `after` and together cover all matches of `filter`.
+    /// Returns sorted scans that start at the cursor `after` and together cover all matches of `filter`.
     /// They may include records that do not match, so the caller must apply the filter too.
     pub(super) fn scans<'a, T: ListedRecord>(
         &'a self,
@@ -96,7 +95,7 @@ impl RecordIndex {
     /// products in a large catalog have none.
     fn products_with_records(&self) -> Vec<StorageSlot> {
         let next_product = |product| {
-            let start = IndexEntry { bucket: BucketKey::new(product, 0), cursor: ListCursor::FIRST, slot: 0 };
+            let start = IndexEntry { bucket: BucketKey::new(product, 0), sort_key: 0, slot: 0 };
             self.by_product.range(start..).next().map(|entry| entry.bucket.indexed_value())
         };
         std::iter::successors(next_product(0), |product| next_product(product + 1)).collect()
@@ -105,7 +104,7 @@ impl RecordIndex {
 
 fn product_entry<T: ListedRecord>(_: &StateSnapshot, slot: StorageSlot, record: &T) -> IndexEntry {
     let IndexKeys { product_slot, status_code, cursor, .. } = record.index_keys();
-    IndexEntry { bucket: BucketKey::new(product_slot, status_code), cursor, slot }
+    IndexEntry::new(BucketKey::new(product_slot, status_code), cursor, slot)
 }
 
 fn line_entries<T: ListedRecord>(
@@ -116,17 +115,13 @@ fn line_entries<T: ListedRecord>(
     record.annotations().more_lines().iter().map(move |line| {
         let IndexKeys { status_code, cursor, .. } = record.index_keys();
         let hash = hashing::hash_text(&state.hash_key_or_zero(), &line.product);
-        IndexEntry { bucket: BucketKey::new(short_hash(hash), status_code), cursor, slot }
+        IndexEntry::new(BucketKey::new(short_hash(hash), status_code), cursor, slot)
     })
 }
 
 fn buyer_entry<T: ListedRecord>(state: &StateSnapshot, slot: StorageSlot, record: &T) -> IndexEntry {
     let IndexKeys { buyer_slot, status_code, cursor, .. } = record.index_keys();
-    IndexEntry {
-        bucket: BucketKey::new(short_hash(state.buyer_id_hash(buyer_slot)), status_code),
-        cursor,
-        slot,
-    }
+    IndexEntry::new(BucketKey::new(short_hash(state.buyer_id_hash(buyer_slot)), status_code), cursor, slot)
 }
 
 fn reference_entry<T: ListedRecord>(
@@ -136,7 +131,7 @@ fn reference_entry<T: ListedRecord>(
 ) -> Option<IndexEntry> {
     let hash = hashing::hash_text(&state.hash_key_or_zero(), record.annotations().reference()?);
     let IndexKeys { status_code, cursor, .. } = record.index_keys();
-    Some(IndexEntry { bucket: BucketKey::new(short_hash(hash), status_code), cursor, slot })
+    Some(IndexEntry::new(BucketKey::new(short_hash(hash), status_code), cursor, slot))
 }
 
 fn replace_entry(entries: &mut BTreeSet<IndexEntry>, (old, new): (Option<IndexEntry>, Option<IndexEntry>)) {
@@ -148,27 +143,25 @@ fn replace_entry(entries: &mut BTreeSet<IndexEntry>, (old, new): (Option<IndexEn
     }
 }
 
-fn scan_bucket(
+/// Starts with the entries that tie with `after`.
+pub(super) fn scan_bucket(
     entries: &BTreeSet<IndexEntry>,
     bucket: BucketKey,
     after: Option<ListCursor>,
 ) -> impl Iterator<Item = IndexEntry> {
-    let start = match after {
-        Some(cursor) => Bound::Excluded(IndexEntry { bucket, cursor, slot: StorageSlot::MAX }),
-        None => Bound::Included(IndexEntry { bucket, cursor: ListCursor::FIRST, slot: 0 }),
-    };
-    entries.range((start, Bound::Unbounded)).copied().take_while(move |entry| entry.bucket == bucket)
+    let start = IndexEntry { bucket, sort_key: after.map_or(0, ListCursor::sort_key), slot: 0 };
+    entries.range(start..).copied().take_while(move |entry| entry.bucket == bucket)
 }
 
 /// Returns the high 32 bits of a hash.
-fn short_hash(hash: u64) -> u32 {
+pub(super) fn short_hash(hash: u64) -> u32 {
     (hash >> 32) as u32
 }
 
 /// The key shared by all entries with the same status and indexed value. The indexed value is a product's
 /// storage slot, or the hash of a buyer id or reference.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct BucketKey(u32);
+pub(super) struct BucketKey(u32);
 
 /// Number of low bits of a [`BucketKey`] that hold the status.
 const STATUS_BITS: u32 = 3;
@@ -177,7 +170,7 @@ impl BucketKey {
     /// Drops the highest bits of `indexed_value` to make room for the status. A product's storage slot never
     /// uses those bits. A hash does, so more hashes collide, and the caller's filter removes the wrong
     /// records.
-    fn new(indexed_value: u32, status: u8) -> BucketKey {
+    pub(super) fn new(indexed_value: u32, status: u8) -> BucketKey {
         BucketKey(indexed_value << STATUS_BITS | u32::from(status))
     }
 
@@ -197,8 +190,14 @@ impl BucketKey {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct IndexEntry {
     bucket: BucketKey,
-    pub(super) cursor: ListCursor,
+    pub(super) sort_key: u64,
     pub(super) slot: StorageSlot,
+}
+
+impl IndexEntry {
+    pub(super) fn new(bucket: BucketKey, cursor: ListCursor, slot: StorageSlot) -> IndexEntry {
+        IndexEntry { bucket, sort_key: cursor.sort_key(), slot }
+    }
 }
 
 #[cfg(test)]
@@ -206,7 +205,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn entry_is_24_bytes() {
-        assert_eq!(size_of::<IndexEntry>(), 24);
+    fn entry_is_16_bytes() {
+        assert_eq!(size_of::<IndexEntry>(), 16);
     }
 }

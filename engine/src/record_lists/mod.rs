@@ -7,8 +7,11 @@
 mod cursor;
 mod index;
 mod record;
+mod search;
+mod search_index;
 mod shard_lists;
 
 pub use cursor::ListCursor;
 pub use record::ListFilter;
+pub use search::{OrderSearch, fold_text};
 pub use shard_lists::{ListPage, ShardListIndex, list_orders, list_reservations};

@@ -3,6 +3,8 @@
 use bincode::{Decode, Encode};
 
 use super::cursor::ListCursor;
+use super::search::OrderSearch;
+use crate::codec::OmittedIfDefault;
 use crate::snapshot::StateSnapshot;
 use crate::state::StorageSlot;
 use crate::state::optional_fields::Annotations;
@@ -94,18 +96,27 @@ pub struct ListFilter<S> {
     pub reference: Option<MerchantReference>,
     pub buyer: Option<BuyerId>,
     pub status: Option<S>,
+    /// Only for orders. Release 0.2.0 cannot decode a filter that has it.
+    pub search: OmittedIfDefault<Option<OrderSearch>>,
 }
 
 // Not derived, because that would require `S: Default`.
 impl<S> Default for ListFilter<S> {
     fn default() -> ListFilter<S> {
-        ListFilter { product: None, group: None, reference: None, buyer: None, status: None }
+        ListFilter {
+            product: None,
+            group: None,
+            reference: None,
+            buyer: None,
+            status: None,
+            search: OmittedIfDefault(None),
+        }
     }
 }
 
 impl<S: Copy> ListFilter<S> {
-    /// Returns whether `record` matches every condition except the status. The caller has already selected
-    /// records by status, through the list's index.
+    /// Returns whether `record` matches every condition except the status and the search. The caller has
+    /// already selected records by status, through the list's index.
     pub(super) fn matches_ignoring_status<T: ListedRecord>(&self, state: &StateSnapshot, record: &T) -> bool {
         let keys = record.index_keys();
         self.product.as_ref().is_none_or(|product| {
@@ -134,6 +145,7 @@ impl ListFilter<OrderStatus> {
             && (self.reference.is_none() || order.reference == self.reference)
             && self.buyer.as_ref().is_none_or(|buyer| order.buyer == *buyer)
             && self.status.is_none_or(|status| order.status == status)
+            && self.search.as_ref().is_none_or(|search| search.matches(order))
     }
 }
 

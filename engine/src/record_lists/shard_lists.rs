@@ -1,13 +1,16 @@
 //! One shard's lists of reservations and orders, and paginated reads across shards.
 
 use std::collections::BTreeMap;
+use std::sync::OnceLock;
 
 use bincode::{Decode, Encode};
 use itertools::Itertools;
+use smallvec::SmallVec;
 
 use super::cursor::ListCursor;
-use super::index::RecordIndex;
+use super::index::{IndexEntry, RecordIndex};
 use super::record::{ListFilter, ListedRecord};
+use super::search_index::SearchIndex;
 use crate::snapshot::StateSnapshot;
 use crate::state::StorageSlot;
 use crate::state::order::Order;
@@ -21,13 +24,15 @@ pub struct ShardListIndex {
     state: StateSnapshot,
     reservation_index: RecordIndex,
     order_index: RecordIndex,
+    /// Built by the first search, so that other lists do not wait for it.
+    search_index: OnceLock<SearchIndex>,
     product_slots: BTreeMap<ProductId, StorageSlot>,
     /// The storage position of each reservation's saga.
     saga_slots: BTreeMap<ReservationId, StorageSlot>,
 }
 
 impl ShardListIndex {
-    /// Indexes a snapshot. This takes up to a microsecond and 50 to 100 bytes per reservation or order.
+    /// Indexes a snapshot. This takes up to a microsecond and 35 to 70 bytes per reservation or order.
     ///
     /// The snapshot shares copy-on-write memory pages with the live shard. While the lists keep the snapshot
     /// alive, the shard must copy a shared page before writing to it.
@@ -38,7 +43,14 @@ impl ShardListIndex {
         let product_slots =
             state.products.enumerate().map(|(slot, product)| (product.id.clone(), slot)).collect();
         let saga_slots = state.sagas.enumerate().map(|(slot, saga)| (saga.reservation, slot)).collect();
-        ShardListIndex { state, reservation_index, order_index, product_slots, saga_slots }
+        ShardListIndex {
+            state,
+            reservation_index,
+            order_index,
+            search_index: OnceLock::new(),
+            product_slots,
+            saga_slots,
+        }
     }
 
     /// Returns the snapshot that the lists reflect. It has no refunds or idempotency records.
@@ -51,6 +63,9 @@ impl ShardListIndex {
         let (old, new) = (&self.state, state.trim_for_listing());
         self.reservation_index.update::<Reservation>(old, &new);
         self.order_index.update::<Order>(old, &new);
+        if let Some(search_index) = self.search_index.get_mut() {
+            search_index.update(old, &new);
+        }
         update_slots(&mut self.product_slots, &old.products, &new.products, |product| &product.id);
         update_slots(&mut self.saga_slots, &old.sagas, &new.sagas, |saga| &saga.reservation);
         self.state = new;
@@ -117,7 +132,7 @@ pub fn list_reservations<'a>(
     read_page::<Reservation, _>(shards, filter, after, limit, |lists| &lists.reservation_index, view)
 }
 
-/// Like [`list_reservations`], for orders.
+/// Like [`list_reservations`], for orders. A search reads and skips its matches that fail another filter.
 pub fn list_orders<'a>(
     shards: impl IntoIterator<Item = &'a ShardListIndex>,
     filter: &ListFilter<OrderStatus>,
@@ -125,6 +140,15 @@ pub fn list_orders<'a>(
     limit: usize,
 ) -> ListPage<OrderView> {
     let view = |lists: &ShardListIndex, order: &Order| lists.state.order_view(order);
+    if let Some(search) = &*filter.search {
+        let scans = shards.into_iter().flat_map(|lists| {
+            let index = lists.search_index.get_or_init(|| SearchIndex::new(&lists.state));
+            index.scans(&lists.state, search, after).map(move |scan| (lists, scan))
+        });
+        let orders = merge_scans(scans, after).map(|(lists, order)| view(lists, order));
+        let mut orders = orders.filter(|order| filter.matches_order(order));
+        return ListPage { items: orders.by_ref().take(limit).collect(), has_more: orders.next().is_some() };
+    }
     read_page::<Order, _>(shards, filter, after, limit, |lists| &lists.order_index, view)
 }
 
@@ -138,13 +162,36 @@ fn read_page<'a, T: ListedRecord + 'a, View>(
 ) -> ListPage<View> {
     let scans = shards.into_iter().flat_map(|lists| {
         let scans = index_of(lists).scans::<T>(&lists.state, &lists.product_slots, filter, after);
-        scans.map(move |scan| scan.map(move |entry| (entry, lists)))
+        scans.map(move |scan| (lists, scan))
     });
-    let rows = scans.kmerge_by(|(a, _), (b, _)| a.cursor < b.cursor);
-    // A hash collision can put a cart into two scans.
-    let rows = rows.dedup_by(|(a, _), (b, _)| (a.cursor, a.slot) == (b.cursor, b.slot));
-    let rows = rows.map(|(entry, lists)| (lists, T::records_in(&lists.state).at(entry.slot)));
+    let rows = merge_scans::<T>(scans, after);
     let mut rows = rows.filter(|(lists, record)| filter.matches_ignoring_status(&lists.state, *record));
     let items = rows.by_ref().take(limit).map(|(lists, record)| make_view(lists, record)).collect();
     ListPage { items, has_more: rows.next().is_some() }
+}
+
+/// Returns each record of `scans` that comes after the cursor `after` once, in list order.
+fn merge_scans<'a, T: ListedRecord + 'a>(
+    scans: impl Iterator<Item = (&'a ShardListIndex, impl Iterator<Item = IndexEntry>)>,
+    after: Option<ListCursor>,
+) -> impl Iterator<Item = (&'a ShardListIndex, &'a T)> {
+    let scans = scans.map(|(lists, scan)| scan.map(move |entry| (entry, lists)));
+    let entries = scans.kmerge_by(|(a, _), (b, _)| a.sort_key < b.sort_key).peekable();
+    // The records decide the order of entries with the same sort key.
+    let ties = entries.batching(|entries| {
+        let sort_key = entries.peek()?.0.sort_key;
+        let tied =
+            entries.peeking_take_while(|(entry, _)| entry.sort_key == sort_key).map(|(entry, lists)| {
+                let record = T::records_in(&lists.state).at(entry.slot);
+                ((record.index_keys().cursor, entry.slot), (lists, record))
+            });
+        let mut tied: SmallVec<[_; 2]> = tied.collect();
+        tied.sort_by_key(|&(position, _)| position);
+        // A cart can be in two scans after a hash collision, and an order can match two terms of a search.
+        tied.dedup_by_key(|&mut (position, _)| position);
+        Some(tied)
+    });
+    ties.flatten()
+        .filter(move |((cursor, _), _)| after.is_none_or(|after| *cursor > after))
+        .map(|(_, row)| row)
 }

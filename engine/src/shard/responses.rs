@@ -122,6 +122,9 @@ impl Shard {
             }
             Query::Access(group) => Some(ShardResponse::Access(Box::new(self.group_access(group)?))),
             Query::Entry(name, buyer) => Some(ShardResponse::Entry(Box::new(self.buyer_entry(name, buyer)?))),
+            Query::Entries { list, after, limit } => {
+                Some(ShardResponse::Entries(self.entry_page(list, *after, (*limit).into())?))
+            }
             Query::CasRegister => Some(ShardResponse::CasRegister(Box::new(self.cas_register.clone()))),
             Query::Recovery => Some(ShardResponse::Recovery(Box::new(self.recovery.clone()))),
             Query::Sale(group) => Some(ShardResponse::Sale(Box::new(self.sale(group)?))),

@@ -76,6 +76,13 @@ impl SortedWaiters {
         chunk.waiters.get(chunk.count_before(key)).copied().filter(|waiter| waiter.sort_key == key)
     }
 
+    /// Iterates over the waiters whose key is at least `key`.
+    pub(crate) fn iter_from(&self, key: u64) -> impl Iterator<Item = &Waiter> {
+        self.chunks[self.chunk_index(key)..]
+            .iter()
+            .flat_map(move |chunk| &chunk.waiters[chunk.count_before(key)..])
+    }
+
     /// Returns the number of waiters with a lower key.
     pub(crate) fn count_before(&self, key: u64) -> u32 {
         let index = self.chunk_index(key);
@@ -186,6 +193,7 @@ mod tests {
             if step % 97 == 0 {
                 assert_eq!(waiters.get(sort_key), expected.get(&sort_key).copied());
                 assert_eq!(waiters.count_before(sort_key) as usize, expected.range(..sort_key).count());
+                assert!(waiters.iter_from(sort_key).eq(expected.range(sort_key..).map(|(_, waiter)| waiter)));
                 assert_eq!(waiters.first(), expected.values().next().copied());
                 assert_eq!(
                     waiters.first_that_fits(1),

@@ -9,6 +9,8 @@
 //! A product's waitlist offers a hold to the next buyer when units become free.
 
 use std::collections::BTreeMap;
+use std::fmt;
+use std::str::FromStr;
 
 use bincode::{Decode, Encode};
 
@@ -339,6 +341,45 @@ pub struct EntryView {
     pub ticket: Option<DrawTicket>,
     /// The queue that the entry is in.
     pub queue: Option<QueueView>,
+}
+
+/// An entry in a page of its list. `entry.queue` is not set.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ListedEntry {
+    pub cursor: EntryCursor,
+    pub buyer: BuyerId,
+    pub entry: EntryView,
+}
+
+/// A position in the pages of a list. It stays valid when its entry is removed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct EntryCursor {
+    /// 0 for waiting entries, 1 for admitted ones and 2 for the rest.
+    pub(crate) section: u8,
+    pub(crate) deadline: UnixMillis,
+    pub(crate) sort_key: u64,
+}
+
+impl fmt::Display for EntryCursor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}-{}-{}", self.section, self.deadline.0, self.sort_key)
+    }
+}
+
+impl FromStr for EntryCursor {
+    type Err = ();
+
+    fn from_str(text: &str) -> Result<EntryCursor, ()> {
+        let numbers = text.split('-').map(|number| number.parse().map_err(drop));
+        let [section @ 0..=2, deadline, sort_key] = numbers.collect::<Result<Vec<u64>, ()>>()?[..] else {
+            return Err(());
+        };
+        Ok(EntryCursor {
+            section: section.try_into().map_err(drop)?,
+            deadline: UnixMillis(deadline),
+            sort_key,
+        })
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]

@@ -2,7 +2,7 @@
 
 use bincode::{Decode, Encode};
 
-use super::access::{AccessListName, AccessView, EntryView};
+use super::access::{AccessListName, AccessView, EntryCursor, EntryView, ListedEntry};
 use super::access_code::{CodeChange, CodeHash, CodeSetView, CodeView};
 use super::command::CasRegister;
 use super::id::{OrderId, RefundId, ReservationId};
@@ -68,6 +68,12 @@ pub enum Query {
     /// A group's sets of access codes, by name.
     CodeSets(GroupId),
     Code(GroupId, CodeHash),
+    /// A page of the entries of a queue, waitlist or draw.
+    Entries {
+        list: AccessListName,
+        after: Option<EntryCursor>,
+        limit: u8,
+    },
 }
 
 impl Query {
@@ -89,6 +95,7 @@ impl Query {
             | Query::LaneTerms(_)
             | Query::Entry(..) => 2,
             Query::Recovery
+            | Query::Entries { .. }
             | Query::Sale(_)
             | Query::ListedSales
             | Query::Withdrawals { .. }
@@ -131,4 +138,5 @@ pub enum ShardResponse {
     CodeSets(Vec<CodeSetView>),
     Code(Box<CodeView>),
     CodeChange(Box<CodeChange>),
+    Entries(Vec<ListedEntry>),
 }

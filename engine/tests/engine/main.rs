@@ -12,6 +12,7 @@ mod lane_interleavings;
 mod lanes;
 mod limits;
 mod model;
+mod order_search;
 mod outbox;
 mod property;
 mod sample_access;

@@ -127,7 +127,7 @@ fn response_examples() -> Vec<(&'static str, Value)> {
         "payment_id": "pi_3QPk2mFx4cDDolQy0AIoTNE1", "capture": "captured", "captured_amount": 12900,
         "refunded_amount": 0, "returned_quantity": 0, "dispute": null, "metadata": {}, "charges": null,
         "lines": [{"product_id": PRODUCT_ID, "sku": "SNK-42", "quantity": 1, "unit_amount": 12900, "returned_quantity": 0}],
-        "created_at": "2026-11-27T18:01:15.204Z",
+        "created_at": "2026-11-27T18:01:15.204Z", "number": "1EC90792", "buyer_name": null,
     });
     let event = json!({
         "id": "01a2b246-e6da-7001-8000-000000000412", "type": "order", "data": order,

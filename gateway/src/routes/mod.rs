@@ -14,9 +14,11 @@ mod docs;
 mod draw;
 mod draw_entries;
 mod email_sign_in;
+mod entry_lists;
 mod events;
 mod external_payments;
 mod fast_path;
+mod order_export;
 mod orders;
 mod payments;
 mod probes_and_error_pages;
@@ -37,6 +39,7 @@ mod reservations;
 mod route_table;
 mod sale_page;
 mod sale_settings;
+mod search;
 mod session;
 mod sinks;
 mod stats;
@@ -104,6 +107,7 @@ pub(crate) fn router(context: &HandlerContext, route_set: RouteSet) -> Router {
     waitlist::declare_routes(&mut table);
     draw_entries::declare_routes(&mut table);
     draw::declare_routes(&mut table);
+    entry_lists::declare_routes(&mut table);
     access_codes::declare_routes(&mut table);
 
     table.start_section(
@@ -127,6 +131,7 @@ pub(crate) fn router(context: &HandlerContext, route_set: RouteSet) -> Router {
         "An order records a completed purchase. You can refund it and take back its units, fully or in part.",
     );
     orders::declare_routes(&mut table);
+    order_export::declare_routes(&mut table);
     withdrawals::declare_routes(&mut table);
 
     table.start_section(

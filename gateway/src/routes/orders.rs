@@ -26,6 +26,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
     get("/v1/orders", "list_orders", "List orders, newest first")
         .requires_auth(AuthRequirement::BuyerOrApiToken)
         .parameters([
+            super::search::orders_parameter(),
             parameters::status_filter::<OrderStatus>("orders"),
             parameters::external_reference_filter(),
             parameters::product_group_filter(),

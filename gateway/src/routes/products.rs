@@ -9,6 +9,7 @@ use engine::view::ProductView;
 use engine::{ProductFilter, ProductId, Sku};
 
 use super::route_table::{RouteCategory, RouteTable};
+use super::search::{self, ProductSearch};
 use crate::api_request::ApiRequest;
 use crate::context::HandlerContext;
 use crate::list_query::ListPageJson;
@@ -23,6 +24,9 @@ use crate::view::{ProductJson, StockJson};
 pub(super) const ETAG_HEADER_DOC: (&str, &str) =
     ("ETag", "The product's revision. Send it in `If-Match` to make an update conditional.");
 
+/// The number of products that a search reads before it lets other requests run.
+const SEARCH_STEP: usize = 500;
+
 pub(super) fn declare_routes(table: &mut RouteTable) {
     get("/v1/products", "list_products", "List products, sorted by ID")
         .requires_auth(AuthRequirement::CatalogReader)
@@ -32,6 +36,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
                 schemas::external_id(),
                 "Only return products with this exact SKU.",
             ),
+            search::products_parameter(),
             parameters::product_group_filter(),
             parameters::consistent_read_flag(),
         ])
@@ -49,10 +54,11 @@ async fn list_products(
     State(context): State<HandlerContext>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let query = request.parse_query(&["limit", "after", "sku", "group", "consistent"])?;
+    let query = request.parse_query(&["limit", "after", "search", "sku", "group", "consistent"])?;
     let (limit, mut after) = (query.limit()?, query.after_cursor::<ProductId>()?);
     let filter = ProductFilter { sku: query.parse_param("sku", Sku::EXPECTED)?, group: query.group()? };
     let consistent = query.wants_consistent_read()?;
+    let search = ProductSearch::parse(&context, &request.headers, &query)?;
     let sees_hidden = context.authenticator.authorize_catalog_read(&request.headers)?;
     if consistent {
         context
@@ -64,14 +70,16 @@ async fn list_products(
             .await?;
     }
     // Fetch one extra product to learn whether there is another page.
-    let mut products = Vec::new();
+    let (mut products, step) = (Vec::new(), if search.is_some() { SEARCH_STEP } else { limit });
     loop {
-        let page = context.backend.shard_client.cached_products(&filter, after.as_ref(), limit + 1);
-        after = page.get(limit).map(|last| last.id.clone());
-        products.extend(page.into_iter().filter(|product| check_visible(product, sees_hidden).is_ok()));
+        let page = context.backend.shard_client.cached_products(&filter, after.as_ref(), step + 1);
+        after = page.get(step).map(|last| last.id.clone());
+        let found = page.into_iter().filter(|product| search.as_ref().is_none_or(|it| it.matches(product)));
+        products.extend(found.filter(|product| check_visible(product, sees_hidden).is_ok()));
         if products.len() > limit || after.is_none() {
             break;
         }
+        tokio::task::yield_now().await;
     }
     let has_more = products.len() > limit;
     products.truncate(limit);

@@ -13,8 +13,8 @@ use serde::Serialize;
 use utoipa::openapi::path::Parameter;
 use utoipa::openapi::{ObjectBuilder, Type};
 
-use super::products;
 use super::route_table::{RouteCategory, RouteTable};
+use super::{products, search};
 use crate::api_enum::ApiEnum;
 use crate::api_request::ApiRequest;
 use crate::backend_api::{
@@ -57,6 +57,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
     get("/v1/products/{id}/orders", "list_orders_of_product", "List a product's orders, newest first")
         .requires_auth(AuthRequirement::Role(Role::Viewer))
         .parameters([
+            search::orders_parameter(),
             parameters::status_filter::<OrderStatus>("orders"),
             buyer_parameter(),
             parameters::external_reference_filter(),
@@ -75,7 +76,7 @@ pub(super) fn skip_shards_parameter() -> Parameter {
     )
 }
 
-fn parse_skipped_shards(query: &QueryParams<'_>) -> Result<Vec<ShardId>, Problem> {
+pub(super) fn parse_skipped_shards(query: &QueryParams<'_>) -> Result<Vec<ShardId>, Problem> {
     let is_id = |id: &&str| id.len() <= 4 && !id.starts_with('+');
     let ids = query.get("skip_shards").into_iter().flat_map(|list| list.split(','));
     ids.map(|id| Some(id).filter(is_id)?.parse().ok().map(ShardId))
@@ -84,7 +85,7 @@ fn parse_skipped_shards(query: &QueryParams<'_>) -> Result<Vec<ShardId>, Problem
 }
 
 /// Waits until the list includes every acknowledged change, except those of `skipped_shards`.
-async fn catch_up(
+pub(super) async fn catch_up(
     context: &HandlerContext,
     headers: &HeaderMap,
     product: Option<ProductId>,
@@ -105,6 +106,7 @@ pub(super) trait ListItem: Sized + Send + Sync + 'static {
     type Id: Copy + Display + FromStr + Send;
     type Status: ApiEnum + Send;
     type Json<'a>: Serialize;
+    const IS_SEARCHABLE: bool;
 
     fn id(&self) -> Self::Id;
 
@@ -125,6 +127,7 @@ impl ListItem for ReservationView {
     type Id = ReservationId;
     type Status = ReservationStatus;
     type Json<'a> = ReservationJson<'a>;
+    const IS_SEARCHABLE: bool = false;
 
     fn id(&self) -> ReservationId {
         self.id
@@ -157,6 +160,7 @@ impl ListItem for OrderView {
     type Id = OrderId;
     type Status = OrderStatus;
     type Json<'a> = OrderJson<'a>;
+    const IS_SEARCHABLE: bool = true;
 
     fn id(&self) -> OrderId {
         self.id
@@ -181,13 +185,18 @@ impl ListItem for OrderView {
     }
 }
 
+/// Drops the last of `names`, which is `search`, unless `T` can be searched.
+fn supported<T: ListItem>(names: &'static [&'static str]) -> &'static [&'static str] {
+    &names[..names.len() - usize::from(!T::IS_SEARCHABLE)]
+}
+
 /// Lists the calling buyer's reservations or orders. If the caller has an API token and sends no `Buyer-Id`
 /// header, lists those of all buyers.
 pub(super) async fn list_for_buyer<T: ListItem>(
     State(context): State<HandlerContext>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let query = request.parse_query(&[
+    let query = request.parse_query(supported::<T>(&[
         "limit",
         "after",
         "status",
@@ -195,17 +204,19 @@ pub(super) async fn list_for_buyer<T: ListItem>(
         "group",
         "consistent",
         "skip_shards",
-    ])?;
+        "search",
+    ]))?;
     let skipped_shards = parse_skipped_shards(&query)?;
     let (limit, after, status) = (query.limit()?, query.after_cursor()?, query.status()?);
     let (reference, consistent) = (query.merchant_reference()?, query.wants_consistent_read()?);
     let product_group = query.group()?;
+    let search = search::parse_order_search(&context, &request.headers, &query)?;
     let ReadPermission { buyer, audience } = context.authenticator.authorize_read(&request.headers)?;
     if consistent {
         let product = product_group.as_ref().map(ProductId::from);
         catch_up(&context, &request.headers, product, &skipped_shards, request.deadline).await?;
     }
-    let filter = ListFilter { product: None, group: product_group, reference, buyer, status };
+    let filter = ListFilter { product: None, group: product_group, reference, buyer, status, search };
     page_response::<T>(&context, request.deadline, filter, skipped_shards, after, limit, audience).await
 }
 
@@ -215,7 +226,7 @@ async fn list_for_product<T: ListItem>(
     PathId(product): PathId<ProductId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let query = request.parse_query(&[
+    let query = request.parse_query(supported::<T>(&[
         "limit",
         "after",
         "status",
@@ -223,11 +234,13 @@ async fn list_for_product<T: ListItem>(
         "reference",
         "consistent",
         "skip_shards",
-    ])?;
+        "search",
+    ]))?;
     let skipped_shards = parse_skipped_shards(&query)?;
     let (limit, after, status, buyer) =
         (query.limit()?, query.after_cursor()?, query.status()?, query.buyer()?);
     let (reference, consistent) = (query.merchant_reference()?, query.wants_consistent_read()?);
+    let search = search::parse_order_search(&context, &request.headers, &query)?;
     context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
     if !skipped_shards.contains(&context.shard_of(&product)) {
         products::check_product_exists(&context, &product, request.deadline).await?;
@@ -236,7 +249,7 @@ async fn list_for_product<T: ListItem>(
         catch_up(&context, &request.headers, Some(product.clone()), &skipped_shards, request.deadline)
             .await?;
     }
-    let filter = ListFilter { product: Some(product), group: None, reference, buyer, status };
+    let filter = ListFilter { product: Some(product), group: None, reference, buyer, status, search };
     page_response::<T>(
         &context,
         request.deadline,
@@ -249,6 +262,24 @@ async fn list_for_product<T: ListItem>(
     .await
 }
 
+pub(super) async fn read_page<T: ListItem>(
+    context: &HandlerContext,
+    deadline: Instant,
+    filter: ListFilter<T::Status>,
+    skipped_shards: Vec<ShardId>,
+    after: Option<T::Id>,
+    limit: usize,
+) -> Result<ListPage<T>, Problem> {
+    let (lister, is_search) = (&*context.backend.reservation_and_order_lister, filter.search.is_some());
+    let page = with_deadline(deadline, T::read_page(lister, filter, skipped_shards, after, limit)).await;
+    page.ok_or(SubmitError::Unavailable)?.map_err(|error| match Problem::from(error) {
+        problem if is_search => problem.with_detail(
+            "this node cannot search now; retry, use another node, or finish a rolling upgrade that is under way",
+        ),
+        problem => problem,
+    })
+}
+
 async fn page_response<T: ListItem>(
     context: &HandlerContext,
     deadline: Instant,
@@ -258,12 +289,7 @@ async fn page_response<T: ListItem>(
     limit: usize,
     audience: ResponseAudience,
 ) -> Result<Response, Problem> {
-    let page = with_deadline(
-        deadline,
-        T::read_page(&*context.backend.reservation_and_order_lister, filter, skipped_shards, after, limit),
-    )
-    .await;
-    let page = page.ok_or(SubmitError::Unavailable)??;
+    let page = read_page::<T>(context, deadline, filter, skipped_shards, after, limit).await?;
     for item in &page.items {
         context.load_stream_url_key(item.shard()).await;
     }

@@ -36,6 +36,7 @@ use super::request_head_timer::RequestHeadTimer;
 use super::split_body::SplitBody;
 use super::tls::{HttpsAcceptor, is_http2};
 use crate::app::App;
+use crate::download::is_export_path;
 use crate::identity::unverified_bearer_token;
 use crate::limits::ClientPermit;
 use crate::routes::{IMPORT_PREVIEW_PATH, is_polled_path};
@@ -130,7 +131,8 @@ impl Connection {
         let service = service_fn(|request: Request<Incoming>| {
             self.has_received_request.store(true, Ordering::Relaxed);
             self.activity.set_busy();
-            streaming.set(request.uri().path() == IMPORT_PREVIEW_PATH);
+            streaming
+                .set(request.uri().path() == IMPORT_PREVIEW_PATH || is_export_path(request.uri().path()));
             let head_check = http1::check_head(&request);
             let is_last_request = head_check.is_err() || self.should_close_after(&request);
             let (app, peer) = (self.app.clone(), Some(self.peer));

@@ -1,5 +1,5 @@
-//! Socket wrapper that detects when the client of a server-sent event (SSE) stream or an import preview
-//! disconnects.
+//! Socket wrapper that detects when the client of a server-sent event (SSE) stream, an import preview or an
+//! export disconnects.
 
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
@@ -10,7 +10,7 @@ use std::task::{Context, Poll};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// Shared flag that is set while a connection sends an SSE stream or previews an import.
+/// Shared flag that is set while a connection sends an SSE stream, previews an import or writes an export.
 #[derive(Clone, Default)]
 pub(super) struct StreamingFlag(Arc<AtomicBool>);
 

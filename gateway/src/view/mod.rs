@@ -4,6 +4,7 @@
 mod access;
 mod access_codes;
 mod event;
+mod listed_entry;
 mod order;
 mod product;
 mod public_queue_and_draw;
@@ -20,6 +21,7 @@ pub(crate) use access::{
 pub(crate) use access_codes::{CodeChangeJson, CodeJson, CodeSetJson, CodeSetListJson};
 pub(crate) use event::EventJson;
 pub use event::{EventType, UnknownEventType, event_body, webhook_body};
+pub(crate) use listed_entry::ListedEntryJson;
 pub(crate) use order::{OrderJson, RefundJson, ReturnJson};
 pub(crate) use product::{AdjustmentJson, ProductGroupChangeJson, ProductJson, StockJson};
 pub(crate) use public_queue_and_draw::{DrawJson, QueueStatusJson};

@@ -56,6 +56,10 @@ pub(crate) struct OrderJson<'a> {
     withdrawal_requested_at: Option<Timestamp>,
     /// The products to deliver. Only an order from a cart has several.
     lines: Vec<OrderLineJson>,
+    /// The short number that the buyer sees: the last eight digits of `id`. It is not unique.
+    number: String,
+    /// The metadata's `name`, or else its `first_name` and `last_name`.
+    buyer_name: Option<String>,
 }
 
 /// The units of one product in an order.
@@ -104,6 +108,8 @@ impl<'a> From<&'a OrderView> for OrderJson<'a> {
             dispute: order.dispute.as_deref().map(|dispute| DisputeJson::new(dispute, order)),
             withdrawal_requested_at: order.withdrawal_requested_at.map(Timestamp),
             lines: order.lines().into_iter().map(Into::into).collect(),
+            number: order.id.number(),
+            buyer_name: order.metadata.buyer_name(),
         }
     }
 }

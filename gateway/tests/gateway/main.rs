@@ -54,6 +54,7 @@ mod route_permissions;
 mod sale_lifecycle;
 mod sale_page;
 mod sale_settings;
+mod search_and_export;
 mod sse_client;
 mod sse_streams;
 mod stats;

@@ -89,6 +89,10 @@ fn access_rules() -> Vec<AccessRule> {
         access_rule("POST", "/v1/products/phone/stock-adjustments", adjustment, "113333++", "113333++"),
         access_rule("GET", "/v1/products/phone/reservations", None, "11++++++", "11++++++"),
         access_rule("GET", "/v1/products/phone/orders", None, "11++++++", "11++++++"),
+        access_rule("GET", "/v1/orders?search=ann", None, "11++++++", "11++++++"),
+        access_rule("GET", "/v1/orders/export", None, "11++++++", "11++++++"),
+        access_rule("GET", "/v1/groups/phone/draw/entries/all", None, "11++++++", "11++++++"),
+        access_rule("GET", "/v1/products/phone/waitlist/entries/export", None, "11++++++", "11++++++"),
         access_rule("POST", "/v1/orders/{id}/refunds", Some(json!({})), "113333++", "113333++"),
         access_rule(
             "POST",

@@ -26,7 +26,9 @@ const FILE_NAME: &str = "index.redb";
 const CACHE_BYTES: usize = 8 << 20;
 const ENTRIES_TABLE: TableDefinition<&IndexEntry, ()> = TableDefinition::new("entries");
 /// Maps a shard and file number to that file's value in [`IndexCoverage::file_versions`].
-const FILES_TABLE: TableDefinition<(u16, u64), u64> = TableDefinition::new("files");
+const FILES_TABLE: TableDefinition<(u16, u64), u64> = TableDefinition::new("files-2");
+/// Marks an index that release 0.2.0 has opened. That release neither adds nor removes search terms.
+const OLD_FILES_TABLE: TableDefinition<(u16, u64), u64> = TableDefinition::new("files");
 
 pub(super) type IndexEntry = [u8; 21];
 /// Maps a file number to the positions of orders in that file, in ascending order.
@@ -41,6 +43,7 @@ pub(super) enum OrderKey {
     /// The reservation id of an order that was paid through the payment provider.
     Payment(ReservationId),
     Refund(RefundId),
+    SearchTerm(String),
 }
 
 impl OrderKey {
@@ -51,7 +54,8 @@ impl OrderKey {
             order.reference().cloned().map(OrderKey::Reference),
             order.provider_payment_ids().map(|(reservation, _)| OrderKey::Payment(reservation)),
         ];
-        keys.into_iter().flatten().chain(order.refund_ids().map(OrderKey::Refund))
+        let terms = order.view().search_terms().into_iter().map(OrderKey::SearchTerm);
+        keys.into_iter().flatten().chain(order.refund_ids().map(OrderKey::Refund)).chain(terms)
     }
 }
 
@@ -59,8 +63,8 @@ impl OrderKey {
 #[derive(Clone, Copy)]
 pub(super) struct IndexEntryBuilder {
     pub(super) shard: ShardId,
-    /// The key for hashing buyer ids and the merchant's order references, so that clients cannot cause
-    /// collisions and the index reveals no buyer.
+    /// The key for hashing buyer ids, the merchant's order references and search terms, so that clients cannot
+    /// cause collisions and the index reveals no buyer.
     pub(super) hash_key: [u8; 16],
 }
 
@@ -87,6 +91,7 @@ impl IndexEntryBuilder {
             OrderKey::Reference(reference) => (2, hash_text(reference)),
             OrderKey::Payment(id) => (3, hash_id(id.timestamp_ms(), id.random_bits())),
             OrderKey::Refund(id) => (4, hash_id(id.timestamp_ms(), id.random_bits())),
+            OrderKey::SearchTerm(term) => (5, hash_text(term)),
         };
         let parts: [&[u8]; 5] = [
             &self.shard.0.to_be_bytes(),
@@ -298,6 +303,10 @@ impl OpenIndex {
         let mut coverage = BTreeMap::<u16, IndexCoverage>::new();
         // A write transaction creates the tables of a new index.
         let transaction = database.begin_write()?;
+        if transaction.delete_table(OLD_FILES_TABLE)? {
+            transaction.delete_table(FILES_TABLE)?;
+            transaction.delete_table(ENTRIES_TABLE)?;
+        }
         transaction.open_table(ENTRIES_TABLE)?;
         for row in transaction.open_table(FILES_TABLE)?.iter()? {
             let (file, version) = row?;

@@ -1,6 +1,7 @@
 //! Finds and lists archived orders: the orders of finished sales, which were moved from memory to files.
 
 use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -80,12 +81,15 @@ impl ArchiveView {
 type OrderPageQuery = PageQuery<OrderStatus>;
 
 impl OrderPageQuery {
-    fn index_key(&self) -> Option<OrderKey> {
-        self.filter
-            .buyer
-            .clone()
-            .map(OrderKey::Buyer)
-            .or_else(|| self.filter.reference.clone().map(OrderKey::Reference))
+    /// Returns keys of which every matching order has one, or `None` if the index does not help.
+    fn index_keys(&self) -> Option<Vec<OrderKey>> {
+        match &self.filter {
+            ListFilter { buyer: Some(buyer), .. } => Some(vec![OrderKey::Buyer(buyer.clone())]),
+            ListFilter { reference: Some(reference), .. } => {
+                Some(vec![OrderKey::Reference(reference.clone())])
+            }
+            filter => Some(filter.search.as_ref()?.index_terms().map(OrderKey::SearchTerm).collect()),
+        }
     }
 
     /// Returns whether `file` may have a matching order, judging by its metadata without reading it.
@@ -189,12 +193,18 @@ impl ShardArchive {
         query: &OrderPageQuery,
         page: &mut Vec<OrderView>,
     ) -> io::Result<()> {
-        let mut files: Vec<(&Arc<ArchiveFile>, Option<Vec<u16>>)> = match query.index_key() {
-            Some(key) => {
-                let candidates = self.candidate_positions(index, view, &key)?.into_iter();
-                let file_with_positions =
-                    |(number, positions)| Some((view.manifest.file(number)?, Some(positions)));
-                candidates.filter_map(file_with_positions).collect()
+        let mut files: Vec<(&Arc<ArchiveFile>, Option<Vec<u16>>)> = match query.index_keys() {
+            Some(keys) => {
+                let mut candidates = BTreeMap::<u64, BTreeSet<u16>>::new();
+                for key in &keys {
+                    for (number, positions) in self.candidate_positions(index, view, key)? {
+                        candidates.entry(number).or_default().extend(positions);
+                    }
+                }
+                let file_with_positions = |(number, positions)| {
+                    Some((view.manifest.file(number)?, Some(Vec::from_iter(positions))))
+                };
+                candidates.into_iter().filter_map(file_with_positions).collect()
             }
             None => view.manifest.files().map(|file| (file, None)).collect(),
         };

@@ -13,7 +13,7 @@ const SHARD: ShardId = ShardId(0);
 const INDEX_ENTRY_BUILDER: IndexEntryBuilder = IndexEntryBuilder { shard: SHARD, hash_key: [7; 16] };
 const TWO_DAYS: UnixMillis = UnixMillis(48 * 3_600_000);
 
-/// A shard with one archive file, which holds one order for each of `buyer-0` to `buyer-2`.
+/// A shard with one archive file, which holds one order for each of three buyers.
 struct Fixture {
     shard: Shard,
     orders: Vec<ArchivedOrder>,
@@ -41,7 +41,7 @@ impl Fixture {
                 reservation: ReservationId::new(SHARD, 1, number),
                 order: OrderId::new(SHARD, 1, number),
                 product: product.clone(),
-                buyer: format!("buyer-{number}").parse().expect("valid id"),
+                buyer: format!("buyer-{number}@example.org").parse().expect("valid id"),
                 quantity: 1,
                 metadata: Default::default(),
                 reference: None,
@@ -152,7 +152,7 @@ fn rewriting_a_file_removes_its_old_version_and_index_entries() {
         )
     };
     let [restored_order_key, kept_order_key] =
-        [1, 2].map(|position| OrderKey::Buyer(fixture.orders[position].buyer().clone()));
+        [1, 2].map(|position| OrderKey::SearchTerm(fixture.orders[position].buyer().to_string()));
     let (old_id, old_manifest) = (fixture.manifest_entry().id, fixture.shard.archive_manifest().clone());
     shard.files.write(old_id, &fixture.file_bytes).expect("written");
     index.open().expect("opens");
@@ -186,6 +186,33 @@ fn rewriting_a_file_removes_its_old_version_and_index_entries() {
         index.find(INDEX_ENTRY_BUILDER, &old_manifest, &restored_order_key).is_err(),
         "the old state has an order that is gone"
     );
+}
+
+#[test]
+fn index_of_the_previous_release_gains_search_terms() {
+    let (fixture, dir) = (Fixture::new(), tempfile::tempdir().expect("a directory"));
+    let archive = Archive::open(Arc::new(RealDisk), dir.path(), 1, IndexStorage::Disk).expect("opens");
+    let (shard, index, manifest) = (archive.shard(SHARD), &*archive.index, fixture.shard.archive_manifest());
+    shard.files.write(fixture.manifest_entry().id, &fixture.file_bytes).expect("written");
+    let key = OrderKey::SearchTerm("buyer-1@example.org".to_owned());
+    // The second round is an upgrade after a rollback, during which entries could have become stale.
+    for _upgrade in 0..2 {
+        let database = redb::Database::create(dir.path().join("archive/index.redb")).expect("opens");
+        let transaction = database.begin_write().expect("writable");
+        let files = redb::TableDefinition::<(u16, u64), u64>::new("files");
+        transaction.open_table(files).expect("opens").insert((SHARD.0, 0), 0).expect("written");
+        transaction.commit().expect("committed");
+        drop(database);
+        index.open().expect("opens");
+        assert!(index.find(INDEX_ENTRY_BUILDER, manifest, &key).is_err(), "an old index gives no answer");
+        maintenance::update_index_and_delete_obsolete_files(shard, index, INDEX_ENTRY_BUILDER, manifest)
+            .expect("indexed");
+        index.close();
+        index.open().expect("opens");
+        let found = index.find(INDEX_ENTRY_BUILDER, manifest, &key).expect("covered");
+        assert_eq!(found, PositionsByFile::from([(0, vec![1])]));
+        index.close();
+    }
 }
 
 #[tokio::test]

@@ -3,6 +3,7 @@
 
 mod display;
 pub(super) mod draw;
+mod entries;
 pub(super) mod queue;
 mod queue_admit;
 pub(super) mod waitlist;

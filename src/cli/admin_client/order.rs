@@ -1,14 +1,12 @@
 //! `flashsale order`: lists, shows, exports, refunds and syncs orders, and records returns.
 
-mod columns;
-mod csv_writer;
 mod export;
 mod query;
-mod xlsx_writer;
 
+use ::export::order::{Dispute, OrderCharge, OrderDetails, OrderLine};
 use catalog::money::format_with_currency;
 use clap::Subcommand;
-use query::{Dispute, OrderCharge, OrderDetails, OrderFilter, OrderLine, Paginator};
+use query::{OrderFilter, Paginator};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -138,10 +136,12 @@ fn order_path(id: &str, suffix: &str) -> String {
 fn format_list(orders: ListPage<OrderDetails>) -> String {
     let headings = [
         "order", "status", "units", "returned", "amount", "refunded", "dispute", "buyer", "created",
-        "product", "sku",
+        "product", "sku", "name",
     ];
     let mut table = Table::new(headings);
-    for OrderDetails { order, product_id, sku, returned_quantity, dispute, lines, .. } in orders.data {
+    for OrderDetails { order, product_id, sku, returned_quantity, dispute, lines, buyer_name, .. } in
+        orders.data
+    {
         let Order { id, status, quantity, buyer_id, created_at, currency, .. } = order;
         let [amount, refunded] =
             [order.amount, order.refunded_amount].map(|amount| format_with_currency(amount, &currency));
@@ -160,6 +160,7 @@ fn format_list(orders: ListPage<OrderDetails>) -> String {
             &created_at,
             &product_id,
             &sku,
+            &buyer_name.unwrap_or_default(),
         ]);
         for OrderLine { product_id, sku, quantity, returned_quantity, .. } in lines.into_iter().skip(1) {
             let sku = sku.unwrap_or_default();
@@ -175,6 +176,7 @@ fn format_list(orders: ListPage<OrderDetails>) -> String {
                 &"",
                 &product_id,
                 &sku,
+                &"",
             ]);
         }
     }
@@ -244,6 +246,8 @@ async fn list_refunds(api: &ApiClient, id: &str) -> Result<(Vec<RefundDetails>, 
 fn format_details(details: OrderDetails) -> String {
     let OrderDetails {
         order,
+        number,
+        buyer_name,
         product_id,
         sku,
         reference,
@@ -256,6 +260,7 @@ fn format_details(details: OrderDetails) -> String {
     let currency = &order.currency;
     let is_cart = lines.len() > 1;
     let fields = [
+        ("number", number),
         ("status", Some(order.status)),
         ("created", Some(order.created_at)),
         ("withdrawal", order.withdrawal_requested_at.map(|time| format!("requested at {time}"))),
@@ -271,6 +276,7 @@ fn format_details(details: OrderDetails) -> String {
         ("dispute", dispute.map(|dispute| format_dispute(dispute, currency))),
         ("payment", order.payment_id),
         ("buyer", Some(order.buyer_id)),
+        ("name", buyer_name),
         ("reference", reference),
         ("reservation", Some(order.reservation_id)),
     ];

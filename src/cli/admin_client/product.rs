@@ -37,6 +37,9 @@ pub enum Command {
     Update(UpdateArgs),
     /// Lists products with their stock.
     List {
+        /// Only products whose name, id or SKU contains this text, in any letter case.
+        #[arg(long, value_name = "TEXT")]
+        search: Option<String>,
         /// Only products with exactly this SKU.
         #[arg(long)]
         sku: Option<String>,
@@ -173,7 +176,7 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
         Command::Import(args) => import::run(args).await,
         Command::Put(args) => edit::put(args).await,
         Command::Update(args) => edit::update(args).await,
-        Command::List { sku, group, limit, after, connection } => {
+        Command::List { search, sku, group, limit, after, connection } => {
             let sku = match sku {
                 Some(sku) => Some(resolve_stored_sku(&connection, sku).await?),
                 None => None,
@@ -181,7 +184,7 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
             let request =
                 ApiRequest::get("/v1/products").query("limit", limit.map(|limit| limit.to_string()));
             let request = request.query("after", after).query("sku", sku).query("group", group);
-            connection.call_and_print(request, format_list).await
+            connection.call_and_print(request.query("search", search), format_list).await
         }
         Command::Show { id, connection } => {
             connection.call_and_print(ApiRequest::get(path(&id, "")), format_product).await

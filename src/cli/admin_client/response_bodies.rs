@@ -2,6 +2,7 @@
 //! the fields.
 
 pub use catalog::product::{Product, Stock};
+pub use export::order::Order;
 use serde::Deserialize;
 
 /// A page of a list.
@@ -10,26 +11,6 @@ pub struct ListPage<T> {
     pub data: Vec<T>,
     pub has_more: bool,
     pub next_cursor: Option<String>,
-}
-
-#[derive(Debug, Deserialize)]
-pub struct Order {
-    pub id: String,
-    pub reservation_id: String,
-    /// The payment's id in the system that processed it.
-    pub payment_id: Option<String>,
-    pub buyer_id: String,
-    pub quantity: u64,
-    pub amount: u64,
-    pub currency: String,
-    pub status: String,
-    /// The status of capturing the payment.
-    pub capture: String,
-    /// The amount captured, which is less than `amount` after a partial capture. Older servers omit it.
-    pub captured_amount: Option<u64>,
-    pub refunded_amount: u64,
-    pub created_at: String,
-    pub withdrawal_requested_at: Option<String>,
 }
 
 #[derive(Debug, Deserialize)]

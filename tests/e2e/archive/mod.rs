@@ -5,3 +5,4 @@ mod erasure;
 mod reads;
 mod refunds_and_disputes;
 mod repair;
+mod search;

@@ -110,6 +110,10 @@ async fn node_serves_reads_of_shards_that_it_does_not_store() {
             list_sorted_ids(&sale, node, admin_get_request("/v1/orders").buyer("dora")).await,
             sorted([&shoe_order_ids[1], &shoe_order_ids[4]])
         );
+        assert_eq!(
+            list_sorted_ids(&sale, node, admin_get_request("/v1/orders?search=bob@example.com")).await,
+            sorted([&shoe_order_ids[2], &shoe_order_ids[5]].into_iter().chain(&hat_order_ids))
+        );
         for id in &shoe_order_ids {
             assert!(
                 orders.contains(&sale.read_from(node, &admin_get_request(&format!("/v1/orders/{id}"))).await)

@@ -11,6 +11,7 @@
 mod access_mode;
 mod commands;
 mod draw;
+mod entry_pages;
 mod queue;
 mod views;
 mod waitlist;

@@ -77,11 +77,14 @@ impl Shard {
         name: &AccessListName,
         buyer: &BuyerId,
     ) -> Result<StorageSlot, Refusal> {
+        self.find_named_list(name)?.and_then(|list| self.find_entry(list, buyer)).ok_or(Refusal::NotFound)
+    }
+
+    /// Returns `None` for a product that has no waitlist yet.
+    pub(super) fn find_named_list(&self, name: &AccessListName) -> Result<Option<AccessListId>, Refusal> {
         let list = match name {
             AccessListName::Queue(group) => self.require_queue(self.any_product_of_group(group)?)?.0,
-            AccessListName::Waitlist(product) => {
-                self.waitlist_of(self.find_product(product)?).ok_or(Refusal::NotFound)?
-            }
+            AccessListName::Waitlist(product) => return Ok(self.waitlist_of(self.find_product(product)?)),
             AccessListName::Draw(group) => {
                 let product = self.any_product_of_group(group)?;
                 self.draw_of(product)
@@ -89,7 +92,7 @@ impl Shard {
                     .0
             }
         };
-        self.find_entry(list, buyer).ok_or(Refusal::NotFound)
+        Ok(Some(list))
     }
 
     /// Returns the access mode and access lists of the product's group. Returns `None` if the group's name,

@@ -52,6 +52,7 @@ pub(crate) fn format_response(response: &ShardResponse) -> String {
         }
         ShardResponse::Access(view) => access::format_access(view),
         ShardResponse::Entry(view) => access::format_entry(view),
+        ShardResponse::Entries(entries) => format_list(entries, |listed| access::format_entry(&listed.entry)),
         ShardResponse::Sale(view) => sale::format_settings(view),
         ShardResponse::Sales(views) => format_list(views, sale::format_settings),
         ShardResponse::Orders(views) => format_list(views, format_order),

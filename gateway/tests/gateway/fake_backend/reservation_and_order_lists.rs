@@ -38,7 +38,7 @@ impl ReservationAndOrderLister for FakeBackend {
         let matching = state.orders.values().rev().filter(|view| {
             after.is_none_or(|after| view.id < after)
                 && !skipped_shards.contains(&view.id.shard())
-                && matches_filter(&filter, &view.product, &view.buyer, view.reference.as_ref(), view.status)
+                && filter.matches_order(view)
         });
         Ok(first_page(matching.cloned().collect(), limit))
     }

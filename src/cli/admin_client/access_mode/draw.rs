@@ -13,7 +13,7 @@ use draw::{SignedRound, parse_hex};
 use encoding_rs::UTF_8;
 use serde_json::{Value, json};
 
-use super::{GroupArgs, display};
+use super::{GroupArgs, display, entries};
 use crate::admin_client::{ApiRequest, Error, input_file};
 use crate::output;
 
@@ -24,6 +24,20 @@ const SIGNATURE_FILE_BYTES_MAX: usize = 1 << 16;
 pub enum Command {
     /// Shows the status, the beacon round and the commitment of a group's draw. It needs no token.
     Status(GroupArgs),
+    /// Lists the entries of a draw, with their buyers and results.
+    List {
+        #[command(flatten)]
+        group: GroupArgs,
+        #[command(flatten)]
+        page: entries::ListArgs,
+    },
+    /// Writes all entries of a draw to stdout as CSV, an Excel workbook or JSON Lines.
+    Export {
+        #[command(flatten)]
+        group: GroupArgs,
+        #[command(flatten)]
+        file: entries::ExportArgs,
+    },
     /// Downloads the proof of a group's draw, for `draw verify`. It needs no token.
     ///
     /// The proof is available once the draw is committed. Until the draw is done, it has no signature and no
@@ -58,6 +72,12 @@ pub(in crate::admin_client) async fn run(command: Command) -> Result<(), Error> 
                 .connection
                 .call_and_print(ApiRequest::get(group.api_path("/draw")), display::format_draw)
                 .await
+        }
+        Command::List { group, page } => {
+            page.run(group.api_path("/draw/entries/all"), &group.connection).await
+        }
+        Command::Export { group, file } => {
+            file.run(group.api_path("/draw/entries/export"), &group.connection).await
         }
         Command::Proof { group, out } => {
             download_proof(&group, out.filter(|out| out != Path::new("-"))).await

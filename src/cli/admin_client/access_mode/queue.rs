@@ -5,7 +5,7 @@ use std::num::NonZeroU32;
 use clap::Subcommand;
 use serde_json::{Value, json};
 
-use super::{GroupArgs, display, queue_admit};
+use super::{GroupArgs, display, entries, queue_admit};
 use crate::admin_client::product::fields::object_without_empty_members;
 use crate::admin_client::url_path::encode_segment;
 use crate::admin_client::{ApiRequest, Error};
@@ -16,6 +16,20 @@ use crate::output;
 pub enum Command {
     /// Shows the public status of a queue, as buyers see it. Use `access show` to also see the settings.
     Status(GroupArgs),
+    /// Lists the entries of a queue, starting with the next buyer to be admitted.
+    List {
+        #[command(flatten)]
+        group: GroupArgs,
+        #[command(flatten)]
+        page: entries::ListArgs,
+    },
+    /// Writes all entries of a queue to stdout as CSV, an Excel workbook or JSON Lines.
+    Export {
+        #[command(flatten)]
+        group: GroupArgs,
+        #[command(flatten)]
+        file: entries::ExportArgs,
+    },
     /// Changes only the given settings of a queue. Buyers keep their places.
     Set {
         #[command(flatten)]
@@ -102,6 +116,10 @@ pub(in crate::admin_client) async fn run(command: Command) -> Result<(), Error> 
                     display::format_queue_status,
                 )
                 .await
+        }
+        Command::List { group, page } => page.run(group.api_path("/queue/entries"), &group.connection).await,
+        Command::Export { group, file } => {
+            file.run(group.api_path("/queue/entries/export"), &group.connection).await
         }
         Command::Set { limits, group } => match limits.into_request_body() {
             body if body == json!({}) => {

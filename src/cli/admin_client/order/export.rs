@@ -2,14 +2,13 @@
 
 use std::io::{self, BufWriter, IsTerminal, Write};
 
+use export::order::OrderDetails;
+use export::{Cell, ColumnOptions, CsvOptions, CsvWriter, Format, Layout, MetadataKeyCounts, XlsxWriter};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use serde_json::Value;
 
-use super::columns::{Cell, ColumnOptions, Layout, MetadataKeyCounts};
-use super::csv_writer::{CsvOptions, CsvWriter};
-use super::query::{OrderDetails, OrderFilter, Paginator};
-use super::xlsx_writer::XlsxWriter;
+use super::query::{OrderFilter, Paginator};
 use crate::admin_client::{ApiClient, ApiRequest, ConnectionArgs, Error, Product, cluster};
 use crate::output;
 
@@ -34,7 +33,7 @@ pub struct Args {
     partial: bool,
     /// Output format.
     #[arg(long, value_enum, default_value = "csv", ignore_case = true, conflicts_with = "json")]
-    format: ExportFormat,
+    format: Format,
     #[command(flatten)]
     columns: ColumnOptions,
     #[command(flatten)]
@@ -43,27 +42,16 @@ pub struct Args {
     connection: ConnectionArgs,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, clap::ValueEnum)]
-enum ExportFormat {
-    Csv,
-    #[value(alias = "ndjson")]
-    Jsonl,
-    #[value(alias = "excel")]
-    Xlsx,
-}
-
 pub(super) async fn run(args: Args) -> Result<(), Error> {
-    let format = if args.connection.json { ExportFormat::Jsonl } else { args.format };
+    let format = if args.connection.json { Format::Jsonl } else { args.format };
     let misuse = match format {
-        ExportFormat::Jsonl | ExportFormat::Xlsx if args.csv != CsvOptions::default() => {
+        Format::Jsonl | Format::Xlsx if args.csv != CsvOptions::default() => {
             Some("--delimiter and --bom need --format csv")
         }
-        ExportFormat::Jsonl if args.columns != ColumnOptions::default() => {
+        Format::Jsonl if args.columns != ColumnOptions::default() => {
             Some("--columns, --preset, --metadata-keys and --per-line need --format csv or xlsx")
         }
-        ExportFormat::Xlsx if io::stdout().is_terminal() => {
-            Some("a workbook is not text; add `> orders.xlsx`")
-        }
+        Format::Xlsx if io::stdout().is_terminal() => Some("a workbook is not text; add `> orders.xlsx`"),
         _ => None,
     };
     if let Some(message) = misuse {
@@ -82,9 +70,9 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
         export.check_group_has_products().await?;
     }
     let result = match format {
-        ExportFormat::Jsonl => export.write_jsonl().await,
-        ExportFormat::Csv => export.write_csv(args.columns, &args.csv, args.timezone).await,
-        ExportFormat::Xlsx => export.write_xlsx(args.columns, args.timezone).await,
+        Format::Jsonl => export.write_jsonl().await,
+        Format::Csv => export.write_csv(args.columns, &args.csv, args.timezone).await,
+        Format::Xlsx => export.write_xlsx(args.columns, args.timezone).await,
     };
     let count = result.inspect_err(|error| {
         output::print_error(&"the export is incomplete; discard its output");
@@ -154,17 +142,18 @@ impl OrderExport {
         zone: Option<TimeZone>,
     ) -> Result<u64, Error> {
         let layout = self.layout(columns).await?;
+        let escape = io::stdout().is_terminal().then_some(output::escape_for_terminal as fn(&str) -> String);
         let mut writer =
-            CsvWriter::start(io::stdout(), io::stdout().is_terminal(), &layout.headings, options, zone)
-                .map_err(output_error)?;
+            CsvWriter::start(io::stdout(), escape, &layout.headings, options, zone).map_err(output_error)?;
         let count = self.for_each_row(&layout, |cells| writer.write_row(cells)).await?;
         writer.finish().map(|()| count).map_err(output_error)
     }
 
     async fn write_xlsx(&self, columns: ColumnOptions, zone: Option<TimeZone>) -> Result<u64, Error> {
         let layout = self.layout(columns).await?;
-        let mut writer = XlsxWriter::start(layout.headings.clone(), zone.unwrap_or(TimeZone::UTC))
-            .map_err(output_error)?;
+        let mut writer =
+            XlsxWriter::start(layout.headings.clone(), zone.unwrap_or(TimeZone::UTC), &std::env::temp_dir())
+                .map_err(output_error)?;
         let count = self.for_each_row(&layout, |cells| writer.write_row(cells)).await?;
         writer.finish(BufWriter::new(io::stdout())).map(|()| count).map_err(output_error)
     }

@@ -1,68 +1,16 @@
 //! Builds the API request that lists orders, and reads the result page by page.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::admin_client::api_response::ApiResponse;
-use crate::admin_client::{ApiClient, ApiRequest, Error, ListPage, Order, url_path};
+use crate::admin_client::{ApiClient, ApiRequest, Error, ListPage, url_path};
 
 const RATE_LIMIT_PAUSE: Duration = Duration::from_millis(500);
 /// Maximum retries after status 429, enough to outlast a per-minute rate limit.
 const RATE_LIMIT_RETRIES_MAX: u32 = 150;
-
-/// An order with the extra fields that a shop needs to ship it.
-#[derive(Deserialize)]
-pub(super) struct OrderDetails {
-    #[serde(flatten)]
-    pub(super) order: Order,
-    pub(super) product_id: String,
-    pub(super) sku: Option<String>,
-    pub(super) reference: Option<String>,
-    #[serde(default)]
-    pub(super) metadata: BTreeMap<String, String>,
-    pub(super) charges: Option<Vec<OrderCharge>>,
-    /// Older servers omit it.
-    pub(super) returned_quantity: Option<u64>,
-    pub(super) dispute: Option<Dispute>,
-    /// Older servers omit it.
-    #[serde(default)]
-    pub(super) lines: Vec<OrderLine>,
-}
-
-#[derive(Deserialize)]
-pub(super) struct OrderLine {
-    pub(super) product_id: String,
-    pub(super) sku: Option<String>,
-    pub(super) quantity: u64,
-    pub(super) unit_amount: u64,
-    pub(super) returned_quantity: u64,
-}
-
-/// An amount that the shop added to an order's price, such as shipping, tax, a fee or a discount.
-#[derive(Deserialize)]
-pub(super) struct OrderCharge {
-    #[serde(rename = "type")]
-    pub(super) kind: String,
-    /// In minor units (such as cents), and negative for a discount.
-    pub(super) amount: i64,
-    /// The percentage of a tax from the group's rates.
-    pub(super) rate: Option<f64>,
-    pub(super) included_amount: Option<u64>,
-}
-
-#[derive(Deserialize)]
-pub(super) struct Dispute {
-    pub(super) id: String,
-    pub(super) status: String,
-    pub(super) open: bool,
-    pub(super) reason: String,
-    pub(super) amount: u64,
-    pub(super) evidence_due_by: Option<String>,
-}
 
 #[derive(Debug, clap::Args)]
 pub struct OrderFilter {
@@ -81,6 +29,9 @@ pub struct OrderFilter {
     /// Only orders with this reference, such as the shop's cart id.
     #[arg(long, value_name = "TEXT")]
     reference: Option<String>,
+    /// Only orders with this email address, full name, payment id, order id or order number, in any letter case.
+    #[arg(long, value_name = "TEXT")]
+    search: Option<String>,
 }
 
 impl OrderFilter {
@@ -96,6 +47,7 @@ impl OrderFilter {
             .query("group", self.group.as_ref())
             .query("status", self.status.as_ref())
             .query("reference", self.reference.as_ref())
+            .query("search", self.search.as_ref())
     }
 }
 

@@ -216,7 +216,7 @@ impl Draft<'_> {
                 .filter(|_| self.content.kind == Kind::Withdrawal)
                 .unwrap_or(order.created_at),
         );
-        self.content.facts.push(self.row("order.number", order.id.to_string()));
+        self.content.facts.push(self.row("order.number", order.id.number()));
         if self.content.kind != Kind::Refund {
             self.content.lines = self.price_lines(order, names);
         }

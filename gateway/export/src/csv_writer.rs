@@ -5,19 +5,21 @@ use std::io::{self, Write};
 use jiff::tz::TimeZone;
 
 use super::columns::Cell;
-use crate::output;
+
+/// Makes text safe to print on a terminal.
+type TerminalEscape = Option<fn(&str) -> String>;
 
 #[derive(Debug, Default, PartialEq, clap::Args)]
-pub(super) struct CsvOptions {
+pub struct CsvOptions {
     /// CSV field separator: ',', ';', '|' or tab [default: ,].
     #[arg(long, value_name = "CHAR", value_parser = parse_delimiter)]
-    delimiter: Option<u8>,
+    pub delimiter: Option<u8>,
     /// Start the CSV with a byte order mark, so that Excel reads it as UTF-8.
     #[arg(long)]
-    bom: bool,
+    pub bom: bool,
 }
 
-fn parse_delimiter(text: &str) -> Result<u8, &'static str> {
+pub fn parse_delimiter(text: &str) -> Result<u8, &'static str> {
     match text {
         "," | ";" | "|" | "\t" => Ok(text.as_bytes()[0]),
         "tab" | "\\t" => Ok(b'\t'),
@@ -25,17 +27,17 @@ fn parse_delimiter(text: &str) -> Result<u8, &'static str> {
     }
 }
 
-pub(super) struct CsvWriter<W: Write> {
+pub struct CsvWriter<W: Write> {
     writer: csv::Writer<W>,
-    is_terminal: bool,
+    terminal_escape: TerminalEscape,
     time_zone: Option<TimeZone>,
 }
 
 impl<W: Write> CsvWriter<W> {
     /// Creates the writer and writes the header row.
-    pub(super) fn start(
+    pub fn start(
         mut out: W,
-        is_terminal: bool,
+        terminal_escape: TerminalEscape,
         headings: &[String],
         options: &CsvOptions,
         time_zone: Option<TimeZone>,
@@ -49,13 +51,13 @@ impl<W: Write> CsvWriter<W> {
             .quote_style(csv::QuoteStyle::Always)
             .delimiter(options.delimiter.unwrap_or(b','))
             .from_writer(out);
-        writer.write_record(headings.iter().map(|name| escape_cell(name, is_terminal)))?;
-        Ok(CsvWriter { writer, is_terminal, time_zone })
+        writer.write_record(headings.iter().map(|name| escape_cell(name, terminal_escape)))?;
+        Ok(CsvWriter { writer, terminal_escape, time_zone })
     }
 
-    pub(super) fn write_row(&mut self, cells: Vec<Cell>) -> io::Result<()> {
+    pub fn write_row(&mut self, cells: Vec<Cell>) -> io::Result<()> {
         let cells = cells.into_iter().map(|cell| match (cell, &self.time_zone) {
-            (Cell::Text(text), _) => escape_cell(&text, self.is_terminal),
+            (Cell::Text(text), _) => escape_cell(&text, self.terminal_escape),
             (Cell::Number(digits), _) => digits,
             (Cell::Time(time), Some(zone)) => {
                 format!("{:.3}", time.display_with_offset(zone.to_offset(time)))
@@ -65,7 +67,7 @@ impl<W: Write> CsvWriter<W> {
         Ok(self.writer.write_record(cells)?)
     }
 
-    pub(super) fn finish(mut self) -> io::Result<()> {
+    pub fn finish(mut self) -> io::Result<()> {
         self.writer.flush()
     }
 }
@@ -73,11 +75,11 @@ impl<W: Write> CsvWriter<W> {
 /// Prefixes an apostrophe to text that a spreadsheet could evaluate as a formula. The check skips leading
 /// whitespace and also matches full-width signs, because some spreadsheets trim the text or convert those
 /// signs to ASCII.
-fn escape_cell(text: &str, is_terminal: bool) -> String {
+fn escape_cell(text: &str, terminal_escape: TerminalEscape) -> String {
     let trimmed = text.trim_start_matches(|c: char| c.is_whitespace() || c.is_control() || c == '\u{feff}');
     let is_formula = trimmed.starts_with(['=', '+', '-', '@', '＝', '＋', '－', '＠']);
     let text = if is_formula { format!("'{text}") } else { text.to_owned() };
-    if is_terminal { output::escape_for_terminal(&text) } else { text }
+    if let Some(escape) = terminal_escape { escape(&text) } else { text }
 }
 
 #[cfg(test)]
@@ -87,16 +89,17 @@ mod tests {
     #[test]
     fn formula_cells_are_prefixed_with_an_apostrophe() {
         for text in ["=1+1", "+49 30", "-2", "@SUM(A1)", " \t\r\n=1", "\0=1", "＝1"] {
-            assert_eq!(escape_cell(text, false), format!("'{text}"));
+            assert_eq!(escape_cell(text, None), format!("'{text}"));
         }
-        assert_eq!(escape_cell("a@shop.example", false), "a@shop.example");
+        assert_eq!(escape_cell("a@shop.example", None), "a@shop.example");
     }
 
     #[test]
     fn control_characters_are_escaped_only_on_a_terminal() {
-        for (is_terminal, expected) in [(true, r"a\u001b\n"), (false, "a\x1b\n")] {
+        let escape: fn(&str) -> String = |text| text.escape_debug().to_string();
+        for (terminal_escape, expected) in [(Some(escape), r"a\u{1b}\n"), (None, "a\x1b\n")] {
             let (mut out, headings) = (Vec::new(), ["a\x1b\n".to_owned()]);
-            let writer = CsvWriter::start(&mut out, is_terminal, &headings, &CsvOptions::default(), None);
+            let writer = CsvWriter::start(&mut out, terminal_escape, &headings, &CsvOptions::default(), None);
             writer.and_then(CsvWriter::finish).expect("writes to memory");
             assert_eq!(String::from_utf8_lossy(&out), format!("\"{expected}\"\n"));
         }

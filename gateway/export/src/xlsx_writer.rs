@@ -1,6 +1,7 @@
 //! Writes rows as an Excel workbook. They wait in a temporary file, so memory does not grow with their number.
 
 use std::io::{self, Write};
+use std::path::Path;
 
 use jiff::tz::TimeZone;
 use rust_xlsxwriter::{Format, Workbook, XlsxError};
@@ -11,7 +12,7 @@ use super::columns::Cell;
 const SHEET_ROWS_MAX: u32 = 1_048_576;
 const DAYS_FROM_EXCEL_EPOCH_TO_UNIX_EPOCH: f64 = 25_569.0;
 
-pub(super) struct XlsxWriter {
+pub struct XlsxWriter {
     workbook: Workbook,
     headings: Vec<String>,
     time_zone: TimeZone,
@@ -20,8 +21,9 @@ pub(super) struct XlsxWriter {
 }
 
 impl XlsxWriter {
-    pub(super) fn start(headings: Vec<String>, time_zone: TimeZone) -> io::Result<XlsxWriter> {
-        let workbook = Workbook::new();
+    pub fn start(headings: Vec<String>, time_zone: TimeZone, temp_dir: &Path) -> io::Result<XlsxWriter> {
+        let mut workbook = Workbook::new();
+        workbook.set_tempdir(temp_dir).map_err(io::Error::other)?;
         let mut writer =
             XlsxWriter { workbook, headings, time_zone, sheet_rows_max: SHEET_ROWS_MAX, next_row: 0 };
         writer.add_sheet().map_err(io::Error::other)?;
@@ -41,10 +43,11 @@ impl XlsxWriter {
         Ok(())
     }
 
-    pub(super) fn write_row(&mut self, cells: Vec<Cell>) -> io::Result<()> {
+    pub fn write_row(&mut self, cells: Vec<Cell>) -> io::Result<()> {
         self.write_cells(cells).map_err(|error| match error {
-            XlsxError::MaxStringLengthExceeded => io::Error::other(
-                "a cell is too long for Excel; choose --columns without metadata, or --format csv",
+            XlsxError::MaxStringLengthExceeded => io::Error::new(
+                io::ErrorKind::InvalidInput,
+                "a cell is too long for Excel; choose columns without metadata, or the format csv",
             ),
             other => io::Error::other(other),
         })
@@ -86,7 +89,7 @@ impl XlsxWriter {
         Ok(())
     }
 
-    pub(super) fn finish(mut self, mut out: impl Write + Send) -> io::Result<()> {
+    pub fn finish(mut self, mut out: impl Write + Send) -> io::Result<()> {
         self.workbook.save_to_writer(&mut out).map_err(io::Error::other)?;
         out.flush()
     }
@@ -101,8 +104,8 @@ mod tests {
     #[test]
     fn cells_keep_their_types_and_a_full_sheet_continues_in_the_next() {
         let zone = TimeZone::fixed(jiff::tz::offset(1));
-        let writer =
-            XlsxWriter::start(["a", "b", "c"].map(String::from).into(), zone).expect("a temporary file");
+        let writer = XlsxWriter::start(["a", "b", "c"].map(String::from).into(), zone, &std::env::temp_dir())
+            .expect("a temporary file");
         let (mut writer, mut bytes) = (XlsxWriter { sheet_rows_max: 2, ..writer }, Vec::new());
         let texts = ["01067", "=1+1 <&\"é"];
         for text in texts {

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use catalog::money::format_major_units;
 use jiff::Timestamp;
 
-use super::query::{OrderDetails, OrderLine};
+use crate::order::{OrderDetails, OrderLine};
 
 const METADATA_COLUMNS_MAX: usize = 100;
 /// Maximum number of distinct metadata keys that `MetadataKeyCounts` tracks at a time.
@@ -29,32 +29,34 @@ const ADDRESS_KEYS: [&str; 8] =
     ["delivery", "name", "line1", "line2", "postal_code", "city", "state", "country"];
 
 #[derive(Debug, Default, PartialEq, clap::Args)]
-pub(super) struct ColumnOptions {
+pub struct ColumnOptions {
     /// The columns to write, separated by commas, such as id,product_name,metadata.city.
     #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = parse_column, conflicts_with = "metadata_keys")]
-    columns: Vec<String>,
+    pub columns: Vec<String>,
     /// A ready-made choice of rows and columns.
     #[arg(long, value_enum, ignore_case = true)]
-    preset: Option<Preset>,
+    pub preset: Option<Preset>,
     /// Metadata keys that get a column, separated by commas [default: the 100 most frequent].
     #[arg(long, value_name = "KEYS", value_delimiter = ',', value_parser = parse_metadata_key)]
-    metadata_keys: Vec<String>,
+    pub metadata_keys: Vec<String>,
     /// Write a row for each line of a cart. The order's amounts are in its first row only.
     #[arg(long)]
-    per_line: bool,
+    pub per_line: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, clap::ValueEnum)]
-enum Preset {
+pub enum Preset {
     /// A row for each line that has units to ship, with the product's name and the address.
     PackingList,
 }
 
-fn parse_metadata_key(text: &str) -> Result<String, &'static str> {
-    Some(text.trim().to_owned()).filter(|key| !key.is_empty()).ok_or("a key cannot be empty")
+pub fn parse_metadata_key(text: &str) -> Result<String, String> {
+    Some(text.trim().to_owned())
+        .filter(|key| !key.is_empty())
+        .ok_or_else(|| "a key cannot be empty".to_owned())
 }
 
-fn parse_column(text: &str) -> Result<String, String> {
+pub fn parse_column(text: &str) -> Result<String, String> {
     let text = text.trim();
     if let Some((prefix, key)) = text.split_at_checked(METADATA_PREFIX.len())
         && prefix.eq_ignore_ascii_case(METADATA_PREFIX)
@@ -71,7 +73,7 @@ fn parse_column(text: &str) -> Result<String, String> {
 }
 
 #[derive(Debug, PartialEq)]
-pub(super) enum Cell {
+pub enum Cell {
     Text(String),
     /// Digits, with a point before any decimals.
     Number(String),
@@ -86,7 +88,7 @@ fn number(value: Option<impl ToString>) -> Cell {
     value.map_or(Cell::Text(String::new()), |value| Cell::Number(value.to_string()))
 }
 
-fn time(value: Option<&String>) -> Cell {
+pub fn time(value: Option<&String>) -> Cell {
     value.and_then(|value| value.parse().ok()).map_or_else(|| text(value), Cell::Time)
 }
 
@@ -140,8 +142,9 @@ impl Row<'_> {
 
 type ReadCell = fn(&Row<'_>) -> Cell;
 
-const COLUMNS: [(&str, ReadCell); 29] = [
+const COLUMNS: [(&str, ReadCell); 31] = [
     ("id", |row| text(Some(&row.details.order.id))),
+    ("number", |row| text(row.details.number.as_ref())),
     ("created_at", |row| time(Some(&row.details.order.created_at))),
     ("status", |row| text(Some(&row.details.order.status))),
     ("product_id", |row| text(Some(row.product_id()))),
@@ -167,6 +170,7 @@ const COLUMNS: [(&str, ReadCell); 29] = [
     ("currency", |row| Cell::Text(row.details.order.currency.to_ascii_uppercase())),
     ("capture", |row| text(Some(&row.details.order.capture))),
     ("buyer_id", |row| text(Some(&row.details.order.buyer_id))),
+    ("buyer_name", |row| text(row.details.buyer_name.as_ref())),
     ("reference", |row| text(row.details.reference.as_ref())),
     ("reservation_id", |row| text(Some(&row.details.order.reservation_id))),
     ("payment_id", |row| text(row.details.order.payment_id.as_ref())),
@@ -176,12 +180,12 @@ const COLUMNS: [(&str, ReadCell); 29] = [
 ];
 
 impl ColumnOptions {
-    pub(super) fn needs_frequent_keys(&self) -> bool {
+    pub fn needs_frequent_keys(&self) -> bool {
         self.columns.is_empty() && self.metadata_keys.is_empty()
     }
 
     /// `frequent_keys` apply if the options name no keys.
-    pub(super) fn into_layout(self, mut frequent_keys: Vec<String>) -> Layout {
+    pub fn into_layout(self, mut frequent_keys: Vec<String>) -> Layout {
         let is_packing_list = self.preset == Some(Preset::PackingList);
         if is_packing_list {
             frequent_keys
@@ -204,20 +208,21 @@ impl ColumnOptions {
     }
 }
 
-pub(super) struct Layout {
-    pub(super) headings: Vec<String>,
+#[derive(Clone)]
+pub struct Layout {
+    pub headings: Vec<String>,
     /// By id. The caller fills it if [`Layout::needs_product_names`].
-    pub(super) product_names: BTreeMap<String, String>,
+    pub product_names: BTreeMap<String, String>,
     per_line: bool,
     is_packing_list: bool,
 }
 
 impl Layout {
-    pub(super) fn needs_product_names(&self) -> bool {
+    pub fn needs_product_names(&self) -> bool {
         self.headings.iter().any(|name| name == "product_name")
     }
 
-    pub(super) fn rows(&self, details: &OrderDetails) -> Vec<Vec<Cell>> {
+    pub fn rows(&self, details: &OrderDetails) -> Vec<Vec<Cell>> {
         let line_count = if self.per_line { details.lines.len().max(1) } else { 1 };
         let mut rows = Vec::new();
         for index in 0..line_count {
@@ -239,10 +244,10 @@ impl Layout {
 /// can send any number of distinct keys. With `COUNTED_KEYS_MAX` counters and at most 50 keys per order, each
 /// count is too low by less than 1% of the number of orders.
 #[derive(Default)]
-pub(super) struct MetadataKeyCounts(BTreeMap<String, u64>);
+pub struct MetadataKeyCounts(BTreeMap<String, u64>);
 
 impl MetadataKeyCounts {
-    pub(super) fn add(&mut self, key: String) {
+    pub fn add(&mut self, key: String) {
         *self.0.entry(key).or_default() += 1;
         if self.0.len() > COUNTED_KEYS_MAX {
             self.0.retain(|_, count| {
@@ -254,7 +259,7 @@ impl MetadataKeyCounts {
 
     /// Returns up to `METADATA_COLUMNS_MAX` keys, the most frequent first. Keys with equal counts are sorted
     /// by name.
-    pub(super) fn most_frequent_keys(self) -> Vec<String> {
+    pub fn most_frequent_keys(self) -> Vec<String> {
         let mut counts: Vec<_> = self.0.into_iter().collect();
         counts.sort_by_key(|&(_, count)| Reverse(count));
         counts.into_iter().take(METADATA_COLUMNS_MAX).map(|(key, _)| key).collect()

@@ -1,0 +1,138 @@
+//! Finds orders by what a buyer can tell a shop: an email address, a name, or the id of the order or payment.
+//!
+//! An order and a search both reduce to terms, and they match if they share one. The archive's index stores
+//! hashes of terms, so a change to the terms needs a new version of that index.
+
+use std::fmt;
+
+use bincode::{Decode, Encode};
+use icu_normalizer::DecomposingNormalizerBorrowed;
+
+use crate::types::view::OrderView;
+use crate::types::{BuyerId, Metadata, OrderId};
+
+const NUMBER_DIGITS: usize = 8;
+
+impl OrderId {
+    /// Returns the short number that buyers see: the id's last eight hexadecimal digits. Orders can share it.
+    pub fn number(&self) -> String {
+        format!("{:0NUMBER_DIGITS$X}", self.random_bits() & u64::from(u32::MAX))
+    }
+}
+
+impl Metadata {
+    /// Returns `name`, or else `first_name` and `last_name`.
+    pub fn buyer_name(&self) -> Option<String> {
+        self.buyer_names().next()
+    }
+
+    fn buyer_names(&self) -> impl Iterator<Item = String> {
+        [&["name"][..], &["first_name", "last_name"]].into_iter().filter_map(|keys| {
+            let parts = keys.iter().filter_map(|key| self.get(key)).map(str::trim);
+            let name = Vec::from_iter(parts.filter(|part| !part.is_empty())).join(" ");
+            (!name.is_empty()).then_some(name)
+        })
+    }
+}
+
+/// Reduces text to a form that ignores letter case, accents, repeated spaces and invisible characters.
+pub fn fold_text(text: &str) -> String {
+    let folded = if text.is_ascii() {
+        text.to_ascii_lowercase()
+    } else {
+        let decomposed = DecomposingNormalizerBorrowed::new_nfkd().normalize(text);
+        // Accents go too, because upper-case Greek omits them and Turkish `İ` has one.
+        let is_ignored = |c: &char| {
+            matches!(c, '\u{ad}' | '\u{300}'..='\u{36f}' | '\u{200b}'..='\u{200f}' | '\u{202a}'..='\u{202e}')
+                || matches!(c, '\u{2060}'..='\u{2069}' | '\u{feff}')
+        };
+        let visible = decomposed.chars().filter(|c| !is_ignored(c));
+        // The round trip joins letters that have several forms in one case, such as `ß` and `ss`.
+        let upper = visible.flat_map(char::to_lowercase).flat_map(char::to_uppercase);
+        upper.flat_map(char::to_lowercase).map(|c| if c == '’' { '\'' } else { c }).collect()
+    };
+    if folded.contains(char::is_whitespace) {
+        Vec::from_iter(folded.split_whitespace()).join(" ")
+    } else {
+        folded
+    }
+}
+
+/// The parts of an order that a search looks at.
+#[derive(PartialEq)]
+pub(super) struct SearchedFields<'a> {
+    pub(super) id: OrderId,
+    pub(super) payment: Option<&'a str>,
+    pub(super) buyer: &'a BuyerId,
+    pub(super) metadata: Metadata,
+}
+
+impl SearchedFields<'_> {
+    /// Returns the terms that few orders share.
+    pub(super) fn id_terms(&self) -> impl Iterator<Item = String> {
+        [fold_text(&self.id.number())].into_iter().chain(self.payment.map(fold_text))
+    }
+
+    pub(super) fn contact_terms(&self) -> impl Iterator<Item = String> {
+        let buyer = self.buyer.strip_prefix("email:").unwrap_or(self.buyer);
+        let addresses = [self.metadata.get("email"), buyer.contains('@').then_some(buyer)];
+        let names = self.metadata.buyer_names().map(|name| fold_text(&name));
+        addresses.into_iter().flatten().map(fold_text).chain(names)
+    }
+}
+
+impl OrderView {
+    /// Returns the terms under which an index must list this order.
+    pub fn search_terms(&self) -> Vec<String> {
+        let (id, payment, metadata) = (self.id, self.payment.as_deref(), self.metadata.0.clone());
+        let fields = SearchedFields { id, payment, buyer: &self.buyer, metadata };
+        fields.id_terms().chain(fields.contact_terms()).collect()
+    }
+}
+
+/// What an operator searches for.
+#[derive(Clone, PartialEq, Eq, Encode, Decode)]
+pub struct OrderSearch {
+    terms: Vec<String>,
+    id: Option<OrderId>,
+}
+
+impl OrderSearch {
+    /// The state machine version from which every member of a shard can decode a search.
+    pub const STATE_MACHINE_VERSION: u16 = 3;
+
+    /// Reads text as people type or paste it. If the text has an email address, `sign_in_address` is its
+    /// form in a buyer id. Returns `None` for blank text.
+    pub fn parse(text: &str, sign_in_address: Option<String>) -> Option<OrderSearch> {
+        let text = Some(fold_text(text)).filter(|text| !text.is_empty())?;
+        // Mail programs copy an address as `Ann Lee <ann@example.org>`.
+        let in_brackets = text.strip_suffix('>').and_then(|text| text.rsplit_once('<'));
+        let bare = in_brackets.map_or(&*text, |(_, address)| address);
+        let bare =
+            ["#", "mailto:", "email:"].iter().find_map(|it| bare.strip_prefix(it)).unwrap_or(bare).trim();
+        let digits = bare.replace([' ', '-'], "");
+        let is_number = digits.len() == NUMBER_DIGITS && digits.bytes().all(|c| c.is_ascii_hexdigit());
+        let mut terms = vec![text.clone(), bare.to_owned()];
+        terms.extend(sign_in_address.into_iter().chain(is_number.then_some(digits)));
+        terms.retain(|term| !term.is_empty());
+        terms.sort_unstable();
+        terms.dedup();
+        Some(OrderSearch { terms, id: bare.parse().ok() })
+    }
+
+    /// Returns the terms to look up. Every matching order has one of them.
+    pub fn index_terms(&self) -> impl Iterator<Item = String> {
+        self.terms.iter().cloned().chain(self.id.map(|id| fold_text(&id.number())))
+    }
+
+    pub fn matches(&self, order: &OrderView) -> bool {
+        self.id == Some(order.id) || order.search_terms().iter().any(|term| self.terms.contains(term))
+    }
+}
+
+/// Shows nothing, because the terms are a buyer's contact details.
+impl fmt::Debug for OrderSearch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("OrderSearch").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,187 @@
+//! Indexes a shard's in-memory orders by the keyed hashes of their search terms.
+
+use std::collections::BTreeSet;
+
+use itertools::Either;
+
+use super::cursor::ListCursor;
+use super::index::{BucketKey, IndexEntry, scan_bucket, short_hash};
+use super::record::ListedRecord;
+use super::search::{OrderSearch, SearchedFields};
+use crate::snapshot::StateSnapshot;
+use crate::state::order::Order;
+use crate::state::{StorageSlot, hashing};
+
+pub(super) struct SearchIndex {
+    /// Order numbers and payment ids. Every order has them, so the entries omit the sort key.
+    by_id: BTreeSet<IdEntry>,
+    /// Names and email addresses, in list order, because one of them can have any number of orders.
+    by_contact: BTreeSet<IndexEntry>,
+}
+
+/// The low 24 bits of a term's hash, and an order's slot, in 7 bytes.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[repr(C, packed)]
+struct IdEntry(u16, u8, StorageSlot);
+
+impl IdEntry {
+    fn new(hash: u32, slot: StorageSlot) -> IdEntry {
+        let [a, b, c, _] = hash.to_le_bytes();
+        IdEntry(u16::from_le_bytes([a, b]), c, slot)
+    }
+}
+
+impl SearchIndex {
+    pub(super) fn new(state: &StateSnapshot) -> SearchIndex {
+        let (mut by_id, mut by_contact) = (Vec::new(), Vec::new());
+        for (slot, order) in state.orders.enumerate() {
+            let fields = searched_fields(state, order);
+            by_id.extend(id_entries(state, slot, &fields));
+            by_contact.extend(contact_entries(state, slot, order, &fields));
+        }
+        SearchIndex { by_id: by_id.into_iter().collect(), by_contact: by_contact.into_iter().collect() }
+    }
+
+    /// Updates the index to snapshot `new`. The index must currently reflect snapshot `old`.
+    pub(super) fn update(&mut self, old: &StateSnapshot, new: &StateSnapshot) {
+        for (slot, before, after) in new.orders.diff(&old.orders) {
+            let before = before.map(|order| (order, searched_fields(old, order)));
+            let after = after.map(|order| (order, searched_fields(new, order)));
+            if before.as_ref().map(|(_, fields)| fields) == after.as_ref().map(|(_, fields)| fields) {
+                continue;
+            }
+            if let Some((order, fields)) = before {
+                id_entries(old, slot, &fields).for_each(|entry| _ = self.by_id.remove(&entry));
+                contact_entries(old, slot, order, &fields)
+                    .for_each(|entry| _ = self.by_contact.remove(&entry));
+            }
+            if let Some((order, fields)) = after {
+                self.by_id.extend(id_entries(new, slot, &fields));
+                self.by_contact.extend(contact_entries(new, slot, order, &fields));
+            }
+        }
+    }
+
+    /// Like [`RecordIndex::scans`](super::index::RecordIndex::scans), for a search.
+    pub(super) fn scans(
+        &self,
+        state: &StateSnapshot,
+        search: &OrderSearch,
+        after: Option<ListCursor>,
+    ) -> impl Iterator<Item = impl Iterator<Item = IndexEntry>> {
+        search.index_terms().flat_map(move |term| {
+            let hash = hash_term(state, &term);
+            let same_hash = self.by_id.range(IdEntry::new(hash, 0)..=IdEntry::new(hash, StorageSlot::MAX));
+            let mut by_id = Vec::from_iter(same_hash.map(|id| entry(hash, id.2, state.orders.at(id.2))));
+            by_id.retain(|entry| after.is_none_or(|after| entry.sort_key >= after.sort_key()));
+            by_id.sort_unstable();
+            let by_contact = scan_bucket(&self.by_contact, BucketKey::new(hash, 0), after);
+            [Either::Left(by_id.into_iter()), Either::Right(by_contact)]
+        })
+    }
+}
+
+fn searched_fields<'a>(state: &'a StateSnapshot, order: &'a Order) -> SearchedFields<'a> {
+    let intent = order.provider_payment.as_ref().map(|payment| &*payment.intent);
+    SearchedFields {
+        id: order.id,
+        payment: intent.or(order.payment_reference.as_deref()),
+        buyer: state.buyers.at(order.buyer),
+        metadata: order.annotations.metadata(),
+    }
+}
+
+fn id_entries(
+    state: &StateSnapshot,
+    slot: StorageSlot,
+    fields: &SearchedFields<'_>,
+) -> impl Iterator<Item = IdEntry> {
+    fields.id_terms().map(move |term| IdEntry::new(hash_term(state, &term), slot))
+}
+
+fn contact_entries(
+    state: &StateSnapshot,
+    slot: StorageSlot,
+    order: &Order,
+    fields: &SearchedFields<'_>,
+) -> impl Iterator<Item = IndexEntry> {
+    fields.contact_terms().map(move |term| entry(hash_term(state, &term), slot, order))
+}
+
+fn entry(hash: u32, slot: StorageSlot, order: &Order) -> IndexEntry {
+    IndexEntry::new(BucketKey::new(hash, 0), order.index_keys().cursor, slot)
+}
+
+fn hash_term(state: &StateSnapshot, term: &str) -> u32 {
+    short_hash(hashing::hash_text(&state.hash_key_or_zero(), term))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+    use crate::command::{InitShard, PutProduct, Reserve, UpgradeStateMachine};
+    use crate::{
+        Batch, Command, DurationMillis, MAX_STATE_MACHINE_VERSION, Metadata, Money, OmittedIfDefault,
+        OrderId, PaymentMode, Proposal, ReservationId, SaleTerms, Shard, ShardId, UnixMillis,
+    };
+
+    fn apply(shard: &mut Shard, command: Command) -> StateSnapshot {
+        let (state_machine_version, proposals) =
+            (shard.state_machine_version(), vec![Proposal::new(command)]);
+        shard.apply_without_events(
+            &Batch { now: UnixMillis(1), state_machine_version, proposals },
+            &mut Vec::new(),
+        );
+        shard.snapshot()
+    }
+
+    fn parse<T: std::str::FromStr>(text: &str) -> T {
+        text.parse().ok().expect("valid text")
+    }
+
+    /// A search cannot show this, because it checks every order that the index names.
+    #[test]
+    fn erasure_leaves_no_entry_for_a_name_or_address() {
+        let terms = SaleTerms {
+            name: parse("Ticket"),
+            price: Money { amount: 0, currency: parse("usd") },
+            stock: 1,
+            max_per_buyer: 1,
+            max_per_buyer_in_group: None,
+            hold_duration: DurationMillis::from_secs(600),
+            opens_at: UnixMillis(0),
+            closes_at: None,
+            payment_mode: PaymentMode::None,
+            lane_count: 1,
+        };
+        let reserve = Reserve {
+            reservation: ReservationId::new(ShardId(0), 1, 1),
+            order: OrderId::new(ShardId(0), 1, 1),
+            product: parse("ticket"),
+            buyer: parse("email:ann@example.org"),
+            quantity: 1,
+            metadata: OmittedIfDefault(
+                Metadata::new(BTreeMap::from([(parse("name"), parse("Ann"))])).expect("valid metadata"),
+            ),
+            reference: None,
+            order_immediately: true,
+            extras: Default::default(),
+        };
+        let mut shard = Shard::new(ShardId(0));
+        let [.., before, after] = [
+            Command::InitShard(InitShard { secret: [1; 16] }),
+            Command::UpgradeStateMachine(UpgradeStateMachine { version: MAX_STATE_MACHINE_VERSION }),
+            Command::PutProduct(Box::new(PutProduct { product: parse("ticket"), terms, if_revision: None })),
+            Command::Reserve(reserve),
+            Command::ArchiveProduct(parse("ticket")),
+            Command::EraseBuyer(parse("email:ann@example.org")),
+        ]
+        .map(|command| apply(&mut shard, command));
+        let mut index = SearchIndex::new(&before);
+        assert_eq!((index.by_id.len(), index.by_contact.len()), (1, 2));
+        index.update(&before, &after);
+        assert_eq!((index.by_id.len(), index.by_contact.len()), (1, 0));
+    }
+}
