@@ -2,7 +2,7 @@
 
 use bincode::{Decode, Encode};
 
-use super::access::{AccessListName, AccessView, EntryView};
+use super::access::{AccessListName, AccessView, EntryCursor, EntryView, ListedEntry};
 use super::access_code::{CodeChange, CodeHash, CodeSetView, CodeView};
 use super::cancellation::{AttentionReason, CancellationView};
 use super::command::CasRegister;
@@ -84,6 +84,12 @@ pub enum Query {
     Revocations,
     /// A group's report, with a page of the products after the given one.
     Report(GroupId, Option<ProductId>),
+    /// A page of the entries of a queue, waitlist or draw.
+    Entries {
+        list: AccessListName,
+        after: Option<EntryCursor>,
+        limit: u8,
+    },
 }
 
 impl Query {
@@ -105,6 +111,7 @@ impl Query {
             | Query::LaneTerms(_)
             | Query::Entry(..) => 2,
             Query::Recovery
+            | Query::Entries { .. }
             | Query::Sale(_)
             | Query::ListedSales
             | Query::Withdrawals { .. }
@@ -158,4 +165,5 @@ pub enum ShardResponse {
     Activity(Vec<Activity>),
     Revocations(Vec<Revocation>),
     Report(Box<ReportView>),
+    Entries(Vec<ListedEntry>),
 }

@@ -15,10 +15,12 @@ mod docs;
 mod draw;
 mod draw_entries;
 mod email_sign_in;
+mod entry_lists;
 mod events;
 mod external_payments;
 mod fast_path;
 mod order_changes;
+mod order_export;
 mod orders;
 mod payments;
 mod probes_and_error_pages;
@@ -41,6 +43,7 @@ mod sale_cancellation;
 mod sale_page;
 mod sale_report;
 mod sale_settings;
+mod search;
 mod session;
 mod sinks;
 mod stats;
@@ -111,6 +114,7 @@ pub(crate) fn router(context: &HandlerContext, route_set: RouteSet) -> Router {
     waitlist::declare_routes(&mut table);
     draw_entries::declare_routes(&mut table);
     draw::declare_routes(&mut table);
+    entry_lists::declare_routes(&mut table);
     access_codes::declare_routes(&mut table);
 
     table.start_section(
@@ -135,6 +139,7 @@ pub(crate) fn router(context: &HandlerContext, route_set: RouteSet) -> Router {
     );
     orders::declare_routes(&mut table);
     order_changes::declare_routes(&mut table);
+    order_export::declare_routes(&mut table);
     withdrawals::declare_routes(&mut table);
 
     table.start_section(
