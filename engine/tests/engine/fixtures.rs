@@ -5,11 +5,13 @@ use std::str::FromStr;
 
 use engine::access::{AccessCommand, AccessMode, BeaconRound, DrawSettings, QueueSettings};
 use engine::command::{Cancel, InitShard, PutProduct, Reserve, SaveProduct, UpgradeStateMachine};
+use engine::operator::Activity;
 use engine::saga::PaymentParams;
 use engine::{
-    AdjustmentId, ApplyOutcome, Batch, Command, DurationMillis, Event, EventBlock, IdempotencyFingerprint,
-    Money, OrderId, PaymentMode, ProductDetails, Proposal, RefundId, ReservationId, ReturnId, SaleTerms,
-    ScopedIdempotencyKey, Shard, ShardId, ShardResponse, SnapshotLoader, UnixMillis, limits, snapshot,
+    ActivityId, AdjustmentId, ApplyOutcome, Batch, Command, DurationMillis, Event, EventBlock,
+    IdempotencyFingerprint, Money, OrderId, PaymentMode, ProductDetails, Proposal, RefundId, ReservationId,
+    ReturnId, SaleTerms, ScopedIdempotencyKey, Shard, ShardId, ShardResponse, SnapshotLoader, UnixMillis,
+    limits, snapshot,
 };
 
 /// Friday, 27 November 2026, midnight.
@@ -46,6 +48,13 @@ pub(crate) fn return_id(number: u64) -> ReturnId {
 
 pub(crate) fn adjustment_id(number: u64) -> AdjustmentId {
     AdjustmentId::new(ShardId(0), 0, number)
+}
+
+/// An entry of the activity log, with `number` as the time in its id.
+pub(crate) fn activity(number: u64) -> Activity {
+    let [operator, action, summary] = ["ann", "change", "A change"].map(parse_valid);
+    let id = ActivityId::new(ShardId(0), number, 0);
+    Activity { id, operator, action, summary, object: None, detail: None, amount: None }
 }
 
 /// The terms of a product that is on sale from the start.

@@ -15,15 +15,16 @@ use engine::command::{
     AdjustStock, ChangeGroup, ChangeStatus, ChangeStock, Confirm, GroupChange, Refund, Reserve, ReturnUnits,
     SaveProduct, StatusChange, StockChange, UpgradeStateMachine,
 };
+use engine::operator::RecordedCommand;
 use engine::quota::{QuotaTerms, SetQuota};
 use engine::{
-    ApplyOutcome, Batch, Command, DurationMillis, MAX_STATE_MACHINE_VERSION, Metadata, OmittedIfDefault,
-    OrderId, ProductDetails, Proposal, ReservationId, Shard, UnixMillis, codec,
+    ApplyOutcome, Batch, Command, DurationMillis, MAX_STATE_MACHINE_VERSION, Metadata, MetadataPatch,
+    OmittedIfDefault, OrderId, ProductDetails, Proposal, ReservationId, Shard, UnixMillis, codec,
 };
 
 use crate::fixtures::{
-    ApplyOutput, INIT_SHARD, START_TIME, UPGRADE_STATE_MACHINE_TO_V2, apply, env_number, load_snapshot,
-    parse_valid, refund_id, reserve_one_unit, return_id, usd,
+    ApplyOutput, INIT_SHARD, START_TIME, UPGRADE_STATE_MACHINE_TO_V2, activity, apply, env_number,
+    load_snapshot, parse_valid, refund_id, reserve_one_unit, return_id, usd,
 };
 use crate::{sample_access, sample_shards};
 
@@ -121,6 +122,36 @@ fn cart_proposals() -> Vec<Proposal> {
     crate::model::carts::set_up_commands().into_iter().chain(commands).map(Proposal::new).collect()
 }
 
+#[test]
+fn after_sale_commands_with_arbitrary_values_never_panic() {
+    let batch = Batch {
+        now: START_TIME,
+        state_machine_version: MAX_STATE_MACHINE_VERSION,
+        proposals: after_sale_proposals(),
+    };
+    fuzz_decoder(&[codec::encode(&batch)], |bytes| {
+        let Some(batch) = harness::decode_batch(bytes) else { return false };
+        let mut shard = shard_with_rules_3(cart_proposals()).0;
+        apply(&mut shard, START_TIME, batch.proposals);
+        harness::check_state_hash(&shard);
+        true
+    });
+}
+
+/// Returns commands that follow [`cart_proposals`] and fill every section of a snapshot that they can.
+fn after_sale_proposals() -> Vec<Proposal> {
+    let order = OrderId(ReservationId::new(sample_shards::SHARD, 0, 1).0);
+    let commands = [
+        Command::EditOrder(order, MetadataPatch::Clear),
+        Command::CountRefusals(vec![(parse_valid("x.a"), u64::MAX); 2]),
+        Command::Revoke([1; 16], Some(START_TIME)),
+        Command::CancelSale(parse_valid("x")),
+    ];
+    let recorded =
+        (1..).zip(commands).map(|(number, command)| RecordedCommand { activity: activity(number), command });
+    recorded.map(|recorded| Proposal::new(Command::Recorded(Box::new(recorded)))).collect()
+}
+
 fn shard_with_rules_3(proposals: Vec<Proposal>) -> (Shard, ApplyOutput) {
     let (mut shard, upgrade) =
         (Shard::new(sample_shards::SHARD), Command::UpgradeStateMachine(UpgradeStateMachine { version: 3 }));
@@ -133,8 +164,11 @@ fn shard_with_rules_3(proposals: Vec<Proposal>) -> (Shard, ApplyOutput) {
 fn snapshot_loader_never_panics() {
     let (shard_with_carts, output) = shard_with_rules_3(cart_proposals());
     output.assert_all_succeeded();
+    let (cancelled_shard, output) = shard_with_rules_3([cart_proposals(), after_sale_proposals()].concat());
+    output.assert_all_succeeded();
     let samples = [
         shard_with_carts,
+        cancelled_shard,
         sample_shards::base_shard(),
         sample_shards::shard_with_payments(),
         sample_shards::shard_with_checkout(),

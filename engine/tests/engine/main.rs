@@ -1,6 +1,7 @@
 //! Tests of the engine's public interface.
 
 mod access;
+mod after_sale;
 mod archive;
 mod archive_files;
 mod cross_shard_listing;
@@ -12,6 +13,7 @@ mod lane_interleavings;
 mod lanes;
 mod limits;
 mod model;
+mod order_search;
 mod outbox;
 mod property;
 mod sample_access;

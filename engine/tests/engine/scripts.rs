@@ -47,9 +47,9 @@ fn snapshot_reloads_do_not_change_script_output() {
     }
 }
 
-/// Prefixes of the refusal messages that must appear in the scripts. Three refusals are impractical to
-/// script: an invariant violation, too many products, and too many stored positions in the payment provider's
-/// event lists. `engine/limits.rs` and the unit tests of the `shard` module cover those.
+/// Prefixes of the refusal messages that must appear in the scripts. Four refusals are impractical to
+/// script: an invariant violation, and too many products, revocations or stored positions in the payment provider's
+/// event lists. `engine/limits.rs`, `engine/after_sale.rs` and the unit tests of the `shard` module cover those.
 const REQUIRED_REFUSALS: &[&str] = &[
     "not ready",
     "too late",
@@ -170,6 +170,9 @@ const REQUIRED_REFUSALS: &[&str] = &[
     "conflict, carts disabled",
     "conflict, lines fixed",
     "conflict, another set has",
+    "conflict, sale cancelled",
+    "conflict, order not cancellable",
+    "conflict, buyer erased",
     "invalid, max active",
     "invalid, admit per minute",
     "invalid, admission seconds",

@@ -11,7 +11,7 @@ use engine::{
 
 use super::reference::ModelShard;
 use super::replicas::{CheckResult, check_eq};
-use crate::fixtures::with_payment_amount;
+use crate::fixtures::{parse_valid, with_payment_amount};
 
 /// The maximum number of the buyer's live reservations that a `LimitReached` refusal lists.
 const LISTED_RESERVATIONS_MAX: usize = 20;
@@ -40,6 +40,7 @@ impl PreviousViews {
         self.compare_orders(model, shard, events)?;
         self.compare_refunds(model, shard, events)?;
         self.is_state_machine_v2 = model.is_state_machine_v2;
+        compare_funnels(model, shard)?;
         compare_payment_state_and_cas_value(model, shard)
     }
 
@@ -142,6 +143,15 @@ impl PreviousViews {
         }
         Ok(())
     }
+}
+
+fn compare_funnels(model: &ModelShard, shard: &Shard) -> CheckResult {
+    model.funnels.iter().try_for_each(|(group, funnel)| {
+        let Ok(ShardResponse::Report(report)) = shard.query(&Query::Report(parse_valid(group), None)) else {
+            return Err(format!("{group} has no report"));
+        };
+        check_eq("funnel", &Some(funnel), &report.timeline.last().map(|point| &point.totals))
+    })
 }
 
 /// Compares the following between the model and the engine:

@@ -18,7 +18,7 @@
 //! that the operator ends some steps later.
 //!
 //! Sale settings, withdrawals and sign-ins have small models of their own, in `sale`. Carts, quotas and access codes
-//! share one in `carts`.
+//! share one in `carts`, and cancellations, corrections and the activity log one in `after_sale`.
 //!
 //! Runs are deterministic. `MODEL_SEED=7` runs one seed, `MODEL_CASES=10000` sets the number of seeds, and
 //! both together run that many from the given seed. A failure prints its seed and a trace of the shrunk
@@ -27,6 +27,7 @@
 
 mod access_compare;
 mod access_steps;
+mod after_sale;
 mod archiving;
 pub(crate) mod carts;
 mod compare;

@@ -1,6 +1,8 @@
 //! Lists the situations that the randomized model tests must reach in a full run (`FLASHSALE_FULL=1`). A test
 //! fails if its random commands reach one of them too rarely.
 
+use std::collections::BTreeSet;
+
 use super::coverage::Coverage;
 
 /// The minimum number of times that each situation must occur.
@@ -343,6 +345,23 @@ const RESTORE_SITUATIONS: &[(&str, &str)] = &[
     ("resume finds", "a timeout while Held, a timeout while Paying, an overdue payment from the backup"),
     ("payment from the backup", "times out, loses its grace period"),
 ];
+
+/// The situations that every run of the model in `after_sale` must reach.
+const AFTER_SALE_SITUATIONS: &[(&str, &str)] = &[
+    ("EditOrder", "done, Conflict(BuyerErased)"),
+    ("CancelFreeOrder", "done, NotFound, Conflict(OrderNotCancellable)"),
+    ("ForceEraseBuyer", "done, Conflict(BuyerHasOpenHold), Conflict(BuyerHasOpenPayment)"),
+    ("CancelSale", "done"),
+    ("Revoke", "done"),
+    ("CountRefusals", "done"),
+    ("cancellation ends", "Card Held, Card Paying, External Held, External Paying"),
+    ("cancellation refunds", "nothing, 50, 100, 100 after a dispute"),
+    ("cancellation lists", "Disputed, PaidExternally, RefundFailed"),
+];
+
+pub(super) fn missed_after_sale_situations(reached: &BTreeSet<String>) -> Vec<String> {
+    expand_labels(AFTER_SALE_SITUATIONS).filter(|label| !reached.contains(label)).collect()
+}
 
 impl Coverage {
     /// Returns the required situations that occurred too rarely.

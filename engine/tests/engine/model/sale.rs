@@ -9,7 +9,7 @@ use engine::sale::{Rates, SaleSettings, SetSale};
 use engine::sign_in::{SignInCommand, SignInConflict, SignInOutcome, SignInRequest};
 use engine::view::OrderView;
 use engine::{
-    ApplyOutcome, Command, ConflictingStatus, DurationMillis, Metadata, OmittedIfDefault, PaymentMode,
+    ApplyOutcome, Command, ConflictingStatus, DurationMillis, Event, Metadata, OmittedIfDefault, PaymentMode,
     Proposal, Query, Refusal, SaleTerms, Shard, ShardId, ShardResponse, SignInId, UnixMillis,
 };
 use proptest::prelude::*;
@@ -19,7 +19,7 @@ use crate::fixtures::*;
 
 const MINUTE: u64 = 60_000;
 
-pub(super) fn check<S: Strategy>(step: S, run: fn(Vec<(S::Value, bool)>)) {
+pub(super) fn check<S: Strategy>(step: S, run: impl Fn(Vec<(S::Value, bool)>)) {
     let cases = if env_number("FLASHSALE_FULL") == Some(1) { 3_000 } else { 60 };
     let config = ProptestConfig { cases, failure_persistence: None, ..ProptestConfig::default() };
     let steps = prop::collection::vec((step, prop::bool::weighted(0.1)), 1..80);
@@ -34,18 +34,21 @@ pub(super) fn check<S: Strategy>(step: S, run: fn(Vec<(S::Value, bool)>)) {
 pub(super) struct Subject {
     pub(super) shard: Shard,
     pub(super) now: UnixMillis,
+    pub(super) events: Vec<Event>,
 }
 
 impl Subject {
     pub(super) fn new() -> Subject {
-        let mut subject = Subject { shard: Shard::new(ShardId(0)), now: START_TIME };
+        let mut subject = Subject { shard: Shard::new(ShardId(0)), now: START_TIME, events: Vec::new() };
         subject.send(INIT_SHARD).expect("accepted");
         subject.send(Command::UpgradeStateMachine(UpgradeStateMachine { version: 3 })).expect("accepted");
         subject
     }
 
     pub(super) fn send(&mut self, command: Command) -> Result<ShardResponse, Refusal> {
-        match apply(&mut self.shard, self.now, [Proposal::new(command)]).outcomes.remove(0) {
+        let mut output = apply(&mut self.shard, self.now, [Proposal::new(command)]);
+        self.events.append(&mut output.events);
+        match output.outcomes.remove(0) {
             ApplyOutcome::Done(done) | ApplyOutcome::Replayed(done) => Ok(self.shard.response(&done)),
             ApplyOutcome::Refused(refusal) => Err(refusal),
         }
@@ -221,13 +224,13 @@ fn purchase(number: u64, quantity: u32, country: &str) -> Command {
     Command::Purchase(Box::new(Purchase { reserve, params: payment_params("main", "visa") }))
 }
 
-fn report(number: u64, result: ProviderResult) -> Command {
+pub(super) fn report(number: u64, result: ProviderResult) -> Command {
     let reservation = reservation_id(number);
     Command::ReportTask(PaymentTaskReport { reservation, attempt: 1, last_seen_event: u64::MAX, result })
 }
 
 /// Authorizes a payment and, if that creates an order, captures it.
-fn pay(subject: &mut Subject, number: u64, card: Option<u8>) -> Option<OrderView> {
+pub(super) fn pay(subject: &mut Subject, number: u64, card: Option<u8>) -> Option<OrderView> {
     let authorized = card.map_or(ProviderResult::Authorized { capture_before: None }, |card| {
         ProviderResult::CardAuthorized { capture_before: None, card: [card; 16] }
     });

@@ -120,6 +120,27 @@ proptest! {
         simulation.check_balances()?;
     }
 
+    /// The sale is cancelled at a random point of those sagas. Every captured payment must end refunded exactly
+    /// once, or be listed. Repeating the cancellation must refund the listed ones.
+    #[test]
+    fn cancelled_sale_refunds_or_lists_every_payment(before in actions_strategy(200), after in actions_strategy(80)) {
+        let mut simulation = SagaSimulation::new();
+        before.iter().for_each(|action| simulation.perform(action));
+        simulation.cancel_sale();
+        let order_count = simulation.order_count();
+        for action in &after {
+            simulation.perform(action);
+            simulation.check_invariants()?;
+        }
+        simulation.run_to_completion()?;
+        simulation.check_cancellation()?;
+        simulation.cancel_sale();
+        simulation.run_to_completion()?;
+        prop_assert_eq!(simulation.check_cancellation()?, 0);
+        prop_assert_eq!(simulation.order_count(), order_count, "no hold is paid after the cancellation");
+        simulation.check_balances()?;
+    }
+
     /// A payment is partially captured, refunded and disputed at the payment provider, while the merchant
     /// also refunds it through this server. The provider's events and call results are lost, repeated, stale
     /// and reordered. The shard's invariants must hold, and no refund may be counted twice. Once everything

@@ -4,11 +4,16 @@
 
 use std::collections::BTreeSet;
 
-use engine::command::{AbandonPayment, Pay, ProviderEvent, Purchase, Refund, Reserve, ReturnUnits};
+use engine::command::{
+    AbandonPayment, Pay, ProviderEvent, Purchase, Refund, Reserve, ReturnUnits, UpgradeStateMachine,
+};
 use engine::record_lists::{self, ListFilter, ShardListIndex};
 use engine::saga::{PaymentParams, PaymentTask, PaymentTaskReport, PaymentTaskStep};
 use engine::view::{AlarmCounts, CaptureStatus, OrderStatus, OrderView};
-use engine::{Command, EditReservation, ExtraChargeKind, ExtraChargeLine, Proposal, Shard, UnixMillis};
+use engine::{
+    Command, EditReservation, ExtraChargeKind, ExtraChargeLine, Proposal, Query, Shard, ShardResponse,
+    UnixMillis,
+};
 use proptest::prelude::*;
 
 use super::fake_payment_provider::{FakePaymentProvider, IntentStatus};
@@ -70,6 +75,8 @@ pub(crate) fn actions_strategy(max_len: usize) -> impl Strategy<Value = Vec<Acti
 
 pub(crate) struct SagaSimulation {
     shard: Shard,
+    /// Applies the same batches as `shard`, and never loads a snapshot.
+    twin: Shard,
     now: UnixMillis,
     provider: FakePaymentProvider,
     /// Every task that was ever pending.
@@ -82,6 +89,7 @@ impl SagaSimulation {
         let (shard, now) = (Replica::new().shard, START_TIME);
         SagaSimulation {
             shard,
+            twin: Replica::new().shard,
             now,
             provider: FakePaymentProvider::default(),
             past_tasks: Vec::new(),
@@ -149,7 +157,7 @@ impl SagaSimulation {
             }
             Action::WaitMillis(millis) => {
                 self.now = UnixMillis(self.now.0 + millis);
-                apply(&mut self.shard, self.now, []);
+                self.apply_batch(&[]);
             }
             Action::ReloadFromSnapshot => self.shard = reload_from_snapshot(&self.shard),
         }
@@ -226,6 +234,28 @@ impl SagaSimulation {
         Ok(())
     }
 
+    pub(crate) fn cancel_sale(&mut self) {
+        self.apply_command(Command::UpgradeStateMachine(UpgradeStateMachine { version: 3 }));
+        self.apply_command(Command::CancelSale(parse_valid("card")));
+    }
+
+    /// Checks that the provider keeps money only for the orders that the cancellation lists after a failed refund.
+    /// Returns their number.
+    pub(crate) fn check_cancellation(&self) -> Result<usize, TestCaseError> {
+        let query = Query::OrdersNeedingAttention { group: parse_valid("card"), after: None, limit: u8::MAX };
+        let Ok(ShardResponse::OrdersNeedingAttention(listed)) = self.shard.query(&query) else {
+            return Err(TestCaseError::fail("no list of orders"));
+        };
+        for intent in self.provider.intents.keys() {
+            let is_listed = listed.iter().any(|(_, order)| order.payment.as_deref() == Some(&**intent));
+            let has_failure =
+                self.provider.refunds.values().any(|(of, _, failed)| of == intent && *failed == Some(true));
+            prop_assert_eq!(self.provider.net_captured(intent) > 0, is_listed, "{}", intent);
+            prop_assert!(has_failure || !is_listed, "no refund of {} failed", intent);
+        }
+        Ok(listed.len())
+    }
+
     pub(crate) fn order_count(&self) -> usize {
         self.list_orders().len()
     }
@@ -248,7 +278,13 @@ impl SagaSimulation {
     }
 
     fn apply_command(&mut self, command: Command) {
-        apply(&mut self.shard, self.now, [Proposal::new(command)]);
+        self.apply_batch(&[Proposal::new(command)]);
+    }
+
+    fn apply_batch(&mut self, proposals: &[Proposal]) {
+        let [output, twin_output] =
+            [&mut self.shard, &mut self.twin].map(|shard| apply(shard, self.now, proposals.to_vec()));
+        assert_eq!(output, twin_output, "loading a snapshot should change nothing");
     }
 }
 

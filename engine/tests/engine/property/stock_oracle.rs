@@ -30,7 +30,10 @@ impl StockOracle {
             );
             self.last_sequence = event.sequence;
             match &event.payload {
-                EventPayload::Product(_) | EventPayload::Withdrawal(_) => {}
+                EventPayload::Product(_)
+                | EventPayload::Withdrawal(_)
+                | EventPayload::OrderCorrection(_)
+                | EventPayload::SaleCancellation(_) => {}
                 EventPayload::Adjustment(view) => {
                     *self.adjustment_totals.entry(view.product.clone()).or_default() += view.delta
                 }

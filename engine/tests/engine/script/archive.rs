@@ -7,7 +7,7 @@ use engine::archive::{ArchivedOrder, RestoreOrder};
 use engine::{Command, OrderId, Shard, UnixMillis};
 
 use super::tokenizer::Tokenizer;
-use super::{id_names, print};
+use super::{after_sale, id_names, print};
 use crate::archive_files::FakeArchiveFiles;
 
 #[derive(Default)]
@@ -77,6 +77,7 @@ impl ArchiveStepRunner {
         for order in self.files.redacted_orders(shard) {
             lines.push(print::format_order(&order.view()));
             lines.extend(order.refund_views().iter().map(print::format_refund));
+            lines.extend(order.activity().iter().map(after_sale::format_activity));
         }
         lines
     }

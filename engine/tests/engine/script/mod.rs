@@ -2,6 +2,7 @@
 //! expected output.
 
 mod access;
+mod after_sale;
 mod archive;
 mod carts;
 mod clock;

@@ -6,15 +6,16 @@ use engine::command::{
     ReplayEvents, Reserve, ReturnUnits, SaveProduct, StatusChange, StockChange, UpgradeStateMachine,
 };
 use engine::lane::{LaneTransfer, LaneUsage, SharedProductState, SyncLane};
+use engine::operator::RecordedCommand;
 use engine::saga::{PaymentOptions, PaymentParams};
 use engine::{
-    BuyerId, Command, Metadata, OrderId, PaymentMode, ProductDetails, ProductId, Proposal, Query,
-    ReservationId, SaleTerms, ScopedIdempotencyKey, Shard, UnixMillis,
+    BuyerId, Command, Metadata, OmittedIfDefault, OrderId, PaymentMode, ProductDetails, ProductId, Proposal,
+    Query, ReservationId, SaleTerms, ScopedIdempotencyKey, Shard, UnixMillis,
 };
 
 use super::archive::ArchiveStepRunner;
 use super::tokenizer::Tokenizer;
-use super::{access, carts, id_names, payment_provider, reservation_edit, sale};
+use super::{access, after_sale, carts, id_names, payment_provider, reservation_edit, sale};
 use crate::fixtures::{parse_valid, reserve_one_unit, sale_terms, usd};
 
 /// A parsed command and its options.
@@ -40,13 +41,19 @@ pub(crate) fn parse_command_line(
     let verb = words.next_word().unwrap_or_default();
     let command = match verb {
         "archive-orders" | "restore" | "rewrite" => archiver.parse_command(verb, &mut words, shard),
-        _ => parse_command(verb, &mut words, shard, now),
+        _ => after_sale::parse_command(verb, &mut words)
+            .unwrap_or_else(|| parse_command(verb, &mut words, shard, now)),
     };
     while let Some(word) = words.next_word() {
         words.parse_option(word);
     }
     let options = words.options;
-    let route = format!("{verb} {}", line.split(' ').nth(1).unwrap_or_default());
+    let object = line.split(' ').nth(1).unwrap_or_default();
+    let command = match options.activity.map(|activity| after_sale::describe_step(activity, verb, object)) {
+        Some(activity) => Command::Recorded(Box::new(RecordedCommand { activity, command })),
+        None => command,
+    };
+    let route = format!("{verb} {object}");
     let principal = options.principal.unwrap_or_else(|| "operator".into());
     let proposal =
         Proposal { command, key_fingerprint: None, not_after: options.deadline.unwrap_or(UnixMillis::NEVER) };
@@ -148,7 +155,7 @@ fn parse_put_product(words: &mut Tokenizer<'_>, shard: &Shard, now: UnixMillis) 
     let defaults = SaleTerms { price: usd(10_000), opens_at: now, ..sale_terms(10, 1) };
     let mut terms = shard.product(&product).map_or(defaults, |view| view.terms);
     let (mut if_revision, mut lane, mut sync_version, mut archived) = (None, None, 1, false);
-    let (mut details, mut paused) = (None::<ProductDetails>, None);
+    let (mut details, mut paused, mut round) = (None::<ProductDetails>, None, 0);
     while let Some(word) = words.next_word() {
         match word {
             "name" => terms.name = words.parse("a name"),
@@ -166,6 +173,7 @@ fn parse_put_product(words: &mut Tokenizer<'_>, shard: &Shard, now: UnixMillis) 
             "lane" => lane = Some(words.parse("a number")),
             "version" => sync_version = words.parse("a number"),
             "archived" => archived = true,
+            "cancelled" => round = words.parse("a round"),
             "sku" => details.get_or_insert_default().sku = Some(words.parse("a SKU")),
             "metadata" => details.get_or_insert_default().metadata = parse_metadata(words),
             "editable" => details.get_or_insert_default().buyer_can_edit = true,
@@ -190,6 +198,7 @@ fn parse_put_product(words: &mut Tokenizer<'_>, shard: &Shard, now: UnixMillis) 
             revision,
             paused,
             archived,
+            cancellation_round: OmittedIfDefault(round),
             created_at: now,
         };
         return Command::SyncLane(Box::new(SyncLane { lane, shared_state }));

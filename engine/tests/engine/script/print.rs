@@ -15,7 +15,7 @@ use engine::{
     PaymentTotals, ProductAudit, Refusal, SalesStats, ShardResponse, Stock, UnixMillis, limits,
 };
 
-use super::{access, carts, clock, id_names, sale};
+use super::{access, after_sale, carts, clock, id_names, sale};
 
 pub(crate) fn format_response(response: &ShardResponse) -> String {
     match response {
@@ -42,7 +42,10 @@ pub(crate) fn format_response(response: &ShardResponse) -> String {
             format!("version {}, {} bytes, starts with '{start}'", register.version, register.value.len())
         }
         ShardResponse::Lane(view) => format_stock_lane(view).join("; "),
-        ShardResponse::LaneTerms(terms) => format!("version {} of {}", terms.sync_version, terms.product),
+        ShardResponse::LaneTerms(terms) => format!(
+            "version {} of {}, cancellation round {}",
+            terms.sync_version, terms.product, *terms.cancellation_round
+        ),
         ShardResponse::Recovery(recovery) => {
             format!(
                 "{}, restore {:x}",
@@ -52,6 +55,7 @@ pub(crate) fn format_response(response: &ShardResponse) -> String {
         }
         ShardResponse::Access(view) => access::format_access(view),
         ShardResponse::Entry(view) => access::format_entry(view),
+        ShardResponse::Entries(entries) => format_list(entries, |listed| access::format_entry(&listed.entry)),
         ShardResponse::Sale(view) => sale::format_settings(view),
         ShardResponse::Sales(views) => format_list(views, sale::format_settings),
         ShardResponse::Orders(views) => format_list(views, format_order),
@@ -60,6 +64,13 @@ pub(crate) fn format_response(response: &ShardResponse) -> String {
         ShardResponse::CodeSets(views) => format_list(views, carts::format_set),
         ShardResponse::Code(view) => carts::format_code(view),
         ShardResponse::CodeChange(change) => carts::format_change(change),
+        ShardResponse::Cancellation(view) => after_sale::format_cancellation(view),
+        ShardResponse::OrdersNeedingAttention(orders) => format_list(orders, |(reason, order)| {
+            format!("{} {}", id_names::order_name(order.id), variant_to_words(reason))
+        }),
+        ShardResponse::Activity(entries) => format_list(entries, after_sale::format_activity),
+        ShardResponse::Revocations(list) => format_list(list, after_sale::format_revocation),
+        ShardResponse::Report(view) => after_sale::format_report(view).join("\n"),
     }
 }
 
@@ -79,6 +90,8 @@ pub(crate) fn format_event(event: &Event) -> String {
         }
         EventPayload::Return(view) => format_unit_return(view),
         EventPayload::Withdrawal(view) => format!("withdrawal from {}", format_order(view)),
+        EventPayload::OrderCorrection(view) => format!("correction of {}", format_order(view)),
+        EventPayload::SaleCancellation(view) => format!("sale cancelled for {}", format_order(view)),
         EventPayload::Erasure(buyer) => format!("erasure of {buyer}"),
         EventPayload::Access(event) => access::format_event(event),
     };
@@ -415,6 +428,10 @@ fn format_conflict(conflict_state: &ConflictingStatus) -> String {
         | ConflictingStatus::CartsDisabled
         | ConflictingStatus::MixedCart
         | ConflictingStatus::LinesFixed
+        | ConflictingStatus::SaleCancelled
+        | ConflictingStatus::OrderNotCancellable
+        | ConflictingStatus::BuyerErased
+        | ConflictingStatus::TooManyRevocations
         | ConflictingStatus::BuyerCountsAgainstLimit => {
             format!("conflict, {}", variant_to_words(conflict_state))
         }

@@ -21,6 +21,7 @@ pub(crate) fn parse_settings(words: &mut Tokenizer<'_>, shard: &Shard) -> Comman
             "title" => settings.title = Some(words.parse("a title")),
             "listed" => settings.is_listed = true,
             "carts" | "no-carts" => settings.allows_carts = word == "carts",
+            "buyers-cancel" => settings.buyers_cancel_free_orders = true,
             "per-card" => settings.max_orders_per_card = Some(words.parse("a number")),
             "no-rates" => settings.rates = None,
             "if-revision" => if_revision = words.parse("a number"),
@@ -96,6 +97,7 @@ pub(crate) fn format_settings(SaleView { group, revision, settings }: &SaleView)
         + &format_optional(", title ", settings.title.as_ref())
         + if settings.is_listed { ", listed" } else { "" }
         + if settings.allows_carts { ", with carts" } else { "" }
+        + if settings.buyers_cancel_free_orders { ", buyers cancel free orders" } else { "" }
         + &format_optional(", orders per card ", settings.max_orders_per_card)
         + &settings.rates.as_ref().map_or(String::new(), format_rates)
 }

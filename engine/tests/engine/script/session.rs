@@ -12,7 +12,7 @@ use super::archive::{ArchiveStepRunner, lines_or_fallback};
 use super::id_names::SHARD;
 use super::parse::{self, ParsedCommand};
 use super::tokenizer::Tokenizer;
-use super::{access, carts, clock, id_names, print, sale};
+use super::{access, after_sale, carts, clock, id_names, print, sale};
 use crate::fixtures::{
     ApplyOutput, INIT_SHARD, apply_batch, reload_from_snapshot, snapshot_contains, take_decoded_events,
 };
@@ -182,7 +182,15 @@ impl ScriptSession {
                 })
             }
             "transfers" => shard.unsettled_transfers().iter().map(print::format_lane_transfer).collect(),
-            _ => return None,
+            "files-to-refund" => {
+                let files = shard.archive_files_to_refund().map(|file| format!("file {}", file.id.number));
+                lines_or_fallback(files.collect(), "none")
+            }
+            _ => self
+                .format_query_result(&after_sale::parse_query(verb, words)?)
+                .lines()
+                .map(Into::into)
+                .collect(),
         })
     }
 

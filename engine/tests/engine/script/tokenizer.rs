@@ -2,9 +2,10 @@
 
 use std::str::FromStr;
 
+use engine::operator::Activity;
 use engine::{AdjustmentId, DurationMillis, Money, OrderId, RefundId, ReservationId, UnixMillis};
 
-use super::{clock, id_names};
+use super::{after_sale, clock, id_names};
 
 /// The options that can follow any command.
 #[derive(Default)]
@@ -13,6 +14,7 @@ pub(crate) struct CommandOptions {
     pub(crate) idempotency_key: Option<String>,
     pub(crate) deadline: Option<UnixMillis>,
     pub(crate) state_machine_version: Option<u16>,
+    pub(crate) activity: Option<Activity>,
 }
 
 /// A cursor over the words of one script line. A quoted word may contain spaces.
@@ -88,6 +90,7 @@ impl<'a> Tokenizer<'a> {
     pub(crate) fn parse_option(&mut self, word: &str) {
         match word {
             "key" => self.options.idempotency_key = Some(self.parse("a key")),
+            "recorded" => self.options.activity = Some(after_sale::parse_activity(self)),
             "until" => self.options.deadline = Some(self.parse_time()),
             "rules" => self.options.state_machine_version = Some(self.parse("a version")),
             _ => self.panic_expected(&format!("a known option instead of '{word}'")),

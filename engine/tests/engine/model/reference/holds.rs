@@ -55,6 +55,7 @@ impl ModelShard {
     }
 
     pub(crate) fn checkout(&mut self, id: ReservationId) -> CommandSuccess {
+        self.count_in_funnel(id, |funnel| &mut funnel.checkouts);
         let reservation = self.reservations.get_mut(&id).expect("existence was checked earlier");
         reservation.status = ReservationStatus::Paying;
         CommandSuccess::CheckedOut { reservation: id, pay_by: reservation.final_payment_deadline() }
@@ -178,6 +179,11 @@ impl ModelShard {
         let retained_until = add_millis(self.now, DAY_MS);
         let record = self.reservations.get_mut(&id).expect("the record exists");
         (record.status, record.retained_until) = (status, retained_until);
+        match status {
+            ReservationStatus::Paid => self.count_in_funnel(id, |funnel| &mut funnel.ordered),
+            ReservationStatus::Expired => self.count_in_funnel(id, |funnel| &mut funnel.expired),
+            _ => self.count_in_funnel(id, |funnel| &mut funnel.cancelled),
+        }
         self.end_entries_of_hold(id);
     }
 
@@ -215,6 +221,7 @@ impl ModelShard {
     }
 
     pub(crate) fn start_payment(&mut self, id: ReservationId, payment: PaymentAttempt) -> CommandSuccess {
+        self.count_in_funnel(id, |funnel| &mut funnel.checkouts);
         let reservation = self.reservations.get_mut(&id).expect("existence was checked earlier");
         let amount = self.is_state_machine_v2.then_some(reservation.price.amount);
         reservation.payment_attempts.push(PaymentAttempt { amount, ..payment });

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use engine::command::CasRegister;
+use engine::report::Funnel;
 use engine::view::{OrderStatus, RefundStatus};
 use engine::{AccountName, BuyerId, EventPayload, OrderId, ProductId, RefundId, ReservationId, UnixMillis};
 
@@ -28,6 +29,10 @@ pub(crate) struct ModelShard {
     pub(crate) payment_event_cursors: BTreeMap<AccountName, UnixMillis>,
     /// Opaque bytes that the shard stores on behalf of the server, which updates them by compare-and-set.
     pub(crate) compare_and_set_value: CasRegister,
+    /// The funnel of each group's report.
+    pub(crate) funnels: BTreeMap<String, Funnel>,
+    /// When the first hold under rules version 3 was made. Reports ignore older holds.
+    pub(crate) reports_started_at: Option<UnixMillis>,
     /// The queues, waitlists and draws.
     pub(crate) access: Access,
     /// The events that the real engine emitted for the current batch of commands. The model copies from them
@@ -41,6 +46,13 @@ pub(crate) struct ModelShard {
 impl ModelShard {
     pub(crate) fn active_state_machine_version(&self) -> u16 {
         1 + u16::from(self.is_state_machine_v2) + u16::from(self.is_state_machine_v3)
+    }
+
+    pub(crate) fn count_in_funnel(&mut self, id: ReservationId, count: fn(&mut Funnel) -> &mut u64) {
+        let hold = &self.reservations[&id];
+        if self.reports_started_at.is_some_and(|start| start <= hold.created_at) {
+            *count(self.funnels.entry(hold.product.group().to_owned()).or_default()) += 1;
+        }
     }
 
     pub(crate) fn held_units(&self, product: &ProductId) -> u64 {

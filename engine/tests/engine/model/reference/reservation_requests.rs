@@ -147,6 +147,8 @@ impl ModelShard {
             retained_until: self.now,
         };
         self.reservations.insert(id, reservation);
+        self.reports_started_at = self.reports_started_at.or(self.is_state_machine_v3.then_some(self.now));
+        self.count_in_funnel(id, |funnel| &mut funnel.held);
         if self.buyer_product_count(&reserve.buyer) > 8 {
             self.edge_cases.push("buyer has more than eight products".into());
         }
