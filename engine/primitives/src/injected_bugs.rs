@@ -49,10 +49,12 @@ pub enum Bug {
     PartialCart,
     /// A hold takes no use of its access code.
     CodeUseUncounted,
+    /// The cancellation of a sale takes a partly refunded order for a refunded one.
+    RemainderNotRefunded,
 }
 
 impl Bug {
-    pub const ALL: [Bug; 20] = [
+    pub const ALL: [Bug; 21] = [
         Bug::AckBeforeSync,
         Bug::VoteNotPersisted,
         Bug::ReplyBeforeReady,
@@ -73,6 +75,7 @@ impl Bug {
         Bug::QuotaPerLine,
         Bug::PartialCart,
         Bug::CodeUseUncounted,
+        Bug::RemainderNotRefunded,
     ];
 
     pub fn name(self) -> &'static str {
@@ -97,6 +100,7 @@ impl Bug {
             Bug::QuotaPerLine => "quota-per-line",
             Bug::PartialCart => "partial-cart",
             Bug::CodeUseUncounted => "code-use-uncounted",
+            Bug::RemainderNotRefunded => "remainder-not-refunded",
         }
     }
 

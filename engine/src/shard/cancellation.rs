@@ -183,6 +183,12 @@ impl Shard {
 
     fn next_order_step(&self, slot: StorageSlot) -> OrderStep {
         let order = self.orders.at(slot);
+        #[cfg(feature = "injected-bugs")]
+        if crate::injected_bugs::is_active(crate::injected_bugs::Bug::RemainderNotRefunded)
+            && order.status == OrderStatus::PartiallyRefunded
+        {
+            return OrderStep::Nothing;
+        }
         let round = self.cancellation_of(order.product).map_or(0, |cancellation| cancellation.round);
         let Some(history) = order.annotations.history().filter(|history| history.is_cancellation_announced)
         else {

@@ -83,7 +83,7 @@ pub(super) async fn erase_buyers(client: SimClient, sale: Rc<FinishedSale>) {
     client.sleep_random_ms(1_000, 4_000).await;
     while client.may_start_work() {
         let order = sale.choose_order(&client);
-        client.erase_buyer(&order.buyer).await;
+        client.erase_buyer(&order.buyer, false).await;
         client.send(order.id.shard(), &ShardOp::Query(Query::Order(order.id, None))).await;
         if client.rng.percent_chance(15) {
             client.request_event_replay(ReplayStart::OldestRetained).await;

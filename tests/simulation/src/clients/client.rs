@@ -169,13 +169,14 @@ impl SimClient {
 
     /// Erases a buyer's personal data, retrying like [`SimClient::send_with_retry`]. Each try is recorded in
     /// `env.history` once per shard.
-    pub(super) async fn erase_buyer(&self, buyer: &BuyerId) -> Option<CommandResult> {
+    pub(super) async fn erase_buyer(&self, buyer: &BuyerId, is_forced: bool) -> Option<CommandResult> {
         let (history, op) = (&self.env.history, ShardOp::Command(Command::EraseBuyer(buyer.clone()), None));
         for _ in 0..SENDS_MAX {
             let record_ids: Vec<_> = (0..self.env.shard_count)
                 .map(|shard| history.record_invocation(ShardId(shard), &op))
                 .collect();
-            let (node, body) = (self.choose_node(), ClientRequest::EraseBuyer(buyer.clone()));
+            let (node, body) =
+                (self.choose_node(), ClientRequest::EraseBuyer { buyer: buyer.clone(), is_forced });
             let result = self.env.link.send(node, body, REQUEST_TIMEOUT, || ()).await;
             record_ids.into_iter().for_each(|record_id| history.record_completion(record_id, node, &result));
             if let ClientResult::Answered(result) = result {

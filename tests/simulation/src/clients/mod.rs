@@ -9,6 +9,7 @@ mod catalog;
 mod client;
 mod cluster_operator;
 mod hold_editor;
+mod operator_changes;
 mod payer;
 mod payment_dashboard;
 mod sale_settings;
@@ -84,6 +85,8 @@ impl ClientDriver {
                 driver.spawn("cart buyer", |client| carts::run_buyer(client, Rc::clone(sale), number));
             }
         }
+        driver.spawn("operator changes", operator_changes::run);
+        driver.spawn("cancellation", operator_changes::cancel_running_sale);
         driver
     }
 
@@ -119,6 +122,7 @@ impl ClientDriver {
             self.spawn("reads", |client| after_sale::read_orders(client, Rc::clone(&sale)));
         }
         self.spawn("changes", |client| after_sale::change_orders(client, Rc::clone(&sale)));
+        self.spawn("cancellations", operator_changes::cancel_finished_sales);
         self.spawn("erasures", |client| after_sale::erase_buyers(client, sale));
         if let Some(provider) = self.env.payment_provider.clone() {
             self.spawn("dashboard", |client| payment_dashboard::run(client, provider));

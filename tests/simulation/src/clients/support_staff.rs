@@ -7,6 +7,7 @@ use node::shard::request::ShardOp;
 
 use super::catalog::unit_price;
 use super::client::SimClient;
+use super::operator_changes;
 use super::shop_operator::operator_idempotency_key;
 
 /// Changes random recent orders until the simulation stops its clients.
@@ -20,8 +21,9 @@ pub(super) async fn run(client: SimClient) {
     }
 }
 
-/// Sends up to four commands for `order`, each with some probability: return units, refund, read the payment
-/// again from the provider, and request a withdrawal. The return and the refund use `change_number` as their idempotency key.
+/// Sends up to five commands for `order`, each with some probability: return units, refund, read the payment
+/// again from the provider, request a withdrawal, and correct it. The return and the refund use `change_number` as
+/// their idempotency key.
 pub(super) async fn change_order(client: &SimClient, order: OrderId, change_number: u64) {
     if client.rng.percent_chance(35) {
         return_units(client, order, change_number).await;
@@ -34,6 +36,9 @@ pub(super) async fn change_order(client: &SimClient, order: OrderId, change_numb
     }
     if client.rng.percent_chance(15) {
         client.submit(order.shard(), Command::RequestWithdrawal(order, None), None).await;
+    }
+    if client.rng.percent_chance(15) {
+        operator_changes::correct_order(client, order).await;
     }
 }
 

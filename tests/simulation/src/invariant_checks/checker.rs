@@ -15,6 +15,7 @@ use raft::members::Members;
 use raft::types::LogId;
 
 use super::access::AccessCheck;
+use super::cancellations::CancellationCheck;
 use super::carts::CartCheck;
 use super::delivery::DeliveryCheck;
 use super::expiry::ExpiryCheck;
@@ -41,6 +42,7 @@ pub(crate) struct InvariantChecker {
     delivery_checks: BTreeMap<ShardId, DeliveryCheck>,
     fairness_check: FairnessCheck,
     cart_checks: BTreeMap<ShardId, CartCheck>,
+    pub(super) cancellation_check: CancellationCheck,
     pub(crate) expiry_check: ExpiryCheck,
     pub(crate) payment_check: PaymentCheck,
     pub(crate) membership_check: MembershipCheck,
@@ -71,6 +73,7 @@ impl InvariantChecker {
             inventory_checks: shards.map(|shard| (shard, InventoryCheck::default())).collect(),
             fairness_check: FairnessCheck::default(),
             cart_checks: BTreeMap::new(),
+            cancellation_check: CancellationCheck::default(),
             expiry_check: ExpiryCheck::default(),
             payment_check: PaymentCheck::default(),
             last_applied: BTreeMap::new(),
@@ -252,6 +255,8 @@ impl InvariantChecker {
                 );
                 violations.extend(self.cart_checks.entry(shard).or_default().violations(&effects, inventory));
                 violations.extend(self.fairness_check.violations(shard, &effects));
+                violations.extend(self.cancellation_check.check_entry(shard, &effects, &self.timeline));
+                self.expiry_check.cancelled_groups.extend(self.cancellation_check.groups.keys().cloned());
                 violations.extend(self.expiry_check.check_pause(now, shard, &effects, &self.timeline));
                 violations.extend(self.expiry_check.check_events(now, &effects.events));
                 violations.extend(reservation_edits::violations(&effects));

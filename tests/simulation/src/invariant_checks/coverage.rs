@@ -13,7 +13,7 @@ use crate::clients::HIDDEN_PRODUCT;
 
 /// Counters that must be incremented at least once per 50 runs. They cover replica placement, cluster changes,
 /// restores and stock lanes. A lane is one shard's share of a product's stock.
-const COMMON_COUNTERS: [&str; 28] = [
+const COMMON_COUNTERS: [&str; 38] = [
     "refusal rounds",
     "responses from nodes without a replica",
     "responses from gateways",
@@ -32,6 +32,16 @@ const COMMON_COUNTERS: [&str; 28] = [
     "quotas set",
     "code commands",
     "withdrawals requested",
+    "orders corrected",
+    "free orders cancelled",
+    "forced erasures",
+    "activities recorded",
+    "revocations",
+    "refusal counts",
+    "sales cancelled",
+    "cancellations: orders refunded by the provider",
+    "cancellations: orders listed",
+    "cancellations: archived orders restored",
     "lanes: purchases",
     "lanes: holds expired",
     "lanes: restocks",
@@ -77,7 +87,7 @@ pub(super) fn counters_for_entry(effects: &LogEntryEffects<'_>) -> impl Iterator
 }
 
 fn counter_for_command(command: &Command, state_machine_version: u16) -> Option<&'static str> {
-    Some(match command {
+    Some(match command.unrecorded() {
         Command::UpgradeStateMachine(upgrade) if state_machine_version == 2 && upgrade.version > 2 => {
             "upgrades from rules 2"
         }
@@ -92,6 +102,13 @@ fn counter_for_command(command: &Command, state_machine_version: u16) -> Option<
         Command::Code(_) => "code commands",
         Command::SignIn(_) => "sign-in commands",
         Command::RequestWithdrawal(..) => "withdrawals requested",
+        Command::EditOrder(..) => "orders corrected",
+        Command::CancelFreeOrder(_) => "free orders cancelled",
+        Command::ForceEraseBuyer(_) => "forced erasures",
+        Command::RecordActivity(_) => "activities recorded",
+        Command::Revoke(..) => "revocations",
+        Command::CountRefusals(_) => "refusal counts",
+        Command::CancelSale(_) => "sales cancelled",
         Command::AdvanceProviderCursor(..) => "event polls with new events",
         Command::ReplayEvents(_) => "replays",
         Command::ArchiveOrders(_) => "archive files written",

@@ -51,6 +51,8 @@ pub(crate) struct ExpiryCheck {
     checked_timeouts: BTreeSet<(ReservationId, u8)>,
     /// The restored shards that the operator has yet to resume.
     pub(super) paused_shards: BTreeSet<ShardId>,
+    /// The groups whose sale is cancelled, which expires their holds with an external payment at once.
+    pub(super) cancelled_groups: BTreeSet<String>,
     /// Largest message delay that a fault has allowed so far, in milliseconds.
     pub(crate) max_delay_ms: u64,
     /// Start of the current fault-free period, or `None` during a fault.
@@ -130,6 +132,10 @@ impl ExpiryCheck {
     }
 
     fn check_expiry(&mut self, now: u64, view: &ReservationView) -> Option<String> {
+        if self.cancelled_groups.contains(view.product.group()) && self.paying_reservations.contains(&view.id)
+        {
+            return None;
+        }
         let requested_at = *self.requested_at.get(&view.id)?;
         let (held_at, expires_at) =
             self.held_at_and_deadline.get(&view.id).copied().unwrap_or((0, view.expires_at));

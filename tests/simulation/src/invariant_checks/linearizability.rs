@@ -202,13 +202,13 @@ fn creation_index(reference: &ReferenceShard, op: &ShardOp) -> Option<Option<u64
     match op {
         ShardOp::Query(Query::Product(id)) => Some(product_creation_index(id)),
         ShardOp::Query(Query::Reservation(id, _)) => Some(reservation_creation_index(id)),
-        ShardOp::Query(Query::Order(id, _) | Query::Refunds { order: id, .. }) => {
+        ShardOp::Query(Query::Order(id, _) | Query::Refunds { order: id, .. } | Query::OrderActivity(id)) => {
             Some(order_creation_index(id))
         }
         ShardOp::Query(Query::Refund(id)) => {
             Some(reference.order_history()?.refunds.get(id).and_then(ValueHistory::creation_index))
         }
-        ShardOp::Command(command, _) => match command {
+        ShardOp::Command(command, _) => match command.unrecorded() {
             Command::AdjustStock(adjust) => Some(product_creation_index(&adjust.product)),
             Command::Cancel(cancel) => Some(reservation_creation_index(&cancel.reservation)),
             Command::Confirm(confirm) => Some(reservation_creation_index(&confirm.reservation)),
@@ -217,15 +217,20 @@ fn creation_index(reference: &ReferenceShard, op: &ShardOp) -> Option<Option<u64
             Command::AbandonPayment(abandon) => Some(reservation_creation_index(&abandon.reservation)),
             Command::Refund(refund) => Some(order_creation_index(&refund.order)),
             Command::ReturnUnits(units) => Some(order_creation_index(&units.order)),
-            Command::SyncOrder(id) | Command::RequestWithdrawal(id, _) => Some(order_creation_index(id)),
+            Command::SyncOrder(id) | Command::RequestWithdrawal(id, _) | Command::EditOrder(id, _) => {
+                Some(order_creation_index(id))
+            }
             _ => None,
         },
         ShardOp::Query(Query::EventSequence | Query::ArchiveGeneration | Query::CanErase(_)) => None,
         ShardOp::Query(Query::Lane(_) | Query::LaneTerms(_) | Query::Recovery) => None,
         ShardOp::Query(Query::CasRegister | Query::Access(_) | Query::Entry(..)) => None,
+        ShardOp::Query(Query::Entries { .. }) => None,
         ShardOp::Query(Query::Sale(_) | Query::ListedSales) => None,
         ShardOp::Query(Query::Quotas(_) | Query::CodeSets(_) | Query::Code(..)) => None,
         ShardOp::Query(Query::Withdrawals { .. } | Query::SignInRevocation) => None,
+        ShardOp::Query(Query::Cancellation(_) | Query::OrdersNeedingAttention { .. }) => None,
+        ShardOp::Query(Query::Activity(_) | Query::Revocations | Query::Report(..)) => None,
     }
 }
 

@@ -6,6 +6,7 @@
 
 mod access;
 mod buyer_limit;
+mod cancellations;
 mod carts;
 mod checker;
 mod coverage;

@@ -27,7 +27,9 @@ impl OrderHistory {
     /// Updates the expected state with an event that the Raft log entry at `log_index` emitted.
     pub(super) fn on_event(&mut self, log_index: u64, event: &Event) {
         let changed_orders = match &event.payload {
-            EventPayload::Order(order) | EventPayload::Withdrawal(order) => vec![OrderView::clone(order)],
+            EventPayload::Order(order)
+            | EventPayload::Withdrawal(order)
+            | EventPayload::OrderCorrection(order) => vec![OrderView::clone(order)],
             EventPayload::Dispute(dispute) => vec![dispute.order.clone()],
             EventPayload::Return(returned) => vec![returned.order.clone()],
             EventPayload::Erasure(buyer) => {
@@ -85,9 +87,10 @@ pub(super) fn with_buyer_erased(mut order: OrderView) -> OrderView {
 pub(super) fn erase_buyer_from_event(event: &mut Event) -> Option<BuyerId> {
     let (buyer, metadata) = match &mut event.payload {
         EventPayload::Reservation(view) => (&mut view.buyer, &mut view.metadata.0),
-        EventPayload::Order(order) | EventPayload::Withdrawal(order) => {
-            (&mut order.buyer, &mut order.metadata.0)
-        }
+        EventPayload::Order(order)
+        | EventPayload::Withdrawal(order)
+        | EventPayload::OrderCorrection(order)
+        | EventPayload::SaleCancellation(order) => (&mut order.buyer, &mut order.metadata.0),
         EventPayload::Dispute(dispute) => (&mut dispute.order.buyer, &mut dispute.order.metadata.0),
         EventPayload::Return(returned) => (&mut returned.order.buyer, &mut returned.order.metadata.0),
         EventPayload::Access(entry) => (&mut entry.buyer, &mut Metadata::default()),

@@ -12,7 +12,7 @@ use simulator::{
 /// Tracks orders and pending refunds from the cluster's events, to compare them with the provider's ledger.
 #[derive(Debug, Default)]
 pub(crate) struct PaymentCheck {
-    orders: BTreeMap<OrderId, OrderView>,
+    pub(super) orders: BTreeMap<OrderId, OrderView>,
     pending_refunds: BTreeSet<RefundId>,
     /// Whether the provider has forgotten its idempotency keys. The check for duplicate payment intents is
     /// then skipped, because it needs the keys' stored responses to tell whether a second intent was allowed.

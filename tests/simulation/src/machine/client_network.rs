@@ -41,7 +41,10 @@ pub(crate) enum ClientRequest {
     SlowOp(ShardId, ShardOp, Duration),
     /// A webhook from the payment provider. The node acknowledges it with [`ClientResult::Answered`].
     Webhook(VerifiedEvent),
-    EraseBuyer(BuyerId),
+    EraseBuyer {
+        buyer: BuyerId,
+        is_forced: bool,
+    },
     ReplayEvents(ConsumerName, ReplayStart),
     /// Calls any other method of the node. Like an HTTP handler, the call is cancelled when the client stops
     /// waiting.
@@ -127,8 +130,8 @@ impl ClientNetwork {
                     let date_us = ClockReading::now().since_boot_us - waited_us;
                     node.request_with_archive(shard, op, Some(date_us), deadline).await
                 }
-                ClientRequest::EraseBuyer(buyer) => {
-                    let result = node.erase_buyer(&buyer, false, deadline).await;
+                ClientRequest::EraseBuyer { buyer, is_forced } => {
+                    let result = node.erase_buyer(&buyer, is_forced, deadline).await;
                     result.map(|erased| erased.map_or_else(CommandResult::Refused, |()| EMPTY_SUCCESS))
                 }
                 ClientRequest::ReplayEvents(consumer, start) => {

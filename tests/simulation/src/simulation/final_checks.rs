@@ -55,6 +55,7 @@ pub(super) fn run(sim: &mut Simulation) {
     run_until(sim, CLIENTS_TIMEOUT_MS, "recovery (I10): clients did not finish", |sim| {
         sim.clients.active_client_count() == 0
     });
+    check_cancellations(sim);
     if sim.payment_provider.is_some() {
         run_until(
             sim,
@@ -63,7 +64,10 @@ pub(super) fn run(sim: &mut Simulation) {
             are_payments_settled,
         );
         check_payments(sim);
+        // A refund can fail, or a dispute end, while the payments settle.
+        check_cancellations(sim);
     }
+    sim.checker.borrow().count_cancelled_orders(&sim.timeline);
     run_until(sim, ACCESS_TIMEOUT_MS, "fair access (I16 to I18): a queue or draw did not finish", |sim| {
         sim.checker.borrow().is_access_idle()
     });
@@ -86,6 +90,18 @@ pub(super) fn run(sim: &mut Simulation) {
     sim.op_history.check();
     let violation = vacuous_run_violation(sim);
     sim.checker.borrow_mut().report_violations(violation);
+}
+
+/// Waits until every order of a cancelled sale is refunded or listed, and reports those that are not in time.
+fn check_cancellations(sim: &mut Simulation) {
+    let deadline = sim.clock.now_ms() + PAYMENTS_TIMEOUT_MS;
+    while sim.is_passing() {
+        let violations = sim.checker.borrow().unfinished_cancellations();
+        if violations.is_empty() || sim.clock.now_ms() >= deadline {
+            return sim.checker.borrow_mut().report_violations(violations);
+        }
+        (0..LEDGER_COMPARE_INTERVAL_MS).for_each(|_| sim.tick());
+    }
 }
 
 /// Checks that the stock lanes finish their transfers and edits without further requests, and that their

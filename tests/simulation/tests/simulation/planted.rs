@@ -163,6 +163,12 @@ fn detects_bugs_of_quotas_carts_and_codes() {
 }
 
 #[test]
+#[ignore = "run by .ci/slow-tests"]
+fn detects_partly_refunded_order_that_a_cancellation_skips() {
+    assert_detected(3, "remainder-not-refunded", 60, &["cancellation (I23)"]);
+}
+
+#[test]
 fn detects_ack_before_sync_with_one_node() {
     assert_detected(1, "ack-before-sync", 40, &["log conflict", "durability", "failed to start: "]);
 }
