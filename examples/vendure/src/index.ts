@@ -1,0 +1,3 @@
+export { FlashsaleHold } from "./hold";
+export type { FlashsaleOptions } from "./options";
+export { FlashsalePlugin } from "./plugin";
