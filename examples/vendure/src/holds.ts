@@ -13,6 +13,7 @@ import {
     ProductVariant,
     type RequestContext,
     TransactionalConnection,
+    User,
 } from "@vendure/core";
 import { IsNull } from "typeorm";
 import { Refusal } from "./error";
@@ -54,6 +55,10 @@ export class Holds {
         const lines = await Promise.all(reservation.lines.map((line) => this.toHeldLine(request, line)));
 
         return this.connection.withTransaction(request, async (ctx) => {
+            // The update locks the user on every database, so that a double click does not create two orders.
+            await this.connection
+                .getRepository(ctx, User)
+                .update({ id: ctx.activeUserId }, { updatedAt: new Date() });
             const { id: orderId } = await this.activeOrders.getActiveOrder(ctx, undefined, true);
             const order = await assertFound(this.orders.findOne(ctx, orderId));
             const owner = await this.table(ctx).findOneBy({ reservationId: reservation.id });
@@ -68,7 +73,6 @@ export class Holds {
                 throw new Refusal("FLASHSALE_ORDER_HAS_RESERVATION");
             }
             if (previous) await this.table(ctx).delete({ id: previous.id, status: "held" });
-            // The unique columns decide between concurrent requests.
             await this.table(ctx).save(
                 new FlashsaleHold({ orderId, reservationId: reservation.id, buyerId, lines, status: "held" }),
             );
@@ -175,15 +179,20 @@ export class Holds {
     private async call(send: (options: RequestOptions) => Promise<Reservation>): Promise<Reservation | null> {
         if (this.isFailing && this.callsInFlight > 0) throw new Refusal("FLASHSALE_UNAVAILABLE");
         this.callsInFlight++;
+        let retried: FlashsaleError | undefined;
         try {
-            const reservation = await send({ signal: AbortSignal.timeout(DEADLINE_MS) });
+            const reservation = await send({
+                signal: AbortSignal.timeout(DEADLINE_MS),
+                onRetry: ({ error }) => (retried = error),
+            });
             this.isFailing = false;
             return reservation;
         } catch (error) {
             if (!(error instanceof FlashsaleError)) throw error;
             this.isFailing = !hasCode(error, "not_found", "reservation_expired", "invalid_request");
             if (!this.isFailing) return null;
-            Logger.error(`flashsale is unavailable (${error.code}): ${error.detail}`, "Flashsale");
+            const { code, detail } = error.code === "aborted" ? (retried ?? error) : error;
+            Logger.error(`flashsale is unavailable (${code}): ${detail}`, "Flashsale");
             throw new Refusal("FLASHSALE_UNAVAILABLE");
         } finally {
             this.callsInFlight--;

@@ -26,11 +26,6 @@ test(`${BUYERS} buyers leave the same ${UNITS} orders in both systems, despite a
     ]);
     const { admin } = cluster;
     await admin.products.put("sneaker", product(UNITS));
-    const applied = async () =>
-        (await admin.cluster.retrieve()).shards.map((shard) =>
-            Math.max(...shard.replicas.map((each) => each.applied_index ?? 0)),
-        );
-    const appliedBefore = await applied();
 
     const vendure = await Vendure.create(postgres, {
         database: "shop",
@@ -42,13 +37,17 @@ test(`${BUYERS} buyers leave the same ${UNITS} orders in both systems, despite a
     // Only flashsale limits the sale.
     await merchant.mark(await merchant.createVariant("sneaker", BUYERS), "sneaker");
 
-    async function killLeader() {
-        const growth = (await applied()).map((index, shard) => index - appliedBefore[shard]!);
-        const { leader } = (await admin.cluster.retrieve()).shards[growth.indexOf(Math.max(...growth))]!;
-        process.kill(cluster.nodes.find((node) => node.id === leader)!.pid, "SIGKILL");
-    }
+    // The API does not name a product's shard. It is the one whose log grows with the product's edits.
+    const shards = async () => (await admin.cluster.retrieve()).shards;
+    const before = await shards();
+    for (let edit = 0; edit < 20; edit++) await admin.products.update("sneaker", { name: `Sneaker ${edit}` });
+    const now = await shards();
+    const length = (shard: (typeof now)[number]) =>
+        Math.max(...shard.replicas.map((each) => each.last_log_index ?? 0));
+    const growth = now.map((shard, index) => length(shard) - length(before[index]!));
+    const leader = cluster.nodes.find(({ id }) => id === now[growth.indexOf(Math.max(...growth))]!.leader)!;
 
-    const faults: Promise<unknown>[] = [];
+    let restart: Promise<unknown> | undefined;
     let paid = 0;
 
     /** Continues from the order's state after a failure, as a storefront does after a reload. */
@@ -65,7 +64,7 @@ test(`${BUYERS} buyers leave the same ${UNITS} orders in both systems, despite a
             hasStartedPaying = true;
             await customer.pay();
         }, 300);
-        if (++paid === Math.ceil(UNITS / 2)) faults.push(vendure.kill().then(() => vendure.start()));
+        if (++paid === Math.ceil(UNITS / 2)) restart = vendure.kill().then(() => vendure.start());
     }
 
     const purchases: Promise<void>[] = [];
@@ -77,14 +76,15 @@ test(`${BUYERS} buyers leave the same ${UNITS} orders in both systems, despite a
         try {
             const sale = new Flashsale({ baseUrl, token: signToken(name) });
             purchases.push(buy(name, (await sale.reservations.create("sneaker", { quantity: 1 })).id));
-            if (purchases.length === Math.ceil(UNITS / 2)) faults.push(killLeader());
+            if (purchases.length === Math.ceil(UNITS / 2)) process.kill(leader.pid, "SIGKILL");
         } catch (error) {
             if (!(error instanceof FlashsaleError && error.code === "sold_out")) throw error;
             refused++;
         }
     });
     await Promise.all(purchases);
-    assert.equal((await Promise.all(faults)).length, 2);
+    assert(await restart);
+    assert.throws(() => process.kill(leader.pid, 0));
     assert.equal(refused, BUYERS - UNITS);
 
     const sql = (query: string) => postgres.sql("shop", query);

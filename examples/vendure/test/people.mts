@@ -18,6 +18,8 @@ const CART_RESULT = `{ ${ORDER} ${ERROR} ... on OrderInterceptorError { intercep
 class Session {
     private url: string;
     private token = "";
+    /** The channel's token, if it is not the default channel. */
+    channel = "";
 
     constructor(url: string) {
         this.url = url;
@@ -29,6 +31,7 @@ class Session {
             method: "POST",
             headers: {
                 "Content-Type": "application/json",
+                "vendure-token": this.channel,
                 ...(this.token && { Authorization: `Bearer ${this.token}` }),
             },
             body: JSON.stringify({ query }),

@@ -201,10 +201,9 @@ describe("a marked variant cannot be bought", () => {
         const { name, reserve } = await newBuyer();
         const reservation = await reserve(await newDrop());
         const sessions = await Promise.all([1, 2, 3, 4].map(() => new Customer(vendure).signIn(name)));
-        const results = await Promise.allSettled(sessions.map((each) => each.addReservation(reservation)));
-        const orders = results.flatMap((each) => (each.status === "fulfilled" ? [each.value.id] : []));
-        assert.equal(new Set(orders).size, 1);
-        assert.deepEqual(quantities(await merchant.order(orders[0]!)), [1]);
+        const orders = await Promise.all(sessions.map((each) => each.addReservation(reservation)));
+        assert.equal(new Set(orders.map((order) => order.id)).size, 1);
+        assert.deepEqual(quantities(await merchant.order(orders[0]!.id)), [1]);
     });
 
     test("from a cart that had it before it was marked", async () => {
@@ -327,6 +326,29 @@ describe("a late payment", () => {
         }
     });
 
+    test("is refunded in another channel", async () => {
+        const [drop, { customer, reserve }] = await Promise.all([newDrop(), newBuyer()]);
+        const channel = await merchant.mutate(`createChannel(input: { code: "outlet", token: "outlet",
+            defaultLanguageCode: en, defaultCurrencyCode: USD, pricesIncludeTax: false,
+            defaultTaxZoneId: 1, defaultShippingZoneId: 1 }) { ... on Channel { id } }`);
+        for (const [kind, ids] of [
+            ["StockLocations", "stockLocationIds: [1]"],
+            ["ShippingMethods", "shippingMethodIds: [1]"],
+            ["PaymentMethods", "paymentMethodIds: [1]"],
+            ["ProductVariants", `productVariantIds: [${drop.variant}]`],
+        ]) {
+            await merchant.mutate(
+                `assign${kind}ToChannel(input: { channelId: ${channel.id}, ${ids} }) { id }`,
+            );
+        }
+        customer.channel = "outlet";
+        const reservation = await reserve(drop);
+        await customer.addReservation(reservation);
+        await customer.checkout();
+        await expire(reservation);
+        await assertRefunded(drop, await customer.pay());
+    });
+
     test("is refunded if the order was cancelled while the provider charged", async () => {
         const { customer, drop, order } = await atPayment();
         provider.fault = async (_, proceed) => {
@@ -363,8 +385,8 @@ describe("a late payment", () => {
         assert.match(JSON.stringify(order.history), /Refund it manually/);
     });
 
-    test("is refunded once by two servers", async () => {
-        const peer = await vendure.startPeer();
+    test("is refunded once by a server and a worker", async () => {
+        const worker = await vendure.startWorker();
         const { customer, drop, reservation } = await atPayment();
         await expire(reservation);
         const waiting = "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock'";
@@ -375,7 +397,7 @@ describe("a late payment", () => {
             return proceed();
         };
         await assertRefunded(drop, order);
-        await peer.kill("SIGTERM");
+        await worker.kill("SIGTERM");
         await assertRefunded(drop, order);
     });
 });

@@ -205,9 +205,8 @@ export class Vendure {
         return this;
     }
 
-    /** Starts another server on the same database. */
-    startPeer() {
-        return new Vendure({ ...this.settings, port: 0 }).start();
+    startWorker() {
+        return new Vendure({ ...this.settings, isWorker: true }).start();
     }
 
     kill(signal: NodeJS.Signals = "SIGKILL") {

@@ -7,6 +7,7 @@ import { type FlashsaleOptions, FlashsalePlugin } from "@flashsale/vendure-plugi
 import {
     type AuthenticationStrategy,
     bootstrap,
+    bootstrapWorker,
     DefaultLogger,
     ExternalAuthenticationService,
     LanguageCode,
@@ -22,6 +23,7 @@ export interface Settings {
     database: string;
     port: number;
     isNew: boolean;
+    isWorker?: boolean;
     providerUrl: string;
     /** Without it, Vendure runs alone. */
     flashsale?: FlashsaleOptions;
@@ -105,6 +107,7 @@ if (settings.flashsale) {
 }
 
 async function main() {
+    if (settings.isWorker) return bootstrapWorker(config).then(() => process.send!(0));
     const app = await bootstrap(config);
     if (settings.isNew) {
         await app.get(Populator).populateInitialData({
