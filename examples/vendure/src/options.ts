@@ -6,8 +6,6 @@ export const OPTIONS = Symbol("FlashsaleOptions");
 export interface FlashsaleOptions {
     /** The nodes' URLs and a `service` token. */
     client: ClientOptions;
-    /** The URLs for operator routes and an `admin` token, which puts cancelled units back on sale. */
-    admin: ClientOptions;
     /** One of the cluster's `auth.jwt.secrets`. The `flashsaleToken` query needs it. */
     jwtSecret?: string;
     /** Returns the signed-in customer's buyer id. Default: `vendure:` and the user's id. */

@@ -1,6 +1,5 @@
 import { setTimeout } from "node:timers/promises";
-import { Flashsale } from "@flashsale/client";
-import { Inject, Injectable, type OnApplicationBootstrap, type OnModuleDestroy } from "@nestjs/common";
+import { Injectable, type OnApplicationBootstrap, type OnModuleDestroy } from "@nestjs/common";
 import {
     isGraphQlErrorResult,
     Logger,
@@ -14,7 +13,6 @@ import {
 import { LessThanOrEqual } from "typeorm";
 import { type FlashsaleHold, isUsedBy, orderedQuantity } from "./hold";
 import { hasCode, Holds } from "./holds";
-import { type FlashsaleOptions, OPTIONS } from "./options";
 
 const POLL_MS = 500;
 const RETRY_MS = 5_000;
@@ -30,21 +28,17 @@ const REASON = "The order has no valid flashsale reservation.";
  */
 @Injectable()
 export class Reconciler implements OnApplicationBootstrap, OnModuleDestroy {
-    private readonly admin: Flashsale;
     private readonly stopping = new AbortController();
     /** One hold's failure must not delay the others for long. Its next turn is the real retry. */
     private readonly request = { maxRetries: 2, signal: this.stopping.signal };
     private running?: Promise<void>;
 
     constructor(
-        @Inject(OPTIONS) options: FlashsaleOptions,
         private readonly holds: Holds,
         private readonly connection: TransactionalConnection,
         private readonly contexts: RequestContextService,
         private readonly orders: OrderService,
-    ) {
-        this.admin = new Flashsale(options.admin);
-    }
+    ) {}
 
     onApplicationBootstrap() {
         this.running = this.run();
@@ -156,7 +150,7 @@ export class Reconciler implements OnApplicationBootstrap, OnModuleDestroy {
             if (quantity <= 0) continue;
             // Two processes that read the same count use the same key, so only one of them returns units.
             const options = { ...this.request, idempotencyKey: `${productId}:${returned}` };
-            await this.admin.returns.create(id, { product_id: productId, quantity }, options);
+            await this.holds.client.returns.create(id, { product_id: productId, quantity }, options);
         }
     }
 

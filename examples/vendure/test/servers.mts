@@ -102,7 +102,6 @@ export async function startCluster() {
         admin: new Flashsale({ baseUrl: urls, token: token("admin") }),
         pluginOptions: (baseUrl = urls) => ({
             client: { baseUrl, token: token("service") },
-            admin: { baseUrl, token: token("admin") },
             jwtSecret: JWT_SECRET,
         }),
     };

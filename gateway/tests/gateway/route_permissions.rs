@@ -201,7 +201,9 @@ async fn support_is_a_viewer_who_can_change_orders() {
             TestRequest::new(&fixture.app, rule.method.clone(), &rule.path.replace("{id}", UNKNOWN_ID));
         let request = request.bearer_token(SUPPORT_TOKEN).idempotency_key("k");
         let request = if let Some(body) = &rule.body { request.json(body) } else { request };
-        if (request.await.status == 403) != (rule.expected_in_service_mode.as_bytes()[2] == b'3') {
+        let response = request.await;
+        let is_forbidden = response.status == 403 && response.json()["code"] == "forbidden";
+        if is_forbidden != (rule.expected_in_service_mode.as_bytes()[2] == b'3') {
             extra_routes.push(format!("{} {}", rule.method, rule.path));
         }
     }
