@@ -10,7 +10,8 @@ use engine::access::{
 };
 use engine::command::{AdjustStock, PutProduct, SaveProduct};
 use engine::{
-    AdjustmentId, BuyerId, Command, DurationMillis, PaymentMode, ProductDetails, Query, Refusal, limits,
+    AdjustmentId, BuyerId, Command, DurationMillis, PaymentMode, ProductDetails, Query, Refusal,
+    ShardResponse, limits,
 };
 
 use crate::fixture::{parse_text, splitmix64};
@@ -25,6 +26,7 @@ pub(crate) fn run(reporter: &Reporter, options: Options) {
     let buyer_count = options.scaled(1_000_000);
     // This runs first, because resident memory is an accurate measure only until some memory has been freed.
     let queue_fixture = measure_shuffle(reporter, buyer_count);
+    measure_entry_pages(reporter, &queue_fixture, buyer_count);
     compare_poll_with_refusal(reporter, &queue_fixture, buyer_count);
     compare_join_with_reservation(reporter, queue_fixture, buyer_count);
     measure_draw(reporter, buyer_count);
@@ -55,6 +57,25 @@ fn measure_shuffle(reporter: &Reporter, buyer_count: u64) -> ShardFixture {
     report_job(reporter, &format!("shuffle {buyer_count}"), &finish_job(&mut fixture, first_batch_timing));
     report_bytes("a waiting buyer after the shuffle, resident");
     fixture
+}
+
+/// Reads the whole queue as an export does. The shard's actor runs other work between two pages.
+fn measure_entry_pages(reporter: &Reporter, fixture: &ShardFixture, buyer_count: u64) {
+    let (mut after, mut timings, mut entry_count) = (None, Vec::new(), 0);
+    while entry_count < buyer_count {
+        let query =
+            Query::Entries { list: AccessListName::Queue(parse_text(PRODUCT_GROUP_ID)), after, limit: 250 };
+        let (timing, page) = Timing::measure(|| fixture.shard.query(&query));
+        let Ok(ShardResponse::Entries(entries)) = page else { panic!("the queue should be listed") };
+        after = Some(entries.last().expect("every buyer should be listed").cursor);
+        entry_count += entries.len() as u64;
+        timings.push(timing);
+    }
+    reporter.print_duration("page of 250 entries, median", Timing::median(&timings));
+    reporter.print_duration(
+        "page of 250 entries, longest",
+        timings.into_iter().fold(Timing::default(), Timing::max),
+    );
 }
 
 /// Compares the time of two reads: looking up a random buyer's place in the queue, and refusing a reservation

@@ -41,6 +41,7 @@ async fn checkout_then_confirm_creates_order() {
         "charges": null, "returned_quantity": 0,
         "lines": [{ "product_id": "phone", "sku": null, "quantity": 1, "unit_amount": 99_900, "returned_quantity": 0 }],
         "captured_amount": null, "dispute": null,
+        "number": paid.string_field("order_id")[28..].to_uppercase(), "buyer_name": null,
     });
     assert_eq!(order.assert_status(200), expected);
     assert_eq!(fixture.stock_counts("phone").await, [10, 9, 0, 1]);
