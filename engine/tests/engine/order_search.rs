@@ -4,7 +4,8 @@ use engine::command::{Confirm, InitShard, Reserve, UpgradeStateMachine};
 use engine::record_lists::{self, ListCursor, ListFilter, OrderSearch, ShardListIndex};
 use engine::view::{OrderStatus, OrderView};
 use engine::{
-    Command, MAX_STATE_MACHINE_VERSION, Metadata, OmittedIfDefault, OrderId, Proposal, Shard, codec,
+    Command, MAX_STATE_MACHINE_VERSION, Metadata, MetadataPatch, OmittedIfDefault, OrderId, Proposal, Shard,
+    codec,
 };
 
 use crate::fixtures::{
@@ -119,6 +120,17 @@ fn update_adds_new_orders_and_forgets_erased_buyers() {
     lists.update(shard.snapshot());
     let texts = ["Ann O'Lee", "ann@example.org", "1EC90702", "pi_3Qx6"];
     assert_eq!(texts.map(|text| find(&lists, &search_filter(text))), [vec![6], vec![], vec![2], vec![6]]);
+}
+
+#[test]
+fn corrected_order_is_found_only_by_its_new_name() {
+    let mut shard = shard_with_orders();
+    let mut lists = ShardListIndex::new(shard.snapshot());
+    assert_eq!(find(&lists, &search_filter("Ann O'Lee")), [2]);
+    let name = Metadata::new([("last_name".into(), "Roe".into())].into()).expect("valid metadata");
+    apply(&mut shard, Command::EditOrder(order_id(2), MetadataPatch::Merge(name)));
+    lists.update(shard.snapshot());
+    assert_eq!(["Ann O'Lee", "Ann Roe"].map(|text| find(&lists, &search_filter(text))), [vec![], vec![2]]);
 }
 
 /// Release 0.2.0 reads five optional fields, and then the optional cursor of the page.
