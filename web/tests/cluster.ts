@@ -16,6 +16,7 @@ export const BINARY =
 
 type Node = { id: number; http: string; pid: number };
 type UpOutput = { nodes: Node[]; console_url: string; shop_url: string };
+export type Role = "viewer" | "support" | "service" | "admin";
 type CallOptions = { buyer?: string; base?: string };
 
 export class Cluster {
@@ -57,7 +58,8 @@ export class Cluster {
         const cluster = new Cluster();
         const [http, admin, peer] = await freeAddresses(3);
         const roles = ["viewer", "service", "admin"];
-        for (const role of roles) writeFileSync(cluster.path(`${role}.token`), randomUUID(), { mode: 0o600 });
+        for (const role of [...roles, "support"])
+            writeFileSync(cluster.path(`${role}.token`), randomUUID(), { mode: 0o600 });
         writeFileSync(
             cluster.path("cluster.toml"),
             `${config}
@@ -67,6 +69,7 @@ export class Cluster {
       data = "."
       [auth.tokens]
       ${roles.map((role) => `${role} = ["file:${role}.token"]`).join("\n")}
+      support = [{ name = "Sam Lee", token = "file:support.token" }]
       [[node]]
       id = 1
       http = { listen = "${http}" }
@@ -90,7 +93,7 @@ export class Cluster {
         return join(this.directory, name);
     }
 
-    token(role: "viewer" | "service" | "admin") {
+    token(role: Role) {
         return readFileSync(this.path(`${role}.token`), "utf8").trim();
     }
 

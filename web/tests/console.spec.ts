@@ -46,7 +46,7 @@ test("a token becomes a cookie that every node accepts and scripts cannot read",
 
     // The browser drops an expired cookie.
     await context.clearCookies();
-    await open(page, "Cluster");
+    await page.goto(`${cluster.urls[1]}/console#/cluster`);
     await expect(page.getByText("Your session has ended")).toBeVisible();
     await page.getByLabel("Token").fill(` ${cluster.token("viewer")} `);
     await page.keyboard.press("Enter");
@@ -112,7 +112,7 @@ test("the live page adds up the purchases of all nodes", async ({ page, context,
 
     const figures = { Revenue: "€516.00", Sold: "4", Held: "2", Available: "0", Abandonment: "20%" };
     for (const [name, value] of Object.entries(figures)) await expect(tile(page, name)).toHaveText(value);
-    await expect(figure(page, "Funnel")).toContainText(/1 cancelled [\d.]+% 7.*57\.1% 4\s*Paid\s+100% 4/);
+    await expect(figure(page, "Funnel")).toContainText(/1 cancelled [\d.]+% 7.*57\.1% 4\s*Ordered\s+100% 4/);
     await expect(figure(page, "Latency")).toContainText(/99% under about [\d.,]+ ms/);
     await expect(figure(page, "Attempts")).toContainText("7 granted, 1 sold out.");
     await inspect(page, "live-group");
@@ -132,7 +132,7 @@ test("the live page adds up the purchases of all nodes", async ({ page, context,
     await expect(tile(page, "Sold")).toHaveText("4");
     await context.setOffline(false);
     await expect(page.getByRole("alert")).toHaveCount(0);
-    expect(new Set(requests)).toEqual(new Set(["/v1/stats"]));
+    expect(requests.filter((path) => path !== "/v1/stats" && !path.endsWith("/report"))).toEqual([]);
 
     await page.goto(`${cluster.url}/console#/live?group=missing`);
     await expect(page.getByRole("heading", { name: "Group not found" })).toBeVisible();

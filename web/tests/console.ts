@@ -1,15 +1,12 @@
 // Helpers for the console's tests.
 
+import { readFileSync } from "node:fs";
 import type { Page } from "@playwright/test";
+import type { Role } from "./cluster";
 import { type Cluster, expect } from "./fixtures";
 
 /** Signs in through the form, and leaves the page on `route`. */
-export async function signIn(
-    page: Page,
-    cluster: Cluster,
-    route = "",
-    role: "viewer" | "service" | "admin" = "admin",
-) {
+export async function signIn(page: Page, cluster: Cluster, route = "", role: Role = "admin") {
     await page.goto(`${cluster.adminUrl}/console${route}`);
     await page.getByLabel("Token").fill(cluster.token(role));
     await page.getByRole("button", { name: "Sign in" }).click();
@@ -35,6 +32,18 @@ export async function submit(page: Page, button: string, fields: Record<string, 
     await page.getByRole("dialog").getByRole("button", { name: button, exact: true }).click();
     await expect(page.getByRole("dialog")).toHaveCount(0);
 }
+
+/** Submits the open export dialog, and returns the file. */
+export async function exported(page: Page) {
+    const [download] = await Promise.all([page.waitForEvent("download"), submit(page, "Export")]);
+    return { name: download.suggestedFilename(), text: readFileSync(await download.path(), "utf8") };
+}
+
+/** Returns the value beside a term, in a tile or a list of details. */
+export const figure = (page: Page, term: string) => page.locator(`dt:text-is("${term}") + dd`);
+
+export const rowsOf = (page: Page, name: string) =>
+    page.getByRole("table", { name, exact: true }).locator("tbody tr");
 
 /** Lets the next requests reach the server, and breaks the connection before their responses arrive. */
 export async function loseResponses(page: Page, url: string, times: number) {

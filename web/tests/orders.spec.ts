@@ -1,11 +1,7 @@
 import { execFileSync } from "node:child_process";
-import { readFileSync } from "node:fs";
-import type { Page } from "@playwright/test";
 import { BINARY } from "./cluster";
-import { fill, loseResponses, open, signIn, submit } from "./console";
-import { type Cluster, expect, inspect, MARKUP, test } from "./fixtures";
-
-const figure = (page: Page, term: string) => page.locator(`dt:text-is("${term}") + dd`);
+import { exported, figure, fill, loseResponses, open, rowsOf, signIn, submit } from "./console";
+import { Cluster, expect, inspect, MARKUP, test } from "./fixtures";
 
 /** Buys with a card, and returns the order once it is captured. */
 async function buy(cluster: Cluster, product: string, buyer: string, fields: object) {
@@ -46,7 +42,7 @@ test("finds an order, refunds it once and records a return", async ({ page, clus
     await search(hold.id);
     await expect(page.getByText("by quinn has no order")).toBeVisible();
     await inspect(page, "orders-empty");
-    for (const text of [MARKUP, order.id, order.reservation_id]) {
+    for (const text of [MARKUP, order.id, order.reservation_id, order.number, order.payment_id]) {
         await search("olga");
         await expect(rows).toHaveCount(2);
         await search(text);
@@ -93,55 +89,122 @@ test("finds an order, refunds it once and records a return", async ({ page, clus
     await expect(rows).toHaveText([/olga/]);
 });
 
-test("the export equals the CLI's, and is never partial", async ({ page, cluster }) => {
-    await cluster.product("pin.free", {
-        payment: "none",
-        stock: 200,
-        price: { amount: 500, currency: "jpy" },
-    });
-    await cluster.product("pin.gold", { sku: "-PIN" });
-    const metadata = {
-        phone: " +49 30 1234",
-        10: "＝1",
-        9: 'a "b"\n\u001b',
-        "😀": MARKUP,
-        "＠": "x",
-        constructor: "y",
-    };
-    const reserve = (index: number) =>
-        cluster.call(
-            "POST",
-            "/v1/products/pin.free/reservations",
-            { quantity: 1, metadata: { zip: "01" } },
-            { buyer: `buyer-${index}` },
-        );
-    await buy(cluster, "pin.gold", "@rita", { quantity: 1, reference: "=1+1", metadata });
-    for (let start = 0; start < 105; start += 15) {
-        await Promise.all(Array.from({ length: 15 }, (_, index) => reserve(start + index)));
-    }
+test("support finds an order by email, corrects and refunds it, and both are in the log", async ({
+    page,
+}) => {
+    const cluster = await Cluster.single(`[auth]\nbuyers = "open"`);
+    try {
+        await cluster.product("coat", { payment: "external" });
+        for (const buyer of ["ann", "ben"]) {
+            const metadata = { email: `${buyer}@example.com`, name: MARKUP, city: "Berlin", phone: "030 1" };
+            const body = { quantity: 1, metadata };
+            const { id } = await cluster.call("POST", "/v1/products/coat/reservations", body, { buyer });
+            const payment = { payment_reference: buyer, amount: 12900, currency: "eur" };
+            await cluster.call("POST", `/v1/reservations/${id}/checkout`, undefined, { base: cluster.url });
+            await cluster.call("POST", `/v1/reservations/${id}/confirm`, payment, { base: cluster.url });
+        }
+        await signIn(page, cluster, "#/products/groups/coat", "support");
+        await expect(page.getByRole("banner")).toContainText(/Sam Lee\s*Support/);
+        await expect(rowsOf(page, "Products")).toHaveCount(1);
+        await expect(page.locator("main .button")).toHaveText(["Report"]);
 
-    const downloads: string[] = [];
-    page.on("download", (download) => downloads.push(download.suggestedFilename()));
+        await page.getByRole("link", { name: "Orders", exact: true }).click();
+        await expect(rowsOf(page, "Orders")).toHaveCount(2);
+        await page.getByRole("searchbox").fill("Ann@Example.com");
+        await page.keyboard.press("Enter");
+        await expect(rowsOf(page, "Orders")).toHaveCount(1);
+        await rowsOf(page, "Orders").getByText(MARKUP).click();
+        const dialog = await open(page, "Correct");
+        await expect(dialog.getByLabel("Key 1")).toHaveValue("city");
+        await dialog.getByRole("button", { name: "Remove entry 4" }).click();
+        await inspect(page, "order-correct");
+        await submit(page, "Save", { "Value 1": "Dresden" });
+        await expect(figure(page, "city")).toHaveText("Dresden");
+        await expect(figure(page, "phone")).toHaveCount(0);
+        await open(page, "Refund");
+        await submit(page, "Refund €5.00", { "Amount (EUR)": "5" });
+        const changes = [/refund.*€5\.00.*Sam Lee/, /city.*Sam Lee/];
+        await expect(rowsOf(page, "Activity")).toHaveText(changes);
+        await expect(page.getByRole("button", { name: "Erase buyer" })).toHaveCount(0);
+        await inspect(page, "order-support");
+        const orderUrl = page.url();
+
+        await page.getByRole("link", { name: "Sam Lee" }).first().click();
+        await expect(page.getByLabel("Operator")).toHaveValue("Sam Lee");
+        await expect(rowsOf(page, "Activity")).toHaveText(changes);
+        await expect(page.getByRole("heading", { name: "Tokens" })).toHaveCount(0);
+        await page.getByLabel("Object").fill("coat");
+        await page.keyboard.press("Enter");
+        await expect(page.getByText("No changes match")).toBeVisible();
+
+        const json = { code: "unavailable", detail: "no leader" };
+        await page.route("**/v1/session", (route) => route.fulfill({ status: 503, json }));
+        await expect(await open(page, "Sign out")).toContainText("You are still signed in");
+        await inspect(page, "sign-out-failed");
+        await page.unroute("**/v1/session");
+        await submit(page, "Try again");
+        await expect(page.getByLabel("Token")).toBeVisible();
+
+        await signIn(page, cluster, "#/activity");
+        const token = rowsOf(page, "Tokens").filter({ hasText: "Sam Lee" });
+        await token.getByRole("button", { name: "Revoke" }).click();
+        await submit(page, "Revoke");
+        await expect(token).toContainText("Revoked");
+        await inspect(page, "activity");
+
+        // The sale never closes, so the buyer's unit counts against a limit.
+        await page.goto(orderUrl);
+        await open(page, "Erase buyer");
+        await dialog.getByRole("button", { name: "Erase" }).click();
+        await expect(dialog.getByRole("alert")).toContainText("limit");
+        await inspect(page, "order-erase");
+        await dialog.getByLabel("Force").check();
+        await submit(page, "Erase");
+        await expect(figure(page, "Buyer")).toHaveText("[erased]");
+        await expect(page.getByText("No metadata")).toBeVisible();
+    } finally {
+        await cluster.stop();
+    }
+});
+
+test("exports orders as the CLI does, as a packing list, with chosen columns and by search", async ({
+    page,
+    cluster,
+}) => {
+    await cluster.product("pin.gold", { name: "Gold pin" });
+    await Promise.all([
+        buy(cluster, "pin.gold", "rita", { quantity: 1, reference: "=1+1", metadata: { zip: "01067" } }),
+        buy(cluster, "pin.gold", "sven", { quantity: 1, reference: "rita" }),
+    ]);
     await signIn(page, cluster, "#/orders?group=pin", "viewer");
     const dialog = await open(page, "Export");
-    const secondPage = /\/v1\/orders\?.*after=/;
-    await page.route(secondPage, (route) => route.fulfill({ status: 500 }), { times: 1 });
+    await page.route("**/v1/orders/export?*", (route) => route.fulfill({ status: 500 }), { times: 1 });
     await dialog.getByRole("button", { name: "Export" }).click();
-    await expect(dialog.getByRole("alert")).toContainText("No file was saved");
-    await page.route(secondPage, () => {});
-    await dialog.getByRole("button", { name: "Export" }).click();
-    await expect(dialog).toContainText("Read 100 orders");
-    await inspect(page, "orders-export");
-    await submit(page, "Cancel");
-    await page.unroute(secondPage);
+    await expect(dialog.getByRole("alert")).toBeVisible();
+    const workbook = await exported(page);
+    expect([workbook.name, workbook.text.slice(0, 2)]).toEqual([
+        expect.stringMatching(/^orders-.*\.xlsx$/),
+        "PK",
+    ]);
 
-    await open(page, "Export");
-    const [download] = await Promise.all([page.waitForEvent("download"), submit(page, "Export")]);
-    const file = readFileSync(await download.path(), "utf8");
+    const choose = async (content: string) => {
+        await open(page, "Export");
+        await dialog.getByLabel("CSV").check();
+        await dialog.getByLabel("Content").selectOption(content);
+    };
+    await choose("All columns");
     const env = { FLASHSALE_URL: cluster.url, FLASHSALE_TOKEN: cluster.token("admin") };
-    expect(file).toBe(
+    expect((await exported(page)).text).toBe(
         execFileSync(BINARY, ["order", "export", "--group", "pin"], { env, encoding: "utf8", stdio: "pipe" }),
     );
-    expect(file).toContain(`"'=1+1"`);
-    expect(downloads).toHaveLength(1);
+    await choose("Packing list");
+    expect((await exported(page)).text).toMatch(/"Gold pin".*"01067"/);
+
+    await page.goto(`${cluster.adminUrl}/console#/orders?product=pin.gold&q=rita`);
+    await choose("Chosen columns");
+    await dialog.getByLabel("Search by").selectOption("Buyer id");
+    await dialog.getByLabel("Separator").selectOption("Semicolon");
+    await fill(page, { Columns: "reference, metadata.zip," });
+    await inspect(page, "orders-export");
+    expect((await exported(page)).text).toBe(`"reference";"metadata.zip"\n"'=1+1";"01067"\n`);
 });

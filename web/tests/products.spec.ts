@@ -131,7 +131,13 @@ test("imports a shop's export and schedules a group in local time", async ({ pag
     await expect(products.filter({ hasText: "cap.CAP" })).toHaveCount(25);
     await button(page, "Next").click();
     await expect(products).toHaveCount(5);
-    const matches = { "TENT/2P": 1, "no such thing": 0, "trail-runner.42": 1, "trail-runner": 3 };
+    const matches = {
+        "TENT/2P": 1,
+        "L RUNNER": 3,
+        "no such thing": 0,
+        "trail-runner.42": 1,
+        "trail-runner": 3,
+    };
     for (const [text, count] of Object.entries(matches)) {
         await page.getByRole("searchbox").fill(text);
         await page.keyboard.press("Enter");
@@ -400,6 +406,6 @@ test("a viewer can change nothing", async ({ page, cluster }) => {
     for (const [route, text] of Object.entries(pages)) {
         await page.goto(`${cluster.adminUrl}/console#/${route}`);
         await expect(page.getByRole("main")).toContainText(text);
-        await expect(page.locator("main .button", { hasNotText: "Search" })).toHaveCount(0);
+        await expect(page.locator("main .button", { hasNotText: /Search|Report/ })).toHaveCount(0);
     }
 });

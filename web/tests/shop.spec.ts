@@ -93,7 +93,7 @@ test("a buyer waits in the queue, is declined, and pays with 3-D Secure", async 
     const orders = await listAll(cluster, "orders", "queue");
     const metadata = { name: MARKUP, email: "buyer@example.com", line1: "Lindenstraße 12", country: "DE" };
     expect(orders).toMatchObject([{ product_id: "queue.11", amount: 12900, metadata }]);
-    await expect(page.getByText(orders[0].id)).toBeVisible();
+    await expect(page.getByText(orders[0].number)).toBeVisible();
 
     // A used place is replaced by a new one.
     await button(page, "Back to the sale").click();
@@ -415,6 +415,6 @@ for (const hasStorage of [true, false]) {
         await reach(other, "Thank you for your order");
         const orders = await listAll(cluster, "orders", group);
         expect(orders).toHaveLength(2);
-        if (hasStorage) await expect(page.getByText(orders[0].id)).toBeVisible();
+        if (hasStorage) await expect(page.getByText(orders[0].number)).toBeVisible();
     });
 }

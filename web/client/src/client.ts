@@ -1,6 +1,16 @@
 import type { ClientOptions } from "./options.js";
 import { draws, queue, waitlist } from "./resources/access.js";
-import { buyers, cluster, events, session, signIn, sinks, stats } from "./resources/operation.js";
+import {
+    activity,
+    buyers,
+    cluster,
+    events,
+    session,
+    signIn,
+    sinks,
+    stats,
+    tokens,
+} from "./resources/operation.js";
 import { orders, refunds, returns } from "./resources/orders.js";
 import { groups, products, shop } from "./resources/products.js";
 import { codes, quotas } from "./resources/quotas-and-codes.js";
@@ -36,6 +46,8 @@ export class Flashsale {
     readonly cluster: ReturnType<typeof cluster>;
     readonly stats: ReturnType<typeof stats>;
     readonly session: ReturnType<typeof session>;
+    readonly activity: ReturnType<typeof activity>;
+    readonly tokens: ReturnType<typeof tokens>;
     readonly #options: ClientOptions;
     readonly #shared: Shared;
 
@@ -66,6 +78,8 @@ export class Flashsale {
         this.cluster = cluster(transport);
         this.stats = stats(transport);
         this.session = session(transport);
+        this.activity = activity(transport);
+        this.tokens = tokens(transport);
     }
 
     /** Returns a client with the same options that acts for the buyer. It is cheap enough to call per request. */

@@ -69,6 +69,11 @@ export interface PutOptions extends RevisionOptions {
     ifNoneMatch?: "*" | undefined;
 }
 
+export interface EraseOptions extends RequestOptions {
+    /** Also erases a buyer whose units count against a limit in a running sale. They can then buy again. */
+    force?: boolean | undefined;
+}
+
 /** A wait outlasts failures of the cluster or the network, unless the call sets `maxRetries`. */
 export interface WaitOptions<T> extends RequestOptions {
     /** Called with the result of each poll, including the last. */

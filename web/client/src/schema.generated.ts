@@ -17,6 +17,22 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/activity": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: operations["list_activity"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/audit": {
         parameters: {
             query?: never;
@@ -27,6 +43,22 @@ export interface paths {
         get: operations["audit"];
         put?: never;
         post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/buyers/{id}/erase": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        post: operations["erase_buyer"];
         delete?: never;
         options?: never;
         head?: never;
@@ -97,6 +129,86 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/groups/{group}/cancellation/orders": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: operations["list_cancellation_orders"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/groups/{group}/draw/entries/all": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: operations["list_draw_entries"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/groups/{group}/draw/entries/export": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: operations["export_draw_entries"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/groups/{group}/queue/entries": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: operations["list_queue_entries"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/groups/{group}/queue/entries/export": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: operations["export_queue_entries"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/orders": {
         parameters: {
             query?: never;
@@ -105,6 +217,22 @@ export interface paths {
             cookie?: never;
         };
         get: operations["list_orders"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/orders/export": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: operations["export_orders"];
         put?: never;
         post?: never;
         delete?: never;
@@ -201,6 +329,38 @@ export interface paths {
             cookie?: never;
         };
         get: operations["watch_stock"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/products/{id}/waitlist/entries": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: operations["list_waitlist_entries"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/products/{id}/waitlist/entries/export": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: operations["export_waitlist_entries"];
         put?: never;
         post?: never;
         delete?: never;
@@ -420,6 +580,36 @@ export interface components {
             reservation_id: string | null;
             /** @description The ticket of a draw entry, in hexadecimal. */
             ticket: string | null;
+        };
+        /** @description A change by an operator. */
+        Activity: {
+            /** @description The `operationId` of the route, such as `refund_order`. */
+            action: string;
+            /**
+             * Format: int64
+             * @description The amount of a refund, in the smallest currency unit.
+             */
+            amount: number | null;
+            /** Format: date-time */
+            created_at: string;
+            currency: string | null;
+            /** @description English text, such as the corrected metadata keys. */
+            detail: string | null;
+            /** Format: uuid */
+            id: string;
+            /** @description The first ID in the route's path, unless that is a buyer's. */
+            object: string | null;
+            /** @description The name of the operator's token. */
+            operator: string;
+            /** @description The action in English. */
+            summary: string;
+        };
+        /** @description A page of `Activity` objects. */
+        ActivityList: {
+            data: components["schemas"]["Activity"][];
+            has_more: boolean;
+            /** @description Pass this value as `after` to retrieve the next page. */
+            next_cursor: string | null;
         };
         /**
          * AddingReplacementShard
@@ -788,6 +978,46 @@ export interface components {
             expires_at: string;
             /** @description Send it as `Authorization: Bearer TOKEN`. */
             token: string;
+        };
+        /** @description The cancellation of a group's sale. */
+        Cancellation: {
+            amounts: components["schemas"]["CancellationAmounts"][];
+            /** Format: date-time */
+            cancelled_at: string | null;
+            /** @example sneaker */
+            group: string;
+            /**
+             * Format: int64
+             * @description Reservations that are held or being paid.
+             */
+            holds: number;
+            /**
+             * Format: int64
+             * @description Orders that the cluster cannot refund.
+             */
+            needs_attention: number;
+            /**
+             * Format: int64
+             * @description All orders, except those whose capture failed. It is the sum of the next three.
+             */
+            orders: number;
+            /** Format: int64 */
+            orders_refunded: number;
+            /** Format: int64 */
+            orders_remaining: number;
+            /** @enum {string} */
+            status: "not_cancelled" | "running" | "finished";
+        };
+        /** @description A sale's money in one currency, in its smallest unit. */
+        CancellationAmounts: {
+            /** @example usd */
+            currency: string;
+            /** Format: int64 */
+            paid_amount: number;
+            /** Format: int64 */
+            refunded_amount: number;
+            /** Format: int64 */
+            remaining_amount: number;
         };
         /** @description The CAPTCHA widget that the sale page shows to suspected bots. */
         CaptchaWidget: {
@@ -1435,6 +1665,8 @@ export interface components {
              * @example alice
              */
             buyer_id: string;
+            /** @description Also erases a buyer whose orders count against a limit, who can then buy again. */
+            force?: boolean | null;
         };
         /**
          * @description A change to a product, its stock, a reservation, an order, a refund or a dispute. An event can also report
@@ -1444,6 +1676,7 @@ export interface components {
          *       "data": {
          *         "amount": 12900,
          *         "buyer_id": "alice",
+         *         "buyer_name": null,
          *         "capture": "captured",
          *         "captured_amount": 12900,
          *         "charges": null,
@@ -1461,6 +1694,7 @@ export interface components {
          *           }
          *         ],
          *         "metadata": {},
+         *         "number": "1EC90792",
          *         "payment_id": "pi_3QPk2mFx4cDDolQy0AIoTNE1",
          *         "product_id": "sneaker.42",
          *         "quantity": 1,
@@ -1487,7 +1721,9 @@ export interface components {
             | components["schemas"]["OfferEvent"]
             | components["schemas"]["DrawWinEvent"]
             | components["schemas"]["DrawLossEvent"]
-            | components["schemas"]["WithdrawalEvent"];
+            | components["schemas"]["WithdrawalEvent"]
+            | components["schemas"]["OrderCorrectionEvent"]
+            | components["schemas"]["SaleCancellationEvent"];
         /**
          * @description A page of `Event` objects.
          * @example {
@@ -1497,6 +1733,7 @@ export interface components {
          *           "data": {
          *             "amount": 12900,
          *             "buyer_id": "alice",
+         *             "buyer_name": null,
          *             "capture": "captured",
          *             "captured_amount": 12900,
          *             "charges": null,
@@ -1514,6 +1751,7 @@ export interface components {
          *               }
          *             ],
          *             "metadata": {},
+         *             "number": "1EC90792",
          *             "payment_id": "pi_3QPk2mFx4cDDolQy0AIoTNE1",
          *             "product_id": "sneaker.42",
          *             "quantity": 1,
@@ -1551,7 +1789,9 @@ export interface components {
             | components["schemas"]["OfferEvent"]
             | components["schemas"]["DrawWinEvent"]
             | components["schemas"]["DrawLossEvent"]
-            | components["schemas"]["WithdrawalEvent"];
+            | components["schemas"]["WithdrawalEvent"]
+            | components["schemas"]["OrderCorrectionEvent"]
+            | components["schemas"]["SaleCancellationEvent"];
         /** @description The shop's front page. */
         FrontPage: {
             language: string;
@@ -1564,6 +1804,7 @@ export interface components {
         };
         /** @description The settings of a group's sale. */
         Group: {
+            buyers_cancel_free_orders: boolean;
             /** @description Whether a reservation can have several `lines`. */
             carts: boolean;
             /** @description The currency of the amounts. Null without shipping, pickup or tax. */
@@ -1637,6 +1878,8 @@ export interface components {
          *     }
          */
         GroupPatch: {
+            /** @description Must be true to let buyers cancel their own free orders, or false. */
+            buyers_cancel_free_orders?: boolean | null;
             /** @description Must be true to allow several products in one order, once everything that ships orders reads `lines`; or false. */
             carts?: boolean | null;
             /** @description Must be up to 20000 characters of plain text, or null. */
@@ -1769,6 +2012,34 @@ export interface components {
             message: string;
             /** @description The row as a spreadsheet numbers it, or the line of a JSON Lines file. */
             row: number;
+        };
+        /** @description A buyer's entry in a queue, waitlist or draw. */
+        ListedEntry: {
+            buyer_id: string;
+            /** Format: date-time */
+            expires_at: string | null;
+            /**
+             * Format: int32
+             * @description Null unless the entry is waiting in a waitlist or a shuffled queue.
+             */
+            position: number | null;
+            /** @description Null in a queue. */
+            product_id: string | null;
+            /** Format: int32 */
+            quantity: number | null;
+            /** Format: uuid */
+            reservation_id: string | null;
+            /** @description The `status` that the buyer sees in the `Place`, `WaitlistEntry` or `DrawEntry`. */
+            status: string;
+            /** @description The entry's identifier in the proof of a draw. */
+            ticket: string | null;
+        };
+        /** @description A page of `ListedEntry` objects. */
+        ListedEntryList: {
+            data: components["schemas"]["ListedEntry"][];
+            has_more: boolean;
+            /** @description Pass this value as `after` to retrieve the next page. */
+            next_cursor: string | null;
         };
         /** @description A sale on the front page. */
         ListedSale: {
@@ -1940,6 +2211,7 @@ export interface components {
          * @example {
          *       "amount": 12900,
          *       "buyer_id": "alice",
+         *       "buyer_name": null,
          *       "capture": "captured",
          *       "captured_amount": 12900,
          *       "charges": null,
@@ -1957,6 +2229,7 @@ export interface components {
          *         }
          *       ],
          *       "metadata": {},
+         *       "number": "1EC90792",
          *       "payment_id": "pi_3QPk2mFx4cDDolQy0AIoTNE1",
          *       "product_id": "sneaker.42",
          *       "quantity": 1,
@@ -1975,6 +2248,8 @@ export interface components {
              */
             amount: number;
             buyer_id: string;
+            /** @description The metadata's `name`, or else its `first_name` and `last_name`. */
+            buyer_name?: string | null;
             /** @enum {string} */
             capture: "external" | "pending" | "captured" | "failed";
             /**
@@ -1997,6 +2272,8 @@ export interface components {
             metadata: {
                 [key: string]: string;
             };
+            /** @description The short number that the buyer sees: the last eight digits of `id`. It is not unique. */
+            number: string;
             /** @description The ID of the payment at the payment provider, or your reference for an external payment. */
             payment_id?: string | null;
             /** @description The product of the first line. `quantity`, `sku` and `returned_quantity` describe that line too. */
@@ -2019,6 +2296,23 @@ export interface components {
             status: "confirmed" | "partially_refunded" | "refunded" | "cancelled";
             /** Format: date-time */
             withdrawal_requested_at?: string;
+        };
+        /** @description The changes to an order. */
+        OrderActivity: {
+            data: components["schemas"]["Activity"][];
+        };
+        /** OrderCorrectionEvent */
+        OrderCorrectionEvent: {
+            /** Format: date-time */
+            created_at: string;
+            data: components["schemas"]["Order"];
+            /** Format: uuid */
+            id: string;
+            /**
+             * @description discriminator enum property added by openapi-typescript
+             * @enum {string}
+             */
+            type: "order_correction";
         };
         /** @description The number of orders in each status, including archived ones. */
         OrderCounts: {
@@ -2068,6 +2362,7 @@ export interface components {
          *         {
          *           "amount": 12900,
          *           "buyer_id": "alice",
+         *           "buyer_name": null,
          *           "capture": "captured",
          *           "captured_amount": 12900,
          *           "charges": null,
@@ -2085,6 +2380,7 @@ export interface components {
          *             }
          *           ],
          *           "metadata": {},
+         *           "number": "1EC90792",
          *           "payment_id": "pi_3QPk2mFx4cDDolQy0AIoTNE1",
          *           "product_id": "sneaker.42",
          *           "quantity": 1,
@@ -2105,6 +2401,20 @@ export interface components {
             has_more: boolean;
             /** @description Pass this value as `after` to retrieve the next page. */
             next_cursor: string | null;
+        };
+        /**
+         * @description The metadata to correct. It is merged by key.
+         * @example {
+         *       "metadata": {
+         *         "city": "Dresden"
+         *       }
+         *     }
+         */
+        OrderPatch: {
+            /** @description Must be an object with up to 50 keys and string values of up to 500 characters (quote numbers). */
+            metadata: {
+                [key: string]: string | null;
+            } | null;
         };
         /** @description The most recent attempt to pay for a reservation. */
         Payment: {
@@ -3183,6 +3493,109 @@ export interface components {
              */
             snapshot_index: number;
         };
+        /** @description The results of a group's sale. */
+        Report: {
+            funnel: components["schemas"]["ReportFunnel"];
+            /** @example sneaker */
+            group: string;
+            /** @description False if the group has orders from a release without reports. The funnel, the timeline and the tax lack them. */
+            is_complete: boolean;
+            /** Format: date-time */
+            opened_at: string | null;
+            products: components["schemas"]["ReportProduct"][];
+            revenue: components["schemas"]["ReportRevenue"][];
+            /** Format: double */
+            seconds_to_sell_out: number | null;
+            /** Format: date-time */
+            since: string | null;
+            /** Format: date-time */
+            sold_out_at: string | null;
+            /** @description Totals over time, oldest first and unevenly spaced. */
+            timeline: components["schemas"]["ReportPoint"][];
+            /** Format: int64 */
+            units_sold: number;
+        };
+        /** @description The attempts and reservations since the report's `since`. */
+        ReportFunnel: {
+            /** Format: int64 */
+            cancelled: number;
+            /**
+             * Format: int64
+             * @description Payment attempts.
+             */
+            checkouts: number;
+            /** Format: int64 */
+            expired: number;
+            /**
+             * Format: int64
+             * @description Reservations. Each is one of `ordered`, `expired`, `cancelled` and `open`.
+             */
+            held: number;
+            /** Format: int64 */
+            open: number;
+            /** Format: int64 */
+            ordered: number;
+            /**
+             * Format: int64
+             * @description Attempts that were refused as sold out. A buyer who retries counts each time.
+             */
+            refused: number;
+        };
+        /** @description The funnel's totals at one time. */
+        ReportPoint: {
+            /** Format: date-time */
+            at: string;
+            /** Format: int64 */
+            cancelled: number;
+            /** Format: int64 */
+            expired: number;
+            /** Format: int64 */
+            held: number;
+            /** Format: int64 */
+            ordered: number;
+            /** Format: int64 */
+            refused: number;
+        };
+        /** @description The results of one product. */
+        ReportProduct: {
+            name: string;
+            product_id: string;
+            /** Format: int64 */
+            refused: number;
+            /** Format: date-time */
+            sold_out_at: string | null;
+            /**
+             * Format: int64
+             * @description The units that are not sold, including held ones.
+             */
+            units_available: number;
+            /** Format: int64 */
+            units_sold: number;
+            /**
+             * Format: int64
+             * @description The buyers on the waitlist now.
+             */
+            waitlisted: number;
+        };
+        /** @description A sale's money in one currency, in its smallest unit. */
+        ReportRevenue: {
+            /**
+             * Format: int64
+             * @description What buyers paid, including shipping and tax.
+             */
+            amount: number;
+            /** @example usd */
+            currency: string;
+            /** Format: int64 */
+            refunded_amount: number;
+            /**
+             * Format: int64
+             * @description Each refund counts in proportion to its order's tax.
+             */
+            refunded_tax_amount: number;
+            /** Format: int64 */
+            tax_amount: number;
+        };
         /**
          * @description A temporary hold on units for one buyer.
          * @example {
@@ -3430,6 +3843,19 @@ export interface components {
              */
             refunded: number;
         };
+        /** SaleCancellationEvent */
+        SaleCancellationEvent: {
+            /** Format: date-time */
+            created_at: string;
+            data: components["schemas"]["Order"];
+            /** Format: uuid */
+            id: string;
+            /**
+             * @description discriminator enum property added by openapi-typescript
+             * @enum {string}
+             */
+            type: "sale_cancellation";
+        };
         /** @description The settings and products of a group's sale page. */
         SalePage: {
             captcha: components["schemas"]["CaptchaWidget"] | null;
@@ -3569,11 +3995,13 @@ export interface components {
             cluster: string;
             /** Format: date-time */
             expires_at: string;
+            /** @description The name of that token. */
+            name: string;
             /**
-             * @description The role of the token that started the session.
+             * @description The role of the token.
              * @enum {string}
              */
-            role: "viewer" | "service" | "admin";
+            role: "viewer" | "support" | "service" | "admin";
         };
         /** @description Parameters for signing in. */
         SessionInput: {
@@ -3916,6 +4344,34 @@ export interface components {
              */
             refunding: number;
         };
+        /** @description An API token, without its secret. */
+        Token: {
+            name: string;
+            /** Format: date-time */
+            revoked_at: string | null;
+            /**
+             * @description The role of the token.
+             * @enum {string}
+             */
+            role: "viewer" | "support" | "service" | "admin";
+        };
+        /** @description The API tokens of a node. */
+        TokenList: {
+            data: components["schemas"]["Token"][];
+        };
+        /** @description An order of a cancelled sale that the cluster cannot refund. */
+        UnrefundedOrder: {
+            order: components["schemas"]["Order"];
+            /** @enum {string} */
+            reason: "disputed" | "paid_externally" | "refund_failed";
+        };
+        /** @description A page of `UnrefundedOrder` objects. */
+        UnrefundedOrderList: {
+            data: components["schemas"]["UnrefundedOrder"][];
+            has_more: boolean;
+            /** @description Pass this value as `after` to retrieve the next page. */
+            next_cursor: string | null;
+        };
         /**
          * WaitingReplacementShard
          * @description The replacement is blocked until a condition is met.
@@ -4016,11 +4472,43 @@ export interface operations {
         requestBody?: never;
         responses: never;
     };
+    list_activity: {
+        parameters: {
+            query?: {
+                /** @description Only changes made with the token of this name. */
+                operator?: string;
+                /** @description Only changes to this order, product, group, sink, node or token. */
+                object?: string;
+                /** @description The maximum number of objects to return. */
+                limit?: number;
+                /** @description A pagination cursor. Pass the `next_cursor` value from the previous page. */
+                after?: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: never;
+    };
     audit: {
         parameters: {
             query?: {
                 /** @description Only audit this product. */
                 product_id?: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: never;
+    };
+    erase_buyer: {
+        parameters: {
+            query?: {
+                /** @description Also erases a buyer whose orders count against a limit, who can then buy again. */
+                force?: boolean;
             };
             header?: never;
             path?: never;
@@ -4089,9 +4577,94 @@ export interface operations {
         requestBody?: never;
         responses: never;
     };
+    list_cancellation_orders: {
+        parameters: {
+            query?: {
+                /** @description The maximum number of objects to return. */
+                limit?: number;
+                /** @description A pagination cursor. Pass the `next_cursor` value from the previous page. */
+                after?: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: never;
+    };
+    list_draw_entries: {
+        parameters: {
+            query?: {
+                /** @description The maximum number of objects to return. */
+                limit?: number;
+                /** @description A pagination cursor. Pass the `next_cursor` value from the previous page. */
+                after?: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: never;
+    };
+    export_draw_entries: {
+        parameters: {
+            query?: {
+                /** @description The file format. The default is `csv`. */
+                format?: "csv" | "xlsx" | "jsonl";
+                /** @description The time zone of the file's times. The default is UTC. */
+                timezone?: string;
+                /** @description The field separator. Only for `csv`. */
+                delimiter?: "," | ";" | "|" | "tab";
+                /** @description Start with a byte order mark, for Excel. Only for `csv`. */
+                bom?: boolean;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: never;
+    };
+    list_queue_entries: {
+        parameters: {
+            query?: {
+                /** @description The maximum number of objects to return. */
+                limit?: number;
+                /** @description A pagination cursor. Pass the `next_cursor` value from the previous page. */
+                after?: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: never;
+    };
+    export_queue_entries: {
+        parameters: {
+            query?: {
+                /** @description The file format. The default is `csv`. */
+                format?: "csv" | "xlsx" | "jsonl";
+                /** @description The time zone of the file's times. The default is UTC. */
+                timezone?: string;
+                /** @description The field separator. Only for `csv`. */
+                delimiter?: "," | ";" | "|" | "tab";
+                /** @description Start with a byte order mark, for Excel. Only for `csv`. */
+                bom?: boolean;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: never;
+    };
     list_orders: {
         parameters: {
             query?: {
+                /** @description Only return orders with this email address, full name, payment ID, order ID or order number. Letter case and accents are ignored. Requires the `viewer` role. */
+                search?: string;
                 /** @description Only return orders with this status. */
                 status?: "confirmed" | "partially_refunded" | "refunded" | "cancelled";
                 /** @description Only return objects with this exact reference. */
@@ -4106,6 +4679,49 @@ export interface operations {
                 limit?: number;
                 /** @description A pagination cursor. Pass the `next_cursor` value from the previous page. */
                 after?: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: never;
+    };
+    export_orders: {
+        parameters: {
+            query?: {
+                /** @description Only return orders with this email address, full name, payment ID, order ID or order number. Letter case and accents are ignored. Requires the `viewer` role. */
+                search?: string;
+                /** @description Only return orders with this status. */
+                status?: "confirmed" | "partially_refunded" | "refunded" | "cancelled";
+                /** @description Only return objects with this exact reference. */
+                reference?: string;
+                /** @description Only return results for products in this group. */
+                group?: string;
+                /** @description Leave out these shards, such as `0,2`, so that the list works while they have no quorum. */
+                skip_shards?: string;
+                /** @description Only export this product's orders. */
+                product_id?: string;
+                /** @description Only export this buyer's orders. */
+                buyer_id?: string;
+                /** @description Only export orders created at or after this time. */
+                since?: string;
+                /** @description The columns to write, separated by commas. */
+                columns?: string;
+                /** @description The metadata keys that get a column, instead of `columns`. */
+                metadata_keys?: string;
+                /** @description A ready-made choice of rows and columns. */
+                preset?: "packing-list";
+                /** @description Write a row for each line of a cart. */
+                per_line?: boolean;
+                /** @description The file format. The default is `csv`. */
+                format?: "csv" | "xlsx" | "jsonl";
+                /** @description The time zone of the file's times. The default is UTC. */
+                timezone?: string;
+                /** @description The field separator. Only for `csv`. */
+                delimiter?: "," | ";" | "|" | "tab";
+                /** @description Start with a byte order mark, for Excel. Only for `csv`. */
+                bom?: boolean;
             };
             header?: never;
             path?: never;
@@ -4171,6 +4787,8 @@ export interface operations {
             query?: {
                 /** @description Only return products with this exact SKU. */
                 sku?: string;
+                /** @description Only return products whose name, ID or SKU contains this text. Letter case and accents are ignored. Requires the `viewer` role. */
+                search?: string;
                 /** @description Only return results for products in this group. */
                 group?: string;
                 /** @description Include every change acknowledged before this request. Requires the `viewer` role. */
@@ -4190,6 +4808,8 @@ export interface operations {
     list_orders_of_product: {
         parameters: {
             query?: {
+                /** @description Only return orders with this email address, full name, payment ID, order ID or order number. Letter case and accents are ignored. Requires the `viewer` role. */
+                search?: string;
                 /** @description Only return orders with this status. */
                 status?: "confirmed" | "partially_refunded" | "refunded" | "cancelled";
                 /** @description Only return this buyer's objects. */
@@ -4242,6 +4862,40 @@ export interface operations {
             query?: {
                 /** @description The ticket from a `stream_url`. Use it instead of other credentials. */
                 ticket?: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: never;
+    };
+    list_waitlist_entries: {
+        parameters: {
+            query?: {
+                /** @description The maximum number of objects to return. */
+                limit?: number;
+                /** @description A pagination cursor. Pass the `next_cursor` value from the previous page. */
+                after?: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: never;
+    };
+    export_waitlist_entries: {
+        parameters: {
+            query?: {
+                /** @description The file format. The default is `csv`. */
+                format?: "csv" | "xlsx" | "jsonl";
+                /** @description The time zone of the file's times. The default is UTC. */
+                timezone?: string;
+                /** @description The field separator. Only for `csv`. */
+                delimiter?: "," | ";" | "|" | "tab";
+                /** @description Start with a byte order mark, for Excel. Only for `csv`. */
+                bom?: boolean;
             };
             header?: never;
             path?: never;

@@ -14,6 +14,7 @@ import {
 } from "./retry.js";
 
 const TIMEOUT_MS = 15_000;
+const DOWNLOAD_TIMEOUT_MS = 600_000;
 const MAX_RETRIES = 8;
 /** A solution can be refused because the difficulty rose or another node received a single-use token. */
 const MAX_CHALLENGES = 4;
@@ -104,6 +105,11 @@ export class Transport {
     /** Sends a `POST` with an idempotency key. */
     post<T>(path: string, body: object | undefined, options: CallOptions | undefined): Promise<T> {
         return this.send({ method: "POST", path, body, keyed: true }, options);
+    }
+
+    download(path: string, query: object | undefined, options: RequestOptions | undefined): Promise<Blob> {
+        const call: Call = { method: "GET", path, query, timeout: DOWNLOAD_TIMEOUT_MS };
+        return this.execute(call, options, (response) => response.blob());
     }
 
     /** Deletes an entry. It also succeeds if a retry finds that an earlier attempt has deleted the entry. */

@@ -1,10 +1,11 @@
 // The navigation, and the page that the route selects.
 
 import type { JSX } from "preact";
-import { useEffect, useErrorBoundary, useRef } from "preact/hooks";
+import { useEffect, useErrorBoundary, useRef, useState } from "preact/hooks";
 import icon from "../icon.svg";
 import { Badge, Button, Notice } from "../shared/controls";
 import { count, label } from "../shared/format";
+import { ActivityPage } from "./activity";
 import { AlarmsSection, alarmTotal } from "./alarms";
 import { lastAudit } from "./audit";
 import { ClusterPage } from "./cluster";
@@ -12,15 +13,16 @@ import {
     client,
     Empty,
     errorMessage,
+    FormDialog,
     href,
     PageHeader,
     type Route,
     sessionStore,
-    toast,
     Toasts,
     useLoad,
     useRoute,
     useSession,
+    useSubmission,
 } from "./kit";
 import { LivePage } from "./live";
 import { type Feed, forgetFeed, useFeed } from "./live/feed";
@@ -33,6 +35,7 @@ const SECTIONS = {
     products: "M8 1.5 14 4.5v7L8 14.5 2 11.5v-7zM2 4.5l6 3 6-3M8 7.5v7",
     orders: "M3 1.5h10v13l-2.5-1.5L8 14.5 5.5 13 3 14.5zM6 5.5h4M6 8.5h4",
     alarms: "M2.5 11.5 4 9.5V6a4 4 0 0 1 8 0v3.5l1.5 2zM6.5 14h3",
+    activity: "M8 4.5V8l2.5 1.5M14.5 8a6.5 6.5 0 1 1-13 0 6.5 6.5 0 0 1 13 0",
     cluster: "M2 2h12v5H2zM2 9h12v5H2zM4.5 4.5H5M4.5 11.5H5",
 };
 
@@ -106,6 +109,8 @@ function Page({ section, route, feed }: { section: string; route: Route; feed: F
             return <OrdersSection route={route} />;
         case "alarms":
             return <AlarmsSection route={route} feed={feed} />;
+        case "activity":
+            return <ActivityPage query={route.query} />;
         case "cluster":
             return <ClusterPage />;
         default:
@@ -121,7 +126,7 @@ function Page({ section, route, feed }: { section: string; route: Route; feed: F
 }
 
 function Sidebar({ section, feed }: { section: string; feed: Feed }): JSX.Element {
-    const { cluster, role, canEdit } = useSession();
+    const { cluster } = useSession();
     const alarms = feed.latest ? alarmTotal(feed.latest.alarms) : 0;
     return (
         <header class="sidebar">
@@ -147,25 +152,43 @@ function Sidebar({ section, feed }: { section: string; feed: Feed }): JSX.Elemen
                     </a>
                 ))}
             </nav>
-            <div class="account">
-                <span title={`Signed in with the ${role} role`}>
-                    {canEdit ? <Badge>Admin</Badge> : <Badge tone="warning">Read-only</Badge>}
-                </span>
-                <Button variant="plain" onClick={signOut}>
-                    Sign out
-                </Button>
-            </div>
+            <Account />
         </header>
     );
 }
 
+function Account(): JSX.Element {
+    const { name, role, canSupport } = useSession();
+    const { busy, run } = useSubmission();
+    const [hasFailed, setFailed] = useState(false);
+    return (
+        <div class="account">
+            <div title={`Signed in as ${name}, with the ${role} role`}>
+                <b>{name}</b>
+                {canSupport ? <Badge>{label(role)}</Badge> : <Badge tone="warning">Read-only</Badge>}
+            </div>
+            <Button variant="plain" busy={busy} onClick={async () => setFailed(!(await run(signOut)))}>
+                Sign out
+            </Button>
+            {hasFailed && (
+                <FormDialog
+                    title="You are still signed in"
+                    submitLabel="Try again"
+                    onSubmit={signOut}
+                    onClose={() => setFailed(false)}
+                >
+                    <p>
+                        The cluster did not confirm that this session has ended, so it may still work. Try
+                        again before you leave this computer.
+                    </p>
+                </FormDialog>
+            )}
+        </div>
+    );
+}
+
 async function signOut(): Promise<void> {
-    try {
-        await client.session.delete({ maxRetries: 1 });
-    } catch (error) {
-        toast(`You are still signed in. ${errorMessage(error)}`);
-        return;
-    }
+    await client.session.delete({ maxRetries: 1 });
     sessionStore.set("signed_out");
     forgetFeed();
     lastAudit.set({ running: false });

@@ -88,7 +88,7 @@ export function SignIn({ state }: { state: "unknown" | "signed_out" | "ended" })
                     {!!error && (
                         <Notice tone="danger">{rejected ? UNKNOWN_TOKEN : errorMessage(error)}</Notice>
                     )}
-                    <Field label="Token" hint="An admin token can make changes. Other tokens can only read.">
+                    <Field label="Token" hint="Changes are recorded under the name of your token.">
                         {(attributes) => (
                             <input
                                 {...attributes}

@@ -11,6 +11,7 @@ import { t } from "./messages";
 import { Form } from "./parts";
 import { sale } from "./sale";
 import { selection } from "./selection";
+import { orderNumber, statusName } from "./steps/order";
 
 export function Account({ buyer }: { buyer: Buyer }): JSX.Element {
     const { name, token } = buyer.identity;
@@ -81,15 +82,15 @@ export function History({ buyer, shownId }: { buyer: Buyer; shownId?: string }):
                         </span>
                     </li>
                 ))}
-                {buyer.orders.map(({ id, status, ...order }) => (
-                    <li key={id}>
+                {buyer.orders.map((order) => (
+                    <li key={order.id}>
                         {linesOf(order)
                             .map((line) => `${count(line.quantity)} × ${name(line.product_id)}`)
                             .join(", ")}
                         <span class="muted">
-                            {t(`order.status.${status}`)} ·{" "}
-                            <button type="button" class="link" onClick={() => selection.showOrder(id)}>
-                                <code>{id}</code>
+                            {statusName(order)} ·{" "}
+                            <button type="button" class="link" onClick={() => selection.showOrder(order.id)}>
+                                <code>{orderNumber(order.id)}</code>
                             </button>
                         </span>
                     </li>

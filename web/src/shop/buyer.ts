@@ -191,9 +191,18 @@ export class Buyer extends BuyerState {
     }
 
     requestWithdrawal({ id }: Order): Promise<boolean> {
+        return this.changeOrder(() => this.client.orders.requestWithdrawal(id));
+    }
+
+    cancelOrder(id: string): Promise<boolean> {
+        return this.changeOrder(() => this.client.orders.cancel(id));
+    }
+
+    private changeOrder(change: () => Promise<Order>): Promise<boolean> {
         return this.act("give-up", async () => {
-            const order = await this.client.orders.requestWithdrawal(id);
-            this.orders = this.orders.map((other) => (other.id === id ? order : other));
+            const order = await change();
+            const known = this.orders.map((other) => (other.id === order.id ? order : other));
+            this.orders = known.includes(order) ? known : [order, ...known];
         });
     }
 

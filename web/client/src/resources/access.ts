@@ -1,4 +1,5 @@
 import { FlashsaleError } from "../error.js";
+import { list, type List } from "../list.js";
 import type { IdempotentOptions, RequestOptions, WaitOptions } from "../options.js";
 import { persistent, poll } from "../poll.js";
 import { stream, type Stream } from "../stream.js";
@@ -56,6 +57,14 @@ export const queue = (transport: Transport) => ({
             options,
         ),
 
+    /** Lists every buyer's entry, for an operator. */
+    listEntries: (group: string, query?: api.EntryQuery, options?: RequestOptions): List<api.ListedEntry> =>
+        list(transport, v1`/groups/${group}/queue/entries`, query, options),
+
+    /** Returns the same entries as a file. */
+    exportEntries: (group: string, query?: api.EntryExportQuery, options?: RequestOptions): Promise<Blob> =>
+        transport.download(v1`/groups/${group}/queue/entries/export`, query, options),
+
     /** Removes a buyer's place or admission. */
     remove: (group: string, buyerId: string, options?: RequestOptions): Promise<void> =>
         transport.remove(v1`/groups/${group}/queue/buyers/${buyerId}`, options),
@@ -84,6 +93,21 @@ export const waitlist = (transport: Transport) => ({
             (entry) => (entry.status === "waiting" ? POLL_SECONDS : null),
             options,
         ),
+
+    /** Lists every buyer's entry, for an operator. */
+    listEntries: (
+        productId: string,
+        query?: api.EntryQuery,
+        options?: RequestOptions,
+    ): List<api.ListedEntry> => list(transport, v1`/products/${productId}/waitlist/entries`, query, options),
+
+    /** Returns the same entries as a file. */
+    exportEntries: (
+        productId: string,
+        query?: api.EntryExportQuery,
+        options?: RequestOptions,
+    ): Promise<Blob> =>
+        transport.download(v1`/products/${productId}/waitlist/entries/export`, query, options),
 
     /** Removes the entries of all buyers. Offered holds stay. */
     clear: (productId: string, options?: RequestOptions): Promise<void> =>
@@ -126,6 +150,20 @@ export function draws(transport: Transport) {
                 options,
             );
         },
+
+        /** Lists every buyer's entry, for an operator. */
+        listEntries: (
+            group: string,
+            query?: api.EntryQuery,
+            options?: RequestOptions,
+        ): List<api.ListedEntry> => list(transport, v1`/groups/${group}/draw/entries/all`, query, options),
+
+        /** Returns the same entries as a file. */
+        exportEntries: (
+            group: string,
+            query?: api.EntryExportQuery,
+            options?: RequestOptions,
+        ): Promise<Blob> => transport.download(v1`/groups/${group}/draw/entries/export`, query, options),
 
         /** Returns the proof that `flashsale draw verify` checks. */
         proof: (group: string, options?: RequestOptions): Promise<api.DrawProof> =>

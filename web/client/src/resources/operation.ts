@@ -1,5 +1,5 @@
 import { list, type List } from "../list.js";
-import type { IdempotentOptions, RequestOptions } from "../options.js";
+import type { EraseOptions, IdempotentOptions, RequestOptions } from "../options.js";
 import { type Transport, v1 } from "../transport.js";
 import type * as api from "../types.js";
 
@@ -20,11 +20,31 @@ export const sinks = (transport: Transport) => ({
 
 export const buyers = (transport: Transport) => ({
     /** Permanently erases the buyer's id and metadata. The id is sent in the body, so proxies do not log it. */
-    erase: (buyerId: string, options?: RequestOptions): Promise<api.Erasure> =>
+    erase: (buyerId: string, options?: EraseOptions): Promise<api.Erasure> =>
         transport.send(
-            { method: "POST", path: v1`/buyers/erase`, body: { buyer_id: buyerId }, spansShards: true },
+            {
+                method: "POST",
+                path: v1`/buyers/erase`,
+                body: { buyer_id: buyerId, force: options?.force },
+                spansShards: true,
+            },
             options,
         ),
+});
+
+export const activity = (transport: Transport) => ({
+    /** Lists the changes that operators made, newest first. */
+    list: (query?: api.ActivityQuery, options?: RequestOptions): List<api.Activity> =>
+        list(transport, v1`/activity`, query, options),
+});
+
+export const tokens = (transport: Transport) => ({
+    /** Returns the names and roles of the operators' tokens that the node is configured with. */
+    list: (options?: RequestOptions): Promise<api.TokenList> => transport.get(v1`/tokens`, options),
+
+    /** Permanently invalidates the token and its sessions on every node. */
+    revoke: (name: string, options?: RequestOptions): Promise<api.Token> =>
+        transport.send({ method: "POST", path: v1`/tokens/${name}/revoke` }, options),
 });
 
 /** Sign-in by email, which `[auth.email]` enables. */
@@ -92,7 +112,7 @@ export function session(transport: Transport) {
         retrieve: (options?: RequestOptions): Promise<api.Session> =>
             transport.send({ ...call, method: "GET" }, options),
 
-        /** Signs out. */
+        /** Ends the session on every node. After an error, it may still be valid. */
         delete: (options?: RequestOptions): Promise<void> =>
             transport.send({ ...call, method: "DELETE" }, options),
     };

@@ -11,6 +11,22 @@ export const orders = (transport: Transport) => ({
     retrieve: (id: string, options?: RequestOptions): Promise<api.Order> =>
         transport.get(v1`/orders/${id}`, options),
 
+    /** Corrects the order's `metadata`. Keys are merged, and `null` removes one. */
+    update: (id: string, body: api.OrderPatch, options?: IdempotentOptions): Promise<api.Order> =>
+        transport.send({ method: "PATCH", path: v1`/orders/${id}`, body, keyed: true }, options),
+
+    /** Cancels a free order and puts its units back on sale, if the group has `buyers_cancel_free_orders`. */
+    cancel: (id: string, options?: RequestOptions): Promise<api.Order> =>
+        transport.send({ method: "POST", path: v1`/orders/${id}/cancel` }, options),
+
+    /** Returns the operators' changes to the order, newest first. */
+    listActivity: (id: string, options?: RequestOptions): Promise<api.OrderActivity> =>
+        transport.get(v1`/orders/${id}/activity`, options),
+
+    /** Returns a file of the matching orders. A download that breaks off starts again, so the file is complete. */
+    export: (query?: api.OrderExportQuery, options?: RequestOptions): Promise<Blob> =>
+        transport.download(v1`/orders/export`, query, options),
+
     /** Records the buyer's request to withdraw. It refunds nothing. */
     requestWithdrawal: (id: string, options?: RequestOptions): Promise<api.Order> =>
         transport.send({ method: "POST", path: v1`/orders/${id}/withdrawal` }, options),

@@ -111,6 +111,28 @@ export const groups = (transport: Transport) => ({
     /** Sets the mode (`open`, `queue` or `draw`) and its settings. */
     setAccess: (group: string, body: api.AccessDescription, options?: RequestOptions): Promise<api.Access> =>
         transport.send({ method: "PUT", path: v1`/groups/${group}/access`, body }, options),
+
+    /** Returns the sale's totals and timeline, which outlast restarts and archiving. */
+    report: (group: string, options?: RequestOptions): Promise<api.SaleReport> =>
+        transport.get(v1`/groups/${group}/report`, options),
+
+    /** Permanently ends the sale and starts refunding every order. A repeat tries failed refunds again. */
+    cancel: (group: string, options?: IdempotentOptions): Promise<api.Cancellation> =>
+        transport.send(
+            { method: "POST", path: v1`/groups/${group}/cancellation`, keyed: true, spansShards: true },
+            options,
+        ),
+
+    /** Returns the progress of `cancel`, or before it, what it would refund. */
+    retrieveCancellation: (group: string, options?: RequestOptions): Promise<api.Cancellation> =>
+        transport.get(v1`/groups/${group}/cancellation`, options),
+
+    /** Lists the orders of a cancelled sale that the cluster cannot refund. */
+    listUnrefundedOrders: (
+        group: string,
+        query?: api.UnrefundedOrderQuery,
+        options?: RequestOptions,
+    ): List<api.UnrefundedOrder> => list(transport, v1`/groups/${group}/cancellation/orders`, query, options),
 });
 
 /** The public data of the sale page, which `[shop]` enables. */

@@ -83,7 +83,7 @@ export function orDash(value: ComponentChildren): ComponentChildren {
     return value || value === 0 ? value : <span class="muted">—</span>;
 }
 
-type Tile = { label: string; value: ComponentChildren; note?: ComponentChildren };
+export type Tile = { label: string; value: ComponentChildren; note?: ComponentChildren };
 
 /** A row of headline figures. */
 export function Tiles({ items }: { items: Tile[] }): JSX.Element {
@@ -163,8 +163,8 @@ export function Loaded<T>({ load, rows, children }: LoadedProps<T>): JSX.Element
 }
 
 const STATUSES: [Tone, string][] = [
-    ["success", "open paid confirmed captured succeeded admitting done won"],
-    ["info", "scheduled held paying pending shuffling committed allocating under_review"],
+    ["success", "open paid confirmed captured succeeded admitting done won admitted purchased"],
+    ["info", "scheduled held paying pending shuffling committed allocating under_review offered"],
     ["warning", "paused sold_out partially_refunded waiting_for_stock"],
     ["danger", "frozen failed lost disputed needs_response"],
 ];
@@ -175,10 +175,9 @@ export function StatusBadge({ status }: { status: string }): JSX.Element {
     return <Badge tone={tone}>{label(status)}</Badge>;
 }
 
-/** Saves a CSV file. */
-export function download(name: string, parts: string[]): void {
+export function download(name: string, file: Blob): void {
     const link = document.createElement("a");
-    link.href = URL.createObjectURL(new Blob(parts, { type: "text/csv;charset=utf-8" }));
+    link.href = URL.createObjectURL(file);
     link.download = name;
     link.click();
     // Safari reads the URL after the click has returned.

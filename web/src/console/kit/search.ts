@@ -1,4 +1,4 @@
-// Combines the API's exact lookups and filtered lists into one search.
+// Combines the API's filtered lists into one search.
 
 import type { RequestOptions } from "@flashsale/client";
 import type { Page } from "./load";
@@ -16,14 +16,6 @@ export async function orMissing<T>(request: Promise<T>): Promise<T | null> {
         if (statusOf(error) === 404) return null;
         throw error;
     }
-}
-
-/** A source with at most one item. */
-export function lookup<T>(retrieve: (options: RequestOptions) => Promise<T | null>): Source<T> {
-    return async (_, options) => {
-        const item = await orMissing(retrieve(options));
-        return { data: item ? [item] : [], has_more: false };
-    };
 }
 
 /** Each page has the next page of every source. The cursor lists theirs, with null for one that has ended. */

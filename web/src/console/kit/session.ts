@@ -6,16 +6,17 @@ import { Store, useStore } from "./store";
 // The retries outlast an election. After that, the operator should see the error.
 export const client = new Flashsale({ session: true, maxRetries: 4 });
 
-export type Session = { role: string; cluster: string };
+export type Session = { name: string; role: string; cluster: string };
 
 /** `ended` means that the server rejected a session that it had accepted before. */
 export const sessionStore = new Store<Session | "unknown" | "signed_out" | "ended">("unknown");
 
-/** Returns the session. Only pages behind the sign-in form call it. */
-export function useSession(): Session & { canEdit: boolean } {
+/** Returns the session. Only pages behind the sign-in form call it. `canSupport` allows changes to orders. */
+export function useSession(): Session & { canEdit: boolean; canSupport: boolean } {
     const state = useStore(sessionStore);
-    const session = typeof state === "string" ? { role: "viewer", cluster: "" } : state;
-    return { ...session, canEdit: session.role === "admin" };
+    const session = typeof state === "string" ? { name: "", role: "viewer", cluster: "" } : state;
+    const canEdit = session.role === "admin";
+    return { ...session, canEdit, canSupport: canEdit || session.role === "support" };
 }
 
 /** Returns the HTTP status of a failed request, or 0 if there was no response. */

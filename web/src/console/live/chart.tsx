@@ -6,8 +6,16 @@ import type { JSX } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
 
+export const MIN_SPAN_SECONDS = 60;
+export const [INDIGO, GREEN, AMBER, RED, GRAY] = ["#4f46e5", "#0e9f6e", "#d97706", "#dc2650", "#7c8598"];
+
 const HEIGHT = 190;
-const TIME_STEPS = [10, 15, 30, 60, 120, 300, 600, 900];
+const [HOUR, DAY] = [3600, 86_400];
+const TIME_STEPS = [
+    ...[10, 15, 30, 60, 120, 300, 600, 900, 1800],
+    ...[1, 2, 3, 6, 12].map((hours) => hours * HOUR),
+    ...[1, 2, 7, 14, 30, 90, 365].map((days) => days * DAY),
+];
 const VALUE_STEPS = Array.from({ length: 13 }, (_, power) =>
     [1, 2, 5].map((step) => step * 10 ** power),
 ).flat();
@@ -27,13 +35,19 @@ type ChartProps = {
     timeline: Timeline;
     series: Series[];
     format: (value: number) => string;
+    /** Keeps each value until the next. A slope would invent activity between points that are hours apart. */
+    stepped?: boolean;
 };
 
 export function clock(time: number, timeStyle: "short" | "medium" = "medium"): string {
     return new Date(time * 1000).toLocaleTimeString(undefined, { timeStyle });
 }
 
-export function Chart({ title, scope, summary, timeline, series, format }: ChartProps): JSX.Element {
+function day(time: number): string {
+    return new Date(time * 1000).toLocaleDateString(undefined, { month: "short", day: "numeric" });
+}
+
+export function Chart({ title, scope, summary, timeline, series, format, stepped }: ChartProps): JSX.Element {
     const container = useRef<HTMLDivElement>(null);
     const plot = useRef<uPlot>(null);
     const shown = useRef(timeline);
@@ -49,7 +63,11 @@ export function Chart({ title, scope, summary, timeline, series, format }: Chart
             setCursor: [(chart) => setPointed(chart.cursor.idx ?? null)],
             drawClear: [(chart) => shade(chart, shown.current)],
         };
-        const created = new uPlot({ ...options(element.clientWidth, colors.split(",")), hooks }, [], element);
+        const created = new uPlot(
+            { ...options(element.clientWidth, colors.split(","), stepped), hooks },
+            [],
+            element,
+        );
         plot.current = created;
         const observer = new ResizeObserver(() =>
             created.setSize({ width: element.clientWidth, height: HEIGHT }),
@@ -59,7 +77,7 @@ export function Chart({ title, scope, summary, timeline, series, format }: Chart
             observer.disconnect();
             created.destroy();
         };
-    }, [colors]);
+    }, [colors, stepped]);
 
     useLayoutEffect(() => {
         plot.current?.batch((chart: uPlot) => {
@@ -69,13 +87,12 @@ export function Chart({ title, scope, summary, timeline, series, format }: Chart
     }, [timeline, series]);
 
     const index = pointed ?? timeline.times.length - 1;
+    const time = timeline.times[index] ?? timeline.to;
     return (
         <figure class="card chart" aria-label={title}>
             <header>
                 <h2>{title}</h2>
-                <span class="muted">
-                    {pointed === null ? scope : clock(timeline.times[index] ?? timeline.to)}
-                </span>
+                <span class="muted">{pointed === null ? scope : `${day(time)}, ${clock(time)}`}</span>
             </header>
             <ul class="legend">
                 {series.map(({ name, color, values }) => {
@@ -93,7 +110,7 @@ export function Chart({ title, scope, summary, timeline, series, format }: Chart
     );
 }
 
-function options(width: number, colors: string[]): uPlot.Options {
+function options(width: number, colors: string[], stepped?: boolean): uPlot.Options {
     const font = `11px ${getComputedStyle(document.body).fontFamily}`;
     const axis = { stroke: "#596171", font, ticks: { show: false } };
     return {
@@ -115,7 +132,9 @@ function options(width: number, colors: string[]): uPlot.Options {
                     times.map((time) =>
                         chart.width - chart.valToPos(time, "x") < 76
                             ? ""
-                            : clock(time, step < 60 ? "medium" : "short"),
+                            : step >= DAY
+                              ? day(time)
+                              : clock(time, step < 60 ? "medium" : "short"),
                     ),
             },
             {
@@ -133,6 +152,7 @@ function options(width: number, colors: string[]): uPlot.Options {
                 stroke: color,
                 fill: `${color}12`,
                 width: 2,
+                ...(stepped && { paths: uPlot.paths.stepped?.({ align: 1 }) }),
                 points: { show: false, size: 4, fill: color, filter: isolatedPoints },
             })),
         ],

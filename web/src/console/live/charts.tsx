@@ -3,11 +3,9 @@
 import type { JSX } from "preact";
 import { count, label } from "../../shared/format";
 import { nodeNames } from "../audit";
-import { Chart, clock, type Timeline } from "./chart";
+import { AMBER, Chart, clock, GRAY, GREEN, INDIGO, MIN_SPAN_SECONDS, RED, type Timeline } from "./chart";
 import { addBuckets, quantile, type Sample, sum } from "./history";
 
-const MIN_SPAN_SECONDS = 60;
-const [INDIGO, GREEN, AMBER, RED, GRAY] = ["#4f46e5", "#0e9f6e", "#d97706", "#dc2650", "#7c8598"];
 const OUTCOME_COLORS: Record<string, string> = {
     granted: GREEN,
     replayed: "#0891b2",

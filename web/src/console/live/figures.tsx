@@ -1,9 +1,9 @@
 // The live page's headline figures and funnel.
 
-import type { SaleStats } from "@flashsale/client";
+import type { SaleReport, SaleStats } from "@flashsale/client";
 import type { JSX } from "preact";
 import { count, money } from "../../shared/format";
-import { Tiles } from "../kit";
+import { type Tile, Tiles } from "../kit";
 import { sum } from "./history";
 
 function percent(part: number, whole: number): string {
@@ -12,19 +12,37 @@ function percent(part: number, whole: number): string {
     return whole ? share.toLocaleString(undefined, { style: "percent", maximumFractionDigits: 1 }) : "—";
 }
 
-export function Figures({ sale }: { sale: SaleStats }): JSX.Element {
-    const { stock, reservations, revenue, waitlisted } = sale;
-    const abandoned = reservations.expired + reservations.cancelled;
-    const ended = abandoned + reservations.paid;
-    const revenues = revenue.map(({ currency, amount, refunded }) => ({
+/** Returns a function that adds up one figure of the reports' funnels. */
+function totals(reports: SaleReport[]): (name: keyof SaleReport["funnel"]) => number {
+    return (name) => sum(reports.map(({ funnel }) => funnel[name]));
+}
+
+export function revenueTiles(revenue: { currency: string; amount: number; refunded: number }[]): Tile[] {
+    if (revenue.length === 0) return [{ label: "Revenue", value: "—", note: "No orders yet" }];
+    return revenue.map(({ currency, amount, refunded }) => ({
         label: revenue.length > 1 ? `Revenue in ${currency.toUpperCase()}` : "Revenue",
         value: money(amount - refunded, currency),
         note: refunded ? `After ${money(refunded, currency)} refunded` : "No refunds",
     }));
+}
+
+export function abandonmentTile(reports: SaleReport[]): Tile {
+    const total = totals(reports);
+    const abandoned = total("expired") + total("cancelled");
+    const ended = abandoned + total("ordered");
+    return {
+        label: "Abandonment",
+        value: percent(abandoned, ended),
+        note: ended ? `${count(abandoned)} of ${count(ended)} ended holds` : "No hold has ended",
+    };
+}
+
+export function Figures({ sale, reports }: { sale: SaleStats; reports?: SaleReport[] }): JSX.Element {
+    const { stock, reservations, revenue, waitlisted } = sale;
     return (
         <Tiles
             items={[
-                ...(revenues.length ? revenues : [{ label: "Revenue", value: "—", note: "No orders yet" }]),
+                ...revenueTiles(revenue),
                 {
                     label: "Sold",
                     value: count(stock.sold),
@@ -38,11 +56,7 @@ export function Figures({ sale }: { sale: SaleStats }): JSX.Element {
                     value: count(stock.available),
                     note: waitlisted > 0 && `${count(waitlisted)} on waitlists`,
                 },
-                {
-                    label: "Abandonment",
-                    value: percent(abandoned, ended),
-                    note: ended ? `${count(abandoned)} of ${count(ended)} ended holds` : "No hold has ended",
-                },
+                reports ? abandonmentTile(reports) : { label: "Abandonment", value: "—" },
             ]}
         />
     );
@@ -50,8 +64,8 @@ export function Figures({ sale }: { sale: SaleStats }): JSX.Element {
 
 type Step = { name: string; value: number; note?: string };
 
-function steps({ queue, draw, reservations }: SaleStats): Step[] {
-    const { held, paying, paid, expired, cancelled } = reservations;
+function steps(reports: SaleReport[], sale: SaleStats | undefined): Step[] {
+    const { queue, draw } = sale ?? {};
     const result: Step[] = [];
     if (queue) {
         const { waiting, active, admitted_total, no_show_total } = queue;
@@ -66,16 +80,15 @@ function steps({ queue, draw, reservations }: SaleStats): Step[] {
     }
     if (draw)
         result.push({ name: "Entered the draw", value: draw.entries }, { name: "Won", value: draw.winners });
-    return [
-        ...result,
-        {
-            name: "Reserved",
-            value: sum([held, paying, paid, expired, cancelled]),
-            note: `${count(held)} held, ${count(expired)} expired, ${count(cancelled)} cancelled`,
-        },
-        { name: "Paying or paid", value: paying + paid, note: `${count(paying)} paying` },
-        { name: "Paid", value: paid },
-    ];
+    const total = totals(reports);
+    result.push({
+        name: "Reserved",
+        value: total("held"),
+        note: `${count(total("open"))} open, ${count(total("expired"))} expired, ${count(total("cancelled"))} cancelled`,
+    });
+    // A product without payment has no such step.
+    if (total("checkouts") > 0) result.push({ name: "Started paying", value: total("checkouts") });
+    return [...result, { name: "Ordered", value: total("ordered") }];
 }
 
 /** A step can exceed the previous one, as when only some groups have a queue. It then has no percentage. */
@@ -83,14 +96,21 @@ function conversion(value: number, previous = 0): string {
     return previous > 0 && value <= previous ? percent(value, previous) : "";
 }
 
-export function Funnel({ sale, group }: { sale: SaleStats; group: string }): JSX.Element {
-    const all = steps(sale);
+type FunnelProps = {
+    reports: SaleReport[];
+    scope: string;
+    /** Adds the steps of a current queue or draw. */
+    sale?: SaleStats;
+};
+
+export function Funnel({ reports, scope, sale }: FunnelProps): JSX.Element {
+    const all = steps(reports, sale);
     const widest = Math.max(...all.map(({ value }) => value), 1);
     return (
         <figure class="card chart" aria-label="Funnel">
             <header>
                 <h2>Funnel</h2>
-                <span class="muted">{group || "All products"}</span>
+                <span class="muted">{scope}</span>
             </header>
             <ol class="funnel">
                 {all.map(({ name, value, note }, index) => (
@@ -107,7 +127,10 @@ export function Funnel({ sale, group }: { sale: SaleStats; group: string }): JSX
                 ))}
             </ol>
             <figcaption class="muted">
-                Percentages are of the previous step. A reservation counts until 24 hours after it ends.
+                Percentages are of the previous step.{" "}
+                {reports.every((report) => report.is_complete)
+                    ? ""
+                    : "Orders from before the cluster kept reports are left out."}
             </figcaption>
         </figure>
     );

@@ -9,6 +9,7 @@ import { Badge, Notice } from "../../shared/controls";
 import { count, label } from "../../shared/format";
 import { nodeNames } from "../audit";
 import {
+    client,
     Empty,
     errorMessage,
     ErrorState,
@@ -16,19 +17,24 @@ import {
     navigate,
     PageHeader,
     Section,
+    Skeleton,
     StatusBadge,
     statusOf,
     Table,
+    useLoad,
     useSession,
 } from "../kit";
 import { clock } from "./chart";
-import { AttemptsChart, lastPeriod, LatencyChart, StockChart } from "./charts";
+import { AttemptsChart, lastPeriod, LatencyChart, type Period, StockChart } from "./charts";
 import { type Feed, isUnknownGroup } from "./feed";
 import { Figures, Funnel } from "./figures";
 import { HISTORY_SECONDS } from "./history";
+import { TimelineCharts } from "./timeline";
 
 const PERIOD_MINUTES = [1, 5, 15, HISTORY_SECONDS / 60];
 const LISTED_GROUPS = 10;
+/** For each group, so that more groups do not mean more requests. */
+const REPORT_POLL_MS = 1000;
 
 export function LivePage({ feed }: { feed: Feed }): JSX.Element {
     const { group, load, latest } = feed;
@@ -39,9 +45,14 @@ export function LivePage({ feed }: { feed: Feed }): JSX.Element {
         <>
             <PageHeader title="Live" badge={selected && <StatusBadge status={selected.status} />}>
                 {selected && (
-                    <a class="button" href={href(["products", "groups", group])}>
-                        Manage group
-                    </a>
+                    <>
+                        <a class="button" href={href(["products", "report", group])}>
+                            Report
+                        </a>
+                        <a class="button" href={href(["products", "groups", group])}>
+                            Manage group
+                        </a>
+                    </>
                 )}
                 <select
                     class="filter"
@@ -120,16 +131,36 @@ function Content({ feed: { group, load, samples }, seconds }: { feed: Feed; seco
     }
     if (!stats) return load.error ? <ErrorState load={load} /> : <Placeholder />;
     if (!stats.sale.products) return <NoProducts />;
-    const period = lastPeriod(samples, seconds);
+    return <Sale key={group} stats={stats} group={group} period={lastPeriod(samples, seconds)} />;
+}
+
+/** The statistics count only the reservations that are still in memory, so the totals come from the reports. */
+function Sale({ stats, group, period }: { stats: Stats; group: string; period: Period }): JSX.Element {
+    const names = group ? [group] : stats.groups.slice(0, LISTED_GROUPS).map((one) => one.group);
+    const scope =
+        group ||
+        (stats.groups.length > LISTED_GROUPS ? `${LISTED_GROUPS} most active groups` : "All products");
+    const load = useLoad(
+        group,
+        (signal) => Promise.all(names.map((name) => client.groups.report(name, { signal, maxRetries: 0 }))),
+        { pollMs: REPORT_POLL_MS * Math.max(names.length, 1) },
+    );
+    const reports = load.data;
     return (
         <>
-            <Figures sale={stats.sale} />
+            <Figures sale={stats.sale} reports={reports} />
             <div class="charts">
                 <StockChart period={period} group={group} />
                 <AttemptsChart period={period} />
-                <Funnel sale={stats.sale} group={group} />
+                {reports ? <Funnel reports={reports} scope={scope} sale={stats.sale} /> : <Skeleton />}
                 <LatencyChart period={period} bounds={stats.latency_bounds_ms} />
+                {reports && <TimelineCharts reports={reports} scope={scope} />}
             </div>
+            {!!load.error && (
+                <Notice tone="warning">
+                    Abandonment, the funnel and the totals are not up to date. {errorMessage(load.error)}
+                </Notice>
+            )}
             {!group && <Groups groups={stats.groups} />}
         </>
     );

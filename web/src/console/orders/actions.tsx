@@ -1,4 +1,4 @@
-// Refunds, returns and syncs of an order.
+// Corrections, refunds, returns and syncs of an order.
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
@@ -7,6 +7,7 @@ import { Notice } from "../../shared/controls";
 import { money, plural } from "../../shared/format";
 import { client, FormDialog, toast } from "../kit";
 import { Checkbox, DialogButton, SelectField, TextField, useForm } from "../kit/form";
+import { MetadataFields, metadataPatch, parseMetadata } from "../kit/metadata";
 import { sendOnce } from "../kit/once";
 import { InputError, majorUnits, parseAmount, parseCount, tryParse } from "../kit/parse";
 
@@ -172,6 +173,27 @@ function SyncDialog({ order, onChange, onClose }: DialogProps): JSX.Element {
                 The cluster reads this order's captured amount, refunds and disputes from the provider again.
                 A sync moves no money.
             </p>
+        </FormDialog>
+    );
+}
+
+export function CorrectDialog({ order, onChange, onClose }: Omit<DialogProps, "refunds">): JSX.Element {
+    // Only the keys that this operator changed are sent, so a colleague's correction of another key stays.
+    const [base] = useState(order.metadata);
+    const form = useForm({ rows: Object.entries(base) });
+    async function submit(idempotencyKey: string): Promise<void> {
+        const metadata = metadataPatch(base, form.parse({ rows: parseMetadata }).rows);
+        if (Object.keys(metadata).length === 0) return;
+        await client.orders.update(order.id, { metadata }, { idempotencyKey });
+        toast("Order corrected");
+        onChange();
+    }
+    return (
+        <FormDialog title="Correct this order" submitLabel="Save" wide onSubmit={submit} onClose={onClose}>
+            <MetadataFields
+                hint="Shipping and tax stay as they were charged. If the order is being packed, tell the warehouse."
+                {...form.inputs.rows}
+            />
         </FormDialog>
     );
 }

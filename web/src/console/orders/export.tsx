@@ -1,99 +1,102 @@
-// Downloads the orders that match a filter as CSV.
+// Downloads the orders that match a filter.
 
 import type { JSX } from "preact";
-import { useEffect, useState } from "preact/hooks";
-import type { Order } from "@flashsale/client";
-import { Notice } from "../../shared/controls";
-import { count, plural } from "../../shared/format";
-import { download, checkSession, errorMessage, FormDialog, toast } from "../kit";
-import { Checkbox, SelectField, useForm } from "../kit/form";
-import { localTime } from "../kit/parse";
-import { type Filter, findOrders, newestFirst } from "./filter";
-import { csvLines } from "./sheet";
+import type { RequestOptions } from "@flashsale/client";
+import { client, Loaded, useLoad } from "../kit";
+import { ExportDialog, type FileOptions } from "../kit/export";
+import { Checkbox, SelectField, TextField, useForm } from "../kit/form";
+import { parseText } from "../kit/parse";
+import { type Filter, listOrders, type Match, matchesOf } from "./filter";
 
-// The browser holds the whole export in memory. Buyers choose the size of the metadata, so that is bounded too.
-const ORDERS_MAX = 50_000;
-const CHARACTERS_MAX = 64_000_000;
+const CONTENTS = { all: "All columns", packing: "Packing list", chosen: "Chosen columns" };
 
-const DELIMITERS = { ",": "Comma", ";": "Semicolon", "\t": "Tab" };
+type Values = { match: string; content: keyof typeof CONTENTS; columns: string; per_line: boolean };
 
-export function ExportDialog({ filter, onClose }: { filter: Filter; onClose: () => void }): JSX.Element {
-    const form = useForm<{ delimiter: keyof typeof DELIMITERS; bom: boolean }>({
-        delimiter: ",",
-        bom: false,
+/** Returns the readings of the search text that find an order. An export takes only one of them. */
+async function fruitfulMatches(filter: Filter, signal?: AbortSignal): Promise<Match[]> {
+    if (!filter.q) return [{}];
+    const matches = await matchesOf(filter.q, { signal });
+    const pages = await Promise.all(
+        matches.map((match) => listOrders(filter, match)({ limit: 1, consistent: true }, { signal })),
+    );
+    return matches.filter((_, index) => pages[index]?.data.length);
+}
+
+function describe({ reference, buyer_id }: Match): string {
+    return reference ? "Reference" : buyer_id ? "Buyer id" : "Email, name, number or payment id";
+}
+
+export function OrderExportDialog({ filter, onClose }: { filter: Filter; onClose: () => void }): JSX.Element {
+    const matches = useLoad(JSON.stringify(filter), (signal) => fruitfulMatches(filter, signal));
+    const form = useForm<Values>({
+        match: "0",
+        content: "all",
+        columns: "id, status, product_name, quantity, amount, currency, metadata.name, metadata.email",
+        per_line: false,
     });
-    const [progress, setProgress] = useState<number>();
-    const [controller] = useState(() => new AbortController());
-    useEffect(() => () => controller.abort(), [controller]);
+    const { content, per_line } = form.values;
+    const isPacking = content === "packing";
 
-    async function submit(): Promise<void> {
-        setProgress(0);
-        try {
-            const orders = await readAll(filter, controller.signal, setProgress);
-            download(`orders-${localTime(Date.now()).slice(0, 10)}.csv`, [
-                form.values.bom ? "\ufeff" : "",
-                ...csvLines(orders, form.values.delimiter),
-            ]);
-            toast(`Exported ${plural(orders.length, "order")}`);
-        } catch (error) {
-            checkSession(error);
-            throw new Error(`No file was saved. ${errorMessage(error)}`, { cause: error });
-        } finally {
-            setProgress(undefined);
-        }
+    async function request(file: FileOptions, options: RequestOptions): Promise<Blob> {
+        const columns = content === "chosen" ? form.parse({ columns: parseText }).columns : null;
+        const match = (matches.data ?? (await fruitfulMatches(filter, options.signal)))[
+            Number(form.values.match)
+        ];
+        if (!match) throw new Error("No order matches the search.");
+        return client.orders.export(
+            {
+                ...file,
+                ...match,
+                status: filter.status,
+                ...(filter.product ? { product_id: filter.product } : { group: filter.group }),
+                ...(isPacking ? { preset: "packing-list" } : { per_line }),
+                columns: columns
+                    ?.split(/\s*[,\n]\s*/)
+                    .filter(Boolean)
+                    .join(),
+            },
+            options,
+        );
     }
 
     const isFiltered = Object.values(filter).some(Boolean);
     return (
-        <FormDialog
+        <ExportDialog
             title="Export orders"
-            submitLabel="Export"
-            cancellable
-            onSubmit={submit}
+            name={isPacking ? "packing-list" : "orders"}
+            request={request}
             onClose={onClose}
         >
             <p>
-                The CSV file has{" "}
-                {isFiltered ? "every order that matches the current search and filters" : "all orders"}, up to{" "}
-                {count(ORDERS_MAX)}.{" "}
-                {!filter.status &&
-                    "It includes refunded and cancelled orders, so check the status before you ship."}
+                The file covers{" "}
+                {isFiltered ? "every order that matches the current search and filters" : "all orders"}.{" "}
+                {isPacking
+                    ? "It has a row for each product to ship, with the address."
+                    : !filter.status &&
+                      "It includes refunded and cancelled orders, so check the status before you ship."}
             </p>
-            <SelectField label="Separator" options={DELIMITERS} {...form.inputs.delimiter} />
-            <Checkbox
-                label="For Excel"
-                hint="Adds a byte order mark, so that Excel reads the file as UTF-8."
-                {...form.inputs.bom}
-            />
-            {progress !== undefined && <Notice tone="info">Read {plural(progress, "order")} so far…</Notice>}
-        </FormDialog>
+            <Loaded load={matches} rows={1}>
+                {(found) =>
+                    found.length > 1 && (
+                        <SelectField
+                            label="Search by"
+                            hint="The text matches orders in several ways. A file covers one of them."
+                            options={Object.fromEntries(found.map(describe).entries())}
+                            {...form.inputs.match}
+                        />
+                    )
+                }
+            </Loaded>
+            <SelectField label="Content" options={CONTENTS} {...form.inputs.content} />
+            {content === "chosen" && (
+                <TextField
+                    label="Columns"
+                    rows={3}
+                    hint="Headings of the full export, in the order that you want, separated by commas."
+                    {...form.inputs.columns}
+                />
+            )}
+            {!isPacking && <Checkbox label="A row for each product of a cart" {...form.inputs.per_line} />}
+        </ExportDialog>
     );
-}
-
-/** Reads every page consistently, because a load balancer can move the export to a node that lags. */
-async function readAll(
-    filter: Filter,
-    signal: AbortSignal,
-    onProgress: (count: number) => void,
-): Promise<Order[]> {
-    const source = findOrders(filter);
-    // An order can match a search twice, by its reference and by its buyer.
-    const orders = new Map<string, Order>();
-    let characters = 0;
-    let after: string | undefined;
-    do {
-        // A viewer's requests can be rate-limited, so this retries for longer than other pages do.
-        const page = await source({ after, limit: 100, consistent: true }, { signal, maxRetries: 8 });
-        for (const order of page.data) orders.set(order.id, order);
-        characters += JSON.stringify(page.data).length;
-        if (orders.size > ORDERS_MAX || characters > CHARACTERS_MAX) {
-            throw new Error(
-                "The export is too large for the browser. Narrow the filter, or use flashsale order export.",
-            );
-        }
-        onProgress(orders.size);
-        after = (page.has_more && page.next_cursor) || undefined;
-    } while (after);
-    signal.throwIfAborted();
-    return [...orders.values()].sort(newestFirst);
 }

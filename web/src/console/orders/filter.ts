@@ -3,12 +3,11 @@
 import type { Order, RequestOptions } from "@flashsale/client";
 import { client } from "../kit";
 import { isBuyerId } from "../kit/parse";
-import { combine, lookup, orMissing, type Source } from "../kit/search";
-import { groupOf } from "../products/model";
+import { combine, orMissing, type Source } from "../kit/search";
 
 export const STATUSES = ["confirmed", "partially_refunded", "refunded", "cancelled"] as const;
 
-/** `q` is a reference, buyer id, order id or reservation id. */
+/** `q` is the text of the search box. */
 export type Filter = { q?: string; status?: Order["status"]; product?: string; group?: string };
 
 export function readFilter(query: URLSearchParams): Filter {
@@ -21,46 +20,37 @@ export function isUuid(text: string): boolean {
     return /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i.test(text);
 }
 
+/** One way to read the search text. The API combines its filters with "and", so each needs its own request. */
+export type Match = { search?: string; reference?: string; buyer_id?: string };
+
+export async function matchesOf(q: string, options: RequestOptions): Promise<Match[]> {
+    const reservation = isUuid(q) ? await orMissing(client.reservations.retrieve(q, options)) : null;
+    return [
+        { search: reservation?.order_id ?? q },
+        { reference: q },
+        ...(isBuyerId(q) ? [{ buyer_id: q }] : []),
+    ];
+}
+
 export function findOrders(filter: Filter): Source<Order> {
     const { q } = filter;
     if (!q) return listOrders(filter, {});
-    const sources = [listOrders(filter, { reference: q })];
-    if (isBuyerId(q)) sources.push(listOrders(filter, { buyer: q }));
-    // A shop's references and buyer ids can be UUIDs too, so the lists are read in any case.
-    if (isUuid(q)) sources.push(lookup((options) => retrieveOrder(q, filter, options)));
-    const source = combine(sources);
     return async (query, options) => {
-        const page = await source(query, options);
-        return { ...page, data: page.data.sort(newestFirst) };
+        const sources = (await matchesOf(q, options)).map((match) => listOrders(filter, match));
+        const page = await combine(sources)(query, options);
+        return {
+            ...page,
+            data: page.data.sort((a, b) => Date.parse(b.created_at) - Date.parse(a.created_at)),
+        };
     };
 }
 
-export function newestFirst(a: Order, b: Order): number {
-    return Date.parse(b.created_at) - Date.parse(a.created_at);
-}
-
-function listOrders(
-    filter: Filter,
-    { reference, buyer }: { reference?: string; buyer?: string },
-): Source<Order> {
-    const { status, product, group } = filter;
+export function listOrders({ status, product, group }: Filter, { buyer_id, ...match }: Match): Source<Order> {
     return async (page, options) => {
-        const query = { ...page, status, reference };
+        const query = { ...page, ...match, status };
         if (!product)
-            return (buyer ? client.forBuyer(buyer) : client).orders.list({ ...query, group }, options);
-        const orders = await orMissing(
-            client.products.listOrders(product, { ...query, buyer_id: buyer }, options),
-        );
+            return (buyer_id ? client.forBuyer(buyer_id) : client).orders.list({ ...query, group }, options);
+        const orders = await orMissing(client.products.listOrders(product, { ...query, buyer_id }, options));
         return orders ?? { data: [], has_more: false };
     };
-}
-
-/** Returns the order with this id or reservation id, if it passes the other filters. */
-async function retrieveOrder(id: string, filter: Filter, options: RequestOptions): Promise<Order | null> {
-    const reservation = await orMissing(client.reservations.retrieve(id, options));
-    const order = await client.orders.retrieve(reservation?.order_id ?? id, options);
-    const { status = order.status, product = order.product_id, group = groupOf(order.product_id) } = filter;
-    return status === order.status && product === order.product_id && group === groupOf(product)
-        ? order
-        : null;
 }

@@ -14,14 +14,18 @@ import {
     Section,
     useLoad,
     usePages,
+    useSession,
 } from "../kit";
 import { DialogButton, SearchBar, useDraft } from "../kit/form";
 import { orMissing, readPage } from "../kit/search";
-import { ExportDialog } from "./export";
+import { EraseDialog } from "./erase";
+import { OrderExportDialog } from "./export";
 import { type Filter, findOrders, isUuid, STATUSES } from "./filter";
 import { OrderBadges } from "./order";
 
 const COLUMNS: Column<Order>[] = [
+    { header: "Order", cell: (order) => <span class="order-number">{order.number}</span> },
+    { header: "Buyer", cell: (order) => <BuyerName order={order} /> },
     { header: "Amount", cell: (order) => <span class="number">{money(order.amount, order.currency)}</span> },
     { header: "Status", cell: (order) => <OrderBadges order={order} /> },
     {
@@ -33,12 +37,20 @@ const COLUMNS: Column<Order>[] = [
                 )
                 .join(", "),
     },
-    { header: "Buyer", cell: (order) => order.buyer_id },
     { header: "Reference", cell: (order) => order.reference },
     { header: "Date", cell: (order) => dateTime(order.created_at), numeric: true },
 ];
 
+export function BuyerName({ order: { buyer_name, buyer_id } }: { order: Order }): JSX.Element {
+    return (
+        <>
+            {buyer_name ?? buyer_id} {buyer_name && <span class="subtitle">{buyer_id}</span>}
+        </>
+    );
+}
+
 export function OrderList({ filter }: { filter: Filter }): JSX.Element {
+    const { canEdit } = useSession();
     const pages = usePages(JSON.stringify(filter), (after, signal) =>
         readPage(findOrders(filter), after, signal),
     );
@@ -55,16 +67,21 @@ export function OrderList({ filter }: { filter: Filter }): JSX.Element {
     return (
         <>
             <PageHeader title="Orders">
+                {canEdit && (
+                    <DialogButton label="Erase a buyer">
+                        {(close) => <EraseDialog onChange={pages.reload} onClose={close} />}
+                    </DialogButton>
+                )}
                 {pages.data?.data.length !== 0 && (
                     <DialogButton label="Export">
-                        {(close) => <ExportDialog filter={filter} onClose={close} />}
+                        {(close) => <OrderExportDialog filter={filter} onClose={close} />}
                     </DialogButton>
                 )}
             </PageHeader>
             <Withdrawals />
             <SearchBar
                 label="Search orders"
-                placeholder="Reference, buyer, order or reservation id"
+                placeholder="Email, name, order number, payment id or reference"
                 {...text}
                 onSubmit={() => apply(filter.status)}
             >
@@ -117,7 +134,7 @@ function Withdrawals(): JSX.Element | null {
                     label="Open withdrawals"
                     pages={pages}
                     empty={<p class="muted">No more withdrawals</p>}
-                    columns={[...COLUMNS.slice(0, 4), requested]}
+                    columns={[...COLUMNS.slice(0, 5), requested]}
                     rowKey={(order) => order.id}
                     rowHref={(order) => href(["orders", order.id])}
                 />
@@ -138,7 +155,7 @@ function NoOrders({ filter }: { filter: Filter }): JSX.Element {
         );
     }
     let hint =
-        "Search by a complete reference, buyer id, order id or reservation id, in the same case. Contact emails, payment ids and product names cannot be searched.";
+        "Enter a complete email address, full name or order number, or the exact reference or id of the payment, buyer, order or reservation.";
     if (reservation && !reservation.order_id) {
         const { product_id, buyer_id, status } = reservation;
         hint = `This reservation of ${product_id} by ${buyer_id} has no order. Its status is ${status}.`;

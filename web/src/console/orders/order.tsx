@@ -1,9 +1,10 @@
-// One order: its amounts, payment, dispute, refunds and actions.
+// One order: its amounts, payment, dispute, refunds, activity and actions.
 
 import type { ComponentChildren, JSX } from "preact";
-import type { Dispute, Order, OrderLine, Refund } from "@flashsale/client";
+import type { Activity, Dispute, Order, OrderLine, Refund } from "@flashsale/client";
 import { Badge, Notice } from "../../shared/controls";
 import { count, dateTime, label, money, plural } from "../../shared/format";
+import { ACTIVITY_COLUMNS } from "../activity";
 import {
     client,
     type Column,
@@ -17,19 +18,25 @@ import {
     useLoad,
     useSession,
 } from "../kit";
-import { OrderActions } from "./actions";
+import { DialogButton } from "../kit/form";
+import { CorrectDialog, OrderActions } from "./actions";
+import { ERASED, EraseDialog } from "./erase";
 
 const POLL_MS = 2000;
 const REFUNDS_MAX = 1000;
 
 export function OrderPage({ id }: { id: string }): JSX.Element {
-    const { canEdit } = useSession();
+    const { canSupport } = useSession();
     const load = useLoad(
         id,
         async (signal) => {
             // In this order, a refund that succeeds between the reads cannot make its amount look refundable.
             const refunds = await client.refunds.list(id, { limit: 100 }, { signal }).toArray(REFUNDS_MAX);
-            return { refunds, order: await client.orders.retrieve(id, { signal }) };
+            const [order, { data: activity }] = await Promise.all([
+                client.orders.retrieve(id, { signal }),
+                client.orders.listActivity(id, { signal }),
+            ]);
+            return { refunds, order, activity };
         },
         { pollMs: POLL_MS },
     );
@@ -37,14 +44,19 @@ export function OrderPage({ id }: { id: string }): JSX.Element {
     return (
         <>
             <PageHeader
-                title={order ? `Order of ${money(order.amount, order.currency)}` : "Order"}
+                title={order ? `Order ${order.number}` : "Order"}
                 back={{ href: href(["orders"]), label: "Orders" }}
                 badge={order && <OrderBadges order={order} />}
-                description={order && dateTime(order.created_at)}
+                description={
+                    order &&
+                    [order.buyer_name, money(order.amount, order.currency), dateTime(order.created_at)]
+                        .filter(Boolean)
+                        .join(" · ")
+                }
             >
-                {canEdit && load.data && <OrderActions {...load.data} onChange={load.reload} />}
+                {canSupport && load.data && <OrderActions {...load.data} onChange={load.reload} />}
             </PageHeader>
-            <Loaded load={load}>{(data) => <OrderDetails {...data} />}</Loaded>
+            <Loaded load={load}>{(data) => <OrderDetails {...data} onChange={load.reload} />}</Loaded>
         </>
     );
 }
@@ -101,9 +113,24 @@ function lineDetails(
     ];
 }
 
-function OrderDetails({ order, refunds }: { order: Order; refunds: Refund[] }): JSX.Element {
+type DetailsProps = { order: Order; refunds: Refund[]; activity: Activity[]; onChange: () => void };
+
+function OrderDetails({ order, refunds, activity, onChange }: DetailsProps): JSX.Element {
+    const { canEdit, canSupport } = useSession();
     const { buyer_id, payment_id } = order;
     const metadata = Object.entries(order.metadata);
+    const actions = canSupport && buyer_id !== ERASED && (
+        <>
+            {canEdit && (
+                <DialogButton label="Erase buyer">
+                    {(close) => <EraseDialog buyer={buyer_id} onChange={onChange} onClose={close} />}
+                </DialogButton>
+            )}
+            <DialogButton label="Correct">
+                {(close) => <CorrectDialog order={order} onChange={onChange} onClose={close} />}
+            </DialogButton>
+        </>
+    );
     return (
         <>
             {order.capture === "failed" && (
@@ -148,8 +175,20 @@ function OrderDetails({ order, refunds }: { order: Order; refunds: Refund[] }): 
                     <p class="muted">No refunds</p>
                 )}
             </Section>
-            <Section title="Metadata">
+            <Section title="Metadata" actions={actions}>
                 {metadata.length ? <Details items={metadata} /> : <p class="muted">No metadata</p>}
+            </Section>
+            <Section title="Activity">
+                {activity.length ? (
+                    <Table
+                        label="Activity"
+                        columns={ACTIVITY_COLUMNS}
+                        rows={activity}
+                        rowKey={({ id }) => id}
+                    />
+                ) : (
+                    <p class="muted">No operator has changed this order</p>
+                )}
             </Section>
         </>
     );

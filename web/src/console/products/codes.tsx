@@ -215,7 +215,10 @@ function AddDialog({ group, set, onChange, onClose }: Props & { set: CodeSet }):
             generated.current = Array.from({ length }, generate);
             download(
                 `codes-${group}-${set.name}.csv`,
-                generated.current.map((code) => `${code}\n`),
+                new Blob(
+                    generated.current.map((code) => `${code}\n`),
+                    { type: "text/csv" },
+                ),
             );
         }
         return generated.current;

@@ -2,6 +2,7 @@
 
 import type { Product, ProductPatch } from "@flashsale/client";
 import { money } from "../../shared/format";
+import { metadataPatch, type MetadataRow, parseMetadata } from "../kit/metadata";
 import {
     formatDuration,
     InputError,
@@ -38,8 +39,6 @@ const FIELDS = Object.keys(LABELS) as (keyof typeof LABELS)[];
 
 /** The fields that both the create and the edit form have. */
 export type Settings = Pick<Product, keyof typeof LABELS>;
-
-export type MetadataRow = [key: string, value: string];
 
 export type Draft = Record<Exclude<keyof Settings, "payment" | "metadata" | Flag> | "currency", string> &
     Pick<Settings, "payment" | Flag> & { metadata: MetadataRow[] };
@@ -104,17 +103,6 @@ function parseUrl(text: string): string {
     throw new InputError("Enter a URL that starts with https:// or http://.");
 }
 
-function parseMetadata(rows: MetadataRow[]): Record<string, string> {
-    const filled = rows
-        .filter(([, value]) => value !== "")
-        .map(([key, value]) => [key.trim(), value] as const);
-    const keys = filled.map(([key]) => key);
-    if (keys.includes("")) throw new InputError("Enter a key for each value.");
-    const repeated = keys.find((key, index) => keys.indexOf(key) !== index);
-    if (repeated) throw new InputError(`The key "${repeated}" occurs twice. Remove one.`);
-    return Object.fromEntries(filled);
-}
-
 /** Returns the fields whose form values differ. */
 export function changedFields(before: Draft, after: Draft): (keyof Settings)[] {
     const text = (draft: Draft, name: keyof Settings): string =>
@@ -125,13 +113,7 @@ export function changedFields(before: Draft, after: Draft): (keyof Settings)[] {
 /** Returns a patch with the named fields of `wanted`. Of the metadata, it has only the keys that changed. */
 export function toPatch(base: Settings, wanted: Settings, fields: (keyof Settings)[]): ProductPatch {
     const patch: ProductPatch = Object.fromEntries(fields.map((name) => [name, wanted[name]]));
-    if (!patch.metadata) return patch;
-    const [before, after] = [
-        new Map(Object.entries(base.metadata)),
-        new Map(Object.entries(wanted.metadata)),
-    ];
-    const keys = [...before.keys(), ...after.keys()].filter((key) => before.get(key) !== after.get(key));
-    return { ...patch, metadata: Object.fromEntries(keys.map((key) => [key, after.get(key) ?? null])) };
+    return patch.metadata ? { ...patch, metadata: metadataPatch(base.metadata, wanted.metadata) } : patch;
 }
 
 /** Returns the form's values after `patch` is applied to a newer version of the product. */

@@ -4,7 +4,7 @@ import type { JSX } from "preact";
 import type { Draw } from "@flashsale/client";
 import { Notice } from "../../shared/controls";
 import { count, dateTime } from "../../shared/format";
-import { client, Details, FormDialog, Section, StatusBadge, Tiles, toast, useSession } from "../kit";
+import { client, Details, FormDialog, href, Section, StatusBadge, Tiles, toast, useSession } from "../kit";
 import { DialogButton, TextField, useForm } from "../kit/form";
 import { formatDuration, parseSignature, TIME_ZONE } from "../kit/parse";
 
@@ -49,6 +49,7 @@ export function DrawPanel({ draw, isCurrent, onChange }: PanelProps): JSX.Elemen
             <Details
                 items={[
                     ["State", <StatusBadge status={status} />],
+                    ["Entries", <a href={href(["products", "draw", group])}>View draw entries</a>],
                     ["Entries open", draw.opens_at ? time(draw.opens_at) : "Immediately"],
                     ["Entries close", time(draw.closes_at)],
                     draw.earlier_closing_times.length > 0 && [

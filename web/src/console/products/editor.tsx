@@ -2,19 +2,11 @@
 
 import type { ComponentChildren, JSX } from "preact";
 import { useRef, useState } from "preact/hooks";
-import { Button, Notice } from "../../shared/controls";
+import { Notice } from "../../shared/controls";
 import { money } from "../../shared/format";
 import { client, FormDialog, href, navigate, toast } from "../kit";
-import {
-    type Binding,
-    Checkbox,
-    type Form,
-    MoreOptions,
-    SelectField,
-    TextField,
-    TimeField,
-    useForm,
-} from "../kit/form";
+import { Checkbox, type Form, MoreOptions, SelectField, TextField, TimeField, useForm } from "../kit/form";
+import { MetadataFields } from "../kit/metadata";
 import { closingParser, parseCount, parseCurrency, parseProductId, timeParser, tryParse } from "../kit/parse";
 import type { ProductDialogProps } from "./actions";
 import {
@@ -23,7 +15,6 @@ import {
     type Draft,
     draftParsers,
     LABELS,
-    type MetadataRow,
     rebase,
     toDraft,
     toPatch,
@@ -232,40 +223,8 @@ function Fields({ values, inputs, children, moreOptions }: FieldsProps): JSX.Ele
                     hint="Your shop must set shipping and tax on each hold."
                 />
                 {moreOptions}
-                <MetadataFields {...inputs.metadata} />
+                <MetadataFields hint="Buyers can read a product's metadata." {...inputs.metadata} />
             </MoreOptions>
         </>
-    );
-}
-
-function MetadataFields({ value: rows, error, onChange }: Binding<MetadataRow[]>): JSX.Element {
-    return (
-        <div class="field" role="group" aria-label="Metadata">
-            <h3>Metadata</h3>
-            {rows.map(([key, value], index) => (
-                <div key={index} class="metadata-row">
-                    <input
-                        aria-label={`Key ${index + 1}`}
-                        aria-invalid={!!error}
-                        placeholder="Key"
-                        value={key}
-                        onInput={(event) => onChange(rows.with(index, [event.currentTarget.value, value]))}
-                    />
-                    <input
-                        aria-label={`Value ${index + 1}`}
-                        placeholder="Value"
-                        value={value}
-                        onInput={(event) => onChange(rows.with(index, [key, event.currentTarget.value]))}
-                    />
-                    <Button variant="plain" onClick={() => onChange(rows.toSpliced(index, 1))}>
-                        Remove<span class="visually-hidden"> entry {index + 1}</span>
-                    </Button>
-                </div>
-            ))}
-            <p class={error && "error"}>{error ?? "Buyers can read a product's metadata."}</p>
-            <div>
-                <Button onClick={() => onChange([...rows, ["", ""]])}>Add metadata</Button>
-            </div>
-        </div>
     );
 }

@@ -20,6 +20,7 @@ import {
 import { DialogButton, SelectField, useForm } from "../kit/form";
 import { orMissing, readPage, type Source } from "../kit/search";
 import { AccessDialog, MODES } from "./access";
+import { CancelledNotice } from "./cancellation";
 import { DrawPanel } from "./draw";
 import { LIST_POLL_MS, ProductTable } from "./list";
 import { QueuePanel } from "./queue";
@@ -51,8 +52,17 @@ export function GroupPage({ group }: { group: string }): JSX.Element {
                 back={{ href: href(["products"]), label: "Products" }}
                 badge={<Badge>Group</Badge>}
             >
+                {canEdit && (
+                    <a class="button" href={href(["products", "cancellation", group])}>
+                        Cancel sale
+                    </a>
+                )}
                 {canEdit && example && <Actions group={group} example={example} onChange={reload} />}
+                <a class="button" href={href(["products", "report", group])}>
+                    Report
+                </a>
             </PageHeader>
+            {products.length > 0 && !example && <CancelledNotice group={group} />}
             <Loaded load={access}>
                 {(access) => (
                     <>

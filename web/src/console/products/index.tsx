@@ -1,16 +1,23 @@
 import type { JSX } from "preact";
 import type { Route } from "../kit";
+import { CancellationPage } from "./cancellation";
 import { CodesPage } from "./codes";
+import { EntriesPage } from "./entries";
 import { GroupPage } from "./group";
 import { ImportPage } from "./import";
 import { ProductList } from "./list";
 import { ProductPage } from "./product";
+import { ReportPage } from "./report";
 import "./products.css";
 
 export function ProductsSection({ route }: { route: Route }): JSX.Element {
     const [page, id] = route.path;
     if (page === "groups" && id) return <GroupPage key={id} group={id} />;
     if (page === "codes" && id) return <CodesPage key={id} group={id} />;
+    if (page === "report" && id) return <ReportPage key={id} group={id} />;
+    if (page === "cancellation" && id) return <CancellationPage key={id} group={id} />;
+    if ((page === "queue" || page === "waitlist" || page === "draw") && id)
+        return <EntriesPage kind={page} id={id} />;
     if (page === "import") return <ImportPage />;
     if (page === "items" && id) return <ProductPage key={id} id={id} />;
     return <ProductList search={route.query.get("q")?.trim() ?? ""} isCreating={page === "create"} />;

@@ -17,7 +17,7 @@ import {
     useSession,
 } from "../kit";
 import { SearchBar, useDraft } from "../kit/form";
-import { combine, lookup, readPage, type Source } from "../kit/search";
+import { readPage, type Source } from "../kit/search";
 import { CreateDialog } from "./editor";
 import { groupOf } from "./model";
 
@@ -26,12 +26,14 @@ export const LIST_POLL_MS = 5000;
 export function ProductList({ search, isCreating }: { search: string; isCreating: boolean }): JSX.Element {
     const { canEdit } = useSession();
     const text = useDraft(search);
-    const pages = usePages(search, (after, signal) => readPage(findProducts(search), after, signal), {
+    const source: Source<Product> = (query, options) =>
+        client.products.list({ ...query, search: search || null }, options);
+    const pages = usePages(search, (after, signal) => readPage(source, after, signal), {
         pollMs: LIST_POLL_MS,
     });
     const empty = search ? (
         <Empty title="No products match" action={<a href={href(["products"])}>Show all products</a>}>
-            Search by a complete id, SKU or group, in the same case. Product names cannot be searched.
+            Search by a part of the name, id or SKU.
         </Empty>
     ) : (
         <Empty title="No products yet">
@@ -54,7 +56,7 @@ export function ProductList({ search, isCreating }: { search: string; isCreating
             </PageHeader>
             <SearchBar
                 label="Search products"
-                placeholder="Id, SKU or group"
+                placeholder="Name, id or SKU"
                 {...text}
                 onSubmit={() => {
                     navigate(href(["products"], { q: text.value.trim() }));
@@ -70,19 +72,6 @@ export function ProductList({ search, isCreating }: { search: string; isCreating
             )}
         </>
     );
-}
-
-function findProducts(text: string): Source<Product> {
-    if (!text) return client.products.list;
-    const sources: Source<Product>[] = [
-        (query, options) => client.products.list({ ...query, sku: text }, options),
-    ];
-    if (/^[\w-]{1,64}$/.test(text)) {
-        sources.unshift((query, options) => client.products.list({ ...query, group: text }, options));
-    } else if (/^[\w-][\w.-]{0,63}$/.test(text)) {
-        sources.unshift(lookup((options) => client.products.retrieve(text, options)));
-    }
-    return combine(sources);
 }
 
 const COLUMNS: Column<Product>[] = [

@@ -143,6 +143,10 @@ function ProductDetails({ product }: { product: Product }): JSX.Element {
                                     ? `On, with offers of ${formatDuration(offer_seconds ?? hold_seconds)}`
                                     : "Off",
                             ],
+                            [
+                                "Waitlist entries",
+                                <a href={href(["products", "waitlist", product.id])}>View entries</a>,
+                            ],
                             product.requires_code && ["Access code", "Required"],
                             ["Buyers can edit holds", product.buyer_can_edit ? "Yes" : "No"],
                             ["Charges required", product.require_charges ? "Yes" : "No"],

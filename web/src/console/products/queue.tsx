@@ -7,6 +7,7 @@ import {
     client,
     Details,
     FormDialog,
+    href,
     Section,
     StatusBadge,
     statusOf,
@@ -54,6 +55,7 @@ export function QueuePanel({ access, queue, onChange }: PanelProps): JSX.Element
             <Details
                 items={[
                     ["State", <StatusBadge status={queue.state} />],
+                    ["Entries", <a href={href(["products", "queue", access.group])}>View queue entries</a>],
                     [
                         "Admission starts",
                         queue.opens_at ? `${dateTime(queue.opens_at)} (${TIME_ZONE})` : "Immediately",

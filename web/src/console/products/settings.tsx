@@ -90,6 +90,10 @@ function Summary({ settings }: { settings: Group }): JSX.Element {
                         "None",
                 ],
                 ["Carts", settings.carts ? "Allowed" : "Off"],
+                [
+                    "Free orders",
+                    `Buyers ${settings.buyers_cancel_free_orders ? "can" : "cannot"} cancel them`,
+                ],
                 ["Orders per card", max_orders_per_card ?? "No limit"],
             ]}
         />
@@ -107,6 +111,7 @@ function SettingsDialog({ settings, currency, onChange, onClose }: DialogProps):
         image_url: settings.image_url ?? "",
         listed: settings.listed,
         carts: settings.carts,
+        buyers_cancel_free_orders: settings.buyers_cancel_free_orders,
         language: settings.language ?? "",
         shipping: byValue(shipping, (value) => majorUnits(value, currency)),
         free_shipping_from: free_shipping_from === null ? "" : majorUnits(free_shipping_from, currency),
@@ -135,6 +140,7 @@ function SettingsDialog({ settings, currency, onChange, onClose }: DialogProps):
             image_url: image_url.trim(),
             listed,
             carts: form.values.carts,
+            buyers_cancel_free_orders: form.values.buyers_cancel_free_orders,
             language,
             pickup: instructions.trim() ? { country, instructions } : null,
             tax_included: mode === "included",
@@ -160,6 +166,11 @@ function SettingsDialog({ settings, currency, onChange, onClose }: DialogProps):
                 label="Allow carts"
                 hint="One order can have several products. Whatever ships your orders must read their lines, or it ships only the first."
                 {...inputs.carts}
+            />
+            <Checkbox
+                label="Let buyers cancel free orders"
+                hint="The units go back on sale."
+                {...inputs.buyers_cancel_free_orders}
             />
             <div class="columns">
                 <TextField

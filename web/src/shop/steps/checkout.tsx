@@ -20,7 +20,7 @@ import {
     needsContact,
 } from "./contact";
 import { ProofLink } from "./draw";
-import { Withdrawal } from "./order";
+import { CancelOrder, orderNumber, Withdrawal } from "./order";
 import { Payment } from "./payment";
 
 type Props = { buyer: Buyer; reservation: Reservation };
@@ -182,16 +182,18 @@ export function Outcome({ buyer, reservation }: Props): JSX.Element {
         );
     }
     const { order } = buyer;
-    if (order?.status === "cancelled") {
+    const { order_id, amount } = reservation;
+    const isRefunded = order?.status === "refunded";
+    if (order?.status === "cancelled" || (isRefunded && amount === 0)) {
+        const lead = t(isRefunded ? "order.cancelled.free_lead" : "order.cancelled.lead");
         return (
-            <Step icon="info" title={t("order.cancelled.title")} lead={t("order.cancelled.lead")}>
+            <Step icon="info" title={t("order.cancelled.title")} lead={lead}>
                 {back(t("page.back"), "primary")}
             </Step>
         );
     }
     const allowed = sale.items.filter((item) => item.status !== "closed" && buyer.allowance(item) > 0);
     const canBuyMore = sale.mode !== "draw" && allowed.some(({ id }) => id === reservation.product_id);
-    const isRefunded = order?.status === "refunded";
     const state = buyer.uncapturedId ? t("order.completing") : t("order.confirmed");
     return (
         <Step
@@ -203,12 +205,13 @@ export function Outcome({ buyer, reservation }: Props): JSX.Element {
         >
             <Facts
                 rows={{
-                    [t("order.number")]: <code>{reservation.order_id}</code>,
+                    [t("order.number")]: order_id && <code>{orderNumber(order_id)}</code>,
                     ...contactFacts(reservation),
                 }}
             />
             {(sale.mode === "draw" || allowed.length > 0) &&
                 back(canBuyMore ? t("order.buy_more") : t("page.back"))}
+            {order_id && <CancelOrder buyer={buyer} id={order_id} amount={amount} />}
             <Withdrawal buyer={buyer} order={order} />
             <ProofLink />
         </Step>

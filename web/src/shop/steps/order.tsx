@@ -1,4 +1,4 @@
-// An order, as its mail links to it, and the request to withdraw from it.
+// An order, as its mail links to it, and the ways to cancel it or withdraw from it.
 
 import type { Order } from "@flashsale/client";
 import type { JSX } from "preact";
@@ -11,6 +11,35 @@ import { sale } from "../sale";
 import { selection } from "../selection";
 import { SignIn } from "../sign-in";
 import { contactFacts } from "./contact";
+
+/** Returns the order's `number`, for a page that knows only its id. */
+export function orderNumber(id: string): string {
+    return id.slice(-8).toUpperCase();
+}
+
+/** The API calls a cancelled free order refunded, which would puzzle a buyer who paid nothing. */
+export function statusName({ status, amount }: Order): string {
+    return t(`order.status.${status === "refunded" && amount === 0 ? "cancelled" : status}`);
+}
+
+export function CancelOrder({
+    buyer,
+    id,
+    amount,
+}: {
+    buyer: Buyer;
+    id: string;
+    amount: number;
+}): JSX.Element | null {
+    return amount === 0 && sale.settings?.buyers_cancel_free_orders ? (
+        <GiveUp
+            buyer={buyer}
+            label={t("order.cancel")}
+            warning={t("order.cancel_warning")}
+            action={() => buyer.cancelOrder(id)}
+        />
+    ) : null;
+}
 
 export function Withdrawal({ buyer, order }: { buyer: Buyer; order: Order | undefined }): JSX.Element | null {
     const time = order?.withdrawal_requested_at;
@@ -48,14 +77,14 @@ export function OrderDetails({
         );
     }
     return (
-        <Step
-            icon="bag"
-            title={t(`order.status.${order.status}`)}
-            lead={dateTime(order.created_at)}
-            buyer={buyer}
-        >
-            <Facts rows={{ [t("order.number")]: <code>{order.id}</code>, ...contactFacts(order) }} />
+        <Step icon="bag" title={statusName(order)} lead={dateTime(order.created_at)} buyer={buyer}>
+            <Facts
+                rows={{ [t("order.number")]: <code>{orderNumber(order.id)}</code>, ...contactFacts(order) }}
+            />
             {back}
+            {order.status === "confirmed" && (
+                <CancelOrder buyer={buyer} id={order.id} amount={order.amount} />
+            )}
             <Withdrawal buyer={buyer} order={order} />
         </Step>
     );

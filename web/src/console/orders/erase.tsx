@@ -1,0 +1,46 @@
+// Erases a buyer's data.
+
+import type { JSX } from "preact";
+import { Notice } from "../../shared/controls";
+import { client, FormDialog, toast } from "../kit";
+import { Checkbox, TextField, useForm } from "../kit/form";
+import { parseBuyerId } from "../kit/parse";
+
+/** The buyer id of an erased buyer's orders. */
+export const ERASED = "[erased]";
+
+type Props = { buyer?: string; onChange: () => void; onClose: () => void };
+
+export function EraseDialog({ buyer, onChange, onClose }: Props): JSX.Element {
+    const form = useForm({ buyer: "", force: false });
+    async function submit(): Promise<void> {
+        const id = buyer ?? form.parse({ buyer: parseBuyerId }).buyer;
+        await client.buyers.erase(id, { force: form.values.force });
+        toast("Buyer erased");
+        onChange();
+    }
+    return (
+        <FormDialog title="Erase a buyer?" submitLabel="Erase" danger onSubmit={submit} onClose={onClose}>
+            {!buyer && (
+                <TextField
+                    label="Buyer id"
+                    hint="As on the buyer's orders. An unknown id erases nothing, and is not reported."
+                    {...form.inputs.buyer}
+                />
+            )}
+            <p>
+                Every order of {buyer ? <strong>{buyer}</strong> : "this buyer"} loses the buyer's id and its
+                metadata, such as the address. Amounts, references and payment ids stay.
+            </p>
+            <Checkbox
+                label="Force, although a sale is still running"
+                hint="The buyer's units no longer count against their limit, so they can buy again."
+                {...form.inputs.force}
+            />
+            <Notice tone="warning">
+                This cannot be undone. Erase the buyer separately in your shop, backups and the payment
+                provider.
+            </Notice>
+        </FormDialog>
+    );
+}

@@ -1,0 +1,130 @@
+// The results of a group's sale, from the totals that the cluster stores.
+
+import type { SaleReport } from "@flashsale/client";
+import type { JSX } from "preact";
+import { useState } from "preact/hooks";
+import { Notice } from "../../shared/controls";
+import { count, dateTime, money } from "../../shared/format";
+import { client, type Column, href, Loaded, PageHeader, Section, Table, Tiles, useLoad } from "../kit";
+import { formatDuration } from "../kit/parse";
+import { abandonmentTile, Funnel, revenueTiles } from "../live/figures";
+import { TimelineCharts } from "../live/timeline";
+
+const POLL_MS = 5000;
+const PERIODS = new Map([
+    [Infinity, "Whole sale"],
+    [60, "First minute"],
+    [600, "First 10 minutes"],
+    [3600, "First hour"],
+    [86_400, "First day"],
+]);
+
+export function ReportPage({ group }: { group: string }): JSX.Element {
+    const load = useLoad(group, (signal) => client.groups.report(group, { signal }), { pollMs: POLL_MS });
+    const [period, setPeriod] = useState(Infinity);
+    const since = load.data?.since;
+    return (
+        <>
+            <PageHeader
+                title="Sale report"
+                back={{ href: href(["products", "groups", group]), label: group }}
+                description={since && `Since ${dateTime(since)}`}
+            >
+                <select
+                    class="filter"
+                    aria-label="Period of the charts"
+                    value={period}
+                    onChange={(event) => setPeriod(Number(event.currentTarget.value))}
+                >
+                    {[...PERIODS].map(([value, name]) => (
+                        <option key={value} value={value}>
+                            {name}
+                        </option>
+                    ))}
+                </select>
+            </PageHeader>
+            <Loaded load={load}>{(report) => <Results report={report} period={period} />}</Loaded>
+        </>
+    );
+}
+
+const REVENUE_COLUMNS: Column<SaleReport["revenue"][number]>[] = [
+    { header: "Currency", cell: ({ currency }) => currency.toUpperCase() },
+    { header: "Ordered", cell: (row) => money(row.amount, row.currency), numeric: true },
+    { header: "Tax in orders", cell: (row) => money(row.tax_amount, row.currency), numeric: true },
+    { header: "Refunded", cell: (row) => money(row.refunded_amount, row.currency), numeric: true },
+    { header: "Tax in refunds", cell: (row) => money(row.refunded_tax_amount, row.currency), numeric: true },
+];
+
+const PRODUCT_COLUMNS: Column<SaleReport["products"][number]>[] = [
+    {
+        header: "Product",
+        cell: ({ name, product_id }) => (
+            <>
+                {name} <span class="subtitle">{product_id}</span>
+            </>
+        ),
+    },
+    { header: "Sold out", cell: ({ sold_out_at }) => sold_out_at && dateTime(sold_out_at) },
+    { header: "Sold", cell: (product) => count(product.units_sold), numeric: true },
+    { header: "Unsold", cell: (product) => count(product.units_available), numeric: true },
+    { header: "Refused", cell: (product) => count(product.refused), numeric: true },
+    { header: "On the waitlist", cell: (product) => count(product.waitlisted), numeric: true },
+];
+
+function Results({ report, period }: { report: SaleReport; period: number }): JSX.Element {
+    const { group, revenue, sold_out_at, seconds_to_sell_out: seconds } = report;
+    return (
+        <>
+            {!report.is_complete && (
+                <Notice tone="info">
+                    This sale has orders from before the cluster kept reports. The funnel, the charts and the
+                    tax leave them out.
+                </Notice>
+            )}
+            <Tiles
+                items={[
+                    ...revenueTiles(revenue.map((row) => ({ ...row, refunded: row.refunded_amount }))),
+                    { label: "Units sold", value: count(report.units_sold) },
+                    {
+                        label: "Sold out after",
+                        value: seconds === null ? "—" : roughDuration(seconds),
+                        note: sold_out_at ? dateTime(sold_out_at) : "Not sold out",
+                    },
+                    abandonmentTile([report]),
+                ]}
+            />
+            <div class="charts">
+                <TimelineCharts reports={[report]} scope={group} seconds={period} />
+            </div>
+            <Funnel reports={[report]} scope={group} />
+            {revenue.length > 0 && (
+                <Section title="Revenue and tax">
+                    <Table
+                        label="Revenue and tax"
+                        columns={REVENUE_COLUMNS}
+                        rows={revenue}
+                        rowKey={({ currency }) => currency}
+                    />
+                </Section>
+            )}
+            <Section
+                title="Demand by product"
+                description="A buyer who tries a sold-out product twice is refused twice."
+            >
+                <Table
+                    label="Demand by product"
+                    columns={PRODUCT_COLUMNS}
+                    rows={report.products}
+                    rowKey={({ product_id }) => product_id}
+                    rowHref={({ product_id }) => href(["products", "items", product_id])}
+                />
+            </Section>
+        </>
+    );
+}
+
+/** Returns the two largest units, such as "3 hours 5 minutes". */
+function roughDuration(seconds: number): string {
+    return formatDuration(Math.floor(seconds)).split(" ", 4).join(" ") || "Under a second";
+}
