@@ -148,6 +148,7 @@ test("support finds an order by email, corrects and refunds it, and both are in 
         await signIn(page, cluster, "#/activity");
         const token = rowsOf(page, "Tokens").filter({ hasText: "Sam Lee" });
         await token.getByRole("button", { name: "Revoke" }).click();
+        await inspect(page, "token-revoke");
         await submit(page, "Revoke");
         await expect(token).toContainText("Revoked");
         await inspect(page, "activity");

@@ -26,7 +26,7 @@ import { OrderBadges } from "./order";
 const COLUMNS: Column<Order>[] = [
     { header: "Order", cell: (order) => <span class="order-number">{order.number}</span> },
     { header: "Buyer", cell: (order) => <BuyerName order={order} /> },
-    { header: "Amount", cell: (order) => <span class="number">{money(order.amount, order.currency)}</span> },
+    { header: "Amount", cell: (order) => money(order.amount, order.currency), numeric: true },
     { header: "Status", cell: (order) => <OrderBadges order={order} /> },
     {
         header: "Product",

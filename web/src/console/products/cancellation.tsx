@@ -180,7 +180,7 @@ function Progress({ cancellation, onChange }: Props): JSX.Element {
 const REASONS: Record<UnrefundedOrder["reason"], [name: string, remedy: string]> = {
     disputed: [
         "Disputed",
-        "Respond in the provider's dashboard. If you win, try again. If you lose, the buyer has the money.",
+        "Respond in the provider's dashboard. If you win, the cluster refunds it. If you lose, the bank has.",
     ],
     paid_externally: [
         "Paid to your shop",
