@@ -166,11 +166,12 @@ const EXPECTED_PEM_FILE: &str =
     "a PEM file, relative to `tls.directory`; {node} is replaced with the node id";
 const EXPECTED_SINK_PEM_FILE: &str = "a PEM file, relative to the configuration file";
 const EXPECTED_SECRET: &str = "a secret: plain, \"file:PATH\" or \"env:NAME\"";
-const EXPECTED_PROVIDER_SECRETS: &str = "a list of webhook signing secrets (whsec_..., no API keys), each plain, \"file:PATH\" or \"env:NAME\", or with a name \
-                               of up to 100 characters as { name = \"Ann\", token = \"env:ANN_TOKEN\" }";
+const EXPECTED_PROVIDER_SECRETS: &str =
+    "a list of webhook signing secrets (whsec_..., no API keys), each plain, \"file:PATH\" or \"env:NAME\"";
 const EXPECTED_WEBHOOK_SECRETS: &str = "a list of signing secrets (`whsec_` followed by 24 to 64 bytes in base64), each plain, \"file:PATH\" \
      or \"env:NAME\"";
-const EXPECTED_TOKENS: &str = "a list of secrets, each plain, \"file:PATH\" or \"env:NAME\"";
+const EXPECTED_TOKENS: &str = "a list of secrets, each plain, \"file:PATH\" or \"env:NAME\", or with a name of up to 100 \
+     characters as { name = \"Ann\", token = \"env:ANN_TOKEN\" }";
 
 const EXPECTED_RATE: &str =
     "a rate like \"10/s\", \"100/m\" or \"10/s burst 20\", each number from 1 to 1000000, or \"off\"";

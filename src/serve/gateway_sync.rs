@@ -1,28 +1,70 @@
 //! Periodic exchanges between the gateway and the shards: revocations in, and counts of refusals out.
 
+use std::path::Path;
 use std::time::Duration;
+use std::{fs, io};
 
-use engine::{Query, ShardResponse};
+use engine::operator::Revocation;
+use engine::{Query, ShardResponse, codec};
 use gateway::ApiTokens;
 use gateway::backend_api::OPERATOR_SHARD;
 use node::Node;
+use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
+use tracing::warn;
 
+const REVOCATIONS_FILE: &str = "revocations";
 const REVOCATION_POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Each interval with refusals costs one log entry per node and shard.
 const REFUSAL_COUNT_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Runs until it is dropped.
-pub(super) async fn follow_revocations(node: &Node, tokens: &ApiTokens) {
-    loop {
-        if let Some(Ok(ShardResponse::Revocations(revocations))) =
-            node.local_query(OPERATOR_SHARD, Query::Revocations).await
-        {
-            tokens.revoke(&revocations);
+/// Applies the revocations that this node knew before it restarted, and returns a future that follows new ones until
+/// it is dropped. Without the file, a revoked token would work until the node has caught up with a quorum.
+pub(super) fn follow_revocations(
+    node: &Node,
+    tokens: &ApiTokens,
+    data_dir: &Path,
+) -> impl Future<Output = ()> {
+    let path = data_dir.join(REVOCATIONS_FILE);
+    let mut saved = load(&path).unwrap_or_else(|error| {
+        warn!(path = %path.display(), %error, "cannot read the saved revocations; they apply once shard 0 has a quorum");
+        Vec::new()
+    });
+    tokens.revoke(&saved);
+    async move {
+        loop {
+            if let Some(Ok(ShardResponse::Revocations(revocations))) =
+                node.local_query(OPERATOR_SHARD, Query::Revocations).await
+            {
+                tokens.revoke(&revocations);
+                // A lagging replica has only known ones, and must not shorten the file.
+                if revocations != saved && revocations.iter().any(|it| !saved.contains(it)) {
+                    let (target, bytes) = (path.clone(), codec::encode(&revocations));
+                    if let Ok(Err(error)) = spawn_blocking(move || save(&target, &bytes)).await {
+                        warn!(path = %path.display(), %error, "cannot save the revocations; remove revoked tokens from the configuration");
+                    }
+                    saved = revocations;
+                }
+            }
+            sleep(REVOCATION_POLL_INTERVAL).await;
         }
-        sleep(REVOCATION_POLL_INTERVAL).await;
     }
+}
+
+fn load(path: &Path) -> io::Result<Vec<Revocation>> {
+    match fs::read(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+        bytes => codec::decode(&bytes?).map_err(io::Error::other),
+    }
+}
+
+fn save(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let temporary = path.with_extension("new");
+    path.parent().map(fs::create_dir_all).transpose()?;
+    fs::write(&temporary, bytes)?;
+    fs::File::open(&temporary)?.sync_all()?;
+    fs::rename(temporary, path)
 }
 
 /// Runs until `shutdown`, and then submits the last counts.

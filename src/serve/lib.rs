@@ -171,6 +171,7 @@ async fn serve(config: &Config, id: u64, http_runtimes: Vec<Handle>) -> Result<(
     );
     let gateway = Gateway::new(gateway_settings, backend, Arc::new(Mutex::new(registry)));
     stats::share_attempt_counters(&node, gateway.attempt_counters());
+    let revocations = gateway_sync::follow_revocations(&node, gateway.api_tokens(), &node_settings.data_dir);
     let peer_address = node_settings.peer.as_ref().map(|peer| tracing::field::display(peer.listen));
     info!(node = id, http = %node_settings.http.listen, peer = peer_address, "serving requests");
 
@@ -202,8 +203,7 @@ async fn serve(config: &Config, id: u64, http_runtimes: Vec<Handle>) -> Result<(
     let memory_monitor = shutdown.run_until_cancelled(memory_monitor.run(&node));
     let remote_read_server = shutdown.run_until_cancelled(Box::pin(node.serve_remote_reads(&list_cache)));
     let backups = shutdown.run_until_cancelled(Box::pin(backups.run(&node, &shutdown)));
-    let revocations =
-        shutdown.run_until_cancelled(Box::pin(gateway_sync::follow_revocations(&node, gateway.api_tokens())));
+    let revocations = shutdown.run_until_cancelled(Box::pin(revocations));
     let refusal_counts = Box::pin(gateway_sync::submit_refusal_counts(&node, &shutdown));
     let (_drained, (), (), (), _, _, _, _, (), eviction_reason) = tokio::join!(
         public_server,

@@ -133,15 +133,23 @@ async fn every_client_command_works_against_the_admin_listeners() {
         ("queue resume hat --json", r#""paused":false"#),
         ("queue message hat Soon", "Soon"),
         ("queue status hat", "queue"),
+        ("queue list hat", ""),
+        ("queue export hat", "buyer_id"),
         ("queue admit hat ann", "admitted 1 buyer"),
         ("queue remove hat ann --json", r#""removed":true"#),
         ("access open hat", "open"),
         ("access show hat", "open"),
+        ("waitlist list hat", ""),
+        ("waitlist export hat", "buyer_id"),
         ("waitlist clear hat --json", r#""cleared":true"#),
         ("product archive hat", "archived"),
+        ("sale cancel hat --yes", "finished"),
         ("product list", "shoe"),
         (&rehearse, "audit      passed"),
         ("order export", "shoe"),
+        ("sale report shoe", "units sold"),
+        ("activity --object hat", "Cancel a sale"),
+        ("token list", "admin"),
         ("sink status", "shop"),
         ("sink replay shop --from oldest", "shop"),
         ("buyer erase ann", "erased"),
@@ -167,6 +175,17 @@ async fn every_client_command_works_against_the_admin_listeners() {
     let orders: serde_json::Value = operator.run("order list --json", "").await.parse().expect("JSON");
     let order = orders["data"][0]["id"].as_str().expect("an order");
     operator.run(&format!("order sync {order}"), "sync requested").await;
+    let number = orders["data"][0]["number"].as_str().expect("a number").to_lowercase();
+    operator.run(&format!("order edit #{number} --set email=zoe@example.org"), order).await;
+    let buyer = orders["data"][0]["buyer_id"].as_str().expect("a buyer");
+    let output = operator.cluster.run_cli(&NODE_IDS, "buyer erase zoe@example.org").await;
+    output.assert_last_stderr_line(0, &["still have this address", buyer]);
+    operator.command_lines.borrow_mut().push("token revoke ".to_owned());
+    operator
+        .cluster
+        .run_cli(&NODE_IDS, "token revoke nobody")
+        .await
+        .assert_fails(1, "no token with that name");
     operator.run(&format!("order return {order} --quantity 1"), "1 back on sale").await;
     operator.run(&format!("order refund {order} --amount 100"), "").await;
     operator.wait_for(&format!("order show {order}"), "succeeded").await;
@@ -179,6 +198,8 @@ async fn every_client_command_works_against_the_admin_listeners() {
     operator.run(&format!("draw beacon cap {}", hex::encode(signature)), "").await;
     operator.wait_for("draw status cap", "done").await;
     operator.run("draw proof cap", "commitment").await;
+    operator.run("draw list cap", "").await;
+    operator.run("draw export cap", "buyer_id").await;
 
     let peer = operator.start_spare(4, &[1, 2, 3, 4]).await;
     operator.run(&format!("cluster add-node 4={peer}"), "").await;

@@ -45,6 +45,8 @@ async fn sale_in_lanes_is_reported_and_cancelled_and_a_token_is_revoked() {
     let output = cluster.run_cli(&NODE_IDS, "sale cancel shoe --yes").await;
     output.assert_fails(1, "6 orders");
     assert_eq!(output.stdout.matches("paid_externally").count(), 6, "{output:?}");
+    let packing_list = cluster.run_cli(&NODE_IDS, "order export --preset packing-list").await.stdout;
+    assert_eq!(packing_list.lines().count(), 1, "{packing_list}");
     let funnel = json!({ "refused": 6, "held": 9, "checkouts": 0, "ordered": 6, "expired": 0, "cancelled": 3, "open": 0 });
     assert_eq!(report().await["funnel"], funnel);
     assert!(cluster.run_cli(&NODE_IDS, "sale report shoe").await.stdout.contains("6 (66.7% of holds)"));
@@ -55,9 +57,15 @@ async fn sale_in_lanes_is_reported_and_cancelled_and_a_token_is_revoked() {
     wait_for_status(&cluster, SUPPORT_TOKEN, 200).await;
     cluster.run_cli(&[1], "token revoke Ann").await.assert_success();
     wait_for_status(&cluster, SUPPORT_TOKEN, 401).await;
-    cluster.kill(&[2]);
-    cluster.start_and_wait(&[2]).await;
-    wait_for_status(&cluster, SUPPORT_TOKEN, 401).await;
+    let is_saved = async || cluster.data_dir(2).join("revocations").exists();
+    wait_until("node 2 has saved the revocation", TIMEOUT, is_saved).await;
+    cluster.kill(&NODE_IDS);
+    cluster.start_node(2);
+    let health = ApiRequest::get("/healthz");
+    wait_until("node 2 responds", TIMEOUT, async || api.try_fetch_json(2, &health).await.is_some()).await;
+    let without_quorum = api.call(2, &ApiRequest::get("/v1/orders").bearer_token(SUPPORT_TOKEN)).await;
+    assert_eq!(without_quorum.status, 401, "{without_quorum:?}");
+    cluster.start_and_wait(&[1, 3]).await;
     let activity = cluster.run_cli(&[2], "activity --object Ann").await;
     assert_eq!(activity.stdout.matches("Revoke an API token").count(), 1, "{activity:?}");
     assert_eq!(api.call(3, &ApiRequest::get("/v1/audit").with_admin_token()).await.body["ok"], true);

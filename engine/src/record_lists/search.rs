@@ -49,7 +49,16 @@ pub fn fold_text(text: &str) -> String {
         let visible = decomposed.chars().filter(|c| !is_ignored(c));
         // The round trip joins letters that have several forms in one case, such as `ß` and `ss`.
         let upper = visible.flat_map(char::to_lowercase).flat_map(char::to_uppercase);
-        upper.flat_map(char::to_lowercase).map(|c| if c == '’' { '\'' } else { c }).collect()
+        // Strokes are part of their letter, so decomposition keeps them.
+        let plain = |c| match c {
+            '’' => '\'',
+            'ø' => 'o',
+            'ł' => 'l',
+            'đ' => 'd',
+            'ħ' => 'h',
+            _ => c,
+        };
+        upper.flat_map(char::to_lowercase).map(plain).collect()
     };
     if folded.contains(char::is_whitespace) {
         Vec::from_iter(folded.split_whitespace()).join(" ")

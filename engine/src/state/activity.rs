@@ -6,6 +6,7 @@ use std::ops::Bound;
 use super::StorageSlot;
 use super::paged_slab::{PagedSlab, SlabSnapshot};
 use super::state_hash::{DigestKind, DigestMixer, DigestSum};
+use crate::record_lists::fold_text;
 use crate::types::limits::ACTIVITIES_PER_SHARD;
 use crate::types::operator::{Activity, ActivityQuery};
 use crate::types::{ActivityId, ActivityText};
@@ -34,14 +35,17 @@ impl ActivityLog {
 
     /// A filter costs a scan of the log, which takes about a millisecond when it is full.
     pub(crate) fn page(&self, query: &ActivityQuery) -> Vec<Activity> {
-        let matches = |wanted: &Option<ActivityText>, text: Option<&ActivityText>| {
-            wanted.as_ref().is_none_or(|wanted| text.is_some_and(|text| text.eq_ignore_ascii_case(wanted)))
+        let [operator, object] =
+            [&query.operator, &query.object].map(|it| it.as_ref().map(|it| fold_text(it)));
+        let matches = |wanted: &Option<String>, text: Option<&ActivityText>| match (wanted, text) {
+            (None, _) => true,
+            (Some(wanted), Some(text)) if text.is_ascii() => text.eq_ignore_ascii_case(wanted),
+            (Some(wanted), text) => text.is_some_and(|text| fold_text(text) == *wanted),
         };
         let older =
             self.by_id.range((Bound::Unbounded, query.after.map_or(Bound::Unbounded, Bound::Excluded)));
         let matching = older.rev().map(|(_, &slot)| self.records.at(slot)).filter(|activity| {
-            matches(&query.operator, Some(&activity.operator))
-                && matches(&query.object, activity.object.as_ref())
+            matches(&operator, Some(&activity.operator)) && matches(&object, activity.object.as_ref())
         });
         matching.take(query.limit.into()).cloned().collect()
     }

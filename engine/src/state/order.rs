@@ -256,6 +256,9 @@ impl Order {
             capture: self.capture_status(),
             dispute: OmittedIfDefault(dispute.cloned().map(Box::new)),
             refunded_amount: self.refunded_amount,
+            is_sale_cancelled: OmittedIfDefault(
+                self.annotations.history().is_some_and(|it| it.is_cancellation_announced),
+            ),
             created_at: self.created_at,
         }
     }

@@ -229,6 +229,7 @@ pub struct OrderView {
     pub dispute: OmittedIfDefault<Option<Box<Dispute>>>,
     /// The refunded amount, in the smallest currency unit.
     pub refunded_amount: u64,
+    pub is_sale_cancelled: OmittedIfDefault<bool>,
     pub created_at: UnixMillis,
 }
 

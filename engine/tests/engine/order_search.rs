@@ -123,6 +123,11 @@ fn update_adds_new_orders_and_forgets_erased_buyers() {
 }
 
 #[test]
+fn letters_with_a_stroke_fold_to_plain_ones() {
+    assert_eq!(record_lists::fold_text("Łukasz SØRENSEN Đoković"), "lukasz sorensen dokovic");
+}
+
+#[test]
 fn corrected_order_is_found_only_by_its_new_name() {
     let mut shard = shard_with_orders();
     let mut lists = ShardListIndex::new(shard.snapshot());

@@ -21,7 +21,7 @@ const DEFAULT_COLUMNS: [&str; 2] = [
     "tax_rate included_tax_amount withdrawal_requested_at lines unit_amount",
 ];
 const PACKING_COLUMNS: [&str; 2] = [
-    "id product_name sku quantity_to_ship",
+    "id number product_name sku quantity_to_ship",
     "reference created_at status capture dispute_status withdrawal_requested_at",
 ];
 /// The sale page's contact details, in the order of a label.
@@ -116,6 +116,7 @@ impl Row<'_> {
     fn quantity_to_ship(&self) -> u64 {
         match &*self.details.order.status {
             "refunded" | "cancelled" => 0,
+            _ if self.details.order.sale_cancelled => 0,
             _ => self.quantity().saturating_sub(self.returned_quantity().unwrap_or(0)),
         }
     }

@@ -22,6 +22,8 @@ pub struct Order {
     pub refunded_amount: u64,
     pub created_at: String,
     pub withdrawal_requested_at: Option<String>,
+    #[serde(default)]
+    pub sale_cancelled: bool,
 }
 
 /// An order with the extra fields that a shop needs to ship it.

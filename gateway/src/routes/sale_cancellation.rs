@@ -10,6 +10,7 @@ use engine::view::{OrderStatus, OrderView, ReservationStatus};
 use engine::{Command, GroupId, Query, SalesStats, ShardResponse};
 use serde::Serialize;
 use utoipa::ToSchema;
+use utoipa::openapi::{Object, Type};
 
 use super::product_groups::{explain_group_not_found, submit_group_command};
 use super::route_table::{RouteCategory, RouteTable};
@@ -19,14 +20,15 @@ use crate::context::HandlerContext;
 use crate::identity::Role;
 use crate::json::Timestamp;
 use crate::list_query::ListPageJson;
-use crate::openapi::{AuthRequirement, ResponseObject, get, post};
+use crate::openapi::{AuthRequirement, ResponseObject, get, parameters, post};
 use crate::path_id::PathId;
-use crate::problem::Problem;
+use crate::problem::{ErrorCode, Problem};
 use crate::responses::json_response;
-use crate::schemas;
 use crate::view::OrderJson;
+use crate::{operator_change, schemas};
 
 const PATH: &str = "/v1/groups/{group}/cancellation";
+const RETRY: &str = "retry_failed";
 
 pub(super) fn declare_routes(table: &mut RouteTable) {
     get(PATH, "get_cancellation", "Retrieve a sale's cancellation")
@@ -40,11 +42,17 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .description(
             "Archives the group's products, ends its holds and lists, and refunds its orders. This cannot be undone. \
-             Repeating the request tries failed refunds again.",
+             Repeating the request changes nothing.",
         )
+        .parameters([parameters::optional_query_parameter(
+            RETRY,
+            Object::with_type(Type::Boolean),
+            "Try each failed refund once more.",
+        )])
         .accepts_idempotency_key()
         .requires_empty_body()
         .json_response::<CancellationJson<'_>>(202, "Returns the progress.")
+        .error_codes(&[ErrorCode::Conflict])
         .register(table, RouteCategory::Operator, cancel_sale);
     get(
         "/v1/groups/{group}/cancellation/orders",
@@ -171,10 +179,22 @@ async fn cancel_sale(
 ) -> Result<Response, Problem> {
     request.expect_empty_body().await?;
     let (headers, deadline) = (request.headers.clone(), request.deadline);
-    let command = Command::CancelSale(group.clone());
-    submit_group_command(&context, &group, request, "cancel", command)
-        .await
-        .map_err(explain_group_not_found)?;
+    let retries = request.parse_query(&[RETRY])?.parse_param(RETRY, "true or false")?.unwrap_or(false);
+    context.authenticator.authorize_role(&headers, Role::Admin)?;
+    // Each command tries the failed refunds again, whose buyers the operator may have paid another way.
+    let lanes = read_lanes(&context, &group, deadline).await.map_err(explain_group_not_found)?;
+    let is_cancelled = lanes[0].cancelled_at.is_some();
+    if retries && !is_cancelled {
+        return Err(Problem::new(ErrorCode::Conflict, "the sale is not cancelled, so no refund has failed"));
+    }
+    if retries || !is_cancelled {
+        let command = Command::CancelSale(group.clone());
+        submit_group_command(&context, &group, request, "cancel", command)
+            .await
+            .map_err(explain_group_not_found)?;
+    } else {
+        operator_change::skip_record();
+    }
     context.sync_group_lanes(&headers, &group, deadline).await?;
     // The sale is cancelled by now, so an error must not say that the request had no effect.
     let lanes = read_lanes(&context, &group, deadline).await.or(Err(engine::SubmitError::OutcomeUnknown))?;

@@ -54,6 +54,10 @@ pub(crate) struct OrderJson<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(schema_with = schemas::time)]
     withdrawal_requested_at: Option<Timestamp>,
+    /// Present if the order's sale was cancelled. Do not deliver the order.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    sale_cancelled: Option<bool>,
     /// The products to deliver. Only an order from a cart has several.
     lines: Vec<OrderLineJson>,
     /// The short number that the buyer sees: the last eight digits of `id`. It is not unique.
@@ -107,6 +111,7 @@ impl<'a> From<&'a OrderView> for OrderJson<'a> {
                 .then(|| order.price.amount.saturating_sub(*order.uncaptured_amount)),
             dispute: order.dispute.as_deref().map(|dispute| DisputeJson::new(dispute, order)),
             withdrawal_requested_at: order.withdrawal_requested_at.map(Timestamp),
+            sale_cancelled: order.is_sale_cancelled.then_some(true),
             lines: order.lines().into_iter().map(Into::into).collect(),
             number: order.id.number(),
             buyer_name: order.metadata.buyer_name(),

@@ -144,12 +144,22 @@ async fn cancelled_sale_lists_an_external_payment_until_its_refund_is_recorded()
         json!([it["status"], it["holds"], it["needs_attention"], it["amounts"][0]["remaining_amount"]])
     };
     assert_eq!(progress(&read(&fixture, path).await), json!(["not_cancelled", 1, 0, 99_900]));
+    fixture.admin_post(&format!("{path}?retry_failed=true"), "early").await.assert_problem(409, "conflict");
     for key in ["first", "repeat"] {
         assert_eq!(
             progress(&fixture.admin_post(path, key).await.assert_status(202)),
             json!(["finished", 0, 1, 99_900])
         );
     }
+    let command_count = async || {
+        column(&read(&fixture, "/v1/activity?object=phone").await, "action")
+            .iter()
+            .filter(|it| *it == "cancel_sale")
+            .count()
+    };
+    assert_eq!(command_count().await, 1);
+    fixture.admin_post(&format!("{path}?retry_failed=true"), "retry").await.assert_status(202);
+    assert_eq!(command_count().await, 2);
     fixture.confirm_payment(&hold, 99_900, "usd").await.assert_problem(409, "conflict");
     fixture.put_product("phone.new", json!({})).await.assert_problem_detail(409, "conflict", &["cancelled"]);
     let listed = read(&fixture, &format!("{path}/orders")).await;

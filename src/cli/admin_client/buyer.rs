@@ -1,10 +1,13 @@
 //! `flashsale buyer`: erases a buyer's data, or signs out all buyers.
 
+use std::collections::BTreeSet;
+
 use clap::Subcommand;
 use serde::de::IgnoredAny;
 use serde_json::json;
 
-use super::{ApiRequest, ConnectionArgs, Error};
+use super::{ApiRequest, ConnectionArgs, Error, order};
+use crate::output;
 
 /// Subcommands of `flashsale buyer`.
 #[derive(Debug, Subcommand)]
@@ -42,11 +45,29 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
             let body =
                 if force { json!({ "buyer_id": id, "force": true }) } else { json!({ "buyer_id": id }) };
             let request = ApiRequest::post("/v1/buyers/erase", Some(body));
-            connection.call_and_print(request, |IgnoredAny| format!("buyer {id} is erased")).await
+            connection.call_and_print(request, |IgnoredAny| format!("buyer {id} is erased")).await?;
+            warn_of_remaining_orders(&id, &connection).await;
+            Ok(())
         }
         Command::SignOutAll { connection } => {
             let request = ApiRequest::post("/v1/sign-in/revoke", None);
             connection.call_and_print(request, |IgnoredAny| "all buyers are signed out".to_owned()).await
         }
+    }
+}
+
+/// Requests for erasure come with an email address, which is often only in the metadata of another buyer id.
+async fn warn_of_remaining_orders(id: &str, connection: &ConnectionArgs) {
+    if !id.contains('@') {
+        return;
+    }
+    // Older servers cannot search.
+    let orders = order::search(id, connection).await.unwrap_or_default();
+    let buyers = BTreeSet::from_iter(orders.iter().map(|it| output::escape_for_terminal(&it.order.buyer_id)));
+    if !buyers.is_empty() {
+        output::print_note(format_args!(
+            "warning: orders of other buyer ids still have this address; erase those too: {}",
+            Vec::from_iter(buyers).join(", ")
+        ));
     }
 }

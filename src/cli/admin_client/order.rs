@@ -44,7 +44,7 @@ pub enum Command {
     },
     /// Shows an order with its charges (such as shipping), dispute, metadata, refunds and operators' changes.
     Show {
-        /// The order's id.
+        /// The order's id or number.
         id: String,
         #[command(flatten)]
         connection: ConnectionArgs,
@@ -53,7 +53,7 @@ pub enum Command {
     /// Corrects an order's metadata, such as its address. Its amounts do not change.
     #[command(group(clap::ArgGroup::new("changes").required(true).multiple(true)))]
     Edit {
-        /// The order's id.
+        /// The order's id or number.
         id: String,
         /// Set a key, such as city=Dresden. Can be repeated.
         #[arg(long, value_name = "KEY=VALUE", group = "changes", value_parser = parse_entry)]
@@ -67,7 +67,7 @@ pub enum Command {
     /// Refunds an order through the payment provider. If the order was paid elsewhere, only records the
     /// refund.
     Refund {
-        /// The order's id.
+        /// The order's id or number.
         id: String,
         /// The amount in minor units [default: the unrefunded remainder].
         #[arg(long, value_parser = parse_minor_units)]
@@ -80,7 +80,7 @@ pub enum Command {
     },
     /// Puts returned units of an order back on sale. It refunds no money; use `refund` for that.
     Return {
-        /// The order's id.
+        /// The order's id or number.
         id: String,
         /// The number of units that the buyer returned.
         #[arg(long, value_name = "UNITS")]
@@ -97,7 +97,7 @@ pub enum Command {
     /// command for an older change, or for a difference that `flashsale reconcile` reports. The command
     /// returns before the order is updated.
     Sync {
-        /// The order's id.
+        /// The order's id or number.
         id: String,
         #[command(flatten)]
         connection: ConnectionArgs,
@@ -111,16 +111,25 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
                 .list_request()
                 .query("limit", limit.map(|limit| limit.to_string()))
                 .query("after", after);
-            connection.call_and_print(request, format_list).await
+            let render = |orders: ListPage<OrderDetails>| {
+                if orders.data.is_empty() && filter.search.is_some() {
+                    output::print_note(
+                        "no match; --search needs a whole email address, full name, payment id or order number",
+                    );
+                }
+                format_list(orders)
+            };
+            connection.call_and_print(request, render).await
         }
         Command::Withdrawals { after, connection } => {
             connection
                 .call_and_print(ApiRequest::get("/v1/withdrawals").query("after", after), format_list)
                 .await
         }
-        Command::Show { id, connection } => show(&id, &connection).await,
+        Command::Show { id, connection } => show(&resolve_number(id, &connection).await?, &connection).await,
         Command::Export(args) => export::run(args).await,
         Command::Edit { id, set, unset, connection } => {
+            let id = resolve_number(id, &connection).await?;
             let changes = set.into_iter().chain(unset.into_iter().map(|key| (key, String::new())));
             // `order show` prints the keys with this prefix.
             let metadata: Value = changes
@@ -131,12 +140,14 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
             connection.call_and_print(request, format_details).await
         }
         Command::Refund { id, amount, restock, connection } => {
+            let id = resolve_number(id, &connection).await?;
             let body = json!({"amount": amount, "restock": restock});
             connection
                 .call_and_print(ApiRequest::post(order_path(&id, "/refunds"), Some(body)), format_refund)
                 .await
         }
         Command::Return { id, quantity, product, connection } => {
+            let id = resolve_number(id, &connection).await?;
             let body =
                 object_without_empty_members([("quantity", json!(quantity)), ("product_id", json!(product))]);
             let request = ApiRequest::post(order_path(&id, "/returns"), Some(body));
@@ -148,11 +159,38 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
             })
         }
         Command::Sync { id, connection } => {
+            let id = resolve_number(id, &connection).await?;
             let render =
                 |Order { id, .. }| format!("sync requested; `flashsale order show {id}` shows the result");
             connection.call_and_print(ApiRequest::post(order_path(&id, "/sync"), None), render).await
         }
     }
+}
+
+/// Returns the id of the only order with this number. Other text is left for the server to check.
+async fn resolve_number(text: String, connection: &ConnectionArgs) -> Result<String, Error> {
+    let number = text.trim().trim_start_matches('#');
+    if number.len() != 8 || !number.bytes().all(|c| c.is_ascii_hexdigit()) {
+        return Ok(text);
+    }
+    let mut orders = search(number, connection).await?;
+    orders.retain(|order| order.number.as_ref().is_some_and(|it| it.eq_ignore_ascii_case(number)));
+    match &*orders {
+        [only] => Ok(only.order.id.clone()),
+        [] => Err(Error::Usage(format!(
+            "no order has the number {number}; try `flashsale order list --search`"
+        ))),
+        _ => Err(Error::Usage(format!(
+            "several orders have this number; use an id from `flashsale order list --search {number}`"
+        ))),
+    }
+}
+
+/// Returns the newest 100 matches.
+pub(super) async fn search(text: &str, connection: &ConnectionArgs) -> Result<Vec<OrderDetails>, Error> {
+    let request = ApiRequest::get("/v1/orders").query("search", Some(text)).query("limit", Some("100"));
+    let reply = connection.api_client()?.call(request.query("consistent", Some("true"))).await?;
+    Ok(reply.json::<ListPage<OrderDetails>>()?.data)
 }
 
 fn parse_entry(text: &str) -> Result<(String, String), &'static str> {
@@ -167,11 +205,12 @@ fn order_path(id: &str, suffix: &str) -> String {
 fn format_list(orders: ListPage<OrderDetails>) -> String {
     let headings = [
         "order", "status", "units", "returned", "amount", "refunded", "dispute", "buyer", "created",
-        "product", "sku", "name",
+        "product", "sku", "name", "number",
     ];
     let mut table = Table::new(headings);
-    for OrderDetails { order, product_id, sku, returned_quantity, dispute, lines, buyer_name, .. } in
-        orders.data
+    for OrderDetails {
+        order, product_id, sku, returned_quantity, dispute, lines, buyer_name, number, ..
+    } in orders.data
     {
         let Order { id, status, quantity, buyer_id, created_at, currency, .. } = order;
         let [amount, refunded] =
@@ -192,6 +231,7 @@ fn format_list(orders: ListPage<OrderDetails>) -> String {
             &product_id,
             &sku,
             &buyer_name.unwrap_or_default(),
+            &number.unwrap_or_default(),
         ]);
         for OrderLine { product_id, sku, quantity, returned_quantity, .. } in lines.into_iter().skip(1) {
             let sku = sku.unwrap_or_default();
@@ -207,6 +247,7 @@ fn format_list(orders: ListPage<OrderDetails>) -> String {
                 &"",
                 &product_id,
                 &sku,
+                &"",
                 &"",
             ]);
         }

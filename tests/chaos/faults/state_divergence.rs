@@ -130,7 +130,10 @@ async fn corrupt_stock_in_log(cluster: &Cluster, node: u64) {
 fn with_extra_stock_unit(entry: &Entry) -> Option<Entry> {
     let EntryPayload::Normal(payload) = &entry.payload else { return None };
     let mut decoded = node::log_entry::decode(&payload.bytes).expect("valid entry");
-    let mut commands = decoded.batch.proposals.iter_mut().map(|proposal| &mut proposal.command);
+    let mut commands = decoded.batch.proposals.iter_mut().map(|proposal| match &mut proposal.command {
+        Command::Recorded(recorded) => &mut recorded.command,
+        command => command,
+    });
     let put = commands.find_map(|command| match command {
         Command::PutProduct(put) => Some(put),
         _ => None,

@@ -150,9 +150,11 @@ async fn cancelled_sale_refunds_or_lists_every_payment_despite_kills_and_faults(
     }
     eprintln!("{kill_count} kills, {failed_count} failed refunds, faults: {:?}", provider.fault_counts());
 
+    cluster.run_cli(&NODE_IDS, "sale cancel gig --yes").await.assert_fails(1, "need your attention");
+    assert_eq!(wait_until_finished(&cluster, &provider).await, listed, "a repeat retries nothing");
     while listed.len() > disputed.len() {
         cluster
-            .run_cli(&NODE_IDS, "sale cancel gig --yes --no-wait")
+            .run_cli(&NODE_IDS, "sale cancel gig --yes --retry-failed --no-wait")
             .await
             .assert_fails(1, "need your attention");
         listed = wait_until_finished(&cluster, &provider).await;

@@ -31,7 +31,7 @@ pub struct OrderFilter {
     reference: Option<String>,
     /// Only orders with this email address, full name, payment id, order id or order number, in any letter case.
     #[arg(long, value_name = "TEXT")]
-    search: Option<String>,
+    pub(super) search: Option<String>,
 }
 
 impl OrderFilter {

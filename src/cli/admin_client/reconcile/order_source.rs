@@ -171,6 +171,7 @@ mod tests {
             reservation_id: "0193a0c0-7001-7a3b-8000-3f0c5a1d2e40".to_owned(),
             payment_id: payment_id.map(str::to_owned),
             withdrawal_requested_at: None,
+            sale_cancelled: false,
             buyer_id: "b-1".to_owned(),
             quantity: 1,
             amount: 9_900,

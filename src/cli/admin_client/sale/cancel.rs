@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use catalog::money::format_with_currency;
+use export::order::OrderDetails;
 use serde::Deserialize;
 use serde_json::Value;
 
 use super::group_path;
 use crate::admin_client::order::Paginator;
 use crate::admin_client::table::Table;
-use crate::admin_client::{ApiClient, ApiRequest, ConnectionArgs, Error, Order};
+use crate::admin_client::{ApiClient, ApiRequest, ConnectionArgs, Error};
 use crate::output;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -17,7 +18,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Stops a sale for good, ends its holds and lists, refunds every order and notifies the buyers.
 ///
 /// Without --yes, it only shows what it would do, or how far it is. The cluster does the work, so you can interrupt
-/// the command. Repeating it tries failed refunds again. The exit status is 1 if some orders need your attention.
+/// the command and repeat it. The exit status is 1 if some orders need your attention.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// The group: the part of a product id before the first dot.
@@ -25,6 +26,9 @@ pub struct Args {
     /// Cancel the sale. This cannot be undone.
     #[arg(long)]
     yes: bool,
+    /// Try each failed refund once more. Do not use it if you have paid one of those buyers another way.
+    #[arg(long, requires = "yes")]
+    retry_failed: bool,
     /// Return without waiting for the refunds.
     #[arg(long)]
     no_wait: bool,
@@ -52,7 +56,7 @@ struct Amounts {
 #[derive(Deserialize)]
 struct ListedOrder {
     reason: String,
-    order: Order,
+    order: OrderDetails,
 }
 
 impl Cancellation {
@@ -62,19 +66,22 @@ impl Cancellation {
         } = self;
         let amounts = self.amounts.iter().map(|it| format_with_currency(it.remaining_amount, &it.currency));
         let total =
-            amounts.reduce(|sum, amount| format!("{sum} and {amount}")).unwrap_or("nothing".to_owned());
+            amounts.reduce(|sum, amount| format!("{sum} and {amount}")).unwrap_or("no money".to_owned());
         if status == "not_cancelled" {
-            format!("to cancel: {holds} holds and {orders_remaining} orders, with {total} to refund")
+            format!(
+                "to cancel: {holds} holds and {orders_remaining} orders, with {total} to refund\n\
+                 a queue, waitlists and draw entries are dropped without mail; `queue export`, `waitlist export` and `draw export` save them"
+            )
         } else {
             format!(
                 "{status}: {orders_refunded} of {orders} orders refunded, {needs_attention} need attention, \
-                 {holds} holds open, {total} not refunded"
+                 {holds} holds open, {total} left to refund"
             )
         }
     }
 }
 
-pub(super) async fn run(Args { group, yes, no_wait, connection }: Args) -> Result<(), Error> {
+pub(super) async fn run(Args { group, yes, retry_failed, no_wait, connection }: Args) -> Result<(), Error> {
     let (api, path) = (connection.api_client()?, group_path(&group, "cancellation"));
     let mut shown = String::new();
     let mut call = async |request| {
@@ -89,7 +96,8 @@ pub(super) async fn run(Args { group, yes, no_wait, connection }: Args) -> Resul
     };
     let (mut json, mut cancellation) = call(ApiRequest::get(&path)).await?;
     if yes {
-        (json, cancellation) = call(ApiRequest::post(&path, None)).await?;
+        (json, cancellation) =
+            call(ApiRequest::post(&path, None).query("retry_failed", retry_failed.then_some("true"))).await?;
         while !no_wait && cancellation.status == "running" {
             tokio::time::sleep(POLL_INTERVAL).await;
             (json, cancellation) = call(ApiRequest::get(&path)).await?;
@@ -122,15 +130,47 @@ async fn list_orders(api: &ApiClient, path: &str) -> Result<(Vec<ListedOrder>, V
 
 fn format_orders(orders: Vec<ListedOrder>) -> String {
     let mut table = Table::new(["order", "not refunded", "payment", "reason", "what to do"]);
-    for ListedOrder { reason, order } in orders {
-        let remedy = match reason.as_str() {
-            "disputed" => "wait for the dispute's outcome, then check this list again",
-            "paid_externally" => "refund it yourself, then record that with `flashsale order refund`",
-            _ => "see the cause with `flashsale order show`, then repeat this command with --yes",
-        };
+    for ListedOrder { reason, order: OrderDetails { order, dispute, .. } } in orders {
         let remaining = order.captured_amount.unwrap_or(order.amount).saturating_sub(order.refunded_amount);
+        let owed = dispute.filter(|it| it.status == "lost").map(|it| remaining.saturating_sub(it.amount));
+        let remedy = match (reason.as_str(), owed) {
+            ("disputed", Some(0)) => "nothing: the dispute is lost, so the bank has refunded the buyer",
+            ("disputed", Some(owed)) => &format!(
+                "the bank has refunded a part; pay the other {} yourself",
+                format_with_currency(owed, &order.currency)
+            ),
+            ("disputed", None) => "wait for the dispute's outcome, then check this list again",
+            ("paid_externally", _) => "refund it yourself, then record that with `flashsale order refund`",
+            _ => "see the cause with `flashsale order show`, then try `flashsale order refund`",
+        };
         let remaining = format_with_currency(remaining, &order.currency);
         table.push_row([&order.id, &remaining, &order.payment_id.unwrap_or_default(), &reason, &remedy]);
     }
     table.render()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn remedy_for_a_dispute_depends_on_its_outcome_and_amount() {
+        for (status, amount, remedy) in [
+            ("needs_response", 1_999, "wait for"),
+            ("lost", 1_999, "nothing:"),
+            ("lost", 500, "other 14.99 EUR"),
+        ] {
+            let order = json!({
+                "id": "o", "reservation_id": "r", "buyer_id": "ann", "product_id": "a", "quantity": 1, "amount": 1_999,
+                "currency": "eur", "status": "confirmed", "capture": "captured", "refunded_amount": 0, "created_at": "",
+                "dispute": { "id": "d", "status": status, "open": status != "lost", "reason": "fraudulent", "amount": amount },
+            });
+            let listed =
+                serde_json::from_value(json!([{ "reason": "disputed", "order": order }])).expect("a list");
+            let table = format_orders(listed);
+            assert!(table.contains(remedy), "{table}");
+        }
+    }
 }

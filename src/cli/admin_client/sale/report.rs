@@ -96,7 +96,7 @@ pub(super) fn format_report(report: Report) -> String {
     ];
     let fields = render_labeled_values(fields.into_iter().filter_map(|(label, value)| Some((label, value?))));
 
-    let mut revenue = Table::new(["revenue", "refunded", "net", "tax", "refunded tax"]);
+    let mut revenue = Table::new(["revenue", "refunded", "after refunds", "tax", "refunded tax"]);
     for Revenue { currency, amount, refunded_amount, tax_amount, refunded_tax_amount } in &report.revenue {
         let net = amount.saturating_sub(*refunded_amount);
         let [amount, refunded, net, tax, refunded_tax] =

@@ -116,10 +116,23 @@ export const groups = (transport: Transport) => ({
     report: (group: string, options?: RequestOptions): Promise<api.SaleReport> =>
         transport.get(v1`/groups/${group}/report`, options),
 
-    /** Permanently ends the sale and starts refunding every order. A repeat tries failed refunds again. */
+    /** Permanently ends the sale and starts refunding every order. A repeat changes nothing. */
     cancel: (group: string, options?: IdempotentOptions): Promise<api.Cancellation> =>
         transport.send(
             { method: "POST", path: v1`/groups/${group}/cancellation`, keyed: true, spansShards: true },
+            options,
+        ),
+
+    /** Tries each failed refund of a cancelled sale once more. */
+    retryRefunds: (group: string, options?: IdempotentOptions): Promise<api.Cancellation> =>
+        transport.send(
+            {
+                method: "POST",
+                path: v1`/groups/${group}/cancellation`,
+                query: { retry_failed: true },
+                keyed: true,
+                spansShards: true,
+            },
             options,
         ),
 

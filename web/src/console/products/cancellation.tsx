@@ -180,7 +180,7 @@ function Progress({ cancellation, onChange }: Props): JSX.Element {
 const REASONS: Record<UnrefundedOrder["reason"], [name: string, remedy: string]> = {
     disputed: [
         "Disputed",
-        "Respond in the provider's dashboard. If you win, the cluster refunds it. If you lose, the bank has.",
+        "Respond in the provider's dashboard. If you win, the cluster refunds it. If you lose, the bank has refunded the disputed amount, and you owe any remainder.",
     ],
     paid_externally: [
         "Paid to your shop",
@@ -219,7 +219,7 @@ function Attention({ cancellation: { group }, onChange }: Props): JSX.Element {
         { pollMs: IDLE_POLL_MS },
     );
     async function retry(): Promise<void> {
-        await client.groups.cancel(group);
+        await client.groups.retryRefunds(group);
         toast("Trying the refunds again");
         onChange();
         pages.reload();
@@ -233,7 +233,10 @@ function Attention({ cancellation: { group }, onChange }: Props): JSX.Element {
                     onSubmit={retry}
                     onClose={close}
                 >
-                    <p>The cluster repeats the refunds that failed. No order is refunded twice.</p>
+                    <p>
+                        The cluster repeats every refund that failed. If you have paid one of these buyers
+                        another way, refund the other orders one by one instead.
+                    </p>
                 </FormDialog>
             )}
         </DialogButton>

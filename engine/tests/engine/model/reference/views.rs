@@ -90,6 +90,7 @@ impl ModelShard {
             charges: OmittedIfDefault(order.extra_charges.clone()),
             tax: Default::default(),
             withdrawal_requested_at: Default::default(),
+            is_sale_cancelled: Default::default(),
             quantity: order.quantity,
             // Version 1 of the state machine does not report returned units.
             returned_units: OmittedIfDefault(if self.is_state_machine_v2 {
