@@ -129,6 +129,22 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/groups/{group}/cancellation": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        post: operations["cancel_sale"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/groups/{group}/cancellation/orders": {
         parameters: {
             query?: never;
@@ -2290,6 +2306,8 @@ export interface components {
              * @description The units that are back on sale after returns, a refund with `restock` or a failed capture.
              */
             returned_quantity: number;
+            /** @description Present if the order's sale was cancelled. Do not deliver the order. */
+            sale_cancelled?: boolean;
             /** @description The SKU that the product was sold under. */
             sku?: string | null;
             /** @enum {string} */
@@ -4569,6 +4587,19 @@ export interface operations {
                 limit?: number;
                 /** @description A pagination cursor. Pass the `next_cursor` value from the previous page. */
                 after?: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: never;
+    };
+    cancel_sale: {
+        parameters: {
+            query?: {
+                /** @description Try each failed refund once more. */
+                retry_failed?: boolean;
             };
             header?: never;
             path?: never;
