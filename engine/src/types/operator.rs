@@ -34,7 +34,7 @@ pub struct RecordedCommand {
 }
 
 /// The encoding of [`Command::Recorded`] starts with this byte.
-const RECORDED_TAG: u8 = 51;
+const RECORDED_TAG: u8 = 52;
 /// A byte from this one on starts a longer encoding of an integer, which no encoder uses for a tag.
 const LONG_INTEGER_TAG: u8 = 251;
 

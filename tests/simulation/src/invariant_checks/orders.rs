@@ -29,7 +29,8 @@ impl OrderHistory {
         let changed_orders = match &event.payload {
             EventPayload::Order(order)
             | EventPayload::Withdrawal(order)
-            | EventPayload::OrderCorrection(order) => vec![OrderView::clone(order)],
+            | EventPayload::OrderCorrection(order)
+            | EventPayload::SaleCancellation(order) => vec![OrderView::clone(order)],
             EventPayload::Dispute(dispute) => vec![dispute.order.clone()],
             EventPayload::Return(returned) => vec![returned.order.clone()],
             EventPayload::Erasure(buyer) => {
