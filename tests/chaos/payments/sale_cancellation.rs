@@ -59,7 +59,17 @@ async fn wait_until_finished(
     cluster: &Cluster,
     provider: &PaymentProviderSimulator,
 ) -> BTreeMap<String, String> {
-    let api = &cluster.api;
+    // A late event makes the cluster sync an order. Meanwhile it is off the list, and the status is `running`.
+    wait_until_some("the list is complete", TIMEOUT, async || {
+        wait_for_ledger(&cluster.api, provider).await;
+        let reasons = list_reasons(&cluster.api).await;
+        let progress = admin(&cluster.api, ApiRequest::get(CANCELLATION)).await;
+        (progress["status"] == "finished" && progress["needs_attention"] == reasons.len()).then_some(reasons)
+    })
+    .await
+}
+
+async fn wait_for_ledger(api: &Api, provider: &PaymentProviderSimulator) {
     wait_until_empty("the cancellation matches the ledger", TIMEOUT, async || {
         let_time_pass(CHECK_INTERVAL).await;
         let (progress, ledger) = (admin(api, ApiRequest::get(CANCELLATION)).await, provider.ledger());
@@ -74,6 +84,9 @@ async fn wait_until_finished(
         orders.map_or(vec!["no list".to_owned()], |orders| order_charges::violations(&ledger, &orders))
     })
     .await;
+}
+
+async fn list_reasons(api: &Api) -> BTreeMap<String, String> {
     let (mut reasons, mut after) = (BTreeMap::new(), String::new());
     loop {
         let page = admin(api, ApiRequest::get(format!("{CANCELLATION}/orders?limit=7{after}"))).await;
