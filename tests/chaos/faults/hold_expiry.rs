@@ -9,7 +9,7 @@ use cluster::{
     let_time_pass,
 };
 
-use super::reservation_helpers::{assert_expire_on_time, poll_until_expired, reserve_for_buyers};
+use super::hold_polling::{assert_expire_on_time, poll_until_expired, reserve_for_buyers};
 
 const HOLD_COUNT: u64 = 40;
 /// Time between killing the leader and the first hold's expiry. It is too short for an election to finish.

@@ -9,9 +9,7 @@ use cluster::{
     assert_no_violations, if_short_run_else, let_time_pass, wait_until,
 };
 
-use super::reservation_helpers::{
-    GrantedHold, assert_expire_on_time, poll_until_expired, reserve_for_buyers,
-};
+use super::hold_polling::{GrantedHold, assert_expire_on_time, poll_until_expired, reserve_for_buyers};
 
 /// The node with the skewed clock.
 const SKEWED_NODE: u64 = 2;

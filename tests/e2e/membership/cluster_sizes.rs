@@ -8,7 +8,7 @@ use cluster::{
 };
 use serde_json::Value;
 
-use crate::e2e::membership::replacement_helpers::{replace_node, start_replacement_node, try_replace_node};
+use crate::e2e::membership::replacement_steps::{replace_node, start_replacement_node, try_replace_node};
 
 const STATUS_CHECK_COMMAND: &str = "cluster status --check";
 

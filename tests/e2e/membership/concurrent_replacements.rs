@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cluster::{BuyerLoad, Cluster, ClusterSettings, LoadProfile, Product, wait_until};
 
-use crate::e2e::membership::replacement_helpers::{
+use crate::e2e::membership::replacement_steps::{
     assert_voters, fetch_shard_roles, replace_command_args, start_replacement_node, try_replace_node,
 };
 

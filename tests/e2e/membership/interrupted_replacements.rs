@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use cluster::{BuyerLoad, Cluster, ClusterSettings, LoadProfile, NODE_IDS, Product, wait_until};
 
-use crate::e2e::membership::replacement_helpers::{
+use crate::e2e::membership::replacement_steps::{
     fetch_shard_roles, replace_command_args, replace_node, start_and_wait_for_http, start_replacement_node,
 };
 

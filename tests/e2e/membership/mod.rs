@@ -13,7 +13,7 @@ mod interrupted_replacements;
 mod new_node_lost;
 mod node_replacement;
 mod refused_replacements;
-mod replacement_helpers;
+mod replacement_steps;
 mod rolling_restart;
 mod scheduled_backups;
 mod scheduled_backups_s3;

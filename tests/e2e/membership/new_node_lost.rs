@@ -8,7 +8,7 @@ use cluster::{
     ApiRequest, BuyerLoad, Cluster, ClusterSettings, LoadProfile, Product, wait_until, wait_until_some,
 };
 
-use crate::e2e::membership::replacement_helpers::{
+use crate::e2e::membership::replacement_steps::{
     assert_voters, fetch_shard_roles, start_replacement_node, try_replace_node,
 };
 

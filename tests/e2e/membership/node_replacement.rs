@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use cluster::{AvailabilityProbe, BuyerLoad, Cluster, ClusterSettings, LoadProfile, Product, wait_until};
 
-use crate::e2e::membership::replacement_helpers::{
+use crate::e2e::membership::replacement_steps::{
     fetch_shard_roles, replace_command_args, replace_node, start_replacement_node,
 };
 

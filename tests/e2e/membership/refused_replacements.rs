@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cluster::{Cluster, ClusterSettings, MachineShare, wait_until};
 
-use crate::e2e::membership::replacement_helpers::{
+use crate::e2e::membership::replacement_steps::{
     assert_voters, fetch_shard_roles, replace_node, start_and_wait_for_http, try_replace_node,
 };
 

@@ -7,7 +7,7 @@ use cluster::{
 };
 use serde_json::json;
 
-use crate::e2e::membership::replacement_helpers::{
+use crate::e2e::membership::replacement_steps::{
     replace_node, start_and_wait_for_http, start_replacement_node, try_replace_node,
 };
 
