@@ -14,32 +14,61 @@ use crate::state::{StorageSlot, hashing};
 
 pub(super) struct SearchIndex {
     /// Order numbers and payment ids. Every order has them, so the entries omit the sort key.
-    by_id: BTreeSet<IdEntry>,
+    by_id: IdIndex,
     /// Names and email addresses, in list order, because one of them can have any number of orders.
     by_contact: BTreeSet<IndexEntry>,
 }
 
-/// The low 24 bits of a term's hash, and an order's slot, in 7 bytes.
+/// Maps hashes to orders' slots. Sorted vectors take half the memory of a tree, and are short enough to insert into.
+struct IdIndex(Vec<Vec<IdEntry>>);
+
+const ID_BUCKETS: usize = 4_096;
+
+/// The high 16 bits of a hash, whose low bits select the bucket, and a slot.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(C, packed)]
-struct IdEntry(u16, u8, StorageSlot);
+struct IdEntry(u16, StorageSlot);
 
-impl IdEntry {
-    fn new(hash: u32, slot: StorageSlot) -> IdEntry {
-        let [a, b, c, _] = hash.to_le_bytes();
-        IdEntry(u16::from_le_bytes([a, b]), c, slot)
+impl IdIndex {
+    fn locate((hash, slot): (u32, StorageSlot)) -> (usize, IdEntry) {
+        (hash as usize % ID_BUCKETS, IdEntry((hash >> 16) as u16, slot))
+    }
+
+    fn insert(&mut self, id: (u32, StorageSlot)) {
+        let (bucket, entry) = IdIndex::locate(id);
+        let entries = &mut self.0[bucket];
+        if entries.len() == entries.capacity() {
+            entries.reserve_exact(entries.len() / 8 + 4);
+        }
+        if let Err(position) = entries.binary_search(&entry) {
+            entries.insert(position, entry);
+        }
+    }
+
+    fn remove(&mut self, id: (u32, StorageSlot)) {
+        let (bucket, entry) = IdIndex::locate(id);
+        if let Ok(position) = self.0[bucket].binary_search(&entry) {
+            self.0[bucket].remove(position);
+        }
+    }
+
+    fn slots(&self, hash: u32) -> impl Iterator<Item = StorageSlot> {
+        let (bucket, first) = IdIndex::locate((hash, 0));
+        let entries = &self.0[bucket];
+        let from_first = entries[entries.partition_point(|entry| *entry < first)..].iter().copied();
+        from_first.take_while(move |entry| entry.0 == first.0).map(|entry| entry.1)
     }
 }
 
 impl SearchIndex {
     pub(super) fn new(state: &StateSnapshot) -> SearchIndex {
-        let (mut by_id, mut by_contact) = (Vec::new(), Vec::new());
+        let (mut by_id, mut by_contact) = (IdIndex(vec![Vec::new(); ID_BUCKETS]), Vec::new());
         for (slot, order) in state.orders.enumerate() {
             let fields = searched_fields(state, order);
-            by_id.extend(id_entries(state, slot, &fields));
+            id_entries(state, slot, &fields).for_each(|entry| by_id.insert(entry));
             by_contact.extend(contact_entries(state, slot, order, &fields));
         }
-        SearchIndex { by_id: by_id.into_iter().collect(), by_contact: by_contact.into_iter().collect() }
+        SearchIndex { by_id, by_contact: by_contact.into_iter().collect() }
     }
 
     /// Updates the index to snapshot `new`. The index must currently reflect snapshot `old`.
@@ -51,12 +80,12 @@ impl SearchIndex {
                 continue;
             }
             if let Some((order, fields)) = before {
-                id_entries(old, slot, &fields).for_each(|entry| _ = self.by_id.remove(&entry));
+                id_entries(old, slot, &fields).for_each(|entry| self.by_id.remove(entry));
                 contact_entries(old, slot, order, &fields)
                     .for_each(|entry| _ = self.by_contact.remove(&entry));
             }
             if let Some((order, fields)) = after {
-                self.by_id.extend(id_entries(new, slot, &fields));
+                id_entries(new, slot, &fields).for_each(|entry| self.by_id.insert(entry));
                 self.by_contact.extend(contact_entries(new, slot, order, &fields));
             }
         }
@@ -71,8 +100,8 @@ impl SearchIndex {
     ) -> impl Iterator<Item = impl Iterator<Item = IndexEntry>> {
         search.index_terms().flat_map(move |term| {
             let hash = hash_term(state, &term);
-            let same_hash = self.by_id.range(IdEntry::new(hash, 0)..=IdEntry::new(hash, StorageSlot::MAX));
-            let mut by_id = Vec::from_iter(same_hash.map(|id| entry(hash, id.2, state.orders.at(id.2))));
+            let mut by_id =
+                Vec::from_iter(self.by_id.slots(hash).map(|slot| entry(hash, slot, state.orders.at(slot))));
             by_id.retain(|entry| after.is_none_or(|after| entry.sort_key >= after.sort_key()));
             by_id.sort_unstable();
             let by_contact = scan_bucket(&self.by_contact, BucketKey::new(hash, 0), after);
@@ -95,8 +124,8 @@ fn id_entries(
     state: &StateSnapshot,
     slot: StorageSlot,
     fields: &SearchedFields<'_>,
-) -> impl Iterator<Item = IdEntry> {
-    fields.id_terms().map(move |term| IdEntry::new(hash_term(state, &term), slot))
+) -> impl Iterator<Item = (u32, StorageSlot)> {
+    fields.id_terms().map(move |term| (hash_term(state, &term), slot))
 }
 
 fn contact_entries(
@@ -180,8 +209,8 @@ mod tests {
         ]
         .map(|command| apply(&mut shard, command));
         let mut index = SearchIndex::new(&before);
-        assert_eq!((index.by_id.len(), index.by_contact.len()), (1, 2));
+        assert_eq!((index.by_id.0.concat().len(), index.by_contact.len()), (1, 2));
         index.update(&before, &after);
-        assert_eq!((index.by_id.len(), index.by_contact.len()), (1, 0));
+        assert_eq!((index.by_id.0.concat().len(), index.by_contact.len()), (1, 0));
     }
 }
