@@ -203,13 +203,14 @@ impl Shard {
         match is_unsent {
             _ if !order.can_be_withdrawn() => OrderStep::Nothing,
             Some(true) => OrderStep::Send,
-            // A pending refund can take days, and a sync can show that less is left to refund.
+            // A pending refund can take days.
             Some(false) => OrderStep::Nothing,
-            None if order.pending_sync_request().is_some() => OrderStep::Nothing,
             None if is_disputed => OrderStep::Attention(AttentionReason::Disputed),
             None if order.provider_payment.is_none() && order.amount > 0 => {
                 OrderStep::Attention(AttentionReason::PaidExternally)
             }
+            // A sync can show that less is left to refund, or that a failed refund was not needed.
+            None if order.pending_sync_request().is_some() => OrderStep::Nothing,
             None if history.refund_round < round => OrderStep::Refund,
             None => OrderStep::Attention(AttentionReason::RefundFailed),
         }

@@ -1,13 +1,14 @@
 //! Cancels a sale while buyers still pay, leaders are killed and the provider fails.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::fs;
+use std::time::{Duration, Instant};
 
 use cluster::invariants::{check_cluster_state, order_charges};
 use cluster::{
     Api, ApiRequest, AvailabilityProbe, Cluster, ClusterSettings, KillCycle, KillTarget, MachineShare,
     NODE_IDS, Order, PaymentProviderSimulator, Product, ProviderApi, ReservationRequest, TestCard, TestRng,
-    if_short_run_else, let_time_pass, list_orders, pay_request, refund_request, wait_until_empty,
+    if_short_run_else, let_time_pass, list_orders, pay_request, refund_request, shard_of, wait_until_empty,
     wait_until_some,
 };
 use futures_util::{StreamExt, stream};
@@ -38,10 +39,10 @@ async fn admin(api: &Api, request: ApiRequest) -> Value {
     response.body
 }
 
-async fn purchase(api: &Api, buyer: String, card: TestCard) -> Value {
+async fn purchase(api: &Api, product: &str, buyer: String, card: TestCard) -> Value {
     let body =
         json!({ "quantity": 1, "payment_method": card.payment_method, "return_url": "https://shop.example" });
-    let request = ApiRequest::post(format!("/v1/products/{PRODUCT}/purchases"));
+    let request = ApiRequest::post(format!("/v1/products/{product}/purchases"));
     api.call(1, &request.buyer(buyer).idempotency_key("buy").body(body)).await.body
 }
 
@@ -59,7 +60,7 @@ async fn wait_until_finished(
     cluster: &Cluster,
     provider: &PaymentProviderSimulator,
 ) -> BTreeMap<String, String> {
-    // A late event makes the cluster sync an order. Meanwhile it is off the list, and the status is `running`.
+    // While a late event syncs an order whose refund failed, the order is off the list and the status is `running`.
     wait_until_some("the list is complete", TIMEOUT, async || {
         wait_for_ledger(&cluster.api, provider).await;
         let reasons = list_reasons(&cluster.api).await;
@@ -116,7 +117,7 @@ async fn cancelled_sale_refunds_or_lists_every_payment_despite_kills_and_faults(
     api.put_product(&Product::new(PRODUCT, 2_000).with_provider_payment().with_hold_seconds(3_600)).await;
     let buy_all = |prefix: &'static str, count: usize, card| {
         stream::iter(0..count)
-            .map(move |number| purchase(api, format!("{prefix}-{number}"), card))
+            .map(move |number| purchase(api, PRODUCT, format!("{prefix}-{number}"), card))
             .buffered(16)
     };
     buy_all("paid", paid_count, TestCard::GOOD).count().await;
@@ -177,4 +178,45 @@ async fn cancelled_sale_refunds_or_lists_every_payment_despite_kills_and_faults(
     check_cluster_state(&cluster, &[]).await;
     let report = cluster.run_cli(&NODE_IDS, "reconcile --config cluster.toml").await;
     assert!(report.status == 0 && report.stdout.starts_with("no differences"), "{report:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by .ci/slow-tests"]
+async fn refunds_keep_to_the_rate_limit_and_wait_behind_a_live_payment() {
+    const ORDERS: usize = 100;
+    const RATE: u32 = 4;
+    let mut cluster = Cluster::prepare(ClusterSettings::with_payment_provider());
+    let provider = PaymentProviderSimulator::start(&cluster, "").await;
+    cluster.start_all().await;
+    let api = &cluster.api.clone();
+    // On one shard, both sales share one node's limiter.
+    let live = Product::on_shard(shard_of(PRODUCT), "live", 1).with_provider_payment();
+    api.put_product(&live).await;
+    api.put_product(&Product::new(PRODUCT, 2_000).with_provider_payment()).await;
+    let purchases =
+        (0..ORDERS).map(|number| purchase(api, PRODUCT, format!("paid-{number}"), TestCard::GOOD));
+    stream::iter(purchases).buffered(16).count().await;
+    wait_for_captured_orders(api, ORDERS).await;
+
+    cluster.kill(&NODE_IDS);
+    let config = fs::read_to_string(cluster.config_path()).expect("a file");
+    let config = config.replace("requests_per_second = 100", &format!("requests_per_second = {RATE}"));
+    fs::write(cluster.config_path(), config).expect("file is written");
+    let started_at = Instant::now();
+    cluster.start_all().await;
+    admin(api, ApiRequest::post(CANCELLATION)).await;
+    let refund_count = || provider.ledger().iter().map(|intent| intent.refund_count).sum::<usize>();
+    wait_until_some("the refunds start", TIMEOUT, async || (refund_count() > 0).then_some(())).await;
+
+    purchase(api, &live.id, "buyer".to_owned(), TestCard::GOOD).await;
+    wait_until_some("the live payment has an order", TIMEOUT, async || {
+        list_orders(api, 1, &live.id).await?.pop()
+    })
+    .await;
+    let count = u32::try_from(refund_count()).expect("a small number");
+    assert!(count as usize * 2 < ORDERS, "the payment waited for {count} refunds");
+    assert!(
+        f64::from(count) <= (started_at.elapsed().as_secs_f64() + 1.0) * f64::from(RATE),
+        "{count} refunds"
+    );
 }

@@ -98,12 +98,19 @@ pub(super) async fn run(Args { group, yes, retry_failed, no_wait, connection }: 
     if yes {
         (json, cancellation) =
             call(ApiRequest::post(&path, None).query("retry_failed", retry_failed.then_some("true"))).await?;
-        while !no_wait && cancellation.status == "running" {
-            tokio::time::sleep(POLL_INTERVAL).await;
-            (json, cancellation) = call(ApiRequest::get(&path)).await?;
-        }
     }
-    let (listed, listed_json) = list_orders(&api, &path).await?;
+    let (listed, listed_json) = loop {
+        let waits = yes && !no_wait;
+        if !waits || cancellation.status != "running" {
+            let list = list_orders(&api, &path).await?;
+            // An order that changed while the pages were read could be missing.
+            if cancellation.status == "running" || list.0.len() == cancellation.needs_attention {
+                break list;
+            }
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+        (json, cancellation) = call(ApiRequest::get(&path)).await?;
+    };
     if connection.json {
         json["listed_orders"] = listed_json.into();
         output::print_json(&json);
