@@ -153,3 +153,41 @@ async fn draw_mails_its_winner_and_loser_and_warns_of_a_slow_rate() {
         async || cluster.api.try_fetch_json(2, &entry).await.is_some_and(|it| it["status"] == "won");
     wait_until("the link's token shows the win", TIMEOUT, has_won).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by .ci/slow-tests"]
+async fn erasure_drops_mail_that_is_not_sent_yet() {
+    let mut cluster = start_cluster(ClusterSettings::light_load()).await;
+    // No mail can be written while the outbox is a file.
+    let outbox = cluster.file_path("outbox");
+    _ = fs::remove_dir(&outbox);
+    fs::write(&outbox, "").expect("file is written");
+    let api = cluster.api.clone();
+    let free =
+        json!({ "name": "Cap", "price": { "amount": 0, "currency": "usd" }, "stock": 3, "payment": "none" });
+    let put = ApiRequest::new(Method::PUT, "/v1/products/cap").with_admin_token().body(free);
+    assert!(api.call(1, &put).await.is_success());
+    let buy = async |name: &str| {
+        let request = ApiRequest::post("/v1/products/cap/purchases").with_service_token();
+        let request = request.buyer(format!("email:{name}@example.org")).idempotency_key("buy");
+        let response = api.call(1, &request.body(json!({ "quantity": 1 }))).await;
+        assert!(response.is_success(), "{response:?}");
+    };
+    buy("ann").await;
+    buy("ben").await;
+    let erase = ApiRequest::post("/v1/buyers/email:ann@example.org/erase?force=true").with_admin_token();
+    assert_eq!(api.call(1, &erase).await.status, 200);
+
+    // The restart ends any attempt that began before the erasure.
+    cluster.kill(&NODE_IDS);
+    fs::remove_file(&outbox).expect("file is removed");
+    cluster.start_all().await;
+    wait_for_mail(&cluster, &["To: ben@"]).await;
+    // This mail is in a later batch, so Ann's would have come by then.
+    buy("cat").await;
+    wait_for_mail(&cluster, &["To: cat@"]).await;
+    for file in fs::read_dir(outbox).expect("the outbox").flatten() {
+        let mail = fs::read_to_string(file.path()).unwrap_or_default();
+        assert!(!mail.contains("ann@"), "{mail}");
+    }
+}
