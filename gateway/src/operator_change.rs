@@ -20,6 +20,9 @@ use crate::time;
 const OPERATOR_SHARD_TIMEOUT: Duration = Duration::from_secs(1);
 /// The most characters of an [`ActivityText`].
 const TEXT_CHARS_MAX: usize = 100;
+/// The metadata keys that the log may name.
+const CONTACT_KEYS: [&str; 10] =
+    ["name", "email", "phone", "line1", "line2", "city", "postal_code", "state", "country", "delivery"];
 
 tokio::task_local! {
     static CHANGE: Change;
@@ -28,6 +31,7 @@ tokio::task_local! {
 struct Change {
     activity: Activity,
     needs_record: Cell<bool>,
+    detail: Cell<Option<&'static str>>,
 }
 
 /// Operations that use `POST` but change nothing.
@@ -45,7 +49,8 @@ pub(crate) struct Action {
 impl Action {
     pub(crate) fn of(operation: &ApiOperation) -> Action {
         let ApiOperation { id, summary, path, .. } = *operation;
-        Action { id, summary, has_object: !path.starts_with("/v1/buyers/") }
+        let is_erasure = path.starts_with("/v1/buyers/");
+        Action { id, summary: if is_erasure { "Erase a buyer" } else { summary }, has_object: !is_erasure }
     }
 
     pub(crate) async fn run<F: Future<Output = Response>>(
@@ -71,13 +76,15 @@ impl Action {
         let change = Change {
             activity: activity.clone(),
             needs_record: Cell::new(!READING_OPERATIONS.contains(&self.id)),
+            detail: Cell::new(None),
         };
         let handling = async {
             let response = handler(request, context.clone()).await;
-            (response, CHANGE.with(|change| change.needs_record.get()))
+            (response, CHANGE.with(|change| (change.needs_record.get(), change.detail.get())))
         };
-        let (response, needs_record) = CHANGE.scope(change, handling).await;
+        let (response, (needs_record, detail)) = CHANGE.scope(change, handling).await;
         if needs_record && response.status().is_success() {
+            let activity = Activity { detail: detail.and_then(text), ..activity };
             let command = Command::RecordActivity(Box::new(activity.clone()));
             let deadline = Instant::now() + OPERATOR_SHARD_TIMEOUT;
             if context.submit(OPERATOR_SHARD, command, None, deadline).await.is_err() {
@@ -106,6 +113,11 @@ pub(crate) fn skip_record() {
     _ = CHANGE.try_with(|change| change.needs_record.set(false));
 }
 
+/// Sets the detail of a change whose route and command do not show it.
+pub(crate) fn describe(detail: &'static str) {
+    _ = CHANGE.try_with(|change| change.detail.set(Some(detail)));
+}
+
 /// Adds the activity to `command`, if an operator's change submits it.
 #[inline]
 pub(crate) fn record(command: Command) -> Command {
@@ -116,16 +128,22 @@ pub(crate) fn record(command: Command) -> Command {
     let Ok(mut activity) = CHANGE.try_with(|change| change.activity.clone()) else { return command };
     skip_record();
     activity.object = command.order().and_then(|id| text(&id.to_string())).or(activity.object);
-    activity.detail = detail(&command).as_deref().and_then(text);
+    activity.detail =
+        detail(&command).as_deref().or(CHANGE.with(|change| change.detail.get())).and_then(text);
     Command::Recorded(Box::new(RecordedCommand { activity, command }))
 }
 
-/// Describes what the route alone does not say. Metadata values can be a buyer's data, so only keys appear.
+/// Describes what the route alone does not say. An erasure does not change the log, so this has no text of a buyer's,
+/// which a metadata key can be too.
 fn detail(command: &Command) -> Option<String> {
     Some(match command {
         Command::EditOrder(_, MetadataPatch::Clear) => "removed all metadata".to_owned(),
         Command::EditOrder(_, MetadataPatch::Merge(changes)) => {
-            format!("changed {}", Vec::from_iter(changes.iter().map(|(key, _)| key)).join(", "))
+            let keys = || changes.iter().map(|(key, _)| key);
+            let mut names = Vec::from_iter(keys().filter(|key| CONTACT_KEYS.contains(key)));
+            let others = format!("{} of the shop's own fields", keys().count() - names.len());
+            names.extend((names.len() < keys().count()).then_some(&*others));
+            format!("changed {}", names.join(", "))
         }
         Command::Refund(refund) if refund.restock => "with restock".to_owned(),
         Command::ReturnUnits(units) => format!("quantity {}", units.quantity),

@@ -5,12 +5,13 @@ use serde::Deserialize;
 use utoipa::ToSchema;
 
 use super::json_body::{FieldSpec, JsonBody, JsonObject};
+use super::payment_details::is_email_address;
 use super::shared_fields::{
     METADATA_FIELD, MetadataInput, QUANTITY_FIELD, deserialize_integer, deserialize_integer_or_null,
     deserialize_some, validate_metadata,
 };
 use crate::api_enum::ApiEnum;
-use crate::problem::Problem;
+use crate::problem::{ErrorCode, Problem};
 use crate::{schemas, time};
 
 /// The fields of a reservation to change. `metadata` is merged by key, and `charges` replaces the whole list.
@@ -103,7 +104,17 @@ impl JsonBody for OrderPatch {
 
 impl OrderPatch {
     pub(crate) fn validate(self) -> Result<MetadataPatch, Problem> {
-        validate_metadata_patch(self.metadata)
+        let patch = validate_metadata_patch(self.metadata)?;
+        // Mail to such an address would be skipped without an error.
+        if let MetadataPatch::Merge(changes) = &patch
+            && changes.get("email").is_some_and(|text| !text.is_empty() && !is_email_address(text.trim()))
+        {
+            return Err(Problem::new(
+                ErrorCode::InvalidRequest,
+                "`metadata.email` is not an email address; correct it, or remove it with null",
+            ));
+        }
+        Ok(patch)
     }
 }
 

@@ -15,6 +15,7 @@ use crate::body::ErasureBody;
 use crate::context::{HandlerContext, with_deadline};
 use crate::identity::Role;
 use crate::openapi::{AuthRequirement, ResponseObject, parameters, post};
+use crate::operator_change;
 use crate::path_id::PathId;
 use crate::problem::{ErrorCode, Problem};
 use crate::responses::json_response;
@@ -89,6 +90,9 @@ async fn erase(
     let incomplete_erasure_problem = |error| {
         Problem::from(error).with_detail("the erasure has not finished on every shard; repeat the request")
     };
+    if force {
+        operator_change::describe("with force");
+    }
     let email_buyer = context.authenticator.named_buyer(buyer).filter(|other| other != buyer);
     for buyer in email_buyer.iter().chain([buyer]) {
         let erasure = context.backend.shard_client.erase_buyer(buyer, force, request.deadline);

@@ -108,7 +108,7 @@ pub(super) fn reject_preconditions(headers: &HeaderMap) -> Result<(), Problem> {
         return Ok(());
     }
     Err(Problem::invalid_request(
-        "a group has no revision; remove If-Match and If-None-Match, or change each product separately",
+        "this request takes no precondition; remove If-Match and If-None-Match, or change each product separately",
     ))
 }
 

@@ -187,6 +187,9 @@ async fn cancel_sale(
     if retries && !is_cancelled {
         return Err(Problem::new(ErrorCode::Conflict, "the sale is not cancelled, so no refund has failed"));
     }
+    if retries {
+        operator_change::describe("retry of failed refunds");
+    }
     if retries || !is_cancelled {
         let command = Command::CancelSale(group.clone());
         submit_group_command(&context, &group, request, "cancel", command)

@@ -141,7 +141,7 @@ async fn error_for_invalid_settings_names_the_field() {
     set_access_mode(&gateway, &one_slot_queue_settings())
         .header("If-Match", "\"1\"")
         .await
-        .assert_invalid_request(&["no revision"]);
+        .assert_invalid_request(&["no precondition"]);
 }
 
 #[tokio::test]

@@ -33,6 +33,11 @@ async fn correction_merges_metadata_and_emits_only_an_opt_in_event() {
         let order = correct(json!({ "zip": "01067", "phone": null })).await.assert_status(200);
         assert_eq!(order["metadata"], json!({ "city": "Bonn", "zip": "01067" }));
     }
+    correct(json!({ "email": "ann@" })).await.assert_problem_detail(
+        400,
+        "invalid_request",
+        &["metadata.email"],
+    );
     patch(&fixture, &path, &json!({})).bearer_token(SUPPORT_TOKEN).await.assert_problem_detail(
         400,
         "invalid_request",
@@ -62,7 +67,7 @@ async fn activity_has_each_change_once_and_nothing_about_a_buyer() {
             fixture.post(&format!("{}/refunds", path.to_uppercase().replace("V1/ORDERS", "v1/orders")));
         request.bearer_token(SUPPORT_TOKEN).idempotency_key(key).json(&json!({ "amount": amount }))
     };
-    let correction = json!({ "metadata": { "name": "Erika M" } });
+    let correction = json!({ "metadata": { "name": "Erika M", "size_erika": "38" } });
     patch(&fixture, &path, &correction).bearer_token(SUPPORT_TOKEN).await.assert_status(200);
     refund("once", 500).await.assert_status(202);
     refund("once", 500).await.assert_status(202);
@@ -79,12 +84,16 @@ async fn activity_has_each_change_once_and_nothing_about_a_buyer() {
 
     let all = read(&fixture, "/v1/activity").await;
     assert_eq!(column(&all, "action"), ["erase_buyer", "put_product", "refund_order", "update_order"]);
+    assert!(column(&all, "detail").contains(&"with force".to_owned()), "{all}");
     assert!(!all.to_string().to_lowercase().contains("erika"), "{all}");
     let on_order = read(&fixture, &format!("{path}/activity")).await;
     let fields =
         |entry: &Value| json!([entry["operator"], entry["object"], entry["detail"], entry["amount"]]);
     assert_eq!(fields(&on_order["data"][0]), json!(["Ann Lee", order, null, 500]));
-    assert_eq!(fields(&on_order["data"][1]), json!(["Ann Lee", order, "changed name", null]));
+    assert_eq!(
+        fields(&on_order["data"][1]),
+        json!(["Ann Lee", order, "changed name, 1 of the shop's own fields", null])
+    );
     for filter in ["operator=ann+lee".to_owned(), format!("object={order}")] {
         assert_eq!(
             column(&read(&fixture, &format!("/v1/activity?{filter}")).await, "id"),
