@@ -118,8 +118,8 @@ test("support finds an order by email, corrects and refunds it, and both are in 
         await expect(dialog.getByLabel("Key 1")).toHaveValue("city");
         await dialog.getByRole("button", { name: "Remove entry 4" }).click();
         await inspect(page, "order-correct");
-        await submit(page, "Save", { "Value 1": "Dresden" });
-        await expect(figure(page, "city")).toHaveText("Dresden");
+        await submit(page, "Save", { "Value 1": "Dresden\nNeustadt" });
+        await expect(figure(page, "city")).toHaveText("Dresden Neustadt");
         await expect(figure(page, "phone")).toHaveCount(0);
         await open(page, "Refund");
         await submit(page, "Refund €5.00", { "Amount (EUR)": "5" });
@@ -128,6 +128,7 @@ test("support finds an order by email, corrects and refunds it, and both are in 
         await expect(page.getByRole("button", { name: "Erase buyer" })).toHaveCount(0);
         await inspect(page, "order-support");
         const orderUrl = page.url();
+        const number = (await page.getByRole("heading", { level: 1 }).innerText()).split(" ")[1]!;
 
         await page.getByRole("link", { name: "Sam Lee" }).first().click();
         await expect(page.getByLabel("Operator")).toHaveValue("Sam Lee");
@@ -136,6 +137,9 @@ test("support finds an order by email, corrects and refunds it, and both are in 
         await page.getByLabel("Object").fill("coat");
         await page.keyboard.press("Enter");
         await expect(page.getByText("No changes match")).toBeVisible();
+        await page.getByLabel("Object").fill(number);
+        await page.keyboard.press("Enter");
+        await expect(rowsOf(page, "Activity")).toHaveText(changes);
 
         const json = { code: "unavailable", detail: "no leader" };
         await page.route("**/v1/session", (route) => route.fulfill({ status: 503, json }));
@@ -163,6 +167,14 @@ test("support finds an order by email, corrects and refunds it, and both are in 
         await submit(page, "Erase");
         await expect(figure(page, "Buyer")).toHaveText("[erased]");
         await expect(page.getByText("No metadata")).toBeVisible();
+
+        await cluster.call("POST", "/v1/groups/coat/cancellation");
+        await page.getByRole("link", { name: "Orders", exact: true }).first().click();
+        await expect(rowsOf(page, "Orders")).toHaveText([/Sale cancelled/, /Sale cancelled/]);
+        await open(page, "Erase a buyer");
+        await dialog.getByLabel("Buyer id").fill("ben@example.com");
+        await dialog.getByRole("button", { name: "Erase" }).click();
+        await expect(dialog.getByRole("alert")).toContainText("Erase those too: ben");
     } finally {
         await cluster.stop();
     }

@@ -47,6 +47,13 @@ const OBJECT_COLUMN: Column<Activity> = {
         ),
 };
 
+/** Turns an order's number into its id. */
+async function objectId(text: string, signal: AbortSignal): Promise<string> {
+    if (!/^[\da-f]{8}$/i.test(text)) return text;
+    const { data } = await client.orders.list({ search: text }, { signal });
+    return data.find(({ number }) => number === text.toUpperCase())?.id ?? text;
+}
+
 export function ActivityPage({ query }: { query: URLSearchParams }): JSX.Element {
     const { canEdit } = useSession();
     const filter = { operator: query.get("operator") || null, object: query.get("object") || null };
@@ -54,7 +61,10 @@ export function ActivityPage({ query }: { query: URLSearchParams }): JSX.Element
     const object = useDraft(filter.object ?? "");
     const pages = usePages(
         JSON.stringify(filter),
-        (after, signal) => client.activity.list({ ...filter, after, limit: 25 }, { signal }),
+        async (after, signal) => {
+            const object = filter.object && (await objectId(filter.object, signal));
+            return client.activity.list({ ...filter, object, after, limit: 25 }, { signal });
+        },
         { pollMs: 5000 },
     );
     const empty =
@@ -70,7 +80,7 @@ export function ActivityPage({ query }: { query: URLSearchParams }): JSX.Element
             <PageHeader title="Activity" />
             <SearchBar
                 label="Object"
-                placeholder="Order id, product id or group"
+                placeholder="Order number or id, product id or group"
                 {...object}
                 onSubmit={() => {
                     navigate(

@@ -6,7 +6,8 @@ import icon from "../icon.svg";
 import { Button, Field, Notice } from "../shared/controls";
 import { client, errorMessage, navigate, sessionStore, statusOf, Store, useStore } from "./kit";
 
-const UNKNOWN_TOKEN = "The cluster does not know this token. Check that you copied all of it.";
+const UNKNOWN_TOKEN =
+    "The cluster does not know this token, or has revoked it. Check that you copied all of it.";
 
 const failure = new Store<unknown>(undefined);
 

@@ -222,7 +222,6 @@ export function SearchBar(props: SearchBarProps): JSX.Element {
                 type="search"
                 aria-label={label}
                 placeholder={placeholder}
-                maxLength={255}
                 value={value}
                 onInput={(event) => onChange(event.currentTarget.value)}
             />
@@ -235,19 +234,23 @@ export function SearchBar(props: SearchBarProps): JSX.Element {
 type DialogButtonProps = {
     label: string;
     variant?: "primary";
+    /** Hides the button, but not its open dialog. */
+    hidden?: boolean;
     /** Renders the dialog. Its state resets each time that it opens. */
     children: (close: () => void) => ComponentChildren;
 };
 
-export function DialogButton({ label, variant, children }: DialogButtonProps): JSX.Element {
+export function DialogButton({ label, variant, hidden, children }: DialogButtonProps): JSX.Element {
     // One button can replace another, as "Resume" replaces "Pause". That must close the dialog.
     const [openFor, setOpenFor] = useState<string>();
     if (openFor !== undefined && openFor !== label) setOpenFor(undefined);
     return (
         <>
-            <Button variant={variant} onClick={() => setOpenFor(label)}>
-                {label}
-            </Button>
+            {!hidden && (
+                <Button variant={variant} onClick={() => setOpenFor(label)}>
+                    {label}
+                </Button>
+            )}
             {openFor === label && children(() => setOpenFor(undefined))}
         </>
     );

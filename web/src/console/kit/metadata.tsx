@@ -42,7 +42,8 @@ export function MetadataFields({ value: rows, hint, error, onChange }: Props): J
                         value={key}
                         onInput={(event) => onChange(rows.with(index, [event.currentTarget.value, value]))}
                     />
-                    <input
+                    <textarea
+                        rows={Math.min(value.split("\n").length, 6)}
                         aria-label={`Value ${index + 1}`}
                         placeholder="Value"
                         value={value}

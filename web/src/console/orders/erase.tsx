@@ -1,6 +1,7 @@
 // Erases a buyer's data.
 
 import type { JSX } from "preact";
+import { useState } from "preact/hooks";
 import { Notice } from "../../shared/controls";
 import { client, FormDialog, toast } from "../kit";
 import { Checkbox, TextField, useForm } from "../kit/form";
@@ -11,13 +12,23 @@ export const ERASED = "[erased]";
 
 type Props = { buyer?: string; onChange: () => void; onClose: () => void };
 
-export function EraseDialog({ buyer, onChange, onClose }: Props): JSX.Element {
+export function EraseDialog({ onChange, onClose, ...props }: Props): JSX.Element {
+    // The order's buyer changes while the dialog is open.
+    const [buyer] = useState(props.buyer);
     const form = useForm({ buyer: "", force: false });
     async function submit(): Promise<void> {
         const id = buyer ?? form.parse({ buyer: parseBuyerId }).buyer;
         await client.buyers.erase(id, { force: form.values.force });
-        toast("Buyer erased");
         onChange();
+        // Requests for erasure come with an email address, which is often only in the metadata of another buyer id.
+        const left = id.includes("@") ? (await client.orders.list({ search: id, limit: 100 })).data : [];
+        const others = [...new Set(left.map((order) => order.buyer_id))];
+        if (others.length > 0) {
+            throw new Error(
+                `Orders of other buyer ids still have this address. Erase those too: ${others.join(", ")}`,
+            );
+        }
+        toast("Buyer erased");
     }
     return (
         <FormDialog title="Erase a buyer?" submitLabel="Erase" danger onSubmit={submit} onClose={onClose}>

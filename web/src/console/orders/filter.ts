@@ -6,6 +6,7 @@ import { isBuyerId } from "../kit/parse";
 import { combine, orMissing, type Source } from "../kit/search";
 
 export const STATUSES = ["confirmed", "partially_refunded", "refunded", "cancelled"] as const;
+const REFERENCE_LENGTH_MAX = 255;
 
 /** `q` is the text of the search box. */
 export type Filter = { q?: string; status?: Order["status"]; product?: string; group?: string };
@@ -27,7 +28,7 @@ export async function matchesOf(q: string, options: RequestOptions): Promise<Mat
     const reservation = isUuid(q) ? await orMissing(client.reservations.retrieve(q, options)) : null;
     return [
         { search: reservation?.order_id ?? q },
-        { reference: q },
+        ...(q.length <= REFERENCE_LENGTH_MAX ? [{ reference: q }] : []),
         ...(isBuyerId(q) ? [{ buyer_id: q }] : []),
     ];
 }

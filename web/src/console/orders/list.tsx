@@ -44,7 +44,8 @@ const COLUMNS: Column<Order>[] = [
 export function BuyerName({ order: { buyer_name, buyer_id } }: { order: Order }): JSX.Element {
     return (
         <>
-            {buyer_name ?? buyer_id} {buyer_name && <span class="subtitle">{buyer_id}</span>}
+            <span class="buyer-name">{buyer_name ?? buyer_id}</span>{" "}
+            {buyer_name && <span class="subtitle">{buyer_id}</span>}
         </>
     );
 }

@@ -66,6 +66,7 @@ export function OrderBadges({ order }: { order: Order }): JSX.Element {
     return (
         <span>
             <StatusBadge status={status} /> {dispute?.open && <Badge tone="danger">Disputed</Badge>}
+            {order.sale_cancelled && <Badge tone="warning">Sale cancelled</Badge>}
             {order.withdrawal_requested_at && <Badge tone="warning">Withdrawal</Badge>}
             {dispute?.status === "lost" && <Badge tone="danger">Dispute lost</Badge>}
         </span>
@@ -91,7 +92,7 @@ const REFUND_COLUMNS: Column<Refund>[] = [
         ),
     },
     { header: "Restock", cell: (refund) => (refund.restock ? "Yes" : "No") },
-    { header: "Source", cell: (refund) => (refund.source === "provider" ? "Provider" : "Console or API") },
+    { header: "Source", cell: (refund) => (refund.source === "provider" ? "Provider" : "flashsale") },
     { header: "Id", cell: (refund) => <code>{refund.id}</code>, secondary: true },
     { header: "Date", cell: (refund) => dateTime(refund.created_at), numeric: true },
 ];
@@ -119,14 +120,14 @@ function OrderDetails({ order, refunds, activity, onChange }: DetailsProps): JSX
     const { canEdit, canSupport } = useSession();
     const { buyer_id, payment_id } = order;
     const metadata = Object.entries(order.metadata);
-    const actions = canSupport && buyer_id !== ERASED && (
+    const actions = canSupport && (
         <>
             {canEdit && (
-                <DialogButton label="Erase buyer">
+                <DialogButton label="Erase buyer" hidden={buyer_id === ERASED}>
                     {(close) => <EraseDialog buyer={buyer_id} onChange={onChange} onClose={close} />}
                 </DialogButton>
             )}
-            <DialogButton label="Correct">
+            <DialogButton label="Correct" hidden={buyer_id === ERASED}>
                 {(close) => <CorrectDialog order={order} onChange={onChange} onClose={close} />}
             </DialogButton>
         </>
@@ -138,6 +139,9 @@ function OrderDetails({ order, refunds, activity, onChange }: DetailsProps): JSX
                     The payment could not be captured, so the order is cancelled and its units are back on
                     sale. Do not ship it.
                 </Notice>
+            )}
+            {order.sale_cancelled && (
+                <Notice tone="warning">The sale was cancelled. Do not ship this order.</Notice>
             )}
             {order.withdrawal_requested_at && (
                 <Notice tone="warning">

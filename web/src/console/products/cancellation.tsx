@@ -104,6 +104,7 @@ function Preview({ cancellation }: Pick<Props, "cancellation">): JSX.Element {
                 Cancelling archives the group's products, ends its holds, queue, draw and waitlists, refunds
                 every order and notifies the buyers. Payments in progress are cancelled or refunded. Orders
                 that are disputed, were paid to your shop or cannot be refunded are listed here for you.
+                Buyers in a queue, draw or waitlist get no mail, so export those lists first.
             </p>
         </>
     );
@@ -211,10 +212,10 @@ const COLUMNS: Column<UnrefundedOrder>[] = [
     },
 ];
 
-function Attention({ cancellation: { group }, onChange }: Props): JSX.Element {
+function Attention({ cancellation: { group, needs_attention }, onChange }: Props): JSX.Element {
     const { canEdit } = useSession();
     const pages = usePages(
-        group,
+        `${group} ${needs_attention}`,
         (after, signal) => client.groups.listUnrefundedOrders(group, { after, limit: 25 }, { signal }),
         { pollMs: IDLE_POLL_MS },
     );
