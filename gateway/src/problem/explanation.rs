@@ -59,8 +59,8 @@ impl ErrorCode {
             ErrorCode::Forbidden => explain(
                 "Permission denied",
                 "The credentials are valid, but their role does not allow this request or one of its fields.",
-                "Use a token with the role that the endpoint requires: viewer has read access, service can \
-                 also act for buyers, and admin has full access.",
+                "Use a token with the role that the endpoint requires: viewer has read access, support can \
+                 also correct and refund orders, service can act for buyers, and admin has full access.",
             ),
             ErrorCode::NotFound => explain(
                 "Not found",

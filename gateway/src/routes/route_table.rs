@@ -25,7 +25,7 @@ use crate::identity::BuyerAuth;
 use crate::metrics::RouteMetrics;
 use crate::openapi::{self, ApiOperation, AuthRequirement};
 use crate::operator_change::Action;
-use crate::problem::{ErrorCode, Problem};
+use crate::problem::{ErrorCode, Problem, ProblemExtension};
 
 /// The routes that a listener serves. A node has either one listener, or a public and an admin listener.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -163,8 +163,7 @@ fn build_router(routes: Vec<Route>, route_set: RouteSet, buyer_auth: &BuyerAuth,
     }
     for (operation, detail) in other_listener_routes {
         let (filter, _) = method_filter_and_name(&operation.method);
-        router =
-            router.route(operation.path, on(filter, async move || Problem::new(ErrorCode::NotFound, detail)));
+        router = router.route(operation.path, on(filter, async move || no_route(detail)));
     }
     let (router, document) = router.split_for_parts();
     let router = router.method_not_allowed_fallback(method_not_allowed).fallback(route_not_found);
@@ -193,7 +192,13 @@ async fn method_not_allowed(request: Request) -> Problem {
 }
 
 async fn route_not_found() -> Problem {
-    Problem::not_found().with_detail("no such route; `GET /` lists the available routes")
+    no_route("no such route; `GET /` lists the available routes")
+}
+
+/// The reason keeps a client with a wrong URL from concluding that an object is gone.
+fn no_route(detail: &'static str) -> Problem {
+    let reason = ProblemExtension::Reason(Box::new(("no_route".to_owned(), Vec::new())));
+    Problem::new(ErrorCode::NotFound, detail).with_extension(reason)
 }
 
 /// A handler without its type, so that axum's services are compiled once instead of once per route.

@@ -78,6 +78,7 @@ async fn operator_routes_are_served_only_on_the_admin_listener() {
         TestRequest::new(app, Method::PUT, "/v1/products/phone").bearer_token(ADMIN_TOKEN).json(&body)
     };
     put(&fixture.app).await.assert_problem_detail(404, "not_found", &["admin listener"]);
+    assert_eq!(put(&fixture.app).await.assert_status(404)["reason"], "no_route");
     put(&admin_app).await.assert_status(201);
     for path in [
         "/metrics",

@@ -14,10 +14,14 @@ export function isTransientStatus(status: number): boolean {
     return [408, 429, 502, 503, 504].includes(status);
 }
 
+/** Returns why `fetch` failed. Node reports that, and browsers do not. */
+export function failureCode(error: unknown): string | undefined {
+    return (error as { cause?: { code?: string } } | undefined)?.cause?.code;
+}
+
 /** Returns whether a node may have executed the attempt that failed with `error`. */
 export function isAmbiguous({ code, status, cause }: FlashsaleError): boolean {
-    // Node reports why `fetch` failed. Browsers do not.
-    const reason = (cause as { cause?: { code?: string } } | undefined)?.cause?.code;
+    const reason = failureCode(cause);
     if (reason === "ECONNREFUSED" || reason === "ENOTFOUND") return false;
     // Only a node's own 503 promises no effect. A proxy also sends 503 when its connection to the node breaks.
     if (code === "unavailable" || code === "overloaded") return false;

@@ -3,6 +3,7 @@ import { solve } from "./challenge.js";
 import { abortError, FlashsaleError, responseError } from "./error.js";
 import type { ClientOptions, PutOptions, RequestOptions, ReserveOptions } from "./options.js";
 import {
+    failureCode,
     abortable,
     followsKeyLookup,
     isAmbiguous,
@@ -272,13 +273,14 @@ export class Transport {
             if (cause instanceof FlashsaleError) return cause;
             if (signal?.aborted) return abortError(signal);
             const origin = url.split("/", 3).join("/");
+            const remedy = /CERT|VERIFY/.test(failureCode(cause) ?? "")
+                ? "check its certificate, and that NODE_EXTRA_CA_CERTS names its CA"
+                : "check the network";
             return controller.signal.aborted
                 ? new FlashsaleError("timeout", `${origin} did not respond within ${String(timeout)} ms`)
-                : new FlashsaleError(
-                      "connection_failed",
-                      `the connection to ${origin} failed; check the network`,
-                      { cause },
-                  );
+                : new FlashsaleError("connection_failed", `the connection to ${origin} failed; ${remedy}`, {
+                      cause,
+                  });
         } finally {
             clearTimeout(timer);
             stopListening();
