@@ -1,5 +1,5 @@
 import { Flashsale, FlashsaleError, type RequestOptions, type Reservation } from "@flashsale/client";
-import { Inject, Injectable } from "@nestjs/common";
+import { Inject, Injectable, type OnApplicationBootstrap } from "@nestjs/common";
 import {
     ActiveOrderService,
     assertFound,
@@ -23,12 +23,16 @@ import { type FlashsaleOptions, OPTIONS } from "./options";
 /** Long enough for a leader election, and for one attempt at a node that does not respond. */
 const DEADLINE_MS = 5_000;
 const ATTEMPT_TIMEOUT_MS = 2_000;
+/** Vendure has ten database connections by default. Further concurrent calls get the short deadline. */
+const LONG_CALLS_MAX = 4;
+const SHORT_DEADLINE_MS = 1_000;
+const UNUSED_ID = "00000000-0000-7000-8000-000000000000";
 
 /** What happens to a hold during a request to Vendure. */
 @Injectable()
-export class Holds {
+export class Holds implements OnApplicationBootstrap {
     readonly client: Flashsale;
-    private isFailing = false;
+    private failedAt = 0;
     private callsInFlight = 0;
 
     constructor(
@@ -38,6 +42,11 @@ export class Holds {
         private readonly activeOrders: ActiveOrderService,
     ) {
         this.client = new Flashsale({ timeout: ATTEMPT_TIMEOUT_MS, ...options.client });
+    }
+
+    /** Logs a wrong URL, token or certificate before a buyer meets it. */
+    onApplicationBootstrap() {
+        this.call((options) => this.client.reservations.release(UNUSED_ID, options)).catch(() => {});
     }
 
     async buyerId(ctx: RequestContext): Promise<string> {
@@ -108,12 +117,18 @@ export class Holds {
                     `set payment to external and turn off require_charges for ${reservation.product_id}`,
                 );
             }
-            if (reservation?.status !== "paying") throw new Refusal("FLASHSALE_RESERVATION_ENDED");
+            if (reservation?.status !== "paying") {
+                if (!covers(null, order)) throw new Refusal("FLASHSALE_RESERVATION_ENDED");
+                // The variants are no longer marked, so the order needs no hold.
+                return void (await this.table(ctx).delete({ id: hold.id }));
+            }
             for (const line of hold.lines) {
                 const current = reservation.lines.find((each) => each.product_id === line.productId);
                 line.quantity = current?.quantity ?? 0;
             }
             await this.table(ctx).update({ id: hold.id }, { lines: hold.lines });
+            if (!covers(hold, order))
+                await this.call((options) => this.client.reservations.release(id, options));
         }
         if (!covers(hold, order)) throw new Refusal("FLASHSALE_RESERVATION_REQUIRED");
     }
@@ -143,7 +158,7 @@ export class Holds {
     private async findActive(buyerId: string, id: string): Promise<Reservation> {
         // For a buyer, flashsale finds only that buyer's reservations.
         const { reservations } = this.client.forBuyer(buyerId);
-        const isId = /^[0-9a-f-]{36}$/i.test(id);
+        const isId = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i.test(id);
         const reservation = isId && (await this.call((options) => reservations.retrieve(id, options)));
         if (!reservation) throw new Refusal("FLASHSALE_RESERVATION_NOT_FOUND");
         if (!isActive(reservation)) throw new Refusal("FLASHSALE_RESERVATION_ENDED");
@@ -173,24 +188,26 @@ export class Holds {
 
     /**
      * Calls flashsale while a buyer waits, and returns null if the reservation is gone. A call can occupy a
-     * database connection, so an outage would starve the rest of the shop. After a failure, only one call at a
-     * time is therefore made.
+     * database connection, so an outage would starve the rest of the shop. Shortly after a failure, only one call
+     * at a time is therefore made.
      */
     private async call(send: (options: RequestOptions) => Promise<Reservation>): Promise<Reservation | null> {
-        if (this.isFailing && this.callsInFlight > 0) throw new Refusal("FLASHSALE_UNAVAILABLE");
-        this.callsInFlight++;
+        const isFailing = Date.now() - this.failedAt < DEADLINE_MS;
+        if (isFailing && this.callsInFlight > 0) throw new Refusal("FLASHSALE_UNAVAILABLE");
+        const deadline = this.callsInFlight++ < LONG_CALLS_MAX ? DEADLINE_MS : SHORT_DEADLINE_MS;
         let retried: FlashsaleError | undefined;
         try {
             const reservation = await send({
-                signal: AbortSignal.timeout(DEADLINE_MS),
+                signal: AbortSignal.timeout(deadline),
                 onRetry: ({ error }) => (retried = error),
             });
-            this.isFailing = false;
+            this.failedAt = 0;
             return reservation;
         } catch (error) {
             if (!(error instanceof FlashsaleError)) throw error;
-            this.isFailing = !hasCode(error, "not_found", "reservation_expired", "invalid_request");
-            if (!this.isFailing) return null;
+            const isGone = hasCode(error, "not_found", "reservation_expired");
+            this.failedAt = isGone ? 0 : Date.now();
+            if (isGone) return null;
             const { code, detail } = error.code === "aborted" ? (retried ?? error) : error;
             Logger.error(`flashsale is unavailable (${code}): ${detail}`, "Flashsale");
             throw new Refusal("FLASHSALE_UNAVAILABLE");
@@ -200,8 +217,11 @@ export class Holds {
     }
 }
 
+/** A missing route says nothing about a reservation, so it has none of the codes. */
 export function hasCode(error: unknown, ...codes: FlashsaleError["code"][]): boolean {
-    return error instanceof FlashsaleError && codes.includes(error.code);
+    return (
+        error instanceof FlashsaleError && codes.includes(error.code) && error.problem.reason !== "no_route"
+    );
 }
 
 function isActive(reservation: Reservation | null): boolean {

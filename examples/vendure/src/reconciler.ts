@@ -162,28 +162,41 @@ export class Reconciler implements OnApplicationBootstrap, OnModuleDestroy {
             channelOrToken: channel?.token,
             currencyCode,
         });
-        await this.connection.withTransaction(outer, async (ctx) => {
-            // The lock keeps two processes from refunding the same payment.
-            await this.holds.wake(ctx, orderId);
-            const order = await this.connection.getEntityOrThrow(ctx, Order, orderId, {
-                relations: ["payments", "payments.refunds"],
+        // Each step commits by itself, so that a handler that throws undoes neither the cancellation nor a refund.
+        const step = <T>(action: (ctx: RequestContext, order: Order) => Promise<T>) =>
+            this.connection.withTransaction(outer, async (ctx) => {
+                // The row's lock keeps two processes from refunding the same payment.
+                await this.holds.table(ctx).update({ orderId }, { status: "refused" });
+                const relations = ["payments", "payments.refunds"];
+                return action(
+                    ctx,
+                    await this.connection.getEntityOrThrow(ctx, Order, orderId, { relations }),
+                );
             });
-            if (order.state !== "Cancelled") {
-                const result = await this.orders.cancelOrder(ctx, {
-                    orderId,
-                    reason: REASON,
-                    cancelShipping: true,
-                });
-                if (isGraphQlErrorResult(result)) throw new Error(`cannot cancel it: ${result.message}`);
-            }
-            for (const payment of order.payments) {
-                if (await this.refund(ctx, payment)) continue;
-                const note = `Payment ${payment.id} of order ${order.code} was not refunded. Refund it manually.`;
-                logError(note);
-                await this.orders.addNoteToOrder(ctx, { id: orderId, note, isPublic: false });
-            }
-            await this.holds.table(ctx).update({ orderId }, { dueAt: null });
+        await step(async (ctx, { state }) => {
+            if (state === "Cancelled") return;
+            const result = await this.orders.cancelOrder(ctx, {
+                orderId,
+                reason: REASON,
+                cancelShipping: true,
+            });
+            if (isGraphQlErrorResult(result)) throw new Error(`cannot cancel it: ${result.message}`);
         });
+        const handled = new Set<Payment["id"]>();
+        const refundNext = async (ctx: RequestContext, order: Order) => {
+            const payment = order.payments.find(({ id }) => !handled.has(id));
+            if (!payment) {
+                await this.holds.table(ctx).update({ orderId }, { dueAt: null });
+                return false;
+            }
+            handled.add(payment.id);
+            if (await this.refund(ctx, payment)) return true;
+            const note = `Payment ${payment.id} of order ${order.code} was not refunded. Refund it manually.`;
+            logError(note);
+            await this.orders.addNoteToOrder(ctx, { id: orderId, note, isPublic: false });
+            return true;
+        };
+        while (await step(refundNext));
     }
 
     /** Returns false if the payment method refuses. A handler that throws is tried again instead. */

@@ -135,6 +135,16 @@ describe("a purchase", () => {
         await assertSold(drop, await customer.pay());
     });
 
+    test("needs no reservation once the variant is no longer marked", async () => {
+        const { customer, drop, reservation } = await inCart();
+        await expire(reservation);
+        await merchant.mark(drop.variant, "");
+        await customer.checkout();
+        const order = await customer.pay();
+        await reconciled();
+        assert.equal((await merchant.order(order.id)).state, "PaymentSettled");
+    });
+
     test("of part of a cart puts the rest back on sale", async () => {
         const group = randomUUID();
         const [kept, removed] = [await newDrop({ id: `${group}.42` }), await newDrop({ id: `${group}.43` })];
@@ -172,6 +182,7 @@ describe("a marked variant cannot be bought", () => {
         const { customer, sale, reservation } = await inCart(2);
         await sale.reservations.update(reservation, { quantity: 1 });
         await assert.rejects(customer.checkout(), NEEDS_RESERVATION);
+        assert.equal((await sale.reservations.retrieve(reservation)).status, "held");
         const other = await inCart();
         await other.sale.reservations.cancel(other.reservation);
         await assert.rejects(other.customer.checkout(), /has ended/);
@@ -361,7 +372,7 @@ describe("a late payment", () => {
         await assertRefunded(drop, order);
     });
 
-    test("cannot be shipped, and is refunded once the provider is back", async () => {
+    test("is cancelled at once, and is refunded once the provider is back", async () => {
         const { customer, drop, reservation } = await atPayment();
         await expire(reservation);
         const failed = Promise.withResolvers<void>();
@@ -369,7 +380,7 @@ describe("a late payment", () => {
             path.startsWith("/refund") ? (failed.resolve(), { status: 503 }) : proceed();
         const order = await customer.pay();
         await failed.promise;
-        await assert.rejects(merchant.fulfill(order), /has not confirmed/);
+        assert.equal((await merchant.order(order.id)).state, "Cancelled");
         provider.fault = undefined;
         await assertRefunded(drop, order);
     });
@@ -418,6 +429,37 @@ describe("while flashsale is down", () => {
         proxy.fault = undefined;
         await assertSold(paying.drop, order);
         await cart.customer.checkout();
+    });
+
+    test("or its URL is wrong, no reservation counts as gone", async () => {
+        const [cart, paying] = [await inCart(), await atPayment()];
+        const response = await fetch(`${cluster.urls[0]!}/v1/v1/reservations`);
+        const noRoute = { status: response.status, body: await response.text() };
+        let confirmations = 0;
+        // An admin listener answers reads, and has no routes for a shop's changes.
+        proxy.fault = async (path, proceed) => {
+            if (path.endsWith("/confirm")) confirmations++;
+            return /(checkout|confirm)$/.test(path) ? noRoute : proceed();
+        };
+        await assert.rejects(cart.customer.checkout(), UNAVAILABLE);
+        const order = await paying.customer.pay();
+        await eventually(() => assert(confirmations > 0));
+        proxy.fault = undefined;
+        await assertSold(paying.drop, order);
+    });
+
+    test("few checkouts keep their database connection for long", async () => {
+        const carts = [];
+        for (let count = 0; count < 6; count++) carts.push(await inCart());
+        const attempts = new Map(carts.map(({ reservation }) => [reservation, 0]));
+        proxy.fault = (path) => {
+            const id = path.split("/")[3]!;
+            attempts.set(id, attempts.get(id)! + 1);
+            return never();
+        };
+        await Promise.all(carts.map(({ customer }) => assert.rejects(customer.checkout(), UNAVAILABLE)));
+        // Only a call with the long deadline has time for a second attempt.
+        assert.equal([...attempts.values()].filter((count) => count > 1).length, 4);
     });
 
     test("only one checkout at a time waits for it", async () => {
