@@ -65,8 +65,16 @@ impl SearchIndex {
         let (mut by_id, mut by_contact) = (IdIndex(vec![Vec::new(); ID_BUCKETS]), Vec::new());
         for (slot, order) in state.orders.enumerate() {
             let fields = searched_fields(state, order);
-            id_entries(state, slot, &fields).for_each(|entry| by_id.insert(entry));
+            for (bucket, entry) in id_entries(state, slot, &fields).map(IdIndex::locate) {
+                by_id.0[bucket].push(entry);
+            }
             by_contact.extend(contact_entries(state, slot, order, &fields));
+        }
+        for entries in &mut by_id.0 {
+            entries.sort_unstable();
+            entries.dedup();
+            // Shrinking in place can keep the whole allocation.
+            *entries = entries.to_vec();
         }
         SearchIndex { by_id, by_contact: by_contact.into_iter().collect() }
     }
