@@ -45,8 +45,23 @@ jobs:
           name: image
           path: flashsale-image-*
 
+  npm:
+    runs-on: ubuntu-24.04
+    container: node:22-bookworm
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: (cd web && npm ci && cd client && npm pack --pack-destination ../..)
+      - run: (cd examples/vendure && npm ci --ignore-scripts && npm pack --pack-destination ../..)
+      - uses: actions/upload-artifact@v4
+        with:
+          name: npm
+          path: flashsale-*.tgz
+
   draft:
-    needs: [packages, image]
+    needs: [packages, image, npm]
     runs-on: ubuntu-24.04
     permissions:
       contents: write
