@@ -102,12 +102,16 @@ impl ContactBody {
             if key == "email" && !text.is_empty() {
                 // The sale page also uses this address as the payment's `receipt_email`, so it must pass the
                 // same checks.
-                Self::check_field(key, text.parse::<EmailAddress>().is_ok() && is_email_address(text))?;
+                Self::check_field(key, is_contact_email(text))?;
             }
             fields.push((key, text.to_owned()));
         }
         Ok(Contact { fields, delivery, accepts_terms: accept_terms.unwrap_or_default() })
     }
+}
+
+pub(super) fn is_contact_email(text: &str) -> bool {
+    text.parse::<EmailAddress>().is_ok() && is_email_address(text)
 }
 
 impl Contact {

@@ -33,7 +33,7 @@ async fn correction_merges_metadata_and_emits_only_an_opt_in_event() {
         let order = correct(json!({ "zip": "01067", "phone": null })).await.assert_status(200);
         assert_eq!(order["metadata"], json!({ "city": "Bonn", "zip": "01067" }));
     }
-    correct(json!({ "email": "ann@" })).await.assert_problem_detail(
+    correct(json!({ "email": "ann lee@example.org" })).await.assert_problem_detail(
         400,
         "invalid_request",
         &["metadata.email"],
