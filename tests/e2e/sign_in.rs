@@ -156,7 +156,7 @@ async fn draw_mails_its_winner_and_loser_and_warns_of_a_slow_rate() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by .ci/slow-tests"]
-async fn erasure_drops_mail_that_is_not_sent_yet() {
+async fn erasure_drops_unsent_mail_and_the_other_buyers_learn_of_a_cancellation() {
     let mut cluster = start_cluster(ClusterSettings::light_load()).await;
     // No mail can be written while the outbox is a file.
     let outbox = cluster.file_path("outbox");
@@ -186,6 +186,10 @@ async fn erasure_drops_mail_that_is_not_sent_yet() {
     // This mail is in a later batch, so Ann's would have come by then.
     buy("cat").await;
     wait_for_mail(&cluster, &["To: cat@"]).await;
+    cluster.run_cli(&NODE_IDS, "sale cancel cap --yes").await.assert_success();
+    for recipient in ["To: ben@", "To: cat@"] {
+        wait_for_mail(&cluster, &[recipient, "cancelled"]).await;
+    }
     for file in fs::read_dir(outbox).expect("the outbox").flatten() {
         let mail = fs::read_to_string(file.path()).unwrap_or_default();
         assert!(!mail.contains("ann@"), "{mail}");
