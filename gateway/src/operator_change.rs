@@ -133,8 +133,8 @@ pub(crate) fn record(command: Command) -> Command {
     Command::Recorded(Box::new(RecordedCommand { activity, command }))
 }
 
-/// Describes what the route alone does not say. An erasure does not change the log, so this has no text of a buyer's,
-/// which a metadata key can be too.
+/// Describes what the route alone does not say. An erasure does not change the log, so the text must have no buyer's
+/// data. Even a metadata key can be such data.
 fn detail(command: &Command) -> Option<String> {
     Some(match command {
         Command::EditOrder(_, MetadataPatch::Clear) => "removed all metadata".to_owned(),

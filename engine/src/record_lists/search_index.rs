@@ -19,7 +19,7 @@ pub(super) struct SearchIndex {
     by_contact: BTreeSet<IndexEntry>,
 }
 
-/// Maps hashes to orders' slots. Sorted vectors take half the memory of a tree, and are short enough to insert into.
+/// Maps hashes to orders' slots. Sorted vectors take less memory than a tree, and are short enough to insert into.
 struct IdIndex(Vec<Vec<IdEntry>>);
 
 const ID_BUCKETS: usize = 4_096;
