@@ -17,7 +17,7 @@ use raft::types::{Entry, LogId, RaftTypes, SnapshotMeta, StoredMembership};
 use raft::{blocking, fatal_exit};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
-use tracing::warn;
+use tracing::{info, warn};
 
 use super::inbox::{InternalWork, ShardInbox};
 use super::message::CommittedEntry;
@@ -219,6 +219,7 @@ impl RaftStateMachine<RaftTypes> for ShardStateMachine {
         installed_rx.await.map_err(|_| actor_stopped_error())?;
         self.last_applied = Some(last_log_id);
         self.membership = meta.last_membership.clone();
+        info!(%shard, index = last_log_id.index, bytes = snapshot_bytes, "installed the leader's snapshot");
         Ok(())
     }
 

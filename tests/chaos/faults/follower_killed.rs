@@ -12,6 +12,7 @@ use cluster::{
 
 const INITIAL_STOCK: u64 = 5_000;
 const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
+const INSTALLED: &str = "installed the leader's snapshot";
 
 #[tokio::test]
 async fn killed_follower_catches_up_from_log() {
@@ -45,19 +46,12 @@ async fn follower_behind_purge_point_catches_up_from_snapshot() {
     load.wait_for_total_reserved_units(50).await;
     let leader = cluster.leader_of("shoe").await;
     let follower = cluster.other_nodes(leader)[0];
-    let stale_replica = replica_state(&cluster, leader, follower).await;
     cluster.kill(&[follower]);
     availability_probe.assert_recovers(Instant::now()).await;
-    let request_history = sell_until_purged(&mut cluster, load, leader, stale_replica).await;
-    let leader_replica = replica_state(&cluster, leader, leader).await;
-    cluster.timeline.record(format!("behind: {stale_replica:?}; purged: {leader_replica:?}"));
+    let request_history = sell_until_purged(&mut cluster, load).await;
     cluster.start_and_wait(&[follower]).await;
     check_all_invariants(&cluster, &request_history).await;
-    let installed_index = assert_has_leaders_snapshot(&cluster, leader, follower).await;
-    assert!(
-        installed_index >= leader_replica.snapshot_index,
-        "snapshot {installed_index} after {leader_replica:?}"
-    );
+    cluster.node(follower).wait_for_log(INSTALLED).await;
 }
 
 #[tokio::test]
@@ -69,9 +63,8 @@ async fn follower_killed_during_snapshot_transfer_recovers() {
     load.wait_for_total_reserved_units(20).await;
     let leader = cluster.leader_of("shoe").await;
     let follower = cluster.other_nodes(leader)[0];
-    let stale_replica = replica_state(&cluster, leader, follower).await;
     cluster.kill(&[follower]);
-    let request_history = sell_until_purged(&mut cluster, load, leader, stale_replica).await;
+    let request_history = sell_until_purged(&mut cluster, load).await;
 
     let snapshot_dir = cluster.data_dir(follower).join("snapshots");
     let has_partial_snapshot = || {
@@ -92,7 +85,7 @@ async fn follower_killed_during_snapshot_transfer_recovers() {
     cluster.start_and_wait(&[follower]).await;
     check_cluster_state(&cluster, &request_history).await;
     assert!(!has_partial_snapshot(), "the partial snapshot must be removed");
-    assert_has_leaders_snapshot(&cluster, leader, follower).await;
+    cluster.node(follower).wait_for_log(INSTALLED).await;
 }
 
 /// Returns the state of the replica on `node`, as `leader` reports it.
@@ -100,34 +93,18 @@ async fn replica_state(cluster: &Cluster, leader: u64, node: u64) -> ReplicaStat
     cluster.shard_state(leader, "shoe").await.replica(node).expect("replica is reachable")
 }
 
-/// Runs the load until `leader` has purged entries that `stale_replica` lacks.
-async fn sell_until_purged(
-    cluster: &mut Cluster,
-    load: BuyerLoad,
-    leader: u64,
-    stale_replica: ReplicaState,
-) -> Vec<ReservationAttempt> {
-    let snapshot_index_min = stale_replica.last_log_index + node::Config::DEFAULT_RETAINED_ENTRY_COUNT;
-    wait_until("the leader's snapshot is far ahead of the follower", WAIT_TIMEOUT, || async {
-        for _ in 0..10 {
+/// Runs the load until every running node has purged entries that the killed follower lacks. Any of them may
+/// lead by the time that it returns.
+async fn sell_until_purged(cluster: &mut Cluster, load: BuyerLoad) -> Vec<ReservationAttempt> {
+    let leader = cluster.leader_of("shoe").await;
+    // The follower's own index, read before the kill, would miss the entries that it received in between.
+    let missing_index = replica_state(cluster, leader, leader).await.last_log_index + 1;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
+    for node in cluster.running_nodes() {
+        while cluster.node(node).purged_index() <= missing_index {
+            assert!(Instant::now() < deadline, "node {node} has not purged entry {missing_index}");
             cluster.api.pad_log(leader, "shoe").await;
         }
-        let shard = cluster.shard_state(leader, "shoe").await;
-        shard.replica(leader).is_some_and(|leader| leader.snapshot_index > snapshot_index_min)
-    })
-    .await;
-    let request_history = load.stop().await;
-    // A snapshot does not prove that the log is purged: the leader may postpone the purge until a send to the
-    // dead follower fails.
-    cluster.node(leader).wait_for_log("purge log").await;
-    request_history
-}
-
-/// Asserts that the follower has the leader's newest snapshot, and returns its index. A snapshot that the
-/// follower took itself would have a different index.
-async fn assert_has_leaders_snapshot(cluster: &Cluster, leader: u64, follower: u64) -> u64 {
-    let shard = cluster.shard_state(leader, "shoe").await;
-    let index = |node| shard.replica(node).expect("replica is reachable").snapshot_index;
-    assert_eq!(index(follower), index(leader), "expected the leader's snapshot: {shard:?}");
-    index(leader)
+    }
+    load.stop().await
 }

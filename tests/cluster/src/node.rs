@@ -188,6 +188,14 @@ impl Node {
         std::fs::read_to_string(&self.log_path).unwrap_or_default().matches(needle).count()
     }
 
+    /// Returns the highest log index that any shard has purged. Needs `ClusterSettings::with_small_log`.
+    pub fn purged_index(&self) -> u64 {
+        let log = std::fs::read_to_string(&self.log_path).unwrap_or_default();
+        // A log id reads `T1-N2.346`.
+        let index = |line: &str| line.split_once("purge_upto: ")?.1.rsplit_once('.')?.1.parse().ok();
+        log.lines().filter_map(index).max().unwrap_or(0)
+    }
+
     pub async fn wait_for_log(&self, needle: &str) {
         let is_logged = || std::future::ready(self.count_in_log(needle) > 0);
         wait_until(&format!("node {} logs: {needle}", self.id), LOG_TIMEOUT, is_logged).await;
