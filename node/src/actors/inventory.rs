@@ -86,6 +86,8 @@ pub(crate) struct InventoryActor {
     product_cache_applied_index: u64,
     /// Whether another node needs the ids of changed reservations for its server-sent event streams.
     should_share_changed_reservations: bool,
+    /// Whether the last poll of the replicas' clocks failed. It is retried every tick, but logged only once.
+    has_clock_poll_failed: bool,
 }
 
 /// Signal that the inbox is not empty.
@@ -114,6 +116,7 @@ impl InventoryActor {
             delayed_requests: None,
             product_cache_applied_index: 0,
             should_share_changed_reservations: false,
+            has_clock_poll_failed: false,
         }
     }
 
@@ -435,9 +438,10 @@ impl InventoryActor {
         let own_time = self.core.node_time(clock_reading);
         let poll = async move { clock_poller.poll_quorum(clock_reading, own_time).await };
         ctx.spawn(wrap_future(poll).map(|times, actor: &mut InventoryActor, ctx| {
-            if times.is_none() {
+            if times.is_none() && !actor.has_clock_poll_failed {
                 warn!(shard = %actor.deps.shard, "cannot read the clocks of a quorum of replicas");
             }
+            actor.has_clock_poll_failed = times.is_none();
             actor.handle_message(ctx, ShardMessage::NodeTimes(times.unwrap_or_default()));
         }));
     }
