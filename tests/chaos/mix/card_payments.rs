@@ -67,8 +67,15 @@ impl CardPayments {
     }
 
     /// Creates the round's product and starts its customers.
-    pub(crate) async fn start_round(&mut self, cluster: &Cluster, round: u64) -> PendingPayments {
-        let product = Product::new(format!("card-{round}"), STOCK).with_provider_payment();
+    pub(crate) async fn start_round(
+        &mut self,
+        cluster: &Cluster,
+        round: u64,
+        hold_seconds: u64,
+    ) -> PendingPayments {
+        let product = Product::new(format!("card-{round}"), STOCK)
+            .with_provider_payment()
+            .with_hold_seconds(hold_seconds);
         cluster.api.put_product(&product).await;
         let mut rng = TestRng::new(cluster.seed, (1 << 40) + round);
         let first_number = usize::try_from(round).expect("few rounds") * CUSTOMERS_PER_ROUND;

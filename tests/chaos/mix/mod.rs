@@ -34,8 +34,11 @@ const FAULT_DELAY_MS_MAX: u64 = 500;
 async fn invariants_hold_under_random_faults() {
     let minutes = env_number::<f64>("FLASHSALE_MINUTES");
     let is_short = minutes.is_none() && !is_full_test_run();
-    let mut fault_run = RandomFaultRun::start().await;
-    let deadline = Instant::now() + Duration::from_secs_f64(60.0 * minutes.unwrap_or(DEFAULT_RUN_MINUTES));
+    let duration = Duration::from_secs_f64(60.0 * minutes.unwrap_or(DEFAULT_RUN_MINUTES));
+    // The final checks expect the first round's holds to be active. Longer ones would hide an expiry that a
+    // skewed clock causes.
+    let mut fault_run = RandomFaultRun::start((duration.as_secs() + 1_800).max(3_600)).await;
+    let deadline = Instant::now() + duration;
     while Instant::now() < deadline || fault_run.fault_counts.is_empty() {
         fault_run.run_round().await;
         fault_run.print_progress();
@@ -64,10 +67,11 @@ struct RandomFaultRun {
     reservation_attempts: Vec<ReservationAttempt>,
     fault_counts: BTreeMap<Fault, u64>,
     round_count: u64,
+    hold_seconds: u64,
 }
 
 impl RandomFaultRun {
-    async fn start() -> RandomFaultRun {
+    async fn start(hold_seconds: u64) -> RandomFaultRun {
         let mut cluster = Cluster::prepare(ClusterSettings {
             has_payment_provider: true,
             ..ClusterSettings::with_small_log()
@@ -86,19 +90,22 @@ impl RandomFaultRun {
             reservation_attempts: Vec::new(),
             fault_counts: BTreeMap::new(),
             round_count: 0,
+            hold_seconds,
         }
     }
 
     /// Injects faults under load, then checks the writes acknowledged in this round.
     async fn run_round(&mut self) {
-        let product = Product::new(format!("drop-{}", self.round_count), UNITS_PER_PRODUCT);
+        let product = Product::new(format!("drop-{}", self.round_count), UNITS_PER_PRODUCT)
+            .with_hold_seconds(self.hold_seconds);
         self.round_count += 1;
         let request_timeout = Duration::from_millis(1_500);
         let delay_between_buyers = Duration::from_millis(10);
         let profile =
             LoadProfile { buyer_count: 24, delay_between_buyers, request_timeout, ..LoadProfile::default() };
         let load = BuyerLoad::start_with_stock_sampling(&self.cluster, product, profile).await;
-        let pending_payments = self.payments.start_round(&self.cluster, self.round_count).await;
+        let pending_payments =
+            self.payments.start_round(&self.cluster, self.round_count, self.hold_seconds).await;
         for _ in 0..FAULTS_PER_ROUND {
             load.wait_for_reserved_units(1).await;
             let_time_pass(Duration::from_millis(self.rng.next_below(FAULT_DELAY_MS_MAX))).await;

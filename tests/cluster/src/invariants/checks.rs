@@ -1,6 +1,6 @@
 //! Checks a cluster's invariants at the end of a test. All nodes must be running, with no requests in flight.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use serde_json::Value;
@@ -56,8 +56,10 @@ pub async fn check_cluster_state(cluster: &Cluster, reservation_attempts: &[Rese
     let mut violations = unknown_outcome_violations(reservation_attempts);
     violations.extend(idempotency::shared_reservation_violations(reservation_attempts));
     violations.extend(durability::violations(reservation_attempts, &reservation_lookups));
-    let products: BTreeSet<&str> =
-        reservation_attempts.iter().map(|record| record.product.as_str()).collect();
+    let mut attempts_by_product: BTreeMap<&str, Vec<ReservationAttempt>> = BTreeMap::new();
+    for record in reservation_attempts {
+        attempts_by_product.entry(&record.product).or_default().push(record.clone());
+    }
     for (node, audit) in audits {
         violations.extend(audit_mismatches::violations(node, &audit));
         violations.extend(replica_hashes::violations(
@@ -65,19 +67,14 @@ pub async fn check_cluster_state(cluster: &Cluster, reservation_attempts: &[Rese
             usize::from(cluster.shard_count()),
             expected_replica_count,
         ));
-        for product in &products {
-            let units = audited_units(&audit, node, product);
-            let units =
-                units.unwrap_or_else(|| panic!("the audit of node {node} does not include {product}"));
-            if let Some(mismatch) = unit_counts::find_violation(reservation_attempts, product, units) {
+        let audited = audited_units(&audit, node);
+        for (&product, attempts) in &attempts_by_product {
+            let units = *audited
+                .get(product)
+                .unwrap_or_else(|| panic!("the audit of node {node} does not include {product}"));
+            if let Some(mismatch) = unit_counts::find_violation(attempts, product, units) {
                 violations.extend(
-                    unit_counts::unacknowledged_reservations(
-                        &cluster.api,
-                        node,
-                        product,
-                        reservation_attempts,
-                    )
-                    .await,
+                    unit_counts::unacknowledged_reservations(&cluster.api, node, product, attempts).await,
                 );
                 violations.push(mismatch);
             }
@@ -135,12 +132,18 @@ async fn replica_count(cluster: &Cluster) -> usize {
     status["replicas"].as_u64().and_then(|count| count.try_into().ok()).unwrap_or(members.len())
 }
 
-/// Returns the held and sold units of `product` in the audit. Uses the row of `node`, or another node's row
-/// if `node` has no replica of the product's shard.
-fn audited_units(audit: &Value, node: u64, product: &str) -> Option<UnitCounts> {
-    let rows = audit["products"].as_array()?.iter().filter(|row| row["product_id"] == product);
-    let row = rows.max_by_key(|row| row["node"] == node)?;
-    Some(UnitCounts { held: row["held"].as_u64()?, sold: row["sold"].as_u64()? })
+/// Returns each product's held and sold units in the audit. Uses the row of `node`, or another node's row if
+/// `node` has no replica of the product's shard.
+fn audited_units(audit: &Value, node: u64) -> HashMap<&str, UnitCounts> {
+    let mut rows: Vec<&Value> = audit["products"].as_array().into_iter().flatten().collect();
+    // A later row replaces an earlier one.
+    rows.sort_by_key(|row| row["node"] == node);
+    rows.into_iter()
+        .filter_map(|row| {
+            let units = UnitCounts { held: row["held"].as_u64()?, sold: row["sold"].as_u64()? };
+            Some((row["product_id"].as_str()?, units))
+        })
+        .collect()
 }
 
 /// Waits for the payments of one product to settle, then checks them.
