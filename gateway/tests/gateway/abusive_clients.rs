@@ -78,7 +78,8 @@ async fn slowloris_clients_are_disconnected() {
             let (started_at, mut conn) = (Instant::now(), RawConnection::connect(address).await);
             let mut is_open = conn.try_send("GET /healthz HTTP/1.1\r\nX: ").await;
             while is_open {
-                tokio::time::sleep(Duration::from_millis(20)).await;
+                // These clients share the server's threads, so a faster pace would measure their own work.
+                tokio::time::sleep(timeout / 4).await;
                 is_open = conn.try_send("x").await;
             }
             started_at.elapsed()
