@@ -86,7 +86,7 @@ pub(crate) struct InventoryActor {
     product_cache_applied_index: u64,
     /// Whether another node needs the ids of changed reservations for its server-sent event streams.
     should_share_changed_reservations: bool,
-    /// Whether the last poll of the replicas' clocks failed. It is retried every tick, but logged only once.
+    /// Whether the last poll of the replicas' clocks failed. Only the first failure in a row is logged.
     has_clock_poll_failed: bool,
 }
 

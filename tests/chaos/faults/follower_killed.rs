@@ -94,7 +94,7 @@ async fn replica_state(cluster: &Cluster, leader: u64, node: u64) -> ReplicaStat
 }
 
 /// Runs the load until every running node has purged entries that the killed follower lacks. Any of them may
-/// lead by the time that it returns.
+/// lead when the follower restarts.
 async fn sell_until_purged(cluster: &mut Cluster, load: BuyerLoad) -> Vec<ReservationAttempt> {
     let leader = cluster.leader_of("shoe").await;
     // The follower's own index, read before the kill, would miss the entries that it received in between.

@@ -35,8 +35,8 @@ async fn invariants_hold_under_random_faults() {
     let minutes = env_number::<f64>("FLASHSALE_MINUTES");
     let is_short = minutes.is_none() && !is_full_test_run();
     let duration = Duration::from_secs_f64(60.0 * minutes.unwrap_or(DEFAULT_RUN_MINUTES));
-    // The final checks expect the first round's holds to be active. Longer ones would hide an expiry that a
-    // skewed clock causes.
+    // Holds must outlast the run, because the final checks expect them to be active. They stay below the
+    // largest clock skew, so that a node that trusts a skewed clock expires them and fails those checks.
     let mut fault_run = RandomFaultRun::start((duration.as_secs() + 1_800).max(3_600)).await;
     let deadline = Instant::now() + duration;
     while Instant::now() < deadline || fault_run.fault_counts.is_empty() {
