@@ -102,6 +102,49 @@ impl NodePeerRequestHandler {
         Ok(codec::encode(&status).into())
     }
 
+    async fn handle_other_call(
+        &self,
+        from: NodeId,
+        shard: u16,
+        kind: CallKind,
+        body: Bytes,
+    ) -> Result<Bytes, PeerRefusal> {
+        match kind {
+            call_kind::REMOTE_READ => return self.remote_reads.handle_call(ShardId(shard), &body).await,
+            call_kind::NODE_STATUS => return self.handle_status(&body).await,
+            call_kind::POLL_CLUSTER_VIEW | call_kind::CONFIRMED_MEMBERS => {
+                return self.cluster_view.handle_call(from, ShardId(shard), kind, &body).await;
+            }
+            call_kind::POLL_PRODUCT_CHANGES
+            | call_kind::LOCAL_QUERIES
+            | call_kind::ACCESS_VIEWS
+            | call_kind::DRAW_PROOF => {
+                return self.remote_cache.handle_call(ShardId(shard), kind, &body).await;
+            }
+            call_kind::NODE_REPORT | call_kind::ADVANCE_REPLICA_MOVE | call_kind::REPLICA_MOVE_PROGRESS => {
+                return self.membership_coordinator.handle_call(ShardId(shard), kind).await;
+            }
+            call_kind::STATE_MACHINE_VERSION => {
+                return Ok(codec::encode(&self.max_state_machine_version).into());
+            }
+            call_kind::CAN_LEAD => return Ok(codec::encode(&self.can_accept_leadership()).into()),
+            call_kind::REQUEST_LANE_STOCK => return self.stock_lanes.handle_call(&body).await,
+            call_kind::RESERVATION_ATTEMPT_COUNTS => return self.attempt_counts_reader.handle_call(),
+            call_kind::MEMORY_SHORTAGE => return Ok(self.memory_room.handle_call(&self.replicas, &body)),
+            call_kind::REPLACEMENT_HISTORY => {
+                let update = codec::decode(&body).map_err(PeerRefusal::failed)?;
+                let conflict =
+                    replace::record_replacements(self.node_id, &self.peer_registry, &self.peers, update)
+                        .await?;
+                return Ok(codec::encode(&conflict).into());
+            }
+            _ => {}
+        }
+        let replica = self.replica(shard).ok_or(PeerRefusal::UnknownShard)?;
+        let response = replica.while_open(self.handle_replica_call(&replica, from, kind, &body)).await;
+        response.unwrap_or(Err(PeerRefusal::Abandoned))
+    }
+
     /// Handles the calls that need an open replica.
     async fn handle_replica_call(
         &self,
@@ -110,13 +153,7 @@ impl NodePeerRequestHandler {
         kind: CallKind,
         body: &Bytes,
     ) -> Result<Bytes, PeerRefusal> {
-        // Tests simulate a release without rounds by its state machine version.
-        let has_rounds = self.max_state_machine_version >= 3;
         match kind {
-            call_kind::REFUSAL_ROUND if has_rounds => refuser::handle_round_call(replica, from, body).await,
-            call_kind::REFUSE if has_rounds => {
-                self.router.refuser(replica.shard).handle_refuse_call(self.node_id, body).await
-            }
             call_kind::LEADER_INFO => Ok(codec::encode(&leader_info_response(&replica.leader_info)).into()),
             call_kind::NODE_TIME => Ok(codec::encode(&node_time(replica).await?).into()),
             call_kind::STATE_HASHES => consistency_check::handle_hashes_request(replica, body).await,
@@ -202,39 +239,19 @@ impl PeerRequestHandler for NodePeerRequestHandler {
         kind: CallKind,
         body: Bytes,
     ) -> Result<Bytes, PeerRefusal> {
-        match kind {
-            call_kind::REMOTE_READ => return self.remote_reads.handle_call(ShardId(shard), &body).await,
-            call_kind::NODE_STATUS => return self.handle_status(&body).await,
-            call_kind::POLL_CLUSTER_VIEW | call_kind::CONFIRMED_MEMBERS => {
-                return self.cluster_view.handle_call(from, ShardId(shard), kind, &body).await;
-            }
-            call_kind::POLL_PRODUCT_CHANGES
-            | call_kind::LOCAL_QUERIES
-            | call_kind::ACCESS_VIEWS
-            | call_kind::DRAW_PROOF => {
-                return self.remote_cache.handle_call(ShardId(shard), kind, &body).await;
-            }
-            call_kind::NODE_REPORT | call_kind::ADVANCE_REPLICA_MOVE | call_kind::REPLICA_MOVE_PROGRESS => {
-                return self.membership_coordinator.handle_call(ShardId(shard), kind).await;
-            }
-            call_kind::STATE_MACHINE_VERSION => {
-                return Ok(codec::encode(&self.max_state_machine_version).into());
-            }
-            call_kind::CAN_LEAD => return Ok(codec::encode(&self.can_accept_leadership()).into()),
-            call_kind::REQUEST_LANE_STOCK => return self.stock_lanes.handle_call(&body).await,
-            call_kind::RESERVATION_ATTEMPT_COUNTS => return self.attempt_counts_reader.handle_call(),
-            call_kind::MEMORY_SHORTAGE => return Ok(self.memory_room.handle_call(&self.replicas, &body)),
-            call_kind::REPLACEMENT_HISTORY => {
-                let update = codec::decode(&body).map_err(PeerRefusal::failed)?;
-                let conflict =
-                    replace::record_replacements(self.node_id, &self.peer_registry, &self.peers, update)
-                        .await?;
-                return Ok(codec::encode(&conflict).into());
-            }
-            _ => {}
+        // Tests simulate a release without rounds by its state machine version.
+        if !matches!(kind, call_kind::REFUSAL_ROUND | call_kind::REFUSE) || self.max_state_machine_version < 3
+        {
+            // Boxed so that it does not enlarge the task of every refusal round, which is copied several times.
+            return Box::pin(self.handle_other_call(from, shard, kind, body)).await;
         }
         let replica = self.replica(shard).ok_or(PeerRefusal::UnknownShard)?;
-        let response = replica.while_open(self.handle_replica_call(&replica, from, kind, &body)).await;
+        let response = if kind == call_kind::REFUSAL_ROUND {
+            replica.while_open(refuser::handle_round_call(&replica, from, &body)).await
+        } else {
+            let refuser = self.router.refuser(replica.shard);
+            replica.while_open(Box::pin(refuser.handle_refuse_call(self.node_id, &body))).await
+        };
         response.unwrap_or(Err(PeerRefusal::Abandoned))
     }
 }

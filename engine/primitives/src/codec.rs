@@ -55,6 +55,7 @@ impl<T> Deref for OmittedIfDefault<T> {
 }
 
 impl<T: Encode + Default + PartialEq> Encode for OmittedIfDefault<T> {
+    #[inline]
     fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
         if self.0 == T::default() { Ok(()) } else { (EXTENSION_MARKER, &self.0).encode(encoder) }
     }

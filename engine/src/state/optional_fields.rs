@@ -82,6 +82,7 @@ pub(crate) struct OriginalHold {
 }
 
 impl Annotations {
+    #[inline]
     pub(crate) fn new(
         reference: Option<MerchantReference>,
         metadata: Metadata,

@@ -268,6 +268,10 @@ impl Command {
     /// Returns the reservation request in this command, if any.
     #[inline]
     pub fn reservation_attempt(&self) -> Option<ReservationAttempt<'_>> {
+        // `policy` is too large to be inlined, and an attempt comes through here many times.
+        if let Command::Reserve(reserve) = self {
+            return Some(reserve.into());
+        }
         self.policy().reservation_request
     }
 
