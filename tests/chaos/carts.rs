@@ -157,6 +157,7 @@ impl Recount {
 }
 
 #[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
 async fn carts_fill_a_quota_exactly_despite_leader_kills() {
     let (buyer_count, seats) = if_short_run_else((3_000, 100), (20_000, 500));
     let mut cluster = Cluster::prepare(ClusterSettings::with_payment_provider());

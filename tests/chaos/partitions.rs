@@ -84,6 +84,7 @@ async fn isolated_follower_rejoins_without_election() {
 }
 
 #[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
 async fn invariants_hold_under_delay_loss_and_resets() {
     let mut sale = NetworkFaultFixture::start().await;
     // Each tuple is a link state, then the minimum totals of delayed chunks and of connection resets.

@@ -36,6 +36,7 @@ fn queue_admits_buyers_until_the_stock_is_sold() {
 }
 
 #[test]
+#[ignore = "run by .ci/slow-tests"]
 fn draw_offers_the_units_of_failed_payments_to_losers() {
     let draw_report = &run_demo("draw")["access"];
     assert_eq!(draw_report["selected"], 20);
@@ -43,6 +44,7 @@ fn draw_offers_the_units_of_failed_payments_to_losers() {
 }
 
 #[test]
+#[ignore = "run by .ci/slow-tests"]
 fn demo_with_fixed_rate_batches_sells_out_despite_a_leader_kill() {
     let args = ["demo", "--batch", "--rate", "5000", "--stock", "40", "--buyers", "2000", "--json"];
     let run = run_flashsale(&args, &[]);

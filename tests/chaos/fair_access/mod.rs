@@ -34,6 +34,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const KILL_DELAY_MS_MAX: u64 = 40;
 
 #[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
 async fn queues_waitlists_and_draws_survive_leader_kills() {
     let beacon = TestRandomnessBeacon::start();
     let mut cluster = Cluster::start(ClusterSettings {

@@ -21,6 +21,7 @@ const MISSED_HOLD_COUNT: u32 = 100;
 const HOLDS_TO_FILL_TWO_SEGMENTS: u64 = 1_100;
 
 #[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
 async fn full_disk_transfers_leadership_then_exits_without_data_loss() {
     // The log must run out of segments. Even without a snapshot, it can free a segment by copying the entries
     // that are still needed. Small segments quickly fill with such entries and cannot be freed.

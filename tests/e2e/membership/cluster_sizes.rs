@@ -56,6 +56,7 @@ async fn status_check_fails_as_soon_as_quorum_is_lost() {
 }
 
 #[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
 async fn editing_configured_nodes_does_not_change_membership() {
     let mut cluster =
         Cluster::start(ClusterSettings { spare_nodes: &[4], ..ClusterSettings::default() }).await;
@@ -81,6 +82,7 @@ async fn editing_configured_nodes_does_not_change_membership() {
 }
 
 #[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
 async fn backup_restores_into_any_cluster_size() {
     let mut cluster =
         Cluster::start(ClusterSettings { spare_nodes: &[4, 5, 6, 7], ..ClusterSettings::with_small_log() })

@@ -13,6 +13,7 @@ const STOCK: u64 = 300;
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 #[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
 async fn concurrent_replacements_complete_unless_they_replace_same_node() {
     let mut cluster =
         Cluster::start(ClusterSettings { spare_nodes: &[4, 5, 6], ..ClusterSettings::with_small_log() })

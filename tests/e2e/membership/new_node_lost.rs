@@ -34,6 +34,7 @@ async fn lost_new_node_and_running_old_node_are_replaced() {
 }
 
 #[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
 async fn lost_new_node_and_lost_old_node_are_replaced() {
     run_scenario(OldNodeState::Lost).await;
 }

@@ -36,6 +36,7 @@ async fn run_client(api: Api, product: String, client_index: u64, stop: StopSign
 }
 
 #[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
 async fn retries_succeed_quickly_during_rolling_restart() {
     let mut cluster = Cluster::start(ClusterSettings::with_exclusive_machine_use()).await;
     let mut probe = AvailabilityProbe::start(&cluster).await;

@@ -44,6 +44,7 @@ async fn assert_refused(cluster: &Cluster, args: &str, expected: &[&str]) {
 }
 
 #[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
 async fn one_node_grows_to_three_and_six_during_a_sale() {
     let settings = ClusterSettings {
         storage_node_count: 1,

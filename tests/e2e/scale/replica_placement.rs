@@ -20,6 +20,7 @@ async fn reserve_through_node(cluster: &Cluster, node: u64, product: &str, buyer
 }
 
 #[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
 async fn shards_spread_over_zones_and_survive_zone_loss() {
     let settings = ClusterSettings {
         storage_node_count: 6,
