@@ -33,6 +33,7 @@ async fn place_holds(cluster: &Cluster) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by .ci/slow-tests"]
 async fn prefaulting_reduces_page_faults() {
     let mut cluster = Cluster::prepare(ClusterSettings::with_exclusive_machine_use());
     for (node, bytes) in NODE_IDS.into_iter().zip(PREFAULT_BYTES) {

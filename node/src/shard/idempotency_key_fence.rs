@@ -81,7 +81,8 @@ mod tests {
     use super::*;
 
     fn key_hash(number: usize) -> [u8; 16] {
-        (number as u128).to_le_bytes()
+        // The map uses the key as its hash, and is slow unless the high bits of its first half differ.
+        (number as u128 * 0x9e37_79b9_7f4a_7c15).to_le_bytes()
     }
 
     #[test]

@@ -260,13 +260,14 @@ fn corruption_after_open_is_detected_on_read() {
 
 #[test]
 fn snapshot_replacement_is_crash_atomic() {
+    let (old, new) = (test_content(1, 150_000), test_content(2, 700_000));
     for operation_count in 0..40 {
         for seed in 0..8 {
             let disk = SimDisk::new();
-            write_snapshot(&open_store(&disk), 1, &test_content(1, 150_000)).unwrap();
+            write_snapshot(&open_store(&disk), 1, &old).unwrap();
             let store = open_store(&disk);
             disk.cut_power_after(operation_count);
-            let has_finished = write_snapshot(&store, 2, &test_content(2, 700_000)).is_ok();
+            let has_finished = write_snapshot(&store, 2, &new).is_ok();
             disk.crash(seed);
 
             let store = open_store(&disk);
@@ -276,8 +277,8 @@ fn snapshot_replacement_is_crash_atomic() {
             let file = file.expect("the first snapshot is durable");
             let index = current_last_log_index(&store).unwrap();
             assert!(index == 2 || !has_finished, "{operation_count}, seed {seed}");
-            let expected = if index == 2 { test_content(2, 700_000) } else { test_content(1, 150_000) };
-            assert_eq!(read_content(&file), expected, "{operation_count}, seed {seed}");
+            let expected = if index == 2 { &new } else { &old };
+            assert_eq!(&read_content(&file), expected, "{operation_count}, seed {seed}");
             assert_eq!(disk.file_paths(), [current_snapshot_path()], "{operation_count}, seed {seed}");
         }
     }

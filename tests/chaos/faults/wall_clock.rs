@@ -57,6 +57,7 @@ const SCENARIOS: [(ClockOffsetsMs, LeaderToKill); 5] = [
 ];
 
 #[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
 async fn skewed_clock_does_not_affect_hold_expiry() {
     let mut cluster = Cluster::prepare(ClusterSettings::with_exclusive_machine_use());
     cluster.install_clocks();
