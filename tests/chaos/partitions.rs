@@ -109,6 +109,7 @@ async fn invariants_hold_under_delay_loss_and_resets() {
 }
 
 #[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
 async fn acknowledged_writes_survive_partition_with_restart() {
     let mut sale = NetworkFaultFixture::start().await;
     for link_state in [LinkState::Blackhole, LinkState::Disconnected] {

@@ -29,6 +29,7 @@ fn run_demo(access_mode: &str) -> Value {
 }
 
 #[test]
+#[ignore = "run by .ci/slow-tests"]
 fn queue_admits_buyers_until_the_stock_is_sold() {
     let queue_report = &run_demo("queue")["access"];
     assert_eq!(queue_report["joined"], 200);
@@ -69,6 +70,7 @@ fn demo_with_portable_platform_code_survives_a_leader_kill() {
 }
 
 #[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
 async fn watch_flag_sells_gradually_and_web_console_survives_a_leader_kill() {
     let mut command = Command::new(env!("CARGO_BIN_EXE_flashsale"));
     command.args(["demo", "--watch=5s", "--stock", "40", "--buyers", "200", "--json"]).env_clear();

@@ -229,6 +229,7 @@ async fn temporary_product_copy_is_archived_even_after_ctrl_c() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by .ci/slow-tests"]
 async fn signed_in_browsers_load_the_page_and_buy_directly_or_through_the_queue() {
     let mut cluster = Cluster::prepare(ClusterSettings::light_load());
     let [key, other_key] = ["key.pem", "other.pem"].map(|name| {

@@ -23,6 +23,7 @@ use run::{OverloadPlan, OverloadRun};
 const PEAK_THROUGHPUT_BUYER_COUNT: usize = 1_024;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by .ci/slow-tests"]
 async fn overload_causes_no_elections() {
     let (baseline_duration, overload_duration) =
         (Duration::from_secs(if_short_run_else(1, 2)), Duration::from_secs(if_short_run_else(3, 6)));

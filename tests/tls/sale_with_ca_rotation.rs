@@ -59,6 +59,7 @@ async fn assert_untrusted_peers_rejected(cluster: &Cluster, untrusted_cert_and_k
 }
 
 #[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
 async fn sale_survives_leader_kills_and_ca_rotation() {
     let mut cluster = Cluster::start(ClusterSettings { has_tls: true, ..ClusterSettings::default() }).await;
     let other_ca_dir = cluster.file_path("other");

@@ -45,6 +45,7 @@ async fn acknowledged_writes_survive_killing_all_nodes() {
 }
 
 #[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
 async fn sale_survives_repeated_leader_kills() {
     // The stock must last until the last kill.
     let (kill_count, stock) = if_short_run_else((2, 1_100), (4, 2_000));

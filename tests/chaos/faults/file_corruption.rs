@@ -113,6 +113,7 @@ fn reported_offset(exit: &CliOutput, file: &Path) -> u64 {
 }
 
 #[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
 async fn torn_frame_is_discarded_on_restart() {
     let mut cluster = Cluster::start(ClusterSettings::default()).await;
     let load =

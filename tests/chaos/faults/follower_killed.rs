@@ -37,6 +37,7 @@ async fn killed_follower_catches_up_from_log() {
 }
 
 #[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
 async fn follower_behind_purge_point_catches_up_from_snapshot() {
     let mut cluster = Cluster::start(ClusterSettings::with_small_log()).await;
     let mut availability_probe = AvailabilityProbe::start(&cluster).await;

@@ -79,6 +79,7 @@ enum LeaderFault {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by .ci/slow-tests"]
 async fn next_leader_recovers_uncommitted_provider_result() {
     run_all_scenarios(LeaderFault::Killed).await;
 }

@@ -89,6 +89,7 @@ async fn read_order_lists_and_paths(sale: &BackdatedSale, node: u64, read_paths:
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by .ci/slow-tests"]
 async fn order_list_is_unchanged_when_archived_into_several_files() {
     const ORDER_COUNT: u64 = engine::limits::ARCHIVE_FILE_ORDERS_MAX as u64 + 50;
     let mut sale = BackdatedSale::start(ClusterSettings::default()).await;

@@ -88,6 +88,7 @@ fn journal_segments(dir: &Path, product: &str) -> Vec<PathBuf> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by .ci/slow-tests"]
 async fn restored_cluster_has_pending_events_and_archived_orders_but_no_erased_buyer() {
     let (receiver, url) = WebhookReceiver::start().await;
     let mut sale =

@@ -22,6 +22,7 @@ const AUTHORIZED_PAYMENTS: [u64; 2] = [9, 15];
 const UNCONFIRMED_PAYMENTS: [u64; 2] = [5, 11];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by .ci/slow-tests"]
 async fn immediate_restore_completes_inflight_payments() {
     let mut scenario = ClusterLossScenario::run().await;
     scenario.restore(0, "--no-paused").await;

@@ -50,6 +50,7 @@ async fn grow_and_lose_first(cluster: &mut Cluster, new_nodes: [u64; 2]) {
 }
 
 #[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
 async fn stuck_growth_is_aborted_or_continues_with_a_spare() {
     let (mut cluster, load) = start_sale(1, &[2, 3, 4, 5, 6]).await;
     grow_and_lose_first(&mut cluster, [2, 3]).await;
@@ -138,6 +139,7 @@ async fn half_done_replacement_is_aborted_and_can_start_again() {
 }
 
 #[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
 async fn moved_node_is_reached_by_nodes_whose_files_have_its_old_address() {
     let (mut cluster, load) = start_sale(3, &[]).await;
     let [other, old, new] = [2, 3, 9].map(|node| cluster.ports.peer_address(node).to_string());

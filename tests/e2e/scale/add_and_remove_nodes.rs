@@ -126,6 +126,7 @@ async fn assert_order_and_event_files_on_voters(sale: &BackdatedSale, orders: &[
 }
 
 #[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
 async fn event_and_order_files_move_with_their_replicas() {
     let mut sale =
         BackdatedSale::start(ClusterSettings { spare_nodes: &[4], ..ClusterSettings::light_load() }).await;

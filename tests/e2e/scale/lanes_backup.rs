@@ -54,6 +54,7 @@ fn mix_backups(cluster: &Cluster) {
 }
 
 #[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
 async fn backup_during_transfers_restores_every_unit_once() {
     const RESTORED_NODES: [u64; 4] = [4, 5, 6, 7];
     let mut cluster = Cluster::start(ClusterSettings {
