@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::channel;
 use std::time::Instant;
 
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, ValueEnum};
 use engine::injected_bugs::Bug;
 use indicatif::{ProgressBar, ProgressStyle};
@@ -47,7 +48,7 @@ pub(crate) struct RunOptions {
     #[arg(long)]
     pub(crate) focus: Option<RunFocus>,
     /// Inject a bug that the checks should detect
-    #[arg(long, value_parser = parse_bug)]
+    #[arg(long, value_parser = bug_parser())]
     pub(crate) bug: Option<Bug>,
     /// Print the result as one JSON object
     #[arg(long)]
@@ -58,9 +59,11 @@ fn parse_node_count(text: &str) -> Result<u64, &'static str> {
     text.parse().ok().filter(|nodes| [1, 3, 5, 7].contains(nodes)).ok_or("expected 1, 3, 5 or 7 replicas")
 }
 
-fn parse_bug(name: &str) -> Result<Bug, String> {
-    let names = Bug::ALL.map(Bug::name).join(", ");
-    Bug::from_name(name).ok_or_else(|| format!("unknown bug; expected one of {names}"))
+// Do not `join` the array of names here. LLVM 22 unrolls the sum of their lengths and then takes exponential time to
+// optimize it, so a release build would not finish.
+fn bug_parser() -> impl TypedValueParser<Value = Bug> {
+    PossibleValuesParser::new(Bug::ALL.map(Bug::name))
+        .map(|name| Bug::from_name(&name).expect("clap accepts only the listed names"))
 }
 
 #[derive(Debug, Default, Serialize)]
