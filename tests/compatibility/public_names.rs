@@ -13,7 +13,7 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 
 use super::recorded_call::{json_array, json_str, record_get};
 use super::release::{RELEASES, Release};
-use super::sample_sale::{self, WebhookReceiver, index_by_id, poll_events, rules_2};
+use super::sample_sale::{self, WebhookReceiver, index_by_id, poll_events, rules_2, rules_3};
 use super::{cli_runner, declared_names, openapi};
 
 #[tokio::test]
@@ -51,6 +51,10 @@ async fn collect_public_names(release: Release, source: &Path) -> (PublicNames, 
         webhook_url: Some(webhook_receiver.url.clone()),
         ..ClusterSettings::with_payment_provider()
     });
+    if release.rules >= 3 {
+        rules_3::configure_credentials(&cluster);
+        rules_3::configure_backups(&cluster, "1m");
+    }
     let _payment_simulator = PaymentProviderSimulator::start(&cluster, "").await;
     cluster.start_all().await;
     let mut cursor = sample_sale::await_subscription(&cluster, &webhook_receiver).await;
@@ -63,9 +67,16 @@ async fn collect_public_names(release: Release, source: &Path) -> (PublicNames, 
     webhook_receiver.deliveries().iter().for_each(|delivery| names.add_json_fields("webhook ", delivery));
     names.add_cli_names(&cluster).await;
     names.add_json_output(&cluster).await;
+    if release.rules >= 3 {
+        // A later step clears the waitlist.
+        names.add_command_output(&cluster, "waitlist list", "sale-waitlist.item").await;
+    }
     if release.rules >= 2 {
         names.add_rules_2_output(&cluster).await;
         verify_sink_settings(&cluster).await;
+    }
+    if release.rules >= 3 {
+        names.add_rules_3_output(&cluster).await;
     }
     names.add_exit_codes(&cluster).await;
     for node in NODE_IDS {
@@ -159,7 +170,7 @@ impl PublicNames {
         for (command, args) in [
             ("product put", "cap --name Cap --price 900 --currency usd --stock 50"),
             ("product show", "cap"),
-            ("product list", ""),
+            ("product list", "--limit 100"),
             ("product adjust", "cap --delta -1 --reason damaged"),
             ("product pause", "cap"),
             ("product resume", "cap"),
@@ -189,14 +200,11 @@ impl PublicNames {
     /// Adds the output of the commands that 0.2.0 introduced, and the fields of its event types.
     async fn add_rules_2_output(&mut self, cluster: &Cluster) {
         let api = &cluster.api;
-        let events =
-            record_get(api, 1, &format!("/v1/events?limit=100{}", rules_2::OPT_IN_EVENTS)).await.response;
-        let events = json_array(&events["data"]);
-        for event in events {
-            self.add_json_fields(&format!("event {} ", json_str(&event["type"])), event);
-        }
+        let events = self.add_event_fields(cluster, rules_2::OPT_IN_EVENTS).await;
         let field = |kind: &str, name: &str| {
-            json_str(&events.iter().find(|event| event["type"] == kind).expect("an event")["data"][name])
+            let is_cart = |event: &Value| event["data"]["product_id"] == "sale-gig.child";
+            let event = events.iter().find(|event| event["type"] == kind && !is_cart(event));
+            json_str(&event.expect("an event")["data"][name])
         };
         let (order, ticket) = (field("return", "order_id"), field("draw_win", "ticket"));
         let signature = rules_2::sign_round(api, "sale-drawn").await;
@@ -237,9 +245,68 @@ impl PublicNames {
         ] {
             self.add_command_output(cluster, command, args).await;
         }
-        let csv = cli_runner::run_cli(cluster, "order export --product sale-edited.item").await;
+        self.add_csv_columns(cluster, "order export", "--product sale-edited.item").await;
+    }
+
+    /// Adds the output of the commands that 0.3.0 introduced, and the fields of its event types.
+    async fn add_rules_3_output(&mut self, cluster: &Cluster) {
+        let events = self.add_event_fields(cluster, rules_3::OPT_IN_EVENTS).await;
+        let withdrawal = events.iter().find(|event| event["type"] == "withdrawal").expect("an event");
+        let cart = json_str(&withdrawal["data"]["id"]);
+        rules_3::await_backups(cluster, 1).await;
+        rules_3::finish_sign_in(&cluster.api, rules_3::start_sign_in(cluster, "in@example.org").await).await;
+        for (command, args) in [
+            ("group set", "sale-gig --description Loud"),
+            ("group show", "sale-gig"),
+            ("quota set", "sale-gig balcony --capacity 9 --products sale-gig.adult"),
+            ("quota list", "sale-gig"),
+            ("quota delete", "sale-gig balcony"),
+            ("code create", "sale-gig fans --count 1 --skip-queue"),
+            ("code import", "sale-gig radio RADIO-ONE-2030 --skip-queue"),
+            ("code list", "sale-gig"),
+            ("code check", &format!("sale-gig {}", rules_3::SPARE_CODE)),
+            ("code revoke", "sale-gig RADIO-ONE-2030"),
+            ("queue list", "sale-queue"),
+            ("draw list", "sale-entering"),
+            ("order edit", &format!("{cart} --set city=Bonn")),
+            ("order show", cart),
+            ("order export", "--group sale-gig"),
+            ("order withdrawals", ""),
+            ("sale report", "sale-gig"),
+            ("sale cancel", "sale-workshop --yes"),
+            ("activity", ""),
+            ("token revoke", "former"),
+            ("token list", ""),
+            ("buyer sign-out-all", ""),
+            ("backup list", "--config cluster.toml"),
+            ("backup verify", "--from backup"),
+            ("cluster compact", ""),
+        ] {
+            self.add_command_output(cluster, command, args).await;
+        }
+        for (command, args) in [
+            ("order export --per-line", "--group sale-gig"),
+            ("order export --preset packing-list", "--group sale-gig"),
+            ("queue export", "sale-queue"),
+            ("waitlist export", "sale-waitlist.item"),
+            ("draw export", "sale-entering"),
+        ] {
+            self.add_csv_columns(cluster, command, args).await;
+        }
+    }
+
+    async fn add_event_fields(&mut self, cluster: &Cluster, filter: &str) -> Vec<Value> {
+        let page = record_get(&cluster.api, 1, &format!("/v1/events?limit=100{filter}")).await.response;
+        for event in json_array(&page["data"]) {
+            self.add_json_fields(&format!("event {} ", json_str(&event["type"])), event);
+        }
+        json_array(&page["data"]).to_vec()
+    }
+
+    async fn add_csv_columns(&mut self, cluster: &Cluster, command: &str, args: &str) {
+        let csv = cli_runner::run_cli(cluster, &format!("{command} {args}")).await;
         let columns = csv.lines().next().expect("a header").split(',');
-        self.0.extend(columns.map(|column| format!("csv order export {column}")));
+        self.0.extend(columns.map(|column| format!("csv {command} {column}")));
     }
 
     async fn add_command_output(&mut self, cluster: &Cluster, command: &str, args: &str) -> Value {

@@ -17,8 +17,9 @@ pub(crate) struct Release {
 
 pub(crate) const V0_1: Release = Release { commit: "6b473bf", rules: 1 };
 pub(crate) const V0_2: Release = Release { commit: "abec8ad1", rules: 2 };
+pub(crate) const V0_3: Release = Release { commit: "06e13bc5", rules: 3 };
 /// Oldest first.
-pub(crate) const RELEASES: [Release; 2] = [V0_1, V0_2];
+pub(crate) const RELEASES: [Release; 3] = [V0_1, V0_2, V0_3];
 
 /// The recorded draws name this beacon's chain, so its arguments must not change.
 pub(crate) fn beacon() -> LocalRandomnessBeacon {

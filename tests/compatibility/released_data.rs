@@ -1,4 +1,4 @@
-//! Tests that this build opens the data directories and the backup of each release without losing data.
+//! Tests that this build opens the data directories and the backups of each release without losing data.
 //! The ignored `record` test creates those fixtures with the released binary.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -12,18 +12,22 @@ use futures_util::future::join_all;
 use serde_json::Value;
 
 use super::recorded_call::{RecordedCall, json_array, json_str, record_get, send_as_admin};
-use super::release::{Release, V0_1, V0_2};
-use super::sample_sale::{self, WebhookReceiver, index_by_id, poll_events, rules_2};
+use super::release::{Release, V0_1, V0_2, V0_3};
+use super::sample_sale::{self, WebhookReceiver, index_by_id, poll_events, rules_2, rules_3};
 use super::upgrade::{take_snapshots, wait_for_state_machine_upgrade};
 use super::{TIMEOUT, cli_runner};
 
-fn cluster_settings(name: &'static str, receiver: &WebhookReceiver) -> ClusterSettings {
-    ClusterSettings {
+fn prepare_cluster(release: Release, name: &'static str, receiver: &WebhookReceiver) -> Cluster {
+    let cluster = release.prepare_cluster(ClusterSettings {
         name,
         webhook_url: Some(receiver.url.clone()),
         segment_bytes: 1 << 20,
         ..ClusterSettings::with_payment_provider()
+    });
+    if release.rules >= 3 {
+        rules_3::configure_credentials(&cluster);
     }
+    cluster
 }
 
 #[tokio::test]
@@ -37,6 +41,11 @@ async fn data_directories_of_0_2_open_without_loss() {
 }
 
 #[tokio::test]
+async fn data_directories_of_0_3_open_without_loss() {
+    verify_data_directories(V0_3).await;
+}
+
+#[tokio::test]
 async fn backup_of_0_1_restores_without_loss() {
     verify_backup(V0_1).await;
 }
@@ -46,35 +55,63 @@ async fn backup_of_0_2_restores_without_loss() {
     verify_backup(V0_2).await;
 }
 
+#[tokio::test]
+async fn backup_of_0_3_restores_without_loss() {
+    verify_backup(V0_3).await;
+}
+
+#[tokio::test]
+async fn scheduled_backup_of_0_3_restores_without_loss() {
+    let receiver = WebhookReceiver::start().await;
+    let mut cluster = prepare_cluster(V0_3, "restored", &receiver);
+    V0_3.unpack_directory(&cluster.file_path(""), "scheduled");
+    cli_runner::run_cli(&cluster, "backup verify --from scheduled").await;
+    verify_restore_of_whole_sale(V0_3, &mut cluster, "scheduled", &receiver).await;
+}
+
 /// Node 2 has snapshots and a log. Node 3 must replay its log.
 #[tokio::test]
 #[ignore = "run by .ci/slow-tests"]
 async fn backup_from_data_of_each_release_restores_without_loss() {
-    for (release, node) in [(V0_1, 2), (V0_2, 3)] {
+    for (release, node) in [(V0_1, 2), (V0_2, 3), (V0_3, 3)] {
         let receiver = WebhookReceiver::start().await;
-        let mut cluster = release.prepare_cluster(cluster_settings("restored", &receiver));
-        let _provider = PaymentProviderSimulator::start(&cluster, "").await;
+        let mut cluster = prepare_cluster(release, "restored", &receiver);
         release.unpack_directory(&cluster.file_path(""), "nodes");
         cli_runner::run_cli(&cluster, "backup --from-data nodes --out all").await;
         cli_runner::run_cli(&cluster, &format!("backup --from-data nodes/node-{node} --out one")).await;
-        cluster.write_other_cluster_config("restored", &NODE_IDS, false);
-        cli_runner::run_cli(&cluster, "restore --from one --config restored.toml --no-paused").await;
         std::fs::remove_dir_all(cluster.file_path("nodes")).expect("old data");
-        std::fs::rename(cluster.file_path("restored"), cluster.file_path("nodes")).expect("restored data");
-        start_at_recorded_time(release, &mut cluster, Duration::ZERO).await;
-        check_cluster_state(&cluster, &[]).await;
-        // A restored cluster rejects the original cluster's event cursors.
-        let calls = release.read_jsonl::<RecordedCall>("nodes-responses.jsonl");
-        for call in calls.iter().filter(|call| !call.path.starts_with("/v1/events")) {
-            assert_eq!(call.replay_and_compare(&cluster.api, 1).await, [""; 0]);
-        }
-        receiver.await_events(&index_by_id(&release.read_jsonl::<Value>("undelivered-events.jsonl"))).await;
+        verify_restore_of_whole_sale(release, &mut cluster, "one", &receiver).await;
+    }
+}
+
+/// Restores a backup that has the same state as the recorded data directories.
+async fn verify_restore_of_whole_sale(
+    release: Release,
+    cluster: &mut Cluster,
+    backup: &str,
+    receiver: &WebhookReceiver,
+) {
+    let _provider = PaymentProviderSimulator::start(cluster, "").await;
+    cluster.write_other_cluster_config("restored", &NODE_IDS, false);
+    cli_runner::run_cli(cluster, &format!("restore --from {backup} --config restored.toml --no-paused"))
+        .await;
+    std::fs::rename(cluster.file_path("restored"), cluster.file_path("nodes")).expect("restored data");
+    start_at_recorded_time(release, cluster, Duration::ZERO).await;
+    check_cluster_state(cluster, &[]).await;
+    // A restored cluster rejects the original cluster's event cursors.
+    let calls = release.read_jsonl::<RecordedCall>("nodes-responses.jsonl");
+    for call in calls.iter().filter(|call| !call.path.starts_with("/v1/events")) {
+        assert_eq!(call.replay_and_compare(&cluster.api, 1).await, [""; 0]);
+    }
+    receiver.await_events(&index_by_id(&release.read_jsonl::<Value>("undelivered-events.jsonl"))).await;
+    if release.rules >= 3 {
+        rules_3::verify_credentials(release, cluster).await;
     }
 }
 
 async fn verify_data_directories(release: Release) {
     let receiver = WebhookReceiver::start().await;
-    let mut cluster = release.prepare_cluster(cluster_settings("released", &receiver));
+    let mut cluster = prepare_cluster(release, "released", &receiver);
     let _provider = PaymentProviderSimulator::start(&cluster, "").await;
     release.unpack_directory(&cluster.file_path(""), "nodes");
     start_at_recorded_time(release, &mut cluster, Duration::ZERO).await;
@@ -93,28 +130,23 @@ async fn verify_data_directories(release: Release) {
     wait_for_state_machine_upgrade(&cluster).await;
     take_snapshots(&cluster, &[1, 3]).await;
     cluster.kill(&NODE_IDS);
-    start_at_recorded_time(release, &mut cluster, Duration::from_secs(3_600)).await;
+    start_at_recorded_time(release, &mut cluster, Duration::from_secs(600)).await;
     verify_recorded_responses(release, &cluster, "nodes-responses.jsonl").await;
-    verify_buyer_limits(&cluster).await;
-    if release.rules >= 2 {
-        rules_2::verify_sale_continues(&cluster, "snapshot").await;
-    }
+    verify_sale_continues(release, &cluster).await;
 
     cluster.kill(&NODE_IDS);
     start_at_recorded_time(release, &mut cluster, Duration::from_secs(3 * 86_400)).await;
     wait_until("the stored holds expire", TIMEOUT, || async {
-        cluster
-            .api
-            .fetch_stock(1, &shoe_product_id())
-            .await
-            .is_some_and(|stock| stock["held"] == 0 && stock["sold"] == 4)
+        let path = format!("/v1/products/{}/stock", shoe_product_id());
+        let stock = record_get(&cluster.api, 1, &path).await.response;
+        stock["held"] == 0 && stock["sold"] == 4
     })
     .await;
 }
 
 async fn verify_backup(release: Release) {
     let receiver = WebhookReceiver::start().await;
-    let mut cluster = release.prepare_cluster(cluster_settings("restored", &receiver));
+    let mut cluster = prepare_cluster(release, "restored", &receiver);
     let _provider = PaymentProviderSimulator::start(&cluster, "").await;
     release.unpack_directory(&cluster.file_path(""), "backup");
     // Configure no payment provider. With one, `restore` checks that the backed-up cluster has stopped by
@@ -124,10 +156,7 @@ async fn verify_backup(release: Release) {
     std::fs::rename(cluster.file_path("restored"), cluster.file_path("nodes")).expect("restored data");
     start_at_recorded_time(release, &mut cluster, Duration::ZERO).await;
     verify_recorded_responses(release, &cluster, "backup-responses.jsonl").await;
-    verify_buyer_limits(&cluster).await;
-    if release.rules >= 2 {
-        rules_2::verify_sale_continues(&cluster, "snapshot").await;
-    }
+    verify_sale_continues(release, &cluster).await;
 }
 
 /// Starts the nodes with their clocks set to `elapsed` after the fixtures were recorded, so that the test
@@ -155,6 +184,17 @@ async fn verify_recorded_responses(release: Release, cluster: &Cluster, response
     assert!(differences.is_empty(), "{differences:#?}");
 }
 
+async fn verify_sale_continues(release: Release, cluster: &Cluster) {
+    verify_buyer_limits(cluster).await;
+    if release.rules >= 3 {
+        rules_3::verify_credentials(release, cluster).await;
+        rules_3::verify_sale_continues(&cluster.api, "snapshot").await;
+    }
+    if release.rules >= 2 {
+        rules_2::verify_sale_continues(release, cluster, "snapshot").await;
+    }
+}
+
 fn shoe_product_id() -> String {
     format!("{}.shoe", Product::on_shard(0, "snapshot", 0).id)
 }
@@ -176,12 +216,15 @@ async fn verify_buyer_limits(cluster: &Cluster) {
 async fn record() {
     let release = Release::from_env();
     let receiver = WebhookReceiver::start().await;
-    let mut cluster = release.prepare_cluster(cluster_settings("released", &receiver));
+    let mut cluster = prepare_cluster(release, "released", &receiver);
     let _provider = PaymentProviderSimulator::start(&cluster, "").await;
     if release.rules >= 2 {
-        rules_2::start_with_archive(&mut cluster).await;
+        rules_2::start_with_archive(release, &mut cluster).await;
     } else {
         cluster.start_all().await;
+    }
+    if release.rules >= 3 {
+        rules_3::record_credentials(release, &cluster).await;
     }
     let api = cluster.api.clone();
     let mut cursor = sample_sale::await_subscription(&cluster, &receiver).await;
@@ -197,10 +240,14 @@ async fn record() {
     // therefore select at most one page.
     let mut recorded_reads = record_all_reads(release, &api, &["snapshot"]).await;
     recorded_reads.retain(|read| !read.path.starts_with("/v1/events"));
-    let filters: &[&str] = match release.rules {
-        1 => &[""],
-        _ => &["&types=product,adjustment,order,refund", "&types=reservation", rules_2::OPT_IN_EVENTS],
+    let mut filters = match release.rules {
+        1 => vec![""],
+        2 => vec!["&types=product,adjustment,order,refund", "&types=reservation", rules_2::OPT_IN_EVENTS],
+        _ => vec!["&types=product", "&types=adjustment,order,refund", "&types=reservation"],
     };
+    if release.rules >= 3 {
+        filters.extend([rules_2::OPT_IN_EVENTS, rules_3::OPT_IN_EVENTS]);
+    }
     for filter in filters {
         let mut events = record_get(&api, 1, &format!("/v1/events?limit=100{filter}")).await;
         assert_eq!(events.response["has_more"], false);
@@ -222,7 +269,19 @@ async fn record() {
     cluster.stop(1).await;
     cluster.kill(&[2, 3]);
     release.pack_directory(&cluster.file_path(""), "nodes");
+    if release.rules >= 3 {
+        record_scheduled_backups(release, &mut cluster).await;
+    }
     release.write("recorded-at.txt", format!("{}\n", humantime::format_rfc3339_millis(SystemTime::now())));
+}
+
+/// Records two backups, so that the newer one refers to files that the older one stored.
+async fn record_scheduled_backups(release: Release, cluster: &mut Cluster) {
+    rules_3::configure_backups(cluster, "3s");
+    cluster.start_all().await;
+    rules_3::await_backups(cluster, 2).await;
+    cluster.kill(&NODE_IDS);
+    release.pack_directory(&cluster.file_path(""), "scheduled");
 }
 
 /// Records the response for every page of each list endpoint, and for each listed item fetched by its id. The
@@ -250,6 +309,9 @@ async fn record_all_reads(release: Release, api: &Api, sale_names: &[&str]) -> V
     }
     if release.rules >= 2 {
         reads.extend(rules_2::record_reads(api, sale_names).await);
+    }
+    if release.rules >= 3 {
+        reads.extend(rules_3::record_reads(api, sale_names).await);
     }
     reads
 }

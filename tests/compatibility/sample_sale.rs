@@ -2,6 +2,7 @@
 //! receiver that collects the sale's events.
 
 pub(crate) mod rules_2;
+pub(crate) mod rules_3;
 
 use std::future::{IntoFuture, ready};
 use std::sync::{Arc, Mutex};
@@ -32,6 +33,9 @@ pub(crate) async fn run(release: Release, api: &Api, node: u64, sale_name: &str)
     let mut sale = SaleRecorder { api, node, sale_name, calls: Vec::new() };
     if release.rules >= 2 {
         sale.run_rules_2().await;
+    }
+    if release.rules >= 3 {
+        sale.run_rules_3().await;
     }
     sale.run_external_payments(&external_group).await;
     sale.run_provider_payments(&provider_group).await;
@@ -73,13 +77,7 @@ impl SaleRecorder<'_> {
         self.post(format!("{declined}/payment"), Some("declined"), Some(card)).await;
         self.wait_for_field(&declined, "/payment/status", "declined").await;
 
-        let purchase = json!({"quantity": 1, "payment_method": TestCard::GOOD.payment_method});
-        let paying = self.post(format!("{product}/purchases"), Some("charged"), Some(purchase)).await;
-        let paid = self
-            .wait_for_field(&format!("/v1/reservations/{}", json_str(&paying["id"])), "/status", "paid")
-            .await;
-        let order = format!("/v1/orders/{}", json_str(&paid["order_id"]));
-        self.wait_for_field(&order, "/capture", "captured").await;
+        let order = self.buy_by_card(&product, "charged", TestCard::GOOD.payment_method).await;
         let refund = self.post(format!("{order}/refunds"), None, Some(json!({"amount": 300}))).await;
         self.wait_for_field(&format!("/v1/refunds/{}", json_str(&refund["id"])), "/status", "succeeded")
             .await;
@@ -124,6 +122,17 @@ impl SaleRecorder<'_> {
         format!("/v1/reservations/{}", json_str(&held["id"]))
     }
 
+    /// Buys one unit, waits for the capture and returns the order's path.
+    async fn buy_by_card(&mut self, product: &str, buyer: &str, payment_method: &str) -> String {
+        let purchase = json!({"quantity": 1, "payment_method": payment_method});
+        let paying = self.post(format!("{product}/purchases"), Some(buyer), Some(purchase)).await;
+        let reservation = format!("/v1/reservations/{}", json_str(&paying["id"]));
+        let paid = self.wait_for_field(&reservation, "/status", "paid").await;
+        let order = format!("/v1/orders/{}", json_str(&paid["order_id"]));
+        self.wait_for_field(&order, "/capture", "captured").await;
+        order
+    }
+
     async fn post(&mut self, path: String, buyer: Option<&str>, body: Option<Value>) -> Value {
         self.send_with_key(ApiRequest { buyer: buyer.map(str::to_owned), body, ..ApiRequest::post(path) })
             .await
@@ -140,13 +149,20 @@ impl SaleRecorder<'_> {
         call.response
     }
 
-    async fn wait_for_field(&self, path: &str, pointer: &str, expected: &str) -> Value {
+    async fn wait_for_field(&self, path: &str, pointer: &str, expected: impl Into<Value>) -> Value {
         await_field(self.api, self.node, path, pointer, expected).await
     }
 }
 
 /// Polls the API resource at `path` until the JSON `pointer` has the `expected` value. Returns the resource.
-pub(crate) async fn await_field(api: &Api, node: u64, path: &str, pointer: &str, expected: &str) -> Value {
+pub(crate) async fn await_field(
+    api: &Api,
+    node: u64,
+    path: &str,
+    pointer: &str,
+    expected: impl Into<Value>,
+) -> Value {
+    let expected = &expected.into();
     wait_until_some(&format!("{path} is {expected}"), TIMEOUT, || async {
         let response = record_get(api, node, path).await.response;
         (response.pointer(pointer)? == expected).then_some(response)

@@ -195,7 +195,7 @@ async fn verify_mixed_versions(
         verify_rules_2_is_refused(cluster).await;
     } else {
         // Rules 2 would count the key against the operators' limit, so it must not reach the log.
-        assert!(!honours_key_of_join(api, phase_name).await);
+        assert_eq!(honours_key_of_join(api, phase_name).await, release.rules >= 3);
     }
     writes.extend(sample_sale::run(release, api, 1, &format!("{phase_name}-current")).await);
     let released_node_writes = sample_sale::run(release, api, 3, &format!("{phase_name}-released")).await;

@@ -52,7 +52,7 @@ fn rest_of_line(mail: &str, prefix: &str) -> String {
 }
 
 /// Returns a sign-in's code and the secret in its link.
-async fn read_mail(cluster: &Cluster, id: &str) -> [String; 2] {
+pub(crate) async fn read_mail(cluster: &Cluster, id: &str) -> [String; 2] {
     let mail = wait_for_mail(cluster, &[id]).await;
     [rest_of_line(&mail, "Subject: ")[..8].to_owned(), rest_of_line(&mail, &format!("#sign_in={id}."))]
 }
@@ -62,7 +62,7 @@ async fn verify(cluster: &Cluster, node: u64, id: &str, code: &str) -> ApiRespon
     cluster.api.call(node, &request.idempotency_key(format!("from-{node}"))).await
 }
 
-pub(super) async fn wait_for_status(cluster: &Cluster, token: &'static str, status: u16) {
+pub(crate) async fn wait_for_status(cluster: &Cluster, token: &'static str, status: u16) {
     let request = ApiRequest::get("/v1/orders").bearer_token(token);
     for node in NODE_IDS {
         let has_status =

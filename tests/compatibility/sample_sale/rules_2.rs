@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::super::TIMEOUT;
 use super::super::cli_runner::run_cli;
 use super::super::recorded_call::{RecordedCall, json_str, record_get, send_as_admin};
-use super::super::release::beacon;
+use super::super::release::{Release, beacon};
 use super::{SaleRecorder, await_field};
 
 pub(crate) const OPT_IN_EVENTS: &str = "&types=dispute,return,admission,offer,draw_win,draw_loss";
@@ -34,7 +34,7 @@ impl SaleRecorder<'_> {
     }
 
     /// Creates a group with one product. Returns the group's name and the product's path.
-    async fn put_group(&self, name: &str, fields: Value) -> (String, String) {
+    pub(super) async fn put_group(&self, name: &str, fields: Value) -> (String, String) {
         let group = format!("{}-{name}", self.sale_name);
         let product = self.put_product(&group, "item", fields).await;
         (group, product)
@@ -75,12 +75,7 @@ impl SaleRecorder<'_> {
 
     async fn run_dispute(&mut self) {
         let (_, product) = self.put_group("disputed", json!({"payment": "provider"})).await;
-        let purchase = json!({"quantity": 1, "payment_method": "pm_card_createDispute"});
-        let paying = self.post(format!("{product}/purchases"), Some("disputes"), Some(purchase)).await;
-        let reservation = format!("/v1/reservations/{}", json_str(&paying["id"]));
-        let paid = self.wait_for_field(&reservation, "/status", "paid").await;
-        let order = format!("/v1/orders/{}", json_str(&paid["order_id"]));
-        self.wait_for_field(&order, "/capture", "captured").await;
+        let order = self.buy_by_card(&product, "disputes", "pm_card_createDispute").await;
         // The provider's webhooks do not reach a cluster that has TLS.
         self.send(ApiRequest::post(format!("{order}/sync"))).await;
         self.wait_for_field(&order, "/dispute/status", "needs_response").await;
@@ -132,7 +127,7 @@ impl SaleRecorder<'_> {
     }
 
     /// Pays for a reservation and returns the order's path.
-    async fn confirm(&mut self, reservation: &str) -> String {
+    pub(super) async fn confirm(&mut self, reservation: &str) -> String {
         let held = self.send(ApiRequest::get(reservation)).await;
         let payment = json!({"payment_reference": held["id"], "amount": held["amount"], "currency": "eur"});
         let paid = self.post(format!("{reservation}/confirm"), None, Some(payment)).await;
@@ -165,8 +160,9 @@ async fn finish_draw(api: &Api, node: u64, group: &str) {
     await_field(api, node, &draw, "/status", "done").await;
 }
 
-/// Starts a new cluster, and leaves two refunded orders in its archive. The buyer of one is erased.
-pub(crate) async fn start_with_archive(cluster: &mut Cluster) {
+/// Starts a new cluster, and leaves two refunded orders in its archive. The buyer of one is erased. Rules 3
+/// add a cart.
+pub(crate) async fn start_with_archive(release: Release, cluster: &mut Cluster) {
     cluster.set_env("FLASHSALE__HISTORY__ARCHIVE_AFTER", "0s");
     // An order stays in memory for at least a day.
     NODE_IDS.into_iter().for_each(|node| cluster.install_clock(node).set_offset_ms(-2 * 86_400_000));
@@ -180,17 +176,23 @@ pub(crate) async fn start_with_archive(cluster: &mut Cluster) {
         sale.post(format!("{order}/refunds"), None, Some(json!({"amount": 500}))).await;
     }
     sale.post(format!("{product}/archive"), None, None).await;
-    sale.send(ApiRequest::post("/v1/buyers/forgotten/erase")).await;
+    if release.rules >= 3 {
+        sale.run_past_cart().await;
+        sale.send(ApiRequest::post("/v1/buyers/forgotten/erase?force=true")).await;
+    } else {
+        sale.send(ApiRequest::post("/v1/buyers/forgotten/erase")).await;
+    }
     cluster.kill(&NODE_IDS);
     cluster.install_clocks();
     cluster.start_all().await;
-    await_archive(api).await;
+    await_archive(release, api).await;
 }
 
-async fn await_archive(api: &Api) {
+async fn await_archive(release: Release, api: &Api) {
+    let order_count = if release.rules >= 3 { 3 } else { 2 };
     for node in NODE_IDS {
-        wait_until("both orders are in the archive", TIMEOUT, || async {
-            api.metric_sum(node, "flashsale_archive_orders", "").await == Some(2)
+        wait_until("the past orders are in the archive", TIMEOUT, || async {
+            api.metric_sum(node, "flashsale_archive_orders", "").await == Some(order_count)
         })
         .await;
     }
@@ -225,7 +227,7 @@ pub(crate) async fn record_reads(api: &Api, sale_names: &[&str]) -> Vec<Recorded
 }
 
 /// Checks that the stored queue, waitlist, draw, lanes and archive still work.
-pub(crate) async fn verify_sale_continues(cluster: &Cluster, sale: &str) {
+pub(crate) async fn verify_sale_continues(release: Release, cluster: &Cluster, sale: &str) {
     let api = &cluster.api;
     for (path, status) in [
         (format!("/v1/groups/{sale}-queue/queue"), "admitted"),
@@ -247,7 +249,7 @@ pub(crate) async fn verify_sale_continues(cluster: &Cluster, sale: &str) {
         assert_eq!(send_as_admin(api, 1, attempt.to_api_request()).await.status, status, "{buyer}");
     }
 
-    await_archive(api).await;
+    await_archive(release, api).await;
     let orders = RecordedCall::record(api, 1, ApiRequest::get("/v1/orders").buyer("archived")).await.response;
     let order = json_str(&orders["data"][0]["id"]);
     RecordedCall::record(api, 1, refund_request(order, "late", json!({"amount": 300}))).await;
