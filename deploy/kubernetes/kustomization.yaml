@@ -17,4 +17,4 @@ configMapGenerator:
 images:
   - name: flashsale
     newName: flashsale
-    newTag: 0.3.0
+    newTag: 0.4.0-dev
