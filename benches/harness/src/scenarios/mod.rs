@@ -7,6 +7,7 @@ mod fair_access;
 mod follower_refusals;
 mod granted_reservations;
 mod history;
+mod instructions;
 mod jwt;
 mod overload;
 mod pgo_training;
@@ -47,6 +48,8 @@ pub(crate) enum Scenario {
     Restart(restart::Options),
     /// Compares the CPU time of two binaries per refusal and per hold, among a million buyers.
     Builds(builds::Options),
+    /// Counts one node's instructions per refusal and per hold, singly and in batches. Needs valgrind.
+    Instructions(instructions::Options),
     /// Carts, quotas and access codes against plain attempts.
     Carts(carts::Options),
     /// Measures the CPU time to join and to poll a queue, and the memory per waiting buyer.
@@ -89,6 +92,7 @@ pub(crate) fn run(scenario: &Scenario, binary: &Path) -> ExitCode {
         Scenario::Restart(options) => restart::run(options, binary).print(&options.run),
         Scenario::Carts(options) => carts::run(options, binary).print(&options.common.http.run),
         Scenario::Builds(options) => builds::run(options, binary).print(&options.common.http.run),
+        Scenario::Instructions(options) => instructions::run(options, binary).print(&options.run),
         Scenario::Queue(options) => current_thread_runtime().block_on(fair_access::cpu::run(options, binary)),
         Scenario::Crowd(options) => {
             current_thread_runtime().block_on(fair_access::crowd::run(options, binary))

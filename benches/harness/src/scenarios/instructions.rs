@@ -1,0 +1,181 @@
+//! Counts one node's user-space instructions per attempt with callgrind. Unlike a timing, the count hardly
+//! depends on the machine's speed.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use clap::{Args, ValueEnum};
+use cluster::Product;
+use serde_json::json;
+
+use super::batch_reservations::DEFAULT_BATCH_SIZE;
+use crate::load::{
+    Credentials, HttpClients, RESERVATION_GRANTED_STATUS, RESERVATION_REFUSED_STATUS, Workload,
+};
+use crate::measure::{min_median_max, ratio_min_median_max};
+use crate::nodes::{AMPLE_STOCK, Nodes, RUNTIME, Topology, production_settings};
+use crate::options::RunOptions;
+use crate::report::{RatioRow, ScenarioReport, format_thousands};
+
+const SINGLE_CONNECTION_COUNT: usize = 64;
+const BATCH_CONNECTION_COUNT: usize = 4;
+const SOLD_OUT_PRODUCT: &str = "none";
+const STOCKED_PRODUCT: &str = "many";
+
+#[derive(Args)]
+#[command(mut_arg("rounds", |arg| arg.default_value("3")))]
+pub(crate) struct Options {
+    /// The cases to count.
+    #[arg(value_enum, default_values_t = [Case::Refusal, Case::BatchedRefusal, Case::Hold, Case::BatchedHold])]
+    cases: Vec<Case>,
+    #[command(flatten)]
+    pub(crate) run: RunOptions,
+    /// Path to another flashsale binary to compare with.
+    #[arg(long, value_name = "PATH")]
+    against: Option<PathBuf>,
+    /// Keep the profile of each case's last round in this directory, for callgrind_annotate.
+    #[arg(long, value_name = "DIR")]
+    profiles: Option<PathBuf>,
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+enum Case {
+    Refusal,
+    BatchedRefusal,
+    Hold,
+    BatchedHold,
+}
+
+impl Case {
+    fn name(self) -> String {
+        self.to_possible_value().unwrap().get_name().to_owned()
+    }
+
+    /// Connects the case's clients, and returns them with the status that their attempts must get.
+    fn connect(self, nodes: &Nodes) -> (HttpClients, u16) {
+        let (product, status) = match self {
+            Case::Refusal | Case::BatchedRefusal => (SOLD_OUT_PRODUCT, RESERVATION_REFUSED_STATUS),
+            Case::Hold | Case::BatchedHold => (STOCKED_PRODUCT, RESERVATION_GRANTED_STATUS),
+        };
+        let single = Workload { products: vec![product.to_owned()], ..Workload::default() };
+        let (workload, connection_count) = match self {
+            Case::Refusal | Case::Hold => (single, SINGLE_CONNECTION_COUNT),
+            Case::BatchedRefusal | Case::BatchedHold => {
+                let batched = Workload {
+                    credentials: Credentials::ServiceToken,
+                    batch_size: Some(DEFAULT_BATCH_SIZE.into()),
+                    prefers_minimal: true,
+                    ..single
+                };
+                (batched, BATCH_CONNECTION_COUNT)
+            }
+        };
+        (HttpClients::with_workload(&[nodes.http_address(0)], connection_count, &workload), status)
+    }
+}
+
+pub(crate) fn run(options: &Options, binary: &Path) -> ScenarioReport {
+    let counts = count_cases(options, "flashsale", binary);
+    let other_counts = options.against.as_ref().map(|other| count_cases(options, "against", other));
+    let mut report = ScenarioReport {
+        text: "Instructions per attempt: median (range)\n".to_owned(),
+        json: json!({}),
+        ratio_rows: Vec::new(),
+    };
+    for (index, case) in options.cases.iter().enumerate() {
+        let (name, rounds) = (case.name(), &counts[index]);
+        let figures = min_median_max(rounds, f64::clone);
+        let [min, median, max] = figures.map(format_thousands);
+        report.text += &format!("{name:<16} {median:>8} ({min} to {max})");
+        report.json[&name] = json!(figures.map(f64::round));
+        if let Some(other_counts) = &other_counts {
+            let other = format_thousands(min_median_max(&other_counts[index], f64::clone)[1]);
+            let ratio = ratio_min_median_max(rounds, &other_counts[index], f64::clone);
+            report.text += &format!(", against {other}: ratio {:.3}", ratio[1]);
+            let figures = format!("{median} ÷ {other} instructions");
+            report.ratio_rows.push(RatioRow { measurement: name, figures, ratio });
+        }
+        report.text += "\n";
+    }
+    report
+}
+
+/// Returns the instructions per attempt in each round of each case.
+fn count_cases(options: &Options, name: &str, binary: &Path) -> Vec<Vec<f64>> {
+    let mut node = CountedNode::start(binary);
+    let duration = options.run.round_duration();
+    let mut counts = Vec::new();
+    for case in &options.cases {
+        let (mut clients, status) = case.connect(&node.nodes);
+        // Valgrind translates the code in this round, and is slow enough meanwhile that the node sheds load.
+        clients.run_closed_loop(duration, status);
+        let mut rounds = Vec::new();
+        for _ in 0..options.run.round_count() {
+            node.command("zero");
+            let result = clients.run_closed_loop(duration, status);
+            let instructions = node.dump();
+            assert_eq!(result.unexpected_count, 0, "{}: some attempts did not get {status}", case.name());
+            rounds.push(instructions as f64 / result.expected_count as f64);
+        }
+        counts.push(rounds);
+        if let Some(directory) = &options.profiles {
+            fs::create_dir_all(directory).unwrap();
+            fs::copy(node.last_profile(), directory.join(format!("{name}.{}", case.name()))).unwrap();
+        }
+    }
+    counts
+}
+
+/// A single node with one thread and one shard, under callgrind.
+struct CountedNode {
+    nodes: Nodes,
+    dump_count: u32,
+}
+
+impl CountedNode {
+    fn start(binary: &Path) -> CountedNode {
+        let valgrind = Command::new("valgrind").arg("--version").output();
+        valgrind.expect("valgrind is missing; install it and put it on the PATH");
+        // The version tells whether this is a test build, whose hooks cost instructions.
+        let version = Command::new(binary).arg("--version").output().unwrap().stdout;
+        eprint!("{}: {}", binary.display(), String::from_utf8_lossy(&version));
+
+        let topology = Topology { storage_node_count: 1, shard_count: 1, ..Topology::default() };
+        let mut nodes = Nodes::create(binary, topology, production_settings());
+        let output = format!("--callgrind-out-file={}", nodes.launcher.file_path("profile").display());
+        let callgrind = ["valgrind", "--tool=callgrind", "--instr-atstart=no", &output];
+        nodes.launcher.node(1).set_wrapper_command(callgrind.map(String::from).into());
+        // Valgrind slows the node enough to exceed the limits that shed load by time.
+        nodes.launcher.set_env("FLASHSALE__LIMITS__QUEUE_DELAY", "30s");
+        nodes.launcher.set_env("FLASHSALE__LIMITS__REQUEST_TIMEOUT", "30s");
+        RUNTIME.block_on(nodes.launcher.start_all());
+        for (id, stock) in [(SOLD_OUT_PRODUCT, 0), (STOCKED_PRODUCT, AMPLE_STOCK)] {
+            RUNTIME
+                .block_on(nodes.launcher.api.put_product(&Product::new(id, stock).with_hold_seconds(3_600)));
+        }
+        let node = CountedNode { nodes, dump_count: 0 };
+        node.command("instrumentation on");
+        node
+    }
+
+    fn command(&self, command: &str) {
+        let mut vgdb = Command::new("vgdb");
+        vgdb.arg(format!("--pid={}", self.nodes.pids()[0])).args(command.split(' '));
+        let output = vgdb.output().expect("valgrind's vgdb is on the PATH");
+        assert!(output.status.success(), "vgdb {command}: {output:?}");
+    }
+
+    /// Writes a profile, and returns its instructions since the last `zero`.
+    fn dump(&mut self) -> u64 {
+        self.command("dump");
+        self.dump_count += 1;
+        let profile = fs::read_to_string(self.last_profile()).unwrap();
+        let total = profile.lines().find_map(|line| line.strip_prefix("totals: "));
+        total.expect("the profile has a total").trim().parse().unwrap()
+    }
+
+    fn last_profile(&self) -> PathBuf {
+        self.nodes.launcher.file_path(&format!("profile.{}", self.dump_count))
+    }
+}
