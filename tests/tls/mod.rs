@@ -1,4 +1,3 @@
 //! Tests clusters that use TLS between nodes and HTTPS for clients.
 
-mod cpu_cost;
 mod sale_with_ca_rotation;

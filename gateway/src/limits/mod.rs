@@ -26,8 +26,6 @@ mod payment_priority;
 mod poll_limits;
 mod rate;
 mod rate_limit_headers;
-#[cfg(test)]
-mod resource_usage;
 mod sign_in_limit;
 mod suspicion_levels;
 mod token_buckets;

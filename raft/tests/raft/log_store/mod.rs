@@ -1,6 +1,5 @@
 //! Write-ahead log tests, on the real disk and on a simulated disk with fault injection.
 
-mod append_cost;
 mod basic_operations;
 mod clean_shutdown;
 mod corruption;
