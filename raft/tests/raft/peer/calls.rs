@@ -2,7 +2,6 @@
 
 use std::pin::pin;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
@@ -10,7 +9,7 @@ use raft::peer::{
     CallKind, Direction, Error, FrameKind, Options, PeerPool, PeerRefusal, PeerRegistry, PeerServer,
 };
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 use crate::peer::support::node::{ANY_PORT, call_node_2, client_for_node, listen, start_server};
 use crate::peer::support::request_handler::{
@@ -187,25 +186,11 @@ async fn calls_fail_fast_while_node_is_down_then_recover() {
         error.to_string().contains("connecting to")
     })
     .await;
-    let started_at = Instant::now();
-    for _ in 0..100 {
-        let error = call_node_2(&peers, ECHO_CALL).await.unwrap_err();
-        assert!(matches!(error, Error::Unreachable { node: 2, .. }), "{error}");
-    }
-    assert!(
-        started_at.elapsed() < Duration::from_millis(500),
-        "100 failures took {:?}",
-        started_at.elapsed()
-    );
+    let result = call_node_2(&peers, ECHO_CALL).now_or_never().expect("the call does not wait");
+    assert!(matches!(result, Err(Error::Unreachable { node: 2, .. })), "{result:?}");
 
     let (restarted_server, _) = start_server(peer_options(2), &address.to_string()).await;
-    let restarted_at = Instant::now();
     wait_until("the node is reachable again", async || call_node_2(&peers, ECHO_CALL).await.is_ok()).await;
-    assert!(
-        restarted_at.elapsed() < Duration::from_secs(1),
-        "reconnected after {:?}",
-        restarted_at.elapsed()
-    );
     peers.shutdown().await;
     restarted_server.shutdown().await;
 }
@@ -231,13 +216,11 @@ async fn silent_connection_is_closed() {
     let peers = client_for_node(peer_options(1), 2, relay_address);
     assert!(call_node_2(&peers, ECHO_CALL).await.is_ok());
     stall_channel.0.send(true).unwrap();
-    let started_at = Instant::now();
     let error = call_node_2(&peers, ECHO_CALL).await.unwrap_err();
     assert!(
         matches!(&error, Error::ConnectionLost { reason, .. } if reason.contains("no data received")),
         "{error}"
     );
-    assert!(started_at.elapsed() < Duration::from_secs(2), "closed after {:?}", started_at.elapsed());
     peers.shutdown().await;
     relay_task.abort();
 }

@@ -12,7 +12,7 @@ use openraft::{BasicNode, Vote};
 use raft::peer::{Direction, FrameKind, PeerPool};
 use raft::types::{NodeId, Payload};
 use tokio::net::TcpListener;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use crate::peer::support::node::{ANY_PORT, PersistentState, TestNode, network_factory};
 use crate::peer::support::{peer_options, wait_until};
@@ -128,19 +128,17 @@ async fn three_nodes_elect_a_leader_and_replicate_in_order() {
 }
 
 #[tokio::test]
-async fn leadership_transfer_is_faster_than_election() {
+async fn leadership_transfer_needs_no_election_timeout() {
     let cluster = Cluster::start().await;
     cluster.write(&payload("before")).await;
+    for node in cluster.nodes.values() {
+        node.raft.runtime_config().elect(false);
+    }
     let old_leader = cluster.wait_for_leader().await;
     let new_leader = (1..=3).find(|&node| node != old_leader).unwrap();
-    let started_at = Instant::now();
+    cluster.wait_until_applied(new_leader, &[payload("before")]).await;
     cluster.nodes[&old_leader].raft.trigger().transfer_leader(new_leader).await.unwrap();
     wait_until("the target is the leader", async || cluster.nodes[&new_leader].raft.is_leader()).await;
-    assert!(
-        started_at.elapsed() < Duration::from_millis(600),
-        "should be faster than an election: {:?}",
-        started_at.elapsed()
-    );
     let transfer_count =
         cluster.nodes[&new_leader].server.counters().frames(Direction::In, FrameKind::TransferLeader);
     assert!(transfer_count > 0);

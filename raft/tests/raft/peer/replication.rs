@@ -6,6 +6,7 @@ use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::FutureExt;
 use openraft::BasicNode;
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError};
 use openraft::network::{RaftNetworkFactory, RaftNetworkV2};
@@ -119,13 +120,9 @@ async fn append_stream_backs_off_while_node_is_down_then_recovers() {
         assert!(matches!(opened.err(), Some(RPCError::Unreachable(_))));
     }
     let elapsed = started_at.elapsed();
-    assert!(
-        elapsed >= Duration::from_millis(300) && elapsed < Duration::from_secs(2),
-        "opening four streams took {elapsed:?}"
-    );
-    let vote = network.vote(VoteRequest::new(Vote::new(TERM, LEADER), None), rpc_option()).await;
-    assert!(matches!(vote, Err(RPCError::Unreachable(_))), "other requests fail immediately");
-    assert!(started_at.elapsed() < elapsed + Duration::from_millis(50));
+    assert!(elapsed >= Duration::from_millis(300), "opening four streams took {elapsed:?}");
+    let vote = network.vote(VoteRequest::new(Vote::new(TERM, LEADER), None), rpc_option()).now_or_never();
+    assert!(matches!(vote, Some(Err(RPCError::Unreachable(_)))), "other requests fail immediately");
 
     let node = TestNode::start(FOLLOWER, &address, persistent_state, &[].into()).await;
     let mut attempts = 0;

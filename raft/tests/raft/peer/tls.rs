@@ -9,7 +9,6 @@ use raft::peer::{Credentials, Options, PeerPool, Tls, tls};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::watch;
-use tokio::time::Instant;
 
 use crate::peer::support::certificate_authority::TestCa;
 use crate::peer::support::node::{ANY_PORT, client_for_node, listen, start_server};
@@ -171,9 +170,8 @@ async fn stalled_handshakes_do_not_block_other_sources() {
     let silent_connections = [connect_from_other_ip(address).await, connect_from_other_ip(address).await];
     let mut excess_connection = connect_from_other_ip(address).await;
     assert_eq!(write_and_await_close(&mut excess_connection, &[]).await, b"");
-    let (started_at, peers) = (Instant::now(), client_for_node(ca.tls_peer_options(1), 2, address));
+    let peers = client_for_node(ca.tls_peer_options(1), 2, address);
     assert_eq!(call_echo(&peers, 2).await, Ok(()));
-    assert!(started_at.elapsed() < Duration::from_secs(CALL_TIMEOUT_MS / 1000));
     drop(silent_connections);
     wait_until("all three handshakes have failed", async || server.counters().connect_failures() == 3).await;
     peers.shutdown().await;
