@@ -23,12 +23,28 @@ use serve::logging;
 use crate::error::{CliError, EXIT_USAGE};
 use crate::man_and_completions;
 
+/// `deploy/package` looks for "test build" in the version.
+const VERSION: &str = if serve::HAS_FAULT_INJECTION {
+    concat!(env!("CARGO_PKG_VERSION"), " (test build with fault injection; not for a real sale)")
+} else {
+    env!("CARGO_PKG_VERSION")
+};
+
+const BUILD_WARNING: Option<&str> = if serve::HAS_FAULT_INJECTION {
+    Some(
+        "this is a test build with fault injection; for a real sale, install a package or run \
+         `cargo install --locked --path .`",
+    )
+} else {
+    None
+};
+
 /// Sells limited stock under heavy load, without overselling or duplicate orders, even when nodes fail.
 ///
 /// Run `flashsale demo` for a demonstration, `flashsale up` for a local cluster, or `flashsale init` to set up a
 /// shop on one server. Failover needs at least three machines.
 #[derive(Debug, Parser)]
-#[command(name = "flashsale", version, max_term_width = 100, disable_help_subcommand = true)]
+#[command(name = "flashsale", version = VERSION, max_term_width = 100, disable_help_subcommand = true)]
 pub(crate) struct CommandLine {
     #[command(subcommand)]
     command: Command,
@@ -133,7 +149,7 @@ impl CommandLine {
         signals::ignore_sigxfsz()?;
         match self.command {
             Command::Demo(args) => block_on(demo::run(&args)),
-            Command::Up(args) => block_on(up::run(&args)),
+            Command::Up(args) => block_on(up::run(&args, BUILD_WARNING)),
             Command::Serve(args) => run_node(&args),
             Command::Config(ConfigCommand::Check(args)) => block_on(config_check::run(&args)),
             Command::Init(args) => Ok(init::run(*args)?),
@@ -160,6 +176,9 @@ fn run_node(args: &ServeArgs) -> Result<(), CliError> {
     serve::memory::reexec_if_prefault_enabled(&args.config);
     let config = Config::load(&args.config)?;
     config.node(args.node)?;
+    if let Some(warning) = BUILD_WARNING {
+        tracing::warn!("{warning}");
+    }
     for warning in config.warnings(args.node) {
         tracing::warn!("{warning}");
     }

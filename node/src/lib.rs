@@ -74,3 +74,4 @@ pub use membership::replica_change::ReplicaChangeStage;
 pub use membership::status::ClusterTopology;
 pub use node::Node;
 pub use remote_reads::{LocalReservationsAndOrders, PageQuery};
+pub use start::CAN_INJECT_BUGS;

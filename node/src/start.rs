@@ -321,6 +321,9 @@ fn peer_addresses(config: &Config, registry: &PeerRegistry) -> BTreeMap<NodeId, 
     config.peer_addresses.clone().into_iter().filter(|(node, _)| is_peer(node)).collect()
 }
 
+/// Whether this build lets the environment inject a bug.
+pub const CAN_INJECT_BUGS: bool = cfg!(feature = "injected-bugs");
+
 /// Enables the bug that `FLASHSALE_INJECTED_BUG` names, for tests that run real processes.
 #[cfg(feature = "injected-bugs")]
 fn inject_bug_from_env() {

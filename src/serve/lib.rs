@@ -58,6 +58,10 @@ use tokio_util::sync::CancellationToken;
 use trace_export::TraceExporter;
 use tracing::info;
 
+/// Whether the environment can inject bugs or skew the clock. Cargo turns those features on in any build that
+/// includes the tests' crates, so this asks the crates that have them.
+pub const HAS_FAULT_INJECTION: bool = node::CAN_INJECT_BUGS || telemetry::wall_clock::CAN_OFFSET;
+
 use config::tls_files::NodeCertificates;
 use config::{Config, NodeSection as NodeSettings};
 use config::{node_config, outbound_http};

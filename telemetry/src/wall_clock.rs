@@ -2,6 +2,9 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+/// Whether this build lets the environment offset the clock.
+pub const CAN_OFFSET: bool = cfg!(feature = "clock-offset");
+
 /// Returns the time since the Unix epoch, or zero if the clock is set before it. Costs one vDSO call.
 pub fn now() -> Duration {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();

@@ -216,6 +216,7 @@ fn cluster_size_changes_only_with_the_fresh_flag() {
         up.signal(Signal::INT);
         if size == 1 {
             up.wait_for_stderr("no failover");
+            up.wait_for_stderr("test build with fault injection");
         }
         assert!(up.wait_for_exit(2 * EXIT_TIMEOUT).is_some_and(|status| status.success()));
         let resize = |nodes| {

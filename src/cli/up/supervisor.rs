@@ -78,7 +78,7 @@ fn parse_replica_count(text: &str) -> Result<u16, &'static str> {
 }
 
 /// Runs a local cluster until SIGINT or SIGTERM.
-pub async fn run(args: &Args) -> Result<(), Error> {
+pub async fn run(args: &Args, build_warning: Option<&str>) -> Result<(), Error> {
     let mut signals = ShutdownSignals::install()?;
     let cluster_dir = ClusterDir::open(&args.data, args.fresh)?;
     let (node_count, replica_count) = cluster_dir.resolve_cluster_size(args.nodes, args.replicas)?;
@@ -95,6 +95,10 @@ pub async fn run(args: &Args) -> Result<(), Error> {
     };
     let mut cluster =
         LocalCluster::start(cluster_dir, ports, PaymentSimulatorOptions::default(), &options).await?;
+    // The nodes log it too, but only to their files.
+    if let Some(warning) = build_warning {
+        output::print_note(format_args!("warning: {warning}"));
+    }
     let outbox = Outbox(cluster.cluster_dir.file_path(OUTBOX_DIR));
     let result = tokio::select! {
         () = print_new_mail(&outbox), if args.mail => Ok(()),
