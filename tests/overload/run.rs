@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use cluster::{
     Api, BackgroundTask, Cluster, ClusterSettings, NODE_IDS, Product, StopSignal, is_full_test_run,
+    time_limit,
 };
 
 use crate::overload::buyer::{BuyerPool, PRODUCT_ID};
@@ -155,7 +156,7 @@ impl OverloadRun {
     pub(crate) fn assert_status_available(&self) {
         let PollStats { success_count, failure_count, latency_max } = self.status_polls;
         assert!(
-            success_count > 0 && failure_count == 0 && latency_max < STATUS_LATENCY_MAX,
+            success_count > 0 && failure_count == 0 && latency_max < time_limit(STATUS_LATENCY_MAX),
             "{:?}",
             self.status_polls
         );

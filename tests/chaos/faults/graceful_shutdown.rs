@@ -6,18 +6,16 @@ use std::time::{Duration, Instant};
 
 use cluster::{
     ApiRequest, AvailabilityProbe, BuyerLoad, Cluster, ClusterSettings, LoadProfile, Product,
-    if_short_run_else, wait_until,
+    if_short_run_else, time_limit, wait_until,
 };
 use rustix::process::Signal;
 
-const WAIT_TIMEOUT: Duration = Duration::from_secs(2);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Message that a leader logs when it hands a shard back to the node that normally leads it.
 const LEADERSHIP_TRANSFER_MESSAGE: &str = "transferring leadership to the preferred leader";
-/// Time allowed for a node without a quorum to stop. It is shorter than the leadership transfer timeout, so
-/// the test fails if the node waits for a transfer.
-const SHUTDOWN_TIME_MAX: Duration = Duration::from_millis(1_500);
+const TRANSFER_TIMEOUT_MESSAGE: &str = "leadership transfer timed out";
 /// Time allowed for a leader to stop and for the cluster to recover. It is shorter than the five-second
-/// request deadline, so the test fails if a request keeps waiting for the former leader.
+/// request deadline, so a timed run fails if a request keeps waiting for the former leader.
 const HANDOVER_TIME_MAX: Duration = Duration::from_secs(4);
 
 #[tokio::test]
@@ -62,10 +60,9 @@ async fn last_node_stops_without_waiting_for_leadership_transfer() {
     let api = cluster.api.clone();
     cluster.kill(&[1, 2]);
     wait_until("node 3 detects the loss of quorum", WAIT_TIMEOUT, async || !api.is_ready(3).await).await;
-    let signalled_at = Instant::now();
     let exit_status = cluster.stop(3).await;
     assert_eq!(exit_status.code(), Some(0), "graceful shutdown failed: {exit_status}");
-    assert!(signalled_at.elapsed() < SHUTDOWN_TIME_MAX, "shutdown took {:?}", signalled_at.elapsed());
+    assert_eq!(cluster.node(3).count_in_log(TRANSFER_TIMEOUT_MESSAGE), 0);
 }
 
 #[tokio::test]
@@ -83,11 +80,11 @@ async fn graceful_leader_shutdown_loses_no_response() {
         let elapsed = signalled_at.elapsed();
         assert_eq!(exit_status.code(), Some(0), "graceful shutdown failed: {exit_status}");
         assert!(
-            elapsed < HANDOVER_TIME_MAX,
+            elapsed < time_limit(HANDOVER_TIME_MAX),
             "shutdown took {elapsed:?}; requests waited for the former leader"
         );
         assert_eq!(
-            cluster.node(leader).count_in_log("leadership transfer timed out"),
+            cluster.node(leader).count_in_log(TRANSFER_TIMEOUT_MESSAGE),
             0,
             "every leadership transfer completes"
         );

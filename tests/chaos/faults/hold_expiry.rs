@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use cluster::invariants::wait_until_caught_up;
 use cluster::{
-    AvailabilityProbe, Cluster, ClusterSettings, LinkState, NODE_IDS, Product, if_short_run_else,
+    ApiRequest, AvailabilityProbe, Cluster, ClusterSettings, LinkState, NODE_IDS, Product, if_short_run_else,
     let_time_pass,
 };
 
@@ -35,8 +35,8 @@ async fn holds_expire_on_time_across_failover() {
     // new leader at once, before any hold is due to expire.
     cluster.set_node_links(leader, LinkState::Blackhole);
     cluster.kill(&[leader]);
-    let killed_at = Instant::now();
-    let recovered_at = killed_at + probe.assert_recovers(killed_at).await;
+    probe.assert_recovers(Instant::now()).await;
+    let recovered_at = Instant::now();
     assert!(first_grant_at + hold_duration < recovered_at, "no hold was due during the outage");
     assert_expire_on_time(pollers, |_| Some(recovered_at)).await;
     cluster.set_node_links(leader, LinkState::Healthy);
@@ -55,12 +55,20 @@ async fn holds_expire_on_time_across_full_outage() {
         .await;
     let holds = reserve_for_buyers(&cluster.api, NODE_IDS[0], "shoe", hold_duration, 0..HOLD_COUNT).await;
     let pollers = poll_until_expired(&cluster.api, holds);
+    let brief = Duration::from_secs(2);
+    cluster.api.put_product(&Product::new("cap", 1).with_hold_seconds(brief.as_secs())).await;
+    let overdue =
+        reserve_for_buyers(&cluster.api, NODE_IDS[0], "cap", brief, HOLD_COUNT..HOLD_COUNT + 1).await;
     cluster.kill(&NODE_IDS);
     // Holds keep aging during the outage.
     let_time_pass(DOWNTIME).await;
     NODE_IDS.into_iter().for_each(|node| cluster.start_node(node));
-    let healed_at = Instant::now();
-    let recovered_at = healed_at + probe.assert_recovers(healed_at).await;
+    probe.assert_recovers(Instant::now()).await;
+    let recovered_at = Instant::now();
+    // The probe has written to every shard, so each shard's time has passed the outage.
+    let read =
+        ApiRequest::get(format!("/v1/reservations/{}", overdue[0].reservation)).buyer(&overdue[0].buyer);
+    assert_eq!(cluster.api.call(NODE_IDS[0], &read).await.str_field("status"), "expired");
     assert_expire_on_time(pollers, |_| Some(recovered_at)).await;
     cluster.wait_until_ready().await;
     assert_all_units_available(&cluster).await;

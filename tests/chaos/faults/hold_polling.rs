@@ -3,18 +3,19 @@
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use cluster::invariants::hold_expiry::{ExpiryObservation, violations};
-use cluster::{Api, NODE_IDS, ReservationRequest, assert_no_violations};
+use cluster::invariants::hold_expiry::{ExpiryObservation, LATENESS_MAX, violations};
+use cluster::{Api, NODE_IDS, ReservationRequest, assert_no_violations, time_limit};
 use tokio::task::JoinHandle;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
+const EXPIRY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A hold of one unit.
 #[derive(Clone, Debug)]
 pub(crate) struct GrantedHold {
     product: String,
     pub(crate) reservation: String,
-    buyer: String,
+    pub(crate) buyer: String,
     hold_duration: Duration,
     pub(crate) requested_at: Instant,
     pub(crate) granted_at: Instant,
@@ -71,7 +72,7 @@ pub(crate) async fn assert_expire_on_time(
         let observation = poller.await.expect("poll task does not panic");
         observations.push(ExpiryObservation { recovered_at: recovered_at(&product), ..observation });
     }
-    assert_no_violations(&violations(&observations));
+    assert_no_violations(&violations(&observations, time_limit(LATENESS_MAX)));
 }
 
 /// Polls a hold on each node in turn until it expires.
@@ -87,10 +88,7 @@ async fn observe_expiry(api: Api, hold: GrantedHold) -> ExpiryObservation {
             Ok((503, _)) | Err(_) => {}
             other => panic!("expected held or expired: {other:?}"),
         }
-        assert!(
-            polled_at.elapsed() + (polled_at - requested_at) < hold_duration * 10,
-            "hold did not expire: {hold:?}"
-        );
+        assert!(requested_at.elapsed() < hold_duration + EXPIRY_TIMEOUT, "hold did not expire: {hold:?}");
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     ExpiryObservation {

@@ -26,7 +26,7 @@ const LONG_HOLD_COUNT: u64 = 30;
 const KILL_LEAD_TIME: Duration = Duration::from_millis(400);
 const JUMP_INTERVAL: Duration = Duration::from_millis(15);
 /// Allowed difference between the timestamp in a reservation id (a UUIDv7) and the skewed clock's time.
-const ID_TIMESTAMP_TOLERANCE_MS: u64 = 2_000;
+const ID_TIMESTAMP_TOLERANCE_MS: i64 = 2_000;
 /// Time allowed for the preferred leader to take over on a loaded machine.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -156,17 +156,17 @@ async fn create_and_reserve_products(
 /// Asserts that the skew took effect, using the timestamps in the reservation ids that the skewed node
 /// generated.
 fn assert_ids_show_skew(holds: &[GrantedHold], ClockOffsetsMs(skew_ms): ClockOffsetsMs) {
-    let now = SystemTime::now()
-        .duration_since(SystemTime::UNIX_EPOCH)
-        .expect("clock is after the Unix epoch")
-        .as_millis();
-    let now = i64::try_from(now).expect("timestamp fits in i64");
-    let matches_offset =
-        |skew_ms: &i64, created_at: i64| created_at.abs_diff(now + skew_ms) < ID_TIMESTAMP_TOLERANCE_MS;
+    let unix_ms = |instant: Instant| {
+        let time = SystemTime::now() - instant.elapsed();
+        let since_epoch = time.duration_since(SystemTime::UNIX_EPOCH).expect("clock is after the Unix epoch");
+        i64::try_from(since_epoch.as_millis()).expect("timestamp fits in i64")
+    };
     let mut is_offset_observed = vec![false; skew_ms.len()];
     for hold in holds.iter().filter(|hold| hold.node == SKEWED_NODE) {
         let created_at = id_timestamp_ms(&hold.reservation);
-        let index = skew_ms.iter().position(|skew_ms| matches_offset(skew_ms, created_at));
+        let earliest = unix_ms(hold.requested_at) - ID_TIMESTAMP_TOLERANCE_MS;
+        let latest = unix_ms(hold.granted_at) + ID_TIMESTAMP_TOLERANCE_MS;
+        let index = skew_ms.iter().position(|skew_ms| (earliest..=latest).contains(&(created_at - skew_ms)));
         is_offset_observed[index.unwrap_or_else(|| {
             panic!("id matches none of the offsets {skew_ms:?} ms: {hold:?}, created at {created_at}")
         })] = true;

@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use crate::api::{Api, ReservationRequest};
 use crate::client::ApiResponse;
+use crate::environment::time_limit;
 use crate::failure_report::{Timeline, assert_no_violations};
 use crate::invariants::recovery;
 use crate::local_cluster::Cluster;
@@ -47,7 +48,7 @@ impl AvailabilityProbe {
     /// Like [`AvailabilityProbe::measure_recovery`], but asserts that the recovery was fast enough.
     pub async fn assert_recovers(&mut self, healed_at: Instant) -> Duration {
         let outage = self.measure_recovery(healed_at).await;
-        assert_no_violations(&recovery::violations(&[outage]));
+        assert_no_violations(&recovery::violations(&[outage], time_limit(recovery::RECOVERY_TIME_MAX)));
         outage
     }
 

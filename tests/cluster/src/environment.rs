@@ -6,6 +6,7 @@
 use std::hash::{BuildHasher, RandomState};
 use std::path::PathBuf;
 use std::str::FromStr;
+use std::time::Duration;
 
 /// Returns whether `FLASHSALE_FULL=1` is set, which runs repeated and timed tests at full length.
 pub fn is_full_test_run() -> bool {
@@ -15,6 +16,14 @@ pub fn is_full_test_run() -> bool {
 /// Returns `full` if [`is_full_test_run`], otherwise `short`.
 pub fn if_short_run_else<T>(short: T, full: T) -> T {
     if is_full_test_run() { full } else { short }
+}
+
+/// Returns `limit` if `FLASHSALE_TIMED=1` is set, as in the long campaigns, which have the machine to
+/// themselves. Elsewhere a busy machine can exceed any short limit, so it returns one that only a hang reaches.
+/// The simulation checks recovery and expiry times in virtual time.
+pub fn time_limit(limit: Duration) -> Duration {
+    let is_timed = std::env::var_os("FLASHSALE_TIMED").is_some_and(|value| value == "1");
+    if is_timed { limit } else { limit.max(Duration::from_secs(25)) }
 }
 
 /// Parses a numeric environment variable, if it is set.

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use cluster::{
     Api, AvailabilityProbe, BackgroundTask, BuyerLoad, Cluster, ClusterSettings, LoadProfile, NODE_IDS,
-    Product, ReservationRequest, RetryResult, StopSignal, if_short_run_else,
+    Product, ReservationRequest, RetryResult, StopSignal, if_short_run_else, time_limit,
 };
 
 const STOCK: u64 = 400;
@@ -80,7 +80,7 @@ async fn retries_succeed_quickly_during_rolling_restart() {
     );
     assert!(results.iter().any(|result| !result.failures.is_empty()), "no request was affected by a restart");
     let late: Vec<&&RetryResult> =
-        retried.iter().filter(|result| retry_latency(result) > RETRY_LATENCY_MAX).collect();
+        retried.iter().filter(|result| retry_latency(result) > time_limit(RETRY_LATENCY_MAX)).collect();
     assert!(late.is_empty(), "late responses: {late:#?}");
     for result in &results {
         assert!(

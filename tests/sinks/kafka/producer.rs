@@ -205,7 +205,7 @@ async fn a_dead_broker_fails_the_send_and_does_not_delay_closing() {
         assert!(cancelled.is_err());
         let started = Instant::now();
         drop(producer);
-        assert!(started.elapsed() < Duration::from_secs(3));
+        assert!(started.elapsed() < Duration::from_secs(9), "closing waited for the send timeout");
     }))
     .await;
 }

@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-const LATENESS_MAX: Duration = Duration::from_secs(1);
+pub const LATENESS_MAX: Duration = Duration::from_secs(1);
 
 /// Observations of one hold's expiry. A client cannot see exactly when the server acted, so each timestamp is
 /// the start or the finish of a request, whichever avoids reporting a false violation.
@@ -21,15 +21,15 @@ pub struct ExpiryObservation {
     pub recovered_at: Option<Instant>,
 }
 
-/// Reports holds that expired early or late.
-pub fn violations(observations: &[ExpiryObservation]) -> Vec<String> {
+/// Reports holds that expired early, or more than `lateness_max` late.
+pub fn violations(observations: &[ExpiryObservation], lateness_max: Duration) -> Vec<String> {
     let mut violations = Vec::new();
     for observation in observations {
         let earliest =
             observation.requested_at + observation.hold_duration - observation.hold_duration / 1_000;
         let due = observation.granted_at + observation.hold_duration + observation.hold_duration / 1_000;
         let latest =
-            observation.recovered_at.map_or(due, |recovered_at| due.max(recovered_at)) + LATENESS_MAX;
+            observation.recovered_at.map_or(due, |recovered_at| due.max(recovered_at)) + lateness_max;
         if observation.first_expired_at < earliest {
             violations.push(format!(
                 "hold expiry (I6): early by {:?}: {observation:?}",
@@ -39,7 +39,7 @@ pub fn violations(observations: &[ExpiryObservation]) -> Vec<String> {
         if observation.last_held_at > latest {
             violations.push(format!(
                 "hold expiry (I6): late by {:?}: {observation:?}",
-                observation.last_held_at - latest + LATENESS_MAX
+                observation.last_held_at - latest + lateness_max
             ));
         }
     }
@@ -63,6 +63,7 @@ mod tests {
                 first_expired_at: at(first_expired_at),
                 recovered_at: recovered_at.map(at),
             };
+        let violations = |observations: &[ExpiryObservation]| violations(observations, LATENESS_MAX);
         assert!(violations(&[observation(2_990, 3_040, None)]).is_empty());
         assert!(violations(&[observation(4_900, 4_950, Some(4_000))]).is_empty());
         assert!(violations(&[observation(2_900, 2_996, None)])[0].contains("early by 1ms"));

@@ -6,6 +6,7 @@
 use std::time::{Duration, SystemTime};
 
 use super::recovery::RECOVERY_TIME_MAX;
+use crate::environment::time_limit;
 
 /// Allowed delay before a test sees a change: a shard's recovery time after a fault, plus one second.
 const VISIBILITY_DELAY_MAX: Duration = RECOVERY_TIME_MAX.saturating_add(Duration::from_secs(1));
@@ -36,6 +37,7 @@ pub struct PaymentTiming {
 
 /// Reports payments that missed a deadline, or whose deadline exceeds the payment window.
 pub fn violations(timings: &[PaymentTiming]) -> Vec<String> {
+    let visibility_delay = time_limit(VISIBILITY_DELAY_MAX);
     let mut violations = Vec::new();
     for timing in timings {
         let is_after = |time: Option<SystemTime>, deadline: SystemTime| time.is_some_and(|at| at > deadline);
@@ -48,10 +50,10 @@ pub fn violations(timings: &[PaymentTiming]) -> Vec<String> {
         if is_after(timing.ordered_at, timing.pay_by + FINAL_CHECK_GRACE) {
             violations.push(format!("deadlines (I6): order created after the payment deadline: {timing:?}"));
         }
-        if is_after(timing.last_payable_at, timing.pay_by + FINAL_CHECK_GRACE + VISIBILITY_DELAY_MAX) {
+        if is_after(timing.last_payable_at, timing.pay_by + FINAL_CHECK_GRACE + visibility_delay) {
             violations.push(format!("deadlines (I6): still payable after the payment deadline: {timing:?}"));
         }
-        if is_after(timing.last_paying_at, timing.release_by + VISIBILITY_DELAY_MAX) {
+        if is_after(timing.last_paying_at, timing.release_by + visibility_delay) {
             violations.push(format!("deadlines (I6): still paying after the release deadline: {timing:?}"));
         }
     }
@@ -65,14 +67,15 @@ mod tests {
     #[test]
     fn detects_missed_payment_deadline() {
         let at = |seconds: u64| SystemTime::UNIX_EPOCH + Duration::from_secs(seconds);
+        let delay = time_limit(VISIBILITY_DELAY_MAX).as_secs();
         let valid = PaymentTiming {
             reservation: "r".to_owned(),
             pay_by: at(130),
             release_by: at(200),
             intent_created_at: Some(at(10)),
             ordered_at: Some(at(160)),
-            last_payable_at: Some(at(166)),
-            last_paying_at: Some(at(206)),
+            last_payable_at: Some(at(160 + delay)),
+            last_paying_at: Some(at(200 + delay)),
         };
         let count = |timing: PaymentTiming| violations(&[timing]).len();
         assert_eq!(count(valid.clone()), 0);
@@ -86,7 +89,7 @@ mod tests {
         assert_eq!(count(unobserved), 0);
         assert_eq!(count(PaymentTiming { intent_created_at: Some(at(8)), ..valid.clone() }), 1);
         assert_eq!(count(PaymentTiming { ordered_at: Some(at(161)), ..valid.clone() }), 1);
-        assert_eq!(count(PaymentTiming { last_payable_at: Some(at(167)), ..valid.clone() }), 1);
-        assert_eq!(count(PaymentTiming { last_paying_at: Some(at(207)), ..valid }), 1);
+        assert_eq!(count(PaymentTiming { last_payable_at: Some(at(161 + delay)), ..valid.clone() }), 1);
+        assert_eq!(count(PaymentTiming { last_paying_at: Some(at(201 + delay)), ..valid }), 1);
     }
 }
