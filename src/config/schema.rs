@@ -269,7 +269,7 @@ pub(super) const SETTINGS: &[SettingSpec] = &[
     setting("mail.reply_to", Text, Derived("none"), "an address like \"help@example.org\""),
     setting("mail.rate", Text, Fixed("10/s"), "a rate like \"10/s\", \"100/m\" or \"500/h burst 20\", each number from 1 to 1000000"),
     setting("mail.connections", Integer, Fixed("2"), "a number from 1 to 32"),
-    setting("mail.disabled", TextList, EMPTY_LIST, "a list of \"confirmation\", \"expired\", \"turn\", \"offer\", \"draw_win\", \"draw_loss\", \"refund\" and \"withdrawal\""),
+    setting("mail.disabled", TextList, EMPTY_LIST, "a list of \"confirmation\", \"expired\", \"turn\", \"offer\", \"draw_win\", \"draw_loss\", \"refund\", \"withdrawal\" and \"sale_cancellation\""),
     setting("mail.templates", Text, Derived("none: the built-in layouts"), "a directory of files like confirmation.html, relative to the configuration file"),
     setting("mail.timezone", Text, Fixed("UTC"), "a time zone like \"Europe/Berlin\""),
     setting("limits.body_bytes", ByteSize, Fixed("16384"), "a number of bytes from 1024 to 1048576"),
@@ -329,7 +329,7 @@ pub(super) const SETTINGS: &[SettingSpec] = &[
     setting("webhook.*.name", Text, Required, "1 to 48 characters of a-z 0-9 _ -"),
     setting("webhook.*.url", Url, Required, "an https:// or http:// URL"),
     setting("webhook.*.secrets", SecretList, Required, EXPECTED_WEBHOOK_SECRETS),
-    setting("webhook.*.events", TextList, EMPTY_LIST, "a list of \"product\", \"adjustment\", \"reservation\", \"order\", \"refund\", \"dispute\", \"return\", \"admission\", \"offer\", \"draw_win\", \"draw_loss\" and \"withdrawal\"; empty means the first five"),
+    setting("webhook.*.events", TextList, EMPTY_LIST, "a list of \"product\", \"adjustment\", \"reservation\", \"order\", \"refund\", \"dispute\", \"return\", \"admission\", \"offer\", \"draw_win\", \"draw_loss\", \"withdrawal\", \"order_correction\" and \"sale_cancellation\"; empty means the first five"),
     setting("webhook.*.batch_size", Integer, Fixed("100"), "a number from 1 to 10000"),
     setting("sink.*.name", Text, Required, "1 to 48 characters of a-z 0-9 _ -"),
     setting("sink.*.type", Text, Required, "\"postgres\" or \"kafka\""),
@@ -423,6 +423,8 @@ fn wildcard_key(key: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use sinks::mail::Kind;
+
     use super::*;
 
     #[test]
@@ -445,6 +447,25 @@ mod tests {
         }
         assert!(is_section("node.7.http"));
         assert!(find_setting("node.7.http").is_none());
+    }
+
+    #[test]
+    fn errors_and_example_config_list_every_event_type_and_kind_of_mail() {
+        let example = include_str!("../../cluster.toml");
+        let event_types = gateway::EventType::ALL.map(gateway::EventType::as_str);
+        let mail_kinds = Kind::ALL.into_iter().filter(|kind| *kind != Kind::SignIn).map(Kind::name);
+        for (key, comment, names) in [
+            ("webhook.shop.events", "# Event types to deliver", event_types.to_vec()),
+            ("mail.disabled", "# Kinds not to send", mail_kinds.collect()),
+        ] {
+            let (_, rest) = example.split_once(comment).expect(comment);
+            let (documented, _) = rest.split_once(" = ").expect("a setting");
+            for name in names {
+                let quoted = format!("{name:?}");
+                assert!(accepted_values(key).contains(&quoted), "the error for {key} omits {name}");
+                assert!(documented.contains(&quoted), "cluster.toml omits {name} from {key}");
+            }
+        }
     }
 
     /// The values in the example file `cluster.toml`, including commented-out values, must match the
