@@ -6,7 +6,7 @@ default:
 test *args:
     cargo test --workspace {{args}}
 
-# Checks formatting and lints, as .ci/run does.
+# Checks the formatting and lints of the Rust code.
 lint:
     cargo fmt --all --check
     cargo clippy --workspace --all-targets --features harness/compare -- -D warnings
@@ -25,7 +25,7 @@ deny:
 
 # Runs a sale on three nodes and kills the leader.
 demo *args:
-    cargo run --features test-build -- demo {{args}}
+    cargo demo {{args}}
 
 # Starts a local cluster.
 up *args:
@@ -44,6 +44,10 @@ compare *args:
 bench *args:
     cargo bench -p engine --bench shard -- {{args}}
 
-# Runs all CI checks.
+# Runs the checks that every change must pass.
 ci:
     .ci/run
+
+# Runs the further checks: `just areas slow sinks`.
+areas *args:
+    .ci/areas {{args}}

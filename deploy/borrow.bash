@@ -2,9 +2,9 @@
 # reach, and only the program is wanted.
 
 # `borrow PROGRAM PACKAGE` puts PROGRAM on the path: that of this machine, or the one in Debian's PACKAGE, which is unpacked in
-# target/borrowed.
+# borrowed/ in Cargo's target directory.
 borrow() {
-    local program=$1 package=$2 own=$PWD/target/borrowed/$2
+    local program=$1 package=$2 own=${CARGO_TARGET_DIR:-$PWD/target}/borrowed/$2
     PATH=$PATH:$own/usr/bin:$own/usr/sbin
     ! type -P "$program" >/dev/null || return 0
     type -P apt-get dpkg-deb >/dev/null || fail "there is no $program; install it"

@@ -1,0 +1,31 @@
+name: Areas
+
+on:
+  schedule:
+    - cron: "17 3 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  areas:
+    strategy:
+      fail-fast: false
+      matrix:
+        # Most areas in a job share one build.
+        areas: [slow, s3 stripe conformance benchmarks, deployment fuzz, sinks]
+    runs-on: ubuntu-24.04
+    # The scripts install Debian's packages, which needs Debian and root.
+    container: rust:1.95-bookworm
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 22
+      - uses: mamba-org/setup-micromamba@v2
+      - run: apt-get update && apt-get install --yes --no-install-recommends python3-pip python3-venv
+      - run: .ci/areas ${{ matrix.areas }}
