@@ -34,8 +34,16 @@ struct Client {
 struct LoadRun {
     workload: Workload,
     ends_at: Instant,
+    attempts_max: u64,
     counter: StatusCounter,
     result: Rc<RefCell<LoadResult>>,
+}
+
+impl LoadRun {
+    fn attempt_count(&self) -> u64 {
+        let result = self.result.borrow();
+        result.expected_count + result.unexpected_count
+    }
 }
 
 impl HttpClients {
@@ -72,10 +80,20 @@ impl HttpClients {
     /// Sends requests back to back from every client for `duration`, expecting `expected_status`.
     pub(crate) fn run_closed_loop(&mut self, duration: Duration, expected_status: u16) -> LoadResult {
         self.presign_tokens(duration);
+        self.run(duration, u64::MAX, expected_status)
+    }
+
+    /// Sends requests back to back until `count` attempts have a result. Those in flight then add to it.
+    pub(crate) fn run_attempts(&mut self, count: u64, expected_status: u16) -> LoadResult {
+        self.run(Duration::from_secs(86_400), count, expected_status)
+    }
+
+    fn run(&mut self, duration: Duration, attempts_max: u64, expected_status: u16) -> LoadResult {
         LoadResult::measure(|result| {
             let run = Rc::new(LoadRun {
                 workload: self.workload.clone(),
                 ends_at: Instant::now() + duration,
+                attempts_max,
                 counter: StatusCounter::new(&self.workload, expected_status),
                 result,
             });
@@ -99,6 +117,7 @@ impl Client {
     async fn run(mut self, run: Rc<LoadRun>) -> Client {
         while let sent_at = Instant::now()
             && sent_at < run.ends_at
+            && run.attempt_count() < run.attempts_max
             && self.request.advance(&run.workload)
         {
             self.send(&run.workload).await;

@@ -24,13 +24,16 @@ const SOLD_OUT_PRODUCT: &str = "none";
 const STOCKED_PRODUCT: &str = "many";
 
 #[derive(Args)]
-#[command(mut_arg("rounds", |arg| arg.default_value("3")))]
+#[command(mut_arg("rounds", |arg| arg.default_value("3")), mut_arg("seconds", |arg| arg.hide(true)))]
 pub(crate) struct Options {
     /// The cases to count.
     #[arg(value_enum, default_values_t = [Case::Refusal, Case::BatchedRefusal, Case::Hold, Case::BatchedHold])]
     cases: Vec<Case>,
     #[command(flatten)]
     pub(crate) run: RunOptions,
+    /// Attempts in a round. A round of fixed length would let the machine's speed decide how far the state grows.
+    #[arg(long, default_value_t = 10_000, default_value_if("quick", "true", "200"))]
+    attempts: u64,
     /// Path to another flashsale binary to compare with.
     #[arg(long, value_name = "PATH")]
     against: Option<PathBuf>,
@@ -104,16 +107,15 @@ pub(crate) fn run(options: &Options, binary: &Path) -> ScenarioReport {
 /// Returns the instructions per attempt in each round of each case.
 fn count_cases(options: &Options, name: &str, binary: &Path) -> Vec<Vec<f64>> {
     let mut node = CountedNode::start(binary);
-    let duration = options.run.round_duration();
     let mut counts = Vec::new();
     for case in &options.cases {
         let (mut clients, status) = case.connect(&node.nodes);
-        // Valgrind translates the code in this round, and is slow enough meanwhile that the node sheds load.
-        clients.run_closed_loop(duration, status);
+        // Valgrind translates the code in this round.
+        clients.run_attempts(options.attempts, status);
         let mut rounds = Vec::new();
         for _ in 0..options.run.round_count() {
             node.command("zero");
-            let result = clients.run_closed_loop(duration, status);
+            let result = clients.run_attempts(options.attempts, status);
             let instructions = node.dump();
             assert_eq!(result.unexpected_count, 0, "{}: some attempts did not get {status}", case.name());
             rounds.push(instructions as f64 / result.expected_count as f64);
