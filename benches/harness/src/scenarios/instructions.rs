@@ -87,7 +87,8 @@ pub(crate) fn run(options: &Options, binary: &Path) -> ScenarioReport {
         ratio_rows: Vec::new(),
     };
     for (index, case) in options.cases.iter().enumerate() {
-        let (name, rounds) = (case.name(), &counts[index]);
+        let name = case.name();
+        let rounds = &counts[index];
         let figures = min_median_max(rounds, f64::clone);
         let [min, median, max] = figures.map(format_thousands);
         report.text += &format!("{name:<16} {median:>8} ({min} to {max})");
