@@ -7,9 +7,11 @@ use bincode::de::Decoder;
 use bincode::error::DecodeError;
 use bincode::{Decode, Encode};
 use siphasher::sip128::{Hasher128, SipHasher24};
+use smol_str::SmolStr;
 
 use super::command::Command;
 use super::decode;
+use super::id::{OrderId, ReservationId};
 
 /// An idempotency key with its namespace. Equal keys of different principals or routes are unrelated.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -20,6 +22,75 @@ pub struct ScopedIdempotencyKey {
     pub route: String,
     /// The key itself, 1 to 255 characters.
     pub key: String,
+}
+
+/// The idempotency key of an attempt. Its principal and route follow from the command, so they need no copies.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AttemptKey(pub SmolStr);
+
+/// A [`Command::Reserve`] or [`Command::Purchase`] with its key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KeyedAttempt {
+    pub command: Command,
+    pub key: AttemptKey,
+}
+
+impl KeyedAttempt {
+    #[inline]
+    pub fn set_ids(&mut self, reservation: ReservationId, order: OrderId) {
+        let reserve = match &mut self.command {
+            Command::Reserve(reserve) => reserve,
+            Command::Purchase(purchase) => &mut purchase.reserve,
+            _ => return,
+        };
+        reserve.reservation = reservation;
+        reserve.order = order;
+    }
+}
+
+/// An idempotency key in a namespace.
+pub trait KeyScope: Clone {
+    /// Returns the [`IdempotencyFingerprint::scope_hash`] of this key when it is sent with `command`.
+    fn scope_hash(&self, hash_key: &[u8; 16], command: &Command) -> [u8; 16];
+}
+
+impl KeyScope for ScopedIdempotencyKey {
+    fn scope_hash(&self, hash_key: &[u8; 16], _: &Command) -> [u8; 16] {
+        hash_scope(hash_key, &self.principal, [&self.route], &self.key)
+    }
+}
+
+impl KeyScope for AttemptKey {
+    fn scope_hash(&self, hash_key: &[u8; 16], command: &Command) -> [u8; 16] {
+        let attempt = command.reservation_attempt().expect("only an attempt has an `AttemptKey`");
+        let reserve = attempt.reserve;
+        let is_purchase = attempt.has_payment_params || reserve.order_immediately;
+        let resource = if is_purchase { "/purchases" } else { "/reservations" };
+        let route = if reserve.is_cart() {
+            ["POST /v1/groups/", reserve.product.group(), resource]
+        } else {
+            ["POST /v1/products/", &reserve.product, resource]
+        };
+        hash_scope(hash_key, &reserve.buyer, route, &self.0)
+    }
+}
+
+fn hash_scope<const N: usize>(hash_key: &[u8; 16], principal: &str, route: [&str; N], key: &str) -> [u8; 16] {
+    // Concatenate the parts before hashing, because the hasher is slow on short writes.
+    let mut bytes = Vec::with_capacity(256);
+    push_with_length(&mut bytes, [principal]);
+    push_with_length(&mut bytes, route);
+    push_with_length(&mut bytes, [key]);
+    keyed_hash(hash_key, &bytes)
+}
+
+#[inline]
+fn push_with_length<const N: usize>(bytes: &mut Vec<u8>, pieces: [&str; N]) {
+    let length: usize = pieces.iter().map(|piece| piece.len()).sum();
+    bytes.extend_from_slice(&(length as u64).to_le_bytes());
+    for piece in pieces {
+        bytes.extend_from_slice(piece.as_bytes());
+    }
 }
 
 /// The hashes of a [`ScopedIdempotencyKey`] and of the request sent with it. They use 128-bit SipHash-2-4
@@ -47,22 +118,18 @@ bincode::impl_borrow_decode!(IdempotencyFingerprint);
 
 impl IdempotencyFingerprint {
     /// Computes the fingerprint with two hashes and one encoding, in well under a microsecond.
-    pub fn new(
-        hash_key: &[u8; 16],
-        scoped_key: &ScopedIdempotencyKey,
-        command: &Command,
-    ) -> IdempotencyFingerprint {
-        // Concatenate the parts before hashing, because the hasher is slow on short writes.
-        let mut bytes = Vec::with_capacity(256);
-        for part in [&scoped_key.principal, &scoped_key.route, &scoped_key.key] {
-            bytes.extend_from_slice(&(part.len() as u64).to_le_bytes());
-            bytes.extend_from_slice(part.as_bytes());
+    pub fn new(hash_key: &[u8; 16], key: &impl KeyScope, command: &Command) -> IdempotencyFingerprint {
+        IdempotencyFingerprint {
+            scope_hash: key.scope_hash(hash_key, command),
+            request_hash: hash_request(hash_key, command),
         }
-        let scope_hash = keyed_hash(hash_key, &bytes);
-        bytes.clear();
-        crate::codec::encode_into(&command.normalized_for_fingerprint(), &mut bytes);
-        IdempotencyFingerprint { scope_hash, request_hash: keyed_hash(hash_key, &bytes) }
     }
+}
+
+fn hash_request(hash_key: &[u8; 16], command: &Command) -> [u8; 16] {
+    let mut bytes = Vec::with_capacity(256);
+    crate::codec::encode_into(&command.normalized_for_fingerprint(), &mut bytes);
+    keyed_hash(hash_key, &bytes)
 }
 
 pub(crate) fn keyed_hash(hash_key: &[u8; 16], bytes: &[u8]) -> [u8; 16] {
@@ -74,8 +141,8 @@ pub(crate) fn keyed_hash(hash_key: &[u8; 16], bytes: &[u8]) -> [u8; 16] {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::command::{Pay, Reserve};
-    use crate::types::id::{OrderId, ReservationId, ShardId};
+    use crate::types::command::{Pay, Purchase, Reserve};
+    use crate::types::id::ShardId;
     use crate::types::saga::PaymentParams;
 
     fn scoped_key(key: &str) -> ScopedIdempotencyKey {
@@ -139,6 +206,35 @@ mod tests {
             IdempotencyFingerprint::new(&[7; 16], &scoped_key("k"), &reserve_command(1, 1));
         let hashes = [scope_hash, request_hash].map(|hash| format!("{:032x}", u128::from_be_bytes(hash)));
         assert_eq!(hashes, ["cb1b690b4aeefbeb2d6e4f598b45ebed", "f236cf14b40950d5e49e011579b105a9"]);
+    }
+
+    #[test]
+    fn attempt_key_has_the_scope_of_its_released_route() {
+        let Command::Reserve(mut hold) = reserve_command(1, 1) else { panic!("not a hold") };
+        hold.product = "x.a".parse().expect("valid id");
+        let mut cart = hold.clone();
+        cart.extras.0.get_or_insert_default().more_lines = Some(Default::default());
+        let params = PaymentParams {
+            account: "eu".parse().expect("valid account"),
+            options: Default::default(),
+            method: "pm_1".parse().expect("valid method"),
+            return_url: None,
+        };
+        for (reserve, path) in [(hold, "products/x.a"), (cart, "groups/x")] {
+            for (command, resource) in [
+                (Command::Reserve(reserve.clone()), "reservations"),
+                (Command::Reserve(Reserve { order_immediately: true, ..reserve.clone() }), "purchases"),
+                (Command::Purchase(Box::new(Purchase { reserve, params: params.clone() })), "purchases"),
+            ] {
+                let released =
+                    ScopedIdempotencyKey { route: format!("POST /v1/{path}/{resource}"), ..scoped_key("k") };
+                assert_eq!(
+                    IdempotencyFingerprint::new(&[7; 16], &AttemptKey("k".into()), &command),
+                    IdempotencyFingerprint::new(&[7; 16], &released, &command),
+                    "{released:?}"
+                );
+            }
+        }
     }
 
     #[test]

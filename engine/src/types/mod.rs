@@ -41,7 +41,7 @@ pub use event_block::EventBlock;
 pub use id::{
     ActivityId, AdjustmentId, EventId, OrderId, RefundId, ReservationId, ReturnId, ShardId, SignInId,
 };
-pub use idempotency::{IdempotencyFingerprint, ScopedIdempotencyKey};
+pub use idempotency::{AttemptKey, IdempotencyFingerprint, KeyScope, KeyedAttempt, ScopedIdempotencyKey};
 pub use metadata::{InvalidMetadata, Metadata};
 pub use money::{AmountLimits, Currency, Money};
 pub use outcome::{ApplyOutcome, CommandResult, CommandSuccess, SubmitError};
