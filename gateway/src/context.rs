@@ -9,7 +9,8 @@ use axum::http::HeaderMap;
 use engine::lanes::lane_shard;
 use engine::limits::PRODUCTS_PER_SHARD;
 use engine::{
-    Command, Language, ProductFilter, ProductId, Query, Refusal, ScopedIdempotencyKey, ShardId, ShardResponse,
+    Command, KeyedAttempt, Language, ProductFilter, ProductId, Query, Refusal, ScopedIdempotencyKey, ShardId,
+    ShardResponse,
 };
 use futures_util::FutureExt;
 use futures_util::future::try_join_all;
@@ -19,7 +20,7 @@ use tokio::sync::Semaphore;
 use crate::api_request::ApiRequest;
 use crate::assets::Assets;
 use crate::backend::Backend;
-use crate::backend_api::{BatchSubmission, CommandResult, CommandSubmission, SubmitError};
+use crate::backend_api::{AttemptSubmission, CommandResult, CommandSubmission, SubmitError};
 use crate::bot_challenge::ChallengeEnforcer;
 use crate::download::Downloads;
 use crate::identity::Credential;
@@ -165,29 +166,45 @@ impl HandlerContext {
         }
     }
 
-    /// Like [`HandlerContext::submit`], for several commands of one shard. Returns one result per command.
-    pub(crate) async fn submit_all(
+    /// Like [`HandlerContext::submit`], for an attempt without ids.
+    pub(crate) fn submit_attempt(
         &self,
         shard: ShardId,
-        commands: Vec<(Command, ScopedIdempotencyKey)>,
+        attempt: KeyedAttempt,
         deadline: Instant,
-    ) -> impl Iterator<Item = Result<CommandOutput, Problem>> {
-        let count = commands.len();
-        let submission = BatchSubmission {
-            shard,
-            commands,
-            date_us: request_date_us(),
-            arrived_at: self.arrival_time(deadline),
-            deadline,
-        };
-        let results = with_deadline(deadline, self.backend.shard_client.submit_batch(submission)).await;
+    ) -> impl Future<Output = Result<CommandOutput, Problem>> {
+        let result =
+            self.backend.shard_client.submit_attempt(attempt, self.attempt_submission(shard, deadline));
+        self.await_command_output(shard, deadline, result)
+    }
+
+    /// Submits several attempts to one shard. Returns one result for each.
+    pub(crate) async fn submit_attempts(
+        &self,
+        shard: ShardId,
+        attempts: Vec<KeyedAttempt>,
+        deadline: Instant,
+    ) -> Vec<Result<CommandResult, SubmitError>> {
+        let count = attempts.len();
+        let results =
+            self.backend.shard_client.submit_attempts(attempts, self.attempt_submission(shard, deadline));
+        let results = with_deadline(deadline, results).await;
         let results = results.unwrap_or_else(|| vec![Err(SubmitError::OutcomeUnknown); count]);
         for result in &results {
             if let Ok(CommandResult::Done { response, .. }) = result {
                 self.load_stream_url_key(shard_of_response(response, shard)).await;
             }
         }
-        results.into_iter().map(move |result| self.to_output(shard, result))
+        results
+    }
+
+    fn attempt_submission(&self, shard: ShardId, deadline: Instant) -> AttemptSubmission {
+        AttemptSubmission {
+            shard,
+            date_us: request_date_us(),
+            arrived_at: self.arrival_time(deadline),
+            deadline,
+        }
     }
 
     /// Like [`HandlerContext::submit`], for a command that changes an order. It also works for archived
@@ -238,7 +255,7 @@ impl HandlerContext {
         })
     }
 
-    fn to_output(
+    pub(crate) fn to_output(
         &self,
         shard: ShardId,
         result: Result<CommandResult, SubmitError>,

@@ -1,7 +1,8 @@
 //! The `Idempotency-Key` header. A bare value and its quoted form (RFC 9651) are the same key.
 
 use axum::http::{HeaderMap, HeaderName};
-use engine::ScopedIdempotencyKey;
+use engine::{AttemptKey, ScopedIdempotencyKey};
+use smol_str::SmolStr;
 
 use crate::header::single_header_value;
 use crate::problem::{ErrorCode, Problem};
@@ -11,7 +12,7 @@ const KEY_LENGTH_MAX: usize = 255;
 
 /// An idempotency key, with quoting removed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct IdempotencyKey(String);
+pub(crate) struct IdempotencyKey(SmolStr);
 
 impl IdempotencyKey {
     pub(crate) const EXPECTED_FORMAT: &str =
@@ -62,7 +63,7 @@ impl IdempotencyKey {
     /// Builds a key for a route on which the client may omit `key`. The result combines `key`, if any, with
     /// `request`, which is a single-line description of the request.
     pub(crate) fn derive_for_request(request: &str, key: Option<&IdempotencyKey>) -> IdempotencyKey {
-        IdempotencyKey(format!("{request} {}", key.map_or("", IdempotencyKey::as_str)))
+        IdempotencyKey(format!("{request} {}", key.map_or("", IdempotencyKey::as_str)).into())
     }
 
     pub(crate) fn as_str(&self) -> &str {
@@ -71,18 +72,22 @@ impl IdempotencyKey {
 
     /// Scopes the key to a caller and a route. The same key in another scope identifies a different request.
     pub(crate) fn into_scoped(self, principal: &str, route: String) -> ScopedIdempotencyKey {
-        ScopedIdempotencyKey { principal: principal.to_owned(), route, key: self.0 }
+        ScopedIdempotencyKey { principal: principal.to_owned(), route, key: self.0.into() }
+    }
+
+    pub(crate) fn into_attempt_key(self) -> AttemptKey {
+        AttemptKey(self.0)
     }
 }
 
-fn unquote(text: &str) -> Option<String> {
+fn unquote(text: &str) -> Option<SmolStr> {
     // Without an early exit, the loop is vectorized.
     if !text.bytes().fold(true, |is_valid, byte| is_valid & (0x20..=0x7e).contains(&byte)) {
         return None;
     }
     match text.strip_prefix('"') {
-        None => Some(text.to_owned()),
-        Some(quoted) => unescape(quoted.strip_suffix('"')?),
+        None => Some(text.into()),
+        Some(quoted) => unescape(quoted.strip_suffix('"')?).map(SmolStr::from),
     }
 }
 
@@ -120,7 +125,7 @@ mod tests {
             (r#""a\"b\\c""#, r#"a"b\c"#),
             (r#"a"b"#, r#"a"b"#),
         ] {
-            assert_eq!(parse(value), Ok(Some(IdempotencyKey(key.to_owned()))), "{value}");
+            assert_eq!(parse(value), Ok(Some(IdempotencyKey(key.into()))), "{value}");
         }
     }
 

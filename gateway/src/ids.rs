@@ -3,15 +3,21 @@
 //! thread-local generator is cryptographically secure.
 
 use engine::access::DrawTicket;
-use engine::{AdjustmentId, OrderId, RefundId, ReservationId, ReturnId, ShardId};
-use rand::random;
+use engine::{AdjustmentId, KeyedAttempt, OrderId, RefundId, ReservationId, ReturnId, ShardId};
+use rand::{RngExt, random};
 
 use crate::time;
 
-/// Generates the ids of a reservation and of the order that it may become.
-pub(crate) fn new_reservation_and_order_ids(shard: ShardId) -> (ReservationId, OrderId) {
+/// Gives each attempt the ids of its reservation and of the order that it may become.
+pub fn assign_ids(shard: ShardId, attempts: &mut [KeyedAttempt]) {
     let millis = time::now().0;
-    (ReservationId::new(shard, millis, random()), OrderId::new(shard, millis, random()))
+    let mut rng = rand::rng();
+    for attempt in attempts {
+        attempt.set_ids(
+            ReservationId::new(shard, millis, rng.random()),
+            OrderId::new(shard, millis, rng.random()),
+        );
+    }
 }
 
 pub(crate) fn new_order_id(shard: ShardId) -> OrderId {

@@ -122,7 +122,7 @@ pub(crate) fn describe(detail: &'static str) {
 #[inline]
 pub(crate) fn record(command: Command) -> Command {
     // Lanes are reported before the change itself, which may then be refused.
-    if matches!(command, Command::Reserve(_) | Command::ReportLanes(..) | Command::RecordActivity(_)) {
+    if matches!(command, Command::ReportLanes(..) | Command::RecordActivity(_)) {
         return command;
     }
     let Ok(mut activity) = CHANGE.try_with(|change| change.activity.clone()) else { return command };

@@ -20,7 +20,11 @@ pub(crate) const CACHE_FOR_A_SECOND: HeaderValue = HeaderValue::from_static("pub
 
 /// Returns a JSON response. It is marked `no-store` because its content depends on the caller.
 pub(crate) fn json_response(status: StatusCode, value: &impl Serialize) -> Response {
-    let body = match to_json_bytes(value) {
+    serialized_json_response(status, to_json_bytes(value))
+}
+
+pub(crate) fn serialized_json_response(status: StatusCode, json: serde_json::Result<Bytes>) -> Response {
+    let body = match json {
         Ok(body) => body,
         Err(error) => {
             tracing::error!(%error, "failed to serialize a JSON response");

@@ -19,9 +19,10 @@ use crate::membership::replica_change::MembershipChangeRequest;
 use crate::membership::status::{PeerStatus, StatusRequest};
 use crate::product_cache::ChangesPage;
 use crate::remote_cache::poller::ChangesPollRequest;
-use crate::route::refuser::{Refusals, RoundResponse};
+use crate::route::refuser::RoundResponse;
 use crate::route::{ForwardRequest, ForwardResponse};
 use crate::shard::refusal_round::RefusalRound;
+use crate::shard::short_path::Refusals;
 use crate::{ReplicaChangeStage, log_entry};
 
 /// Splits `bytes` into peer frames and tries every decoder on each. Returns the number of successful decodes.

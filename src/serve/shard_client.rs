@@ -8,14 +8,16 @@ use async_trait::async_trait;
 use engine::operator::Revocation;
 use engine::view::ProductView;
 use engine::{
-    BuyerId, CommandResult, ProductFilter, ProductId, Query, Refusal, ShardId, ShardResponse, SubmitError,
+    BuyerId, CommandResult, KeyedAttempt, ProductFilter, ProductId, Query, Refusal, ShardId, ShardResponse,
+    SubmitError,
 };
 use futures_util::future::BoxFuture;
 use gateway::backend_api::{
-    BatchSubmission, CommandSubmission, EventPage, EventPosition, OPERATOR_SHARD, ReadEventsError,
-    ShardClient, StateChanges,
+    AttemptSubmission, CommandSubmission, EventPage, EventPosition, OPERATOR_SHARD, ReadEventsError,
+    ShardClient, StateChanges, assign_ids,
 };
 use node::event_journal::JournalReadError;
+use node::route::AttemptOptions;
 use node::shard::request::ShardOp;
 use node::{Node, change_notifications};
 
@@ -25,6 +27,14 @@ use super::list_endpoints::ListCache;
 pub(super) struct NodeShardClient {
     pub(super) node: Arc<Node>,
     pub(super) list_cache: ListCache,
+}
+
+impl NodeShardClient {
+    fn start_attempts(&self, submission: AttemptSubmission, count: usize) -> AttemptOptions {
+        let AttemptSubmission { shard, date_us, arrived_at, deadline } = submission;
+        self.node.record_gateway_latency(shard, arrived_at.elapsed(), count);
+        AttemptOptions { shard, date_us: Some(date_us), deadline: deadline.into(), assign_ids }
+    }
 }
 
 #[async_trait]
@@ -40,12 +50,21 @@ impl ShardClient for NodeShardClient {
         Box::pin(self.node.router().request_without_timeout(shard, op, Some(date_us), deadline.into()))
     }
 
-    async fn submit_batch(&self, submission: BatchSubmission) -> Vec<Result<CommandResult, SubmitError>> {
-        let BatchSubmission { shard, commands, date_us, arrived_at, deadline } = submission;
-        self.node.record_gateway_latency(shard, arrived_at.elapsed(), commands.len());
-        let ops =
-            commands.into_iter().map(|(command, scoped_key)| ShardOp::Command(command, Some(scoped_key)));
-        self.node.router().request_all(shard, ops.collect(), date_us, deadline.into()).await
+    fn submit_attempt(
+        &self,
+        attempt: KeyedAttempt,
+        submission: AttemptSubmission,
+    ) -> BoxFuture<'_, Result<CommandResult, SubmitError>> {
+        self.node.router().attempt(attempt, self.start_attempts(submission, 1))
+    }
+
+    fn submit_attempts(
+        &self,
+        attempts: Vec<KeyedAttempt>,
+        submission: AttemptSubmission,
+    ) -> BoxFuture<'_, Vec<Result<CommandResult, SubmitError>>> {
+        let options = self.start_attempts(submission, attempts.len());
+        self.node.router().attempt_all(attempts, options)
     }
 
     async fn submit_for_order(&self, submission: CommandSubmission) -> Result<CommandResult, SubmitError> {

@@ -51,10 +51,16 @@ pub enum Bug {
     CodeUseUncounted,
     /// The cancellation of a sale takes a partly refunded order for a refunded one.
     RemainderNotRefunded,
+    /// The short path refuses an attempt although its key has a stored result.
+    WinnerRefused,
+    /// A leader does not fence the keys that it refuses on the short path.
+    UnfencedShortPath,
+    /// A leader sends the refusals of the short path without confirming its leadership.
+    UnconfirmedShortPath,
 }
 
 impl Bug {
-    pub const ALL: [Bug; 21] = [
+    pub const ALL: [Bug; 24] = [
         Bug::AckBeforeSync,
         Bug::VoteNotPersisted,
         Bug::ReplyBeforeReady,
@@ -76,6 +82,9 @@ impl Bug {
         Bug::PartialCart,
         Bug::CodeUseUncounted,
         Bug::RemainderNotRefunded,
+        Bug::WinnerRefused,
+        Bug::UnfencedShortPath,
+        Bug::UnconfirmedShortPath,
     ];
 
     pub fn name(self) -> &'static str {
@@ -101,6 +110,9 @@ impl Bug {
             Bug::PartialCart => "partial-cart",
             Bug::CodeUseUncounted => "code-use-uncounted",
             Bug::RemainderNotRefunded => "remainder-not-refunded",
+            Bug::WinnerRefused => "winner-refused",
+            Bug::UnfencedShortPath => "unfenced-short-path",
+            Bug::UnconfirmedShortPath => "unconfirmed-short-path",
         }
     }
 

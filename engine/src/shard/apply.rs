@@ -37,8 +37,9 @@ impl Shard {
         self.advance_time(batch.now, events.as_deref_mut());
         outcomes.reserve(batch.proposals.len());
         for proposals in batch.proposals.chunks(PREFETCH_LOOKUP_COUNT) {
-            let commands =
-                proposals.iter().map(|proposal| (&proposal.command, proposal.key_fingerprint.as_ref()));
+            let commands = proposals.iter().map(|proposal| {
+                (&proposal.command, proposal.key_fingerprint.as_ref().map(|key| &key.scope_hash))
+            });
             let buyer_hashes = self.prefetch_commands(commands);
             let execute = |(proposal, buyer_hash)| {
                 self.execute(proposal, buyer_hash, batch.state_machine_version, events.as_deref_mut())

@@ -10,7 +10,7 @@ use super::Shard;
 pub use crate::state::hash_index::PREFETCH_LOOKUP_COUNT;
 use crate::state::{StorageSlot, hashing};
 use crate::types::command::Command;
-use crate::types::{ApplyOutcome, CommandSuccess, IdempotencyFingerprint, OrderId, ReservationId};
+use crate::types::{ApplyOutcome, CommandSuccess, OrderId, ReservationId};
 
 /// Minimum number of buyers for prefetching. Smaller states fit in the CPU caches and gain nothing.
 const PREFETCH_BUYERS_MIN: usize = 16_384;
@@ -23,10 +23,7 @@ pub(super) type BuyerHashes = [Option<u64>; PREFETCH_LOOKUP_COUNT];
 impl Shard {
     /// Prefetches the data for up to [`PREFETCH_LOOKUP_COUNT`] commands that are about to be validated: first the
     /// hash index buckets, then the records, then the data that the records refer to.
-    pub fn prefetch<'a>(
-        &self,
-        commands: impl Iterator<Item = (&'a Command, Option<&'a IdempotencyFingerprint>)> + Clone,
-    ) {
+    pub fn prefetch<'a>(&self, commands: impl Iterator<Item = (&'a Command, Option<&'a [u8; 16]>)> + Clone) {
         self.prefetch_commands(commands);
     }
 
@@ -34,14 +31,14 @@ impl Shard {
     /// them.
     pub(super) fn prefetch_commands<'a>(
         &self,
-        commands: impl Iterator<Item = (&'a Command, Option<&'a IdempotencyFingerprint>)> + Clone,
+        commands: impl Iterator<Item = (&'a Command, Option<&'a [u8; 16]>)> + Clone,
     ) -> BuyerHashes {
         let mut buyer_hashes = [None; PREFETCH_LOOKUP_COUNT];
         let Some(hash_secret) = self.hash_key.as_ref().filter(|_| self.buyers.len() >= PREFETCH_BUYERS_MIN)
         else {
             return buyer_hashes;
         };
-        let scoped_key_hashes = commands.clone().filter_map(|(_, key)| Some(&key?.scope_hash));
+        let scoped_key_hashes = commands.clone().filter_map(|(_, key)| key);
         let commands = commands.take(PREFETCH_LOOKUP_COUNT).map(|(command, _)| command);
         for (hash, command) in buyer_hashes.iter_mut().zip(commands.clone()) {
             *hash = command

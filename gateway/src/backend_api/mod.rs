@@ -43,10 +43,12 @@ pub use reservation_and_order_lists::{
     ListFilter, ListPage, ListQueryUnavailable, ReservationAndOrderLister,
 };
 pub use shard_client::{
-    BatchSubmission, CommandSubmission, EventPage, EventPosition, OPERATOR_SHARD, ReadEventsError,
+    AttemptSubmission, CommandSubmission, EventPage, EventPosition, OPERATOR_SHARD, ReadEventsError,
     ShardClient, StateChanges,
 };
 pub use stats::{
     AttemptCounts, ClusterAttemptCounts, DrawTotals, LiveStats, ProductGroupTotals, QueueTotals, SaleTotals,
     StatsSource,
 };
+
+pub use crate::ids::assign_ids;

@@ -10,8 +10,8 @@ use async_trait::async_trait;
 use engine::operator::Revocation;
 use engine::view::ProductView;
 use engine::{
-    BuyerId, Command, CommandResult, Event, ProductFilter, ProductId, Query, Refusal, ReservationId,
-    ScopedIdempotencyKey, ShardId, ShardResponse, SubmitError,
+    BuyerId, Command, CommandResult, Event, KeyedAttempt, ProductFilter, ProductId, Query, Refusal,
+    ReservationId, ScopedIdempotencyKey, ShardId, ShardResponse, SubmitError,
 };
 use futures_util::future::BoxFuture;
 
@@ -36,11 +36,10 @@ pub struct CommandSubmission {
     pub deadline: Instant,
 }
 
-/// Commands that are addressed to one shard and arrived in one request.
-#[derive(Clone, Debug)]
-pub struct BatchSubmission {
+/// The shard and the times of attempts that arrived in one request.
+#[derive(Clone, Copy, Debug)]
+pub struct AttemptSubmission {
     pub shard: ShardId,
-    pub commands: Vec<(Command, ScopedIdempotencyKey)>,
     /// See [`CommandSubmission::date_us`].
     pub date_us: u64,
     pub arrived_at: Instant,
@@ -58,15 +57,27 @@ pub trait ShardClient: Send + Sync + 'static {
     fn state_machine_version(&self, shard: ShardId) -> u16;
 
     /// Proposes a command and waits for its result. After an unknown outcome, retries with the same
-    /// idempotency key until the deadline. Each buyer always reserves from the same lane, so a reservation
-    /// request that reaches another lane is resent to the buyer's lane.
+    /// idempotency key until the deadline.
     ///
     /// Not an `async fn`: the generated future would hold two copies of the command.
     fn submit(&self, submission: CommandSubmission) -> BoxFuture<'_, Result<CommandResult, SubmitError>>;
 
-    /// Like [`ShardClient::submit`], for several commands of one shard. Starts them in order, and returns one
-    /// result for each. A command that is unfinished at the deadline does not affect the others' results.
-    async fn submit_batch(&self, submission: BatchSubmission) -> Vec<Result<CommandResult, SubmitError>>;
+    /// Like [`ShardClient::submit`], for an attempt without ids. Most refusals need none, so the backend calls
+    /// [`assign_ids`](super::assign_ids) before it proposes the attempt. One that reaches another lane than the
+    /// buyer's is resent.
+    fn submit_attempt(
+        &self,
+        attempt: KeyedAttempt,
+        submission: AttemptSubmission,
+    ) -> BoxFuture<'_, Result<CommandResult, SubmitError>>;
+
+    /// Like [`ShardClient::submit_attempt`], for several attempts. Starts them in order, and returns one result for
+    /// each. An attempt that is unfinished at the deadline does not affect the others' results.
+    fn submit_attempts(
+        &self,
+        attempts: Vec<KeyedAttempt>,
+        submission: AttemptSubmission,
+    ) -> BoxFuture<'_, Vec<Result<CommandResult, SubmitError>>>;
 
     /// Like [`ShardClient::submit`], for a command that changes an order. It loads the order from the on-disk
     /// archive if necessary. It is a separate method so that the loading does not enlarge `submit`'s future.

@@ -1,8 +1,8 @@
 //! The body of `POST /v1/reservations/batch`.
 //!
-//! Each item of the `attempts` list is one reservation request. The list is first split into unparsed items,
-//! so that a malformed item does not fail the others. Strings borrow from the body unless they contain
-//! escapes.
+//! Each item of the `attempts` list is one reservation request. A well-formed body is parsed in one pass. Any other
+//! is first split into unparsed items, so that a malformed item does not fail the others. Strings borrow from the
+//! body unless they contain escapes.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -13,7 +13,7 @@ use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
-use super::json_body::{FieldSpec, JsonBody, parse_str};
+use super::json_body::{FieldSpec, JsonBody, JsonObject, parse_str};
 use super::reader::payload_too_large;
 use super::reservation::{ACCESS_CODE_FIELD, REFERENCE_FIELD, ReservationBody, ReservationFields};
 use super::shared_fields::{METADATA_FIELD, MetadataInput, QUANTITY_FIELD, deserialize_integer};
@@ -170,35 +170,148 @@ impl JsonBody for AttemptBody<'_> {
 /// only if the attempt passes the rate limits.
 pub(crate) struct BatchAttempt<'a> {
     pub(crate) product: ProductId,
-    pub(crate) buyer: Result<BuyerId, Problem>,
-    pub(crate) idempotency_key: Result<IdempotencyKey, Problem>,
-    pub(crate) fields: Result<ReservationFields, Problem>,
+    // The errors are boxed, because they would double the size of every attempt.
+    pub(crate) buyer: Result<BuyerId, Box<Problem>>,
+    pub(crate) idempotency_key: Result<IdempotencyKey, Box<Problem>>,
+    pub(crate) fields: Result<ReservationFields, Box<Problem>>,
     pub(crate) challenge_solution: Option<Cow<'a, str>>,
 }
+
+pub(crate) type BatchAttempts<'a> = Vec<Result<BatchAttempt<'a>, Problem>>;
 
 impl<'a> BatchAttempt<'a> {
     /// Parses an item of [`BatchBody::attempts`]. `body_bytes_max` is the body size limit of the
     /// single-reservation endpoint.
     pub(crate) fn parse(item: &'a RawValue, body_bytes_max: usize) -> Result<BatchAttempt<'a>, Problem> {
         let json = item.get();
-        let check_size = |non_body_bytes: usize| {
-            let fits = json.len() <= body_bytes_max + non_body_bytes;
-            if fits { Ok(()) } else { Err(payload_too_large(AttemptBody::ERROR_SUBJECT, body_bytes_max)) }
-        };
         // Check the size roughly before parsing, because parsed metadata is many times larger than its JSON.
-        check_size(NON_BODY_BYTES_MAX)?;
-        let body: AttemptBody<'a> = parse_str(json)?;
-        check_size(body.non_body_bytes_min())?;
-        let challenge_solution = body.challenge_solution.map(|solution| solution.0);
+        if json.len() > body_bytes_max + NON_BODY_BYTES_MAX {
+            return Err(payload_too_large(AttemptBody::ERROR_SUBJECT, body_bytes_max));
+        }
+        BatchAttempt::validate(parse_str(json)?, json.len(), body_bytes_max)
+    }
+
+    /// Returns an upper bound on the attempts that [`BatchAttempt::parse_well_formed`] finds in `body`.
+    pub(crate) fn count_max(body: &[u8]) -> usize {
+        memchr::memchr_iter(b'{', body).count().saturating_sub(1).min(ATTEMPTS_MAX)
+    }
+
+    /// Parses a whole body in one pass. Returns `None` if that needs [`BatchBody`], for example for an error.
+    ///
+    /// It walks the list itself, because serde does not tell the size of an item.
+    pub(crate) fn parse_well_formed(
+        body: &'a [u8],
+        count_max: usize,
+        body_bytes_max: usize,
+    ) -> Option<BatchAttempts<'a>> {
+        let text = skip_whitespace(str::from_utf8(body).ok()?);
+        let mut rest = ["{", "\"attempts\"", ":", "["].into_iter().try_fold(text, skip_token)?;
+        let mut attempts = Vec::with_capacity(count_max);
+        while attempts.len() < count_max {
+            let longest_item = &rest[..rest.floor_char_boundary(body_bytes_max + NON_BODY_BYTES_MAX)];
+            let mut items = serde_json::Deserializer::from_str(longest_item).into_iter();
+            let JsonObject(item) = items.next()?.ok()?;
+            attempts.push(BatchAttempt::validate(item, items.byte_offset(), body_bytes_max));
+            rest = skip_whitespace(&rest[items.byte_offset()..]);
+            match skip_token(rest, ",") {
+                Some(next) => rest = next,
+                None => {
+                    return ["]", "}"].into_iter().try_fold(rest, skip_token)?.is_empty().then_some(attempts);
+                }
+            }
+        }
+        None
+    }
+
+    #[inline]
+    fn validate(
+        body: AttemptBody<'a>,
+        json_bytes: usize,
+        body_bytes_max: usize,
+    ) -> Result<BatchAttempt<'a>, Problem> {
+        if json_bytes > body_bytes_max && json_bytes - body_bytes_max > body.non_body_bytes_min() {
+            return Err(payload_too_large(AttemptBody::ERROR_SUBJECT, body_bytes_max));
+        }
         let AttemptBody { quantity, reference, metadata, access_code, .. } = body;
+        let buyer = body.buyer_id.as_ref().map(|buyer| &*buyer.0);
+        let key = body.idempotency_key.as_ref().map(|key| &*key.0);
         Ok(BatchAttempt {
             product: AttemptBody::parse_field("product_id", &body.product_id.0)?,
-            buyer: parse_buyer_id_field(body.buyer_id.as_ref().map(|buyer| &*buyer.0)),
-            idempotency_key: IdempotencyKey::from_batch_field(
-                body.idempotency_key.as_ref().map(|key| &*key.0),
-            ),
-            fields: ReservationBody { quantity, reference, metadata, access_code }.validate(),
-            challenge_solution,
+            buyer: parse_buyer_id_field(buyer).map_err(Box::new),
+            idempotency_key: IdempotencyKey::from_batch_field(key).map_err(Box::new),
+            fields: ReservationBody { quantity, reference, metadata, access_code }
+                .validate()
+                .map_err(Box::new),
+            challenge_solution: body.challenge_solution.map(|solution| solution.0),
         })
+    }
+}
+
+#[inline]
+fn skip_token<'a>(json: &'a str, token: &str) -> Option<&'a str> {
+    json.strip_prefix(token).map(skip_whitespace)
+}
+
+#[inline]
+fn skip_whitespace(json: &str) -> &str {
+    let length = json.bytes().take_while(|byte| matches!(byte, b' ' | b'\n' | b'\r' | b'\t')).count();
+    &json[length..]
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use proptest::sample::{Index, select};
+    use proptest::test_runner::RngSeed;
+
+    use super::*;
+
+    /// The first attempt of `BODY` is exactly at this limit.
+    const BODY_BYTES_MAX: usize = 31;
+    const BODY: &str = r#" { "attempts" : [{"product_id":"a","buyer_id":7,"quantity":1,"reference":"é"} ,
+        {"product_id":"b","idempotency_key":"\"}\"","quantity":2.0,"metadata":{}} ] } "#;
+
+    fn describe(attempt: Result<BatchAttempt<'_>, Problem>) -> String {
+        let parts = attempt.map(|it| {
+            let fields = it.fields.map(|fields| (fields.quantity, fields.reference, fields.metadata));
+            (it.product, it.buyer, it.idempotency_key, fields)
+        });
+        format!("{parts:?}")
+    }
+
+    fn in_one_pass(body: &[u8]) -> Option<Vec<String>> {
+        let attempts = BatchAttempt::parse_well_formed(body, BatchAttempt::count_max(body), BODY_BYTES_MAX)?;
+        Some(attempts.into_iter().map(describe).collect())
+    }
+
+    fn in_two_passes(body: &[u8]) -> Option<Vec<String>> {
+        let BatchBody { attempts } = crate::body::parse(body).ok()?;
+        Some(attempts.into_iter().map(|item| describe(BatchAttempt::parse(item, BODY_BYTES_MAX))).collect())
+    }
+
+    #[test]
+    fn one_pass_reads_a_body_with_whitespace_and_limits_each_item() {
+        let first = |body: &str| in_one_pass(body.as_bytes()).map(|mut attempts| attempts.remove(0));
+        assert!(first(BODY).expect("well formed").starts_with("Ok("));
+        assert!(first(&BODY.replace('é', "é1")).expect("well formed").contains("must not exceed"));
+        assert_eq!(first(&BODY.replace('é', &"é".repeat(NON_BODY_BYTES_MAX))), None);
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { cases: 4_000, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+        #[test]
+        fn one_pass_agrees_with_two_on_damaged_bodies(
+            edits in prop::collection::vec((any::<Index>(), 0..2_usize, prop::option::of(select(&b" \t\x0c,:[]{}\"\\1\xff"[..]))), 1..3),
+        ) {
+            let mut body = BODY.as_bytes().to_vec();
+            for (position, removed_count, inserted) in edits {
+                let start = position.index(body.len());
+                body.splice(start..start + removed_count, inserted);
+            }
+            if let Some(attempts) = in_one_pass(&body) {
+                prop_assert_eq!(Some(attempts), in_two_passes(&body));
+            }
+        }
     }
 }

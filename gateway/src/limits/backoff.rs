@@ -48,7 +48,11 @@ impl AdaptiveBackoff {
     }
 
     pub(crate) fn record_served(&self) {
-        self.served_count.fetch_add(1, Relaxed);
+        self.record_many_served(1);
+    }
+
+    pub(super) fn record_many_served(&self, count: usize) {
+        self.served_count.fetch_add(count, Relaxed);
     }
 
     /// Records a rejection and returns the `Retry-After` delay in seconds.

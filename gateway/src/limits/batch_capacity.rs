@@ -76,9 +76,18 @@ impl BatchCapacity {
         count: usize,
         deadline: Instant,
     ) -> Result<OwnedSemaphorePermit, Problem> {
+        self.wait_for_attempts(count, deadline).await.ok_or_else(|| self.shed_attempts(count))
+    }
+
+    /// Like [`BatchCapacity::acquire_attempts`], but a failure does not count as shedding.
+    pub(crate) async fn wait_for_attempts(
+        &self,
+        count: usize,
+        deadline: Instant,
+    ) -> Option<OwnedSemaphorePermit> {
         let permit =
             acquire_before_deadline(&self.attempt_permits, count.min(self.attempts_max), deadline).await;
-        permit.inspect(|_| self.backoff.record_served()).ok_or_else(|| self.shed_attempts(count))
+        permit.inspect(|_| self.backoff.record_served())
     }
 
     fn shed_attempts(&self, attempt_count: usize) -> Problem {

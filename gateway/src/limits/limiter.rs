@@ -312,7 +312,22 @@ impl Limiter {
         shard: ShardId,
         queue_delay: impl FnOnce() -> Duration,
     ) -> Result<ShardPermit<'_>, Problem> {
-        self.shedder.try_acquire(shard, queue_delay).map_err(|retry_secs| self.shed_request(retry_secs))
+        self.acquire_shard_permits(shard, 1, queue_delay).ok_or_else(|| self.shed(shard))
+    }
+
+    /// Acquires one permit for as many of `count` requests as fit. Call [`Limiter::shed`] for each of the others.
+    pub(crate) fn acquire_shard_permits(
+        &self,
+        shard: ShardId,
+        count: usize,
+        queue_delay: impl FnOnce() -> Duration,
+    ) -> Option<ShardPermit<'_>> {
+        self.shedder.try_acquire(shard, count, queue_delay)
+    }
+
+    /// Counts a request that got no permit, and returns its error.
+    pub(crate) fn shed(&self, shard: ShardId) -> Problem {
+        self.shed_request(self.shedder.record_rejection(shard))
     }
 
     fn shed_request(&self, retry_secs: u64) -> Problem {

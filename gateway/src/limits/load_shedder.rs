@@ -35,14 +35,23 @@ struct ShardConcurrencyLimit {
     retry_backoff: AdaptiveBackoff,
 }
 
-/// Permit for one in-flight request, released on drop.
-pub(crate) struct ShardPermit<'v>(&'v ShardConcurrencyLimit);
+/// Permit for in-flight requests, released on drop.
+pub(crate) struct ShardPermit<'v> {
+    limit: &'v ShardConcurrencyLimit,
+    count: usize,
+}
+
+impl ShardPermit<'_> {
+    pub(crate) fn count(&self) -> usize {
+        self.count
+    }
+}
 
 impl Drop for ShardPermit<'_> {
     fn drop(&mut self) {
-        self.0.served_count.fetch_add(1, Relaxed);
-        self.0.retry_backoff.record_served();
-        self.0.in_flight_count.fetch_sub(1, Relaxed);
+        self.limit.served_count.fetch_add(self.count, Relaxed);
+        self.limit.retry_backoff.record_many_served(self.count);
+        self.limit.in_flight_count.fetch_sub(self.count, Relaxed);
     }
 }
 
@@ -56,20 +65,20 @@ impl LoadShedder {
         }
     }
 
-    /// Admits a request to `shard`, or returns the retry delay in seconds. `queue_delay` returns the shard's
-    /// recent queue delay.
+    /// Admits as many of `count` requests to `shard` as fit, if any. `queue_delay` returns the shard's recent queue
+    /// delay.
     pub(super) fn try_acquire(
         &self,
         shard: ShardId,
+        count: usize,
         queue_delay: impl FnOnce() -> Duration,
-    ) -> Result<ShardPermit<'_>, u64> {
+    ) -> Option<ShardPermit<'_>> {
         let shard_limit = self.shard_limit(shard);
-        shard_limit
-            .try_acquire_at(shard_limit.adjustment_timer.now(), self.delay_target, queue_delay)
-            .ok_or_else(|| shard_limit.retry_backoff.record_rejection())
+        shard_limit.try_acquire_at(shard_limit.adjustment_timer.now(), count, self.delay_target, queue_delay)
     }
 
-    /// Checks for capacity like [`LoadShedder::try_acquire`], without acquiring a permit.
+    /// Checks for capacity like [`LoadShedder::try_acquire`], without acquiring a permit. Fails with the retry delay
+    /// in seconds.
     pub(super) fn check_capacity(
         &self,
         shard: ShardId,
@@ -82,8 +91,7 @@ impl LoadShedder {
         if is_full { Err(shard_limit.retry_backoff.record_rejection()) } else { Ok(()) }
     }
 
-    /// Records that `shard` rejected an admitted request as overloaded, and returns the retry delay in
-    /// seconds.
+    /// Records that a request to `shard` was rejected as overloaded, and returns the retry delay in seconds.
     pub(super) fn record_rejection(&self, shard: ShardId) -> u64 {
         self.shard_limit(shard).retry_backoff.record_rejection()
     }
@@ -107,18 +115,19 @@ impl ShardConcurrencyLimit {
     fn try_acquire_at(
         &self,
         now: Duration,
+        count: usize,
         delay_target: Duration,
         queue_delay: impl FnOnce() -> Duration,
     ) -> Option<ShardPermit<'_>> {
         if self.is_full_at(now, delay_target, queue_delay) {
             return None;
         }
-        if self.in_flight_count.fetch_add(1, Relaxed) < self.in_flight_max.load(Relaxed) {
-            return Some(ShardPermit(self));
+        let in_flight = self.in_flight_count.fetch_add(count, Relaxed);
+        let admitted = count.min(self.in_flight_max.load(Relaxed).saturating_sub(in_flight));
+        if admitted < count {
+            self.in_flight_count.fetch_sub(count - admitted, Relaxed);
         }
-        // Other threads took the remaining permits since the check.
-        self.in_flight_count.fetch_sub(1, Relaxed);
-        None
+        (admitted > 0).then(|| ShardPermit { limit: self, count: admitted })
     }
 
     fn is_full_at(
@@ -184,7 +193,7 @@ mod tests {
             let now = Duration::from_millis(start_secs * 1_000 + millis);
             for _ in 0..arrivals_per_ms {
                 let try_acquire =
-                    || shedder.shard_limit(SHARD).try_acquire_at(now, DELAY_TARGET, || queue_delay);
+                    || shedder.shard_limit(SHARD).try_acquire_at(now, 1, DELAY_TARGET, || queue_delay);
                 match (queue.len() < IN_FLIGHT_MAX).then(try_acquire).flatten() {
                     Some(permit) => queue.push_back((now, permit)),
                     None => stats.shed_count += 1,
@@ -209,7 +218,7 @@ mod tests {
         let stats = simulate(&shedder, 0, 20, 200);
         assert_eq!(stats.served_count, 20 * 20_000, "throughput must not drop: {stats:?}");
         assert!(stats.longest_wait <= DELAY_TARGET + DELAY_TARGET / 10, "{stats:?}");
-        assert!(shedder.try_acquire(ShardId(1), || Duration::ZERO).is_ok(), "shards are independent");
+        assert!(shedder.try_acquire(ShardId(1), 1, || Duration::ZERO).is_some(), "shards are independent");
         simulate(&shedder, 30, 3, 10);
         assert_eq!(simulate(&shedder, 33, 3, 10).shed_count, 0, "shedding stops after the overload");
     }
@@ -217,8 +226,9 @@ mod tests {
     #[test]
     fn parked_requests_do_not_keep_the_limit_exhausted() {
         let limit = ShardConcurrencyLimit::new();
-        let acquire =
-            |secs, delay: Duration| limit.try_acquire_at(Duration::from_secs(secs), DELAY_TARGET, || delay);
+        let acquire = |secs, delay: Duration| {
+            limit.try_acquire_at(Duration::from_secs(secs), 1, DELAY_TARGET, || delay)
+        };
         let parked: Vec<_> = (0..100).filter_map(|_| acquire(10, DELAY_TARGET * 2)).collect();
         assert_eq!(parked.len(), CONCURRENCY_LIMIT_MIN);
         assert!(acquire(20, Duration::ZERO).is_some());
@@ -227,17 +237,17 @@ mod tests {
     #[test]
     fn no_limit_while_delay_is_within_target() {
         let shedder = LoadShedder::new(1, DELAY_TARGET);
-        let permits: Vec<_> = (0..100_000).map(|_| shedder.try_acquire(SHARD, || DELAY_TARGET)).collect();
-        assert!(permits.iter().all(Result::is_ok));
+        let permits: Vec<_> = (0..100_000).map(|_| shedder.try_acquire(SHARD, 1, || DELAY_TARGET)).collect();
+        assert!(permits.iter().all(Option::is_some));
     }
 
     #[test]
     fn minimum_concurrency_is_admitted_at_any_delay() {
         let shedder = LoadShedder::new(1, DELAY_TARGET);
         let one_hour_delay = || Duration::from_secs(3_600);
-        let permits: Vec<_> = (0..1_000).map(|_| shedder.try_acquire(SHARD, one_hour_delay)).collect();
+        let permits: Vec<_> = (0..1_000).map(|_| shedder.try_acquire(SHARD, 1, one_hour_delay)).collect();
         assert_eq!(permits.iter().flatten().count(), CONCURRENCY_LIMIT_MIN);
         drop(permits);
-        assert!(shedder.try_acquire(SHARD, one_hour_delay).is_ok(), "permits are released on drop");
+        assert!(shedder.try_acquire(SHARD, 1, one_hour_delay).is_some(), "permits are released on drop");
     }
 }

@@ -211,12 +211,6 @@ impl Problem {
         }
     }
 
-    /// Returns whether both problems are the same `sold_out`.
-    pub(crate) fn is_same_sold_out(&self, other: &Problem) -> bool {
-        self.sold_out_key().is_some_and(|key| other.sold_out_key() == Some(key))
-            && self.retry_after_secs == other.retry_after_secs
-    }
-
     /// Serializes the problem as the result of one reservation or purchase request in a batch.
     pub(crate) fn serialize_as_batch_result<S: Serializer>(
         &self,

@@ -7,6 +7,7 @@ mod access_mode;
 mod access_polls;
 mod activity;
 mod assets;
+mod batch_runner;
 mod buyers;
 mod carts;
 mod cluster;

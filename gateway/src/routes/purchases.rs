@@ -108,7 +108,7 @@ fn attempt_kind(
     let product = context.backend.shard_client.cached_product(product);
     let free_product = product.filter(|product| product.terms.payment_mode == PaymentMode::None);
     match free_product {
-        None => payment_params(context, headers, buyer, card).map(AttemptKind::Payment),
+        None => payment_params(context, headers, buyer, card).map(Box::new).map(AttemptKind::Payment),
         // A hidden product must fail as an unknown one does.
         Some(product) if *product.details.requires_code => {
             payment_params(context, headers, buyer, card).map(|_| AttemptKind::Order)

@@ -10,7 +10,7 @@ use engine::command::{Purchase, Reserve};
 use engine::saga::PaymentParams;
 use engine::view::ReservationStatus;
 use engine::{
-    BuyerId, Command, OmittedIfDefault, PaymentMode, ProductId, ReservationId, ScopedIdempotencyKey, ShardId,
+    BuyerId, Command, KeyedAttempt, OmittedIfDefault, OrderId, PaymentMode, ProductId, ReservationId, ShardId,
 };
 use futures_util::FutureExt;
 use futures_util::future::{Either, ready};
@@ -21,11 +21,11 @@ use crate::api_request::ApiRequest;
 use crate::body::ReservationFields;
 use crate::context::{CommandOutput, HandlerContext};
 use crate::idempotency::IdempotencyKey;
-use crate::limits::{Guesser, RemainingQuota, ShardPermit};
+use crate::limits::{Guesser, RemainingQuota};
 use crate::openapi::{ApiOperation, AuthRequirement, REPLAYED_HEADER_DOC, parameters, post};
 use crate::problem::{ErrorCode, Problem};
 use crate::stream_ticket::ResponseAudience;
-use crate::{ids, responses, schemas};
+use crate::{responses, schemas};
 
 pub(super) const SUCCESS_HEADER_DOCS: &[(&str, &str)] =
     &[("Location", "The path of the reservation."), REPLAYED_HEADER_DOC];
@@ -72,7 +72,7 @@ impl<'c> AdmittedBuyerRequest<'c> {
     /// any client could exhaust that limit. The caller returns the authentication error after validating the
     /// body.
     ///
-    /// This does not take one of the permits that limit the shard's concurrent requests. [`prepare_attempt`]
+    /// This does not take one of the permits that limit the shard's concurrent requests. [`submit_attempt`]
     /// takes the permit after the body is read, so that slow senders cannot block other buyers.
     pub(super) fn admit(
         context: &'c HandlerContext,
@@ -138,6 +138,30 @@ impl ReservationAttempt {
             self.fields.extras.get_or_insert_default().is_email_trusted.0 = true;
         }
     }
+
+    /// Returns the attempt as the backend takes it. One with an `access_code` must go through [`submit_attempt`].
+    #[inline]
+    pub(super) fn with_key(self, key: IdempotencyKey) -> KeyedAttempt {
+        let ReservationAttempt { product, buyer, fields, kind, .. } = self;
+        let reserve = Reserve {
+            reservation: ReservationId::default(),
+            order: OrderId::default(),
+            product,
+            buyer,
+            quantity: fields.quantity,
+            metadata: OmittedIfDefault(fields.metadata),
+            reference: fields.reference,
+            extras: OmittedIfDefault(fields.extras),
+            order_immediately: matches!(kind, AttemptKind::Order),
+        };
+        let command = match kind {
+            AttemptKind::Hold | AttemptKind::Order => Command::Reserve(reserve),
+            AttemptKind::Payment(params) => {
+                Command::Purchase(Box::new(Purchase { reserve, params: *params }))
+            }
+        };
+        KeyedAttempt { command, key: key.into_attempt_key() }
+    }
 }
 
 /// The intended result of an attempt.
@@ -147,16 +171,7 @@ pub(super) enum AttemptKind {
     /// An immediate order without a payment.
     Order,
     /// An order, once a payment with these parameters is authorized.
-    Payment(PaymentParams),
-}
-
-impl AttemptKind {
-    fn path_segment(&self) -> &'static str {
-        match self {
-            AttemptKind::Hold => "reservations",
-            AttemptKind::Order | AttemptKind::Payment(_) => "purchases",
-        }
-    }
+    Payment(Box<PaymentParams>),
 }
 
 /// Submits an attempt to its shard and waits for the result until `deadline`.
@@ -187,48 +202,12 @@ fn submit_to_shard(
     deadline: Instant,
 ) -> impl Future<Output = Result<CommandOutput, Problem>> {
     let shard = attempt.shard;
-    match prepare_attempt(context, attempt, key) {
-        Ok((command, scoped_key, permit)) => Either::Left(
-            context.submit(shard, command, Some(scoped_key), deadline).inspect(move |_| drop(permit)),
+    match context.limiter.acquire_shard_permit(shard, || context.backend.shard_client.queue_delay(shard)) {
+        Ok(permit) => Either::Left(
+            context.submit_attempt(shard, attempt.with_key(key), deadline).inspect(move |_| drop(permit)),
         ),
         Err(problem) => Either::Right(ready(Err(problem))),
     }
-}
-
-/// Builds an attempt's command and takes the shard's concurrency permit, which the caller must hold until the
-/// result arrives. An attempt with an `access_code` must go through [`submit_attempt`].
-pub(super) fn prepare_attempt(
-    context: &HandlerContext,
-    attempt: ReservationAttempt,
-    key: IdempotencyKey,
-) -> Result<(Command, ScopedIdempotencyKey, ShardPermit<'_>), Problem> {
-    let ReservationAttempt { shard, product, buyer, fields, kind } = attempt;
-    let ReservationFields { quantity, reference, metadata, extras, .. } = fields;
-    let route = match extras.as_ref().and_then(|extras| extras.more_lines.as_ref()) {
-        None => ["POST /v1/products/", &product, "/", kind.path_segment()],
-        Some(_) => ["POST /v1/groups/", product.group(), "/", kind.path_segment()],
-    };
-    let scoped_key = key.into_scoped(&buyer, route.concat());
-    let permit =
-        context.limiter.acquire_shard_permit(shard, || context.backend.shard_client.queue_delay(shard))?;
-    let (reservation, order) = ids::new_reservation_and_order_ids(shard);
-    let order_immediately = matches!(kind, AttemptKind::Order);
-    let reserve = Reserve {
-        reservation,
-        order,
-        product,
-        buyer,
-        quantity,
-        metadata: OmittedIfDefault(metadata),
-        reference,
-        extras: OmittedIfDefault(extras),
-        order_immediately,
-    };
-    let command = match kind {
-        AttemptKind::Hold | AttemptKind::Order => Command::Reserve(reserve),
-        AttemptKind::Payment(params) => Command::Purchase(Box::new(Purchase { reserve, params })),
-    };
-    Ok((command, scoped_key, permit))
 }
 
 pub(super) fn record_outcome(context: &HandlerContext, result: &Result<CommandOutput, Problem>) {

@@ -29,7 +29,7 @@ pub(crate) use public_queue_and_draw::{DrawJson, QueueStatusJson};
 pub(crate) use quota::{QuotaJson, QuotaListJson};
 pub(crate) use report::ReportJson;
 pub(crate) use reservation::ReservationJson;
-pub(crate) use reservation_batch::{AttemptResultJson, BatchResultsJson, GrantedReservation};
+pub(crate) use reservation_batch::{AttemptResult, BatchResultsJson};
 pub(crate) use sale_page::{FrontPageJson, ListedSaleJson, SalePageJson, SalePageStockJson};
 pub(crate) use sale_settings::SaleJson;
 pub(crate) use stats::StatsJson;

@@ -1,97 +1,135 @@
 //! The JSON response to a batch of reservation requests. Each request in the batch is called an attempt.
 
 use std::borrow::Cow;
+use std::ops::Range;
 
+use engine::UnixMillis;
 use engine::view::ReservationView;
-use serde::Serialize;
-use serde::ser::{Error, SerializeMap, SerializeSeq, Serializer};
+use serde_json::Serializer;
 use utoipa::openapi::{RefOr, Schema};
 use utoipa::{PartialSchema, ToSchema};
+use uuid::Uuid;
+use uuid::fmt::Hyphenated;
 
 use super::ReservationJson;
-use crate::json::{SerializeAsString, Timestamp};
+use crate::json::Timestamp;
 use crate::openapi;
 use crate::problem::{Problem, ProblemVerbosity};
 use crate::stream_ticket::{ResponseAudience, StreamUrlSigner};
 
+/// Fits a refusal or a minimal result.
+const TYPICAL_RESULT_BYTES: usize = 112;
+
 /// The results of a batch.
-#[derive(Serialize, ToSchema)]
+#[derive(ToSchema)]
 #[schema(as = BatchResults)]
 pub(crate) struct BatchResultsJson<'a> {
     /// One result for each attempt, in the order of the request.
-    #[serde(serialize_with = "serialize_results")]
-    pub(crate) results: Vec<AttemptResultJson<'a>>,
+    pub(crate) results: Vec<AttemptResult<'a>>,
 }
 
-/// Serializes a run of equal `sold_out` results only once.
-fn serialize_results<S: Serializer>(
-    results: &[AttemptResultJson<'_>],
-    serializer: S,
-) -> Result<S::Ok, S::Error> {
-    let mut list = serializer.serialize_seq(Some(results.len()))?;
-    for run in
-        results.chunk_by(|a, b| matches!((&a.result, &b.result), (Err(a), Err(b)) if a.is_same_sold_out(b)))
-    {
-        if let [result] = run {
-            list.serialize_element(result)?;
-        } else {
-            let json = serde_json::value::to_raw_value(&run[0]).map_err(S::Error::custom)?;
-            run.iter().try_for_each(|_| list.serialize_element(&json))?;
-        }
-    }
-    list.end()
+pub(crate) enum AttemptResult<'a> {
+    /// A reservation that the attempt created, now or in an earlier request with the same idempotency key.
+    Granted {
+        reservation: &'a ReservationView,
+        replayed: bool,
+    },
+    Failed(&'a Problem),
+    /// The result at this earlier position.
+    SameAs(usize),
 }
 
-/// A reservation that an attempt created, now or in an earlier request with the same idempotency key.
-pub(crate) struct GrantedReservation {
-    pub(crate) reservation: Box<ReservationView>,
-    pub(crate) replayed: bool,
-}
-
-pub(crate) struct AttemptResultJson<'a> {
-    pub(crate) result: Result<GrantedReservation, Problem>,
-    pub(crate) problem_style: ProblemVerbosity,
-    /// Whether the request has `Prefer: return=minimal`.
-    pub(crate) is_minimal: bool,
-    pub(crate) signer: &'a StreamUrlSigner<'a>,
-}
-
-impl Serialize for AttemptResultJson<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let GrantedReservation { reservation, replayed } = match &self.result {
-            Ok(granted) => granted,
-            Err(problem) => return problem.serialize_as_batch_result(self.problem_style, serializer),
-        };
-        let mut map = serializer.serialize_map(None)?;
-        map.serialize_entry("status", &201)?;
-        if self.is_minimal {
-            map.serialize_entry("reservation_id", &SerializeAsString(&reservation.id))?;
-            match &reservation.order {
-                Some(order) => map.serialize_entry("order_id", &SerializeAsString(order))?,
-                None => map.serialize_entry("expires_at", &Timestamp(reservation.expires_at))?,
+impl BatchResultsJson<'_> {
+    /// Writes the list itself, so that a repeated result is a copy of bytes. `is_minimal` says whether the request has
+    /// `Prefer: return=minimal`.
+    pub(crate) fn to_json(
+        &self,
+        problem_style: ProblemVerbosity,
+        is_minimal: bool,
+        signer: &StreamUrlSigner<'_>,
+    ) -> serde_json::Result<Vec<u8>> {
+        let mut json = Vec::with_capacity((self.results.len() + 1) * TYPICAL_RESULT_BYTES);
+        let mut ranges = Vec::<Range<usize>>::with_capacity(self.results.len());
+        let mut last_deadline = None;
+        json.extend_from_slice(br#"{"results":["#);
+        for result in &self.results {
+            if !ranges.is_empty() {
+                json.push(b',');
             }
-        } else {
-            // The reservation's JSON includes a signed URL for its event stream. Sign the URL with the
-            // reservation's creation time, not the current time. A retry then gets identical JSON, from either
-            // the batch endpoint or the single-request endpoint.
-            let signer = self.signer.at(reservation.created_at);
-            let json = ReservationJson::new(reservation, ResponseAudience::Buyer, &signer);
-            map.serialize_entry("reservation", &json)?;
+            let start = json.len();
+            match *result {
+                AttemptResult::SameAs(index) => json.extend_from_within(ranges[index].clone()),
+                AttemptResult::Failed(problem) => {
+                    problem.serialize_as_batch_result(problem_style, &mut Serializer::new(&mut json))?;
+                }
+                AttemptResult::Granted { reservation, replayed } => {
+                    if is_minimal {
+                        write_minimal(&mut json, reservation, &mut last_deadline)?;
+                    } else {
+                        write_full(&mut json, reservation, signer)?;
+                    }
+                    if replayed {
+                        json.extend_from_slice(br#","replayed":true"#);
+                    }
+                    json.push(b'}');
+                }
+            }
+            ranges.push(start..json.len());
         }
-        if *replayed {
-            map.serialize_entry("replayed", &true)?;
-        }
-        map.end()
+        json.extend_from_slice(b"]}");
+        Ok(json)
     }
 }
 
-impl PartialSchema for AttemptResultJson<'_> {
+fn write_full(
+    json: &mut Vec<u8>,
+    reservation: &ReservationView,
+    signer: &StreamUrlSigner<'_>,
+) -> serde_json::Result<()> {
+    // Sign the stream's URL as of the reservation's creation, so that a retry gets identical JSON from either route.
+    let signer = signer.at(reservation.created_at);
+    json.extend_from_slice(br#"{"status":201,"reservation":"#);
+    serde_json::to_writer(json, &ReservationJson::new(reservation, ResponseAudience::Buyer, &signer))
+}
+
+/// `last_deadline` says where `json` already has a time. The holds of one log entry share theirs.
+fn write_minimal(
+    json: &mut Vec<u8>,
+    reservation: &ReservationView,
+    last_deadline: &mut Option<(UnixMillis, Range<usize>)>,
+) -> serde_json::Result<()> {
+    json.extend_from_slice(br#"{"status":201,"reservation_id":"#);
+    write_id(json, reservation.id.0);
+    if let Some(order) = reservation.order {
+        json.extend_from_slice(br#","order_id":"#);
+        write_id(json, order.0);
+        return Ok(());
+    }
+    json.extend_from_slice(br#","expires_at":"#);
+    match last_deadline {
+        Some((time, range)) if *time == reservation.expires_at => json.extend_from_within(range.clone()),
+        _ => {
+            let start = json.len();
+            serde_json::to_writer(&mut *json, &Timestamp(reservation.expires_at))?;
+            *last_deadline = Some((reservation.expires_at, start..json.len()));
+        }
+    }
+    Ok(())
+}
+
+fn write_id(json: &mut Vec<u8>, id: [u8; 16]) {
+    let mut quoted = [b'"'; Hyphenated::LENGTH + 2];
+    Uuid::from_bytes(id).hyphenated().encode_lower(&mut quoted[1..]);
+    json.extend_from_slice(&quoted);
+}
+
+impl PartialSchema for AttemptResult<'_> {
     fn schema() -> RefOr<Schema> {
         openapi::batch_result_schema(&ReservationJson::name()).into()
     }
 }
 
-impl ToSchema for AttemptResultJson<'_> {
+impl ToSchema for AttemptResult<'_> {
     fn name() -> Cow<'static, str> {
         "BatchResult".into()
     }

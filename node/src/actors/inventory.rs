@@ -11,6 +11,7 @@ use engine::limits::COMMANDS_PER_BATCH;
 use engine::saga::SagaTasks;
 use engine::{ProductId, ReservationId, ShardId};
 use tokio::sync::{oneshot, watch};
+use tokio::time::Instant;
 use tracing::{debug, error, warn};
 
 use super::expiry::DeadlineSender;
@@ -23,6 +24,7 @@ use crate::product_cache::{ProductCache, ReplicaUpdate, ShardSummary};
 use crate::shard::clock::ClockReading;
 use crate::shard::clock_poller::ClockPoller;
 use crate::shard::core::ShardCore;
+use crate::shard::idempotency_key_fence::request_ttl;
 use crate::shard::inbox::{InternalWork, Origin, REQUESTS_BEFORE_YIELD, RequestGroup, ShardInbox};
 use crate::shard::leader_info::LeaderInfo;
 use crate::shard::leadership_check::LeadershipCheck;
@@ -30,9 +32,10 @@ use crate::shard::message::{ShardAction, ShardMessage};
 use crate::shard::proposer::{ProposeRequest, Proposer};
 use crate::shard::reply::ReplyTo;
 use crate::shard::request::LeaderTerm;
+use crate::shard::short_path::{Candidates, UnsentRefusals};
 use crate::shard::snapshot_trigger::SnapshotTrigger;
 use crate::shard::state_machine::Raft;
-use crate::shard::stats::ShardStats;
+use crate::shard::stats::{RequestStage, ShardStats};
 
 /// Intervals of the timer ticks that drive timeouts and retries: while such work is pending, and while idle.
 const FAST_TICK_INTERVAL: Duration = Duration::from_millis(10);
@@ -217,6 +220,10 @@ impl InventoryActor {
                 // `clock_reading` can be older than the round, and so than the attempts that it must fence.
                 drop(sender.send(self.core.confirm_refusals(ClockReading::now(), &round)));
             }
+            InternalWork::RefuseAttempts(requests, done_sender) => {
+                self.refuse_attempts(requests);
+                signal_done(done_sender);
+            }
             InternalWork::Stop(done) => {
                 self.core.on_message(
                     clock_reading,
@@ -229,6 +236,27 @@ impl InventoryActor {
                 signal_done(done);
             }
         }
+    }
+
+    fn refuse_attempts(&mut self, requests: Vec<Candidates>) {
+        // The fence needs a time after the attempts' arrival.
+        let reading = ClockReading::now();
+        let refusals = self.core.refuse_attempts(reading, &requests);
+        let refusal_count = refusals.iter().flatten().count();
+        if refusal_count == 0 {
+            return;
+        }
+        let waited_us = reading.since_boot_us.saturating_sub(requests[0].queued_at_us);
+        self.deps.stats.record_stage(RequestStage::Queue, waited_us, refusal_count);
+        let deadline = requests.iter().map(|request| request.deadline).min().expect("one was refused");
+        let timeout = request_ttl(deadline.saturating_duration_since(Instant::now()));
+        let unsent = UnsentRefusals::new(requests, refusals);
+        #[cfg(feature = "injected-bugs")]
+        if engine::injected_bugs::is_active(engine::injected_bugs::Bug::UnconfirmedShortPath) {
+            return unsent.send();
+        }
+        let message = ShardMessage::ConfirmLeadership { reply_to: unsent.send_when_done(), timeout };
+        self.core.on_message(reading, message, &mut self.actions);
     }
 
     /// Counts applied log bytes and triggers a snapshot when one is due.

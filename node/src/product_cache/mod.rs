@@ -64,6 +64,13 @@ impl ProductCache {
         self.read().products.get(product)?.merged.clone()
     }
 
+    /// Returns the status of a product that has one lane.
+    pub(crate) fn status_without_lanes(&self, product: &ProductId) -> Option<ProductStatus> {
+        let state = self.read();
+        let view = state.products.get(product)?.merged.as_ref()?;
+        (view.terms.lane_count <= 1).then_some(view.status)
+    }
+
     /// Returns up to `limit` products with ids greater than `after`, in id order.
     pub fn products(&self, after: Option<&ProductId>, limit: usize) -> Vec<Arc<ProductView>> {
         let state = self.read();

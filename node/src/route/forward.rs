@@ -363,7 +363,7 @@ impl LeaderClient {
 }
 
 /// Waits until a node other than `old_leader` is known to be the leader.
-async fn wait_for_new_leader(leader_rx: &mut watch::Receiver<Option<NodeId>>, old_leader: NodeId) {
+pub(super) async fn wait_for_new_leader(leader_rx: &mut watch::Receiver<Option<NodeId>>, old_leader: NodeId) {
     let has_changed =
         leader_rx.wait_for(|leader| leader.is_some_and(|leader| leader != old_leader)).await.is_ok();
     if !has_changed {

@@ -1,5 +1,6 @@
 //! Routes requests from any node to the leader of their shard.
 
+mod attempts;
 mod forward;
 mod leader_cache;
 mod parkable;
@@ -8,8 +9,10 @@ mod refusal_counts;
 pub(crate) mod refuser;
 mod router;
 mod send;
+mod short_path;
 mod stock_lane_redirect;
 
+pub use attempts::AttemptOptions;
 pub use forward::{ForwardRequest, ForwardResponse, Forwarder};
 pub use leader_cache::LeaderCache;
 pub use pause_detector::PauseDetector;

@@ -19,14 +19,13 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) struct RefusalCounts(Mutex<BTreeMap<ProductId, u64>>);
 
 impl RefusalCounts {
-    /// Counts the results that refuse their operation as sold out. It locks once for each run of one product.
+    /// Counts the commands that were refused as sold out. It locks once for each run of one product.
     #[inline]
-    pub(super) fn count<'a>(
-        &self,
-        results: impl IntoIterator<Item = (&'a ShardOp, &'a Result<CommandResult, SubmitError>)>,
-    ) {
-        let mut products =
-            results.into_iter().filter_map(|(op, result)| sold_out_product(op, result)).peekable();
+    pub(super) fn count<'a>(&self, refusals: impl IntoIterator<Item = (&'a Command, &'a Refusal)>) {
+        let mut products = refusals
+            .into_iter()
+            .filter_map(|(command, refusal)| sold_out_product(command, refusal))
+            .peekable();
         while let Some(product) = products.next() {
             let repeats = std::iter::from_fn(|| products.next_if_eq(&product)).count();
             self.add(product, 1 + repeats as u64);
@@ -46,13 +45,17 @@ impl RefusalCounts {
     }
 }
 
-fn sold_out_product<'a>(
-    op: &'a ShardOp,
-    result: &'a Result<CommandResult, SubmitError>,
-) -> Option<&'a ProductId> {
-    let (ShardOp::Command(command, _), Ok(CommandResult::Refused(refusal))) = (op, result) else {
-        return None;
-    };
+/// Returns the command of `op` and its refusal, if it was refused.
+pub(super) fn refused_command<'a, K>(
+    (op, result): (&'a ShardOp<K>, &'a Result<CommandResult, SubmitError>),
+) -> Option<(&'a Command, &'a Refusal)> {
+    match (op, result) {
+        (ShardOp::Command(command, _), Ok(CommandResult::Refused(refusal))) => Some((command, refusal)),
+        _ => None,
+    }
+}
+
+fn sold_out_product<'a>(command: &'a Command, refusal: &'a Refusal) -> Option<&'a ProductId> {
     match refusal {
         Refusal::SoldOut { .. } => Some(&command.reservation_attempt()?.reserve.product),
         Refusal::Line(line) if matches!(line.refusal, Refusal::SoldOut { .. }) => Some(&line.product),

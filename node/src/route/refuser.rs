@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bincode::{Decode, Encode};
 use bytes::Bytes;
-use engine::{ProductId, ProductStatus, Refusal, ShardId, codec};
+use engine::{ProductId, ProductStatus, ShardId, codec};
 use raft::log::ShardLog;
 use raft::members::SharedMembership;
 use raft::peer::{CallKind, PeerPool, PeerRefusal};
@@ -28,6 +28,7 @@ use crate::shard::inbox::ShardInbox;
 use crate::shard::leader_info::LeaderInfoResponse;
 use crate::shard::refusal_round::{RefusalRound, draft_refusals};
 use crate::shard::request::{LeaderRequest, LeaderTerm, ShardOp};
+use crate::shard::short_path::{Refusable, Refusals};
 use crate::shard::stats::ShardStats;
 
 /// Fewer requests are forwarded, which costs no more than a round and is faster.
@@ -51,9 +52,6 @@ pub(crate) struct RoundResponse {
     /// Whether each draft is confirmed.
     pub(crate) confirmed: Vec<bool>,
 }
-
-/// The refusal of each request, if it has one. Missing entries at the end are `None`.
-pub(crate) type Refusals = Vec<Option<Refusal>>;
 
 pub(crate) struct Refuser {
     shard: ShardId,
@@ -102,7 +100,7 @@ impl Refuser {
 
     /// Removes and returns the attempts whose product this node last saw as sold out or not yet open.
     pub(super) fn take_candidates<T: AsRef<LeaderRequest>>(&self, requests: &mut Vec<T>) -> Vec<T> {
-        if requests.len() < ROUND_REQUESTS_MIN && !ignores_load() {
+        if !is_worth_a_round(requests.len()) {
             return Vec::new();
         }
         let mut last: Option<(ProductId, bool)> = None;
@@ -114,7 +112,13 @@ impl Refuser {
             let product = &attempt.reserve.product;
             match &last {
                 Some((last_product, is_candidate)) if last_product == product => *is_candidate,
-                _ => last.insert((product.clone(), self.looks_unavailable(product))).1,
+                _ => {
+                    last.insert((
+                        product.clone(),
+                        can_draft(self.product_cache.status_without_lanes(product)),
+                    ))
+                    .1
+                }
             }
         };
         if requests.iter().all(&mut is_candidate) {
@@ -123,9 +127,8 @@ impl Refuser {
         requests.extract_if(.., |request| is_candidate(request)).collect()
     }
 
-    fn looks_unavailable(&self, product: &ProductId) -> bool {
-        let status = self.product_cache.product(product).map(|view| view.status);
-        matches!(status, Some(ProductStatus::SoldOut | ProductStatus::Scheduled))
+    pub(super) fn has_replica(&self) -> bool {
+        *self.is_serving.borrow()
     }
 
     /// Returns `requests`, which must all be addressed to `leader`, with their refusals. Drops them if the replica
@@ -135,7 +138,7 @@ impl Refuser {
         leader: LeaderTerm,
         requests: Vec<T>,
     ) -> (Vec<T>, Refusals) {
-        if *self.is_serving.borrow() {
+        if self.has_replica() {
             return self.run_round(leader, requests).await;
         }
         let Some((follower, _permit)) = self.next_follower(leader.node, requests.len()) else {
@@ -149,7 +152,7 @@ impl Refuser {
         (requests, refusals)
     }
 
-    async fn run_round<T: AsRef<LeaderRequest> + Send + 'static>(
+    pub(super) async fn run_round<T: Refusable + Send + 'static>(
         &self,
         leader: LeaderTerm,
         requests: Vec<T>,
@@ -232,6 +235,15 @@ impl Refuser {
         };
         Ok(codec::encode(&refusals).into())
     }
+}
+
+/// Returns whether a follower can refuse the attempts for a product with this status.
+pub(super) fn can_draft(status: Option<ProductStatus>) -> bool {
+    matches!(status, Some(ProductStatus::SoldOut | ProductStatus::Scheduled))
+}
+
+pub(super) fn is_worth_a_round(request_count: usize) -> bool {
+    request_count >= ROUND_REQUESTS_MIN || ignores_load()
 }
 
 /// The simulation's few clients would otherwise never cause a round.

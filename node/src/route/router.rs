@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::{Command, CommandResult, Refusal, ShardId, SubmitError};
+use engine::{AttemptKey, Command, CommandResult, KeyScope, Refusal, ShardId, SubmitError};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use raft::fatal_exit::abort_on_panic;
@@ -16,9 +16,10 @@ use super::forward::{Forwarder, RESPONSE_GRACE};
 use super::leader_cache::LeaderCache;
 use super::parkable::ParkableCalls;
 use super::pause_detector::PauseDetector;
-use super::refusal_counts::RefusalCounts;
+use super::refusal_counts::{RefusalCounts, refused_command};
 use super::refuser::Refuser;
 use super::send::{SendOutcome, ShardRoute, classify_reply, time_left};
+use super::short_path::ShortPath;
 use super::stock_lane_redirect::{self, NextStep};
 use crate::product_cache::ProductCache;
 use crate::replicas::{ReplicaSlot, Replicas};
@@ -37,6 +38,7 @@ pub struct ShardRouter {
     routes: Arc<[ShardRoute]>,
     /// A second route to each shard, used by [`ShardRouter::for_lane_refills`].
     lane_refill_routes: Arc<[ShardRoute]>,
+    short_paths: Arc<[ShortPath]>,
     pause_detector: Arc<PauseDetector>,
     pub(super) refusal_counts: Arc<RefusalCounts>,
 }
@@ -84,7 +86,13 @@ impl ShardRouter {
         };
         let (routes, lane_refill_routes): (Vec<ShardRoute>, Vec<ShardRoute>) =
             replicas.slots().iter().map(build_both_routes).unzip();
+        let start_short_path = |route: &ShardRoute| {
+            let (short_path, task) = ShortPath::new(route.clone(), Arc::clone(product_cache));
+            tasks.spawn(abort_on_panic(task));
+            short_path
+        };
         ShardRouter {
+            short_paths: routes.iter().map(start_short_path).collect(),
             routes: routes.into(),
             lane_refill_routes: lane_refill_routes.into(),
             pause_detector,
@@ -103,6 +111,10 @@ impl ShardRouter {
 
     pub(crate) fn refuser(&self, shard: ShardId) -> &Refuser {
         &self.routes[usize::from(shard.0)].forwarder.refuser
+    }
+
+    pub(super) fn short_path(&self, shard: ShardId) -> &ShortPath {
+        &self.short_paths[usize::from(shard.0)]
     }
 
     /// Returns whether this process has just resumed from a pause. Requests then count as having arrived at
@@ -155,7 +167,7 @@ impl ShardRouter {
         self.send_with_retries(shard, op, (self.earliest_arrival(now, date_us), now), false, deadline)
     }
 
-    fn earliest_arrival(&self, now: ClockReading, date_us: Option<u64>) -> ClockReading {
+    pub(super) fn earliest_arrival(&self, now: ClockReading, date_us: Option<u64>) -> ClockReading {
         let date_ms = date_us.unwrap_or(u64::MAX) / 1_000;
         ClockReading {
             since_boot_ms: self.pause_detector.earliest_arrival(now).since_boot_ms.min(date_ms),
@@ -166,15 +178,14 @@ impl ShardRouter {
     /// Like [`ShardRouter::request`] for many operations, whose results are returned in order.
     ///
     /// They are first sent together. Only those that must be sent again get a future of their own.
-    pub async fn request_all(
+    pub(super) async fn request_all(
         &self,
         shard: ShardId,
-        mut ops: Vec<ShardOp>,
-        date_us: u64,
+        mut ops: Vec<ShardOp<AttemptKey>>,
+        arrived_at: ClockReading,
         deadline: Instant,
     ) -> Vec<Result<CommandResult, SubmitError>> {
         let send_time = ClockReading::now();
-        let arrived_at = self.earliest_arrival(send_time, Some(date_us));
         let route = self.routes.get(usize::from(shard.0));
         let target =
             route.and_then(|route| Some((route, route.cached_target(send_time)?, time_left(deadline)?)));
@@ -204,7 +215,7 @@ impl ShardRouter {
             });
         }
         // A retry counts its own result.
-        self.refusal_counts.count(ops.iter().zip(&results));
+        self.refusal_counts.count(ops.iter().zip(&results).filter_map(refused_command));
         // At the timeout, still return the results that are known. The others remain `OutcomeUnknown`.
         while let Ok(Some((index, result))) =
             timeout_at(deadline + RESPONSE_GRACE, pending_retries.next()).await
@@ -219,7 +230,7 @@ impl ShardRouter {
     fn after_send(
         &self,
         shard: ShardId,
-        op: &mut ShardOp,
+        op: &mut ShardOp<AttemptKey>,
         outcome: SendOutcome,
         may_have_executed: &mut bool,
     ) -> NextStep {
@@ -235,10 +246,10 @@ impl ShardRouter {
         clippy::manual_async_fn,
         reason = "an `async fn` would store `op` twice in every request's future"
     )]
-    fn send_with_retries(
+    pub(super) fn send_with_retries(
         &self,
         shard: ShardId,
-        mut op: ShardOp,
+        mut op: ShardOp<impl KeyScope>,
         (arrived_at, mut send_time): (ClockReading, ClockReading),
         mut may_have_executed: bool,
         deadline: Instant,
@@ -272,7 +283,7 @@ impl ShardRouter {
                 if let Some(result) = outcome.into_final_result(&op, &mut may_have_executed) {
                     match stock_lane_redirect::redirect_or_reply(&mut op, result, self.routes.len()) {
                         NextStep::Reply(result) => {
-                            self.refusal_counts.count([(&op, &result)]);
+                            self.refusal_counts.count(refused_command((&op, &result)));
                             return result;
                         }
                         NextStep::Resend(shard) => route = &self.routes[usize::from(shard.0)],

@@ -4,7 +4,7 @@ use std::iter;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::{CommandResult, DurationMillis, SubmitError, UnixMillis};
+use engine::{CommandResult, KeyScope, SubmitError, UnixMillis};
 use raft::types::NodeId;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
@@ -12,7 +12,7 @@ use tokio::time::{Instant, timeout_at};
 use super::forward::{Forwarder, RESPONSE_GRACE};
 use super::leader_cache::{CachedLeader, LeaderCache};
 use crate::shard::clock::ClockReading;
-use crate::shard::idempotency_key_fence::SENT_REQUEST_TTL;
+use crate::shard::idempotency_key_fence::request_ttl;
 use crate::shard::inbox::{Origin, ShardInbox};
 use crate::shard::reply::ReplyTo;
 use crate::shard::request::{LeaderReply, LeaderRequest, NotExecutedReason, ShardOp};
@@ -36,8 +36,8 @@ pub struct ShardRoute {
 /// The leader that a request is sent to.
 #[derive(Clone, Copy)]
 pub(super) struct SendTarget {
-    leader: CachedLeader,
-    is_local: bool,
+    pub(super) leader: CachedLeader,
+    pub(super) is_local: bool,
 }
 
 pub(super) enum SendOutcome {
@@ -55,7 +55,7 @@ pub(super) enum SendOutcome {
 impl ShardRoute {
     /// Returns whether the shard's active state machine version supports `op`. If an unsupported `op` were
     /// sent, a leader on an older release would fail to decode the whole forwarded batch.
-    pub(super) fn state_machine_supports(&self, op: &ShardOp) -> bool {
+    pub(super) fn state_machine_supports(&self, op: &ShardOp<impl KeyScope>) -> bool {
         op.required_state_machine_version() <= self.stats.active_state_machine_version()
     }
 
@@ -71,7 +71,7 @@ impl ShardRoute {
     /// Sends `op` once.
     pub(super) async fn send(
         &self,
-        op: &ShardOp,
+        op: &ShardOp<impl KeyScope>,
         (arrived_at, mut send_time): (ClockReading, ClockReading),
         (deadline, mut timeout): (Instant, Duration),
     ) -> SendOutcome {
@@ -97,7 +97,7 @@ impl ShardRoute {
     /// Sends each of `ops` once, all together.
     pub(super) async fn send_all(
         &self,
-        ops: &[ShardOp],
+        ops: &[ShardOp<impl KeyScope>],
         target: SendTarget,
         times: (ClockReading, ClockReading),
         (deadline, timeout): (Instant, Duration),
@@ -128,7 +128,7 @@ impl SendOutcome {
     /// across retries. It becomes `true` once an outcome is unknown.
     pub(super) fn into_final_result(
         self,
-        op: &ShardOp,
+        op: &ShardOp<impl KeyScope>,
         may_have_executed: &mut bool,
     ) -> Option<Result<CommandResult, SubmitError>> {
         match self {
@@ -147,14 +147,14 @@ pub(super) fn time_left(deadline: Instant) -> Option<Duration> {
     deadline.checked_duration_since(Instant::now()).filter(|left| !left.is_zero())
 }
 
-/// Builds the request to the leader. It expires after `timeout` or [`SENT_REQUEST_TTL`], whichever is
-/// shorter.
+/// Builds the request to the leader.
 ///
 /// Even on a retry, the request's `sent_at` is the time at which it first arrived at this node. Meanwhile the
 /// client may have resent it through another node and been refused. The leader then needs the original time
 /// to see that this copy predates the refusal and must not be executed.
+#[inline]
 fn build_request(
-    op: &ShardOp,
+    op: &ShardOp<impl KeyScope>,
     cached_leader: CachedLeader,
     (arrived_at, send_time): (ClockReading, ClockReading),
     timeout: Duration,
@@ -167,11 +167,9 @@ fn build_request(
     // The request must never look newer than it is. The leader's clock may run 0.1% fast, so add 0.2% to the
     // age.
     let sent_at = UnixMillis(leader_now.0.saturating_sub(age_ms + age_ms / 500));
-    let timeout =
-        DurationMillis(u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX)).min(SENT_REQUEST_TTL);
     let (op, leader_term) =
         (op.with_fingerprinted_key(cached_leader.idempotency_hash_secret), cached_leader.leader_term);
-    LeaderRequest { op, leader_term, sent_at, not_after: leader_now.after(timeout) }
+    LeaderRequest { op, leader_term, sent_at, not_after: leader_now.after(request_ttl(timeout)) }
 }
 
 pub(super) fn classify_reply(reply: LeaderReply) -> SendOutcome {
@@ -209,7 +207,7 @@ mod tests {
             idempotency_hash_secret: ShardSecret([7; 16]),
         };
         let cached = CachedLeader::new(info, reading_at(50_000));
-        let op = ShardOp::Query(Query::Product("shoe".parse().expect("valid id")));
+        let op: ShardOp = ShardOp::Query(Query::Product("shoe".parse().expect("valid id")));
         let timeout = Duration::from_secs(5);
         let build =
             |arrived_at| build_request(&op, cached, (reading_at(arrived_at), reading_at(50_000)), timeout);

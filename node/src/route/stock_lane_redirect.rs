@@ -21,8 +21,8 @@ pub(super) enum NextStep {
 /// Decides whether to return `result` or to resend `op` to the buyer's home lane. Reservation and order ids
 /// contain their shard's id, so a resend also rewrites those ids in `op`.
 #[inline]
-pub(super) fn redirect_or_reply(
-    op: &mut ShardOp,
+pub(super) fn redirect_or_reply<K>(
+    op: &mut ShardOp<K>,
     result: Result<CommandResult, SubmitError>,
     shard_count: usize,
 ) -> NextStep {
@@ -78,7 +78,7 @@ mod tests {
             order_immediately: false,
             extras: Default::default(),
         };
-        let mut op = ShardOp::Command(Command::Reserve(reserve), None);
+        let mut op: ShardOp = ShardOp::Command(Command::Reserve(reserve), None);
         let mut refuse = |refusal| redirect_or_reply(&mut op, Ok(CommandResult::Refused(refusal)), 16);
 
         assert!(matches!(refuse(Refusal::NotFound), NextStep::Reply(Ok(_))));

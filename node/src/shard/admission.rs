@@ -249,7 +249,7 @@ impl<R> LeaderState<R> {
             }
             None => {}
         }
-        if !self.inflight_keys.contains(key) {
+        if !self.inflight_keys.contains(&key.scope_hash) {
             return Some(waiter);
         }
         match self.inflight_keys.join(key, waiter) {
@@ -346,7 +346,9 @@ fn prefetch<R>(
 ) {
     let commands = requests.iter().zip(validated).filter_map(|((request, _), validated)| {
         match (&request.op, validated) {
-            (ShardOp::Command(command, key), Ok(_)) => Some((command, key.as_ref())),
+            (ShardOp::Command(command, key), Ok(_)) => {
+                Some((command, key.as_ref().map(|key| &key.scope_hash)))
+            }
             _ => None,
         }
     });

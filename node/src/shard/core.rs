@@ -6,12 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::limits::COMMANDS_PER_BATCH;
-use engine::{DurationMillis, Proposal, Shard, UnixMillis};
+use engine::{DurationMillis, Proposal, Shard, ShardResponse, UnixMillis};
 use raft::types::LogId;
 use tracing::warn;
 
 use super::clock::{ClockReading, LogTimeEstimate, NodeClockReport};
 use super::inflight_batches::{PendingProposal, ProposalMeta};
+use super::inflight_keys::Waiter;
 use super::leader_clock::LeaderClockEstimate;
 use super::leader_info::LeaderInfo;
 use super::leader_state::LeaderState;
@@ -19,6 +20,7 @@ use super::message::{CommittedEntry, CoreContext, ShardAction, ShardMessage, Tim
 use super::payment_admission::{AdmitAllPayments, SharedPaymentAdmission};
 use super::refusal_round::RefusalRound;
 use super::request::{LeaderReply, LeaderTerm, NotExecutedReason, ShardSecret};
+use super::short_path::{Refusable, Refusals};
 use super::state_hash_history::StateHashHistory;
 use super::stats::RequestStage;
 use crate::log_entry;
@@ -130,6 +132,16 @@ impl<R> ShardCore<R> {
                     }),
                 }
             }
+            ShardMessage::ConfirmLeadership { reply_to, timeout } => {
+                let deadline = self.log_time(clock_reading).after(timeout);
+                let success = LeaderReply::Done { response: ShardResponse::Empty, replayed: false };
+                match &mut self.leader_state {
+                    Some(leader) => {
+                        leader.reply_when_confirmed(&mut ctx, Waiter { reply_to, deadline }, success)
+                    }
+                    None => ctx.reply(reply_to, LeaderReply::NotExecuted(NotExecutedReason::NotLeader)),
+                }
+            }
             ShardMessage::BatchLost { nonce, is_certainly_lost } => {
                 if let Some(leader) = &mut self.leader_state {
                     leader.on_batch_lost(&mut ctx, nonce, is_certainly_lost);
@@ -179,6 +191,15 @@ impl<R> ShardCore<R> {
             return Vec::new();
         };
         leader.confirm_refusals((&self.engine, applied.index), reading, round)
+    }
+
+    /// Decides attempts on the short path, if this node leads. The next message must be
+    /// [`ShardMessage::ConfirmLeadership`], and the refusals hold only if that succeeds.
+    pub fn refuse_attempts(&mut self, reading: ClockReading, requests: &[impl Refusable]) -> Refusals {
+        match &mut self.leader_state {
+            Some(leader) => leader.refuse_attempts(&self.engine, reading, requests),
+            None => Vec::new(),
+        }
     }
 
     /// Returns how long this node's own requests must wait, once after a product that followers refused has got

@@ -7,12 +7,19 @@
 //! that were sent earlier. A new leader does not know what previous leaders refused. It therefore also
 //! rejects every request that has an idempotency key and was sent before its term began.
 
+use std::time::Duration;
+
 use engine::{DurationMillis, UnixMillis};
 
 use super::prehashed_map::PrehashedMap;
 
 /// Maximum time for which a sent request stays valid, regardless of the caller's deadline.
 pub const SENT_REQUEST_TTL: DurationMillis = DurationMillis(10_000);
+
+/// Returns how long a request stays valid if its caller waits for `timeout`.
+pub(crate) fn request_ttl(timeout: Duration) -> DurationMillis {
+    DurationMillis(u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX)).min(SENT_REQUEST_TTL)
+}
 
 /// Maximum keys in each of the two generations of [`IdempotencyKeyFence`]. Together they take about 9 MB. At
 /// 100,000 refusals per second a generation lasts two seconds, longer than most requests are in transit.

@@ -15,6 +15,7 @@ use super::message::{CommittedEntry, ShardMessage};
 use super::refusal_round::RefusalRound;
 use super::reply::ReplyTo;
 use super::request::{LeaderReply, LeaderRequest, NotExecutedReason};
+use super::short_path::Candidates;
 
 /// Queue length beyond which requests are shed. Draining a full queue takes tens of milliseconds.
 const QUEUED_REQUESTS_MAX: usize = 100_000;
@@ -50,6 +51,8 @@ pub enum InternalWork {
     Inspect(InspectFn),
     /// See [`ShardCore::confirm_refusals`].
     RefusalRound(RefusalRound, oneshot::Sender<Vec<bool>>),
+    /// See [`ShardCore::refuse_attempts`]. The sender is signaled once they are decided.
+    RefuseAttempts(Vec<Candidates>, oneshot::Sender<()>),
     Stop(oneshot::Sender<()>),
 }
 

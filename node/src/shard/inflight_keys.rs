@@ -53,8 +53,8 @@ impl<R> Default for InflightKeys<R> {
 }
 
 impl<R> InflightKeys<R> {
-    pub(super) fn contains(&self, key: &IdempotencyFingerprint) -> bool {
-        self.by_key_hash.contains_key(&key.scope_hash)
+    pub(super) fn contains(&self, scope_hash: &[u8; 16]) -> bool {
+        self.by_key_hash.contains_key(scope_hash)
     }
 
     pub(super) fn join(&mut self, key: &IdempotencyFingerprint, waiter: Waiter<R>) -> JoinResult<R> {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use engine::lanes::{LaneDemand, StockBound};
-use engine::{Event, ProductId, UnixMillis};
+use engine::{DurationMillis, Event, ProductId, UnixMillis};
 use raft::types::{LogId, Payload};
 
 use super::clock::{ClockReading, NodeClockReport};
@@ -29,6 +29,11 @@ pub enum ShardMessage<R> {
         /// for the term that the requests are addressed to.
         is_leadership_confirmed: bool,
         requests: Vec<(LeaderRequest, R)>,
+    },
+    /// Asks for an empty success once a quorum has confirmed that this node still leads.
+    ConfirmLeadership {
+        reply_to: R,
+        timeout: DurationMillis,
     },
     /// Raft rejected a batch of commands that this node proposed, or did not report its outcome.
     BatchLost {

@@ -27,6 +27,7 @@ pub(crate) mod proposer;
 pub mod refusal_round;
 pub mod reply;
 pub mod request;
+pub mod short_path;
 pub mod snapshot_trigger;
 pub mod state_hash_history;
 pub mod state_machine;

@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
-use engine::{IdempotencyFingerprint, PREFETCH_LOOKUP_COUNT, ProductId, Refusal, Shard};
+use engine::{ProductId, Refusal, Shard};
 
 use super::clock::ClockReading;
 use super::leader_state::LeaderState;
-use super::request::{LeaderRequest, LeaderTerm, ShardOp};
+use super::request::LeaderTerm;
+use super::short_path::{Refusable, decide_each};
 
 /// Maximum products per shard that followers refuse for. The leader checks each after every commit.
 const PRODUCTS_MAX: usize = 1_024;
@@ -43,33 +44,27 @@ pub struct DraftRefusal {
 
 /// Returns the drafts, and for each request the index of the draft that covers it. A draft covers no request
 /// that has another answer, such as a stored result or the buyer's limit.
-pub fn draft_refusals<T: AsRef<LeaderRequest>>(
+pub fn draft_refusals(
     engine: &Shard,
-    requests: &[T],
+    requests: &[impl Refusable],
 ) -> (Vec<DraftRefusal>, Vec<Option<usize>>) {
-    let (mut drafts, mut draft_indexes) = (Vec::<DraftRefusal>::new(), Vec::with_capacity(requests.len()));
+    let mut drafts = Vec::<DraftRefusal>::new();
     let mut index_by_product = BTreeMap::new();
-    for window in requests.chunks(PREFETCH_LOOKUP_COUNT) {
-        let commands = window.iter().map(|request| match &request.as_ref().op {
-            ShardOp::Command(command, Some(key)) => Some((command, key)),
-            _ => None,
-        });
-        engine.prefetch(commands.clone().flatten().map(|(command, key)| (command, Some(key))));
-        draft_indexes.extend(commands.map(|keyed_command| {
-            let (command, key @ IdempotencyFingerprint { scope_hash, .. }) = keyed_command?;
-            let attempt = command.reservation_attempt().filter(|attempt| !attempt.reserve.is_cart())?;
-            let product = &attempt.reserve.product;
-            let index = (*index_by_product.entry(product).or_insert_with(|| {
-                let refusal = engine.refusal_for_everyone(product)?;
-                drafts.push(DraftRefusal { product: product.clone(), refusal, key_hashes: Vec::new() });
-                Some(drafts.len() - 1)
-            }))?;
-            let draft = &mut drafts[index];
-            let is_covered = engine.lookup_idempotency_key(key).is_none()
-                && engine.check_reservation_attempt(attempt, true).is_err_and(|it| it == draft.refusal);
-            is_covered.then(|| draft.key_hashes.push(*scope_hash)).map(|()| index)
-        }));
-    }
+    let draft_indexes = decide_each(engine, requests, |command, scope_hash| {
+        let attempt = command.reservation_attempt().filter(|attempt| !attempt.reserve.is_cart())?;
+        let product = &attempt.reserve.product;
+        let index = (*index_by_product.entry(product).or_insert_with(|| {
+            let refusal = engine.refusal_for_everyone(product)?;
+            drafts.push(DraftRefusal { product: product.clone(), refusal, key_hashes: Vec::new() });
+            Some(drafts.len() - 1)
+        }))?;
+        let draft = &mut drafts[index];
+        if engine.refusal_of_new_attempt(attempt, scope_hash)? != draft.refusal {
+            return None;
+        }
+        draft.key_hashes.push(*scope_hash);
+        Some(index)
+    });
     (drafts, draft_indexes)
 }
 
@@ -115,9 +110,7 @@ impl<R> LeaderState<R> {
         reading: ClockReading,
         round: &RefusalRound,
     ) -> Vec<bool> {
-        let is_sure = round.leader_term == self.leader_term
-            && !self.is_backing_off
-            && !self.refused_products.has_untracked_batch;
+        let is_sure = round.leader_term == self.leader_term && self.tracks_all_attempts();
         let Some(now) = self.now(reading).filter(|_| is_sure) else { return vec![false; round.drafts.len()] };
         let confirm = |DraftRefusal { product, refusal, key_hashes }: &DraftRefusal| {
             let is_current = engine.refusal_for_everyone(product).as_ref() == Some(refusal)
@@ -137,6 +130,11 @@ impl<R> LeaderState<R> {
             is_current
         };
         round.drafts.iter().map(confirm).collect()
+    }
+
+    /// Returns whether every attempt that may yet be granted is among those in flight.
+    pub(super) fn tracks_all_attempts(&self) -> bool {
+        !self.is_backing_off && !self.refused_products.has_untracked_batch
     }
 
     /// Returns an applied index that includes every grant of `product`, or `None` if an attempt is undecided.

@@ -37,6 +37,11 @@ impl ReplyTo {
         (ReplyTo(Some(ReplyTarget::Local(sender))), receiver)
     }
 
+    /// Creates a handle that calls `on_complete` with its one reply.
+    pub(crate) fn callback(on_complete: impl FnOnce(Vec<LeaderReply>) + Send + 'static) -> ReplyTo {
+        ReplyTo(Some(ReplyTarget::Single(Box::new(on_complete))))
+    }
+
     /// Creates handles for `count` requests. The last handle to reply calls `on_complete` with all replies in
     /// order. If `count` is zero, it is never called.
     pub fn for_batch(

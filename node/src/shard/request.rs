@@ -3,7 +3,8 @@
 
 use bincode::{Decode, Encode};
 use engine::{
-    Command, IdempotencyFingerprint, Query, Refusal, ScopedIdempotencyKey, ShardResponse, UnixMillis,
+    Command, IdempotencyFingerprint, KeyScope, Query, Refusal, ScopedIdempotencyKey, ShardResponse,
+    UnixMillis,
 };
 use raft::types::LeaderId;
 
@@ -36,7 +37,7 @@ pub enum ShardOp<K = ScopedIdempotencyKey> {
     Query(Query),
 }
 
-impl ShardOp {
+impl<K: KeyScope> ShardOp<K> {
     /// Returns a copy with the key replaced by its fingerprint. Hashing on the node that received the request
     /// takes load off the single leader.
     pub fn with_fingerprinted_key(&self, secret: ShardSecret) -> ShardOp<IdempotencyFingerprint> {

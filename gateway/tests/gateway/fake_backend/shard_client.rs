@@ -9,14 +9,14 @@ use engine::lane::{LaneTransfer, SyncLane};
 use engine::lanes::{lane_shard, merge_lane_views};
 use engine::view::ProductView;
 use engine::{
-    ApplyOutcome, BuyerId, Command, Event, IdempotencyFingerprint, ProductFilter, ProductId, Proposal, Query,
-    Refusal, ShardId, ShardResponse, UnixMillis,
+    ApplyOutcome, BuyerId, Command, Event, IdempotencyFingerprint, KeyScope, KeyedAttempt, ProductFilter,
+    ProductId, Proposal, Query, Refusal, ShardId, ShardResponse, UnixMillis,
 };
 use futures_util::future::BoxFuture;
 use futures_util::future::join_all;
 use gateway::backend_api::{
-    BatchSubmission, CommandResult, CommandSubmission, EventPage, EventPosition, ReadEventsError,
-    ShardClient, StateChanges, SubmitError,
+    AttemptSubmission, CommandResult, CommandSubmission, EventPage, EventPosition, ReadEventsError,
+    ShardClient, StateChanges, SubmitError, assign_ids,
 };
 
 use super::{FakeBackend, Fault, SHARD_COUNT, SHARD_SECRET};
@@ -46,28 +46,30 @@ impl ShardClient for FakeBackend {
         })
     }
 
-    async fn submit_batch(&self, submission: BatchSubmission) -> Vec<Result<CommandResult, SubmitError>> {
-        let BatchSubmission { shard, commands, date_us, arrived_at, deadline } = submission;
-        let results = commands.into_iter().map(|(command, scoped_key)| async move {
-            let result = self.submit(CommandSubmission {
-                shard,
-                command,
-                scoped_key: Some(scoped_key),
-                date_us,
-                arrived_at,
-                deadline,
-            });
-            tokio::time::timeout_at(deadline.into(), result).await.unwrap_or(Err(SubmitError::OutcomeUnknown))
-        });
-        join_all(results).await
+    fn submit_attempt(
+        &self,
+        mut attempt: KeyedAttempt,
+        submission: AttemptSubmission,
+    ) -> BoxFuture<'_, Result<CommandResult, SubmitError>> {
+        self.state().last_date_us = submission.date_us;
+        assign_ids(submission.shard, std::slice::from_mut(&mut attempt));
+        Box::pin(self.execute(submission.shard, attempt.command, Some(attempt.key)))
+    }
+
+    fn submit_attempts(
+        &self,
+        attempts: Vec<KeyedAttempt>,
+        submission: AttemptSubmission,
+    ) -> BoxFuture<'_, Vec<Result<CommandResult, SubmitError>>> {
+        Box::pin(join_all(attempts.into_iter().map(|attempt| async move {
+            let result =
+                tokio::time::timeout_at(submission.deadline.into(), self.submit_attempt(attempt, submission));
+            result.await.unwrap_or(Err(SubmitError::OutcomeUnknown))
+        })))
     }
 
     async fn submit_for_order(&self, submission: CommandSubmission) -> Result<CommandResult, SubmitError> {
-        Ok(match self.inject_next_fault().await? {
-            None => self.execute(submission),
-            Some(Ok(response)) => CommandResult::Done { response, replayed: false },
-            Some(Err(refusal)) => CommandResult::Refused(refusal),
-        })
+        self.execute(submission.shard, submission.command, submission.scoped_key).await
     }
 
     async fn erase_buyer(
@@ -262,8 +264,25 @@ impl FakeBackend {
         Ok(None)
     }
 
-    fn execute(&self, submission: CommandSubmission) -> CommandResult {
-        let CommandSubmission { shard, command, scoped_key, .. } = submission;
+    async fn execute(
+        &self,
+        shard: ShardId,
+        command: Command,
+        key: Option<impl KeyScope>,
+    ) -> Result<CommandResult, SubmitError> {
+        Ok(match self.inject_next_fault().await? {
+            None => self.apply_command(shard, command, key),
+            Some(Ok(response)) => CommandResult::Done { response, replayed: false },
+            Some(Err(refusal)) => CommandResult::Refused(refusal),
+        })
+    }
+
+    fn apply_command(
+        &self,
+        shard: ShardId,
+        command: Command,
+        scoped_key: Option<impl KeyScope>,
+    ) -> CommandResult {
         self.state().last_command = Some(command.clone());
         let key_fingerprint =
             scoped_key.map(|scoped_key| IdempotencyFingerprint::new(&SHARD_SECRET, &scoped_key, &command));

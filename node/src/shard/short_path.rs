@@ -1,0 +1,134 @@
+//! The replica's side of the short path, which refuses attempts by the hashes of their keys. Such an attempt has no
+//! ids, no request hash and no reply handle of its own. Nothing is executed here, so whatever is not refused can
+//! still take the full path.
+
+use std::sync::Arc;
+
+use engine::{Command, KeyedAttempt, PREFETCH_LOOKUP_COUNT, Refusal, Shard};
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use super::clock::ClockReading;
+use super::leader_state::LeaderState;
+use super::reply::ReplyTo;
+use super::request::{LeaderReply, LeaderRequest, ShardOp};
+use super::stock_lane_shortage::is_lane_short;
+
+/// The refusal of each attempt, if it has one. Missing entries at the end are `None`.
+pub type Refusals = Vec<Option<Refusal>>;
+
+/// Attempts, each with the `scope_hash` of its key. The sender keeps a reference for the full path.
+pub(crate) type HashedAttempts = Arc<[(KeyedAttempt, [u8; 16])]>;
+
+/// The attempts of one HTTP request that will probably be refused. Dropping it sends them all on the full path.
+pub struct Candidates {
+    pub(crate) attempts: HashedAttempts,
+    /// A [`ClockReading::since_boot_us`].
+    pub(crate) queued_at_us: u64,
+    pub(crate) deadline: Instant,
+    pub(crate) reply: oneshot::Sender<Refusals>,
+}
+
+/// One or more requests that may be refused by their key's hash.
+pub trait Refusable {
+    /// Returns the command and `scope_hash` of each request, or `None` if it lacks either.
+    fn keyed_commands(&self) -> impl Iterator<Item = Option<(&Command, &[u8; 16])>>;
+}
+
+impl Refusable for Candidates {
+    fn keyed_commands(&self) -> impl Iterator<Item = Option<(&Command, &[u8; 16])>> {
+        self.attempts.iter().map(|(attempt, scope_hash)| Some((&attempt.command, scope_hash)))
+    }
+}
+
+impl<T: AsRef<LeaderRequest>> Refusable for T {
+    fn keyed_commands(&self) -> impl Iterator<Item = Option<(&Command, &[u8; 16])>> {
+        std::iter::once(match &self.as_ref().op {
+            ShardOp::Command(command, Some(key)) => Some((command, &key.scope_hash)),
+            _ => None,
+        })
+    }
+}
+
+/// Returns the result of `decide` for each request, and prefetches the state that it needs.
+pub(super) fn decide_each<'a, T>(
+    engine: &Shard,
+    requests: &'a [impl Refusable],
+    mut decide: impl FnMut(&'a Command, &[u8; 16]) -> Option<T>,
+) -> Vec<Option<T>> {
+    let commands: Vec<_> = requests.iter().flat_map(Refusable::keyed_commands).collect();
+    let mut decisions = Vec::with_capacity(commands.len());
+    for window in commands.chunks(PREFETCH_LOOKUP_COUNT) {
+        engine.prefetch(window.iter().flatten().map(|&(command, scope_hash)| (command, Some(scope_hash))));
+        decisions
+            .extend(window.iter().map(|it| it.and_then(|(command, scope_hash)| decide(command, scope_hash))));
+    }
+    decisions
+}
+
+impl<R> LeaderState<R> {
+    /// Refuses the attempts that admission would refuse from the applied state, and fences their keys. The caller
+    /// must confirm the leadership before it sends the refusals.
+    pub(super) fn refuse_attempts(
+        &mut self,
+        engine: &Shard,
+        reading: ClockReading,
+        requests: &[impl Refusable],
+    ) -> Refusals {
+        let Some(now) = self.now(reading).filter(|_| self.tracks_all_attempts()) else { return Vec::new() };
+        decide_each(engine, requests, |command, scope_hash| {
+            if command.required_state_machine_version() > engine.state_machine_version()
+                || self.inflight_keys.contains(scope_hash)
+            {
+                return None;
+            }
+            let attempt = command.reservation_attempt()?;
+            let refusal = engine.refusal_of_new_attempt(attempt, scope_hash)?;
+            if matches!(refusal, Refusal::WrongLane { .. })
+                || is_lane_short(engine, &attempt.reserve.product, &refusal)
+            {
+                return None;
+            }
+            #[cfg(feature = "injected-bugs")]
+            if engine::injected_bugs::is_active(engine::injected_bugs::Bug::UnfencedShortPath) {
+                return Some(refusal);
+            }
+            self.refused_key_fence.record_refusal(*scope_hash, now);
+            Some(refusal)
+        })
+    }
+}
+
+/// Refusals that are decided, but not sent. Dropping them sends their attempts on the full path.
+pub(crate) struct UnsentRefusals(Vec<(oneshot::Sender<Refusals>, Refusals)>);
+
+impl UnsentRefusals {
+    /// Distributes `refusals` over `requests`. A request without any is released at once.
+    pub(crate) fn new(requests: Vec<Candidates>, refusals: Refusals) -> UnsentRefusals {
+        let mut refusals = refusals.into_iter();
+        let mut unsent = Vec::with_capacity(requests.len());
+        for request in requests {
+            let own: Refusals = refusals.by_ref().take(request.attempts.len()).collect();
+            if own.iter().any(Option::is_some) {
+                unsent.push((request.reply, own));
+            }
+        }
+        UnsentRefusals(unsent)
+    }
+
+    pub(crate) fn send(self) {
+        for (reply, refusals) in self.0 {
+            // The caller may have stopped waiting.
+            drop(reply.send(refusals));
+        }
+    }
+
+    /// Returns a handle that sends the refusals if it gets a success.
+    pub(crate) fn send_when_done(self) -> ReplyTo {
+        ReplyTo::callback(move |replies| {
+            if matches!(replies[..], [LeaderReply::Done { .. }]) {
+                self.send();
+            }
+        })
+    }
+}
