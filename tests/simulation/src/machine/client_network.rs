@@ -5,16 +5,19 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::{BuyerId, CommandResult, ConsumerName, ShardId, ShardResponse, SubmitError};
+use engine::{
+    AttemptKey, BuyerId, CommandResult, ConsumerName, KeyedAttempt, ShardId, ShardResponse, SubmitError,
+};
 use futures_util::future::LocalBoxFuture;
 use node::Node;
 use node::delivery::{ReplayError, ReplayStart};
 use node::provider_events;
+use node::route::AttemptOptions;
 use node::shard::clock::ClockReading;
 use node::shard::request::ShardOp;
 use payment::webhook::VerifiedEvent;
 use tokio::sync::oneshot;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use super::sim_machine::SimMachine;
 use crate::clock::SimClock;
@@ -80,6 +83,8 @@ pub(crate) struct ClientNetwork {
 
 /// Minimum and maximum one-way latency.
 const LATENCY_RANGE_MS: (u64, u64) = (1, 8);
+/// How long after its deadline the gateway waits for a result.
+const GATEWAY_GRACE: Duration = Duration::from_millis(250);
 const EMPTY_SUCCESS: CommandResult = CommandResult::Done { response: ShardResponse::Empty, replayed: false };
 
 impl ClientNetwork {
@@ -113,6 +118,30 @@ impl ClientNetwork {
         }
     }
 
+    /// Submits `op` as the gateway would. An attempt with a key goes singly or as a batch.
+    async fn submit(
+        &self,
+        node: &Node,
+        shard: ShardId,
+        op: ShardOp,
+        date_us: Option<u64>,
+        deadline: Instant,
+    ) -> Result<CommandResult, SubmitError> {
+        let attempt = match op {
+            ShardOp::Command(command, Some(key)) if command.reservation_attempt().is_some() => {
+                KeyedAttempt { command, key: AttemptKey(key.key.into()) }
+            }
+            op => return node.request_with_archive(shard, op, date_us, deadline).await,
+        };
+        // The history knows an attempt by the ids that its client chose.
+        let options = AttemptOptions { shard, date_us, deadline, assign_ids: |_, _| () };
+        if self.rng.percent_chance(50) {
+            return node.router().attempt_all(vec![attempt], options).await.remove(0);
+        }
+        let result = timeout_at(deadline + GATEWAY_GRACE, node.router().attempt(attempt, options)).await;
+        result.unwrap_or(Err(SubmitError::OutcomeUnknown))
+    }
+
     fn dispatch(self: &Rc<ClientNetwork>, machine: &SimMachine, request: InflightRequest) {
         let (network, liveness) = (Rc::clone(self), Arc::clone(machine.liveness()));
         let InflightRequest { body, request_timeout, mut reply, on_arrival, .. } = request;
@@ -123,12 +152,12 @@ impl ClientNetwork {
         process.spawn_job(move |node| async move {
             let deadline = Instant::now() + request_timeout;
             let response = match body {
-                ClientRequest::Op(shard, op) => node.request_with_archive(shard, op, None, deadline).await,
+                ClientRequest::Op(shard, op) => network.submit(&node, shard, op, None, deadline).await,
                 ClientRequest::SlowOp(shard, op, delay) => {
                     tokio::time::sleep(delay).await;
                     let waited_us = (network.clock.now_ms() - arrived_at_ms) * 1_000;
                     let date_us = ClockReading::now().since_boot_us - waited_us;
-                    node.request_with_archive(shard, op, Some(date_us), deadline).await
+                    network.submit(&node, shard, op, Some(date_us), deadline).await
                 }
                 ClientRequest::EraseBuyer { buyer, is_forced } => {
                     let result = node.erase_buyer(&buyer, is_forced, deadline).await;
