@@ -16,5 +16,6 @@ mod queues_and_draws;
 #[path = "../../../payment/tests/provider/server.rs"]
 mod server;
 mod shard_core;
+mod short_path;
 mod upgrade;
 mod webhooks;

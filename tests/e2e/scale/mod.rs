@@ -7,3 +7,4 @@ mod lanes;
 mod lanes_backup;
 mod remote_shard_reads;
 mod replica_placement;
+mod short_path;

@@ -1,10 +1,10 @@
 //! Tests of the refusals that a follower drafts and the leader confirms. Drafts use the leader's state as it is at
-//! that time, which is what a follower at the same index has.
+//! that time, which is what a follower at the same index has. Also tests the leader's own short path.
 
 use std::time::Duration;
 
 use engine::command::Cancel;
-use engine::{Command, PaymentMode, ReservationId};
+use engine::{Command, PaymentMode, Refusal, ReservationId};
 use node::shard::refusal_round::{RefusalRound, draft_refusals};
 use node::shard::request::{LeaderRequest, NotExecutedReason, ShardOp};
 
@@ -30,6 +30,10 @@ fn draft(shard: &ShardHarness, request: &LeaderRequest) -> RefusalRound {
 
 fn is_confirmed(shard: &mut ShardHarness, round: &RefusalRound) -> bool {
     shard.core.confirm_refusals(shard.clock_reading, round) == [true]
+}
+
+fn refuse(shard: &mut ShardHarness, request: LeaderRequest) -> Option<Refusal> {
+    shard.core.refuse_attempts(shard.clock_reading, &[request]).pop().flatten()
 }
 
 fn sold_out_shard() -> (ShardHarness, ReservationId) {
@@ -64,12 +68,20 @@ fn draft_omits_retries_of_winners_other_refusals_and_lanes() {
 
 #[test]
 fn confirmed_refusal_fences_only_its_own_key() {
+    assert_fences_only_its_own_key(|shard, retry| is_confirmed(shard, &draft(shard, &retry)));
+}
+
+#[test]
+fn short_path_fences_only_its_own_key() {
+    assert_fences_only_its_own_key(|shard, retry| refuse(shard, retry).is_some());
+}
+
+fn assert_fences_only_its_own_key(is_refused: fn(&mut ShardHarness, LeaderRequest) -> bool) {
     let (mut shard, hold) = sold_out_shard();
     let (delayed, other) = (attempt(&mut shard, "ben", "k", 1), attempt(&mut shard, "cat", "k", 1));
     shard.advance_ms(5);
     let retry = attempt(&mut shard, "ben", "k", 1);
-    let round = draft(&shard, &retry);
-    assert!(is_confirmed(&mut shard, &round));
+    assert!(is_refused(&mut shard, retry));
     propose_cancel(&mut shard, hold);
     shard.commit_all();
 
@@ -101,7 +113,7 @@ fn draft_from_before_a_grant_is_declined_although_the_stock_is_the_same() {
 }
 
 #[test]
-fn round_is_declined_while_an_attempt_is_undecided() {
+fn round_and_short_path_decline_while_an_attempt_is_undecided() {
     for is_lost in [false, true] {
         let mut shard = ShardHarness::leader_with_stock(1);
         let mut scheduled =
@@ -120,6 +132,7 @@ fn round_is_declined_while_an_attempt_is_undecided() {
         let retry = attempt(&mut shard, "ben", "k", 1);
         let round = draft(&shard, &retry);
         assert!(!is_confirmed(&mut shard, &round));
+        assert_eq!(refuse(&mut shard, retry.clone()), None);
 
         if is_lost {
             shard.lose_oldest_proposal(false);
@@ -128,6 +141,7 @@ fn round_is_declined_while_an_attempt_is_undecided() {
         shard.advance_ms(10);
         let round = draft(&shard, &retry);
         assert_eq!(is_confirmed(&mut shard, &round), !is_lost);
+        assert_eq!(refuse(&mut shard, retry).is_some(), !is_lost);
     }
 }
 

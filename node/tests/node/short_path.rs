@@ -1,0 +1,95 @@
+//! Tests which attempts a node refuses without giving them ids.
+
+use std::cell::RefCell;
+use std::time::Duration;
+
+use engine::command::Reserve;
+use engine::{
+    AttemptKey, Command, CommandResult, KeyedAttempt, OrderId, Refusal, ReservationId, ShardId, SubmitError,
+};
+use node::route::AttemptOptions;
+use tokio::time::Instant;
+
+use crate::cluster::{Cluster, SHARD, TEST_TIMEOUT, put_product_command, put_products, wait_until};
+
+const SOLD_OUT: Result<CommandResult, SubmitError> =
+    Ok(CommandResult::Refused(Refusal::SoldOut { available: 0, may_become_available: true }));
+
+thread_local! {
+    static BUYERS_ON_FULL_PATH: RefCell<Vec<u64>> = const { RefCell::new(Vec::new()) };
+}
+
+fn assign_ids(shard: ShardId, attempts: &mut [KeyedAttempt]) {
+    for attempt in attempts {
+        let buyer = attempt.command.reservation_attempt().unwrap().reserve.buyer.parse().unwrap();
+        attempt.set_ids(ReservationId::new(shard, 1, buyer), OrderId::new(shard, 1, buyer));
+        BUYERS_ON_FULL_PATH.with_borrow_mut(|buyers| buyers.push(buyer));
+    }
+}
+
+fn options(timeout: Duration) -> AttemptOptions {
+    AttemptOptions { shard: SHARD, date_us: None, deadline: Instant::now() + timeout, assign_ids }
+}
+
+fn attempt(product: usize, buyer: u64) -> KeyedAttempt {
+    let reserve = Reserve {
+        reservation: ReservationId::default(),
+        order: OrderId::default(),
+        product: put_product_command(product).product,
+        buyer: buyer.to_string().parse().unwrap(),
+        quantity: 1,
+        metadata: Default::default(),
+        reference: None,
+        extras: Default::default(),
+        order_immediately: false,
+    };
+    KeyedAttempt { command: Command::Reserve(reserve), key: AttemptKey("k".into()) }
+}
+
+/// The buyers 0 to 6 hold all of product 0, and buyer 7 holds one unit of product 1.
+async fn cluster_with_winners() -> Cluster {
+    let cluster = Cluster::start().await;
+    put_products(&cluster.leader, 0..2).await;
+    // A leader rejects requests with a key just after its election.
+    wait_until("the buyers have their holds", async || {
+        let attempts = (0..8).map(|buyer| attempt(usize::from(buyer == 7), buyer)).collect();
+        cluster.leader.router().attempt_all(attempts, options(TEST_TIMEOUT)).await.iter().all(Result::is_ok)
+    })
+    .await;
+    cluster
+}
+
+#[tokio::test(flavor = "local")]
+async fn only_winners_and_open_products_take_the_full_path() {
+    let cluster = cluster_with_winners().await;
+    let attempts = [attempt(0, 10), attempt(1, 7), attempt(0, 11), attempt(0, 3), attempt(0, 12)];
+    for node in cluster.nodes() {
+        // A follower must first learn the leader's secret, and catch up.
+        wait_until("the node refuses on the short path", async || {
+            BUYERS_ON_FULL_PATH.take();
+            let results = node.router().attempt_all(attempts.to_vec(), options(TEST_TIMEOUT)).await;
+            assert_eq!([&results[0], &results[2], &results[4]], [&SOLD_OUT; 3]);
+            for result in [&results[1], &results[3]] {
+                assert!(matches!(result, Ok(CommandResult::Done { replayed: true, .. })), "{result:?}");
+            }
+            BUYERS_ON_FULL_PATH.take() == [7, 3]
+        })
+        .await;
+    }
+    wait_until("the leader refuses a single attempt on the short path", async || {
+        assert_eq!(cluster.leader.router().attempt(attempt(0, 13), options(TEST_TIMEOUT)).await, SOLD_OUT);
+        BUYERS_ON_FULL_PATH.take().is_empty()
+    })
+    .await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "local")]
+async fn leader_without_a_quorum_refuses_nothing() {
+    let mut cluster = cluster_with_winners().await;
+    for follower in std::mem::take(&mut cluster.followers) {
+        follower.stop().await;
+    }
+    let result = cluster.leader.router().attempt(attempt(0, 10), options(Duration::from_millis(200))).await;
+    assert_eq!(result, Err(SubmitError::Unavailable));
+}
