@@ -98,6 +98,10 @@ impl Node {
     pub fn set_memory_room(&self, bytes: u64) {
         self.memory_room.0.store(bytes, Ordering::Relaxed);
     }
+
+    pub fn memory_room(&self) -> u64 {
+        self.memory_room.0.load(Ordering::Relaxed)
+    }
 }
 
 /// What a member last reported.

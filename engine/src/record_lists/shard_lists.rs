@@ -58,6 +58,10 @@ impl ShardListIndex {
         &self.state
     }
 
+    pub fn has_search_index(&self) -> bool {
+        self.search_index.get().is_some()
+    }
+
     /// Updates the lists to a later snapshot. This takes a few microseconds per changed record.
     pub fn update(&mut self, state: StateSnapshot) {
         let (old, new) = (&self.state, state.trim_for_listing());

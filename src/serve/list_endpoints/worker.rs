@@ -19,9 +19,11 @@ use tokio::sync::oneshot;
 
 /// Maximum age of the state that a page shows.
 const MAX_STALENESS: Duration = Duration::from_millis(500);
-/// A shard's lists are dropped after this long without use, because they keep an old copy-on-write view of
-/// the shard's state in memory.
+/// A shard's lists are dropped or refreshed after this long without use, because they keep an old copy-on-write view
+/// of the shard's state in memory.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+/// How often the worker checks whether idle lists must make room.
+const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) enum ListRequest {
     Reservations(PageRequest<ReservationStatus, ListPage<ReservationView>>),
@@ -54,6 +56,7 @@ pub(super) struct PageRequest<S, T> {
 struct CachedLists {
     lists: ShardListIndex,
     refreshed_at: Instant,
+    used_at: Instant,
     is_stale: bool,
 }
 
@@ -76,18 +79,31 @@ impl ListWorker {
     /// Serves requests until all senders are dropped.
     pub(super) fn run(mut self, requests: &Receiver<ListRequest>) {
         loop {
-            match requests.recv_timeout(IDLE_TIMEOUT) {
-                // A panic fails only this request. The lists may be partly refreshed, so discard them.
-                Ok(request) => {
-                    if catch_unwind(AssertUnwindSafe(|| self.handle(request))).is_err() {
-                        self.lists_by_shard.clear();
-                    }
-                }
-                Err(RecvTimeoutError::Timeout) => {}
+            let request = match requests.recv_timeout(IDLE_CHECK_INTERVAL) {
                 Err(RecvTimeoutError::Disconnected) => return,
+                received => received.ok(),
+            };
+            let work = AssertUnwindSafe(|| {
+                if let Some(request) = request {
+                    self.handle(request);
+                }
+                self.drop_or_refresh_idle_lists(Instant::now());
+            });
+            // A panic fails only this request. The lists may be partly refreshed, so discard them.
+            if catch_unwind(work).is_err() {
+                self.lists_by_shard.clear();
             }
-            self.lists_by_shard.retain(|_, cached| cached.refreshed_at.elapsed() < IDLE_TIMEOUT);
         }
+    }
+
+    /// Keeps idle lists only for their search index, which takes seconds to build.
+    fn drop_or_refresh_idle_lists(&mut self, now: Instant) {
+        self.lists_by_shard.retain(|_, cached| {
+            now - cached.used_at < IDLE_TIMEOUT
+                || (cached.lists.has_search_index() && has_spare_memory(&self.node))
+        });
+        let old = self.lists_by_shard.iter().filter(|(_, cached)| now - cached.refreshed_at >= IDLE_TIMEOUT);
+        self.refresh(old.map(|(&shard, _)| shard).collect());
     }
 
     /// Serves one request. If a replica has closed or the client has gone, drops the reply channel and
@@ -134,6 +150,14 @@ impl ListWorker {
         };
         let mut stale_shards = scope.shards.clone();
         stale_shards.retain(|shard| !self.lists_by_shard.get(shard).is_some_and(is_fresh));
+        self.refresh(stale_shards)?;
+        for shard in &scope.shards {
+            self.lists_by_shard.get_mut(shard)?.used_at = Instant::now();
+        }
+        Some(())
+    }
+
+    fn refresh(&mut self, stale_shards: Vec<ShardId>) -> Option<()> {
         if stale_shards.is_empty() {
             return Some(());
         }
@@ -145,6 +169,7 @@ impl ListWorker {
             let cached = self.lists_by_shard.remove(&shard);
             // Indexing millions of records takes seconds, so give up if the node has stopped in the meantime.
             let snapshot = snapshot.filter(|_| self.node.strong_count() > 0)?;
+            let used_at = cached.as_ref().map_or(refreshed_at, |cached| cached.used_at);
             let lists = match cached {
                 Some(CachedLists { mut lists, .. }) => {
                     lists.update(snapshot);
@@ -152,8 +177,61 @@ impl ListWorker {
                 }
                 None => ShardListIndex::new(snapshot),
             };
-            self.lists_by_shard.insert(shard, CachedLists { lists, refreshed_at, is_stale: false });
+            self.lists_by_shard.insert(shard, CachedLists { lists, refreshed_at, used_at, is_stale: false });
         }
         Some(())
+    }
+}
+
+/// Returns whether the node could grow by half. That leaves room for the pages that an old view makes a shard copy,
+/// so that idle lists are gone long before a shortage stops holds.
+fn has_spare_memory(node: &Weak<Node>) -> bool {
+    let room = node.upgrade().map_or(0, |node| node.memory_room());
+    platform::current().memory_used().is_ok_and(|used| room > used / 2)
+}
+
+#[cfg(test)]
+mod tests {
+    use engine::OmittedIfDefault;
+    use engine::record_lists::{ListFilter, OrderSearch};
+
+    use super::*;
+    use crate::test_node::start_cluster;
+
+    const SHARD: ShardId = ShardId(0);
+
+    fn list_orders(worker: &mut ListWorker, search: Option<OrderSearch>) {
+        let (reply, _page) = oneshot::channel();
+        let scope = PageScope { shards: vec![SHARD], event_sequence_min: 0 };
+        let filter = ListFilter { search: OmittedIfDefault(search), ..ListFilter::default() };
+        let query = PageQuery { filter, after: None, limit: 1 };
+        worker.handle(ListRequest::Orders(PageRequest { scope, query, reply })).expect("a page");
+    }
+
+    #[tokio::test(flavor = "local")]
+    async fn idle_lists_stay_only_with_a_search_index_and_spare_memory() {
+        let data_dir = tempfile::tempdir().expect("a directory");
+        let node = start_cluster(1, data_dir.path()).await.remove(0);
+        let deadline = tokio::time::Instant::now() + Duration::from_secs(60);
+        let query = node::shard::request::ShardOp::Query(engine::Query::EventSequence);
+        node.request(SHARD, query, deadline).await.expect("the shard serves");
+        let mut worker = ListWorker::new(Arc::downgrade(&node), Handle::current(), Arc::default());
+        let check = move || {
+            list_orders(&mut worker, None);
+            worker.drop_or_refresh_idle_lists(Instant::now() + IDLE_TIMEOUT);
+            assert!(worker.lists_by_shard.is_empty());
+
+            list_orders(&mut worker, OrderSearch::parse("ann", None));
+            let searched_at = worker.lists_by_shard[&SHARD].refreshed_at;
+            worker.drop_or_refresh_idle_lists(Instant::now() + IDLE_TIMEOUT);
+            let kept = &worker.lists_by_shard[&SHARD];
+            assert!(kept.lists.has_search_index() && kept.refreshed_at > searched_at);
+
+            node.set_memory_room(1);
+            worker.drop_or_refresh_idle_lists(Instant::now() + IDLE_TIMEOUT);
+            assert!(worker.lists_by_shard.is_empty());
+            node
+        };
+        tokio::task::spawn_blocking(check).await.expect("no panic");
     }
 }
