@@ -9,7 +9,6 @@ use std::fmt::Display;
 
 use engine::OrderId;
 use engine::ProductId;
-use engine::limits::DISPUTES_PER_ORDER_MAX;
 use engine::types::saga::{PaymentTask, PaymentTaskStep};
 use engine::types::text::{AccountName, IntentId, PaymentMethod, ProviderRefundId, ReturnUrl};
 
@@ -242,11 +241,11 @@ impl ProviderCall {
         ProviderCall::new(account, Endpoint::ListIntents, "/v1/payment_intents".to_owned(), form)
     }
 
-    /// Lists an intent's disputes, newest first.
+    /// Lists an intent's newest disputes, newest first. It asks for more than an order records, so that the excess
+    /// raises an alarm.
     pub fn list_disputes(account: &AccountName, intent: &IntentId) -> ProviderCall {
-        let form = FormEncoder::new()
-            .with_field(&["payment_intent"], intent)
-            .with_field(&["limit"], DISPUTES_PER_ORDER_MAX);
+        let form =
+            FormEncoder::new().with_field(&["payment_intent"], intent).with_field(&["limit"], PAGE_SIZE_MAX);
         ProviderCall::new(account, Endpoint::ListDisputes, "/v1/disputes".to_owned(), form)
     }
 

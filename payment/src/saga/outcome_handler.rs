@@ -138,7 +138,7 @@ pub enum AlarmCause {
     #[error("refund failed: {0}")]
     RefundFailed(String),
     #[error(
-        "the payment has {0} disputes, more than its order records; find the others in the provider's dashboard"
+        "the payment has at least {0} disputes, more than its order records; find the others in the provider's dashboard"
     )]
     TooManyDisputes(usize),
     /// A payment failed, and the buyer's card is not the cause.

@@ -149,3 +149,24 @@ async fn assert_open_disputes(shop: &TestShop, count: usize) {
         .await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn eleventh_dispute_is_recorded_and_raises_an_alarm() {
+    let mut shop =
+        TestShop::start_with(ClusterSettings::with_payment_provider(), ChangeDetection::Webhooks, "").await;
+    let order = shop.buy("shoe", 2).await;
+    let mut id = String::new();
+    for _ in 0..10 {
+        id = shop.provider_api.open_dispute(&order.intent).await.assert_ok().str_at("/id").to_owned();
+        shop.provider_api.decide_dispute(&order.intent, &id, true).await;
+    }
+    shop.wait_for(&order.path, json!({ "dispute": { "id": id, "status": "won" } })).await;
+
+    open_dispute(&shop, &order).await;
+    assert_open_disputes(&shop, 1).await;
+    let mut is_logged = |node| shop.cluster.node(node).count_in_log("at least 11 disputes") > 0;
+    wait_until("the alarm is logged", PAYMENT_WAIT_TIMEOUT, || {
+        ready(NODE_IDS.into_iter().any(&mut is_logged))
+    })
+    .await;
+}
