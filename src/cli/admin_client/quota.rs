@@ -53,7 +53,7 @@ pub(super) struct Quota {
 #[derive(Deserialize)]
 pub(super) struct Usage {
     pub(super) available: u64,
-    held: u64,
+    pub(super) held: u64,
     sold: u64,
 }
 

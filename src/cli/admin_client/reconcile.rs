@@ -10,6 +10,7 @@ use std::time::SystemTime;
 
 use config::Config;
 use config::outbound_http;
+use corrections::Corrections;
 use jiff::tz::TimeZone;
 use order_source::unix_secs;
 use payment::Provider;
@@ -83,18 +84,26 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
         ReconcileError::ReadClusterOrders(error) => error,
     })?;
     // The payments stay listed after the review, and the commands would subtract them again.
-    let commands =
-        if is_paused { corrections::list_commands(&orders.api, &result).await? } else { Vec::new() };
+    let Corrections { commands, notes } =
+        if is_paused { corrections::plan(&orders.api, &result).await? } else { Corrections::default() };
     if args.connection.json {
         crate::output::print_json(&report::to_json(&result, &commands));
     } else {
         crate::output::print_line(report::to_text(&result, &commands, &currency_by_intent));
     }
+    notes.iter().for_each(crate::output::print_note);
+    if !is_paused && !result.without_order_by_product.is_empty() {
+        crate::output::print_note(
+            "the commands that correct stock and quotas are printed only after `restore --paused`, until the cluster \
+             resumes; if you have not run them, pause these products' groups, and subtract the units from each \
+             product and from each of its quotas",
+        );
+    }
     if is_paused || !result.without_order_by_product.is_empty() {
         crate::output::print_note(
             "external and free orders that a backup lacks cannot be found this way, nor can later uses and \
-             revocations of access codes, cancellations of sales, or other changes; repeat them from the shop's \
-             records (docs/operate/recovery.md#review-and-resume)",
+             revocations of access codes, cancellations of sales, returns, or other changes; repeat them from \
+             the shop's records (docs/operate/recovery.md#review-and-resume)",
         );
     }
     match result.is_clean() {
