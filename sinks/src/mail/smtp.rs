@@ -81,6 +81,11 @@ impl Pool {
             match result {
                 // A sender needs no mailbox.
                 Err(SendError::Rejected(_)) => Ok(()),
+                Err(SendError::Doubtful(cause)) => Err(SendError::Doubtful(format!(
+                    "{cause}; the check named {} as both sender and recipient, so if that address has no mailbox, \
+                     try --mail-to ADDRESS",
+                    self.from
+                ))),
                 result => result,
             }
         })
@@ -244,6 +249,53 @@ fn classify_reply(code: u16, text: &str, step: Step) -> fn(String) -> SendError 
 mod tests {
     use super::Step::{Data, Recipient, Text};
     use super::*;
+    use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+    use tokio::net::TcpListener;
+
+    /// Returns a pool whose server accepts a mail after almost the ten minutes of RFC 5321, in virtual time.
+    async fn pool_with_slow_server(recipient_reply: &'static str) -> Pool {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let url = format!("smtp://{}", listener.local_addr().expect("an address"));
+        tokio::spawn(async move {
+            let (reader, mut writer) = listener.accept().await?.0.into_split();
+            let mut lines = BufReader::new(reader).lines();
+            writer.write_all(b"220 ready\r\n").await?;
+            while let Some(line) = lines.next_line().await? {
+                if line == "DATA" {
+                    writer.write_all(b"354 go on\r\n").await?;
+                    while lines.next_line().await?.is_some_and(|line| line != ".") {}
+                    tokio::time::pause();
+                    tokio::time::sleep(Duration::from_secs(540)).await;
+                    tokio::time::resume();
+                }
+                let reply = if line.starts_with("RCPT") { recipient_reply } else { "250 ok" };
+                writer.write_all(format!("{reply}\r\n").as_bytes()).await?;
+            }
+            std::io::Result::Ok(())
+        });
+        Pool::new(url.parse().expect("a server"), "shop@example.org".parse().expect("an address"), 1)
+    }
+
+    #[tokio::test]
+    async fn reply_to_the_text_may_take_minutes() {
+        let pool = pool_with_slow_server("250 ok").await;
+        let to = pool.from.clone();
+        let message = lettre::Message::builder().from(to.clone().into()).to(to.clone().into());
+        let message = message.body("text".to_owned()).expect("a message");
+        let mail = Mail { to, subject: String::new(), text: String::new(), html: String::new(), message };
+        let mut was_slow = false;
+        assert_eq!(pool.send(&mail, || was_slow = true).await, Ok(()));
+        assert!(was_slow);
+    }
+
+    #[tokio::test]
+    async fn failed_check_says_what_it_tried() {
+        let pool = pool_with_slow_server("550 mailbox unavailable").await;
+        let error = pool.check().await.expect_err("a refusal").to_string();
+        assert!(
+            error.contains("shop@example.org as both sender and recipient") && error.contains("--mail-to")
+        );
+    }
 
     #[test]
     fn only_replies_about_the_address_drop_a_mail() {
