@@ -120,3 +120,17 @@ async fn only_its_buyer_can_withdraw_from_an_order_and_only_if_offered() {
         assert_eq!(open["data"][0]["withdrawal_requested_at"].is_string(), status == 200);
     }
 }
+
+#[tokio::test]
+async fn checkout_accepts_an_international_domain() {
+    let fixture = shop().await;
+    patch(&fixture, json!({ "shipping": { "DE": 490 } })).await.assert_status(200);
+    let hold = fixture.reserve("phone", "ann").await;
+    let contact = |email| {
+        let fields = json!({ "email": email, "country": "DE" });
+        fixture.put(&format!("/v1/reservations/{hold}/contact")).buyer("ann").json(&fields)
+    };
+    let updated = contact("pat@bücher.example").await.assert_status(200);
+    assert_eq!(updated["metadata"]["email"], "pat@bücher.example");
+    contact("jörg@example.org").await.assert_invalid_request(&["`email`"]);
+}

@@ -141,6 +141,23 @@ async fn slow_reply_causes_no_copy_and_holds_up_no_other_mail() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn slow_reply_to_a_retry_holds_up_no_other_retry() {
+    let mut shop = Shop::start().await;
+    shop.smtp.set_faults(&[("slow", SUSPENDED)]);
+    for email in ["slow1@example.org", "slow2@example.org", "ann@example.org"] {
+        shop.order(email).await;
+    }
+    let is_empty = async || shop.cluster.api.metric_sum(1, "flashsale_journal_bytes", "").await == Some(0);
+    shop.smtp.wait_for_mail("ann@", CONFIRMATION).await;
+    wait_until("the refused mails are set aside", TIMEOUT, is_empty).await;
+    shop.smtp.set_faults(&[("slow", Fault::SlowReply)]);
+    shop.restart().await;
+    shop.smtp
+        .wait_until("both retries wait for their replies", |state| state.mails_to("slow").len() == 2)
+        .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn confirmation_goes_to_an_international_domain_and_again_to_a_corrected_address() {
     let shop = Shop::start().await;
     let order = shop.order("pat@bücher.example").await;
@@ -170,6 +187,7 @@ async fn cancelled_sale_tells_each_waiting_buyer_once() {
     }
     shop.cluster.run_cli(&[1], "sale cancel gig --yes").await.assert_success();
     shop.smtp.wait_for_mail("ann@", "Message-ID: <wait_cancellation.").await;
+    shop.smtp.wait_for_mail("ann@", "Subject: Cancelled: gig.").await;
     let is_idle = async || {
         let status = shop.cluster.run_cli(&[1], "sink status --json").await.json();
         status["sinks"].as_array().expect("a list").iter().all(|sink| sink["lag_events"] == 0)

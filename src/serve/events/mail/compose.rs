@@ -103,6 +103,11 @@ impl Composer {
             Notice::Step { .. } => vec![name_of(product)],
         };
         draft.content.product = names.join(", ");
+        let has_title = draft.sale.as_ref().is_some_and(|sale| sale.settings.title.is_some());
+        if !has_title && matches!(kind, Kind::SaleCancellation | Kind::WaitCancellation) {
+            // The shop's name would not say what was cancelled.
+            draft.content.sale = draft.content.product.clone();
+        }
         match notice {
             Notice::Order { id, order, refund, .. } => {
                 draft.add_order(order, &names);

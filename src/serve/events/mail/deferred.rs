@@ -96,20 +96,19 @@ impl Deferred {
         is_saved
     }
 
-    /// Returns an entry that is due, and schedules its next retry. The delay grows with its age.
+    /// Returns an entry that is due, for the caller to remove or to [retry later](Deferred::retry_later).
     pub(super) async fn next_due(&self) -> Option<Entry> {
         let mut entries = self.entries.lock().await;
         let entry = entries.iter_mut().find(|entry| entry.due_at <= now())?;
-        entry.due_at = now().after(now().since(entry.added_at).clamp(RETRY_DELAY_MIN, RETRY_DELAY_MAX));
+        entry.due_at = UnixMillis::NEVER;
         Some(entry.clone())
     }
 
-    pub(super) async fn retry_soon(&self, shard: ShardId, sequence: u64) {
+    /// The delay grows with the entry's age.
+    pub(super) async fn retry_later(&self, shard: ShardId, sequence: u64) {
         let mut entries = self.entries.lock().await;
-        if let Some(entry) =
-            entries.iter_mut().find(|entry| (entry.shard, entry.sequence) == (shard, sequence))
-        {
-            entry.due_at = now().after(RETRY_DELAY_MIN);
+        for entry in entries.iter_mut().filter(|entry| (entry.shard, entry.sequence) == (shard, sequence)) {
+            entry.due_at = now().after(now().since(entry.added_at).clamp(RETRY_DELAY_MIN, RETRY_DELAY_MAX));
         }
     }
 

@@ -50,7 +50,7 @@ pub(super) fn start(config: &Config, tasks: &mut EventDeliveryTasks, registry: &
         tasks.spawn(sign_ins::follow_revocations(Arc::clone(&tasks.node), email.tokens.clone()));
         tasks.spawn(sign_ins::send_codes(Arc::clone(&tasks.node), composer, mailer));
     }
-    tasks.spawn(async move { notifier.retry_deferred().await });
+    tasks.spawn(notifier.retry_deferred());
 }
 
 fn now() -> UnixMillis {

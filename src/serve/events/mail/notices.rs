@@ -13,6 +13,7 @@ use node::Node;
 use node::delivery::{ConsumerPosition, DeliveryError, EventBatch, EventDestination};
 use sinks::mail::{Kind, REPLY_TIMEOUT, SendError};
 use tokio::sync::oneshot;
+use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tracing::warn;
 
@@ -178,34 +179,43 @@ impl Notifier {
             Ok(()) => self.deferred.remove(shard, sequence).await,
             Err(error) => {
                 warn!(%error, "a mail was refused and will be tried again");
-                self.deferred.retry_soon(shard, sequence).await;
+                self.deferred.retry_later(shard, sequence).await;
             }
         }
     }
 
     /// Runs until it is dropped.
-    pub(super) async fn retry_deferred(&self) {
+    pub(super) async fn retry_deferred(self: Arc<Self>) {
+        // The pools' limit on slow replies bounds these.
+        let mut retries = JoinSet::new();
         loop {
             sleep(Duration::from_secs(1)).await;
             while let Some(entry) = self.deferred.next_due().await {
-                match self.retry(&entry).await {
-                    Err(error) if !entry.is_last_try() => {
-                        warn!(%error, "a deferred mail failed again");
-                        continue;
-                    }
-                    Err(error) => warn!(%error, "a deferred mail has failed for days and is not sent again"),
-                    Ok(()) => {}
-                }
-                self.deferred.remove(entry.shard, entry.sequence).await;
+                let (slow_sender, is_slow_or_done) = oneshot::channel();
+                retries.spawn(Arc::clone(&self).retry_and_record(entry, slow_sender));
+                _ = is_slow_or_done.await;
+                while retries.try_join_next().is_some() {}
             }
         }
     }
 
-    async fn retry(&self, entry: &Entry) -> Result<(), SendError> {
+    async fn retry_and_record(self: Arc<Self>, entry: Entry, slow_sender: oneshot::Sender<()>) {
+        match self.retry(&entry, || _ = slow_sender.send(())).await {
+            Err(error) if !entry.is_last_try() => {
+                warn!(%error, "a deferred mail failed again");
+                return self.deferred.retry_later(entry.shard, entry.sequence).await;
+            }
+            Err(error) => warn!(%error, "a deferred mail has failed for days and is not sent again"),
+            Ok(()) => {}
+        }
+        self.deferred.remove(entry.shard, entry.sequence).await;
+    }
+
+    async fn retry(&self, entry: &Entry, on_slow_reply: impl FnOnce()) -> Result<(), SendError> {
         let event = self.current_event(entry).await?;
         let Some(kind) = self.kind(&event) else { return Ok(()) };
         match self.letter(entry.shard, &event, kind).await? {
-            Some(letter) => self.mailer.send(&Letter { is_retry: true, ..letter }, || ()).await,
+            Some(letter) => self.mailer.send(&Letter { is_retry: true, ..letter }, on_slow_reply).await,
             None => Ok(()),
         }
     }
