@@ -209,10 +209,10 @@ impl<'a> BatchAttempt<'a> {
         let mut attempts = Vec::with_capacity(count_max);
         while attempts.len() < count_max {
             let longest_item = &rest[..rest.floor_char_boundary(body_bytes_max + NON_BODY_BYTES_MAX)];
-            let mut items = serde_json::Deserializer::from_str(longest_item).into_iter();
-            let JsonObject(item) = items.next()?.ok()?;
-            attempts.push(BatchAttempt::validate(item, items.byte_offset(), body_bytes_max));
-            rest = skip_whitespace(&rest[items.byte_offset()..]);
+            let (item, length) =
+                scan_plain_attempt(longest_item).or_else(|| deserialize_attempt(longest_item))?;
+            attempts.push(BatchAttempt::validate(item, length, body_bytes_max));
+            rest = skip_whitespace(&rest[length..]);
             match skip_token(rest, ",") {
                 Some(next) => rest = next,
                 None => {
@@ -247,7 +247,63 @@ impl<'a> BatchAttempt<'a> {
     }
 }
 
+/// Returns the attempt at the start of `json`, and its length.
+#[inline(never)]
+fn deserialize_attempt(json: &str) -> Option<(AttemptBody<'_>, usize)> {
+    let mut items = serde_json::Deserializer::from_str(json).into_iter();
+    let JsonObject(item) = items.next()?.ok()?;
+    Some((item, items.byte_offset()))
+}
+
+/// Like [`deserialize_attempt`] at a fraction of its cost, for an attempt with only the required fields and without
+/// escapes.
 #[inline]
+fn scan_plain_attempt(json: &str) -> Option<(AttemptBody<'_>, usize)> {
+    let mut product = None;
+    let mut buyer = None;
+    let mut key = None;
+    let mut quantity = None;
+    let mut rest = json;
+    // A repeated field leaves another one missing.
+    for separator in ["{", ",", ",", ","] {
+        rest = skip_token(rest, separator)?;
+        rest = if let Some(value) = skip_token(rest, "\"product_id\":") {
+            scan_plain_string(value, &mut product)?
+        } else if let Some(value) = skip_token(rest, "\"buyer_id\":") {
+            scan_plain_string(value, &mut buyer)?
+        } else if let Some(value) = skip_token(rest, "\"idempotency_key\":") {
+            scan_plain_string(value, &mut key)?
+        } else {
+            let value = skip_token(rest, "\"quantity\":").filter(|value| !value.starts_with('0'))?;
+            let (digits, after) = value.split_at(value.bytes().take_while(u8::is_ascii_digit).count());
+            quantity = digits.parse().ok();
+            after
+        };
+    }
+    let length = json.len() - skip_whitespace(rest).strip_prefix('}')?.len();
+    let attempt = AttemptBody {
+        product_id: StringOrInteger(product?.into()),
+        buyer_id: Some(StringOrInteger(buyer?.into())),
+        idempotency_key: Some(StringOrInteger(key?.into())),
+        quantity: quantity?,
+        reference: None,
+        metadata: None,
+        access_code: None,
+        challenge_solution: None,
+    };
+    Some((attempt, length))
+}
+
+/// Stores the string at the start of `json` in `field`, and returns what follows it.
+#[inline]
+fn scan_plain_string<'a>(json: &'a str, field: &mut Option<&'a str>) -> Option<&'a str> {
+    let json = json.strip_prefix('"')?;
+    let (text, rest) = json.split_at(json.bytes().position(|byte| matches!(byte, b'"' | b'\\' | ..b' '))?);
+    *field = Some(text);
+    rest.strip_prefix('"')
+}
+
+#[inline(always)]
 fn skip_token<'a>(json: &'a str, token: &str) -> Option<&'a str> {
     json.strip_prefix(token).map(skip_whitespace)
 }
@@ -269,6 +325,7 @@ mod tests {
     /// The first attempt of `BODY` is exactly at this limit.
     const BODY_BYTES_MAX: usize = 31;
     const BODY: &str = r#" { "attempts" : [{"product_id":"a","buyer_id":7,"quantity":1,"reference":"é"} ,
+        {"quantity": 10, "buyer_id":"é","product_id":"c","idempotency_key":"k" },
         {"product_id":"b","idempotency_key":"\"}\"","quantity":2.0,"metadata":{}} ] } "#;
 
     fn describe(attempt: Result<BatchAttempt<'_>, Problem>) -> String {
@@ -297,12 +354,24 @@ mod tests {
         assert_eq!(first(&BODY.replace('é', &"é".repeat(NON_BODY_BYTES_MAX))), None);
     }
 
+    #[test]
+    fn scan_takes_each_required_field_once() {
+        let plain = r#"{"product_id": "a", "quantity": 12, "idempotency_key": "k", "buyer_id": "b"}"#;
+        let (attempt, length) = scan_plain_attempt(plain).expect("a plain attempt");
+        assert_eq!((attempt.quantity, length), (12, plain.len()));
+        for (from, to) in
+            [("buyer_id", "product_id"), ("12", "012"), ("12", "4294967296"), ("\"k\"", "\"\\n\"")]
+        {
+            assert!(scan_plain_attempt(&plain.replace(from, to)).is_none(), "{to}");
+        }
+    }
+
     proptest! {
         #![proptest_config(ProptestConfig { cases: 4_000, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
         #[test]
         fn one_pass_agrees_with_two_on_damaged_bodies(
-            edits in prop::collection::vec((any::<Index>(), 0..2_usize, prop::option::of(select(&b" \t\x0c,:[]{}\"\\1\xff"[..]))), 1..3),
+            edits in prop::collection::vec((any::<Index>(), 0..2_usize, prop::option::of(select(&b" \t\x0c,:[]{}\"\\01.-e\xff"[..]))), 1..3),
         ) {
             let mut body = BODY.as_bytes().to_vec();
             for (position, removed_count, inserted) in edits {
