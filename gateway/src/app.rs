@@ -15,7 +15,7 @@ use axum::http::header::{COOKIE, LOCATION};
 use axum::response::{IntoResponse, Response};
 use axum::{Router, http};
 use futures_util::FutureExt;
-use futures_util::future::{Either, ready};
+use futures_util::future::ready;
 use prometheus_client::metrics::gauge::Gauge;
 use telemetry::traces::Span;
 use tower::{Service, ServiceExt};
@@ -25,7 +25,8 @@ use crate::body::{BodyDrainer, RequestBody};
 use crate::context::{DrainFlag, HandlerContext};
 use crate::cors::CorsPolicy;
 use crate::limits::{
-    AdaptiveBackoff, AdmittedRequest, ClientAddr, ClientPermit, Limiter, classify_payment_request,
+    AdaptiveBackoff, AdmittedRequest, ClientAddr, ClientPermit, Limiter, RemainingQuota,
+    classify_payment_request,
 };
 use crate::metrics::Metrics;
 use crate::problem::Problem;
@@ -104,7 +105,7 @@ impl App {
 
     /// Handles a request and always produces a response. `peer` is `None` for in-process requests.
     pub(crate) fn respond<B: RequestBody>(
-        self,
+        &self,
         peer: Option<IpAddr>,
         request: http::Request<B>,
     ) -> impl Future<Output = Response> {
@@ -114,11 +115,9 @@ impl App {
     /// Like [`App::respond`], but if `head_check` is an error, responds with that error. `head_check` is the
     /// result of the caller's validation of the request line and headers.
     ///
-    /// Every reservation request creates the returned future, so the future must stay small. This function is
-    /// not `async`, and does not wrap the inner future in an `async` block: either would store the request
-    /// twice.
+    /// Admission and routing happen before the `async` block, so that only the handler's future stores the request.
     pub(crate) fn respond_unless_head_invalid<B: RequestBody>(
-        self,
+        &self,
         head_check: Result<(), Problem>,
         peer: Option<IpAddr>,
         request: http::Request<B>,
@@ -130,105 +129,82 @@ impl App {
         }
         let request_id = RequestId::from_headers(request.headers());
         let origin = self.0.cors.allowed_origin(request.headers());
-        let early_response =
-            self.0.cors.preflight_response(&request).or_else(|| head_check.err().map(Problem::into_response));
-        let future = match early_response {
-            Some(response) => Either::Left(ready(response)),
-            None => Either::Right(request_id.scope(self.clone().respond_with_logging(peer, request))),
+        let log_line = tracing::enabled!(tracing::Level::DEBUG).then(|| Box::new(LogLine::new(&request)));
+        let Handling { future, permit, quota } = match self.0.cors.preflight_response(&request) {
+            Some(response) => Handling::finished(response),
+            None => match head_check.and_then(|()| self.apply_rate_limits(peer, &request)) {
+                Ok(admitted) => self.start(admitted, &request_id, request),
+                Err(problem) => Handling::finished(problem.into_response()),
+            },
         };
-        future.then(async move |mut response| {
+        async move {
+            let handled = async {
+                let response = AssertUnwindSafe(future).catch_unwind().await.unwrap_or_else(|panic| {
+                    self.report_panic(&*panic);
+                    Problem::internal().into_response()
+                });
+                if let Some(log_line) = log_line {
+                    log_line.write(&response);
+                }
+                response
+            };
+            let mut response = request_id.scope(handled).await;
+            if let Some(_released) = permit {
+                self.0.retry_backoff.record_served();
+            }
+            if let Some(quota) = quota {
+                quota.append_headers(response.headers_mut());
+            }
             body_drainer.drain().await;
             self.0.cors.add_headers(origin, response.headers_mut());
             request_id.set_header(response.headers_mut());
             response
-        })
-    }
-
-    fn respond_with_logging(self, peer: Option<IpAddr>, request: Request) -> impl Future<Output = Response> {
-        if !tracing::enabled!(tracing::Level::DEBUG) {
-            return Either::Left(self.respond_with_rate_limits(peer, request));
-        }
-        let (method, path) = (request.method().clone(), loggable_path(request.uri().path()).to_owned());
-        let started_at = Instant::now();
-        Either::Right(Box::pin(self.respond_with_rate_limits(peer, request)).map(move |response| {
-            let (status, micros) = (response.status().as_u16(), started_at.elapsed().as_micros());
-            tracing::debug!(%method, path, status, made = created_location(&response), micros, "request answered");
-            response
-        }))
-    }
-
-    #[expect(clippy::manual_async_fn, reason = "an `async fn` would store the request twice")]
-    fn respond_with_rate_limits(
-        self,
-        peer: Option<IpAddr>,
-        request: Request,
-    ) -> impl Future<Output = Response> {
-        async move {
-            let path = request.uri().path();
-            let admitted = match self.0.rate_limiter.as_ref().filter(|_| !is_monitoring_path(path)) {
-                // Monitoring endpoints and the admin listener have no rate limits. Letting these callers
-                // force tracing is safe: monitoring requests are never traced, and only operators use the
-                // admin listener.
-                None => Ok(AdmittedRequest { may_request_trace: true, ..AdmittedRequest::default() }),
-                Some(limiter) if is_provider_webhook(path) => {
-                    Ok(limiter.admit_webhook(peer, request.headers()))
-                }
-                Some(limiter) if routes::is_poll(&request) => Ok(limiter.admit_poll(peer, request.headers())),
-                // A shared HTTP cache may store these responses, so omit the client's rate limit headers.
-                Some(limiter) if routes::is_public_download(&request) => limiter
-                    .admit_request(peer, request.headers())
-                    .map(|admitted| AdmittedRequest { quota: None, ..admitted }),
-                Some(limiter) => match classify_payment_request(&request) {
-                    Some(payment_request_kind) => {
-                        limiter.admit_payment(payment_request_kind, peer, request.headers())
-                    }
-                    None => limiter.admit_request(peer, request.headers()),
-                },
-            };
-            let AdmittedRequest { client, quota, may_request_trace } = match admitted {
-                Ok(admitted) => admitted,
-                Err(problem) => return problem.into_response(),
-            };
-            let mut response = match start_span(&request, may_request_trace) {
-                None => self.respond_with_load_shedding(client, request).await,
-                // Boxed so that it does not enlarge the future of untraced requests.
-                span => {
-                    Box::pin(telemetry::traces::in_span(
-                        span,
-                        self.respond_with_load_shedding(client, request),
-                    ))
-                    .await
-                }
-            };
-            if let Some(quota) = quota {
-                quota.append_headers(response.headers_mut());
-            }
-            response
         }
     }
 
-    /// Routes the request, or sheds it if too many are in flight. Routing happens before the `async` block,
-    /// so that the returned future does not store a second copy of the request.
-    fn respond_with_load_shedding(
+    fn apply_rate_limits(
         &self,
-        client_ip: Option<IpAddr>,
-        request: Request,
-    ) -> impl Future<Output = Response> {
-        let admitted =
-            self.acquire_permit(client_ip, &request).map(|permit| (permit, self.route(client_ip, request)));
-        async move {
-            let Some((_permit, future)) = admitted else {
-                self.0.metrics.requests_shed.inc();
-                let retry_secs = self.0.retry_backoff.record_rejection();
-                return Problem::from(SubmitError::Overloaded).with_retry_after(retry_secs).into_response();
-            };
-            let response = AssertUnwindSafe(future).catch_unwind().await.unwrap_or_else(|panic| {
-                self.report_panic(&*panic);
-                Problem::internal().into_response()
-            });
-            self.0.retry_backoff.record_served();
-            response
+        peer: Option<IpAddr>,
+        request: &Request,
+    ) -> Result<AdmittedRequest<'_>, Problem> {
+        let path = request.uri().path();
+        match self.0.rate_limiter.as_ref().filter(|_| !is_monitoring_path(path)) {
+            // Monitoring endpoints and the admin listener have no rate limits. Letting these callers force tracing is
+            // safe: monitoring requests are never traced, and only operators use the admin listener.
+            None => Ok(AdmittedRequest { may_request_trace: true, ..AdmittedRequest::default() }),
+            Some(limiter) if is_provider_webhook(path) => Ok(limiter.admit_webhook(peer, request.headers())),
+            Some(limiter) if routes::is_poll(request) => Ok(limiter.admit_poll(peer, request.headers())),
+            // A shared HTTP cache may store these responses, so omit the client's rate limit headers.
+            Some(limiter) if routes::is_public_download(request) => limiter
+                .admit_request(peer, request.headers())
+                .map(|admitted| AdmittedRequest { quota: None, ..admitted }),
+            Some(limiter) => match classify_payment_request(request) {
+                Some(kind) => limiter.admit_payment(kind, peer, request.headers()),
+                None => limiter.admit_request(peer, request.headers()),
+            },
         }
+    }
+
+    /// Routes the request, or sheds it if too many are in flight.
+    fn start<'a>(
+        &'a self,
+        admitted: AdmittedRequest<'a>,
+        request_id: &RequestId,
+        request: Request,
+    ) -> Handling<'a> {
+        let AdmittedRequest { client, quota, may_request_trace } = admitted;
+        let span = start_span(&request, request_id, may_request_trace);
+        let Some(permit) = self.acquire_permit(client, &request) else {
+            self.0.metrics.requests_shed.inc();
+            let retry_secs = self.0.retry_backoff.record_rejection();
+            let problem = Problem::from(SubmitError::Overloaded).with_retry_after(retry_secs);
+            return Handling { quota, ..Handling::finished(problem.into_response()) };
+        };
+        let mut future = self.route(client, request);
+        if span.is_some() {
+            future = Box::pin(telemetry::traces::in_span(span, future));
+        }
+        Handling { future, permit: Some(permit), quota }
     }
 
     fn route(&self, client_ip: Option<IpAddr>, mut request: Request) -> BoxResponseFuture {
@@ -260,13 +236,13 @@ impl App {
     /// Counts the request as in flight, or returns `None` at the limit. Health probes and metrics requests
     /// always pass, because they are needed to diagnose overload. Payment provider webhooks are not counted
     /// here. They have their own limit elsewhere, so that slow webhook senders cannot crowd out buyers.
-    fn acquire_permit(&self, client_ip: Option<IpAddr>, request: &Request) -> Option<InFlightPermit> {
+    fn acquire_permit(&self, client_ip: Option<IpAddr>, request: &Request) -> Option<InFlightPermit<'_>> {
         let path = request.uri().path();
         if is_provider_webhook(path) {
-            return Some(InFlightPermit(Gauge::default()));
+            return Some(InFlightPermit(None));
         }
-        let permit = InFlightPermit(self.0.in_flight.clone());
-        let excess = permit.0.inc() - self.0.in_flight_max;
+        let permit = InFlightPermit(Some(&self.0.in_flight));
+        let excess = self.0.in_flight.inc() - self.0.in_flight_max;
         let is_admitted = excess < 0
             || is_monitoring_path(path)
             || (excess < PAYMENT_HEADROOM && self.has_payment_priority(client_ip, request))
@@ -293,6 +269,40 @@ impl App {
         let message = panic.downcast_ref::<&str>().copied();
         let message = message.or_else(|| panic.downcast_ref::<String>().map(String::as_str));
         tracing::error!(message, "request handler panicked");
+    }
+}
+
+/// A request that has been routed or rejected.
+struct Handling<'a> {
+    future: BoxResponseFuture,
+    permit: Option<InFlightPermit<'a>>,
+    quota: Option<RemainingQuota<'a>>,
+}
+
+impl Handling<'_> {
+    fn finished(response: Response) -> Self {
+        Handling { future: Box::pin(ready(response)), permit: None, quota: None }
+    }
+}
+
+/// What the debug log says about a request.
+struct LogLine {
+    method: http::Method,
+    path: String,
+    started_at: Instant,
+}
+
+impl LogLine {
+    fn new(request: &Request) -> LogLine {
+        let path = loggable_path(request.uri().path()).to_owned();
+        LogLine { method: request.method().clone(), path, started_at: Instant::now() }
+    }
+
+    fn write(&self, response: &Response) {
+        let LogLine { method, path, started_at } = self;
+        let status = response.status().as_u16();
+        let micros = started_at.elapsed().as_micros();
+        tracing::debug!(%method, path, status, made = created_location(response), micros, "request answered");
     }
 }
 
@@ -332,17 +342,14 @@ fn is_provider_webhook(path: &str) -> bool {
 
 /// Starts the request's trace span if the request is sampled. Call it after rate limiting, which decides
 /// whether the caller is trusted to force tracing (`may_request_trace`).
-fn start_span(request: &Request, may_request_trace: bool) -> Option<Span> {
+fn start_span(request: &Request, request_id: &RequestId, may_request_trace: bool) -> Option<Span> {
     if is_monitoring_path(request.uri().path()) {
         return None;
     }
     let parent = || request.headers().get("traceparent").and_then(|parent| parent.to_str().ok());
     let span = Span::for_request(parent, may_request_trace)?;
     span.set_attribute("http.request.method", request.method().to_string());
-    span.set_attribute(
-        "request_id",
-        RequestId::current().map_or_else(String::new, |request_id| request_id.to_string()),
-    );
+    span.set_attribute("request_id", request_id.to_string());
     Some(span)
 }
 
@@ -353,11 +360,13 @@ fn created_location(response: &Response) -> Option<&str> {
 }
 
 /// Counts a request as in flight until it is dropped.
-struct InFlightPermit(Gauge);
+struct InFlightPermit<'a>(Option<&'a Gauge>);
 
-impl Drop for InFlightPermit {
+impl Drop for InFlightPermit<'_> {
     fn drop(&mut self) {
-        self.0.dec();
+        if let Some(in_flight) = self.0 {
+            in_flight.dec();
+        }
     }
 }
 
@@ -372,7 +381,8 @@ impl Service<Request<Body>> for App {
 
     fn call(&mut self, request: Request) -> Self::Future {
         let peer = request.extensions().get().map(|ConnectInfo(peer): &ConnectInfo<SocketAddr>| peer.ip());
-        Box::pin(self.clone().respond(peer, request).map(Ok))
+        let app = self.clone();
+        Box::pin(async move { Ok(app.respond(peer, request).await) })
     }
 }
 

@@ -135,18 +135,19 @@ impl Connection {
                 .set(request.uri().path() == IMPORT_PREVIEW_PATH || is_export_path(request.uri().path()));
             let head_check = http1::check_head(&request);
             let is_last_request = head_check.is_err() || self.should_close_after(&request);
-            let (app, peer) = (self.app.clone(), Some(self.peer));
-            let response_future = match fetch_missing_jwt_key(&app, request.headers()) {
+            let app = &self.app;
+            let peer = Some(self.peer);
+            let response_future = match fetch_missing_jwt_key(app, request.headers()) {
                 None => Either::Left(app.respond_unless_head_invalid(head_check, peer, request)),
                 // Boxed, so that this rare case does not enlarge the future of other requests.
-                Some(fetch) => Either::Right(Box::pin(
-                    fetch.then(move |()| app.respond_unless_head_invalid(head_check, peer, request)),
-                )),
+                Some(fetch) => Either::Right(
+                    fetch.then(move |()| app.respond_unless_head_invalid(head_check, peer, request)).boxed(),
+                ),
             };
             let response_future = REQUEST_DATE_US.scope(self.dates.date_request(), response_future);
             // Boxed, because hyper reserves space for this future for the lifetime of the connection, and
             // most connections are idle or streaming.
-            Box::pin(response_future.map(move |mut response| {
+            FutureExt::boxed(response_future.map(move |mut response| {
                 streaming.set(is_sse_response(&response));
                 self.activity.record_response(&response);
                 self.dates.record_response();
@@ -184,7 +185,7 @@ impl Connection {
                 if let Some(fetch) = fetch_missing_jwt_key(&app, request.headers()) {
                     fetch.await;
                 }
-                let response = REQUEST_DATE_US.scope(date_us, app.clone().respond(Some(peer), request)).await;
+                let response = REQUEST_DATE_US.scope(date_us, app.respond(Some(peer), request)).await;
                 dates.record_response();
                 Ok::<_, Infallible>(request_connection_state.finish_request(response))
             }
