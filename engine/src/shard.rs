@@ -18,6 +18,7 @@ mod prefetch;
 mod quotas;
 mod records;
 mod recovery;
+mod refusal_check;
 mod reports;
 mod responses;
 mod saga;
@@ -32,6 +33,7 @@ use std::collections::BTreeMap;
 pub use access::DrawSnapshot;
 pub use commands::claims::{Availability, LimitClaim, UncommittedStockClaim};
 pub use prefetch::PREFETCH_LOOKUP_COUNT;
+pub use refusal_check::RefusalCheck;
 
 use crate::state::access_codes::AccessCodes;
 use crate::state::access_store::Access;

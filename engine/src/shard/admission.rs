@@ -29,19 +29,6 @@ impl Shard {
         Some(if is_same_request { Ok(self.recorded_result(record)) } else { Err(Refusal::KeyReused) })
     }
 
-    /// Returns the refusal of an attempt, unless it can be granted or a result is recorded for its key.
-    pub fn refusal_of_new_attempt(
-        &self,
-        attempt: ReservationAttempt<'_>,
-        scope_hash: &[u8; 16],
-    ) -> Option<Refusal> {
-        let is_recorded = self.idempotency.find(scope_hash).is_some();
-        #[cfg(feature = "injected-bugs")]
-        let is_recorded =
-            is_recorded && !crate::injected_bugs::is_active(crate::injected_bugs::Bug::WinnerRefused);
-        if is_recorded { None } else { self.check_reservation_attempt(attempt, true).err() }
-    }
-
     /// Checks a request to reserve or purchase against the applied state. Returns the available stock and how
     /// much more the buyer may reserve. `has_idempotency_key` is true if the request has an idempotency key
     /// that is not recorded yet.

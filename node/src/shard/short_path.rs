@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use engine::{Command, KeyedAttempt, PREFETCH_LOOKUP_COUNT, Refusal, Shard};
+use engine::{Command, KeyedAttempt, PREFETCH_LOOKUP_COUNT, Refusal, RefusalCheck, Shard};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -76,6 +76,7 @@ impl<R> LeaderState<R> {
         requests: &[impl Refusable],
     ) -> Refusals {
         let Some(now) = self.now(reading).filter(|_| self.tracks_all_attempts()) else { return Vec::new() };
+        let mut check = RefusalCheck::new(engine);
         decide_each(engine, requests, |command, scope_hash| {
             if command.required_state_machine_version() > engine.state_machine_version()
                 || self.inflight_keys.contains(scope_hash)
@@ -83,7 +84,7 @@ impl<R> LeaderState<R> {
                 return None;
             }
             let attempt = command.reservation_attempt()?;
-            let refusal = engine.refusal_of_new_attempt(attempt, scope_hash)?;
+            let refusal = check.refusal(attempt, scope_hash)?;
             if matches!(refusal, Refusal::WrongLane { .. })
                 || is_lane_short(engine, &attempt.reserve.product, &refusal)
             {

@@ -67,6 +67,16 @@ fn draft_omits_retries_of_winners_other_refusals_and_lanes() {
 }
 
 #[test]
+fn attempt_shares_a_refusal_only_with_equal_ones_of_unknown_buyers() {
+    let (mut shard, _) = sold_out_shard();
+    let requests = [("ben", 2), ("cat", 2), ("ann", 2), ("dan", 9), ("eve", 9), ("fay", 0), ("gus", 1)]
+        .map(|(buyer, quantity)| attempt(&mut shard, buyer, "new", quantity));
+    let alone = requests.clone().map(|request| refuse(&mut shard, request));
+    assert_eq!(alone.chunk_by(PartialEq::eq).count(), 5, "{alone:?}");
+    assert_eq!(shard.core.refuse_attempts(shard.clock_reading, &requests), alone);
+}
+
+#[test]
 fn confirmed_refusal_fences_only_its_own_key() {
     assert_fences_only_its_own_key(|shard, retry| is_confirmed(shard, &draft(shard, &retry)));
 }
