@@ -102,9 +102,9 @@ macro_rules! sensitive_string {
 }
 
 fn is_valid(text: &str, length: &RangeInclusive<usize>, allowed: impl Fn(char) -> bool) -> bool {
-    // Fast path: ASCII needs no UTF-8 decoding.
-    if text.is_ascii() {
-        length.contains(&text.len()) && text.bytes().all(|byte| allowed(char::from(byte)))
+    // Fast path: ASCII needs no UTF-8 decoding. Without an early exit, the loop is vectorized.
+    if text.bytes().fold(true, |is_valid, byte| is_valid & byte.is_ascii() & allowed(char::from(byte))) {
+        length.contains(&text.len())
     } else {
         length.contains(&text.chars().count()) && text.chars().all(allowed)
     }

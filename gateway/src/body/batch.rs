@@ -223,7 +223,7 @@ impl<'a> BatchAttempt<'a> {
         None
     }
 
-    #[inline]
+    #[inline(always)]
     fn validate(
         body: AttemptBody<'a>,
         json_bytes: usize,

@@ -52,6 +52,7 @@ impl JsonBody for ReservationBody {
 }
 
 impl ReservationBody {
+    #[inline(always)]
     pub(crate) fn validate(self) -> Result<ReservationFields, Problem> {
         Self::check_field("quantity", (1..=limits::QUANTITY_MAX).contains(&self.quantity))?;
         let reference = Self::parse_optional_field("reference", self.reference.as_deref())?;

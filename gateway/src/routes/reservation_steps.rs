@@ -140,7 +140,7 @@ impl ReservationAttempt {
     }
 
     /// Returns the attempt as the backend takes it. One with an `access_code` must go through [`submit_attempt`].
-    #[inline]
+    #[inline(always)]
     pub(super) fn with_key(self, key: IdempotencyKey) -> KeyedAttempt {
         let ReservationAttempt { product, buyer, fields, kind, .. } = self;
         let reserve = Reserve {
