@@ -84,9 +84,10 @@ impl ShardRouter {
         options: AttemptOptions,
         arrived_at: ClockReading,
     ) -> Vec<AttemptResult> {
+        let now = ClockReading::now();
         let attempts: HashedAttempts = attempts.into_iter().map(|it| with_hash(it, secret)).collect();
         let short_path = self.short_path(options.shard);
-        let refusals = short_path.refuse(Arc::clone(&attempts), ClockReading::now(), options.deadline);
+        let refusals = short_path.refuse(Arc::clone(&attempts), now, options.deadline);
         let mut refusals = timeout_at(options.deadline, refusals).await.unwrap_or_default();
         refusals.resize(attempts.len(), None);
 

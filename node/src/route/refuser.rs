@@ -139,7 +139,7 @@ impl Refuser {
         requests: Vec<T>,
     ) -> (Vec<T>, Refusals) {
         if self.has_replica() {
-            return self.run_round(leader, requests).await;
+            return self.run_round(leader, requests, None).await;
         }
         let Some((follower, _permit)) = self.next_follower(leader.node, requests.len()) else {
             return (requests, Vec::new());
@@ -152,10 +152,12 @@ impl Refuser {
         (requests, refusals)
     }
 
+    /// `short_path_wait` is how long the requests have been on the short path, if they are on it.
     pub(super) async fn run_round<T: Refusable + Send + 'static>(
         &self,
         leader: LeaderTerm,
         requests: Vec<T>,
+        short_path_wait: Option<Duration>,
     ) -> (Vec<T>, Refusals) {
         let started_at = Instant::now();
         if self.lock().is_paused(leader.node) {
@@ -170,6 +172,9 @@ impl Refuser {
         if draft_indexes.iter().all(Option::is_none) {
             return (requests, Vec::new());
         }
+        // If the leader declines, attempts must leave the short path and become requests before they are forwarded.
+        // That is about twice the work that it took to get here.
+        let detour = short_path_wait.map_or(Duration::ZERO, |wait| 2 * (wait + started_at.elapsed()));
         let round = RefusalRound {
             leader_term: leader,
             applied_index,
@@ -179,7 +184,8 @@ impl Refuser {
         };
         let response = self.call(leader.node, call_kind::REFUSAL_ROUND, codec::encode(&round)).await;
         let Some(RoundResponse { leader_info, confirmed }) = response else { return (requests, Vec::new()) };
-        self.round_trip_us.store(started_at.elapsed().as_micros().try_into().unwrap_or(0), Ordering::Relaxed);
+        let round_trip = started_at.elapsed() + detour;
+        self.round_trip_us.store(round_trip.as_micros().try_into().unwrap_or(0), Ordering::Relaxed);
         leader_info.into_iter().for_each(|info| self.leader_cache.update(info));
         let confirmed_refusal = |index: Option<usize>| {
             index
@@ -230,7 +236,7 @@ impl Refuser {
     pub(crate) async fn handle_refuse_call(&self, node: NodeId, body: &[u8]) -> Result<Bytes, PeerRefusal> {
         let requests: Vec<LeaderRequest> = codec::decode(body).map_err(PeerRefusal::failed)?;
         let refusals = match requests.first().map(|request| request.leader_term) {
-            Some(leader) if leader.node != node => self.run_round(leader, requests).await.1,
+            Some(leader) if leader.node != node => self.run_round(leader, requests, None).await.1,
             _ => Vec::new(),
         };
         Ok(codec::encode(&refusals).into())

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use engine::{KeyedAttempt, ProductId, ProductStatus};
 use futures_util::FutureExt;
@@ -113,10 +114,14 @@ async fn decide_queued(
 
 async fn run_round(route: Arc<ShardRoute>, leader_term: LeaderTerm, requests: Vec<Candidates>) {
     let started_at = Instant::now();
+    // The oldest may have waited for an earlier round, which is no work of this node.
+    let newest = requests.last().expect("a round has a request");
+    let wait_us = ClockReading::now().since_boot_us.saturating_sub(newest.queued_at_us);
+    let wait = Duration::from_micros(wait_us);
     let mut leader = route.leader.clone();
     let (requests, refusals) = tokio::select! {
         biased;
-        refused = route.forwarder.refuser.run_round(leader_term, requests) => refused,
+        refused = route.forwarder.refuser.run_round(leader_term, requests, Some(wait)) => refused,
         () = wait_for_new_leader(&mut leader, leader_term.node) => return,
     };
     let refusal_count = refusals.iter().flatten().count();

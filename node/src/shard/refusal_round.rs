@@ -28,7 +28,7 @@ pub struct RefusalRound {
     pub applied_index: u64,
     /// As in [`ForwardRequest`](crate::route::ForwardRequest).
     pub sender_votes_for_leader: bool,
-    /// The duration of the sender's previous round.
+    /// How long the sender needs to forward attempts after a decline, judging by its previous round.
     pub round_trip_us: u64,
     pub drafts: Vec<DraftRefusal>,
 }
