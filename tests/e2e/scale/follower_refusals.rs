@@ -13,7 +13,8 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const GATEWAY: u64 = 4;
 const BATCH_SIZE: u64 = 40;
 const RESTOCK_UNITS: u64 = 10;
-const RESTOCK_COUNT: u64 = 30;
+/// One batch wins all units of a restock, so with fewer, chance alone can move a node's share by a fifth.
+const RESTOCK_COUNT: u64 = 120;
 
 async fn attempt_batch(cluster: &Cluster, node: u64, buyers: std::ops::Range<u64>) -> Vec<Value> {
     let attempt = |buyer: u64| json!({ "product_id": "shoe", "buyer_id": buyer, "idempotency_key": "k", "quantity": 1 });
